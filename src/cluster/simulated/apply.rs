@@ -1,7 +1,7 @@
 //! What the API server does with a write: it merges the fields, removes those that an apply no
 //! longer contains, and records which manager owns which field.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
 use serde_json::{Map, Value, json};
@@ -62,8 +62,9 @@ impl ManagerEntry {
         };
         let mut entry = json!({
             "manager": self.name, "operation": operation, "apiVersion": api_version, "time": seconds(self.time),
-            "fieldsType": "FieldsV1", "fieldsV1": self.fields.to_value()
+            "fieldsType": "FieldsV1"
         });
+        entry["fieldsV1"] = self.fields.to_value();
         if self.part == Part::Status {
             entry["subresource"] = "status".into();
         }
@@ -106,14 +107,16 @@ pub(super) fn merge_apply(
         }
     }
     let is_own = |entry: &ManagerEntry| entry.is_of(manager, Operation::Apply, part);
-    if let Some(before) = entries.iter().find(|entry| is_own(entry)) {
+    if let Some(before) = entries.iter().find(|entry| is_own(entry) && entry.fields != fields) {
         let others = entries.iter().filter(|entry| !is_own(entry));
         let owners: Vec<&FieldSet> = others.map(|entry| &entry.fields).chain([&fields]).collect();
         remove_from_map(object.fields_mut(), &before.fields, &owners, rules);
     }
     drop_empty(&mut object);
-    let changes = Changes::between(live, &object);
-    let mut entries = changes.taken_from(entries, |entry| !is_own(entry));
+    let mut entries = match entries {
+        [] => Vec::new(),
+        _ => Changes::between(live, &object).taken_from(entries, |entry| !is_own(entry)),
+    };
     put_entry(&mut entries, manager, Operation::Apply, part, fields, now);
     (object, entries)
 }
@@ -209,13 +212,16 @@ impl Changes {
                 }
             }
             (Some(Value::Array(old)), Some(Value::Array(new)), Merge::ByKeys(keys)) => {
-                let find = |items: &'_ [Value], key: &String| {
-                    items.iter().find(|item| item_key(item, keys).as_ref() == Some(key)).cloned()
-                };
-                let all: BTreeSet<String> = old.iter().chain(new).filter_map(|item| item_key(item, keys)).collect();
-                for key in all {
-                    let below = Self::of_values(find(old, &key).as_ref(), find(new, &key).as_ref(), rule.item());
-                    changes.put(PathElement::Key(key), below);
+                let [old, new] = [old, new].map(|items| {
+                    items
+                        .iter()
+                        .rev()
+                        .filter_map(|item| Some((item_key(item, keys)?, item)))
+                        .collect::<BTreeMap<_, _>>()
+                });
+                for key in old.keys().chain(new.keys()).collect::<BTreeSet<_>>() {
+                    let below = Self::of_values(old.get(key).copied(), new.get(key).copied(), rule.item());
+                    changes.put(PathElement::Key(key.clone()), below);
                 }
             }
             (Some(Value::Array(old)), Some(Value::Array(new)), Merge::Set) => {

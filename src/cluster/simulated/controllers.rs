@@ -403,11 +403,11 @@ fn write_status(
     if live.fields().get("status") == Some(&status) && live.annotation(REVISION_ANNOTATION) == Some(&revision) {
         return;
     }
-    let Some(managers) = state.objects.get(key).map(|stored| stored.managers.clone()) else { return };
+    let Some(managers) = state.objects.get(key).map(|stored| &stored.managers) else { return };
     let mut object = Object::clone(live);
     object.set(&["status"], status);
     object.set(&["metadata", "annotations", REVISION_ANNOTATION], revision);
-    let entries = entries_after_update(live, &object, &managers, MANAGER, Part::Status, now);
+    let entries = entries_after_update(live, &object, managers, MANAGER, Part::Status, now);
     // The admission hook is only for writes of people and of Serin.
     let admission = state.admission.take();
     let result = state.commit(key, object, entries, Writer::Other, now);

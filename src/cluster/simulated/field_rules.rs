@@ -88,7 +88,7 @@ pub(super) fn item_key(item: &Value, keys: &[String]) -> Option<String> {
         value => value.cloned(),
     };
     let keys: Option<Map<String, Value>> = keys.iter().map(|key| Some((key.clone(), value_of(key)?))).collect();
-    Some(Value::Object(keys?).to_string())
+    serde_json::to_string(&keys?).ok()
 }
 
 fn map<const N: usize>(fields: [(&str, FieldRule); N]) -> FieldRule {

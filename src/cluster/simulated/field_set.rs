@@ -15,8 +15,8 @@ use crate::object::{FieldManager, Object, Part, SERVER_METADATA};
 pub fn managed_fields(applied: &Object, manager: FieldManager, part: Part) -> Value {
     let mut entry = json!({
         "manager": manager.as_str(), "operation": "Apply", "fieldsType": "FieldsV1",
-        "fieldsV1": FieldSet::of_object(applied, part).to_value(),
     });
+    entry["fieldsV1"] = FieldSet::of_object(applied, part).to_value();
     if part == Part::Status {
         entry["subresource"] = "status".into();
     }
@@ -56,9 +56,9 @@ impl FieldSet {
         }
         for (element, below) in &self.children {
             let name = match element {
-                PathElement::Field(name) => format!("f:{name}"),
-                PathElement::Key(keys) => format!("k:{keys}"),
-                PathElement::Value(value) => format!("v:{value}"),
+                PathElement::Field(name) => ["f:", name].concat(),
+                PathElement::Key(keys) => ["k:", keys].concat(),
+                PathElement::Value(value) => ["v:", value].concat(),
             };
             map.insert(name, below.to_value());
         }

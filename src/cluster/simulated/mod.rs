@@ -464,15 +464,15 @@ impl ClusterState {
     fn merge(&self, write: &Apply, now: Timestamp) -> Result<(Object, Vec<apply::ManagerEntry>), ClusterError> {
         let key = write.object.key();
         self.check_served(&key.kind)?;
-        let live = self.objects.get(&key).cloned();
+        let live = self.objects.get(&key);
         let uid_of = |live: Option<&store::Stored>| live.and_then(|live| live.object.uid());
-        match (&write.expect, &live) {
+        match (&write.expect, live) {
             (Expect::Absent, Some(_)) => return Err(ClusterError::Exists { key }),
             (Expect::Absent, None) if write.part == Part::Status => {
                 return Err(ClusterError::NotFound { why: "the object does not exist".to_owned(), key });
             }
-            (Expect::Uid(uid), live) if uid_of(live.as_ref()).as_ref() != Some(uid) => {
-                let found = uid_of(live.as_ref()).map_or("no object".to_owned(), |uid| uid.to_string());
+            (Expect::Uid(uid), live) if uid_of(live).as_ref() != Some(uid) => {
+                let found = uid_of(live).map_or("no object".to_owned(), |uid| uid.to_string());
                 return Err(ClusterError::Conflict { key, why: format!("expected uid {uid}, found {found}") });
             }
             (Expect::Absent, None) | (Expect::Uid(_), _) => {}
@@ -482,7 +482,7 @@ impl ClusterState {
         }
         let manager = write.manager.as_str();
         let bare;
-        let (live, managers) = match &live {
+        let (live, managers) = match live {
             Some(stored) => (stored.object.as_ref(), stored.managers.as_slice()),
             None => {
                 bare = Object::bare(&key);
