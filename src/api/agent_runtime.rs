@@ -321,7 +321,7 @@ impl AgentRuntime {
 
 /// The string at a JSON pointer, unless it is empty.
 pub(super) fn text(value: &Value, pointer: &str) -> Option<String> {
-    value.pointer(pointer).and_then(Value::as_str).filter(|text| !text.is_empty()).map(str::to_owned)
+    non_null(value, pointer).and_then(Value::as_str).filter(|text| !text.is_empty()).map(str::to_owned)
 }
 
 /// Reads fields, and collects the errors in them.
@@ -441,10 +441,11 @@ impl SpecReader {
                 self.error(path, NO_NODE_FILES);
             }
         }
-        for field in ["extraPodAnnotations", "podOverrides.annotations"] {
-            let found = non_null(spec, &format!("/{}", field.replace('.', "/")));
+        for field in ["/extraPodAnnotations", "/podOverrides/annotations"] {
+            let found = non_null(spec, field);
             for name in ISTIO_VOLUMES.iter().filter(|name| found.is_some_and(|found| found.get(**name).is_some())) {
-                self.error(format!("spec.{field}"), format!("{name} is not supported: {NO_NODE_FILES}"));
+                let path = format!("spec{}", field.replace('/', "."));
+                self.error(path, format!("{name} is not supported: {NO_NODE_FILES}"));
             }
         }
     }
@@ -484,15 +485,17 @@ impl SpecReader {
             sticky_session: text(value, "/stickySession/hashOn"),
             trigger: self.choice(
                 format!("{path}.trigger.promptPackChannel"),
-                value.pointer("/trigger/promptPackChannel"),
+                non_null(value, "/trigger/promptPackChannel"),
                 &PackTrack::CHOICES,
             ),
         }
     }
 
     fn step(&mut self, path: &str, value: &Value) -> Option<Step> {
-        let found: Vec<_> =
-            Step::KINDS.iter().filter_map(|kind| Some((*kind, non_null(value, &format!("/{kind}"))?))).collect();
+        let found: Vec<_> = Step::KINDS
+            .iter()
+            .filter_map(|kind| Some((*kind, value.get(kind).filter(|step| !step.is_null())?)))
+            .collect();
         match found[..] {
             [("setWeight", weight)] => {
                 let percent = weight.as_u64().and_then(Weight::new);

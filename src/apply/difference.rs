@@ -11,6 +11,9 @@ use crate::api::names::APPLIED_ANNOTATION;
 use crate::apply::managed_fields::{owns_all, owns_replicas};
 use crate::object::{FieldManager, Object, short_hash};
 
+/// Enough for the JSON of the Deployment of most agents.
+const USUAL_BYTES: usize = 8 << 10;
+
 /// What an apply would change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Difference {
@@ -31,11 +34,12 @@ pub fn add_hash(object: &mut Object) {
         Some(Value::Object(spec)) if spec.get("replicas").is_some_and(Value::is_number) => spec.remove("replicas"),
         _ => None,
     };
-    let hash = short_hash(&serde_json::to_vec(object.fields()).expect("a map with string keys"));
+    let mut text = Vec::with_capacity(USUAL_BYTES);
+    serde_json::to_writer(&mut text, object.fields()).expect("a map with string keys");
     if let Some(replicas) = replicas {
         object.set(&["spec", "replicas"], replicas);
     }
-    object.set(&["metadata", "annotations", APPLIED_ANNOTATION], hash);
+    object.set(&["metadata", "annotations", APPLIED_ANNOTATION], short_hash(&text));
 }
 
 /// What an apply of `desired`, which has its hash, by `manager` would change.

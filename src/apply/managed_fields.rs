@@ -5,7 +5,9 @@
 //! its keys, `v:"a"` an item of a set, and `.` the parent itself. A node without children is a
 //! leaf: it stands for a whole value.
 
-use serde_json::{Map, Value, json};
+use std::cmp::Ordering;
+
+use serde_json::{Map, Value, json, map};
 
 use crate::object::{FieldManager, Object, Part};
 
@@ -131,7 +133,7 @@ fn applied_fields(live: &Object, manager: FieldManager, part: Part) -> Option<&F
 }
 
 fn child<'a>(tree: Option<&'a FieldTree>, field: &str) -> Option<&'a FieldTree> {
-    tree?.get(&format!("f:{field}"))?.as_object()
+    tree?.get(&["f:", field].concat())?.as_object()
 }
 
 fn is_leaf(tree: &FieldTree) -> bool {
@@ -139,11 +141,12 @@ fn is_leaf(tree: &FieldTree) -> bool {
 }
 
 fn owned_in_map(live: &Map<String, Value>, tree: &FieldTree) -> Map<String, Value> {
-    let fields = tree.iter().filter_map(|(element, below)| {
+    let mut owned = Map::new();
+    owned.extend(tree.iter().filter_map(|(element, below)| {
         let name = element.strip_prefix("f:")?;
         Some((name.to_owned(), owned_in(live.get(name)?, below.as_object()?)))
-    });
-    fields.collect()
+    }));
+    owned
 }
 
 fn owned_in(live: &Value, tree: &FieldTree) -> Value {
@@ -152,7 +155,7 @@ fn owned_in(live: &Value, tree: &FieldTree) -> Value {
         Value::Object(fields) => owned_in_map(fields, tree).into(),
         Value::Array(items) => {
             let owned = ListItem::all(tree);
-            let owned_item = |item| Some(owned_in(item, owned.iter().find(|owned| owned.is(item))?.fields));
+            let owned_item = |item| Some(owned_in(item, ListItem::find(&owned, item)?.fields));
             items.iter().filter_map(owned_item).collect()
         }
         Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => live.clone(),
@@ -170,7 +173,7 @@ fn owns<'a>(tree: Option<&FieldTree>, desired: &Value, live: &dyn Fn() -> Option
         (Value::Array(items), Some(tree)) if !is_leaf(tree) => {
             let owned = ListItem::all(tree);
             let owns_item = |item| {
-                let Some(owned) = owned.iter().find(|owned| owned.is(item)) else { return false };
+                let Some(owned) = ListItem::find(&owned, item) else { return false };
                 owns(Some(owned.fields), item, &|| live()?.as_array()?.iter().find(|live| owned.is(live)))
             };
             owned.len() == items.len() && items.iter().all(owns_item)
@@ -194,18 +197,29 @@ fn owns_map<'a>(
         }
         _ => {
             // Both maps are sorted, and all fields of the tree have the same prefix.
-            let mut fields = tree
-                .into_iter()
-                .flatten()
-                .filter_map(|(element, below)| Some((element.strip_prefix("f:")?, below)))
-                .peekable();
+            let mut rest = tree.map(Map::iter);
             desired.iter().all(|(name, value)| {
-                while fields.next_if(|(field, _)| *field < name.as_str()).is_some() {}
-                let below = fields.next_if(|(field, _)| field == name).and_then(|(_, below)| below.as_object());
+                let below = rest.as_mut().and_then(|rest| next_field(rest, name));
                 without_owner.contains(&name.as_str()) || owns(below, value, &|| live()?.get(name))
             })
         }
     }
+}
+
+/// Finds the field `name`, and advances `rest` to the fields that are sorted after it.
+fn next_field<'a>(rest: &mut map::Iter<'a>, name: &str) -> Option<&'a FieldTree> {
+    let mut ahead = rest.clone();
+    while let Some((element, below)) = ahead.next() {
+        match element.strip_prefix("f:").cmp(&Some(name)) {
+            Ordering::Less => *rest = ahead.clone(),
+            Ordering::Equal => {
+                *rest = ahead;
+                return below.as_object();
+            }
+            Ordering::Greater => break,
+        }
+    }
+    None
 }
 
 fn have_common_value(a: &Map<String, Value>, b: &Map<String, Value>) -> bool {
@@ -217,34 +231,52 @@ fn have_common_value(a: &Map<String, Value>, b: &Map<String, Value>) -> bool {
 
 /// An item of a list that a manager owns.
 struct ListItem<'a> {
-    id: ListItemId,
+    id: ListItemId<'a>,
     fields: &'a FieldTree,
 }
 
-enum ListItemId {
+enum ListItemId<'a> {
+    /// The only key is `name`, as in most lists. Reading it needs no allocation.
+    Name(&'a str),
     Keys(Map<String, Value>),
     Value(Value),
 }
 
+impl<'a> ListItemId<'a> {
+    fn read(element: &'a str) -> Option<Self> {
+        if let Some(value) = element.strip_prefix("v:") {
+            return serde_json::from_str(value).ok().map(Self::Value);
+        }
+        let keys = element.strip_prefix("k:")?;
+        let name = keys.strip_prefix(r#"{"name":""#).and_then(|rest| rest.strip_suffix(r#""}"#));
+        match name {
+            Some(name) if !name.bytes().any(|byte| matches!(byte, b'"' | b'\\')) => Some(Self::Name(name)),
+            _ => serde_json::from_str(keys).ok().map(Self::Keys),
+        }
+    }
+}
+
 impl<'a> ListItem<'a> {
     fn all(tree: &'a FieldTree) -> Vec<Self> {
-        let items = tree.iter().filter_map(|(element, fields)| {
-            let id = match element.split_once(':')? {
-                ("k", keys) => ListItemId::Keys(serde_json::from_str(keys).ok()?),
-                ("v", value) => ListItemId::Value(serde_json::from_str(value).ok()?),
-                _ => return None,
-            };
-            Some(Self { id, fields: fields.as_object()? })
-        });
+        let items = tree
+            .iter()
+            .filter_map(|(element, fields)| Some(Self { id: ListItemId::read(element)?, fields: fields.as_object()? }));
         items.collect()
     }
 
-    fn is(&self, item: &Value) -> bool {
-        match &self.id {
+    /// The entry of `owned` that stands for `item`.
+    fn find<'b>(owned: &'b [Self], item: &Value) -> Option<&'b Self> {
+        let item_name = item.get("name");
+        owned.iter().find(|owned| match &owned.id {
+            ListItemId::Name(name) => item_name.is_none_or(|value| value == name),
             // A key that is not set has its default, such as `protocol: TCP`.
             ListItemId::Keys(keys) => keys.iter().all(|(name, key)| item.get(name).is_none_or(|value| value == key)),
             ListItemId::Value(value) => value == item,
-        }
+        })
+    }
+
+    fn is(&self, item: &Value) -> bool {
+        Self::find(std::slice::from_ref(self), item).is_some()
     }
 }
 

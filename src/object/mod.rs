@@ -92,7 +92,7 @@ impl Kind {
     /// The kind that `apiVersion` (`group/version`, or `version` for the core group) and `kind`
     /// name.
     pub fn from_api_version(api_version: &str, kind: &str) -> Self {
-        let (group, version) = api_version.split_once('/').unwrap_or(("", api_version));
+        let (group, version) = split_api_version(api_version);
         // Known kinds need no allocation.
         let is_known = |known: &&Self| known.kind == kind && known.group == group && known.version == version;
         Self::KNOWN.iter().find(is_known).cloned().unwrap_or_else(|| Self {
@@ -109,8 +109,13 @@ impl Kind {
 
     /// The value of the field `apiVersion`.
     pub fn api_version(&self) -> String {
-        if self.group.is_empty() { self.version.to_string() } else { format!("{}/{}", self.group, self.version) }
+        if self.group.is_empty() { self.version.to_string() } else { [&*self.group, &*self.version].join("/") }
     }
+}
+
+/// Group and version. The core group is empty.
+fn split_api_version(api_version: &str) -> (&str, &str) {
+    api_version.split_once('/').unwrap_or(("", api_version))
 }
 
 impl fmt::Display for Kind {
@@ -165,15 +170,20 @@ impl fmt::Display for ObjectKey {
 /// The same as [`Value::pointer`], without allocations for names without escapes. The rollout
 /// engine reads hundreds of fields in each evaluation.
 fn value_at<'a>(value: &'a Value, pointer: &str) -> Option<&'a Value> {
-    if pointer.contains('~') {
-        return value.pointer(pointer);
+    if pointer.is_empty() {
+        return Some(value);
     }
-    let Some(path) = pointer.strip_prefix('/') else { return pointer.is_empty().then_some(value) };
-    path.split('/').try_fold(value, |value, name| match value {
-        Value::Object(map) => map.get(name),
-        Value::Array(_) => value.pointer(&format!("/{name}")),
-        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => None,
-    })
+    let (name, rest) = split_pointer(pointer)?;
+    match value {
+        Value::Object(map) if !name.contains('~') => value_at(map.get(name)?, rest),
+        _ => value.pointer(pointer),
+    }
+}
+
+/// The first name of a JSON pointer, and the pointer into that field.
+fn split_pointer(pointer: &str) -> Option<(&str, &str)> {
+    let path = pointer.strip_prefix('/')?;
+    Some(path.split_at(path.bytes().position(|byte| byte == b'/').unwrap_or(path.len())))
 }
 
 /// The value at a JSON pointer, unless it is null.
@@ -258,9 +268,7 @@ impl Object {
 
     /// Whether it is of `kind`.
     pub fn is_of(&self, kind: &Kind) -> bool {
-        let api_version = self.field("apiVersion");
-        self.field("kind") == kind.kind
-            && api_version.split_once('/').unwrap_or(("", api_version)) == (&*kind.group, &*kind.version)
+        self.field("kind") == kind.kind && split_api_version(self.field("apiVersion")) == (&*kind.group, &*kind.version)
     }
 
     /// Whether `key` names this object.
@@ -345,9 +353,7 @@ impl Object {
 
     /// The value at a JSON pointer (RFC 6901).
     pub fn at(&self, pointer: &str) -> Option<&Value> {
-        let path = pointer.strip_prefix('/')?;
-        // The rest is a pointer into the first field.
-        let (first, rest) = path.split_at(path.find('/').unwrap_or(path.len()));
+        let (first, rest) = split_pointer(pointer)?;
         value_at(self.0.get(first)?, rest)
     }
 

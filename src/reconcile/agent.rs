@@ -341,5 +341,5 @@ fn is_record(write: &Write) -> bool {
 fn is_name_taken(world: &World) -> bool {
     let uid = world.agent.uid();
     let is_ours = |object: &Object| uid.as_ref().is_some_and(|uid| object.is_controlled_by(uid));
-    world.live.iter().any(|object| object.key().kind != Kind::AGENT_RUNTIME && !is_ours(object))
+    world.live.iter().any(|object| !object.is_of(&Kind::AGENT_RUNTIME) && !is_ours(object))
 }

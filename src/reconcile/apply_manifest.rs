@@ -111,10 +111,10 @@ impl Controller {
         let is_ours = plan.refused.is_empty() && plan.undecided.is_empty() && plan.kept.is_empty();
         let mut is_complete = is_ours && plan.pack_edits.is_empty() && plan.terminating.is_empty();
         let mut unanswered: BTreeMap<(Kind, String), PassError> = BTreeMap::new();
-        let others = plan.applies.iter().filter(|apply| apply.object.key().kind != Kind::AGENT_RUNTIME);
+        let others = plan.applies.iter().filter(|apply| apply.object.kind() != Kind::AGENT_RUNTIME);
         let others: Vec<&Apply> = others.collect();
         // The plan is ordered by references. Objects of the same kind do not refer to each other.
-        for of_a_kind in others.chunk_by(|a, b| a.object.key().kind == b.object.key().kind) {
+        for of_a_kind in others.chunk_by(|a, b| a.object.kind() == b.object.kind()) {
             is_complete &= self.apply_concurrently(leading, source, loaded, of_a_kind, &mut unanswered).await?;
         }
         if let Some((_, error)) = unanswered.pop_first() {

@@ -19,7 +19,7 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 
 use crate::api::{AutoscalerKind, Autoscaling, Reason};
-use crate::object::{Kind, MergePatch, Object, ObjectKey, Part};
+use crate::object::{Kind, MergePatch, Object, Part};
 use crate::rollout::context::AgentContext;
 use crate::workload::{pod_selector, render_autoscaler, render_disruption_budget};
 
@@ -75,10 +75,8 @@ pub(crate) fn objects<'a>(agent: &AgentContext<'a>) -> ScalingObjects<'a> {
     let budget = if agent.total_replicas() > 1 { render_disruption_budget(live).ok() } else { None };
     let mut needed: Vec<Object> = autoscaler.into_iter().chain(budget).collect();
 
-    let of_agent = |kind: &Kind| {
-        let key = ObjectKey::new(kind.clone(), &agent.key.namespace, &agent.key.name);
-        agent.world.live_at(&key).filter(|live| live.is_controlled_by(&agent.uid))
-    };
+    let of_agent =
+        |kind: &Kind| agent.world.live(kind, &agent.key.name).filter(|live| live.is_controlled_by(&agent.uid));
     let is_unneeded = |live: &&Arc<Object>| needed.iter().all(|needed| !needed.is_named_by(&live.key()));
     let autoscalers = [Kind::HORIZONTAL_POD_AUTOSCALER, Kind::SCALED_OBJECT];
     let mut unneeded: Vec<&Arc<Object>> = autoscalers.iter().filter_map(of_agent).filter(is_unneeded).collect();

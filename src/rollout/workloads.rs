@@ -121,12 +121,11 @@ impl Workloads<'_> {
 
     /// Removes the fields of `spec` that somebody has added to an object of the agent.
     fn remove_foreign_fields(&mut self, desired: &Object) {
-        let spec = |object: &Object| object.at("/spec").and_then(Value::as_object).cloned().unwrap_or_default();
         let live = self.agent.world.live_at(&desired.key()).filter(|live| live.is_controlled_by(&self.agent.uid));
         let Some(live) = live else { return };
-        let desired = spec(desired);
-        let foreign = spec(live).into_iter().filter(|(field, _)| !desired.contains_key(field));
-        let removal: Map<String, Value> = foreign.map(|(field, _)| (field, Value::Null)).collect();
+        let fields = live.at("/spec").and_then(Value::as_object).into_iter().flat_map(Map::keys);
+        let foreign = fields.filter(|field| desired.at("/spec").and_then(|spec| spec.get(field)).is_none());
+        let removal: Map<String, Value> = foreign.map(|field| (field.clone(), Value::Null)).collect();
         if !removal.is_empty()
             && let Some(patch) = MergePatch::of(live, Part::Main, json!({"spec": removal}))
         {

@@ -113,7 +113,7 @@ impl World {
 
     /// The live object with this kind and name in the agent's namespace.
     pub fn live(&self, kind: &Kind, name: &str) -> Option<&Arc<Object>> {
-        self.live.iter().find(|object| object.name() == name && object.is_of(kind))
+        self.live.iter().find(|object| object.is_of(kind) && object.name() == name)
     }
 
     /// The live object with this key.

@@ -35,7 +35,7 @@ pub fn render_access(
     binding.set(&["roleRef"], json!({"apiGroup": "rbac.authorization.k8s.io", "kind": "Role", "name": name}));
     let subject = service_account(agent, settings)?;
     let subject = json!({"kind": "ServiceAccount", "name": subject, "namespace": agent.namespace()});
-    binding.set(&["subjects"], json!([subject]));
+    binding.set(&["subjects"], [subject]);
     Ok([account, role, binding])
 }
 

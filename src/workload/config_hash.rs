@@ -5,15 +5,11 @@
 //! checks this.
 
 use serde_json::Value;
-use sha2::{Digest as _, Sha256};
 
 use super::json::{list, non_null, text};
 use super::{EffectiveReferences, ResolvedProvider};
 use crate::api::DEFAULT_ROLE;
-use crate::object::Object;
-
-/// The length of the digest in bytes.
-const DIGEST_BYTES: usize = 8;
+use crate::object::{Object, short_hash};
 
 /// The hashed fields of a Provider, in order.
 const PROVIDER_FIELDS: [&str; 10] = [
@@ -43,7 +39,7 @@ pub(super) fn config_hash(
     if pack.is_none() && effective.tool_registry_ref.is_none() && effective.providers.is_empty() {
         return None;
     }
-    let mut records = Records(Sha256::new());
+    let mut records = Records(Vec::new());
     if let Some(pack) = pack {
         records.add("promptPack.name", pack.name());
         records.add("promptPack.generation", &pack.generation().to_string());
@@ -65,17 +61,17 @@ pub(super) fn config_hash(
             records.provider(provider);
         }
     }
-    Some(records.0.finalize().iter().take(DIGEST_BYTES).map(|byte| format!("{byte:02x}")).collect())
+    Some(short_hash(&records.0))
 }
 
-/// Hashes keys and values, each with a NUL at the end to keep them apart.
-struct Records(Sha256);
+/// Keys and values, each with a NUL at the end to keep them apart.
+struct Records(Vec<u8>);
 
 impl Records {
     fn add(&mut self, key: &str, value: &str) {
         for part in [key, value] {
-            self.0.update(part.as_bytes());
-            self.0.update([0]);
+            self.0.extend(part.as_bytes());
+            self.0.push(0);
         }
     }
 

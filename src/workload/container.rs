@@ -55,7 +55,7 @@ fn runtime(inputs: &Inputs<'_>, facades: &Facades<'_>, volumes: &Volumes) -> Res
         ("name", Some("runtime".into())),
         ("image", Some(runtime_image(inputs)?.into())),
         ("imagePullPolicy", Some(PULL_POLICY.into())),
-        ("ports", Some(json!([port("grpc", GRPC_PORT), port("metrics", RUNTIME_HEALTH_PORT)]))),
+        ("ports", Some([port("grpc", GRPC_PORT), port("metrics", RUNTIME_HEALTH_PORT)].into())),
         ("env", Some(environment::runtime(inputs, facades).into())),
         ("envFrom", env_from(inputs)),
         ("volumeMounts", non_empty(&volumes.runtime)),

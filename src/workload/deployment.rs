@@ -1,6 +1,6 @@
 //! The Deployment of one side: stable or candidate.
 
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::json::object;
 use super::pod::{pod_labels, render_template, selector_labels};
@@ -26,9 +26,9 @@ pub(super) fn render_deployment(inputs: &Inputs<'_>) -> Result<Object, RenderErr
         ("replicas", Some(inputs.replicas.into())),
         ("progressDeadlineSeconds", inputs.progress_deadline_seconds.map(Value::from)),
         ("minReadySeconds", inputs.min_ready_seconds.map(Value::from)),
-        ("selector", Some(json!({"matchLabels": selector_labels(agent.name(), inputs.side)}))),
         ("template", Some(render_template(inputs, labels)?)),
     ]);
     deployment.set(&["spec"], spec);
+    deployment.set(&["spec", "selector", "matchLabels"], selector_labels(agent.name(), inputs.side));
     Ok(deployment)
 }

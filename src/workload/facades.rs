@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::json::{list, text};
+use super::json::{list, non_null, text};
 use crate::object::Object;
 
 /// Default port of the primary facade.
@@ -128,5 +128,5 @@ fn type_of(facade: &Value) -> &str {
 }
 
 fn port(facade: &Value, pointer: &str) -> Option<u16> {
-    facade.pointer(pointer)?.as_u64().and_then(|port| u16::try_from(port).ok()).filter(|port| *port > 0)
+    non_null(facade, pointer)?.as_u64().and_then(|port| u16::try_from(port).ok()).filter(|port| *port > 0)
 }

@@ -21,5 +21,7 @@ pub(super) fn map<'a>(value: &'a Value, pointer: &str) -> Option<&'a Map<String,
 
 /// An object of the entries that have a value.
 pub(super) fn object<const N: usize>(entries: [(&str, Option<Value>); N]) -> Value {
-    entries.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value?))).collect::<Map<_, _>>().into()
+    let mut object = Map::new();
+    object.extend(entries.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value?))));
+    object.into()
 }

@@ -21,7 +21,9 @@ pub(super) fn render_service(agent: &Object, waypoint: Option<&str>) -> Result<O
         labels.insert("istio.io/use-waypoint".into(), waypoint.into());
     }
     let mut service = owned(agent, Kind::SERVICE, agent.name().to_owned(), labels)?;
-    service.set(&["spec"], json!({"type": "ClusterIP", "selector": selector, "ports": ports(&facades)}));
+    service.set(&["spec", "type"], "ClusterIP");
+    service.set(&["spec", "selector"], selector);
+    service.set(&["spec", "ports"], ports(&facades));
     Ok(service)
 }
 

@@ -9,7 +9,7 @@ use jiff::Timestamp;
 use serde_json::{Map, Value, json};
 
 use crate::api::{ConditionType, FieldError, Reason};
-use crate::object::{Object, ObjectKey};
+use crate::object::Object;
 use crate::rollout::context::{AgentContext, Deployment};
 use crate::rollout::report::RolloutReport;
 use crate::rollout::state::{ActiveRollout, Phase, StepProgress};
@@ -127,7 +127,7 @@ fn finish(agent: &Object, mut status: Map<String, Value>, conditions: &[Conditio
     status.insert("observedGeneration".into(), agent.generation().into());
     let conditions: Vec<Value> = conditions.iter().map(|condition| condition.to_value(agent, now)).collect();
     status.insert("conditions".into(), conditions.into());
-    let mut object = Object::bare(&ObjectKey::new(agent.key().kind, agent.namespace(), agent.name()));
+    let mut object = Object::bare(&agent.key());
     object.fields_mut().insert("status".into(), Value::Object(status));
     object
 }
