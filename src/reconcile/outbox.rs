@@ -64,7 +64,8 @@ impl Outbox {
                 QueueState::Pushing(_) => return false,
                 QueueState::Void { at, why } if is_same && tip == at => {
                     queued.state = QueueState::Blocked { at: at.clone(), why: why.clone() };
-                    return false;
+                    // That pass pushes nothing. It queues the agent, so that its status says why.
+                    return true;
                 }
                 QueueState::Pending(_) | QueueState::Blocked { .. } if is_same => {
                     return std::mem::replace(&mut queued.made_at, tip.clone()) != *tip;

@@ -101,6 +101,7 @@ impl PublishPass<'_> {
             let (commits, decisions) = self.make_commits(&loaded, batch).await?;
             let [first, others @ ..] = &decisions[..] else {
                 tried.extend(agents);
+                self.wake_agents();
                 continue;
             };
             match self.push(&guard, &loaded, commits, &decisions).await? {
