@@ -65,6 +65,13 @@ impl Controller {
         for apply in &plan.applies {
             live = self.apply_manifest(leading, source, loaded, apply).await?;
         }
+        if !plan.applies.is_empty() && live.is_some() {
+            // A map that has lost its last field needs a second apply. The engine must not see the
+            // agent without this map.
+            for apply in &self.plan_one(source, loaded, Arc::clone(manifest), live.as_slice(), &[]).applies {
+                live = self.apply_manifest(leading, source, loaded, apply).await?;
+            }
+        }
         let is_applied = plan.refused.is_empty() && plan.undecided.is_empty() && plan.terminating.is_empty();
         let Some(applied) = live.filter(|_| is_applied) else { return Ok(None) };
         let synced = self.remove_additions(leading, source, loaded, manifest, applied).await?;
