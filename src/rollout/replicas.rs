@@ -35,9 +35,19 @@ pub(crate) struct DeploymentTargets {
 pub(crate) fn targets(agent: &AgentContext<'_>, rollout: Option<&ActiveRollout>) -> DeploymentTargets {
     let targets = match rollout {
         Some(rollout) => targets_of_rollout(agent, rollout),
-        None => back_to_stable(agent),
+        None => targets_without_rollout(agent),
     };
     routes::keep_routed_pods(agent, rollout, targets)
+}
+
+/// Stable gets another version only from a spec that is known to be the one in git.
+fn targets_without_rollout(agent: &AgentContext<'_>) -> DeploymentTargets {
+    let mut targets = back_to_stable(agent);
+    let running = agent.stable_deployment.as_ref().and_then(|stable| stable.digest.as_ref());
+    if !agent.is_synced() && running.is_some_and(|running| *running != agent.stable.digest) {
+        targets.stable = DeploymentTarget::Scale { replicas: agent.total_replicas() };
+    }
+    targets
 }
 
 fn targets_of_rollout(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> DeploymentTargets {

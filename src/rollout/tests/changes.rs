@@ -130,6 +130,22 @@ fn a_decision_is_about_the_live_candidate_and_not_about_a_refused_one_in_git() {
 }
 
 #[test]
+fn stable_keeps_its_version_while_the_live_spec_is_not_the_one_in_git() {
+    let mut bench = paused();
+    bench.push(|spec| spec["rollout"]["candidate"] = serde_json::Value::Null);
+    bench.run();
+    bench.push(|spec| spec["promptPackRef"]["version"] = "2.0.0".into());
+    let AgentOrigin::Git(git) = &mut bench.world.origin else { panic!("not from git") };
+    let synced = git.synced.take();
+    bench.run();
+    assert_eq!(bench.status("/activeVersion"), "1.0.0");
+    let AgentOrigin::Git(git) = &mut bench.world.origin else { panic!("not from git") };
+    git.synced = synced;
+    bench.run();
+    assert_eq!(bench.status("/activeVersion"), "2.0.0");
+}
+
+#[test]
 fn a_refused_manifest_is_in_the_message_until_it_is_applied() {
     let mut bench = paused();
     let git = |bench: &mut Bench, synced, manifest_status| {
