@@ -22,6 +22,9 @@ pub const MANAGED_BY_LABEL: (&str, &str) = ("app.kubernetes.io/managed-by", "omn
 /// Label on the pods of an agent: its name.
 pub const AGENT_LABEL: &str = "app.kubernetes.io/instance";
 
+/// Annotation on an AgentRuntime: the runtime answers without a model, for tests.
+pub const MOCK_PROVIDER_ANNOTATION: &str = "omnia.altairalabs.ai/mock-provider";
+
 /// Label on objects from git: the name of their source.
 pub const SOURCE_LABEL: &str = "serin.dev/source";
 /// Label and value on the ConfigMap with the state of the sources.

@@ -1,7 +1,7 @@
 //! Compares manifests with live objects: what to apply, what to prune, and which source an object
 //! belongs to. All functions are pure.
 
-mod additions;
+mod protected_fields;
 mod difference;
 mod large_prune;
 mod managed_fields;
@@ -15,11 +15,11 @@ mod ownership_tests;
 #[cfg(test)]
 mod plan_tests;
 
-pub use additions::remove_additions;
 pub use difference::{Difference, add_hash, difference};
 pub use large_prune::{CONFIRM_PRUNE, stop_large_prune};
 pub use managed_fields::{owned_fields, take_ownership};
 pub use ownership::{ObjectOwner, SourceView, SourceViews, tracked_by, tracking_id};
 pub use packs_in_use::{PackEdit, PackInUse, PacksInUse, is_same_version, publish_command, refuse_pack_edits};
 pub use plan::{Prune, SkippedObject, SyncPlan, is_of_source, plan_sync};
+pub use protected_fields::remove_additions;
 pub use rollout_fields::RolloutFields;

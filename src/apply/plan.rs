@@ -17,6 +17,7 @@ use crate::apply::difference::{Difference, add_hash, difference};
 use crate::apply::managed_fields::remove_emptied_maps;
 use crate::apply::ownership::{ObjectOwner, SourceViews, tracked_by, tracking_id};
 use crate::apply::packs_in_use::PackEdit;
+use crate::apply::protected_fields::has_changed_values;
 use crate::apply::rollout_fields::RolloutFields;
 use crate::ids::{SourceName, Uid};
 use crate::manifest::Desired;
@@ -164,7 +165,9 @@ pub fn plan_sync<'a>(
             continue;
         }
         let object = as_applied(object, live, rollouts, key, source);
-        if difference(&object, live, FieldManager::Sync) == Difference::None {
+        if difference(&object, live, FieldManager::Sync) == Difference::None
+            && live.is_some_and(|live| !has_changed_values(live, &object))
+        {
             plan.unchanged += 1;
             continue;
         }

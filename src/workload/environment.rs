@@ -8,6 +8,7 @@ use super::clients::{A2aAddress, A2aClient, a2a_clients};
 use super::json::{list, non_null, text};
 use super::volumes::{PACK_CACHE_MOUNT, PACK_MOUNT, SESSION_TOKEN_MOUNT, TOOLS_FILE, TOOLS_MOUNT};
 use super::{AgentSide, Facades, Inputs};
+use crate::api::names::MOCK_PROVIDER_ANNOTATION;
 
 /// Port of the facade's probes and metrics.
 pub(super) const FACADE_HEALTH_PORT: u16 = 8081;
@@ -18,9 +19,6 @@ pub(super) const RUNTIME_HEALTH_PORT: u16 = 9001;
 
 /// Labels sessions and metrics.
 const VARIANT: &str = "OMNIA_VARIANT";
-
-/// Annotation on an AgentRuntime: the runtime answers without a model, for tests.
-const MOCK_PROVIDER_ANNOTATION: &str = "omnia.altairalabs.ai/mock-provider";
 
 /// The variables of the facade container.
 pub(super) fn facade(inputs: &Inputs<'_>, facades: &Facades<'_>) -> Vec<Value> {

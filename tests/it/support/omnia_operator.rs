@@ -12,8 +12,8 @@ use super::POLL_INTERVAL;
 use super::site::Site;
 
 const AGENTS: &str = "/apis/omnia.altairalabs.ai/v1alpha1";
-const POLICIES: &str = "/apis/admissionregistration.k8s.io/v1/validatingadmissionpolicies";
-const BINDINGS: &str = "/apis/admissionregistration.k8s.io/v1/validatingadmissionpolicybindings";
+pub(crate) const POLICIES: &str = "/apis/admissionregistration.k8s.io/v1/validatingadmissionpolicies";
+pub(crate) const BINDINGS: &str = "/apis/admissionregistration.k8s.io/v1/validatingadmissionpolicybindings";
 
 /// A running operator for one namespace. Dropping it stops it.
 pub(crate) struct OmniaOperator(JoinHandle<()>);
