@@ -51,6 +51,8 @@ pub(super) struct AgentInvariants {
 struct SeenRollout {
     /// The digest of the candidate. Empty: Serin does not know the rollout any more.
     candidate: String,
+    /// The digest of the version that the candidate replaces.
+    stable: String,
     has_done_all_steps: bool,
     /// Whether Serin has fetched its promotion. Until then, people can remove it unseen.
     was_promoting: bool,
@@ -193,7 +195,7 @@ impl AgentInvariants {
         let state = state(cluster, &self.agent);
         let had_version = |version: &str| had_version(repository, people, live.name(), version);
         self.check_version(&live, &state, in_git, &had_version)?;
-        self.check_rollout(&state, repository, people)?;
+        self.check_rollout(&live, &state, repository, people)?;
         self.check_pods(cluster, &state)?;
         self.check_routes(cluster, &state)
     }
@@ -304,6 +306,7 @@ impl AgentInvariants {
     /// start again until a person changes it.
     fn check_rollout(
         &mut self,
+        live: &Object,
         state: &RolloutState,
         repository: &SimulatedRepository,
         people: &People,
@@ -313,8 +316,13 @@ impl AgentInvariants {
             if !self.rollouts.contains_key(rollout.id.as_str()) {
                 let undone =
                     people.undone_promotions.iter().filter(|(_, changes)| **changes == people.candidate_changes);
+                // If a force push brings back an edit that is not proven, stable keeps its version.
+                // The candidate then has a new rollout against that version.
+                let has_returned =
+                    |undone: &&SeenRollout| !rolls_out_edits(live) || undone.stable == rollout.stable.as_str();
                 if undone
                     .filter_map(|(id, _)| self.rollouts.get(id))
+                    .filter(has_returned)
                     .any(|undone| undone.was_promoting && undone.candidate == digest)
                 {
                     return Err(format!("the promotion of {title} was undone, and it started again as {}", rollout.id));
@@ -332,6 +340,7 @@ impl AgentInvariants {
             }
             let seen = self.rollouts.entry(rollout.id.to_string()).or_default();
             digest.clone_into(&mut seen.candidate);
+            rollout.stable.as_str().clone_into(&mut seen.stable);
             seen.has_done_all_steps |= matches!(rollout.phase, Phase::AwaitingPromotion { .. });
             seen.was_promoting |= matches!(rollout.phase, Phase::Promoting);
         }

@@ -1,5 +1,6 @@
 //! What must be true when nothing happens any more.
 
+use serde_json::Value;
 use serin::api::{AgentRuntime, Pause, RollbackMode, Step};
 use serin::cluster::simulated::SimulatedCluster;
 use serin::object::{Kind, Object, ObjectKey};
@@ -47,6 +48,10 @@ pub(super) fn check(simulation: &Simulation) -> Result<(), String> {
         if of(&wanted) != of(&live) {
             return Err(format!("git says {field} {:?}, the cluster has {:?}", of(&wanted), of(&live)));
         }
+    }
+    let conditions = live.at("/status/conditions").and_then(Value::as_array).into_iter().flatten();
+    if let Some(synced) = conditions.filter(|it| it["type"] == "Synced").find(|it| it["reason"] != "NotPromoted") {
+        return Err(format!("the manifest is not applied: {synced}"));
     }
     if published_state(repository, &key) != recorded.without_cluster() {
         return Err("the status branch does not have the state for a new cluster".into());

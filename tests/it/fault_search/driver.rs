@@ -178,38 +178,46 @@ impl Driver {
             }));
         }
         let busy = [1, 3, 8][pick(&mut self.random, 3)];
-        self.log(format!("faults in {percent} % of calls, reads lag {lag} writes, people act {busy} % of the time"));
+        self.log(format!("faults in {percent} % of writes, reads lag {lag} writes, people act {busy} % of the time"));
         let turns = 50 + self.random.below(250);
         // Some teams push again before a rollout has ended.
-        let push_interval = [10, 20, 40, 80][pick(&mut self.random, 4)];
+        let push_interval = [2, 3, 5, 10, 30, 80][pick(&mut self.random, 6)];
+        let publish_interval = [20, 40, 80][pick(&mut self.random, 3)];
+        // A slow Serin meets many changes at once. A fast one gets to the last steps in spite of faults.
+        let speed = [1, 4, 8, 16][pick(&mut self.random, 4)];
         for turn in 0..turns {
             if self.error.is_some() {
                 return;
             }
             if turn % push_interval == 0 {
                 let what = self.people.add_candidate(&mut self.random, &self.simulation.repository, &mut self.desired);
-                self.log(format!("person: {what}"));
+                self.after_push(&what);
             }
-            if self.desired.has_trigger && turn % push_interval == push_interval / 2 {
+            if self.desired.has_trigger && turn % publish_interval == publish_interval / 2 {
                 let what = self.people.publish(&self.simulation.repository);
-                self.log(format!("person: {what}"));
+                self.after_push(&what);
             }
             match self.random.below(100) {
                 roll if roll < busy => self.person_acts(),
                 8..10 => self.pods_fail(),
                 10..12 => self.pods_recover(&candidate_deployment(self.desired.name)),
-                12..13 if self.random.is_in_percent(50) => self.lose_cluster(),
+                12..13 if self.random.is_in_percent(25) => self.lose_cluster(),
                 12..13 => self.someone_edits(),
                 13..14 => self.restart("killed"),
                 14..15 => self.clock_jumps(),
-                15..17 => self.repository_goes(),
+                15 => self.repository_fails(),
+                35..42 => self.repository_recovers(),
                 17 => self.simulation.resync(),
                 18 => self.autoscaler_acts(),
+                42..50 if self.people.has_frozen => {
+                    self.people.set_freeze(false);
+                    self.after_push("freeze: false");
+                }
                 19..35 => {
                     let seconds = [1, 2, 5, 10, 30, 60, 120][pick(&mut self.random, 7)];
                     self.pass_time(SignedDuration::from_secs(seconds));
                 }
-                _ => self.run_one(),
+                _ => self.run_some(speed),
             }
             self.after_turn();
         }
@@ -228,10 +236,11 @@ impl Driver {
             faults.crash = false;
         }
         self.simulation.cluster.clear_faults();
-        self.simulation.repository.set_reachable(true);
-        self.simulation.repository.refuse_pushes(None);
+        self.repository_recovers();
         NAMES.iter().for_each(|name| self.pods_recover(&stable_deployment(name)));
         self.pods_recover(&candidate_deployment(self.desired.name));
+        // One resync makes up for lost notifications. More would hide a reconcile that Serin misses.
+        self.simulation.resync_interval = LONGEST_RECOVERY.unsigned_abs();
         self.simulation.resync();
         self.come_to_rest();
     }
@@ -311,8 +320,8 @@ impl Driver {
         at_rest::check(&self.simulation).err()
     }
 
-    fn writes(&self) -> (usize, usize) {
-        (self.simulation.cluster.write_log().len(), self.simulation.repository.log(&self.simulation.branch).len())
+    fn writes(&self) -> (usize, Option<CommitSha>) {
+        (self.simulation.cluster.write_log().len(), self.simulation.repository.tip(&self.simulation.branch))
     }
 
     fn person_acts(&mut self) {
@@ -327,8 +336,12 @@ impl Driver {
         };
         let act = || self.people.act(&mut self.random, &self.simulation.repository, &mut self.desired);
         let what = what.unwrap_or_else(act);
+        self.after_push(&what);
+    }
+
+    fn after_push(&mut self, what: &str) {
         self.log(format!("person: {what}"));
-        if self.random.is_in_percent(50) {
+        if self.random.is_in_percent(80) {
             // The webhook of the git host. Without it, the next fetch finds all commits since the last.
             self.simulation.fetch();
         }
@@ -383,16 +396,20 @@ impl Driver {
         self.log(format!("the clock jumps by {seconds} s"));
     }
 
-    fn repository_goes(&mut self) {
-        match self.random.below(4) {
-            0 => self.simulation.repository.set_reachable(false),
-            1 => self.simulation.repository.refuse_pushes(Some("the branch is protected")),
-            _ => {
-                self.simulation.repository.set_reachable(true);
-                self.simulation.repository.refuse_pushes(None);
-            }
+    fn repository_fails(&mut self) {
+        if self.random.is_in_percent(50) {
+            self.simulation.repository.set_reachable(false);
+            self.log("the git server is unreachable");
+        } else {
+            self.simulation.repository.refuse_pushes(Some("the branch is protected"));
+            self.log("the git server refuses pushes");
         }
-        self.log("the git server comes or goes");
+    }
+
+    fn repository_recovers(&mut self) {
+        self.simulation.repository.set_reachable(true);
+        self.simulation.repository.refuse_pushes(None);
+        self.log("the git server works");
     }
 
     fn pass_time(&mut self, by: SignedDuration) {
@@ -422,9 +439,14 @@ impl Driver {
         self.error = Some("more than 400 reconciles at one time".into());
     }
 
-    fn run_one(&mut self) {
-        if !self.run_key() {
-            self.pass_time(SignedDuration::from_secs(1));
+    /// Runs up to `count` reconciles. If there are fewer, waits for the next event.
+    fn run_some(&mut self, count: u64) {
+        for _ in 0..count {
+            if !self.run_key() {
+                self.simulation.advance_to_next_event(self.simulation.clock.now() + SignedDuration::from_mins(1));
+                return self.invariants.observe(&self.simulation.cluster);
+            }
+            self.after_turn();
         }
     }
 

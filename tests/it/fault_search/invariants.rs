@@ -8,8 +8,7 @@ use std::sync::Arc;
 use serde_json::Value;
 use serin::cluster::simulated::SimulatedCluster;
 use serin::git::simulated::{LoggedCommit, SimulatedRepository};
-use serin::ids::{AgentKey, BranchName, CommitSha, TreePath};
-use serin::manifest::{Rules, Schemas, assemble, load_file};
+use serin::ids::{AgentKey, BranchName, CommitSha};
 use serin::object::{Kind, Object, ObjectKey};
 use serin::report::AgentStatus;
 use serin::rollout::RolloutState;
@@ -264,22 +263,16 @@ type Manifest = Option<Arc<Object>>;
 /// The manifest of the agent at a commit.
 pub(super) fn manifest(repository: &SimulatedRepository, commit: &CommitSha) -> Manifest {
     thread_local! {
-        static SCHEMAS: Schemas = Schemas::embedded();
         /// The last results. The invariants read the same manifests again and again.
         static LOADED: RefCell<HashMap<Arc<[u8]>, Manifest>> = RefCell::default();
     }
     let files = repository.files(commit);
-    let (path, bytes) = manifest_file(&files)?;
+    let (_, bytes) = manifest_file(&files)?;
     LOADED.with_borrow_mut(|loaded| {
         if loaded.len() > 1000 {
             loaded.clear();
         }
-        let load = || {
-            let file = SCHEMAS.with(|schemas| load_file(&TreePath::new(path), bytes, &Rules::default(), schemas));
-            let desired = assemble([file]);
-            let found = NAMES.into_iter().find_map(|name| desired.objects.get(&ObjectKey::agent(&agent(name))));
-            found.map(|located| located.object())
-        };
+        let load = || Object::from_value(serde_saphyr::from_slice(bytes).ok()?).ok().map(Arc::new);
         loaded.entry(Arc::clone(bytes)).or_insert_with(load).clone()
     })
 }

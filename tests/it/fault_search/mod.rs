@@ -1,8 +1,8 @@
 //! The fault search: whole rollouts in a simulation, with random faults, and invariants that are
 //! checked after each reconcile. One seed makes one reproducible run.
 //!
-//! * `SEEDS=100000 cargo test --release --test it fault_search` runs more seeds.
-//! * `FIRST=100000` starts at this seed.
+//! * `SEEDS=70000 cargo test --release --test it fault_search` runs a million rollouts.
+//! * `FIRST=70000` starts at this seed.
 //! * `SEED=17` runs one seed and prints its trace.
 
 mod agent_invariants;
@@ -18,8 +18,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use driver::Driver;
 
-/// How many seeds run by default. Each has about three rollouts.
-const SEEDS: u64 = 60;
+/// How many seeds run by default. Each has about 15 rollouts.
+const SEEDS: u64 = 40;
 
 #[test]
 fn no_fault_breaks_an_invariant() {
@@ -60,8 +60,9 @@ fn no_fault_breaks_an_invariant() {
     println!("{seeds} seeds from {first}: {totals:?}");
     // Without rollouts and crashes, the invariants would always hold.
     assert!(
-        totals.promoted > seeds / 20
-            && totals.rolled_back > seeds / 20
+        totals.started > seeds * 5
+            && totals.promoted > seeds / 4
+            && totals.rolled_back > seeds / 4
             && totals.triggered > seeds / 20
             && totals.crashes > seeds / 2
             && totals.lost_clusters > seeds / 5,

@@ -44,6 +44,8 @@ pub(super) struct People {
     pub(super) undone_promotions: BTreeMap<String, u64>,
     /// How often they changed the candidate. A rejected candidate may start again after a change.
     pub(super) candidate_changes: u64,
+    /// The last argument of [`Self::set_freeze`]. A revert may have undone that commit.
+    pub(super) has_frozen: bool,
     /// How often they had changed it by each of their commits.
     changes_by_commit: BTreeMap<CommitSha, u64>,
 }
@@ -58,6 +60,7 @@ impl People {
             removed: Vec::new(),
             undone_promotions: BTreeMap::new(),
             candidate_changes: 0,
+            has_frozen: false,
             changes_by_commit: BTreeMap::new(),
         };
         let mut files: BTreeMap<TreePath, Option<Vec<u8>>> =
@@ -135,6 +138,7 @@ impl People {
 
     /// Freezes all rollouts, or ends the freeze.
     pub(super) fn set_freeze(&mut self, is_frozen: bool) {
+        self.has_frozen = is_frozen;
         let text = is_frozen.then(|| b"reason: a holiday\n".to_vec());
         let message = if is_frozen { "begin a freeze" } else { "end the freeze" };
         self.commit(BTreeMap::from([(TreePath::new(FREEZE_FILE), text)]), message);
