@@ -27,7 +27,7 @@
 //!    rollout is written first. An error ends the plan, and the next evaluation starts anew.
 //! 5. [`decision`] turns a promotion or a rollback into an edit of the manifest, and [`reconcile`]
 //!    pushes it as a commit. That commit is fetched like any other, and only then changes the
-//!    cluster.
+//!    live spec.
 //!
 //! # Glossary
 //!
@@ -36,7 +36,7 @@
 //! | agent | an AgentRuntime, and the objects that it runs as |
 //! | stable, candidate | the two versions of an agent: the one in `spec`, and the one in `spec.rollout.candidate` |
 //! | step, phase | a step is an entry of `spec.rollout.steps`; a phase says where a rollout stands, such as `Promoting` |
-//! | promotion, rollback | the two ends of a rollout. A promotion is a commit that gives stable the candidate's version, and the change of the pods that follows |
+//! | promotion, rollback | the two ends of a rollout. A promotion is a commit that gives stable the candidate's version, and the change of the pods that follows. An edit of the spec is already in git, and needs no commit |
 //! | rejected | a candidate that failed, or whose promotion was reverted. It starts again only after a person changes it, or removes it and adds it again |
 //! | settled | a candidate that equals the spec, or did before the spec changed. Serin removes it with a commit |
 //! | proven | versions that stable ran with all its pods, or that passed a rollout. An edit of the spec to others can be a rollout |
@@ -87,6 +87,8 @@
 //! | How is an edit of the spec rolled out and reverted? | `rollout/on_edit.rs` |
 //! | Where does Serin continue after a crash? | `rollout/state.rs`: the state in the status of the AgentRollout |
 //! | What protects a live agent if its manifest has a typo? | `manifest/assemble.rs` |
+//! | When does an analysis pass? | `rollout/steps/analysis.rs` |
+//! | How does Istio split the traffic? | `rollout/routing/mesh.rs` and `rollout/routes.rs` |
 //! | What does a new kind of step need? | `rollout/steps/mod.rs` |
 //! | How do an autoscaler and a rollout share the pods? | `rollout/scaling.rs` |
 //! | What does a new way to deliver weight need? | `rollout/routing/mod.rs` |
@@ -99,7 +101,7 @@
 //! | Whose commits are applied? | `git/signature.rs` and `git/remote.rs` |
 //! | What notices a change made with `kubectl edit`? | `reconcile/wake.rs`. Then `rollout/workloads.rs` restores the objects of an agent, and `reconcile/apply_manifest.rs` those in git |
 //! | Who wins if two sources contain the same object? | `apply/ownership.rs` |
-//! | Who may move a rollout forward? | `rollout/state.rs`, and `is_synced` in `rollout/context.rs` |
+//! | Who may move a rollout forward? | `rollout/state.rs`, `apply/protected_fields.rs`, and `is_synced` in `rollout/context.rs` |
 //! | Where do the messages of `serin status` come from? | `rollout/waiting.rs` and `rollout/report.rs` |
 //! | How does `serin status` know that a push is not applied? | `reconcile/source/status.rs` |
 //! | What happens if somebody pushes at the same time as Serin? | `reconcile/publish_decisions.rs` |
@@ -114,7 +116,8 @@
 //! * **Git first:** the live spec of an agent in git changes only after a commit. A rollback moves
 //!   the traffic at once and is committed afterwards.
 //! * **The state of a rollout has one home**, the status of its AgentRollout. Everything else in
-//!   memory or in a status is derived, and can be lost.
+//!   memory or in a status is derived. If the state is lost, the rollout starts again, and the
+//!   status branch supplies the proven and rejected versions (`reconcile/remembered_state.rs`).
 //! * **Traffic only reaches available pods**, and a version loses pods only after its traffic.
 //! * **Each write is safe to repeat.** When nothing changes, Serin writes nothing.
 //! * **One Serin writes.** The others wait for its Lease, and each write checks that the Lease is

@@ -153,7 +153,7 @@ fn revert(directory: &DemoDirectory, screen: &mut Screen<'_>) -> Result<(), Fail
 
 fn analyze(directory: &DemoDirectory, screen: &mut Screen<'_>) -> Result<(), Failure> {
     screen.title("4. Push a candidate whose answers are worse: its analysis fails")?;
-    print("  The pods of 1.2.0 are healthy, but its answers get a score of 0.62. A new step requires 0.8:\n")?;
+    print("  The pods of 1.2.0 are healthy, but its answers get a score of about 0.6. A new step requires 0.8:\n")?;
     let manifest = directory.read("clone/agent.yaml")?;
     directory.write("clone/agent.yaml", &add_analysis(&manifest))?;
     push_candidate(directory, screen, "1.2.0")?;
