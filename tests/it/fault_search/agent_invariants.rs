@@ -51,8 +51,8 @@ pub(super) struct AgentInvariants {
 struct SeenRollout {
     /// The digest of the candidate. Empty: Serin does not know the rollout any more.
     candidate: String,
-    /// The digest of the version that the candidate replaces.
-    stable: String,
+    /// The pack versions in the spec and in the candidate when it started.
+    versions: [Option<String>; 2],
     has_done_all_steps: bool,
     /// Whether Serin has fetched its promotion. Until then, people can remove it unseen.
     was_promoting: bool,
@@ -311,6 +311,14 @@ impl AgentInvariants {
         repository: &SimulatedRepository,
         people: &People,
     ) -> Result<(), String> {
+        let versions = ["/spec/promptPackRef/version", "/spec/rollout/candidate/promptPackRef/version"]
+            .map(|pointer| live.text(pointer).map(str::to_owned));
+        for seen in self.rollouts.values_mut() {
+            // People return to the old version without a revert. If the candidate appears again
+            // later, they have added it.
+            let [old, promoted] = &seen.versions;
+            seen.was_promoting &= !versions.contains(old) || versions[1] == *promoted;
+        }
         if let Some(rollout) = &state.active {
             let (title, digest) = (&rollout.candidate.title, rollout.candidate.digest.as_str());
             if !self.rollouts.contains_key(rollout.id.as_str()) {
@@ -318,8 +326,7 @@ impl AgentInvariants {
                     people.undone_promotions.iter().filter(|(_, changes)| **changes == people.candidate_changes);
                 // If a force push brings back an edit that is not proven, stable keeps its version.
                 // The candidate then has a new rollout against that version.
-                let has_returned =
-                    |undone: &&SeenRollout| !rolls_out_edits(live) || undone.stable == rollout.stable.as_str();
+                let has_returned = |undone: &&SeenRollout| !rolls_out_edits(live) || undone.versions[0] == versions[0];
                 if undone
                     .filter_map(|(id, _)| self.rollouts.get(id))
                     .filter(has_returned)
@@ -338,9 +345,11 @@ impl AgentInvariants {
                     return Err(format!("{title} was rejected and started again as {}", rollout.id));
                 }
             }
-            let seen = self.rollouts.entry(rollout.id.to_string()).or_default();
+            let seen = self
+                .rollouts
+                .entry(rollout.id.to_string())
+                .or_insert(SeenRollout { versions, ..SeenRollout::default() });
             digest.clone_into(&mut seen.candidate);
-            rollout.stable.as_str().clone_into(&mut seen.stable);
             seen.has_done_all_steps |= matches!(rollout.phase, Phase::AwaitingPromotion { .. });
             seen.was_promoting |= matches!(rollout.phase, Phase::Promoting);
         }
