@@ -1,4 +1,4 @@
-//! The fields of an AgentRuntime that only git may set: they decide what runs, and how it is tested.
+//! The fields of an AgentRuntime that only git may set: they decide what runs and how to test it.
 //!
 //! Server-side apply does not protect them. It leaves the fields of other managers alone, and any
 //! client can write under the name of Serin's field manager. So Serin compares their values.

@@ -38,6 +38,11 @@ pub(crate) fn roll_back(
             removed_by: None,
         });
     }
+    if rollout.phase == Phase::Promoting && reason == RollbackReason::Superseded {
+        // The promotion is in git, so a person can still revert it.
+        let (from, candidate) = (rollout.stable.clone(), rollout.candidate.clone());
+        next.state.add_promotion(Promotion { rollout: rollout.id.clone(), from, candidate });
+    }
     let title = rollout.candidate.title.clone();
     next.facts.push(Fact::RolledBack { rollout: rollout.id.clone(), title, reason });
     rollout.phase = Phase::RollingBack { reason };

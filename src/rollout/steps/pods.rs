@@ -42,6 +42,10 @@ pub(crate) fn check(
         PodProgress::Starting | PodProgress::Available => started_at,
     };
     let has_exceeded = deployment.is_some_and(|deployment| deployment.has_exceeded_deadline);
+    if has_exceeded && *progress == PodProgress::Starting {
+        // No evaluation is scheduled after a failure, so the progress is recorded now.
+        *progress = PodProgress::Missing { available, since: requested_at };
+    }
     if has_exceeded || elapsed(since, agent.now) >= allowed {
         let (pods, deadline) = (counted(needed, "available pod"), render_duration(allowed));
         let key = ObjectKey::new(Kind::DEPLOYMENT, &agent.key.namespace, candidate_deployment(&agent.key.name));

@@ -107,6 +107,21 @@ fn only_the_automatic_mode_rolls_back_and_the_others_show_the_deadline() {
 }
 
 #[test]
+fn the_state_stays_the_same_after_kubernetes_has_reported_the_deadline() {
+    let mut bench = Bench::with_candidate(json!({"steps": [{"setWeight": 50}], "trafficRouting": {}}));
+    bench.settle();
+    bench.pods("support-canary", 2, 0);
+    let deployment = bench.world.live.iter_mut().find(|live| live.name() == "support-canary").unwrap();
+    let exceeded = json!({"type": "Progressing", "status": "False", "reason": "ProgressDeadlineExceeded"});
+    std::sync::Arc::make_mut(deployment).set(&["status", "conditions"], [exceeded]);
+    bench.settle();
+    let before = bench.state();
+    bench.advance(7_200);
+    bench.settle();
+    assert_eq!(bench.state(), before);
+}
+
+#[test]
 fn a_rejected_candidate_does_not_start_again_until_it_is_changed() {
     let mut bench = automatic("0s");
     bench.settle();
