@@ -29,6 +29,9 @@ pub(super) struct AgentInvariants {
     deletions: u32,
     stable: PodCount,
     candidate: PodCount,
+    /// For each time that somebody scaled a Deployment: the revision, and the pods that the
+    /// candidate had before.
+    before_scaling: Vec<(u64, u64)>,
     /// The candidate's share in the routes of Serin.
     weight: Option<i64>,
     recent: VecDeque<Observation>,
@@ -89,6 +92,7 @@ impl AgentInvariants {
             deletions: 0,
             stable: PodCount::default(),
             candidate: PodCount::default(),
+            before_scaling: Vec::new(),
             weight: None,
             recent: VecDeque::new(),
             was_complete: false,
@@ -170,6 +174,7 @@ impl AgentInvariants {
 
     /// Accepts the current numbers of pods, after somebody else changed them.
     pub(super) fn accept(&mut self, cluster: &SimulatedCluster) {
+        self.before_scaling.push((cluster.revision(), self.candidate.desired));
         self.stable = pod_count(self.deployment(cluster, "").as_deref());
         self.candidate = pod_count(self.deployment(cluster, "-canary").as_deref());
     }
@@ -228,7 +233,12 @@ impl AgentInvariants {
                 ));
             }
         }
+        // With a stale read, Serin scales down from the number before somebody else's change.
+        let is_scale_down = self.before_scaling.iter().any(|(revision, before)| {
+            candidate.desired < *before && cluster.revision() <= revision + MOST_LAG + WRITES_OF_A_PASS
+        });
         if candidate.desired > self.candidate.desired
+            && !is_scale_down
             && let Some(rollout) =
                 state.active.as_ref().filter(|rollout| rollout.routing == RoutingMode::ReplicaWeighted)
             && let Some(weight) = allowed_weight(rollout)
@@ -284,7 +294,8 @@ impl AgentInvariants {
             };
         }
         let is_first = !self.was_complete && !self.proven.contains(&now);
-        let is_proven_known = || self.proven.iter().any(|proven| had_version(proven));
+        // After a force push, git may get a proven version again when the new cluster has begun.
+        let is_proven_known = || self.untried.is_none() && self.proven.iter().any(|proven| had_version(proven));
         if is_first && is_proven_known() {
             return Err(format!("a new cluster begins with {now} instead of {:?}", self.proven));
         }
