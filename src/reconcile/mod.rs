@@ -25,6 +25,7 @@ pub mod daemon;
 mod fetch;
 mod last_change;
 pub mod leader;
+mod manifest_history;
 mod measurements;
 pub(crate) mod observe;
 pub(crate) mod other_clusters;

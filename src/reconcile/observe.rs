@@ -7,12 +7,12 @@ use crate::api::names;
 use crate::cluster::{ClusterError, ClusterReader};
 use crate::ids::AgentKey;
 use crate::object::{Kind, Object, ObjectKey};
-use crate::reconcile::last_change::removal_since;
+use crate::reconcile::manifest_history::removal_since;
 use crate::reconcile::reference_index::{AgentReferences, Referent};
 use crate::reconcile::refused_writes::WriteKind;
 use crate::reconcile::source::{LoadedCommit, Source};
 use crate::reconcile::{Controller, PassError};
-use crate::rollout::{AgentOrigin, ClusterManifest, GitView, ManifestStatus, RejectedCandidate, RolloutState, World};
+use crate::rollout::{AgentOrigin, ClusterManifest, GitView, ManifestStatus, RolloutState, World};
 use crate::workload::{self, AgentSide, MeshUse, WorkloadSettings};
 
 /// The field of a PromptPack with the name that all versions of the pack share.
@@ -219,25 +219,15 @@ impl Controller {
         };
         let synced = is_synced.then(|| loaded.commit.clone());
         let (mut ancestors, mut removals) = (BTreeSet::new(), BTreeMap::new());
-        if let Some(tip) = &synced {
-            for commit in state.rejected_commits() {
-                if source.repository.contains(tip, commit).await? {
-                    ancestors.insert(commit.clone());
-                }
+        for commit in state.commits() {
+            if source.repository.contains(&loaded.commit, commit).await? {
+                ancestors.insert(commit.clone());
             }
-            // A force push may have undone the removal that is known.
-            let is_removal_known = |rejected: &&RejectedCandidate| {
-                rejected.removed_by.as_ref().is_some_and(|removal| ancestors.contains(removal))
-            };
-            let others: Vec<&RejectedCandidate> = state.rejected.iter().filter(|it| !is_removal_known(it)).collect();
-            for rejected in others {
-                let since = rejected.commit.as_ref().filter(|commit| ancestors.contains(commit));
-                if let Some(since) = since
-                    && let Some(removal) = removal_since(source, agent, since, tip, state).await?
-                {
-                    ancestors.insert(removal.clone());
-                    removals.insert(rejected.rollout.clone(), removal);
-                }
+        }
+        for (rollout, since) in state.searches_for_removal(&ancestors) {
+            if let Some(removal) = removal_since(source, agent, since, loaded, state).await? {
+                ancestors.insert(removal.commit.clone());
+                removals.insert(rollout.clone(), removal);
             }
         }
         let (manifest, edit) = manifest.map(|manifest| (manifest.object, manifest.edit)).unzip();

@@ -11,8 +11,8 @@ use crate::decision::{Decision, Outcome, Planned, annotate, commit_message, plan
 use crate::git::{NewCommit, Publication, PublishOutcome, RepositoryError};
 use crate::ids::{AgentKey, BranchName, CommitSha, TreePath};
 use crate::object::{Kind, ObjectKey};
-use crate::reconcile::last_change::was_candidate;
 use crate::reconcile::leader::Leading;
+use crate::reconcile::manifest_history::was_candidate;
 use crate::reconcile::outbox::QueueState;
 use crate::reconcile::source::{FetchGuard, LoadedCommit, Source, SourceOptions};
 use crate::reconcile::{Controller, NextTasks, PassError, Task};

@@ -10,11 +10,10 @@ use serde_json::Value;
 
 use crate::api::PromptPackRef;
 use crate::api::prompt_pack::resolve_pack;
-use crate::decision::edit::find_object;
 use crate::git::RepositoryError;
-use crate::ids::{AgentKey, BlobId, CommitSha, TreePath};
-use crate::manifest::MANIFEST_EXTENSIONS;
+use crate::ids::{AgentKey, CommitSha};
 use crate::object::{Kind, Object, ObjectKey};
+use crate::reconcile::manifest_history::{earlier_file, max_bytes, read_manifest};
 use crate::reconcile::publish_status::MAX_FILE_BYTES;
 use crate::reconcile::source::{LoadedCommit, Source};
 use crate::reconcile::{Controller, PassError};
@@ -81,14 +80,13 @@ impl Controller {
             let versions = versions.remove(&file).unwrap_or_default();
             // The newest first. One at a time, because a file can be large and have many versions.
             for version in &versions {
-                let contents = repository.read(from_ref(&version.blob), max_bytes(source)).await?;
-                earlier.extend(contents.iter().flatten().filter_map(|text| find_manifest(source, &file, text, &key)));
+                earlier.extend(read_manifest(source, &key, &file, &version.blob, max_bytes(source)).await?);
                 if state.proven.iter().all(|proven| was_in_git(proven, &earlier)) {
                     return Ok(());
                 }
             }
             if let Some(parent) = versions.into_iter().next_back().and_then(|oldest| oldest.parent) {
-                let file = earlier_file(source, loaded, &parent, &key).await?;
+                let file = earlier_file(source, &key, &parent, &commit, &file).await?;
                 next = file.map(|file| (parent, file));
             }
         }
@@ -127,42 +125,6 @@ fn is_deleted(proven: &Value, namespace: &str, in_git: &[Arc<Object>], all: &[Ar
     let Some(reference) = PromptPackRef::read(&proven["promptPackRef"]) else { return true };
     let is_other_version = |pack: &Arc<Object>| pack.text("/spec/packName") == Some(&reference.name);
     in_git.iter().any(is_other_version) && resolve_pack(all, namespace, &reference).is_err()
-}
-
-/// The file that had the manifest `key` at an earlier commit, before a person moved it.
-async fn earlier_file(
-    source: &Source,
-    loaded: &LoadedCommit,
-    commit: &CommitSha,
-    key: &ObjectKey,
-) -> Result<Option<TreePath>, RepositoryError> {
-    let repository = &source.repository;
-    let files = match repository.snapshot_of(commit, &source.options.root, MANIFEST_EXTENSIONS).await {
-        Ok(snapshot) => snapshot.files,
-        Err(RepositoryError::NotFound { .. } | RepositoryError::TooLarge { .. }) => return Ok(None),
-        Err(error) => return Err(error),
-    };
-    // Another file that is still the same does not have the manifest.
-    let current = loaded.desired.objects.get(key).map(|manifest| &manifest.file);
-    let may_have_it =
-        |(path, blob): &(&TreePath, &BlobId)| Some(*path) == current || loaded.snapshot.files.get(*path) != Some(*blob);
-    for (path, blob) in files.iter().filter(may_have_it) {
-        let contents = repository.read(from_ref(blob), max_bytes(source)).await?;
-        if contents.iter().flatten().any(|text| find_manifest(source, path, text, key).is_some()) {
-            return Ok(Some(path.clone()));
-        }
-    }
-    Ok(None)
-}
-
-/// The size limit of a manifest.
-fn max_bytes(source: &Source) -> u64 {
-    u64::try_from(source.options.rules.max_file_bytes).unwrap_or(u64::MAX)
-}
-
-fn find_manifest(source: &Source, file: &TreePath, text: &[u8], key: &ObjectKey) -> Option<Object> {
-    let found = find_object(file, text, key, &source.options.rules.default_namespace).ok()?;
-    Some(found.object().clone())
 }
 
 /// The status of an agent at a commit of the status branch. `None` if it is missing or invalid.

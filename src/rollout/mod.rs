@@ -89,7 +89,9 @@ pub use state::{ActiveRollout, Phase, RejectedCandidate, RolloutState, StepPosit
 pub(crate) use transition::WATCH_RETRY;
 pub(crate) use user_objects::fields_of_rollouts;
 pub use waiting::Awaited;
-pub use world::{AgentOrigin, DecisionProgress, GitView, ManifestStatus, SigningKeysResult, World, WriteRefusal};
+pub use world::{
+    AgentOrigin, CandidateRemoval, DecisionProgress, GitView, ManifestStatus, SigningKeysResult, World, WriteRefusal,
+};
 
 /// How often the labels of a namespace are read while a rollout depends on them.
 const NAMESPACE_RETRY: SignedDuration = SignedDuration::from_mins(1);

@@ -57,18 +57,20 @@ pub(crate) fn update_rejections(agent: &AgentContext<'_>, next: &mut Transition)
         && let Some(synced) = &git.synced
     {
         next.state.rejected.retain_mut(|rejected| {
-            // It replaces one that a force push has undone.
-            if let Some(removal) = git.removals.get(&rejected.rollout) {
-                rejected.removed_by = Some(removal.clone());
+            // This replaces a removal that a force push has undone. A second revert of a promotion
+            // does not ask for another try.
+            if let Some(removal) = git.removals.get(&rejected.rollout)
+                && !(removal.is_reverted_promotion && rejected.reason == RollbackReason::PromotionReverted)
+            {
+                rejected.removed_by = Some(removal.commit.clone());
             }
             // After a force push, a commit that is no ancestor any more proves nothing.
             let removed_by = rejected.removed_by.as_ref().filter(|commit| git.ancestors.contains(*commit));
             if candidate == Some(&rejected.candidate.digest) {
                 // If an older commit did not have the candidate, a person has added it again.
                 let is_added_again = removed_by.is_some_and(|commit| commit != synced);
-                if !rejected.commit.as_ref().is_some_and(|commit| commit == synced || git.ancestors.contains(commit)) {
-                    rejected.commit = Some(synced.clone());
-                }
+                let commit = rejected.commit.take().unwrap_or_else(|| synced.clone());
+                rejected.commit = Some(agent.world.origin.on_branch(commit));
                 return !is_added_again;
             }
             if removed_by.is_none() && was_removed(agent, git, rejected) {
@@ -105,7 +107,16 @@ fn was_removed(agent: &AgentContext<'_>, git: &GitView, rejected: &RejectedCandi
     let waits = on_edit::pending_edit(agent).is_some_and(|edit| edit.title == rejected.candidate.title);
     // Git servers sometimes return an older commit, from before the candidate was added.
     let is_newer = rejected.commit.as_ref().is_none_or(|commit| git.ancestors.contains(commit));
-    is_newer && !follows_track && !waits
+    // An older commit also looks like the revert of a promotion, until the next fetch.
+    let is_promoted_again =
+        rejected.reason == RollbackReason::PromotionReverted && rejected.candidate.digest == agent.stable.digest;
+    is_newer && !follows_track && !waits && !is_promoted_again
+}
+
+/// Whether a person has reverted the promotion of a rollout before the engine saw that promotion.
+pub(crate) fn is_promotion_reverted(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> bool {
+    let AgentOrigin::Git(git) = &agent.world.origin else { return false };
+    git.removals.get(&rollout.id).is_some_and(|removal| removal.is_reverted_promotion)
 }
 
 /// A person reverted a promotion. If that puts the candidate back into the manifest, it must not

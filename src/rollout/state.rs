@@ -5,6 +5,8 @@
 //! branch remembers the part that does not depend on the cluster
 //! ([`RolloutState::without_cluster`]), such as the rejected candidates.
 
+use std::collections::BTreeSet;
+
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -230,6 +232,9 @@ pub enum Phase {
     AwaitingPromotion {
         /// When the last step was done.
         since: Timestamp,
+        /// A commit that has the candidate. Only a later commit can have promoted it.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        commit: Option<CommitSha>,
         /// The availability of the candidate's pods.
         #[serde(default, skip_serializing_if = "PodProgress::is_starting")]
         pods: PodProgress,
@@ -455,10 +460,31 @@ impl RolloutState {
         summary
     }
 
-    /// The commits that decide whether a rejected candidate may start again. The engine needs to
-    /// know which of them are ancestors of the newest commit.
-    pub fn rejected_commits(&self) -> impl Iterator<Item = &CommitSha> {
-        self.rejected.iter().flat_map(|rejected| rejected.commit.iter().chain(&rejected.removed_by))
+    /// The commits that the state refers to. The engine needs to know which of them are ancestors
+    /// of the newest commit.
+    pub fn commits(&self) -> impl Iterator<Item = &CommitSha> {
+        let rejected = self.rejected.iter().flat_map(|rejected| rejected.commit.iter().chain(&rejected.removed_by));
+        rejected.chain(self.awaited_promotion().map(|(_, commit)| commit))
+    }
+
+    /// The rollouts for which the engine needs to know whether their candidate was removed, each
+    /// with the commit after which to search. `ancestors` are those of the newest commit.
+    pub(crate) fn searches_for_removal(&self, ancestors: &BTreeSet<CommitSha>) -> Vec<(&RolloutId, &CommitSha)> {
+        self.rejected
+            .iter()
+            // A force push may have undone the removal that is known.
+            .filter(|rejected| rejected.removed_by.as_ref().is_none_or(|removal| !ancestors.contains(removal)))
+            .filter_map(|rejected| Some((&rejected.rollout, rejected.commit.as_ref()?)))
+            .chain(self.awaited_promotion())
+            .filter(|(_, since)| ancestors.contains(since))
+            .collect()
+    }
+
+    /// The rollout that awaits its promotion, and a commit from before that promotion.
+    fn awaited_promotion(&self) -> Option<(&RolloutId, &CommitSha)> {
+        let rollout = self.active.as_ref()?;
+        let Phase::AwaitingPromotion { commit, .. } = &rollout.phase else { return None };
+        Some((&rollout.id, commit.as_ref()?))
     }
 
     /// The routes of the user that split the traffic of the rollout in progress.

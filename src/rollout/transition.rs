@@ -11,7 +11,7 @@ use serde_json::Value;
 use crate::api::Step;
 use crate::api::duration::{after, elapsed};
 use crate::decision::{RollbackReason, version_fields};
-use crate::ids::Weight;
+use crate::ids::{CommitSha, Weight};
 use crate::object::ObjectKey;
 use crate::rollout::context::AgentContext;
 use crate::rollout::fact::Fact;
@@ -111,7 +111,9 @@ fn decide(agent: &AgentContext<'_>) -> Transition {
     };
     let outcome = match rollout.phase.clone() {
         Phase::Stepping(progress) => stepping(agent, &mut rollout, progress, &mut next.facts),
-        Phase::AwaitingPromotion { since, pods } => awaiting_promotion(agent, &mut rollout, since, pods),
+        Phase::AwaitingPromotion { since, commit, pods } => {
+            awaiting_promotion(agent, &mut rollout, since, commit, pods)
+        }
         Phase::Promoting => promoting(agent, &rollout),
         Phase::RollingBack { .. } => rolling_back(agent),
     };
@@ -219,12 +221,16 @@ fn awaiting_promotion(
     agent: &AgentContext<'_>,
     rollout: &mut ActiveRollout,
     since: Timestamp,
+    commit: Option<CommitSha>,
     mut pods: PodProgress,
 ) -> PhaseOutcome {
     let routing = match routing_of_candidate(agent, rollout) {
         Ok(routing) => routing,
         Err(outcome) => return outcome,
     };
+    if rejection::is_promotion_reverted(agent, rollout) {
+        return PhaseOutcome::RollBack(RollbackReason::PromotionReverted);
+    }
     // Until git answers, nothing may contradict a promotion that may be on the branch.
     let may_be_promoted = agent.may_be_promoted(rollout);
     let has_new_steps = rollout.steps != agent.steps_as_written();
@@ -247,7 +253,8 @@ fn awaiting_promotion(
     }
     let needed = agent.replicas(rollout).candidate;
     let outcome = steps::pods::check(agent, rollout, needed, since, &mut pods);
-    rollout.phase = Phase::AwaitingPromotion { since, pods };
+    let commit = commit.map(|commit| agent.world.origin.on_branch(commit));
+    rollout.phase = Phase::AwaitingPromotion { since, commit, pods };
     match outcome {
         StepOutcome::Waiting(wait) => PhaseOutcome::Stay(wait),
         StepOutcome::Done | StepOutcome::Failed(_) if !agent.world.deployments_are_current => {
@@ -341,7 +348,7 @@ pub(crate) fn at_step(agent: &AgentContext<'_>, index: usize) -> Phase {
     if index < agent.steps().len() {
         Phase::Stepping(StepProgress::start(index, agent.now, pods))
     } else {
-        Phase::AwaitingPromotion { since: agent.now, pods }
+        Phase::AwaitingPromotion { since: agent.now, commit: agent.world.origin.synced().cloned(), pods }
     }
 }
 

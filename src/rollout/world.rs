@@ -161,6 +161,16 @@ pub enum AgentOrigin {
 }
 
 impl AgentOrigin {
+    /// Returns `commit`, or the synced commit if a force push has removed `commit` from the branch.
+    pub(crate) fn on_branch(&self, commit: CommitSha) -> CommitSha {
+        match self {
+            Self::Git(GitView { synced: Some(synced), ancestors, .. }) if !ancestors.contains(&commit) => {
+                synced.clone()
+            }
+            Self::Git(_) | Self::ByHand => commit,
+        }
+    }
+
     /// The commit whose manifest equals the live spec, if the agent is in git.
     pub fn synced(&self) -> Option<&CommitSha> {
         match self {
@@ -185,11 +195,11 @@ impl AgentOrigin {
 pub struct GitView {
     /// The commit whose manifest equals the live spec. `None` if the manifest was not applied.
     pub synced: Option<CommitSha>,
-    /// The ancestors of `synced`, as far as the recorded state refers to them.
+    /// The ancestors of the newest commit, as far as the recorded state refers to them.
     pub ancestors: BTreeSet<CommitSha>,
-    /// For each rollout whose rejected candidate is in git: a commit after the rejection without
-    /// the candidate. It shows that a person removed the candidate and added it again.
-    pub removals: BTreeMap<RolloutId, CommitSha>,
+    /// The removals of candidates that the engine has not seen, by rollout: those after a
+    /// rejection, and those after the last step.
+    pub removals: BTreeMap<RolloutId, CandidateRemoval>,
     /// The manifest as the cluster gets it, without the defaults that the API server adds. The
     /// cluster has it if `synced` is set.
     pub manifest: Option<Arc<Object>>,
@@ -199,6 +209,15 @@ pub struct GitView {
     pub manifest_status: ManifestStatus,
     /// The progress of the last decision on its way to the config branch.
     pub decision: DecisionProgress,
+}
+
+/// A commit without a candidate. A later commit has added a candidate again.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CandidateRemoval {
+    /// The commit.
+    pub commit: CommitSha,
+    /// Whether the spec had the version of the candidate in this commit, and no longer has it.
+    pub is_reverted_promotion: bool,
 }
 
 /// Whether the manifest of an agent has a problem.

@@ -408,7 +408,7 @@ async fn the_crd_has_all_fields_of_a_rollout_state() {
                 }],
             },
         }),
-        json!({"phase": "AwaitingPromotion", "since": at, "pods": {"state": "Available"}}),
+        json!({"phase": "AwaitingPromotion", "since": at, "commit": "a".repeat(40), "pods": {"state": "Available"}}),
         json!({"phase": "Promoting"}),
         json!({"phase": "RollingBack", "reason": "podUnhealthy"}),
     ] {

@@ -191,3 +191,24 @@ async fn a_kill_at_every_write_of_a_rollback_repeats_nothing() {
     assert!(kills >= 10, "{kills}");
     assert_never_fewer(&pods.samples(), 2);
 }
+
+#[tokio::test]
+async fn a_promotion_that_is_reverted_while_the_daemon_is_down_is_not_repeated() {
+    let manifest = Manifest { replicas: 1, ..Manifest::new(&["100"]) };
+    let site = Site::running(&manifest).await;
+    site.clone.push_file(AGENT_FILE, &manifest.candidate("2.0.0").render(&site.namespace), "try 2.0.0");
+    site.hold_answers();
+    site.announce();
+    let promotion = site.until_decisions(1).await;
+    site.kill();
+    site.release_answers();
+    site.clone.pull();
+    site.clone.revert(&promotion);
+    site.clone.push();
+    // Like a new pod, this daemon has a new mirror without the history.
+    let _second = site.start_second();
+    let decision = site.until_decisions(2).await;
+    let subject = site.server_git(&["log", "-1", "--format=%s", &decision]);
+    assert!(subject.starts_with("roll back "), "{subject}");
+    site.until_stable("1.0.0", 1).await;
+}

@@ -98,7 +98,7 @@ pub(super) async fn outlook(
     let state = RolloutState::read(agent, recorded.map(AsRef::as_ref));
     let found = referenced_objects(cluster, &AgentReferences::of(agent, &state), agent.namespace()).await?;
     let mut ancestors = BTreeSet::new();
-    for commit in state.rejected_commits() {
+    for commit in state.commits() {
         if input.contains(commit).await {
             ancestors.insert(commit.clone());
         }

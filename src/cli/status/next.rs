@@ -30,7 +30,7 @@ pub(super) fn next_event(
     let rollout = state.active.as_ref()?;
     let (started_at, pods) = match &rollout.phase {
         Phase::Stepping(StepProgress { step_started_at, pods, .. }) => (*step_started_at, pods),
-        Phase::AwaitingPromotion { since, pods } => (*since, pods),
+        Phase::AwaitingPromotion { since, pods, .. } => (*since, pods),
         Phase::Promoting => {
             return event(None, "traffic moves to stable, and the candidate's pods are deleted");
         }

@@ -210,3 +210,30 @@ fn a_decision_is_noted_in_the_manifest_if_the_settings_ask_for_it() {
     let files = test.repository.files(&test.repository.tip(&test.branch).unwrap());
     assert!(!String::from_utf8_lossy(&files[&TreePath::new(AGENT)]).contains("last-promotion"));
 }
+
+#[test]
+fn a_promotion_that_is_reverted_before_the_next_reconcile_is_not_repeated() {
+    let mut test = AgentTest::deciding();
+    test.run(&Task::Publish(SourceName::new("main"))).unwrap();
+    assert_eq!(test.promoted(), (1, "1.0.0".to_owned()));
+    test.write(AGENT, &agent("2.0.0", STEPS));
+    test.restart();
+    test.run_for(60);
+    assert_eq!(test.promoted(), (1, "1.0.0".to_owned()));
+    assert_eq!(test.commits("roll back "), 1);
+}
+
+#[test]
+fn a_reverted_promotion_does_not_start_again_after_the_git_server_returned_an_old_commit() {
+    let mut test = AgentTest::deciding();
+    test.run_for(60);
+    test.restart();
+    test.repository.inject_faults(|_| simulated::GitFault::StaleFetch(1));
+    test.run_until_publish();
+    test.repository.inject_faults(|_| simulated::GitFault::None);
+    test.run_for(60);
+    assert_eq!(test.promoted(), (1, "2.0.0".to_owned()));
+    test.push_candidate("2.0.0", STEPS);
+    test.run_for(60);
+    assert_eq!(test.promoted(), (1, "1.0.0".to_owned()));
+}

@@ -8,6 +8,7 @@ use super::Bench;
 use crate::api::names;
 use crate::decision::{Outcome, RollbackReason};
 use crate::object::{Kind, Object, ObjectKey};
+use crate::rollout::CandidateRemoval;
 use crate::rollout::world::DecisionProgress;
 use crate::rollout::{Evaluation, Fact, Write, WriteRefusal, evaluate};
 
@@ -170,7 +171,8 @@ fn a_reverted_rollback_starts_the_candidate_again_and_a_force_push_does_not() {
         if let crate::rollout::AgentOrigin::Git(git) = &mut back.world.origin {
             git.synced = Some(commit("c6"));
             git.ancestors = ["c2", removal].map(commit).into();
-            git.removals = seen.map(|seen| (rollout.clone(), commit(seen))).into_iter().collect();
+            let removal = |seen| CandidateRemoval { commit: commit(seen), is_reverted_promotion: false };
+            git.removals = seen.map(|seen| (rollout.clone(), removal(seen))).into_iter().collect();
         }
         let evaluation = back.settle();
         assert_eq!(back.count(|fact| matches!(fact, Fact::Started { .. })), 1, "{removal}");

@@ -135,6 +135,7 @@ spec:
                     stepsDone: { type: integer, description: The number of completed steps. }
                     stepStartedAt: { type: string, format: date-time }
                     since: { type: string, format: date-time, description: When the last step was completed. }
+                    commit: { type: string, description: A commit that has the candidate. Only a later commit can have promoted it. }
                     pods:
                       description: The pods of the candidate in the current step.
                       type: object
