@@ -29,8 +29,7 @@ pub(super) struct AgentInvariants {
     deletions: u32,
     stable: PodCount,
     candidate: PodCount,
-    /// For each time that somebody scaled a Deployment: the revision, and the pods that the
-    /// candidate had before.
+    /// For each time that somebody scaled the candidate down: the revision, and the pods before.
     before_scaling: Vec<(u64, u64)>,
     /// The candidate's share in the routes of Serin.
     weight: Option<i64>,
@@ -174,9 +173,12 @@ impl AgentInvariants {
 
     /// Accepts the current numbers of pods, after somebody else changed them.
     pub(super) fn accept(&mut self, cluster: &SimulatedCluster) {
-        self.before_scaling.push((cluster.revision(), self.candidate.desired));
+        let before = self.candidate.desired;
         self.stable = pod_count(self.deployment(cluster, "").as_deref());
         self.candidate = pod_count(self.deployment(cluster, "-canary").as_deref());
+        if self.candidate.desired < before {
+            self.before_scaling.push((cluster.revision(), before));
+        }
     }
 
     /// Checks all invariants. `in_git` are the versions that were in git since the cluster exists.
@@ -294,9 +296,10 @@ impl AgentInvariants {
             };
         }
         let is_first = !self.was_complete && !self.proven.contains(&now);
-        // After a force push, git may get a proven version again when the new cluster has begun.
-        let is_proven_known = || self.untried.is_none() && self.proven.iter().any(|proven| had_version(proven));
-        if is_first && is_proven_known() {
+        let is_proven_known = || self.proven.iter().any(|proven| had_version(proven));
+        // A proven version that a force push has removed may return to git after the deployment.
+        let is_deployed = self.untried.is_some();
+        if is_first && !is_deployed && is_proven_known() {
             return Err(format!("a new cluster begins with {now} instead of {:?}", self.proven));
         }
         if is_first || state.proven.is_empty() && !is_proven_known() {
