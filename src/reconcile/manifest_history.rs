@@ -25,8 +25,8 @@ const MAX_CHANGES: usize = 20;
 const CANDIDATE: &str = "/spec/rollout/candidate";
 
 /// The last commit between `since` and `loaded` in which the agent had no candidate. `None` also if
-/// it has none in `loaded`. An edit that is rolled out counts as a candidate if the loaded manifest
-/// has no other.
+/// it has none in `loaded`. If the loaded manifest has no `spec.rollout.candidate`, an edit that is
+/// rolled out counts as a candidate.
 pub(super) async fn removal_since(
     source: &Source,
     agent: &AgentKey,
@@ -86,7 +86,7 @@ pub(super) struct ManifestHistory<'a> {
     file: Option<TreePath>,
     /// The next version is the one in this commit.
     from: Option<CommitSha>,
-    /// The child of `from`, if `file` has the manifest in that commit.
+    /// The child of `from`, if `file` has the manifest there. That commit may have moved it.
     child: Option<CommitSha>,
     /// How many changes may still be read.
     left: usize,
@@ -154,10 +154,15 @@ pub(super) async fn earlier_file(
         Err(RepositoryError::NotFound { .. } | RepositoryError::TooLarge { .. }) => return Ok(None),
         Err(error) => return Err(error),
     };
-    for (path, blob) in &earlier.files {
-        // Another file that is still the same does not have the manifest.
-        let may_have_it = path == later_file || later.files.get(path) != Some(blob);
-        if may_have_it && read_manifest(source, key, path, blob, max_bytes(source)).await?.is_some() {
+    // Another file that is still the same does not have the manifest.
+    let may_have_it =
+        |(path, blob): &(&TreePath, &BlobId)| *path == later_file || later.files.get(*path) != Some(*blob);
+    let mut files: Vec<_> = earlier.files.iter().filter(may_have_it).collect();
+    // A renamed directory can have thousands of files. A file with the same contents comes first.
+    let contents = later.files.get(later_file);
+    files.sort_by_key(|(_, blob)| Some(*blob) != contents);
+    for (path, blob) in files {
+        if read_manifest(source, key, path, blob, max_bytes(source)).await?.is_some() {
             return Ok(Some(path.clone()));
         }
     }

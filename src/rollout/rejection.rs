@@ -57,11 +57,11 @@ pub(crate) fn update_rejections(agent: &AgentContext<'_>, next: &mut Transition)
         && let Some(synced) = &git.synced
     {
         next.state.rejected.retain_mut(|rejected| {
-            // This replaces a removal that a force push has undone. A second revert of a promotion
-            // does not ask for another try.
+            // The revert of a promotion puts the candidate back, but does not ask for another try.
             if let Some(removal) = git.removals.get(&rejected.rollout)
                 && !(removal.is_reverted_promotion && rejected.reason == RollbackReason::PromotionReverted)
             {
+                // This also replaces a removal that a force push has undone.
                 rejected.removed_by = Some(removal.commit.clone());
             }
             // After a force push, a commit that is no ancestor any more proves nothing.
@@ -107,7 +107,8 @@ fn was_removed(agent: &AgentContext<'_>, git: &GitView, rejected: &RejectedCandi
     let waits = on_edit::pending_edit(agent).is_some_and(|edit| edit.title == rejected.candidate.title);
     // Git servers sometimes return an older commit, from before the candidate was added.
     let is_newer = rejected.commit.as_ref().is_none_or(|commit| git.ancestors.contains(commit));
-    // An older commit also looks like the revert of a promotion, until the next fetch.
+    // Such a commit can look like the revert of a promotion. When the promotion is back, the
+    // candidate stays rejected, so that a real revert does not start it.
     let is_promoted_again =
         rejected.reason == RollbackReason::PromotionReverted && rejected.candidate.digest == agent.stable.digest;
     is_newer && !follows_track && !waits && !is_promoted_again

@@ -161,7 +161,8 @@ pub enum AgentOrigin {
 }
 
 impl AgentOrigin {
-    /// Returns `commit`, or the synced commit if a force push has removed `commit` from the branch.
+    /// Returns `commit` if the fetched branch contains it. Otherwise, for example after a force
+    /// push, returns the synced commit.
     pub(crate) fn on_branch(&self, commit: CommitSha) -> CommitSha {
         match self {
             Self::Git(GitView { synced: Some(synced), ancestors, .. }) if !ancestors.contains(&commit) => {
