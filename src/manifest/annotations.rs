@@ -68,8 +68,7 @@ fn invalid(entry: &MapEntry) -> Option<Diagnostic> {
         return Some(error.hint("write the name of a Secret in the namespace of the template"));
     }
     if entry.key == IGNORE_ANNOTATION {
-        let rules: Vec<&str> =
-            CheckRule::ALL.into_iter().filter(|rule| rule.is_optional()).map(CheckRule::as_str).collect();
+        let rules: Vec<&str> = CheckRule::all().filter(|rule| rule.is_optional()).map(CheckRule::as_str).collect();
         let unknown = ignored(text).find(|name| !rules.contains(name))?;
         let message = format!("rule {} not found", quote(unknown));
         let hint =

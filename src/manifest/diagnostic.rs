@@ -86,10 +86,19 @@ pub enum CheckRule {
     RejectedBefore,
     /// An edit of the version is not rolled out step by step.
     SkipsSteps,
+    /// The PromptKit runtime cannot use the prompt pack.
+    InvalidPack,
+    /// The agent has no Provider.
+    NoProvider,
+    /// The facade of the agent admits no caller.
+    NoCallers,
+    /// Omnia's facade or runtime does not do what the manifest suggests.
+    RuntimeLimit,
 }
 
 impl CheckRule {
-    /// All rules.
+    /// The rules up to [`Self::SkipsSteps`]. The length is part of the type, so later rules are not
+    /// in it.
     pub const ALL: [Self; 24] = [
         Self::File,
         Self::Syntax,
@@ -116,6 +125,11 @@ impl CheckRule {
         Self::RejectedBefore,
         Self::SkipsSteps,
     ];
+
+    /// All rules.
+    pub(crate) fn all() -> impl Iterator<Item = Self> {
+        Self::ALL.into_iter().chain([Self::InvalidPack, Self::NoProvider, Self::NoCallers, Self::RuntimeLimit])
+    }
 
     /// Whether manifests that break the rule are applied all the same.
     pub fn severity(self) -> DiagnosticSeverity {
@@ -168,6 +182,12 @@ impl CheckRule {
             Self::RejectedBefore => ("rejected-before", "An earlier rollout has rejected the candidate."),
             Self::SkipsSteps => {
                 ("skips-steps", "The edit replaces all pods at once, without the steps of the rollout.")
+            }
+            Self::InvalidPack => ("invalid-pack", "The agent cannot answer with this prompt pack."),
+            Self::NoProvider => ("no-provider", "The agent has no model to ask."),
+            Self::NoCallers => ("no-callers", "The agent refuses all callers."),
+            Self::RuntimeLimit => {
+                ("runtime-limit", "Omnia's facade or runtime does not do what the manifest suggests.")
             }
         }
     }

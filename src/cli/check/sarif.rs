@@ -16,7 +16,7 @@ pub(super) const MAX_RESULTS: usize = 25_000;
 const ENCODED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/').remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
 pub(super) fn render(report: &CheckReport) -> String {
-    let rules: Vec<Value> = CheckRule::ALL.into_iter().map(rule).collect();
+    let rules: Vec<Value> = CheckRule::all().map(rule).collect();
     let results: Vec<Value> = report.findings.iter().take(MAX_RESULTS).map(result).collect();
     let log = json!({
         "$schema": "https://json.schemastore.org/sarif-2.1.0.json",
@@ -54,7 +54,7 @@ fn result(finding: &Diagnostic) -> Value {
     }
     json!({
         "ruleId": finding.rule.as_str(),
-        "ruleIndex": CheckRule::ALL.iter().position(|rule| *rule == finding.rule),
+        "ruleIndex": CheckRule::all().position(|rule| rule == finding.rule),
         "level": finding.severity.as_str(),
         "message": {"text": github::message(finding)},
         "locations": [{"physicalLocation": {
