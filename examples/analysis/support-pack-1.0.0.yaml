@@ -7,10 +7,15 @@ data:
   pack.json: |
     {
       "id": "support-pack",
+      "name": "Support",
       "version": "1.0.0",
+      "template_engine": { "version": "v1", "syntax": "{{variable}}" },
       "prompts": {
         "default": {
-          "system_template": "You answer questions about orders and refunds. Be brief, and say so when you do not know."
+          "id": "default",
+          "name": "Orders and refunds",
+          "version": "1.0.0",
+          "system_template": "You answer questions about orders and refunds. Say so when you do not know."
         }
       }
     }
