@@ -90,6 +90,9 @@
 //! | When does an analysis pass? | `rollout/steps/analysis.rs` |
 //! | How does Istio split the traffic? | `rollout/routing/mesh.rs` and `rollout/routes.rs` |
 //! | What does a new kind of step need? | `rollout/steps/mod.rs` |
+//! | What does a container of the user get? | `workload/standalone.rs` |
+//! | What if the installed CRD lacks a field of Serin? | `apply/added_fields.rs` |
+//! | Why does an upgrade of Serin replace no pod? | `rollout/earlier_template.rs` and `workload/earlier_templates.rs` |
 //! | How do an autoscaler and a rollout share the pods? | `rollout/scaling.rs` |
 //! | What does a new way to deliver weight need? | `rollout/routing/mod.rs` |
 //! | Why does a policy deny an agent? | `policy/review.rs` |

@@ -310,6 +310,7 @@ impl AgentRuntime {
         reader.check_trigger(&view);
         reader.check_volumes(spec);
         reader.check_lists(spec);
+        reader.check_standalone(spec);
         if reader.errors.is_empty() { Ok(view) } else { Err(reader.errors) }
     }
 

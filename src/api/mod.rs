@@ -13,6 +13,7 @@ pub mod istio;
 pub mod names;
 pub mod prompt_pack;
 pub mod rollout_analysis;
+pub(crate) mod standalone;
 pub mod success_condition;
 
 pub use agent_runtime::{
@@ -24,4 +25,5 @@ pub use candidate::Candidate;
 pub use condition::{ConditionType, Reason};
 pub use istio::IstioRouting;
 pub use rollout_analysis::{Metric, MetricQuery, RolloutAnalysis, WebMethod, WebQuery};
+pub(crate) use standalone::Standalone;
 pub use success_condition::SuccessCondition;

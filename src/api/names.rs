@@ -25,6 +25,11 @@ pub const AGENT_LABEL: &str = "app.kubernetes.io/instance";
 /// Annotation on an AgentRuntime: the runtime answers without a model, for tests.
 pub const MOCK_PROVIDER_ANNOTATION: &str = "omnia.altairalabs.ai/mock-provider";
 
+/// Annotation on an AgentRuntime: the file with the answers of the mock provider.
+pub(crate) const MOCK_CONFIG_ANNOTATION: &str = "omnia.altairalabs.ai/mock-config-path";
+/// Label on an AgentRuntime: its Workspace, for pods that do not get it as a variable.
+pub(crate) const WORKSPACE_LABEL: &str = "omnia.altairalabs.ai/workspace";
+
 /// Label on objects from git: the name of their source.
 pub const SOURCE_LABEL: &str = "serin.dev/source";
 /// Label and value on the ConfigMap with the state of the sources.
@@ -85,6 +90,24 @@ pub const TAKEN_OVER_ANNOTATION: &str = "serin.dev/taken-over";
 /// Annotation on Deployments whose pods keep the template of the Omnia operator: the hash of the
 /// Deployment that Serin would apply instead. When it changes, the pods are replaced.
 pub const KEPT_TEMPLATE_ANNOTATION: &str = "serin.dev/kept-template";
+
+/// Annotation on Deployments whose pods keep the template of an earlier version of Serin: the hash
+/// of the Deployment that this version would apply instead. When it changes, the pods are replaced.
+pub(crate) const PENDING_TEMPLATE_ANNOTATION: &str = "serin.dev/pending-template";
+/// Annotation on objects from git: the fields of the manifest that the installed CRD lacks, each
+/// with a hash of its value.
+pub(crate) const OMITTED_FIELDS_ANNOTATION: &str = "serin.dev/omitted-fields";
+
+/// Annotation on pods: a hash of the fields that Omnia's images read only when they start.
+pub(crate) const STARTUP_HASH_ANNOTATION: &str = "serin.dev/startup-hash";
+/// Annotation on stable pods: their provider references, which the runtime reads as a file.
+pub(crate) const PROVIDERS_ANNOTATION: &str = "serin.dev/providers";
+/// Label on the pods of standalone agents.
+pub(crate) const STANDALONE_LABEL: (&str, &str) = ("serin.dev/standalone", "true");
+/// Annotation on the pods of standalone agents: the port of their metrics.
+pub(crate) const METRICS_PORT_ANNOTATION: &str = "prometheus.io/port";
+/// Annotation on the pods of standalone agents: the path of their metrics.
+pub(crate) const METRICS_PATH_ANNOTATION: &str = "prometheus.io/path";
 
 /// Finalizer on AgentRuntimes: Serin has changed Istio objects of the user, and changes them back
 /// before the agent is deleted.

@@ -30,6 +30,17 @@ pub enum Difference {
 /// The hash leaves `spec.replicas` out, so that it stays valid when Serin changes only the
 /// number of pods.
 pub fn add_hash(object: &mut Object) {
+    let hash = hash_without_replicas(object);
+    object.set(&["metadata", "annotations", APPLIED_ANNOTATION], hash);
+}
+
+/// The hash that [`add_hash`] would add.
+pub(crate) fn hash_of(object: &Object) -> String {
+    hash_without_replicas(&mut object.clone())
+}
+
+/// Leaves the object as it was.
+fn hash_without_replicas(object: &mut Object) -> String {
     let replicas = match object.fields_mut().get_mut("spec") {
         Some(Value::Object(spec)) if spec.get("replicas").is_some_and(Value::is_number) => spec.remove("replicas"),
         _ => None,
@@ -39,7 +50,7 @@ pub fn add_hash(object: &mut Object) {
     if let Some(replicas) = replicas {
         object.set(&["spec", "replicas"], replicas);
     }
-    object.set(&["metadata", "annotations", APPLIED_ANNOTATION], short_hash(&text));
+    short_hash(&text)
 }
 
 /// What an apply of `desired`, which has its hash, by `manager` would change.

@@ -1,6 +1,7 @@
 //! Compares manifests with live objects: what to apply, what to prune, and which source an object
 //! belongs to. All functions are pure.
 
+mod added_fields;
 mod protected_fields;
 mod difference;
 mod large_prune;
@@ -15,6 +16,8 @@ mod ownership_tests;
 #[cfg(test)]
 mod plan_tests;
 
+pub(crate) use added_fields::{is_added_field, omitted_fields, with_omitted_fields, without_refused_fields};
+pub(crate) use difference::hash_of;
 pub use difference::{Difference, add_hash, difference};
 pub use large_prune::{CONFIRM_PRUNE, stop_large_prune};
 pub use managed_fields::{owned_fields, take_ownership};

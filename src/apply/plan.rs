@@ -13,6 +13,7 @@ use crate::api::names::{
     APPLIED_ANNOTATION, ON_DELETE_ANNOTATION, ON_DELETE_RELEASE, SOURCE_LABEL, TAKEN_OVER_ANNOTATION,
     TRACKING_ANNOTATION,
 };
+use crate::apply::added_fields::without_omitted_fields;
 use crate::apply::difference::{Difference, add_hash, difference};
 use crate::apply::managed_fields::remove_emptied_maps;
 use crate::apply::ownership::{ObjectOwner, SourceViews, tracked_by, tracking_id};
@@ -165,9 +166,7 @@ pub fn plan_sync<'a>(
             continue;
         }
         let object = as_applied(object, live, rollouts, key, source);
-        if difference(&object, live, FieldManager::Sync) == Difference::None
-            && live.is_some_and(|live| !has_changed_values(live, &object))
-        {
+        if live.is_some_and(|live| is_applied(&object, live)) {
             plan.unchanged += 1;
             continue;
         }
@@ -191,6 +190,13 @@ pub fn plan_sync<'a>(
     }
     plan.sort();
     plan
+}
+
+/// Whether `live` is as `desired`, as far as the installed CRD has its fields.
+fn is_applied(desired: &Object, live: &Object) -> bool {
+    let without_omitted = without_omitted_fields(desired, live);
+    let desired = without_omitted.as_ref().unwrap_or(desired);
+    difference(desired, Some(live), FieldManager::Sync) == Difference::None && !has_changed_values(live, desired)
 }
 
 /// Whether `source` applied this very object, and may delete it. A copy under another name has the

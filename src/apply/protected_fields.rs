@@ -26,6 +26,7 @@ const PROTECTED: &[&[&str]] = &[
     &["spec", "podOverrides"],
     &["spec", "extraPodAnnotations"],
     &["spec", "framework", "image"],
+    &["spec", "framework", "standalone"],
     &["spec", "framework", "version"],
     &["spec", "runtime", "extraEnv"],
     &["spec", "runtime", "volumes"],

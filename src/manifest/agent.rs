@@ -2,9 +2,9 @@
 
 use serde_json::Value;
 
-use crate::api::AgentRuntime;
 use crate::api::names::{ON_EDIT_ANNOTATION, ON_EDIT_ROLLOUT, candidate_deployment};
 use crate::api::prompt_pack::parse_version;
+use crate::api::{AgentRuntime, Standalone};
 use crate::object::Object;
 
 use super::diagnostic::{CheckRule, Diagnostic};
@@ -18,7 +18,13 @@ pub(super) fn check(object: &Object, root: &Node) -> Vec<Diagnostic> {
     found.extend(check_on_edit(object, root));
     check_facades(root, &mut found);
     check_references(object, root, &mut found);
-    if object.at("/spec/externalAuth/clientKeys").is_some_and(|keys| !keys.is_null()) {
+    if let Some(standalone) = Standalone::of(object) {
+        found.extend(standalone.unused_fields().map(|field| {
+            let message = "this field has no effect for an agent with `spec.framework.standalone`";
+            let warning = root.diagnostic(CheckRule::Suspicious, &format!("spec.{field}"), message);
+            warning.hint("remove it; the container has to do this itself")
+        }));
+    } else if object.at("/spec/externalAuth/clientKeys").is_some_and(|keys| !keys.is_null()) {
         let message = format!("the pods of this agent can read all Secrets in namespace {:?}", object.namespace());
         let warning = root.diagnostic(CheckRule::Suspicious, "spec.externalAuth.clientKeys", message);
         found.push(warning.hint("keep Secrets that the agent must not read in another namespace"));
@@ -79,6 +85,7 @@ fn check_facades(root: &Node, found: &mut Vec<Diagnostic>) {
     let mut error = |rule, field: &str, message: String| found.push(root.diagnostic(rule, field, message));
     let mode = spec.text("mode").unwrap_or("agent");
     let is_function = mode == "function";
+    let is_standalone = spec.get("framework").is_some_and(|framework| framework.is_set("standalone"));
     for key in ["inputSchema", "outputSchema", "outputFormat"] {
         let field = format!("spec.{key}");
         if !is_function && spec.get(key).is_some() {
@@ -100,8 +107,10 @@ fn check_facades(root: &Node, found: &mut Vec<Diagnostic>) {
             let message = format!("unsupported value {kind:?} with `mode: {mode}`: supported values: {supported}");
             error(CheckRule::InvalidField, &field, message);
         }
-        if *kind == "custom" && facade.text("image").is_none_or(str::is_empty) {
-            let message = "this field is required for the facade type \"custom\"".to_owned();
+        if *kind == "custom" && !is_standalone && facade.text("image").is_none_or(str::is_empty) {
+            let message =
+                "this field is required for the facade type \"custom\", unless `spec.framework.standalone` is set"
+                    .to_owned();
             error(CheckRule::MissingField, &format!("spec.facades[{i}].image"), message);
         }
     }

@@ -16,9 +16,11 @@ const METRIC: &str = "omnia_agent_connections_active";
 const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The sum for all pods. `pods` has the address of each metrics port, such as `10.0.0.7:8081`.
+/// A path may follow; the default is `/metrics`.
 pub(super) async fn count(client: &HttpClient, pods: &[String]) -> Result<MeasuredValue, String> {
     let counts = pods.iter().map(|pod| async move {
-        let url = Url::parse(&format!("http://{pod}/metrics")).map_err(|error| format!("{pod}: {error}"))?;
+        let path = if pod.contains('/') { "" } else { "/metrics" };
+        let url = Url::parse(&format!("http://{pod}{path}")).map_err(|error| format!("{pod}: {error}"))?;
         let response = client.send(&url, None, TIMEOUT, |client| client.get(url.clone())).await?;
         response.check_status()?;
         Ok::<f64, String>(open_connections(&String::from_utf8_lossy(&response.body)))

@@ -1,12 +1,15 @@
 //! Applies manifests to the cluster: those of agents, and all others.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 
-use crate::apply::{Prune, RolloutFields, SyncPlan, plan_sync, remove_additions};
+use crate::apply::{
+    Prune, RolloutFields, SyncPlan, plan_sync, remove_additions, with_omitted_fields, without_refused_fields,
+};
 use crate::cluster::{Cluster, ClusterError};
 use crate::object::{Apply, Expect, Kind, MergePatch, Object, ObjectKey, Part};
 use crate::reconcile::leader::Leading;
@@ -51,8 +54,8 @@ impl Controller {
         Ok(next)
     }
 
-    /// Applies the `manifest` of an agent, which is now `live`. Returns the applied agent. `None`:
-    /// the manifest is refused, or the agent is being deleted.
+    /// Applies the `manifest` of an agent, which is now `live`. Returns the applied agent, also with
+    /// the fields that its CRD lacks. `None`: the manifest is refused, or the agent is being deleted.
     pub(super) async fn sync_agent(
         &self,
         leading: &Leading,
@@ -79,7 +82,7 @@ impl Controller {
             // The manifest may match again without a write, after a revert in git.
             source.unapplied.set_refusal(&manifest.key(), None);
         }
-        Ok(synced)
+        Ok(synced.map(|synced| with_omitted_fields(synced, manifest)))
     }
 
     /// The plan for a single object. It never deletes the object; [`Self::sync`] does.
@@ -238,10 +241,17 @@ impl Controller {
         let verb = if apply.expect == Expect::Absent { SyncVerb::Create } else { SyncVerb::Update };
         let writer = source.options.writer(&key.namespace);
         let cluster = self.cluster.as_writer(leading, writer.as_deref())?;
-        let answer = match self.policy_denial(&*cluster, source, loaded, apply).await {
-            Ok(None) => cluster.apply(apply).await,
-            Ok(Some(why)) => Err(ClusterError::Invalid { key: key.clone(), why }),
-            Err(error) => Err(error),
+        let mut apply = Cow::Borrowed(apply);
+        let answer = loop {
+            let answer = match self.policy_denial(&*cluster, source, loaded, &apply).await {
+                Ok(None) => cluster.apply(&apply).await,
+                Ok(Some(why)) => Err(ClusterError::Invalid { key: key.clone(), why }),
+                Err(error) => Err(error),
+            };
+            match next_attempt(&apply, &answer) {
+                Some(next) => apply = Cow::Owned(next),
+                None => break answer,
+            }
         };
         if answer.is_ok() {
             source.unapplied.set_refusal(&key, None);
@@ -317,6 +327,13 @@ impl Controller {
             }
         }
     }
+}
+
+/// The write to try after this answer, if the installed CRD lacks fields that Serin can take from
+/// git.
+pub(crate) fn next_attempt(apply: &Apply, answer: &Result<Arc<Object>, ClusterError>) -> Option<Apply> {
+    let Err(ClusterError::Invalid { why, .. }) = answer else { return None };
+    without_refused_fields(apply, why)
 }
 
 /// Whether the same write may succeed soon. After other errors a person has to change something.

@@ -44,7 +44,7 @@ impl CredentialDigests {
         now: Timestamp,
     ) -> Result<BTreeMap<ObjectKey, Digest>, ClusterError> {
         let mut digests = BTreeMap::new();
-        for secret in providers.iter().filter_map(|provider| workload::credential_secret(provider)) {
+        for secret in providers.iter().filter_map(|provider| workload::secret_in_use(provider)) {
             if let Some(digest) = self.digest(&secret, cluster, now).await? {
                 digests.insert(secret, digest);
             }

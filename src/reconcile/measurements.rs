@@ -21,7 +21,7 @@ use jiff::Timestamp;
 use parking_lot::Mutex;
 
 use crate::api::MetricQuery;
-use crate::api::names::{AGENT_LABEL, TRACK_LABEL};
+use crate::api::names::{AGENT_LABEL, METRICS_PATH_ANNOTATION, METRICS_PORT_ANNOTATION, STANDALONE_LABEL, TRACK_LABEL};
 use crate::chain::Chain;
 use crate::clock::Clock;
 use crate::cluster::ClusterReader;
@@ -205,14 +205,21 @@ impl Measurements {
     }
 }
 
-/// The address of the facade's metrics. `None` if the pod is not running, or has no such port.
+/// The address of the metrics with the open connections of a pod. `None` if the pod is not running,
+/// or has no metrics.
 fn metrics_address(pod: &Object) -> Option<String> {
     // An evicted pod keeps its address.
     pod.text("/status/phase").filter(|phase| *phase == "Running")?;
+    let address: IpAddr = pod.text("/status/podIP")?.parse().ok()?;
+    if pod.label(STANDALONE_LABEL.0).is_some() {
+        let port = pod.annotation(METRICS_PORT_ANNOTATION)?.parse().ok()?;
+        // Any other start could change the host.
+        let path = pod.annotation(METRICS_PATH_ANNOTATION).filter(|path| path.starts_with('/'))?;
+        return Some(format!("{}{path}", SocketAddr::new(address, port)));
+    }
     let containers = pod.at("/spec/containers")?.as_array()?;
     let facade = containers.iter().find(|container| container["name"] == "facade")?;
     let port = facade["ports"].as_array()?.iter().find(|port| port["name"] == "metrics")?;
-    let address: IpAddr = pod.text("/status/podIP")?.parse().ok()?;
     Some(SocketAddr::new(address, port["containerPort"].as_u64()?.try_into().ok()?).to_string())
 }
 
@@ -227,6 +234,20 @@ mod tests {
     use crate::ids::RolloutId;
     use crate::measure::SimulatedMetrics;
     use crate::rollout::measurement::MeasurementTarget;
+
+    #[test]
+    fn the_metrics_of_a_standalone_pod_are_where_its_annotations_say() {
+        let address = |path: &str| {
+            let mut pod = Object::bare(&ObjectKey::new(Kind::POD, "prod", "support-1"));
+            pod.set(&["status"], serde_json::json!({"phase": "Running", "podIP": "127.0.0.7"}));
+            pod.set(&["metadata", "labels", STANDALONE_LABEL.0], STANDALONE_LABEL.1);
+            pod.set(&["metadata", "annotations", METRICS_PORT_ANNOTATION], "9090");
+            pod.set(&["metadata", "annotations", METRICS_PATH_ANNOTATION], path);
+            metrics_address(&pod)
+        };
+        assert_eq!(address("/stats").as_deref(), Some("127.0.0.7:9090/stats"));
+        assert_eq!(address("@example.com/"), None);
+    }
 
     #[test]
     fn metrics_that_are_requested_together_have_the_same_time() {

@@ -19,7 +19,7 @@
 
 mod agent;
 mod agent_cache;
-mod apply_manifest;
+pub(crate) mod apply_manifest;
 mod credential_digests;
 pub mod daemon;
 mod fetch;

@@ -50,7 +50,7 @@ impl Controller {
         let found = loop {
             let found = referenced_objects(&*self.cluster, &references, live.namespace()).await?;
             let providers = found.providers.iter().flatten();
-            let secrets = providers.filter_map(|provider| workload::credential_secret(provider));
+            let secrets = providers.filter_map(|provider| workload::secret_in_use(provider));
             let read = found.packs.iter().map(|pack| pack.key()).chain(secrets).map(Referent::Object);
             let referents = references.referents(live.namespace()).into_iter().chain(read).collect();
             // The index must have a reference before its target is read. Otherwise a change in

@@ -21,6 +21,7 @@
 //! | `replicas`, `routes`, [`routing`] | how many pods and how much traffic each version gets, one file for each routing mode |
 //! | `scaling` | how many pods both versions get together, if the agent is autoscaled |
 //! | `workloads`, `rendering` | the Deployments and the objects beside them |
+//! | `earlier_template` | Deployments that keep their pods after an upgrade of Serin |
 //! | `draining` | open connections that a promotion waits for |
 //! | `omnia_operator` | agents that the Omnia operator manages, and how Serin takes them over |
 //! | `user_objects` | changes of Istio objects that belong to the user |
@@ -44,6 +45,7 @@ pub mod world;
 mod context;
 mod decision;
 mod draining;
+mod earlier_template;
 mod omnia_operator;
 mod rejection;
 mod rendering;

@@ -19,9 +19,10 @@ use crate::api::duration::after;
 use crate::api::names::{
     APPLIED_ANNOTATION, KEPT_TEMPLATE_ANNOTATION, OPERATOR_FINALIZER, TAKEN_OVER_ANNOTATION, VERSION_ANNOTATION,
 };
-use crate::apply::{add_hash, owned_fields, take_ownership, tracked_by};
+use crate::apply::{hash_of, owned_fields, take_ownership, tracked_by};
 use crate::object::{FieldManager, Kind, MergePatch, Object, ObjectKey, Part};
 use crate::rollout::context::AgentContext;
+use crate::rollout::earlier_template::has_same_inputs;
 use crate::rollout::plan::{Plan, Stage, Write};
 use crate::rollout::report::RolloutReport;
 use crate::rollout::state::belongs_to;
@@ -138,9 +139,8 @@ pub(super) fn with_kept_template(agent: &AgentContext<'_>, rendered: &Object) ->
     if live.annotation(KEPT_TEMPLATE_ANNOTATION).is_none() && live.annotation(APPLIED_ANNOTATION).is_some() {
         return None;
     }
-    let hash = hash(rendered);
     let is_kept = match live.annotation(KEPT_TEMPLATE_ANNOTATION) {
-        Some(before) => before == hash,
+        Some(before) => has_same_inputs(&agent.world.agent, before, rendered),
         None => {
             let generation = agent.world.agent.generation();
             Takeover::of(&agent.world.agent).is_some_and(|takeover| takeover.generation == generation)
@@ -152,20 +152,14 @@ pub(super) fn with_kept_template(agent: &AgentContext<'_>, rendered: &Object) ->
     }
     let mut kept = owned_fields(live, FieldManager::Rollout, Part::Main);
     kept.set(&["metadata", "annotations", APPLIED_ANNOTATION], Value::Null);
-    kept.set(&["metadata", "annotations", KEPT_TEMPLATE_ANNOTATION], hash.as_str());
     kept.set(&["metadata", "annotations", VERSION_ANNOTATION], rendered.annotation(VERSION_ANNOTATION));
     kept.set(&["spec", "replicas"], rendered.at("/spec/replicas").cloned());
     kept.remove_nulls();
     // A template that somebody has edited is replaced.
     let is_edited = live.annotation(KEPT_TEMPLATE_ANNOTATION).is_some()
-        && live.annotation(APPLIED_ANNOTATION) != Some(&self::hash(&kept));
+        && live.annotation(APPLIED_ANNOTATION) != Some(&hash_of(&kept));
+    kept.set(&["metadata", "annotations", KEPT_TEMPLATE_ANNOTATION], hash_of(rendered));
     (!is_edited).then_some(kept)
-}
-
-fn hash(object: &Object) -> String {
-    let mut object = object.clone();
-    add_hash(&mut object);
-    object.annotation(APPLIED_ANNOTATION).unwrap_or_default().to_owned()
 }
 
 /// The ConfigMap with the prompts that the pods of a Deployment run.

@@ -3,11 +3,13 @@
 use std::collections::BTreeSet;
 
 use crate::api::{ConditionType, Reason, names};
+use crate::apply::omitted_fields;
 use crate::object::{Kind, Object, ObjectKey};
 use crate::rollout::context::{AgentContext, name_taken};
 use crate::rollout::routing::RoutingMode;
 use crate::rollout::routing::mesh::mesh_routing;
 use crate::rollout::version::{AgentVersion, UnresolvedReference};
+use crate::rollout::world::{AgentOrigin, ManifestStatus};
 use crate::workload::{self, AgentSide, Inputs, ResolvedProvider};
 
 /// How long a pod of a candidate is ready before routes may send traffic to it. Proxies can learn
@@ -37,10 +39,11 @@ pub(crate) fn render(
     version: &AgentVersion,
     replicas: u32,
 ) -> Result<Vec<Object>, RenderingProblem> {
+    check_whole(agent)?;
     check_access(agent)?;
     let pack = version.pack.as_ref()?;
     let credential =
-        |provider| workload::credential_secret(provider).and_then(|secret| agent.world.credentials.get(&secret));
+        |provider| workload::secret_in_use(provider).and_then(|secret| agent.world.credentials.get(&secret));
     let providers: Vec<ResolvedProvider<'_>> = version
         .providers
         .as_ref()?
@@ -90,6 +93,21 @@ fn waypoint<'a>(agent: &'a AgentContext<'_>) -> Option<&'a str> {
     mesh.waypoint.as_deref()
 }
 
+/// Fails if the agent has fields that only its manifest has, and the manifest is not applied. The
+/// reason is [`Reason::NotChecked`] until Serin has read git after its start.
+fn check_whole(agent: &AgentContext<'_>) -> Result<(), RenderingProblem> {
+    let Some(field) = omitted_fields(&agent.world.agent).next() else { return Ok(()) };
+    let is_unread =
+        matches!(&agent.world.origin, AgentOrigin::Git(git) if git.manifest_status == ManifestStatus::Unread);
+    Err(RenderingProblem {
+        condition: ConditionType::DeploymentReady,
+        reason: if is_unread { Reason::NotChecked } else { Reason::FieldsNotSupported },
+        message: format!(
+            "the installed CRD has no {field}, and no manifest in git is applied that has it; the pods are left unchanged"
+        ),
+    })
+}
+
 /// Fails if the ServiceAccount, the Role or the RoleBinding of the agent belongs to somebody else.
 /// The pods would get rights that are not meant for them.
 fn check_access(agent: &AgentContext<'_>) -> Result<(), RenderingProblem> {
@@ -107,15 +125,18 @@ fn check_access(agent: &AgentContext<'_>) -> Result<(), RenderingProblem> {
     Ok(())
 }
 
-/// The names of the Secrets with the credentials of all Providers in use. While a candidate exists,
-/// names are only added: pods may still use Providers that the spec no longer refers to.
+/// The names of the Secrets with the credentials of all Providers in use. While pods of another
+/// version exist, names are only added: these pods keep their Providers, also if they restart.
 fn credentials(agent: &AgentContext<'_>) -> BTreeSet<String> {
     let providers = agent.world.providers.iter().flatten();
     let secrets = providers.flat_map(|provider| workload::provider_secrets(provider));
     // A Role has no effect in other namespaces.
     let secrets = secrets.filter(|secret| secret.namespace == agent.key.namespace).map(|secret| secret.name);
     let role = agent.world.live(&Kind::ROLE, &names::facade_account(&agent.key.name));
-    let role = role.filter(|_| agent.candidate_deployment.is_some());
+    let has_old_pods = agent.stable_deployment.as_ref().is_some_and(|stable| {
+        stable.digest.as_ref() != Some(&agent.stable.digest) || !stable.is_observed || stable.pods > stable.updated
+    });
+    let role = role.filter(|_| agent.candidate_deployment.is_some() || has_old_pods);
     let known = role.into_iter().flat_map(|role| workload::readable_secrets(role)).map(str::to_owned);
     secrets.chain(known).collect()
 }

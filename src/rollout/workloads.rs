@@ -10,6 +10,7 @@ use crate::apply::{Difference, add_hash, difference, owned_fields};
 use crate::ids::{Uid, Weight};
 use crate::object::{Apply, Expect, FieldManager, Kind, MergePatch, Object, ObjectKey, Part};
 use crate::rollout::context::{AgentContext, name_taken};
+use crate::rollout::earlier_template::kept_deployment;
 use crate::rollout::omnia_operator;
 use crate::rollout::plan::{Plan, PlannedWrite, Stage, Write};
 use crate::rollout::rendering::render;
@@ -189,7 +190,9 @@ impl Workloads<'_> {
             }
             Err(obstacle) => {
                 // The template stays, but the number of pods still follows the weight.
-                self.errors.stable.insert(obstacle.condition, (obstacle.reason, obstacle.message));
+                if obstacle.reason != Reason::NotChecked {
+                    self.errors.stable.insert(obstacle.condition, (obstacle.reason, obstacle.message));
+                }
                 self.scale(name, replicas);
             }
         }
@@ -234,9 +237,9 @@ impl Workloads<'_> {
                 }
                 Needed::Only(needed)
             }
-            Err(_) => {
-                // An object that it refers to is missing. The template stays, but the number of
-                // pods follows the weight.
+            Err(problem) => {
+                // The template stays, but the number of pods follows the weight.
+                self.errors.candidate = Some(problem.message);
                 self.scale(name, replicas);
                 Needed::All
             }
@@ -323,6 +326,9 @@ impl Workloads<'_> {
             return None;
         }
         let live = live.map(AsRef::as_ref);
+        if let Some(live) = live.filter(|live| live.is_of(&Kind::DEPLOYMENT)) {
+            object = kept_deployment(&self.agent.world.agent, live, &object).unwrap_or(object);
+        }
         add_hash(&mut object);
         let difference = difference(&object, live, FieldManager::Rollout);
         let refused = self.agent.world.refused_applies.get(&key);

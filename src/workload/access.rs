@@ -26,8 +26,6 @@ pub fn render_access(
 ) -> Result<[Object; 3], RenderError> {
     let name = facade_account(agent.name());
     let labelled = |kind| owned(agent, kind, name.clone(), owned_labels(agent.name()));
-    let account = labelled(Kind::SERVICE_ACCOUNT)?;
-
     let mut role = labelled(Kind::ROLE)?;
     role.set(&["rules"], rules(agent, credentials));
 
@@ -36,7 +34,12 @@ pub fn render_access(
     let subject = service_account(agent, settings)?;
     let subject = json!({"kind": "ServiceAccount", "name": subject, "namespace": agent.namespace()});
     binding.set(&["subjects"], [subject]);
-    Ok([account, role, binding])
+    Ok([render_account(agent)?, role, binding])
+}
+
+/// The ServiceAccount of an agent.
+pub(super) fn render_account(agent: &Object) -> Result<Object, RenderError> {
+    owned(agent, Kind::SERVICE_ACCOUNT, facade_account(agent.name()), owned_labels(agent.name()))
 }
 
 /// The Secret with the signing keys of the OIDC issuer that the agent accepts. Without it, the

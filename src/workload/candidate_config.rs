@@ -1,10 +1,11 @@
-//! The ConfigMap with the providers of the candidate.
+//! The file with the provider references that the runtime uses instead of those in the live spec.
 
 use serde_json::{Value, json};
 
 use super::json::{list, object, text};
 use super::pod::owned_labels;
 use super::render::owned;
+use super::volumes::OVERRIDE_FILE;
 use super::{EffectiveReferences, Inputs, RenderError};
 use crate::api::names::candidate_config;
 use crate::object::{Kind, Object};
@@ -15,14 +16,19 @@ use crate::object::{Kind, Object};
 /// [`RenderError::NotInCluster`].
 pub(super) fn render_candidate_config(inputs: &Inputs<'_>) -> Result<Object, RenderError> {
     let agent = inputs.agent;
-    let references = EffectiveReferences::of(agent, inputs.references).providers;
-    let references: Vec<Value> = references.iter().map(reference).collect();
     let mut labels = owned_labels(agent.name());
     labels.insert("omnia.altairalabs.ai/component".into(), "canary-override".into());
     let mut config = owned(agent, Kind::CONFIG_MAP, candidate_config(agent.name()), labels)?;
-    let content = json!({"providerRefs": references});
-    config.set(&["data"], json!({"override.json": content.to_string()}));
+    config.set(&["data"], json!({OVERRIDE_FILE: provider_override(inputs)}));
     Ok(config)
+}
+
+/// The contents of [`OVERRIDE_FILE`]. Sorted, because another order must not replace pods.
+pub(super) fn provider_override(inputs: &Inputs<'_>) -> String {
+    let references = EffectiveReferences::of(inputs.agent, inputs.references).providers;
+    let mut references: Vec<Value> = references.iter().map(reference).collect();
+    references.sort_by(|a, b| text(a, "/name").cmp(&text(b, "/name")));
+    json!({"providerRefs": references}).to_string()
 }
 
 /// The fields that the runtime reads.

@@ -1,5 +1,5 @@
-//! A digest of the objects that pods read when they start. It is an annotation of the pod template,
-//! so that a change replaces the pods.
+//! A digest of the pack, the tools and the models of a pod. It is an annotation of the pod template,
+//! so that a change replaces the pods. `startup_hash` covers the other fields that pods read.
 //!
 //! New versions of Serin must compute the same digest, or an upgrade would replace all pods. A test
 //! checks this.
@@ -7,7 +7,7 @@
 use serde_json::Value;
 
 use super::json::{list, non_null, text};
-use super::{EffectiveReferences, ResolvedProvider};
+use super::{EffectiveReferences, ResolvedProvider, credential_secret, secret_in_use};
 use crate::api::DEFAULT_ROLE;
 use crate::object::{Object, short_hash};
 
@@ -96,7 +96,9 @@ impl Records {
                 self.add(&field.replace('/', "."), &value);
             }
         }
-        if let Some(credential) = provider.credential {
+        // The credential of a cloud platform is only in the startup hash.
+        let is_of_platform = provider.object.is_some_and(|object| secret_in_use(object) != credential_secret(object));
+        if let Some(credential) = provider.credential.filter(|_| !is_of_platform) {
             self.add("credential", credential.as_str());
         }
     }

@@ -1,4 +1,4 @@
-//! The containers of a pod: facade and runtime, or one that is both.
+//! The containers of Omnia's agents: facade and runtime, or an A2A facade that is both.
 
 use serde_json::{Value, json};
 
@@ -13,11 +13,10 @@ pub const DEFAULT_FACADE_IMAGE: &str = "ghcr.io/altairalabs/omnia-facade:latest"
 pub const DEFAULT_RUNTIME_IMAGE: &str = "ghcr.io/altairalabs/omnia-runtime:latest";
 /// The default framework.
 pub const DEFAULT_FRAMEWORK: &str = "promptkit";
-const PULL_POLICY: &str = "IfNotPresent";
+pub(super) const PULL_POLICY: &str = "IfNotPresent";
 
-/// How long a terminating pod still serves, until all proxies have removed its endpoint. SIGTERM
-/// follows.
-const PRE_STOP_SECONDS: u32 = 5;
+/// How long proxies may still send requests to a terminating pod.
+pub(super) const ENDPOINT_REMOVAL_SECONDS: u64 = 5;
 
 /// The containers of the pod.
 pub(super) fn render_containers(
@@ -26,7 +25,7 @@ pub(super) fn render_containers(
     volumes: &Volumes,
 ) -> Result<Vec<Value>, RenderError> {
     if facades.is_standalone_a2a() {
-        return Ok(vec![standalone_a2a(inputs, facades, volumes)]);
+        return Ok(vec![a2a_only(inputs, facades, volumes)]);
     }
     Ok(vec![facade(inputs, facades, volumes), runtime(inputs, facades, volumes)?])
 }
@@ -43,9 +42,10 @@ fn facade(inputs: &Inputs<'_>, facades: &Facades<'_>, volumes: &Volumes) -> Valu
         ("env", Some(environment::facade(inputs, facades).into())),
         ("envFrom", env_from(inputs)),
         ("volumeMounts", non_empty(&volumes.facade)),
+        ("startupProbe", (facades.handler() == "runtime").then(runtime_has_started)),
         ("readinessProbe", Some(readiness("/readyz", FACADE_HEALTH_PORT))),
         ("livenessProbe", Some(liveness(FACADE_HEALTH_PORT))),
-        ("lifecycle", Some(pre_stop())),
+        ("lifecycle", Some(drain(facades))),
         ("securityContext", Some(security_context())),
     ])
 }
@@ -61,23 +61,25 @@ fn runtime(inputs: &Inputs<'_>, facades: &Facades<'_>, volumes: &Volumes) -> Res
         ("volumeMounts", non_empty(&volumes.runtime)),
         ("readinessProbe", Some(readiness("/healthz", RUNTIME_HEALTH_PORT))),
         ("livenessProbe", Some(liveness(RUNTIME_HEALTH_PORT))),
+        ("lifecycle", Some(drain(facades))),
         ("resources", resources(inputs)),
         ("securityContext", Some(security_context())),
     ]))
 }
 
-fn standalone_a2a(inputs: &Inputs<'_>, facades: &Facades<'_>, volumes: &Volumes) -> Value {
+fn a2a_only(inputs: &Inputs<'_>, facades: &Facades<'_>, volumes: &Volumes) -> Value {
     object([
         ("name", Some("facade".into())),
         ("image", Some(facade_image(inputs, facades).into())),
         ("imagePullPolicy", Some(PULL_POLICY.into())),
-        ("ports", Some(json!([port("facade", facades.port())]))),
-        ("env", Some(environment::standalone_a2a(inputs, facades).into())),
+        ("ports", Some(json!([port("facade", facades.port()), port("metrics", FACADE_HEALTH_PORT)]))),
+        ("env", Some(environment::a2a_only(inputs, facades).into())),
         ("envFrom", env_from(inputs)),
         ("volumeMounts", non_empty(&volumes.runtime)),
-        ("readinessProbe", Some(readiness("/readyz", facades.port()))),
-        ("livenessProbe", Some(liveness(facades.port()))),
-        ("lifecycle", Some(pre_stop())),
+        // The port of A2A answers 401 to the kubelet.
+        ("readinessProbe", Some(readiness("/readyz", FACADE_HEALTH_PORT))),
+        ("livenessProbe", Some(liveness(FACADE_HEALTH_PORT))),
+        ("lifecycle", Some(drain(facades))),
         ("resources", resources(inputs)),
         ("securityContext", Some(security_context())),
     ])
@@ -100,7 +102,7 @@ fn runtime_image<'a>(inputs: &'a Inputs<'_>) -> Result<&'a str, RenderError> {
         .ok_or_else(|| RenderError::FrameworkImageUnavailable { framework: framework.to_owned() })
 }
 
-fn port(name: &str, number: u16) -> Value {
+pub(super) fn port(name: &str, number: u16) -> Value {
     json!({"name": name, "containerPort": number, "protocol": "TCP"})
 }
 
@@ -112,8 +114,28 @@ fn liveness(port: u16) -> Value {
     json!({"httpGet": {"path": "/healthz", "port": port}, "initialDelaySeconds": 15, "periodSeconds": 20})
 }
 
-fn pre_stop() -> Value {
-    json!({"preStop": {"sleep": {"seconds": PRE_STOP_SECONDS}}})
+/// The startup probe of the facade, on the port of the runtime. The facade makes its last attempt
+/// to connect after 32 seconds, and is then ready without a runtime. So the kubelet restarts it
+/// earlier.
+///
+/// A runtime in a native sidecar would start before the proxy of older Istio versions, and could
+/// not reach the API server.
+fn runtime_has_started() -> Value {
+    json!({
+        "httpGet": {"path": "/healthz", "port": RUNTIME_HEALTH_PORT},
+        "periodSeconds": 2,
+        "failureThreshold": 12,
+        "terminationGracePeriodSeconds": 1,
+    })
+}
+
+/// Delays SIGTERM, on which the facade ends text conversations in the middle of an answer.
+fn drain(facades: &Facades<'_>) -> Value {
+    sleep_before_stop(facades.drain_seconds().max(ENDPOINT_REMOVAL_SECONDS))
+}
+
+pub(super) fn sleep_before_stop(seconds: u64) -> Value {
+    json!({"preStop": {"sleep": {"seconds": seconds}}})
 }
 
 pub(super) fn security_context() -> Value {
@@ -126,14 +148,14 @@ pub(super) fn security_context() -> Value {
     })
 }
 
-fn resources(inputs: &Inputs<'_>) -> Option<Value> {
+pub(super) fn resources(inputs: &Inputs<'_>) -> Option<Value> {
     map(inputs.spec(), "/runtime/resources").cloned().map(Value::Object)
 }
 
-fn env_from(inputs: &Inputs<'_>) -> Option<Value> {
+pub(super) fn env_from(inputs: &Inputs<'_>) -> Option<Value> {
     non_empty(list(inputs.spec(), "/podOverrides/extraEnvFrom"))
 }
 
-fn non_empty(values: &[Value]) -> Option<Value> {
+pub(super) fn non_empty(values: &[Value]) -> Option<Value> {
     (!values.is_empty()).then(|| values.to_vec().into())
 }

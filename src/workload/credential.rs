@@ -21,6 +21,11 @@ pub fn provider_secrets(provider: &Object) -> impl Iterator<Item = ObjectKey> {
     credential_secret(provider).into_iter().chain(platform)
 }
 
+/// The Secret whose change replaces the pods that use `provider`.
+pub(crate) fn secret_in_use(provider: &Object) -> Option<ObjectKey> {
+    provider_secrets(provider).next()
+}
+
 /// Digest of all data of a Secret, independent of the order of its keys.
 pub fn credential_digest(secret: &Object) -> Digest {
     let mut hash = Sha256::new();

@@ -18,7 +18,7 @@ pub(super) const GRPC_PORT: u16 = 9000;
 pub(super) const RUNTIME_HEALTH_PORT: u16 = 9001;
 
 /// Labels sessions and metrics.
-const VARIANT: &str = "OMNIA_VARIANT";
+pub(super) const VARIANT: &str = "OMNIA_VARIANT";
 
 /// The variables of the facade container.
 pub(super) fn facade(inputs: &Inputs<'_>, facades: &Facades<'_>) -> Vec<Value> {
@@ -81,7 +81,7 @@ pub(super) fn runtime(inputs: &Inputs<'_>, facades: &Facades<'_>) -> Vec<Value> 
 }
 
 /// The variables of the only container of an agent that serves only A2A.
-pub(super) fn standalone_a2a(inputs: &Inputs<'_>, facades: &Facades<'_>) -> Vec<Value> {
+pub(super) fn a2a_only(inputs: &Inputs<'_>, facades: &Facades<'_>) -> Vec<Value> {
     let mut env = EnvVars::default();
     env.identity();
     env.value("OMNIA_FACADE_TYPE", "a2a");
@@ -98,15 +98,16 @@ pub(super) fn standalone_a2a(inputs: &Inputs<'_>, facades: &Facades<'_>) -> Vec<
     env.finish_tagged(inputs.side)
 }
 
+/// The variables of one container.
 #[derive(Default)]
-struct EnvVars(Vec<Value>);
+pub(super) struct EnvVars(Vec<Value>);
 
 impl EnvVars {
-    fn value(&mut self, name: &str, value: impl ToString) {
+    pub(super) fn value(&mut self, name: &str, value: impl ToString) {
         self.0.push(json!({"name": name, "value": value.to_string()}));
     }
 
-    fn optional(&mut self, name: &str, value: Option<&str>) {
+    pub(super) fn optional(&mut self, name: &str, value: Option<&str>) {
         if let Some(value) = value.filter(|value| !value.is_empty()) {
             self.value(name, value);
         }
@@ -116,16 +117,16 @@ impl EnvVars {
         self.0.push(json!({"name": name, "valueFrom": {"fieldRef": {"fieldPath": path}}}));
     }
 
-    fn secret(&mut self, name: &str, secret: &str, key: &str) {
+    pub(super) fn secret(&mut self, name: &str, secret: &str, key: &str) {
         self.0.push(json!({"name": name, "valueFrom": {"secretKeyRef": {"name": secret, "key": key}}}));
     }
 
-    fn user(&mut self, entries: &[Value]) {
+    pub(super) fn user(&mut self, entries: &[Value]) {
         self.0.extend(entries.iter().cloned());
     }
 
     /// Read from the label, because the candidate's Deployment has another name.
-    fn identity(&mut self) {
+    pub(super) fn identity(&mut self) {
         self.field("OMNIA_AGENT_NAME", "metadata.labels['app.kubernetes.io/instance']");
         self.field("OMNIA_NAMESPACE", "metadata.namespace");
     }
@@ -249,7 +250,7 @@ impl EnvVars {
 
     /// Like [`Self::finish`], but users cannot override [`VARIANT`] of the candidate: analyses find
     /// its sessions by this value.
-    fn finish_tagged(mut self, side: AgentSide) -> Vec<Value> {
+    pub(super) fn finish_tagged(mut self, side: AgentSide) -> Vec<Value> {
         if side == AgentSide::Candidate {
             let mut is_ours = true;
             self.0.retain(|entry| text(entry, "/name") != Some(VARIANT) || std::mem::take(&mut is_ours));
@@ -268,6 +269,6 @@ impl EnvVars {
     }
 }
 
-fn variable_part(name: &str) -> String {
+pub(super) fn variable_part(name: &str) -> String {
     name.chars().map(|c| if c.is_ascii_alphanumeric() { c.to_ascii_uppercase() } else { '_' }).collect()
 }

@@ -22,6 +22,22 @@ pub enum RenderError {
         /// The namespace.
         namespace: String,
     },
+    /// A standalone container cannot get the key of a Provider in another namespace.
+    #[error(
+        "the pods cannot read the Secret of Provider \"{namespace}/{name}\"; move both to the namespace of the agent"
+    )]
+    CredentialCrossNamespace {
+        /// The name of the Provider.
+        name: String,
+        /// Its namespace.
+        namespace: String,
+    },
+    /// A standalone container needs a Provider that Serin cannot read.
+    #[error("Provider {name:?} cannot be read, because the CRD of Providers is not installed; install it")]
+    ProviderUnknown {
+        /// The name of the reference.
+        name: String,
+    },
     /// The source of the agent does not allow the ServiceAccount that the agent names.
     #[error(
         "ServiceAccount {name:?} is not allowed; add it to the setting `serviceAccounts` of the source, or remove it from the agent"
@@ -58,6 +74,8 @@ impl RenderError {
             Self::FrameworkImageUnavailable { .. } => ConditionType::FrameworkReady,
             Self::ToolRegistryCrossNamespace { .. } => ConditionType::ToolRegistryReady,
             Self::NoFacade
+            | Self::CredentialCrossNamespace { .. }
+            | Self::ProviderUnknown { .. }
             | Self::ServiceAccountNotAllowed { .. }
             | Self::ToolAuthUnsupported { .. }
             | Self::ToolInvalid { .. }
@@ -71,9 +89,12 @@ impl RenderError {
             Self::FrameworkImageUnavailable { .. } => Reason::FrameworkImageUnavailable,
             Self::ToolRegistryCrossNamespace { .. } => Reason::ToolRegistryCrossNamespace,
             Self::ToolAuthUnsupported { .. } => Reason::ToolAuthUnsupported,
-            Self::NoFacade | Self::ServiceAccountNotAllowed { .. } | Self::ToolInvalid { .. } | Self::NotInCluster => {
-                Reason::DeploymentFailed
-            }
+            Self::NoFacade
+            | Self::CredentialCrossNamespace { .. }
+            | Self::ProviderUnknown { .. }
+            | Self::ServiceAccountNotAllowed { .. }
+            | Self::ToolInvalid { .. }
+            | Self::NotInCluster => Reason::DeploymentFailed,
         }
     }
 }

@@ -3,6 +3,7 @@
 use serde_json::Value;
 
 use super::json::{list, non_null, text};
+use crate::api::Standalone;
 use crate::object::Object;
 
 /// Default port of the primary facade.
@@ -13,11 +14,11 @@ const DEFAULT_A2A_PORT: u16 = 9999;
 const DEFAULT_MCP_PORT: u16 = 9998;
 /// Additional ports of the images for the management plane.
 const MANAGEMENT: ManagementPorts = ManagementPorts { facade: Some(18080), a2a: Some(19999), mcp: Some(19998) };
-/// Default time for open calls to finish after SIGTERM.
+/// Default time for open calls to finish.
 const DEFAULT_DRAIN_SECONDS: u64 = 30;
 /// Limits the drain time, so that a typing error does not block a rollout for a day.
 const MAX_DRAIN_SECONDS: u64 = 600;
-/// Time for the preStop hook and the shutdown after the drain.
+/// Time for the shutdown after the drain.
 const GRACE_BEYOND_DRAIN_SECONDS: u64 = 30;
 
 /// The facades of an agent.
@@ -27,6 +28,8 @@ pub struct Facades<'a> {
     websocket: Option<&'a Value>,
     a2a: Option<&'a Value>,
     mcp: Option<&'a Value>,
+    /// Whether a container of the user serves the port. It has no management plane.
+    is_standalone: bool,
 }
 
 /// The management-plane ports that an agent serves.
@@ -51,6 +54,7 @@ impl<'a> Facades<'a> {
             websocket: of_type("websocket"),
             a2a: of_type("a2a"),
             mcp: of_type("mcp"),
+            is_standalone: Standalone::of(agent).is_some(),
         })
     }
 
@@ -99,7 +103,7 @@ impl<'a> Facades<'a> {
         let served = |facade: Option<&Value>, port: Option<u16>| {
             let is_served =
                 facade.is_some_and(|facade| facade.get("managementPlane").and_then(Value::as_bool) != Some(false));
-            port.filter(|_| is_served)
+            port.filter(|_| is_served && !self.is_standalone)
         };
         ManagementPorts {
             facade: served(Some(self.primary), MANAGEMENT.facade),
@@ -110,12 +114,17 @@ impl<'a> Facades<'a> {
 
     /// `terminationGracePeriodSeconds` of the pod.
     pub fn grace_period_seconds(&self) -> u64 {
+        self.drain_seconds() + GRACE_BEYOND_DRAIN_SECONDS
+    }
+
+    /// How long a stopping pod serves its open requests.
+    pub(super) fn drain_seconds(&self) -> u64 {
         let drain = text(self.primary, "/drainTimeout")
             .and_then(|drain| crate::api::duration::parse_duration(drain).ok())
             .and_then(|drain| u64::try_from(drain.as_secs()).ok())
             .filter(|seconds| *seconds >= 1)
             .unwrap_or(DEFAULT_DRAIN_SECONDS);
-        drain.min(MAX_DRAIN_SECONDS) + GRACE_BEYOND_DRAIN_SECONDS
+        drain.min(MAX_DRAIN_SECONDS)
     }
 
     fn second_a2a(&self) -> Option<&'a Value> {

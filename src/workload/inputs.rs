@@ -186,6 +186,13 @@ impl Inputs<'_> {
         self.agent.at("/spec").unwrap_or(&serde_json::Value::Null)
     }
 
+    /// Whether the pods get their provider references from an annotation of their own. Otherwise,
+    /// a stable pod that restarts after a change of the spec would get the new model for its old
+    /// prompt. The candidate has a ConfigMap for this.
+    pub(super) fn pins_providers(&self) -> bool {
+        self.side == AgentSide::Stable && !self.providers.is_empty()
+    }
+
     /// The Workspace that owns the agent's namespace.
     pub(super) fn workspace(&self) -> Option<&Workspace> {
         self.settings.workspaces.get(self.agent.namespace())

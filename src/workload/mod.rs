@@ -2,13 +2,19 @@
 //!
 //! Names, labels, ports, environment variables and mounts are a contract with the facade and
 //! runtime images of Omnia. The same inputs must render the same objects: a Deployment with another
-//! pod template replaces its pods.
+//! pod template replaces its pods. So each change of the template needs an entry in
+//! `earlier_templates`. An agent that is one container of the user has its own contract, in
+//! `standalone`.
 //!
 //! Intended differences from the Omnia operator:
 //! * The pods of the candidate get the tools of the candidate, from a ConfigMap of their own. All
 //!   overrides of the candidate are in its config hash, so that a changed override replaces the
 //!   pods.
-//! * The preStop hook is `sleep`, which the kubelet runs itself: the images have no shell.
+//! * Both containers have a preStop hook. It is `sleep`, which the kubelet runs itself: the images
+//!   have no shell.
+//! * The facade has a startup probe on the runtime. An A2A facade is probed on its health port.
+//! * Stable pods get their provider references as a file too.
+//! * Each field that pods read only when they start is in a hash of the template.
 //! * Credentials of tools are mounted from the Secrets in the ToolRegistry, and not copied.
 //! * The candidate is rendered in the same way if its values equal those of the spec. A promotion
 //!   makes them equal, and must not restart the pods.
@@ -25,6 +31,7 @@ mod container;
 mod credential;
 mod deployment;
 mod disruption_budget;
+mod earlier_templates;
 mod effective;
 mod environment;
 mod error;
@@ -35,6 +42,8 @@ mod json;
 mod pod;
 mod render;
 mod service;
+mod standalone;
+mod startup_hash;
 mod tools;
 mod volumes;
 
@@ -42,8 +51,10 @@ pub use access::{readable_secrets, render_access, render_signing_keys};
 pub use autoscaler::{pod_selector, render_autoscaler};
 pub use clients::{A2aAddress, A2aClient, a2a_clients, peer_url, peers};
 pub use container::{DEFAULT_FACADE_IMAGE, DEFAULT_FRAMEWORK, DEFAULT_RUNTIME_IMAGE};
+pub(crate) use credential::secret_in_use;
 pub use credential::{credential_digest, credential_secret, provider_secrets};
 pub use disruption_budget::render_disruption_budget;
+pub(crate) use earlier_templates::earlier_deployments;
 pub use error::RenderError;
 pub use eval_worker::{needs_eval_worker, render_eval_worker, service_group};
 pub use facades::{Facades, ManagementPorts};

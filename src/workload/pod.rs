@@ -4,11 +4,13 @@ use std::collections::BTreeMap;
 
 use serde_json::{Map, Value, json};
 
+use super::candidate_config::provider_override;
 use super::container::render_containers;
 use super::json::{list, map, non_null, object, text};
+use super::startup_hash::startup_hash;
 use super::volumes::Volumes;
-use super::{AgentSide, EffectiveReferences, Facades, Inputs, RenderError, WorkloadSettings, config_hash};
-use crate::api::{Autoscaling, names};
+use super::{AgentSide, EffectiveReferences, Facades, Inputs, RenderError, WorkloadSettings, config_hash, standalone};
+use crate::api::{Autoscaling, Standalone, names};
 use crate::object::Object;
 
 /// User and group of the images. Set explicitly for admission checks and for the ownership of
@@ -18,6 +20,9 @@ const USER: u32 = 65532;
 /// Metrics ports of the facade, the runtime and the policy broker. Scrapers reach them without the
 /// Istio sidecar.
 const METRICS_PORTS: &str = "8081,9001,8091";
+
+/// The annotation with the ports that the Istio sidecar does not intercept.
+pub(super) const PORTS_OUTSIDE_MESH: &str = "traffic.sidecar.istio.io/excludeInboundPorts";
 
 /// The selector of the Service, which matches stable and candidate pods.
 pub(super) fn agent_labels(agent: &str) -> Map<String, Value> {
@@ -49,6 +54,9 @@ pub(super) fn pod_labels(inputs: &Inputs<'_>) -> Map<String, Value> {
     labels.extend(map(inputs.spec(), "/podOverrides/labels").cloned().unwrap_or_default());
     let mode = text(inputs.spec(), "/mode").unwrap_or("agent");
     labels.insert("omnia.altairalabs.ai/mode".into(), mode.into());
+    if Standalone::of(inputs.agent).is_some() {
+        labels.insert(names::STANDALONE_LABEL.0.into(), names::STANDALONE_LABEL.1.into());
+    }
     labels.extend(selector_labels(inputs.agent.name(), inputs.side));
     labels
 }
@@ -74,14 +82,25 @@ pub(super) fn service_account(agent: &Object, settings: &WorkloadSettings) -> Re
 pub(super) fn render_template(inputs: &Inputs<'_>, labels: Map<String, Value>) -> Result<Value, RenderError> {
     let spec = inputs.spec();
     let facades = Facades::of(inputs.agent).ok_or(RenderError::NoFacade)?;
-    let mut volumes = Volumes::of(inputs);
-    let containers = render_containers(inputs, &facades, &volumes)?;
+    let own_container = Standalone::of(inputs.agent);
+    let (containers, volumes, annotations) = match &own_container {
+        Some(own) => {
+            let volumes = Volumes::of_standalone(inputs);
+            let container = standalone::render_container(inputs, own, &facades, &volumes)?;
+            (vec![container], volumes, standalone::annotations(own, &facades))
+        }
+        None => {
+            let volumes = Volumes::of(inputs);
+            (render_containers(inputs, &facades, &volumes)?, volumes, omnia_annotations(inputs))
+        }
+    };
     let pod = object([
         ("serviceAccountName", Some(service_account(inputs.agent, inputs.settings)?.into())),
+        ("automountServiceAccountToken", own_container.map(|_| false.into())),
         ("securityContext", Some(security_context())),
         ("terminationGracePeriodSeconds", Some(facades.grace_period_seconds().into())),
         ("containers", Some(containers.into())),
-        ("volumes", Some(std::mem::take(&mut volumes.volumes)).filter(|all| !all.is_empty()).map(Value::from)),
+        ("volumes", Some(volumes.volumes).filter(|all| !all.is_empty()).map(Value::from)),
         ("nodeSelector", merged(spec, "/runtime/nodeSelector", "/podOverrides/nodeSelector")),
         ("tolerations", joined(spec, "/runtime/tolerations", "/podOverrides/tolerations")),
         ("affinity", map(spec, "/runtime/affinity").cloned().map(Value::Object)),
@@ -89,14 +108,24 @@ pub(super) fn render_template(inputs: &Inputs<'_>, labels: Map<String, Value>) -
         ("priorityClassName", text(spec, "/podOverrides/priorityClassName").map(Value::from)),
         ("imagePullSecrets", joined(spec, "/podOverrides/imagePullSecrets", "")),
     ]);
-    let metadata = object([("labels", Some(labels.into())), ("annotations", Some(annotations(inputs).into()))]);
+    let metadata = json!({"labels": labels, "annotations": with_common_annotations(inputs, annotations)});
     Ok(object([("metadata", Some(metadata)), ("spec", Some(pod))]))
 }
 
-fn annotations(inputs: &Inputs<'_>) -> Map<String, Value> {
-    let spec = inputs.spec();
+/// The annotations of pods with Omnia's images.
+fn omnia_annotations(inputs: &Inputs<'_>) -> Map<String, Value> {
     let mut annotations = Map::new();
-    annotations.insert("traffic.sidecar.istio.io/excludeInboundPorts".into(), METRICS_PORTS.into());
+    annotations.insert(PORTS_OUTSIDE_MESH.into(), METRICS_PORTS.into());
+    annotations.insert(names::STARTUP_HASH_ANNOTATION.into(), startup_hash(inputs).into());
+    if inputs.pins_providers() {
+        annotations.insert(names::PROVIDERS_ANNOTATION.into(), provider_override(inputs).into());
+    }
+    annotations
+}
+
+/// Adds the config hash and the annotations of the user.
+fn with_common_annotations(inputs: &Inputs<'_>, mut annotations: Map<String, Value>) -> Map<String, Value> {
+    let spec = inputs.spec();
     let hash = config_hash(
         inputs.agent.namespace(),
         Some(inputs.pack),

@@ -2,12 +2,13 @@
 
 use serde_json::{Map, Value, json};
 
+use super::access::render_account;
 use super::tools::render_tools_config;
 use super::{
     AgentSide, EffectiveReferences, Inputs, RenderError, render_access, render_candidate_config, render_deployment,
     render_service,
 };
-use crate::api::names;
+use crate::api::{Standalone, names};
 use crate::ids::AgentKey;
 use crate::object::{Kind, Object, ObjectKey};
 
@@ -20,9 +21,12 @@ pub fn render(inputs: &Inputs<'_>) -> Result<Vec<Object>, RenderError> {
     check_registry(inputs)?;
     let deployment = render_deployment(inputs)?;
     let mut objects = Vec::new();
-    match inputs.side {
-        AgentSide::Stable => objects.extend(render_access(inputs.agent, inputs.credentials, inputs.settings)?),
-        AgentSide::Candidate => objects.push(render_candidate_config(inputs)?),
+    match (inputs.side, Standalone::of(inputs.agent)) {
+        (AgentSide::Stable, None) => objects.extend(render_access(inputs.agent, inputs.credentials, inputs.settings)?),
+        (AgentSide::Candidate, None) => objects.push(render_candidate_config(inputs)?),
+        // The account has no rights. It is the identity of the pods in a mesh or a cloud.
+        (AgentSide::Stable, Some(_)) => objects.push(render_account(inputs.agent)?),
+        (AgentSide::Candidate, Some(_)) => {}
     }
     objects.extend(render_tools_config(inputs)?);
     if inputs.side == AgentSide::Stable {

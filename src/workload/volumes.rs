@@ -1,5 +1,7 @@
 //! The volumes of a pod and their mounts.
 
+use std::path::Path;
+
 use serde_json::{Value, json};
 
 use super::json::{list, object, text};
@@ -22,8 +24,14 @@ pub(super) const TOOL_SECRETS_MOUNT: &str = "/etc/omnia/tool-secrets";
 pub(super) const TOOL_TOKENS_MOUNT: &str = "/var/run/secrets/omnia/tool-sa";
 /// Directory of the token for session-api.
 pub(super) const SESSION_TOKEN_MOUNT: &str = "/var/run/secrets/omnia/session-api";
-/// Directory of the candidate's override.
+/// Directory of the provider references that override those in the live spec.
 const OVERRIDE_MOUNT: &str = "/etc/omnia/canary";
+/// The file in it.
+pub(super) const OVERRIDE_FILE: &str = "override.json";
+/// The volume with this file in stable pods.
+pub(super) const PROVIDERS_VOLUME: &str = "serin-providers";
+/// The writable directory of a standalone container.
+const TMP_MOUNT: &str = "/tmp";
 
 /// Lifetime of a ServiceAccount token for a tool. The kubelet renews it in time.
 const TOOL_TOKEN_SECONDS: u32 = 3600;
@@ -39,12 +47,13 @@ pub(super) fn session_token(token: &SessionApiToken) -> Value {
 }
 
 /// The volumes of a pod and the mounts of its containers.
+#[derive(Default)]
 pub(super) struct Volumes {
     /// The volumes.
     pub(super) volumes: Vec<Value>,
     /// Mounts of the facade container.
     pub(super) facade: Vec<Value>,
-    /// Mounts of the runtime container, or of the only container of an A2A agent.
+    /// Mounts of the runtime container, or of the only container.
     pub(super) runtime: Vec<Value>,
 }
 
@@ -56,35 +65,66 @@ enum To {
 }
 
 impl Volumes {
+    /// The volumes of a pod with Omnia's images.
     pub(super) fn of(inputs: &Inputs<'_>) -> Self {
-        let mut all = Self { volumes: Vec::new(), facade: Vec::new(), runtime: Vec::new() };
-        let spec = inputs.spec();
-        let agent = inputs.agent.name();
-        let pack = PromptPack::read(inputs.pack);
-        if let Some(name) = &pack.config_map {
-            all.read_only(To::Both, "promptpack-config", json!({"configMap": {"name": name}}), PACK_MOUNT);
-        }
+        let mut all = Self::default();
+        all.pack(inputs);
         if let Some(registry) = inputs.tool_registry {
-            let name = tools::config_map_name(inputs);
-            all.read_only(To::Runtime, "tools-config", json!({"configMap": {"name": name}}), TOOLS_MOUNT);
-            all.writable("pack-cache", json!({"emptyDir": {}}), PACK_CACHE_MOUNT);
+            all.tools(inputs);
+            all.writable("pack-cache", PACK_CACHE_MOUNT);
             all.tool_credentials(&ToolCredentials::of(registry));
         }
-        all.media(spec);
+        all.media(inputs.spec());
         if let Some(token) = &inputs.settings.session_api_token {
             all.read_only(To::Both, "session-api-token", session_token(token), SESSION_TOKEN_MOUNT);
         }
         if inputs.side == AgentSide::Candidate {
-            let source = json!({"configMap": {"name": names::candidate_config(agent)}});
+            let source = json!({"configMap": {"name": names::candidate_config(inputs.agent.name())}});
             all.read_only(To::Both, "canary-override", source, OVERRIDE_MOUNT);
         }
-        all.volumes.extend_from_slice(list(spec, "/runtime/volumes"));
-        all.runtime.extend_from_slice(list(spec, "/runtime/volumeMounts"));
-        all.volumes.extend_from_slice(list(spec, "/podOverrides/extraVolumes"));
-        for mounts in [&mut all.facade, &mut all.runtime] {
-            mounts.extend_from_slice(list(spec, "/podOverrides/extraVolumeMounts"));
+        if inputs.pins_providers() {
+            let field = format!("metadata.annotations['{}']", names::PROVIDERS_ANNOTATION);
+            let source = json!({"downwardAPI": {"items": [{"path": OVERRIDE_FILE, "fieldRef": {"fieldPath": field}}]}});
+            all.read_only(To::Runtime, PROVIDERS_VOLUME, source, OVERRIDE_MOUNT);
+        }
+        all.user_volumes(inputs.spec());
+        all
+    }
+
+    /// The volumes of a pod with only the container of the user.
+    pub(super) fn of_standalone(inputs: &Inputs<'_>) -> Self {
+        let mut all = Self::default();
+        all.pack(inputs);
+        if let Some(registry) = inputs.tool_registry {
+            all.tools(inputs);
+            all.tool_credentials(&ToolCredentials::of(registry));
+        }
+        all.user_volumes(inputs.spec());
+        // The user may mount another volume there, for example one with a size limit.
+        if !all.runtime.iter().any(|mount| text(mount, "/mountPath").map(Path::new) == Some(Path::new(TMP_MOUNT))) {
+            all.writable("serin-tmp", TMP_MOUNT);
         }
         all
+    }
+
+    fn pack(&mut self, inputs: &Inputs<'_>) {
+        if let Some(name) = &PromptPack::read(inputs.pack).config_map {
+            self.read_only(To::Both, "promptpack-config", json!({"configMap": {"name": name}}), PACK_MOUNT);
+        }
+    }
+
+    fn tools(&mut self, inputs: &Inputs<'_>) {
+        let name = tools::config_map_name(inputs);
+        self.read_only(To::Runtime, "tools-config", json!({"configMap": {"name": name}}), TOOLS_MOUNT);
+    }
+
+    fn user_volumes(&mut self, spec: &Value) {
+        self.volumes.extend_from_slice(list(spec, "/runtime/volumes"));
+        self.runtime.extend_from_slice(list(spec, "/runtime/volumeMounts"));
+        self.volumes.extend_from_slice(list(spec, "/podOverrides/extraVolumes"));
+        for mounts in [&mut self.facade, &mut self.runtime] {
+            mounts.extend_from_slice(list(spec, "/podOverrides/extraVolumeMounts"));
+        }
     }
 
     fn tool_credentials(&mut self, credentials: &ToolCredentials<'_>) {
@@ -138,8 +178,8 @@ impl Volumes {
         self.runtime.push(mount);
     }
 
-    fn writable(&mut self, name: &str, source: Value, path: &str) {
-        self.volume(name, source);
+    fn writable(&mut self, name: &str, path: &str) {
+        self.volume(name, json!({"emptyDir": {}}));
         self.runtime.push(json!({"name": name, "mountPath": path}));
     }
 

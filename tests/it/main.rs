@@ -31,6 +31,7 @@ mod faults_kill;
 mod faults_lease;
 mod faults_rights;
 mod faults_rivals;
+mod e2e_added_fields;
 mod e2e_analysis;
 mod e2e_by_hand;
 mod e2e_commands;

@@ -1,5 +1,6 @@
 //! What a sync would do with each object. Each write of the plan is tried as a dry run.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,6 +14,7 @@ use crate::cli::diff::object_diff::ObjectDiff;
 use crate::cluster::{Cluster, ClusterError};
 use crate::manifest::Manifest;
 use crate::object::{Apply, Expect, Kind, Object, ObjectKey};
+use crate::reconcile::apply_manifest::next_attempt;
 use crate::reconcile::policies::PolicyReview;
 use crate::reconcile::source::LoadedCommit;
 use crate::reconcile::sync::cluster_manifest;
@@ -170,6 +172,18 @@ pub(super) async fn entries(
 
 /// The object as the API server would store it.
 async fn preview(cluster: &dyn Cluster, write: &Apply) -> Result<Arc<Object>, ClusterError> {
+    let mut write = Cow::Borrowed(write);
+    loop {
+        let answer = preview_when_ready(cluster, &write).await;
+        match next_attempt(&write, &answer) {
+            Some(next) => write = Cow::Owned(next),
+            None => return answer,
+        }
+    }
+}
+
+/// Tries again while the API server is busy.
+async fn preview_when_ready(cluster: &dyn Cluster, write: &Apply) -> Result<Arc<Object>, ClusterError> {
     for _ in 1..ATTEMPTS {
         match cluster.preview(write).await {
             Err(ClusterError::TooManyRequests { retry_after }) => {

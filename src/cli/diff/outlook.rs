@@ -11,6 +11,7 @@ use serde_json::Value;
 
 use crate::api::AgentRuntime;
 use crate::api::names::APPLIED_ANNOTATION;
+use crate::apply::with_omitted_fields;
 use crate::cli::diff::input::DiffInput;
 use crate::cluster::{Cluster, ClusterError, ClusterReader};
 use crate::decision::RollbackReason;
@@ -105,6 +106,7 @@ pub(super) async fn outlook(
     }
     let manifest = input.loaded.manifest(&key).map(|manifest| ClusterManifest::new(manifest, &state));
     let (manifest, edit) = manifest.map(|manifest| (manifest.object, manifest.edit)).unzip();
+    let agent = &manifest.iter().fold(Arc::clone(agent), |agent, manifest| with_omitted_fields(agent, manifest));
     let origin = AgentOrigin::Git(GitView {
         synced: Some(input.loaded.commit.clone()),
         ancestors,

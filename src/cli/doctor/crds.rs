@@ -4,6 +4,7 @@
 use serde_json::Value;
 
 use super::report::DoctorCheck;
+use crate::apply::is_added_field;
 use crate::object::Kind;
 
 /// How many missing fields a message names.
@@ -20,9 +21,12 @@ pub(super) fn judge(kind: &Kind, ours: &Value, served: Option<&Value>) -> Doctor
     // People read the status of an agent. Serin reads back only the state in its AgentRollout.
     let (shown, needed): (Vec<_>, Vec<_>) =
         missing.into_iter().partition(|field| *kind != Kind::AGENT_ROLLOUT && field.starts_with("status."));
+    let (from_git, needed): (Vec<_>, Vec<_>) = needed.into_iter().partition(|field| is_added_field(kind, field));
     if needed.is_empty() {
-        let without = if shown.is_empty() { String::new() } else { format!(", without {}", named(&shown)) };
-        return DoctorCheck::ok("crds", format!("{kind} {}{without}", kind.version));
+        let without = (!shown.is_empty()).then(|| format!(", without {}", named(&shown)));
+        let only_git = (!from_git.is_empty()).then(|| format!("; only objects in git can use {}", named(&from_git)));
+        let notes: String = without.into_iter().chain(only_git).collect();
+        return DoctorCheck::ok("crds", format!("{kind} {}{notes}", kind.version));
     }
     DoctorCheck::failed("crds", format!("the installed {kind} has no {}", named(&needed)), hint)
 }
@@ -77,6 +81,18 @@ mod tests {
         assert_eq!(check.result, CheckResult::Ok);
         assert_eq!(judge(&Kind::AGENT_ROLLOUT, &ours, Some(&without_status)).result, CheckResult::Failed);
         assert_eq!(judge(&Kind::AGENT_ROLLOUT, &ours, None).result, CheckResult::Failed);
+    }
+
+    #[test]
+    fn a_field_that_serin_takes_from_git_is_named() {
+        let ours = schema(&json!({"framework": {"properties": {"standalone": {}}}}), &json!({}));
+        let check = judge(&Kind::AGENT_RUNTIME, &ours, Some(&schema(&json!({"framework": {}}), &json!({}))));
+        assert!(
+            check.message.ends_with("; only objects in git can use spec.framework.standalone"),
+            "{}",
+            check.message
+        );
+        assert_eq!(check.result, CheckResult::Ok);
     }
 
     #[test]

@@ -186,7 +186,7 @@ fn facades_must_fit_the_mode() {
     agent.yaml:7:37: spec.facades[1].type: duplicate facade type "rest"
       7 |   facades: [{ type: rest }, { type: rest }, { type: custom }]
         |                                     ^^^^
-    agent.yaml:7:45: spec.facades[2].image: this field is required for the facade type "custom"
+    agent.yaml:7:45: spec.facades[2].image: this field is required for the facade type "custom", unless `spec.framework.standalone` is set
       7 |   facades: [{ type: rest }, { type: rest }, { type: custom }]
         |                                             ^
     "#);

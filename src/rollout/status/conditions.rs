@@ -5,7 +5,7 @@ use std::fmt;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use crate::api::{ConditionType, Reason, TrafficMode};
+use crate::api::{ConditionType, Reason, Standalone, TrafficMode};
 use crate::object::Object;
 use crate::rollout::context::AgentContext;
 use crate::rollout::on_edit::{self, EditStage};
@@ -110,7 +110,7 @@ pub(super) fn conditions(
     conditions.push(match &stable.providers {
         _ if versions().any(is_provider_unchecked) => Condition::not_checked(ConditionType::ProviderReady, "Providers"),
         Err(reference) => unresolved(ConditionType::ProviderReady, reference),
-        Ok(_) => Condition::is_true(ConditionType::ProviderReady, Reason::ProviderFound, "all Providers found"),
+        Ok(_) => Condition::is_true(ConditionType::ProviderReady, Reason::ProviderFound, found_providers(agent)),
     });
     let problem = |kind| {
         let (reason, message) = problems.stable.get(&kind)?;
@@ -163,6 +163,19 @@ pub(super) fn conditions(
     });
     conditions.extend(summary(agent, next, &conditions));
     conditions
+}
+
+/// The message of `ProviderReady`. Serin cannot see whether the pods may read another namespace.
+fn found_providers(agent: &AgentContext<'_>) -> String {
+    let mut namespaces = agent.spec.providers.iter().filter_map(|reference| reference.namespace.as_deref());
+    let other = namespaces.find(|namespace| *namespace != agent.key.namespace);
+    match other.filter(|_| Standalone::of(&agent.world.agent).is_none()) {
+        Some(other) => {
+            format!("all Providers found; the pods need a Role in namespace {other} to get theirs and its Secret")
+        }
+        None if agent.spec.providers.is_empty() => "the agent has no Providers".to_owned(),
+        None => "all Providers found".to_owned(),
+    }
 }
 
 /// The condition by which tools such as `flux` and `kubectl wait` know that the agent is not as

@@ -15,11 +15,13 @@ mod promotion;
 mod rollback;
 mod scaling;
 mod settled;
+mod standalone;
 mod start;
 mod status;
 mod steps;
 mod synced;
 mod trigger;
+mod upgrade;
 mod watch;
 mod writes;
 

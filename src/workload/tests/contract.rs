@@ -115,6 +115,7 @@ spec:
             - { name: tool-secrets, mountPath: /etc/omnia/tool-secrets, readOnly: true }
             - *media
             - *sessions
+            - { name: serin-providers, mountPath: /etc/omnia/canary, readOnly: true }
             - { name: mocks }
             - *ca
       volumes:
@@ -124,6 +125,7 @@ spec:
         - { name: tool-secrets }
         - { name: omnia-media-local, persistentVolumeClaim: { claimName: media } }
         - { name: session-api-token, projected: { sources: [{ serviceAccountToken: { path: token, expirationSeconds: 3600 } }] } }
+        - { name: serin-providers }
         - { name: mocks }
         - { name: ca }
 "#,

@@ -7,6 +7,8 @@ mod hash;
 mod pods;
 mod scaling;
 mod shared;
+mod standalone;
+mod startup;
 mod tools;
 
 use std::collections::{BTreeMap, BTreeSet};

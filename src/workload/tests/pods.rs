@@ -47,8 +47,9 @@ fn the_grace_period_is_the_drain_timeout_plus_30_seconds() {
 #[test]
 fn the_pre_stop_hook_needs_no_shell() {
     let deployment = Fixture::new().deployment(AgentSide::Stable);
-    assert_eq!(container(&deployment, "facade")["lifecycle"], json!({"preStop": {"sleep": {"seconds": 5}}}));
-    assert_eq!(container(&deployment, "runtime").get("lifecycle"), None);
+    for name in ["facade", "runtime"] {
+        assert_eq!(container(&deployment, name)["lifecycle"], json!({"preStop": {"sleep": {"seconds": 30}}}));
+    }
 }
 
 #[test]
@@ -120,8 +121,10 @@ fn an_agent_that_serves_only_a2a_is_one_container() {
     let deployment = fixture.deployment(AgentSide::Candidate);
     assert_eq!(deployment.at("/spec/template/spec/containers").unwrap().as_array().unwrap().len(), 1);
     let only = container(&deployment, "facade");
-    assert_eq!(only["ports"], json!([{"name": "facade", "containerPort": 7000, "protocol": "TCP"}]));
-    assert_eq!(only["readinessProbe"]["httpGet"], json!({"path": "/readyz", "port": 7000}));
+    assert_eq!(only["ports"][0], json!({"name": "facade", "containerPort": 7000, "protocol": "TCP"}));
+    assert_eq!(only["ports"][1], json!({"name": "metrics", "containerPort": 8081, "protocol": "TCP"}));
+    assert_eq!(only["readinessProbe"]["httpGet"], json!({"path": "/readyz", "port": 8081}));
+    assert_eq!(only["livenessProbe"]["httpGet"]["port"], 8081);
     assert_eq!(variable(&deployment, "facade", "OMNIA_PROMPTPACK_PATH").as_deref(), Some("/etc/omnia/pack"));
     assert_eq!(variable(&deployment, "facade", "OMNIA_VARIANT").as_deref(), Some("candidate"));
     assert_eq!(variable(&deployment, "facade", "OMNIA_HEALTH_PORT"), None);
@@ -201,7 +204,7 @@ fn tool_credentials_are_mounted_from_their_secrets() {
     );
     assert_eq!(
         mounts(&deployment, "runtime"),
-        ["promptpack-config", "tools-config", "pack-cache", "tool-secrets", "tool-sa-tokens"]
+        ["promptpack-config", "tools-config", "pack-cache", "tool-secrets", "tool-sa-tokens", "serin-providers"]
     );
     assert_eq!(mounts(&deployment, "facade"), ["promptpack-config"]);
 }

@@ -81,7 +81,7 @@ impl Site {
         site
     }
 
-    async fn on(plane: &'static ControlPlane, protocol: Protocol) -> Self {
+    pub(crate) async fn on(plane: &'static ControlPlane, protocol: Protocol) -> Self {
         plane.install_serin_crds().await;
         let _started = plane.kubelet();
         let namespace = plane.namespace().await;

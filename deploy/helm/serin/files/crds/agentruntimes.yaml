@@ -79,8 +79,14 @@ spec:
                   message: mode 'function' allows only 'rest' and 'mcp' facades
                 - rule: "!has(self.facades) || self.mode != 'function' || self.facades.exists_one(f, f.type == 'rest')"
                   message: mode 'function' requires exactly one 'rest' facade
-                - rule: "!has(self.facades) || self.facades.all(f, f.type != 'custom' || (has(f.image) && f.image != ''))"
+                - rule: >-
+                    !has(self.facades) || (has(self.framework) && has(self.framework.standalone))
+                    || self.facades.all(f, f.type != 'custom' || (has(f.image) && f.image != ''))
                   message: facade type 'custom' requires spec.facades[].image
+                - rule: >-
+                    !has(self.facades) || !has(self.framework) || !has(self.framework.standalone)
+                    || self.facades.all(f, f.type == 'custom')
+                  message: spec.framework.standalone allows only a facade of type 'custom'
                 - rule: >-
                     !has(self.rollout) || !has(self.rollout.trigger)
                     || (has(self.promptPackRef) && has(self.promptPackRef.version) && !has(self.promptPackRef.track))
@@ -439,10 +445,36 @@ spec:
                   type: object
                   required: [type]
                   x-kubernetes-preserve-unknown-fields: true
+                  x-kubernetes-validations:
+                    - rule: "!has(self.standalone) || (self.type == 'custom' && has(self.image) && self.image != '')"
+                      message: spec.framework.standalone requires the type 'custom' and an image
                   properties:
                     type: { type: string, enum: [promptkit, langchain, custom], default: promptkit }
                     image: { type: string, description: An image to use instead of the default one. }
                     version: { type: string }
+                    standalone:
+                      description: Runs the image as the only container. It serves HTTP on the port of the facade.
+                      type: object
+                      required: [healthPath]
+                      properties:
+                        healthPath:
+                          description: The path that answers a GET request with status 200 while the container can serve.
+                          type: string
+                          maxLength: 1024
+                          pattern: '^/[!-~]*$'
+                        command: { type: array, items: { type: string }, description: Replaces the ENTRYPOINT of the image. }
+                        args: { type: array, items: { type: string }, description: Replaces the CMD of the image. }
+                        metricsPort:
+                          description: The port of the Prometheus metrics. If only metricsPath is set, the port of the facade.
+                          type: integer
+                          format: int32
+                          minimum: 1
+                          maximum: 65535
+                        metricsPath:
+                          description: The path of the Prometheus metrics. If only metricsPort is set, /metrics.
+                          type: string
+                          maxLength: 1024
+                          pattern: '^/[!-~]*$'
                 context:
                   description: Where conversations are stored.
                   type: object

@@ -1,0 +1,45 @@
+//! Deployments of an earlier release of Serin keep their pod template until the agent changes, so
+//! that an upgrade replaces no pod.
+//!
+//! Such a Deployment has an annotation with the hash of the one that Serin would apply instead. So
+//! Serin also notices changes that the earlier template does not show, such as `externalAuth`.
+
+use crate::api::names::{APPLIED_ANNOTATION, PENDING_TEMPLATE_ANNOTATION};
+use crate::apply::hash_of;
+use crate::object::Object;
+use crate::workload::earlier_deployments;
+
+/// The Deployment to apply instead of `rendered`, if `live` is what an earlier release renders from
+/// the same inputs. `None`: the agent has changed, or its pods have the current template.
+pub(super) fn kept_deployment(agent: &Object, live: &Object, rendered: &Object) -> Option<Object> {
+    let hash = hash_of(rendered);
+    let applied = live.annotation(APPLIED_ANNOTATION).filter(|applied| *applied != hash)?;
+    let pending = live.annotation(PENDING_TEMPLATE_ANNOTATION);
+    let is_unchanged = match pending {
+        Some(pending) => has_same_inputs(agent, pending, rendered),
+        None => is_observed(agent),
+    };
+    if !is_unchanged {
+        return None;
+    }
+    earlier_deployments(rendered).into_iter().find_map(|mut earlier| {
+        let path = ["metadata", "annotations", PENDING_TEMPLATE_ANNOTATION];
+        pending.into_iter().for_each(|pending| earlier.set(&path, pending));
+        (hash_of(&earlier) == applied).then(|| {
+            earlier.set(&path, hash.as_str());
+            earlier
+        })
+    })
+}
+
+/// Whether `hash` is that of `rendered`, or of what an earlier release renders instead.
+pub(super) fn has_same_inputs(agent: &Object, hash: &str, rendered: &Object) -> bool {
+    hash == hash_of(rendered)
+        || is_observed(agent) && earlier_deployments(rendered).iter().any(|earlier| hash_of(earlier) == hash)
+}
+
+/// Whether the spec was the same before the upgrade. The hashes of earlier releases do not cover
+/// all of its fields.
+fn is_observed(agent: &Object) -> bool {
+    agent.integer("/status/observedGeneration") == Some(agent.generation())
+}

@@ -1,0 +1,84 @@
+//! Deployments that an earlier release has written.
+
+use std::sync::Arc;
+
+use serde_json::{Value, json};
+
+use super::Bench;
+use crate::api::names::APPLIED_ANNOTATION;
+use crate::apply::add_hash;
+use crate::object::{Kind, Object, Part};
+use crate::rollout::workloads::apply;
+use crate::workload::earlier_deployments;
+
+impl Bench {
+    /// Replaces the Deployments with those of the first release.
+    fn downgrade(&mut self) {
+        for live in self.world.live.clone().iter().filter(|live| live.is_of(&Kind::DEPLOYMENT)) {
+            let mut rendered = crate::apply::owned_fields(live, crate::object::FieldManager::Rollout, Part::Main);
+            rendered.remove_annotation(APPLIED_ANNOTATION);
+            let mut earlier: Object = earlier_deployments(&rendered).pop().unwrap();
+            add_hash(&mut earlier);
+            self.perform(&apply(earlier, Some(live), Part::Main));
+        }
+        self.all_ready();
+    }
+
+    fn templates(&self) -> [Option<Value>; 2] {
+        ["support", "support-canary"].map(|name| self.deployment(name)?.at("/spec/template").cloned())
+    }
+}
+
+/// A rollout that pauses at 50 %, with the Deployments of the first release.
+fn upgraded() -> Bench {
+    let steps = json!([{"setWeight": 50}, {"pause": {"duration": "1m"}}, {"setWeight": 100}]);
+    let mut bench = Bench::with_candidate(json!({"steps": steps, "trafficRouting": {}}));
+    bench.run();
+    bench.downgrade();
+    bench
+}
+
+fn is_current(template: &Option<Value>) -> bool {
+    template.as_ref().unwrap()["spec"]["containers"][0]["startupProbe"].is_object()
+}
+
+#[test]
+fn both_versions_keep_their_pods_until_the_promotion_changes_stable() {
+    let mut bench = upgraded();
+    let before = bench.templates();
+    bench.run();
+    bench.push(|spec| spec["runtime"]["replicas"] = 6.into());
+    bench.advance(60);
+    let decision = bench.run().decision.expect("the promotion");
+    assert_eq!(bench.templates(), before);
+    bench.land(&decision);
+    bench.settle();
+    assert_eq!(bench.templates()[1], before[1], "the candidate has all traffic");
+    bench.run();
+    assert!(is_current(&bench.templates()[0]));
+}
+
+#[test]
+fn a_change_that_the_earlier_template_does_not_show_replaces_the_pods() {
+    for has_run_before in [true, false] {
+        let mut bench = upgraded();
+        if has_run_before {
+            bench.run();
+        }
+        bench.push(|spec| spec["externalAuth"] = json!({"clientKeys": {}}));
+        bench.run();
+        assert!(bench.templates().iter().all(is_current), "{has_run_before}");
+    }
+}
+
+#[test]
+fn an_edit_of_a_kept_deployment_is_reverted_to_the_earlier_template() {
+    let mut bench = upgraded();
+    bench.run();
+    let before = bench.templates();
+    let live = bench.world.live.iter_mut().find(|live| live.is_of(&Kind::DEPLOYMENT)).unwrap();
+    Arc::make_mut(live).set(&["spec", "template", "spec", "containers"], json!([{"name": "other"}]));
+    Arc::make_mut(live).set(&["metadata", "managedFields"], json!([]));
+    bench.run();
+    assert_eq!(bench.templates(), before);
+}

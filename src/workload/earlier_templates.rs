@@ -1,0 +1,58 @@
+//! The Deployments that earlier releases render from the same inputs.
+//!
+//! An upgrade must not replace pods. Serin recognizes a live Deployment of an earlier release by
+//! these, and keeps it until the agent changes. A release that changes the pod template adds a
+//! function here that undoes the change.
+
+use serde_json::Value;
+
+use super::container::{ENDPOINT_REMOVAL_SECONDS, sleep_before_stop};
+use super::volumes::PROVIDERS_VOLUME;
+use crate::api::names::{PROVIDERS_ANNOTATION, STANDALONE_LABEL, STARTUP_HASH_ANNOTATION};
+use crate::object::Object;
+
+/// The Deployments of earlier releases for the inputs of `rendered`, the newest first.
+pub(crate) fn earlier_deployments(rendered: &Object) -> Vec<Object> {
+    of_0_1_0(rendered).into_iter().collect()
+}
+
+/// `None` for a standalone agent, which that release cannot run.
+fn of_0_1_0(rendered: &Object) -> Option<Object> {
+    if rendered.label(STANDALONE_LABEL.0).is_some() {
+        return None;
+    }
+    let mut deployment = rendered.clone();
+    let template = deployment.fields_mut().get_mut("spec")?.get_mut("template")?;
+    remove(&mut template["metadata"]["annotations"], STARTUP_HASH_ANNOTATION);
+    remove(&mut template["metadata"]["annotations"], PROVIDERS_ANNOTATION);
+    remove_item(&mut template["spec"], "volumes", PROVIDERS_VOLUME);
+    let containers = template["spec"]["containers"].as_array_mut()?;
+    containers.iter_mut().for_each(|container| remove_item(container, "volumeMounts", PROVIDERS_VOLUME));
+    let (facade, others) = containers.split_first_mut()?;
+    facade["lifecycle"] = sleep_before_stop(ENDPOINT_REMOVAL_SECONDS);
+    if let [runtime] = others {
+        remove(facade, "startupProbe");
+        remove(runtime, "lifecycle");
+    } else {
+        remove_item(facade, "ports", "metrics");
+        for probe in ["readinessProbe", "livenessProbe"] {
+            facade[probe]["httpGet"]["port"] = facade["ports"][0]["containerPort"].clone();
+        }
+    }
+    Some(deployment)
+}
+
+fn remove(object: &mut Value, field: &str) {
+    if let Some(fields) = object.as_object_mut() {
+        fields.remove(field);
+    }
+}
+
+/// Removes the item with this name from a list, and the list if it is then empty.
+fn remove_item(object: &mut Value, list: &str, name: &str) {
+    let Some(items) = object.get_mut(list).and_then(Value::as_array_mut) else { return };
+    items.retain(|item| item["name"] != name);
+    if items.is_empty() {
+        remove(object, list);
+    }
+}
