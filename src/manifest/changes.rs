@@ -12,6 +12,7 @@ use crate::text::counted;
 
 use super::assemble::Desired;
 use super::diagnostic::{CheckRule, Diagnostic};
+use super::omnia_images::untested_tools;
 use super::references::{about_field, add_positions, ignores, object_references};
 
 /// How many agents a note names.
@@ -34,6 +35,9 @@ pub fn check_edits(
             let warning = about_field(key, manifest, CheckRule::Suspicious, &field, message);
             found.push(warning.hint("remove the candidate, or push the edit later"));
         }
+        if rolls_out_first_registry(&earlier, &manifest.object()) {
+            found.extend(untested_tools(key, manifest, "spec.toolRegistryRef"));
+        }
         if skips_steps(&earlier, &manifest.object()) {
             let message = "this edit replaces all pods at once, without the steps of the rollout".to_owned();
             let warning = about_field(key, manifest, CheckRule::SkipsSteps, "spec.promptPackRef", message);
@@ -45,6 +49,11 @@ pub fn check_edits(
     found.retain(|warning| !ignores(desired, warning));
     add_positions(&mut found, read);
     found
+}
+
+fn rolls_out_first_registry(before: &Object, now: &Object) -> bool {
+    let has_registry = |agent: &Object| agent.at("/spec/toolRegistryRef").is_some();
+    now.annotation(ON_EDIT_ANNOTATION) == Some(ON_EDIT_ROLLOUT) && has_registry(now) && !has_registry(before)
 }
 
 /// Whether an agent with steps gets another pack in its spec. A promotion by hand has done its

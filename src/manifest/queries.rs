@@ -7,10 +7,11 @@ use jiff::SignedDuration;
 
 use crate::api::duration::{parse_duration, render_duration};
 use crate::api::{AgentRuntime, Metric, MetricQuery, Pause, RolloutAnalysis, Step};
-use crate::object::{Kind, ObjectKey};
+use crate::object::{Kind, Object, ObjectKey};
 
 use super::assemble::Desired;
 use super::diagnostic::{CheckRule, Diagnostic};
+use super::omnia_images::{has_facade, lacks_agent_metrics};
 use super::references::about_field;
 
 /// Labels that series of Omnia do not have, although others do.
@@ -19,6 +20,9 @@ const MISSING_LABELS: [(&str, &str); 3] = [
     ("omnia_agent_requests_total", "agentruntime"),
     ("omnia_agent_requests_total", "promptpack_name"),
 ];
+
+/// The WebSocket facade counts a failed message when its client disconnects, or after this time.
+const ERROR_DELAY: SignedDuration = SignedDuration::from_mins(2);
 
 /// Checks the queries of templates, and the analysis steps of agents.
 pub(super) fn check(desired: &Desired, is_checked: impl Fn(&ObjectKey) -> bool) -> Vec<Diagnostic> {
@@ -38,12 +42,11 @@ pub(super) fn check(desired: &Desired, is_checked: impl Fn(&ObjectKey) -> bool) 
     for (key, manifest) in desired.objects.iter().filter(|(key, _)| is_agent(key)) {
         let rollout = AgentRuntime::read(&manifest.object()).ok().and_then(|agent| agent.rollout);
         let template = |name: &str| templates.get(&ObjectKey::new(Kind::ROLLOUT_ANALYSIS, &key.namespace, name));
-        for (i, window, traffic) in long_windows(rollout.iter().flat_map(|rollout| &rollout.steps), template) {
-            let field = format!("spec.rollout.steps[{i}].analysis");
-            let [window, traffic] = [window, traffic].map(render_duration);
-            let message = format!("a query covers {window}, but the candidate has had traffic for {traffic} only");
-            let warning = about_field(key, manifest, CheckRule::LongWindow, &field, message);
-            found.push(warning.hint("add a `pause` before it, so that requests to an earlier candidate do not count"));
+        for analysis in analyses(rollout.iter().flat_map(|rollout| &rollout.steps), template) {
+            let field = format!("spec.rollout.steps[{}].analysis", analysis.step);
+            let problems = analysis.long_window().into_iter().chain(analysis.missed_requests(&manifest.object()));
+            let warning = |(rule, message, hint)| about_field(key, manifest, rule, &field, message).hint(hint);
+            found.extend(problems.map(warning));
         }
     }
     found
@@ -68,30 +71,77 @@ fn selects(query: &str, series: &str, label: &str) -> bool {
     labels.any(|found| found.trim() == label)
 }
 
-/// The analyses that look further back than the candidate has had traffic: the index of the step,
-/// the time range of the query, and the time with traffic.
-fn long_windows<'a>(
+/// An analysis step, with the metrics of its template.
+struct Analysis {
+    /// The index of the step.
+    step: usize,
+    metrics: Vec<Metric>,
+    /// How long the candidate has had traffic at the start of the step. `None`: a person decides.
+    traffic: Option<SignedDuration>,
+}
+
+/// The rule, the message and the hint of a warning.
+type Problem = (CheckRule, String, &'static str);
+
+impl Analysis {
+    fn duration(&self) -> SignedDuration {
+        self.metrics.iter().map(Metric::duration).max().unwrap_or_default()
+    }
+
+    fn reads(&self, series: &str) -> bool {
+        self.metrics.iter().filter_map(prometheus_query).any(|query| query.contains(series))
+    }
+
+    /// A query looks further back than the candidate has had traffic.
+    fn long_window(&self) -> Option<Problem> {
+        let (window, traffic) = (longest_window(&self.metrics), self.traffic?);
+        (window > traffic).then(|| {
+            let [window, traffic] = [window, traffic].map(render_duration);
+            let message = format!("a query covers {window}, but the candidate has had traffic for {traffic} only");
+            (
+                CheckRule::LongWindow,
+                message,
+                "add a `pause` before it, so that requests to an earlier candidate do not count",
+            )
+        })
+    }
+
+    /// A query reads series in which the facade of `agent` does not count its requests in time.
+    fn missed_requests(&self, agent: &Object) -> Option<Problem> {
+        let hint = "measure `omnia_provider_requests_total` of the runtime instead";
+        if lacks_agent_metrics(agent) && self.reads("omnia_agent_") {
+            let message = "a query reads a series `omnia_agent_*`, which only a WebSocket facade exports";
+            return Some((CheckRule::RuntimeLimit, message.to_owned(), hint));
+        }
+        let is_early = self.traffic?.saturating_add(self.duration()) <= ERROR_DELAY;
+        (is_early && has_facade(agent, "websocket") && self.reads("omnia_agent_requests_total")).then(|| {
+            let delay = render_duration(ERROR_DELAY);
+            let message =
+                format!("the facade counts a failed message up to {delay} late, and this analysis ends before");
+            (CheckRule::RuntimeLimit, message, "add a `pause` before it, or measure `omnia_provider_requests_total`")
+        })
+    }
+}
+
+/// The analysis steps after the first weight.
+fn analyses<'a>(
     steps: impl Iterator<Item = &'a Step>,
     template: impl Fn(&str) -> Option<&'a RolloutAnalysis>,
-) -> Vec<(usize, SignedDuration, SignedDuration)> {
+) -> Vec<Analysis> {
     let has_traffic = |step: &Step| matches!(step, Step::SetWeight(weight) if weight.percent() > 0);
-    let (mut found, mut traffic) = (Vec::new(), SignedDuration::ZERO);
+    let (mut found, mut traffic) = (Vec::new(), Some(SignedDuration::ZERO));
     for (i, step) in steps.enumerate().skip_while(|(_, step)| !has_traffic(step)) {
-        match step {
-            Step::SetWeight(_) => {}
-            Step::Pause(Pause::For(duration)) => traffic = traffic.saturating_add(*duration),
-            // A person can wait long enough.
-            Step::Pause(Pause::Indefinite) => return found,
+        let duration = match step {
+            Step::SetWeight(_) => continue,
+            Step::Pause(Pause::For(duration)) => Some(*duration),
+            Step::Pause(Pause::Indefinite) => None,
             Step::Analysis(analysis) => {
                 let metrics = template(&analysis.template).and_then(|it| it.resolve(&analysis.arguments).ok());
-                let metrics = metrics.unwrap_or_default();
-                let window = longest_window(&metrics);
-                if window > traffic {
-                    found.push((i, window, traffic));
-                }
-                traffic = traffic.saturating_add(metrics.iter().map(Metric::duration).max().unwrap_or_default());
+                found.push(Analysis { step: i, metrics: metrics.unwrap_or_default(), traffic });
+                found.last().map(Analysis::duration)
             }
-        }
+        };
+        traffic = traffic.zip(duration).map(|(traffic, duration)| traffic.saturating_add(duration));
     }
     found
 }

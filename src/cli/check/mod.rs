@@ -28,7 +28,7 @@ use crate::git::checkout::Checkout;
 use crate::git::working_tree::{WorkingTree, WorkingTreeError, WorkingTreeFiles, read_file};
 use crate::ids::TreePath;
 use crate::manifest::{
-    Diagnostic, DiagnosticSeverity, LoadedFile, POLICY_FILE, Schemas, SourceUsage, assemble, check_edits,
+    Diagnostic, DiagnosticSeverity, LoadedFile, POLICY_FILE, Schemas, SourceUsage, assemble, check_edits, check_images,
     check_references, is_manifest, load_file, restart_note,
 };
 use crate::object::ObjectKey;
@@ -205,6 +205,7 @@ fn check(tree: &WorkingTree, paths: &[PathBuf], options: &SourceOptions) -> Resu
     let desired = assemble(files);
     let objects = desired.objects.len() + desired.invalid.len();
     let mut findings = check_references(&desired, |_| true, |path| read(path).ok().flatten());
+    findings.extend(check_images(&desired, |_| true, |path| read(path).ok().flatten()));
     findings.extend(published::changes(tree.root(), paths, options, &desired, |path| read(path).ok().flatten())?);
     let before = manifests_before(tree.root(), &desired, options, &schemas).unwrap_or_default();
     findings.extend(check_edits(&desired, &before, |path| read(path).ok().flatten()));

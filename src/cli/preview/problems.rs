@@ -8,7 +8,7 @@ use crate::cli::preview::manifests::PreviewedManifests;
 use crate::cli::preview::report::Change;
 use crate::decision::by_hand;
 use crate::ids::{AgentKey, TreePath};
-use crate::manifest::{Diagnostic, add_positions, check_edits, check_references, rejected_before};
+use crate::manifest::{Diagnostic, add_positions, check_edits, check_images, check_references, rejected_before};
 use crate::object::{Kind, ObjectKey};
 use crate::policy::check_policies;
 use crate::report::AgentStatus;
@@ -47,6 +47,7 @@ pub(super) fn warnings(
     let of_files = of_files.filter(|problem| problem.object.as_ref().is_some_and(is_concerned));
     let mut found: Vec<Diagnostic> = of_files.cloned().collect();
     found.extend(check_references(desired, is_concerned, read));
+    found.extend(check_images(desired, is_concerned, read));
     found.extend(check_edits(desired, &before.loaded.desired, read));
     let rejected = agents.iter().filter_map(|agent| {
         let key = ObjectKey::agent(agent);

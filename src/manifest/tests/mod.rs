@@ -6,6 +6,7 @@ mod assembling;
 mod files;
 mod granting;
 mod lists;
+mod omnia_images;
 mod reading;
 mod rollouts;
 mod schemas;
