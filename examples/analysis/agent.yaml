@@ -1,19 +1,22 @@
-# A candidate of this agent is promoted only if its error rate and its answers are good. To roll out
-# version 1.1.0, add this below `rollout` and push:
-#
-#     candidate:
-#       promptPackRef:
-#         name: support-pack
-#         version: 1.1.0
+# A new version of this agent is promoted only if its error rate and its answers are good. To roll
+# out version 1.1.0, change `version` and push.
 apiVersion: omnia.altairalabs.ai/v1alpha1
 kind: AgentRuntime
 metadata:
   name: support-agent
   namespace: quickstart
+  annotations:
+    owner: support-team
+    serin.dev/on-edit: rollout
 spec:
   facades:
     - type: websocket
       port: 8080
+  externalAuth:
+    edgeTrust: {} # a proxy in front of the agent signs users in, and sets the header x-user-id
+  providers:
+    - name: default
+      providerRef: { name: support-model }
   promptPackRef:
     name: support-pack
     version: 1.0.0

@@ -7,13 +7,14 @@ metadata:
   annotations:
     # Another version in the spec is rolled out step by step. If it fails, Serin reverts it.
     serin.dev/on-edit: rollout
-    # How long the pods of a candidate may take to become available. Five seconds are enough for the
-    # simulated cluster. Remove this line for a real one: the default is 10m.
-    serin.dev/progress-deadline: 5s
+    # A fixed answer instead of a model, so that you need no key. For a model, see ../analysis.
+    omnia.altairalabs.ai/mock-provider: "true"
 spec:
   facades:
     - type: websocket
       port: 8080
+  externalAuth:
+    edgeTrust: {} # callers name themselves in the header x-user-id
   promptPackRef:
     name: support-pack
     version: 1.0.0
@@ -30,4 +31,3 @@ spec:
       - setWeight: 100
     rollback:
       mode: automatic
-      cooldown: 1s

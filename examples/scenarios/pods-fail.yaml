@@ -9,4 +9,4 @@ events:
   - push:
       message: Use 1.3.0
       patch: { spec: { promptPackRef: { version: 1.3.0 } } }
-  - wait: 1m
+  - wait: 11m # the pods of a candidate have ten minutes

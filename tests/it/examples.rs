@@ -6,33 +6,37 @@ use std::path::{Path, PathBuf};
 use serin::ids::TreePath;
 use serin::manifest::{LoadedFile, Rules, Schemas, assemble, is_manifest, load_file};
 
+use crate::cli_support::serin;
+
 fn directory() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("examples")
 }
 
 fn load(example: &Path) -> Vec<LoadedFile> {
     let schemas = Schemas::embedded();
-    let mut paths: Vec<PathBuf> =
-        fs::read_dir(example).expect("a directory").map(|entry| entry.expect("an entry").path()).collect();
-    paths.sort();
-    let mut files = Vec::new();
-    for path in paths {
+    let paths = fs::read_dir(example).expect("a directory").map(|entry| entry.expect("an entry").path());
+    let files = paths.filter_map(|path| {
         let name = TreePath::new(path.file_name().expect("a name").to_str().expect("UTF-8"));
-        assert!(is_manifest(&name), "{} is not a manifest", path.display());
-        files.push(load_file(&name, &fs::read(&path).expect("a file"), &Rules::default(), &schemas));
-    }
-    files
+        is_manifest(&name).then(|| load_file(&name, &fs::read(&path).expect("a file"), &Rules::default(), &schemas))
+    });
+    files.collect()
+}
+
+/// Checks a copy of an example, so that the history of this repository does not matter.
+fn check(example: &str, flags: &[&str]) {
+    let copy = tempfile::tempdir().unwrap();
+    let from = directory().join(example).join(".");
+    assert!(std::process::Command::new("cp").arg("-R").args([&from, copy.path()]).status().unwrap().success());
+    let output = serin(&[&["check", copy.path().to_str().unwrap()], flags].concat());
+    assert_eq!(output.code, 0, "{example}:\n{}{}", output.stdout, output.stderr);
+    assert!(!output.stdout.contains(" 0 objects"), "{}", output.stdout);
 }
 
 #[test]
-fn the_examples_have_no_errors_and_no_warnings() {
-    for example in ["analysis", "quickstart"].map(|name| directory().join(name)) {
-        let files = load(&example);
-        let desired = assemble(files);
-        let problems: Vec<String> = desired.diagnostics.iter().map(ToString::to_string).collect();
-        assert!(problems.is_empty(), "{}:\n{}", example.display(), problems.join("\n"));
-        assert!(desired.invalid.is_empty() && desired.unreadable.is_empty(), "{}", example.display());
-        assert!(!desired.objects.is_empty(), "{} has no objects", example.display());
+fn the_examples_have_no_findings_and_those_for_production_pass_the_policies() {
+    check("quickstart", &[]);
+    for example in ["analysis", "own-agent"] {
+        check(example, &["--policies", concat!(env!("CARGO_MANIFEST_DIR"), "/policies")]);
     }
 }
 
@@ -51,7 +55,7 @@ fn the_quickstart_has_all_packs_of_the_demo() {
 
 #[test]
 fn the_manifests_in_the_documentation_are_valid() {
-    for page in ["README.md", "docs/rollouts.md"] {
+    for page in ["README.md", "docs/own-container.md", "docs/rollouts.md"] {
         let text = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join(page)).expect("a page");
         let blocks = text.split("```yaml\n").skip(1).filter_map(|rest| rest.split("```").next());
         let manifests: Vec<&str> = blocks.filter(|block| block.contains("kind: AgentRuntime")).collect();

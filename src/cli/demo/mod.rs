@@ -51,6 +51,9 @@ spec:
           jsonPath: \"{.data.score}\"
 ";
 
+/// An annotation for the agent, so that nobody waits ten minutes for pods that never start.
+const SHORT_DEADLINE: &str = "    serin.dev/progress-deadline: 5s # enough for simulated pods; the default is 10m\n";
+
 const STATUS_BRANCH: &str = "serin/status/demo";
 
 /// Flags of `serin demo`.
@@ -103,6 +106,8 @@ fn introduce(directory: &DemoDirectory) -> Result<(), Failure> {
 
 fn push_example(directory: &DemoDirectory) -> Result<(), Failure> {
     EXAMPLE.iter().try_for_each(|(name, text)| directory.write(&format!("clone/{name}"), text))?;
+    let agent = directory.read("clone/agent.yaml")?;
+    directory.write("clone/agent.yaml", &agent.replacen("\nspec:\n", &format!("\n{SHORT_DEADLINE}spec:\n"), 1))?;
     let clone = directory.clone_directory();
     git(&clone, &["add", "."])?;
     git(&clone, &["commit", "--quiet", "-m", "run support-pack 1.0.0"])?;
