@@ -45,8 +45,10 @@ impl Controller {
         if live.is_some_and(|live| recorded_state(live, recorded).is_some()) {
             return Ok(RolloutState::default());
         }
-        let status = match self.status_commit(source, agent).await? {
-            Some(commit) => read_status(source, &commit, agent).await?,
+        // Each source has a mirror of its own, and only that of the writer has the branch.
+        let writer = self.sources.get(self.status_branches.writer_of(&source.options.name)).unwrap_or(source);
+        let status = match self.status_commit(writer, agent).await? {
+            Some(commit) => read_status(writer, &commit, agent).await?,
             None => None,
         };
         Ok(status.and_then(|status| status.state?.without_cluster()).unwrap_or_default())
@@ -94,20 +96,19 @@ impl Controller {
         Ok(())
     }
 
-    /// The newest commit of the status branch with the status of an agent.
-    async fn status_commit(&self, source: &Source, agent: &AgentKey) -> Result<Option<CommitSha>, PassError> {
-        let Some((branch, _)) = &source.options.status else { return Ok(None) };
-        let writer = self.status_branches.writer_of(&source.options.name);
-        let pass = self.status_branches.begin(writer);
+    /// The newest commit with the status of an agent, on the status branch that `writer` writes.
+    async fn status_commit(&self, writer: &Source, agent: &AgentKey) -> Result<Option<CommitSha>, PassError> {
+        let Some((branch, _)) = &writer.options.status else { return Ok(None) };
+        let pass = self.status_branches.begin(&writer.options.name);
         if let Some(known) = self.status_branches.commit_with(&pass, agent) {
             return Ok(known);
         }
         // Many agents of a new cluster ask at the same time, and one of them fetches.
-        let _guard = source.begin_fetch().await;
+        let _guard = writer.begin_fetch().await;
         if let Some(known) = self.status_branches.commit_with(&pass, agent) {
             return Ok(known);
         }
-        let tip = source.repository.fetch_branch(branch).await?;
+        let tip = writer.repository.fetch_branch(branch).await?;
         self.status_branches.fetched(&pass, tip.as_ref());
         Ok(tip)
     }

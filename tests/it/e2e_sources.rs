@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::support::manifests::{Manifest, config_map};
+use crate::support::manifests::{Manifest, config_map, pack};
 use crate::support::site::Site;
 
 /// Two repositories and two namespaces. The daemon belongs to the first site.
@@ -140,4 +140,23 @@ async fn a_renamed_source_can_adopt_its_objects_and_a_removed_one_leaves_them() 
     two.a.start_with_settings(&two.settings(&["renamed"], ", adoptFrom: [b]")).await;
     assert_eq!(two.until_map(&two.b, "one", "b", "renamed").await, one);
     assert!(two.map(&two.b, "two").await.is_some() && two.map(&two.a, "mine").await.is_some());
+}
+
+#[tokio::test]
+async fn a_new_agent_starts_in_the_second_source_of_one_repository() {
+    let site = Site::empty().await;
+    let (namespace, repo) = (&site.namespace, site.repo());
+    let manifest = Manifest::new(&["100"]);
+    site.clone.write("first/pack.yaml", &pack(namespace, "1.0.0"));
+    site.clone.write("second/map.yaml", &config_map(namespace, "map", "b"));
+    let other = Manifest { name: "other".to_owned(), ..manifest.clone() };
+    site.clone.push_file("first/other.yaml", &other.render(namespace), "an agent in the first source");
+    let sources = ["first", "second"].map(|name| format!("- {{name: {name}, repo: '{repo}', path: {name}}}\n"));
+    site.start_with_settings(&format!("kubernetes: {{namespaces: [{namespace}]}}\nsources:\n{}", sources.concat()))
+        .await;
+    // Only the mirror of the first source has the commits of this branch.
+    site.until("the status branch exists", || async { !site.server_git(&["branch", "--list", "serin/*"]).is_empty() })
+        .await;
+    site.push_file("second/agent.yaml", &manifest.render(namespace), "an agent in the second source");
+    site.until("its pods run", || async { site.replicas(&manifest.name).await == Some((4, 4)) }).await;
 }
