@@ -5,6 +5,7 @@ metadata:
   name: providers.omnia.altairalabs.ai
   annotations:
     helm.sh/resource-policy: keep
+    argocd.argoproj.io/sync-options: Prune=false
 spec:
   group: omnia.altairalabs.ai
   scope: Namespaced

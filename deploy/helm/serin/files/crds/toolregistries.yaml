@@ -5,6 +5,7 @@ metadata:
   name: toolregistries.omnia.altairalabs.ai
   annotations:
     helm.sh/resource-policy: keep
+    argocd.argoproj.io/sync-options: Prune=false
 spec:
   group: omnia.altairalabs.ai
   scope: Namespaced
@@ -67,10 +68,11 @@ spec:
                         x-kubernetes-preserve-unknown-fields: true
                         required: [type]
                         x-kubernetes-validations:
-                          - rule: "has(self.secretRef) || !(self.type in ['basic', 'bearer'])"
-                            message: the types basic and bearer need secretRef
-                          - rule: "(has(self.serviceAccount) || self.type != 'serviceAccount') && (has(self.workloadIdentity) || self.type != 'workloadIdentity')"
-                            message: the types serviceAccount and workloadIdentity each need the field of the same name
+                          # A longer rule exceeds the cost limit of the API server, because the list has no maximum length.
+                          - { rule: "has(self.secretRef) || self.type != 'basic'", message: the type basic needs the field secretRef }
+                          - { rule: "has(self.secretRef) || self.type != 'bearer'", message: the type bearer needs the field secretRef }
+                          - { rule: "has(self.serviceAccount) || self.type != 'serviceAccount'", message: the type serviceAccount needs the field serviceAccount }
+                          - { rule: "has(self.workloadIdentity) || self.type != 'workloadIdentity'", message: the type workloadIdentity needs the field workloadIdentity }
                         properties:
                           type: { type: string, enum: [none, basic, bearer, serviceAccount, workloadIdentity], default: none, description: The kind of credentials. }
                           secretRef: &secret
