@@ -5,7 +5,7 @@ use serde::de::DeserializeOwned;
 
 use crate::object::Kind;
 
-/// The files by name, in the order in which they are applied.
+/// The files that Serin needs, by name, in the order in which they are applied.
 pub fn all() -> [(&'static str, &'static str); 4] {
     [
         ("agentrollouts.yaml", include_str!("../../deploy/helm/serin/files/crds/agentrollouts.yaml")),
@@ -15,7 +15,16 @@ pub fn all() -> [(&'static str, &'static str); 4] {
     ]
 }
 
-/// All CRDs as one YAML file, for `kubectl apply -f -`.
+/// The files of Provider and ToolRegistry. Many clusters have these two CRDs from Omnia, also if
+/// the others are from Serin. An upgrade must not replace them, so they are not in [`all`].
+pub fn optional() -> [(&'static str, &'static str); 2] {
+    [
+        ("providers.yaml", include_str!("../../deploy/helm/serin/files/crds/providers.yaml")),
+        ("toolregistries.yaml", include_str!("../../deploy/helm/serin/files/crds/toolregistries.yaml")),
+    ]
+}
+
+/// The CRDs of [`all`] as one YAML file, for `kubectl apply -f -`.
 pub fn print() -> String {
     all().map(|(_, text)| text).join("---\n")
 }

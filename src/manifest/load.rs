@@ -18,6 +18,7 @@ use super::node::{Content, Node};
 use super::object_rules::{self, Identity, identify, to_object};
 use super::parse::{ParseBudget, check_keys, parse_document};
 use super::prompt_pack;
+use super::provider_and_tools;
 use super::rules::Rules;
 use super::schema::Schemas;
 use super::secrecy::{contains_secret, may_contain_secret};
@@ -236,7 +237,9 @@ fn validate_object(root: &Node, key: &ObjectKey, schemas: &Schemas, found: &mut 
     found.extend(object_rules::check_metadata(root));
     found.extend(annotations::check(&key.kind, root));
     if let Some((_, schema)) = schemas.find(&key.kind) {
-        add_new(found, validate(root, schema, &[], root.at));
+        let problems = validate(root, schema, &[], root.at);
+        let is_advice = provider_and_tools::KINDS.contains(&key.kind);
+        add_new(found, if is_advice { provider_and_tools::check(&key.kind, root, problems) } else { problems });
     }
     let (object, warnings) = to_object(root, key, schemas);
     found.extend(warnings);

@@ -11,7 +11,8 @@
 //! 2. `list` takes the items out of a `List`.
 //! 3. `object_rules` finds out which object it is, and whether the source may apply it.
 //! 4. `validate` checks the object against its `schema`.
-//! 5. `agent`, `rollout`, `analysis_template` and `prompt_pack` check what a schema cannot express.
+//! 5. `agent`, `rollout`, `analysis_template`, `prompt_pack` and `provider_and_tools` check what a
+//!    schema cannot express.
 
 mod agent;
 mod analysis_template;
@@ -32,6 +33,7 @@ mod omnia_images;
 mod references;
 mod parse;
 mod prompt_pack;
+mod provider_and_tools;
 mod queries;
 mod rollout;
 mod rules;

@@ -93,7 +93,7 @@ fn meant_kind<'a>(name: &str, mut known: impl Iterator<Item = &'a Kind>) -> Opti
 
 /// The known kind with the group and name of `kind`. Its version may be another one.
 fn known_kind<'a>(kind: &Kind, schemas: &'a Schemas) -> Option<&'a Kind> {
-    schemas.kinds().chain(&OTHER_KINDS).find(|known| known.group == kind.group && known.kind == kind.kind)
+    schemas.kinds().find(|known| known.group == kind.group && known.kind == kind.kind)
 }
 
 /// Checks the ServiceAccount that an agent names. Its pods get all rights of this account.
@@ -147,9 +147,6 @@ fn string<'a>(
     }
 }
 
-/// Kinds of the Omnia operator without a schema in Serin.
-static OTHER_KINDS: [Kind; 2] = [Kind::PROVIDER, Kind::TOOL_REGISTRY];
-
 const POLICY_GROUP: &str = "admissionregistration.k8s.io";
 
 /// Cluster-scoped kinds that people keep beside their applications. The API server knows the
@@ -177,9 +174,7 @@ fn check_kind(root: &Node, kind: &Kind, rules: &Rules, schemas: &Schemas) -> Opt
             _ => hint.to_owned(),
         }));
     }
-    let known = schemas.kinds_of(&kind.group);
-    let others = OTHER_KINDS.iter().filter(|other| other.group == kind.group).map(|other| other.kind.as_ref());
-    let kinds: Vec<&str> = known.chain(others).collect();
+    let kinds: Vec<&str> = schemas.kinds_of(&kind.group).collect();
     if !kinds.contains(&kind.kind.as_ref())
         && let Some(hint) = did_you_mean(&kind.kind, kinds)
     {

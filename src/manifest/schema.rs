@@ -83,7 +83,8 @@ pub struct Schemas {
 impl Schemas {
     /// The schemas of Serin's CRDs and of ConfigMaps.
     pub fn embedded() -> Self {
-        Self::from_crds(crds::all().map(|(_, crd)| crd)).expect("the embedded CRDs are valid")
+        let files = crds::all().into_iter().chain(crds::optional());
+        Self::from_crds(files.map(|(_, crd)| crd)).expect("the embedded CRDs are valid")
     }
 
     pub(super) fn from_crds<'a>(crds: impl IntoIterator<Item = &'a str>) -> Result<Self, serde_saphyr::Error> {

@@ -46,9 +46,9 @@ known_kind! {
     ROLLOUT_ANALYSIS = "omnia.altairalabs.ai" / "v1alpha1", "RolloutAnalysis";
     /// One immutable version of a prompt pack.
     PROMPT_PACK = "omnia.altairalabs.ai" / "v1alpha1", "PromptPack";
-    /// A model provider. Its CRD is not part of Serin.
+    /// A model provider.
     PROVIDER = "omnia.altairalabs.ai" / "v1alpha1", "Provider";
-    /// A set of tools. Its CRD is not part of Serin.
+    /// A set of tools.
     TOOL_REGISTRY = "omnia.altairalabs.ai" / "v1alpha1", "ToolRegistry";
     /// What Omnia provides for a namespace, such as session-api. Its CRD is not part of Serin.
     WORKSPACE = "omnia.altairalabs.ai" / "v1alpha1", "Workspace";

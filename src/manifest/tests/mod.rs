@@ -7,6 +7,7 @@ mod files;
 mod granting;
 mod lists;
 mod omnia_images;
+mod provider_and_tools;
 mod reading;
 mod rollouts;
 mod schemas;
