@@ -1,13 +1,35 @@
 //! `serin crds`: prints the CustomResourceDefinitions.
 
+use clap::{Arg, ArgAction};
+
+use crate::api::crds;
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::cli::output::print_result;
 
-/// Prints all CustomResourceDefinitions as one YAML stream.
+pub(super) const EXAMPLES: &str = "\
+Examples:
+  serin crds --all | kubectl apply -f -   # in a cluster without CRDs from Omnia
+  serin crds | kubectl apply -f -         # leaves Provider and ToolRegistry unchanged";
+
+/// The name of the flag `--all`.
+pub(super) const ALL: &str = "all";
+
+pub(super) fn all_flag() -> Arg {
+    Arg::new(ALL).long(ALL).action(ArgAction::SetTrue).help("Also print those of Provider and ToolRegistry")
+}
+
+/// Prints the CustomResourceDefinitions that Serin needs as one YAML stream.
 ///
 /// # Errors
 /// If stdout cannot be written.
 pub fn run() -> Result<ExitStatus, Failure> {
-    print_result(&crate::api::crds::print())?;
+    print_result(&crds::print())?;
+    Ok(ExitStatus::Ok)
+}
+
+/// Also prints those of Provider and ToolRegistry.
+pub(super) fn run_all() -> Result<ExitStatus, Failure> {
+    let optional = crds::optional().map(|(_, text)| text).join("---\n");
+    print_result(&format!("{}---\n{optional}", crds::print()))?;
     Ok(ExitStatus::Ok)
 }

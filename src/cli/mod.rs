@@ -88,7 +88,7 @@ pub enum Command {
     #[command(before_help = test::EXAMPLES)]
     Test(test::TestArgs),
     /// Print the CustomResourceDefinitions
-    #[command(before_help = "Example:\n  serin crds | kubectl apply -f -")]
+    #[command(before_help = crds::EXAMPLES, arg(crds::all_flag()))]
     Crds,
     /// Print a completion script for a shell
     #[command(before_help = completion::EXAMPLES)]
@@ -171,6 +171,7 @@ fn run_command() -> Result<ExitStatus, Failure> {
         Command::Retry(args) => retry::run(&args, &given, &environment),
         Command::Pack(args) => pack::run(&args, &given, &environment),
         Command::Check(args) => check::run(&args, given, &environment),
+        Command::Crds if matches.get_flag(crds::ALL) => crds::run_all(),
         Command::Crds => crds::run(),
         Command::Completion(args) => completion::run(&args, self::command()),
     }

@@ -6,6 +6,7 @@ use serin::api::{crds, duration};
 use serin::rollout::{ActiveRollout, RolloutState};
 use tokio::sync::OnceCell;
 
+use crate::cli_support::serin;
 use crate::support::control_plane::{ControlPlane, User};
 
 /// The response to a dry run.
@@ -112,9 +113,13 @@ fn the_binary_prints_the_files() {
         .filter(|name| name.ends_with(".yaml") && name != "kustomization.yaml")
         .collect();
     files.sort();
-    assert_eq!(files, crds::all().map(|(file, _)| file));
-    let texts: Vec<String> = files.iter().map(|file| std::fs::read_to_string(directory.join(file)).unwrap()).collect();
-    assert_eq!(crds::print(), texts.join("---\n"));
+    let mut embedded: Vec<&str> = crds::all().into_iter().chain(crds::optional()).map(|(file, _)| file).collect();
+    let read = |file: &&str| std::fs::read_to_string(directory.join(file)).unwrap();
+    let texts: Vec<String> = embedded.iter().map(read).collect();
+    assert_eq!(serin(&["crds", "--all"]).stdout, texts.join("---\n"));
+    assert_eq!(serin(&["crds"]).stdout, texts[..4].join("---\n"), "an upgrade must not replace the CRDs of Omnia");
+    embedded.sort_unstable();
+    assert_eq!(files, embedded);
 }
 
 #[test]

@@ -18,6 +18,7 @@ const CRDS: &str = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
 fn a_wrong_value_is_refused() {
     for (value, message) in [
         ("replcas=3", "additional properties 'replcas' not allowed"),
+        ("crds.providers=true", "value must be one of 'auto', 'always', 'never'"),
         ("image.tga=1", "additional properties 'tga' not allowed"),
         ("settings.gitTimeuot=1m", "additional properties 'gitTimeuot' not allowed"),
         ("settings.sources[0].pth=prod", "additional properties 'pth' not allowed"),
@@ -68,14 +69,19 @@ fn the_manifests_for_kustomize_are_those_of_the_chart() {
 
     let built = run("kustomize", &["build", directory.to_str().unwrap()]);
     let built = objects(&String::from_utf8(built.stdout).unwrap());
-    let crds = run("kustomize", &["build", chart().join("files/crds").to_str().unwrap()]);
-    let crds = objects(&String::from_utf8(crds.stdout).unwrap());
-    let is_crd = |object: &Value| object["kind"] == "CustomResourceDefinition";
-    assert!(crds.iter().all(is_crd) && !built.iter().any(is_crd), "`kubectl delete -k` must not delete the CRDs");
-    let rendered = objects(&render(&[]).unwrap());
-    assert_eq!(built.len() + crds.len(), rendered.len());
-    for object in rendered {
-        assert!(built.contains(&object) || crds.contains(&object), "{} {}", object["kind"], object["metadata"]["name"]);
+    for (directory, providers, count) in [("files/crds", "auto", 4), ("files/crds", "never", 4), ("files", "always", 6)]
+    {
+        let crds = run("kustomize", &["build", chart().join(directory).to_str().unwrap()]);
+        let crds = objects(&String::from_utf8(crds.stdout).unwrap());
+        let is_crd = |object: &Value| object["kind"] == "CustomResourceDefinition";
+        assert!(crds.iter().all(is_crd) && !built.iter().any(is_crd), "`kubectl delete -k` must not delete the CRDs");
+        // Without a cluster, the chart must not replace the Provider and ToolRegistry of Omnia.
+        let rendered = objects(&render(&[&format!("--set=crds.providers={providers}")]).unwrap());
+        assert_eq!((crds.len(), rendered.len()), (count, built.len() + count), "{providers}");
+        for object in rendered {
+            let name = &object["metadata"]["name"];
+            assert!(built.contains(&object) || crds.contains(&object), "{} {name}", object["kind"]);
+        }
     }
 }
 
@@ -94,7 +100,8 @@ fn an_installation_for_some_namespaces_has_no_right_in_the_others() {
     assert_eq!(rules(&some, "Role", Some("tools")), everywhere);
 }
 
-/// Copies the chart, as it could have been in an earlier release: a CRD has one column less.
+/// Copies the chart, as it could have been in an earlier release: a CRD has one column less, and
+/// Provider and ToolRegistry have no CRDs.
 fn earlier_chart() -> PathBuf {
     let copy = scratch("chart").join("serin");
     let copied = std::process::Command::new("cp").arg("-r").args([chart(), copy.clone()]).status().unwrap();
@@ -104,6 +111,11 @@ fn earlier_chart() -> PathBuf {
     let column = "        - { name: Phase, type: string, jsonPath: .status.summary.phase }\n";
     assert!(text.contains(column));
     std::fs::write(&file, text.replace(column, "")).unwrap();
+    for (file, _) in serin::api::crds::optional() {
+        std::fs::remove_file(copy.join("files/crds").join(file)).unwrap();
+    }
+    let values = std::fs::read_to_string(copy.join("values.yaml")).unwrap();
+    std::fs::write(copy.join("values.yaml"), values.replace("  providers: auto\n", "")).unwrap();
     copy
 }
 
@@ -164,4 +176,55 @@ async fn the_chart_is_installed_upgraded_and_uninstalled_under_restricted_pod_se
     with("install", &current);
     let packs = get(CRDS, "promptpacks.omnia.altairalabs.ai").await.unwrap();
     assert_eq!(packs["metadata"]["annotations"], json!({"omnia": "owns it"}));
+}
+
+#[tokio::test]
+async fn the_chart_installs_provider_and_tool_registry_only_where_none_exist() {
+    const PROVIDERS: &str = "providers.omnia.altairalabs.ai";
+    const REGISTRIES: &str = "toolregistries.omnia.altairalabs.ai";
+    let plane = ControlPlane::start_private();
+    let client = plane.client(User::Admin).await;
+    let get = async |name: &str| -> Option<Value> {
+        let request = kube::core::Request::new(CRDS).get(name, &kube::api::GetParams::default()).unwrap();
+        client.request(request).await.ok()
+    };
+    let is_of_the_release = async |name: &str| {
+        get(name).await.is_some_and(|crd| crd["metadata"]["annotations"]["meta.helm.sh/release-name"] == "serin")
+    };
+    let remove = async |name: &str| {
+        plane.delete(CRDS, name).await;
+        until("the CRD is deleted", || async { get(name).await.is_none() }).await;
+    };
+    let (earlier, current, values) = (earlier_chart(), chart(), example_values());
+    let with = |verb, chart: &Path, flag| {
+        helm(&plane, &[verb, "serin", chart.to_str().unwrap(), "--values", values.to_str().unwrap(), flag])
+    };
+
+    with("install", &current, "--create-namespace");
+    assert!(is_of_the_release(PROVIDERS).await && is_of_the_release(REGISTRIES).await);
+    // Their objects must survive the return to a chart without them.
+    with("upgrade", &earlier, "--reset-values");
+    assert!(is_of_the_release(PROVIDERS).await && is_of_the_release(REGISTRIES).await);
+
+    remove(PROVIDERS).await;
+    remove(REGISTRIES).await;
+    let mut foreign: Value = serde_saphyr::from_str(serin::api::crds::optional()[0].1).unwrap();
+    foreign["metadata"]["annotations"] = json!({"omnia": "owns it"});
+    foreign["spec"]["names"]["shortNames"] = json!(["theirs"]);
+    plane.install_crd(&foreign).await;
+    let before = get(PROVIDERS).await.unwrap();
+    for flag in ["--reuse-values", "--set=crds.providers=always"] {
+        let printed = with("upgrade", &current, flag);
+        assert!(printed.contains(&format!("were not changed:\n\n  {PROVIDERS}")), "{printed}");
+        let after = get(PROVIDERS).await.unwrap();
+        assert_eq!(
+            (&after["metadata"]["annotations"], &after["spec"]),
+            (&json!({"omnia": "owns it"}), &before["spec"])
+        );
+        assert!(is_of_the_release(REGISTRIES).await);
+    }
+
+    remove(PROVIDERS).await;
+    with("upgrade", &current, "--set=crds.providers=never");
+    assert!(get(PROVIDERS).await.is_none() && get(REGISTRIES).await.is_some());
 }

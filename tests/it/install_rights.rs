@@ -102,8 +102,8 @@ async fn install_open_crd(plane: &ControlPlane, group: &str, kind: &str, plural:
 
 /// Objects of the other kinds in git, by file.
 const OTHERS: [(&str, &str, &str, &str); 3] = [
-    ("provider.yaml", "Provider", "providers", "{credential: {secretRef: {name: claude-key}}}"),
-    ("tools.yaml", "ToolRegistry", "toolregistries", "{handlers: []}"),
+    ("provider.yaml", "Provider", "providers", "{type: claude, model: m, credential: {secretRef: {name: claude-key}}}"),
+    ("tools.yaml", "ToolRegistry", "toolregistries", "{handlers: [{name: ask, type: client}]}"),
     (
         "analysis.yaml",
         "RolloutAnalysis",
@@ -160,8 +160,6 @@ async fn the_role_has_exactly_the_permissions_that_serin_uses() {
     // A control plane of its own, because this daemon watches all namespaces.
     let plane = ControlPlane::start_private();
     plane.install_serin_crds().await;
-    install_open_crd(&plane, "omnia.altairalabs.ai", "Provider", "providers").await;
-    install_open_crd(&plane, "omnia.altairalabs.ai", "ToolRegistry", "toolregistries").await;
     install_open_crd(&plane, "keda.sh", "ScaledObject", "scaledobjects").await;
     plane.install_istio_crds().await;
     plane.kubelet();

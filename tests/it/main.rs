@@ -21,6 +21,7 @@ mod git_signatures;
 mod git_ssh;
 mod repository_contract;
 mod crds;
+mod crds_optional;
 mod faults_admission;
 mod faults_api;
 mod faults_crowd;

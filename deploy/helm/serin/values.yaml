@@ -33,6 +33,9 @@ pod: {}
 crds:
   # Install and update the CustomResourceDefinitions. Those that belong to another release stay as they are.
   install: true
+  # With `install`, also those of Provider and ToolRegistry: auto, always or never. `auto` leaves them out if Helm cannot see
+  # whether the cluster has Omnia's, as with `helm template` and Argo CD.
+  providers: auto
 
 rbac:
   # Allow Serin to list and watch Secrets. Without this right, pods restart up to ten minutes after the credentials of a

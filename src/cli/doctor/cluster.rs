@@ -72,7 +72,8 @@ async fn examine(server: &ApiServer, settings: &Settings, checks: &mut Vec<Docto
     }
     if !not_served.is_empty() {
         let message = format!("not installed, and only needed for manifests of these kinds: {}", not_served.join(", "));
-        checks.push(DoctorCheck::unknown("crds", message, "if the repository has some, install the CRDs of Omnia"));
+        let hint = "run `serin crds --all | kubectl create --save-config -f -`, which changes no existing CRD";
+        checks.push(DoctorCheck::unknown("crds", message, hint));
     }
     let mut added = BTreeMap::new();
     for rule in rights::added_kinds(settings) {

@@ -27,3 +27,17 @@ labels: {{- include "serin.labels" . | nindent 2 }}
 {{- end }}
 {{- end }}
 {{- end }}
+
+{{- /*
+Whether the release has the CRDs of Provider and ToolRegistry, unless they are foreign: "true" or empty.
+Without a cluster, `lookup` returns nothing even for a list, and Omnia's CRDs would seem to be missing.
+*/}}
+{{- define "serin.hasProviderCrds" -}}
+{{- $mode := .Values.crds.providers | default "auto" }}
+{{- if eq $mode "always" }}true
+{{- else if eq $mode "auto" }}
+{{- /* The list of all CRDs can be large, so only the first installation reads it. */}}
+{{- $version := "apiextensions.k8s.io/v1" }}
+{{- if or (lookup $version "CustomResourceDefinition" "" "agentrollouts.serin.dev") (lookup $version "CustomResourceDefinition" "" "") }}true{{ end }}
+{{- end }}
+{{- end }}
