@@ -13,7 +13,7 @@ pub const DEFAULT_FACADE_IMAGE: &str = "ghcr.io/altairalabs/omnia-facade:latest"
 pub const DEFAULT_RUNTIME_IMAGE: &str = "ghcr.io/altairalabs/omnia-runtime:latest";
 /// The default framework.
 pub const DEFAULT_FRAMEWORK: &str = "promptkit";
-pub(super) const PULL_POLICY: &str = "IfNotPresent";
+const PULL_POLICY: &str = "IfNotPresent";
 
 /// How long proxies may still send requests to a terminating pod.
 pub(super) const ENDPOINT_REMOVAL_SECONDS: u64 = 5;

@@ -5,7 +5,7 @@
 use serde_json::{Map, Value, json};
 
 use super::container::{
-    ENDPOINT_REMOVAL_SECONDS, PULL_POLICY, env_from, non_empty, port, resources, security_context, sleep_before_stop,
+    ENDPOINT_REMOVAL_SECONDS, env_from, non_empty, port, resources, security_context, sleep_before_stop,
 };
 use super::environment::{EnvVars, VARIANT, variable_part};
 use super::json::{list, object};
@@ -40,7 +40,6 @@ pub(super) fn render_container(
     Ok(object([
         ("name", Some("runtime".into())),
         ("image", Some(own.image.into())),
-        ("imagePullPolicy", Some(PULL_POLICY.into())),
         ("command", non_empty(own.command)),
         ("args", non_empty(own.args)),
         ("ports", Some(ports.into())),
