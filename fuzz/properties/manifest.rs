@@ -4,7 +4,7 @@
 use std::sync::LazyLock;
 
 use serin::ids::TreePath;
-use serin::manifest::{Namespaces, Rules, Schemas, assemble, load_file};
+use serin::manifest::{Namespaces, Rules, Schemas, assemble, check_references, load_file};
 
 static SCHEMAS: LazyLock<Schemas> = LazyLock::new(Schemas::embedded);
 
@@ -31,7 +31,9 @@ pub(crate) fn holds(data: &[u8]) {
         let text = text.replace("\r\n", "\n").replace('\r', "\n");
         let lines: Vec<&str> = text.split('\n').collect();
         assert!(desired.diagnostics.len() <= MAX_DIAGNOSTICS + 10, "{} diagnostics", desired.diagnostics.len());
-        for diagnostic in &desired.diagnostics {
+        // These include the problems of each `pack.json`.
+        let warnings = check_references(&desired, |_| true, |_| Some(data.to_vec()));
+        for diagnostic in desired.diagnostics.iter().chain(&warnings) {
             let (line, column) = (diagnostic.position.line, diagnostic.position.column);
             assert!(line >= 1 && column >= 1, "{diagnostic}");
             let line = usize::try_from(line).expect("a number of a line");

@@ -32,6 +32,8 @@ fn known(kind: &Kind) -> &'static [&'static str] {
         ]
     } else if *kind == Kind::ROLLOUT_ANALYSIS {
         &[CREDENTIALS_ANNOTATION, IGNORE_ANNOTATION, ON_DELETE_ANNOTATION]
+    } else if *kind == Kind::PROMPT_PACK {
+        &[IGNORE_ANNOTATION, ON_DELETE_ANNOTATION]
     } else {
         &[ON_DELETE_ANNOTATION]
     }

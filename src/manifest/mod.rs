@@ -13,6 +13,8 @@
 //! 4. `validate` checks the object against its `schema`.
 //! 5. `agent`, `rollout`, `analysis_template`, `prompt_pack` and `provider_and_tools` check what a
 //!    schema cannot express.
+//!
+//! [`check_references`] checks what depends on several manifests, such as the content of a `pack`.
 
 mod agent;
 mod analysis_template;
@@ -30,6 +32,7 @@ mod names;
 mod node;
 mod object_rules;
 mod omnia_images;
+mod pack;
 mod references;
 mod parse;
 mod prompt_pack;
@@ -57,7 +60,9 @@ pub(crate) use list::objects_in;
 pub use load::load_file;
 pub(crate) use names::{check_label_value, check_qualified_name};
 pub(crate) use node::{Content, MapEntry, Node};
+pub(crate) use object_rules::is_config_map_key;
 pub(crate) use omnia_images::check_images;
+pub(crate) use pack::{ACCEPT_INVALID_PACK, PackCheck, place_in_manifest};
 pub(crate) use parse::{ParseBudget, check_keys, parse_document, parse_strings};
 pub(crate) use references::FileFields;
 pub use references::{add_positions, changed_in_use, check_references, rejected_before};

@@ -281,10 +281,7 @@ pub(super) fn check_config_map(root: &Node) -> Vec<Diagnostic> {
     for map in ["data", "binaryData"] {
         for entry in root.entries(map) {
             let key = entry.key.as_str();
-            let is_valid = (1..=253).contains(&key.len())
-                && !matches!(key, "." | "..")
-                && key.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.'));
-            let message = if !is_valid {
+            let message = if !is_config_map_key(key) {
                 format!("invalid key {}: must consist of alphanumeric characters, '-', '_' or '.'", quote(key))
             } else if map == "binaryData" && data.contains(key) {
                 "duplicate key, already set in `data`".to_owned()
@@ -295,4 +292,11 @@ pub(super) fn check_config_map(root: &Node) -> Vec<Diagnostic> {
         }
     }
     errors
+}
+
+/// Whether a ConfigMap can have a file with this name.
+pub(crate) fn is_config_map_key(key: &str) -> bool {
+    (1..=253).contains(&key.len())
+        && !matches!(key, "." | "..")
+        && key.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.'))
 }

@@ -66,7 +66,7 @@ pub(super) fn untested_tools(key: &ObjectKey, manifest: &Manifest, field: &str) 
     is_promptkit(&manifest.object()).then(|| warning.hint(hint))
 }
 
-fn is_promptkit(agent: &Object) -> bool {
+pub(super) fn is_promptkit(agent: &Object) -> bool {
     agent.text("/spec/framework/type").is_none_or(|framework| framework == "promptkit")
 }
 

@@ -31,7 +31,7 @@ pub(super) fn check(object: &Object, root: &Node) -> Vec<Diagnostic> {
         && object.text("/spec/source/type") == Some("configmap")
     {
         let message = "this field is required with `type: configmap`".to_owned();
-        warn("spec.source.configMapRef", message, "set the name of the ConfigMap that contains `pack.json`");
+        warn("spec.source.configMapRef", message, "set the name of the ConfigMap with the files of the pack");
     }
     found
 }

@@ -5,10 +5,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use serde::de::IgnoredAny;
-
 use crate::api::names::IGNORE_ANNOTATION;
-use crate::api::prompt_pack::{PACK_FILE, is_same_version, resolve_pack};
+use crate::api::prompt_pack::{is_same_version, resolve_pack};
 use crate::api::{AgentRuntime, PromptPackRef, ProviderRef, RolloutAnalysis, Step};
 use crate::ids::TreePath;
 use crate::object::{Kind, Object, ObjectKey};
@@ -21,22 +19,27 @@ use super::documents::{documents, only_documents_at};
 use super::file::Manifest;
 use super::list::objects_in;
 use super::node::Node;
+use super::pack::check_packs;
 use super::parse::{ParseBudget, parse_document};
 use super::queries;
 use super::source_text::{Lines, Position, Snippet};
 
+/// The versions of each pack, by namespace and `spec.packName`.
+pub(super) type PacksByName = BTreeMap<(String, String), Vec<Arc<Object>>>;
+
 /// Warns of references to missing objects, if the manifests have others of the same kind in the
-/// same namespace. Without any, they are most likely in another repository.
+/// same namespace. Without any, they are most likely in another repository. Also warns of invalid
+/// packs.
 ///
 /// Only checks the objects that `is_checked` selects. `read` returns the contents of a file, for
 /// the position of the reference.
 pub fn check_references(
     desired: &Desired,
     is_checked: impl Fn(&ObjectKey) -> bool,
-    read: impl FnMut(&TreePath) -> Option<Vec<u8>>,
+    mut read: impl FnMut(&TreePath) -> Option<Vec<u8>>,
 ) -> Vec<Diagnostic> {
     let mut found = Vec::new();
-    let mut packs: BTreeMap<(String, String), Vec<Arc<Object>>> = BTreeMap::new();
+    let mut packs = PacksByName::new();
     for (key, manifest) in of_kind(desired, &Kind::PROMPT_PACK) {
         let pack = manifest.object();
         let text = |field| pack.text(field).unwrap_or_default();
@@ -49,9 +52,6 @@ pub fn check_references(
             let message = format!("PromptPack {:?} has {name} {version} too", other.name());
             let diagnostic = about_field(key, manifest, CheckRule::Suspicious, "spec.version", message);
             found.push(diagnostic.hint("agents use only one of them; choose another version"));
-        }
-        if is_checked(key) {
-            found.extend(check_content(desired, &pack));
         }
         beside.push(pack);
     }
@@ -130,21 +130,11 @@ pub fn check_references(
             warn(field, error.to_string(), "add a PromptPack with this version, or use another version");
         }
     }
-    found.extend(queries::check(desired, is_checked));
+    found.extend(queries::check(desired, &is_checked));
     found.retain(|warning| !ignores(desired, warning));
-    add_positions(&mut found, read);
+    add_positions(&mut found, &mut read);
+    found.extend(check_packs(desired, &packs, is_checked, read));
     found
-}
-
-/// Warns of a prompt pack that no pod can read.
-fn check_content(desired: &Desired, pack: &Object) -> Option<Diagnostic> {
-    let name = pack.text("/spec/source/configMapRef/name")?;
-    let key = ObjectKey::new(Kind::CONFIG_MAP, pack.namespace(), name);
-    let manifest = desired.objects.get(&key)?;
-    let config_map = manifest.object();
-    let error = serde_json::from_str::<IgnoredAny>(config_map.at("/data")?.get(PACK_FILE)?.as_str()?).err()?;
-    let message = format!("{PACK_FILE} is not valid JSON: {error}");
-    Some(about_field(&key, manifest, CheckRule::Suspicious, "data", message).hint("the pods would not start"))
 }
 
 /// Whether an annotation of the object turns a warning about it off.
@@ -237,7 +227,10 @@ fn names_beside<'a>(desired: &'a Desired, key: &ObjectKey) -> Vec<&'a str> {
     valid.chain(invalid).map(|key| key.name.as_str()).collect()
 }
 
-fn of_kind<'a>(desired: &'a Desired, kind: &'a Kind) -> impl Iterator<Item = (&'a ObjectKey, &'a Arc<Manifest>)> {
+pub(super) fn of_kind<'a>(
+    desired: &'a Desired,
+    kind: &'a Kind,
+) -> impl Iterator<Item = (&'a ObjectKey, &'a Arc<Manifest>)> {
     desired.objects.iter().filter(move |(key, _)| key.kind == *kind)
 }
 
@@ -273,10 +266,18 @@ impl<'a> FileFields<'a> {
         Diagnostic { file: manifest.file.clone(), object: Some(key.clone()), snippet, ..diagnostic }
     }
 
+    /// The object that begins on `line`.
+    pub(super) fn object(&self, line: u32) -> Option<&Node> {
+        self.documents.iter().flat_map(objects_in).find(|object| object.at.line == line)
+    }
+
+    pub(super) fn lines(&self) -> &Lines<'a> {
+        &self.lines
+    }
+
     /// The position of a field of the object that begins on `line`.
     fn find(&self, line: u32, field: &str) -> Option<(Position, Option<Snippet>)> {
-        let mut objects = self.documents.iter().flat_map(objects_in);
-        let at = objects.find(|object| object.at.line == line)?.locate(field);
+        let at = self.object(line)?.locate(field);
         Some((at, Snippet::of(&self.lines, at)))
     }
 }

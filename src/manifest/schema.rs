@@ -43,6 +43,15 @@ pub(super) struct Schema {
     #[serde(deserialize_with = "pattern")]
     pub(super) pattern: Option<Regex>,
     pub(super) format: Option<String>,
+    // Only the schemas of packs use the fields from here on. `pack/fields.yaml` explains them.
+    #[serde(rename = "is")]
+    pub(super) forms: Vec<String>,
+    #[serde(rename = "open")]
+    pub(super) allows_other_fields: bool,
+    pub(super) required_any: Vec<String>,
+    pub(super) min_properties: Option<usize>,
+    #[serde(rename = "must")]
+    pub(super) pattern_in_words: Option<String>,
 }
 
 /// `type` of a schema.

@@ -1,10 +1,11 @@
 //! Validates a document against a schema.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 
 use serde_json::{Number, Value};
 
-use crate::spelling::did_you_mean;
+use crate::api::prompt_pack::parse_version;
+use crate::spelling::{did_you_mean, nearest};
 
 use super::diagnostic::{CheckRule, Diagnostic, MAX_DIAGNOSTICS, QUOTE_IT};
 use super::node::{Content, Node, path_part, quote};
@@ -13,11 +14,21 @@ use super::source_text::Position;
 
 /// The errors in `node`, which is the field `path`. `key_at` is the position for missing fields.
 pub(super) fn validate(node: &Node, schema: &Schema, path: &[&str], key_at: Position) -> Vec<Diagnostic> {
-    let mut validator = Validator { path: Vec::new(), parents: Vec::new(), errors: Vec::new() };
+    let mut validator = Validator::new(Format::Manifest);
     for key in path {
         validator.enter(key);
     }
     validator.check(node, schema, key_at);
+    validator.errors
+}
+
+/// Schemas that refer to each other by name.
+pub(super) type NamedSchemas = BTreeMap<String, Schema>;
+
+/// The errors in a JSON file that is no manifest. `schema` can refer to `named`.
+pub(super) fn validate_json(node: &Node, schema: &Schema, named: &NamedSchemas) -> Vec<Diagnostic> {
+    let mut validator = Validator::new(Format::Json(named));
+    validator.check(node, schema, node.at);
     validator.errors
 }
 
@@ -41,7 +52,16 @@ pub(super) fn prune_nulls(value: &mut Value, schema: &Schema) {
     }
 }
 
+#[derive(Clone, Copy)]
+enum Format<'s> {
+    /// Most likely YAML. The API server treats a field that is null as absent.
+    Manifest,
+    /// Null is a value like any other.
+    Json(&'s NamedSchemas),
+}
+
 struct Validator<'s> {
+    format: Format<'s>,
     /// The parts of the current field's path.
     path: Vec<String>,
     /// The schemas of the objects around the current field, for hints about indentation.
@@ -50,6 +70,25 @@ struct Validator<'s> {
 }
 
 impl<'s> Validator<'s> {
+    fn new(format: Format<'s>) -> Self {
+        Self { format, path: Vec::new(), parents: Vec::new(), errors: Vec::new() }
+    }
+
+    fn is_json(&self) -> bool {
+        matches!(self.format, Format::Json(_))
+    }
+
+    fn named(&self, name: &str) -> Option<&'s Schema> {
+        let Format::Json(named) = self.format else { return None };
+        Some(&named[name])
+    }
+
+    /// The schema that `schema` is another name for, or else `schema`.
+    fn resolve(&self, schema: &'s Schema) -> &'s Schema {
+        let [name] = &schema.forms[..] else { return schema };
+        self.named(name).unwrap_or(schema)
+    }
+
     fn enter(&mut self, key: &str) {
         self.path.push(path_part(key, self.path.is_empty()));
     }
@@ -66,7 +105,8 @@ impl<'s> Validator<'s> {
     }
 
     fn check(&mut self, node: &Node, schema: &'s Schema, key_at: Position) {
-        if matches!(node.content, Content::Null) && schema.nullable {
+        let (schema, errors_before) = (self.resolve(schema), self.errors.len());
+        if errors_before >= MAX_DIAGNOSTICS || matches!(node.content, Content::Null) && schema.nullable {
             return;
         }
         if !schema.allows_type_of(node) {
@@ -81,6 +121,31 @@ impl<'s> Validator<'s> {
             Content::String(text) => self.check_string(node.at, text, schema),
             Content::Number(number) => self.check_number(node.at, number, schema),
             Content::Null | Content::Bool(_) => {}
+        }
+        if !schema.forms.is_empty() && self.errors.len() == errors_before {
+            self.check_forms(node, schema, key_at);
+        }
+    }
+
+    /// Checks that exactly one form matches. If none does, reports the errors of the closest.
+    fn check_forms(&mut self, node: &Node, schema: &'s Schema, key_at: Position) {
+        let earlier = std::mem::take(&mut self.errors);
+        let (mut matching, mut failed) = (Vec::new(), Vec::new());
+        for name in &schema.forms {
+            let Some(form) = self.named(name) else { continue };
+            self.check(node, form, key_at);
+            match std::mem::take(&mut self.errors) {
+                errors if errors.is_empty() => matching.push(name.as_str()),
+                errors => failed.push((form, errors)),
+            }
+        }
+        self.errors = earlier;
+        if matching.is_empty() {
+            let closest = failed.into_iter().rev().max_by_key(|(form, _)| form.similarity(node));
+            self.errors.extend(closest.into_iter().flat_map(|(_, errors)| errors));
+            self.errors.truncate(MAX_DIAGNOSTICS);
+        } else if matching.len() > 1 {
+            self.invalid(key_at, format!("must match only one form, but matches: {}", matching.join(", ")));
         }
     }
 
@@ -116,6 +181,7 @@ impl<'s> Validator<'s> {
             (Content::String(text), Some(Type::Boolean)) if matches!(text.as_str(), "true" | "false") => {
                 Some(format!("write {text} without quotes"))
             }
+            _ if self.is_json() => None,
             (Content::Map(_), Some(Type::Array)) => Some("begin each item with `- `".to_owned()),
             (Content::List(_), Some(Type::Object)) => Some("remove the `- `".to_owned()),
             _ => None,
@@ -137,7 +203,18 @@ impl<'s> Validator<'s> {
 
     fn check_object(&mut self, node: &Node, schema: &'s Schema, key_at: Position) {
         let Content::Map(entries) = &node.content else { return };
-        for name in schema.required.iter().filter(|name| !node.is_set(name)) {
+        let is_json = self.is_json();
+        let is_set = |name: &String| if is_json { node.get(name).is_some() } else { node.is_set(name) };
+        if !schema.required_any.is_empty() && !schema.required_any.iter().any(is_set) {
+            let message = format!("{} is required", schema.required_any.join(" or "));
+            self.report(key_at, CheckRule::MissingField, message, None);
+        }
+        match schema.min_properties.filter(|min| entries.len() < *min) {
+            Some(1) => self.invalid(key_at, "must not be empty".to_owned()),
+            Some(min) => self.invalid(key_at, format!("must have at least {min} fields, got {}", entries.len())),
+            None => {}
+        }
+        for name in schema.required.iter().filter(|name| !is_set(name)) {
             let at = node.entry(name).map_or(key_at, |entry| entry.key_at);
             self.enter(name);
             let is_list = schema.field(name).is_some_and(|field| field.kind == Some(Type::Array));
@@ -154,8 +231,7 @@ impl<'s> Validator<'s> {
         for entry in entries {
             self.enter(&entry.key);
             match schema.field(&entry.key) {
-                // The API server treats a field that is null as absent.
-                Some(_) if matches!(entry.value.content, Content::Null) => {}
+                Some(_) if !is_json && matches!(entry.value.content, Content::Null) => {}
                 Some(field) => self.check(&entry.value, field, entry.key_at),
                 None => self.check_unknown(entry.key_at, &entry.key, &present, schema),
             }
@@ -164,13 +240,14 @@ impl<'s> Validator<'s> {
         self.parents.pop();
     }
 
-    fn check_unknown(&mut self, at: Position, key: &str, present: &HashSet<&str>, schema: &Schema) {
+    fn check_unknown(&mut self, at: Position, key: &str, present: &HashSet<&str>, schema: &'s Schema) {
+        let is_allowed = schema.allows_other_fields || schema.is_open() && schema.properties.is_empty();
+        if is_allowed || self.errors.len() >= MAX_DIAGNOSTICS {
+            return;
+        }
         let fields = schema.properties.keys().map(String::as_str);
         let suggestion = renamed(&self.path.concat())
             .or_else(|| did_you_mean(key, fields.clone().filter(|name| !present.contains(name))));
-        if schema.is_open() && schema.properties.is_empty() {
-            return;
-        }
         // An open schema keeps unknown fields, because another version of Omnia may have them. One
         // that is close to a known field is most likely misspelt.
         let is_kept = schema.is_open() && suggestion.is_none();
@@ -183,14 +260,18 @@ impl<'s> Validator<'s> {
     }
 
     /// A hint for a field that a child or a parent of this object has.
-    fn indentation_hint(&self, key: &str, schema: &Schema) -> Option<String> {
-        let child = schema.properties.iter().find(|(_, child)| child.properties.contains_key(key));
-        if let Some((name, _)) = child {
+    fn indentation_hint(&self, key: &str, schema: &'s Schema) -> Option<String> {
+        let children = || schema.properties.iter().map(|(name, child)| (name, &self.resolve(child).properties));
+        let exact = children().find_map(|(name, fields)| fields.contains_key(key).then_some((name, key)));
+        let misspelt =
+            || children().find_map(|(name, fields)| Some((name, nearest(key, fields.keys().map(String::as_str))?)));
+        if let Some((name, key)) = exact.or_else(|| self.is_json().then(misspelt).flatten()) {
             let path = format!("{}.{name}.{key}", self.path[..self.path.len() - 1].concat());
             return Some(format!("did you mean `{}`?", path.trim_start_matches('.')));
         }
         let is_parent_field = self.parents.iter().rev().skip(1).any(|parent| parent.properties.contains_key(key));
-        is_parent_field.then(|| format!("`{key}` is a field of a parent object: indent it less"))
+        let fix = if self.is_json() { "move it there" } else { "indent it less" };
+        is_parent_field.then(|| format!("`{key}` is a field of a parent object: {fix}"))
     }
 
     fn check_list(&mut self, items: &[Node], schema: &'s Schema, key_at: Position) {
@@ -229,11 +310,18 @@ impl<'s> Validator<'s> {
             self.invalid(at, format!("must have at most {max} characters, got {length}"));
         }
         if let Some(pattern) = schema.pattern.as_ref().filter(|pattern| !pattern.is_match(text)) {
-            self.invalid(at, format!("invalid value {}: must {}", quote(text), describe_pattern(pattern.as_str())));
+            let words = schema.pattern_in_words.clone().unwrap_or_else(|| describe_pattern(pattern.as_str()));
+            self.invalid(at, format!("invalid value {}: must {words}", quote(text)));
         }
-        if schema.format.as_deref() == Some("date-time") && text.parse::<jiff::Timestamp>().is_err() {
-            self.invalid(at, format!("invalid value {}: must be a time such as 2026-01-31T12:00:00Z", quote(text)));
-        }
+        let expected = match schema.format.as_deref() {
+            Some("date-time") if text.parse::<jiff::Timestamp>().is_err() => "a time such as 2026-01-31T12:00:00Z",
+            Some("date") if !text.parse::<jiff::civil::Date>().is_ok_and(|date| date.to_string() == text) => {
+                "a date such as 2026-01-31"
+            }
+            Some("semver") if parse_version(text).is_err() => "a semantic version such as 1.2.3 or 1.2.3-rc.1",
+            _ => return,
+        };
+        self.invalid(at, format!("invalid value {}: must be {expected}", quote(text)));
     }
 
     fn check_number(&mut self, at: Position, number: &Number, schema: &Schema) {
@@ -267,6 +355,14 @@ impl Schema {
             (Content::Number(number), Some(Type::Integer)) => is_integer(number),
             _ => false,
         }
+    }
+
+    /// How likely it is that a value was meant to have this form: by its type, by a field such as
+    /// `kind` that has only one value, and by the number of known fields.
+    fn similarity(&self, node: &Node) -> (bool, bool, usize) {
+        let is_tag = |(name, field): (&String, &Self)| matches!(&field.choices[..], [Value::String(only)] if node.text(name) == Some(only));
+        let known = self.properties.keys().filter(|name| node.get(name).is_some()).count();
+        (self.allows_type_of(node), self.properties.iter().any(is_tag), known)
     }
 
     /// The schema of a field.

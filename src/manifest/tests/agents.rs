@@ -233,7 +233,7 @@ fn prompt_packs_are_validated() {
     agent.yaml:9:3: warning: spec.source.configMapRef: this field is required with `type: configmap`
       9 |   source: { type: configmap }
         |   ^^^^^^
-      hint: set the name of the ConfigMap that contains `pack.json`
+      hint: set the name of the ConfigMap with the files of the pack
     "#);
 }
 

@@ -1,0 +1,151 @@
+//! Checks the packs among manifests for the agents that use them, and finds the problems' lines in
+//! the YAML files.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use crate::api::candidate::pack_refs;
+use crate::api::prompt_pack::{PACK_FILE, PromptPack, resolve_pack};
+use crate::ids::TreePath;
+use crate::manifest::assemble::Desired;
+use crate::manifest::diagnostic::Diagnostic;
+use crate::manifest::documents::only_documents_at;
+use crate::manifest::file::Manifest;
+use crate::manifest::references::{FileFields, PacksByName, of_kind};
+use crate::manifest::source_text::{Lines, Position, Snippet, lines_of};
+use crate::object::{Kind, Object, ObjectKey};
+
+use super::{ACCEPT_INVALID_PACK, PackCheck, ignores, pack_file};
+
+/// One `promptPackRef` of an agent.
+struct PackUse {
+    agent: ObjectKey,
+    check: Option<PackCheck>,
+    /// The name of the PromptPack that it selects.
+    selected: Option<String>,
+    is_candidate: bool,
+}
+
+/// Warns of invalid packs. Only checks a pack if `is_checked` selects its PromptPack, its ConfigMap
+/// or an agent that uses this version.
+pub(in crate::manifest) fn check_packs(
+    desired: &Desired,
+    packs: &PacksByName,
+    is_checked: impl Fn(&ObjectKey) -> bool,
+    mut read: impl FnMut(&TreePath) -> Option<Vec<u8>>,
+) -> Vec<Diagnostic> {
+    let uses = uses(desired, packs);
+    let mut by_file: BTreeMap<&TreePath, BTreeMap<&ObjectKey, Vec<Diagnostic>>> = BTreeMap::new();
+    for (name, pack) in packs.iter().flat_map(|(name, versions)| versions.iter().map(move |pack| (name, pack))) {
+        let key =
+            PromptPack::read(pack).config_map.map(|name| ObjectKey::new(Kind::CONFIG_MAP, pack.namespace(), name));
+        let Some((key, manifest)) = key.and_then(|key| desired.objects.get_key_value(&key)) else { continue };
+        let uses = uses.get(name).map(Vec::as_slice).unwrap_or_default();
+        let direct: Vec<&PackUse> = uses.iter().filter(|it| it.selected.as_deref() == Some(pack.name())).collect();
+        if is_checked(key) || is_checked(&pack.key()) || direct.iter().any(|it| is_checked(&it.agent)) {
+            let found = check_version(pack, &manifest.object(), uses, &direct);
+            if !found.is_empty() {
+                // Several PromptPacks can have the same ConfigMap.
+                by_file.entry(&manifest.file).or_default().entry(key).or_insert(found);
+            }
+        }
+    }
+    let mut all = Vec::new();
+    for (path, config_maps) in by_file {
+        let lines = config_maps.keys().map(|key| desired.objects[*key].line).collect();
+        let text = read(path).and_then(|contents| only_documents_at(path, &contents, &lines));
+        let fields = text.as_deref().and_then(|text| FileFields::read(path, text));
+        for (key, found) in config_maps {
+            all.extend(place_in_manifest(found, &desired.objects[key], fields.as_ref()));
+        }
+    }
+    all
+}
+
+/// The references to each pack, by namespace and `spec.packName`.
+fn uses(desired: &Desired, packs: &PacksByName) -> BTreeMap<(String, String), Vec<PackUse>> {
+    let mut uses: BTreeMap<_, Vec<PackUse>> = BTreeMap::new();
+    for (key, manifest) in of_kind(desired, &Kind::AGENT_RUNTIME) {
+        let agent = manifest.object();
+        // The reference of the spec is the first.
+        for (i, reference) in pack_refs(&agent).into_iter().enumerate() {
+            let name = (key.namespace.clone(), reference.name.clone());
+            let Some(versions) = packs.get(&name) else { continue };
+            let selected = resolve_pack(versions, &key.namespace, &reference).ok().map(|pack| pack.name().to_owned());
+            let check = PackCheck::of_agent(&agent);
+            uses.entry(name).or_default().push(PackUse { agent: key.clone(), check, selected, is_candidate: i > 0 });
+        }
+    }
+    uses
+}
+
+/// The problems of one version. `uses` refer to its pack, and `direct` to this version.
+fn check_version(pack: &Arc<Object>, config_map: &Object, uses: &[PackUse], direct: &[&PackUse]) -> Vec<Diagnostic> {
+    // The daemon asks only the agent whether an invalid candidate may start.
+    let is_candidate = direct.iter().any(|it| it.is_candidate && it.check.is_some());
+    let checks: BTreeSet<PackCheck> = match (uses, direct) {
+        _ if ignores(pack) && !is_candidate => BTreeSet::new(),
+        ([], _) => PackCheck::without_agent(pack, config_map).into_iter().collect(),
+        (_, []) => uses.iter().filter_map(|it| it.check.clone()).collect(),
+        (_, _) => direct.iter().filter_map(|it| it.check.clone()).collect(),
+    };
+    let mut found = checks.iter().map(|check| check.of_config_map(config_map));
+    let mut found = found.find(|found| !found.is_empty()).unwrap_or_default();
+    if let Some(first) = found.first_mut() {
+        let publish = "A pushed version that agents use cannot change: correct it, and run `serin pack publish`.";
+        let (advice, object) = match direct {
+            [] => ("Correct this version, or delete it.", "its PromptPack"),
+            _ if is_candidate => (publish, "the agent"),
+            _ => (publish, "its PromptPack"),
+        };
+        let fix = first.hint.take().map(|hint| if hint.ends_with('?') { hint + " " } else { hint + ". " });
+        let fix = fix.unwrap_or_default();
+        first.hint = Some(format!("{fix}{advice} To accept it, annotate {object} with {ACCEPT_INVALID_PACK}"));
+    }
+    found
+}
+
+/// Moves the problems of a `pack.json` to their places in the manifest of its ConfigMap. Without
+/// `file`, they only have the line of the object.
+pub(crate) fn place_in_manifest(
+    found: Vec<Diagnostic>,
+    manifest: &Manifest,
+    file: Option<&FileFields<'_>>,
+) -> Vec<Diagnostic> {
+    let config_map = manifest.object();
+    let text = pack_file(&config_map);
+    let is_binary = text.is_some() && config_map.at("/data").and_then(|data| data.get(PACK_FILE)).is_none();
+    let map = if is_binary { "binaryData" } else { "data" };
+    let root = file.and_then(|file| file.object(manifest.line));
+    let key_at =
+        root.map(|root| root.get(map).and_then(|map| map.entry(PACK_FILE)).map_or(root.locate(map), |it| it.key_at));
+    let lines = file.map(FileFields::lines);
+    let indent = lines.zip(key_at).zip(text.as_deref()).and_then(|((lines, at), text)| indentation(lines, at, text));
+    let place = |mut found: Diagnostic| {
+        let Position { line, column } = found.position;
+        found.position = key_at.unwrap_or(Position { line: manifest.line, column: 1 });
+        match indent {
+            Some(indent) => found.position = Position { line: found.position.line + line, column: indent + column },
+            None if text.is_some() => found.message += &format!(" (line {line}, column {column} of {PACK_FILE})"),
+            None => {}
+        }
+        let dot = if found.field.is_empty() || found.field.starts_with('[') { "" } else { "." };
+        let field = if text.is_some() { format!("{map}[{PACK_FILE}]{dot}{}", found.field) } else { map.to_owned() };
+        let snippet = lines.and_then(|lines| Snippet::of(lines, found.position));
+        Diagnostic { file: manifest.file.clone(), object: Some(config_map.key()), field, snippet, ..found }
+    };
+    found.into_iter().map(place).collect()
+}
+
+/// By how much `text` is indented, if the lines below the key are its lines. That is so in a block
+/// scalar, but not in a quoted or folded string.
+fn indentation(file: &Lines<'_>, key_at: Position, text: &str) -> Option<u32> {
+    let mut indent = None;
+    for (number, line) in (key_at.line + 1..).zip(lines_of(text)).filter(|(_, line)| !line.trim().is_empty()) {
+        let before = file.line(number)?.strip_suffix(line.trim_end_matches(['\r', '\n']))?;
+        if !before.trim().is_empty() || *indent.get_or_insert(before.len()) != before.len() {
+            return None;
+        }
+    }
+    u32::try_from(indent?).ok()
+}

@@ -1,0 +1,32 @@
+//! Compares our verdicts with those of a JSON Schema validator and PromptKit's schema.
+//!
+//! Needs `SERIN_TEST_CRDS`, a directory with `promptpack.schema.json`, and Python with
+//! `jsonschema`.
+
+use std::path::Path;
+use std::process::Command;
+
+use crate::manifest::pack::{check_fields, json};
+
+const PACKS: usize = 6_000;
+
+#[test]
+#[expect(clippy::print_stdout, reason = "says what was compared")]
+fn verdicts_are_those_of_the_published_schema() {
+    let schema = std::env::var_os("SERIN_TEST_CRDS").map(|crds| Path::new(&crds).join("promptpack.schema.json"));
+    let Some(schema) = schema.filter(|schema| schema.is_file()) else {
+        return println!("skipped: SERIN_TEST_CRDS does not name a directory with promptpack.schema.json");
+    };
+    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/generate_packs.py");
+    let output = Command::new("python3").arg(script).arg(schema).arg(PACKS.to_string()).output().unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    let (mut valid, mut invalid) = (0, 0);
+    for line in std::str::from_utf8(&output.stdout).unwrap().lines() {
+        let (verdict, pack) = line.split_once(' ').unwrap();
+        let found = check_fields(&json::parse(pack).unwrap());
+        assert_eq!(found.is_empty(), verdict == "valid", "the schema says {verdict}: {pack}\n{found:?}");
+        *if found.is_empty() { &mut valid } else { &mut invalid } += 1;
+    }
+    println!("the same verdict for {valid} valid and {invalid} invalid packs");
+    assert!(valid + invalid == PACKS && valid.min(invalid) > PACKS / 5);
+}
