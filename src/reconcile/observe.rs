@@ -12,7 +12,9 @@ use crate::reconcile::reference_index::{AgentReferences, Referent};
 use crate::reconcile::refused_writes::WriteKind;
 use crate::reconcile::source::{LoadedCommit, Source};
 use crate::reconcile::{Controller, PassError};
-use crate::rollout::{AgentOrigin, ClusterManifest, GitView, ManifestStatus, RolloutState, World};
+use crate::rollout::{
+    AgentOrigin, ClusterManifest, GitView, ManifestStatus, RolloutState, World, needed_pack_contents,
+};
 use crate::workload::{self, AgentSide, MeshUse, WorkloadSettings};
 
 /// The field of a PromptPack with the name that all versions of the pack share.
@@ -47,16 +49,19 @@ impl Controller {
         let recorded = own.iter().find(|object| object.is_named_by(&ObjectKey::agent_rollout(agent)));
         let state = RolloutState::read(&live, recorded.map(AsRef::as_ref));
         let references = AgentReferences::of(&live, &state);
-        let found = loop {
+        let (found, pack_contents) = loop {
             let found = referenced_objects(&*self.cluster, &references, live.namespace()).await?;
             let providers = found.providers.iter().flatten();
             let secrets = providers.filter_map(|provider| workload::secret_in_use(provider));
-            let read = found.packs.iter().map(|pack| pack.key()).chain(secrets).map(Referent::Object);
+            let config_maps = needed_pack_contents(&live, &state, &found.packs);
+            let pack_contents = all_of(&*self.cluster, &config_maps).await?;
+            let read =
+                found.packs.iter().map(|pack| pack.key()).chain(secrets).chain(config_maps).map(Referent::Object);
             let referents = references.referents(live.namespace()).into_iter().chain(read).collect();
             // The index must have a reference before its target is read. Otherwise a change in
             // between would not wake this agent.
             if !self.reference_index.replace(agent, referents) {
-                break found;
+                break (found, pack_contents);
             }
         };
         let ReferencedObjects { packs, providers, tool_registries, analyses, peers, istio } = found;
@@ -86,6 +91,7 @@ impl Controller {
             origin,
             deleted_packs: deleted_packs.map(|names| names.into_iter().flatten().collect()),
             packs,
+            pack_contents,
             credentials: self.credential_digests.of_providers(known, &self.cluster, now).await?,
             providers,
             peers,
@@ -348,7 +354,11 @@ async fn get(cluster: &dyn ClusterReader, key: &ObjectKey) -> Result<Option<Arc<
     }
 }
 
-async fn all_of(cluster: &dyn ClusterReader, keys: &BTreeSet<ObjectKey>) -> Result<Vec<Arc<Object>>, ClusterError> {
+/// Those of the objects that exist.
+pub(crate) async fn all_of(
+    cluster: &dyn ClusterReader,
+    keys: &BTreeSet<ObjectKey>,
+) -> Result<Vec<Arc<Object>>, ClusterError> {
     let mut found = Vec::new();
     for key in keys {
         found.extend(get(cluster, key).await?);

@@ -21,7 +21,8 @@ use crate::workload;
 pub(crate) enum Referent {
     /// All versions of a prompt pack: namespace and `spec.packName`.
     Pack(String, String),
-    /// One object: another agent, a Provider, a credential, a ToolRegistry, a RolloutAnalysis.
+    /// One object: another agent, a Provider, a credential, a ToolRegistry, a RolloutAnalysis, the
+    /// ConfigMap of a pack.
     Object(ObjectKey),
 }
 

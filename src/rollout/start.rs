@@ -10,6 +10,7 @@ use crate::object::ObjectKey;
 use crate::rollout::context::AgentContext;
 use crate::rollout::fact::Fact;
 use crate::rollout::on_edit;
+use crate::rollout::pack_content;
 use crate::rollout::settled;
 use crate::rollout::state::{ActiveRollout, CandidateVersion, RejectedCandidate, RolloutState, StableVersion};
 use crate::rollout::transition::{Transition, at_step};
@@ -121,7 +122,11 @@ fn why_not_started(agent: &AgentContext<'_>, state: &RolloutState, candidate: &A
     if agent.candidate_deployment.is_some() {
         return Some(WaitReason::EarlierCandidate);
     }
-    // 9. There is no freeze.
+    // 9. The runtime can answer with the pack.
+    if let Some(why) = candidate.pack.as_ref().ok().and_then(|pack| pack_content::why_refused(agent, pack)) {
+        return Some(WaitReason::CannotStart(why));
+    }
+    // 10. There is no freeze.
     agent.freeze().map(|freeze| WaitReason::Frozen { freeze, candidate: Some(candidate.title()) })
 }
 

@@ -14,6 +14,7 @@ use crate::api::duration::after;
 use crate::api::prompt_pack::{canonical_version, is_newer_version, is_same_version, parse_version, resolve_pack};
 use crate::api::{PackTrack, PromptPackRef, names};
 use crate::rollout::context::AgentContext;
+use crate::rollout::pack_content;
 use crate::rollout::start::CRD_RETRY;
 use crate::rollout::state::{RolloutState, drop_oldest};
 use crate::rollout::transition::Transition;
@@ -147,6 +148,9 @@ fn wait_reason(
     }
     if state.stable.is_none() {
         return Some(WaitReason::FirstDeployment);
+    }
+    if let Some(why) = pack_content::why_refused(agent, found) {
+        return no_version(&format!("{version} cannot be used: {why}"));
     }
     // 4. The last rollback is long enough ago.
     let cooldown = agent.rollout_spec().map(|rollout| rollout.rollback.cooldown).unwrap_or_default();

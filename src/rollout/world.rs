@@ -20,6 +20,9 @@ pub struct World {
     pub origin: AgentOrigin,
     /// The PromptPacks in its namespace.
     pub packs: Vec<Arc<Object>>,
+    /// The ConfigMaps of the stable version and of the versions that may start. Empty if no rollout
+    /// can start with another pack.
+    pub pack_contents: Vec<Arc<Object>>,
     /// The names of those PromptPacks that were deleted in git. They stay in the cluster as long as
     /// an agent uses them. `None`: a source of these PromptPacks is not loaded yet.
     pub deleted_packs: Option<BTreeSet<String>>,
@@ -85,6 +88,7 @@ impl World {
             agent,
             origin,
             packs: Vec::new(),
+            pack_contents: Vec::new(),
             deleted_packs: Some(BTreeSet::new()),
             providers: Some(Vec::new()),
             credentials: BTreeMap::new(),

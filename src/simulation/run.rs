@@ -6,17 +6,19 @@ use std::sync::Arc;
 
 use jiff::{SignedDuration, Timestamp};
 use parking_lot::Mutex;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::api::RolloutAnalysis;
+use crate::api::candidate::pack_refs;
 use crate::api::names::candidate_deployment;
+use crate::api::prompt_pack::{PromptPack, resolve_pack};
 use crate::clock::Clock;
 use crate::cluster::ClusterError;
 use crate::cluster::simulated::{ClusterFault, PodBehaviour, PodCount, SimulatedCluster};
 use crate::decision::edit::{ObjectInFile, find_object};
 use crate::git::simulated::LoggedCommit;
 use crate::ids::{AgentKey, MetricValue, TreePath, Weight};
-use crate::manifest::{assemble, is_manifest, load_file};
+use crate::manifest::{Desired, assemble, is_manifest, load_file};
 use crate::object::{Kind, Object, ObjectKey};
 use crate::rollout::measurement::{MeasuredValue, MeasurementRequest};
 use crate::simulation::scenario::{Component, Event, Lost, MetricEvent, Move, Push, Resumed, Scenario, WrittenFile};
@@ -224,11 +226,16 @@ impl Run {
         Err(format!("stopped after {MAX_EVENTS} events; use shorter waits, or longer intervals"))
     }
 
-    /// The names of all metrics that the manifests have.
-    fn metric_names(&self) -> BTreeSet<String> {
+    /// The manifests on the config branch.
+    fn desired(&self) -> Desired {
         let rules = &self.simulation.sources[0].rules;
         let manifests = self.simulation.files().into_iter().filter(|(path, _)| is_manifest(path));
-        let desired = assemble(manifests.map(|(path, text)| load_file(&path, &text, rules, &SCHEMAS)));
+        assemble(manifests.map(|(path, text)| load_file(&path, &text, rules, &SCHEMAS)))
+    }
+
+    /// The names of all metrics that the manifests have.
+    fn metric_names(&self) -> BTreeSet<String> {
+        let desired = self.desired();
         let templates = desired.objects.values().map(|manifest| manifest.object());
         let templates = templates.filter(|object| object.is_of(&Kind::ROLLOUT_ANALYSIS));
         let templates = templates.filter_map(|template| RolloutAnalysis::read(&template).ok());
@@ -245,14 +252,31 @@ impl Run {
         let (path, agent) = self.find_manifest(&files)?;
         let pack = agent.object().text("/spec/promptPackRef/name").ok_or("the agent has no PromptPack")?;
         let (namespace, name) = (&self.agent.namespace, format!("{pack}-{}", version.replace('.', "-")));
-        let text = format!(
+        let mut text = format!(
             "apiVersion: omnia.altairalabs.ai/v1alpha1\nkind: PromptPack\nmetadata:\n  name: {name}\n  namespace: {namespace}\n\
              spec:\n  packName: {pack}\n  version: {version}\n  source:\n    type: configmap\n    configMapRef:\n      name: {name}\n"
         );
+        if let Some(data) = self.pack_files(agent.object(), &name) {
+            let metadata = json!({"name": name, "namespace": namespace});
+            let copy = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data});
+            text.extend(["---\n", &copy.to_string(), "\n"]);
+        }
         let directory = path.as_str().rfind('/').map_or("", |end| &path.as_str()[..=end]);
         let file = TreePath::new(format!("{directory}{name}.yaml"));
         self.simulation.push(&format!("Publish {pack} {version}"), BTreeMap::from([(file, Some(text.into_bytes()))]));
         Ok(())
+    }
+
+    /// The files for a new ConfigMap `name`: those of the pack in the spec of an agent. `None` if
+    /// the manifests have such a ConfigMap, or lack that of the spec.
+    fn pack_files(&self, agent: &Object, name: &str) -> Option<Value> {
+        let (objects, namespace) = (self.desired().objects, &self.agent.namespace);
+        let config_map = |name: &str| objects.get(&ObjectKey::new(Kind::CONFIG_MAP, namespace, name));
+        let packs = objects.iter().filter(|(key, _)| key.kind == Kind::PROMPT_PACK);
+        let packs: Vec<_> = packs.map(|(_, manifest)| manifest.object()).collect();
+        let pack = resolve_pack(&packs, namespace, pack_refs(agent).first()?).ok()?;
+        let copied = config_map(&PromptPack::read(pack).config_map?).filter(|_| config_map(name).is_none())?;
+        copied.object().at("/data").cloned()
     }
 
     /// The agent's manifest and its file.

@@ -91,10 +91,28 @@ fn a_change_that_a_policy_denies_starts_no_rollout() {
 #[test]
 fn a_change_of_a_prompt_in_use_is_reported() {
     let clone = quickstart();
-    clone.write("support-pack-1.0.0.yaml", &clone.read("support-pack-1.0.0.yaml").replace("Be brief", "Be kind"));
+    clone.write(
+        "support-pack-1.0.0.yaml",
+        &clone.read("support-pack-1.0.0.yaml").replace("You answer", "You kindly answer"),
+    );
     let Output { code, stdout, stderr } = serin_in(clone.directory(), &["preview"]);
     assert!(code == 1 && stderr.contains("support-pack 1.0.0 is in use and cannot change"), "{stderr}");
     assert!(stdout.contains("! ConfigMap quickstart/support-pack-1-0-0 is not applied"), "{stdout}");
+}
+
+#[test]
+fn a_candidate_with_an_invalid_pack_is_reported_and_does_not_start() {
+    let clone = quickstart();
+    let draft = "support-pack-1.1.0.yaml";
+    clone.write(draft, &clone.read(draft).replace("\"syntax\"", "\"sintax\""));
+    let candidate = "    candidate:\n      promptPackRef: {name: support-pack, version: 1.1.0}\n";
+    clone.write("agent.yaml", &(clone.read("agent.yaml") + candidate));
+    let Output { stdout, stderr, .. } = serin_in(clone.directory(), &["preview"]);
+    assert!(
+        stderr.contains("support-pack-1.1.0.yaml:12:45: warning: data[pack.json].template_engine.sintax"),
+        "{stderr}"
+    );
+    assert!(stdout.contains("candidate not started: invalid pack"), "{stdout}");
 }
 
 #[test]

@@ -17,13 +17,13 @@ use crate::cluster::{Cluster, ClusterError, ClusterReader};
 use crate::decision::RollbackReason;
 use crate::decision::by_hand::{pack, title};
 use crate::object::{Kind, Object, ObjectKey, Part};
-use crate::reconcile::observe::{ReferencedObjects, own_objects, referenced_objects, workspace_of};
+use crate::reconcile::observe::{ReferencedObjects, all_of, own_objects, referenced_objects, workspace_of};
 use crate::reconcile::reference_index::AgentReferences;
 use crate::reconcile::serve::workload_settings;
 use crate::reconcile::source::LoadedCommit;
 use crate::rollout::{
     AgentOrigin, ClusterManifest, DecisionProgress, Evaluation, Fact, GitView, ManifestStatus, RolloutState, World,
-    Write, evaluate,
+    Write, evaluate, needed_pack_contents,
 };
 use crate::text::counted;
 
@@ -121,7 +121,11 @@ pub(super) async fn outlook(
         settings = settings.with_workspace(agent.namespace(), &workspace);
     }
     let ReferencedObjects { packs, providers, tool_registries, analyses, peers, istio } = found;
+    // The same push can correct a draft and make it the candidate.
+    let as_in_git = |live: Arc<Object>| input.loaded.desired.objects.get(&live.key()).map_or(live, |it| it.object());
+    let pack_contents = all_of(cluster, &needed_pack_contents(agent, &state, &packs)).await?;
     let world = World {
+        pack_contents: pack_contents.into_iter().map(as_in_git).collect(),
         packs,
         providers,
         tool_registries,
