@@ -1,7 +1,7 @@
 //! The edits of `serin pack publish`: a new version of a PromptPack beside the old one, and the
 //! candidate of the agents that use it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use serde_json::{Value, json};
@@ -50,6 +50,23 @@ impl NewPackVersion {
     /// # Errors
     /// If a file cannot be edited safely.
     pub fn edit(&self, files: &mut ManifestFiles<'_>) -> Result<(), Blocked> {
+        self.edit_without(&BTreeSet::new(), files)
+    }
+
+    /// Gives a ConfigMap the files of the new version, which lacks those in `removed`.
+    pub(crate) fn set_files(&self, config_map: &mut Object, removed: &BTreeSet<String>) {
+        self.content.iter().for_each(|(file, text)| config_map.set(&["data", file], text.as_str()));
+        if let Some(data) = config_map.fields_mut().get_mut("data").and_then(Value::as_object_mut) {
+            data.retain(|file, _| !removed.contains(file));
+        }
+    }
+
+    /// As [`Self::edit`], for a version that lacks the files in `removed`.
+    pub(crate) fn edit_without(
+        &self,
+        removed: &BTreeSet<String>,
+        files: &mut ManifestFiles<'_>,
+    ) -> Result<(), Blocked> {
         let Self { old_version, pack, config_map, .. } = self;
         let new_name = |key: &ObjectKey| new_name(&key.name, old_version, &self.version);
         let mut copies = [config_map, pack];
@@ -64,7 +81,7 @@ impl NewPackVersion {
                     object.set(&["spec", "version"], self.version.as_str());
                     object.set(&["spec", "source", "configMapRef", "name"], new_name(config_map));
                 } else {
-                    self.content.iter().for_each(|(file, text)| object.set(&["data", file], text.as_str()));
+                    self.set_files(object, removed);
                 }
             };
             files.copy(key, old_version, &self.version, change)?;

@@ -5,6 +5,8 @@ use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::path::PathBuf;
 use std::process::Command;
 
+use serde_json::json;
+
 use crate::cli_support::{Output, in_clone, run, serin_in};
 use crate::support::git_clone::{Clone, hermetic_git};
 use crate::support::process;
@@ -30,14 +32,52 @@ fn edited() -> String {
     pack.replace("You answer", "You kindly answer")
 }
 
+/// The edited example as version 1.1.0. Its prompt has a version of its own, which stays.
+fn edited_as_next_version() -> String {
+    edited().replacen("1.0.0", "1.1.0", 1).replace("version: 1.0.0", "version: 1.1.0").replace("1-0-0", "1-1-0")
+}
+
+/// A valid `pack.json`.
+fn pack_json(version: &str, prompt: &str) -> String {
+    format!(
+        r#"{{"id": "support-pack", "version": "{version}", "name": "Support",
+ "template_engine": {{"version": "v1", "syntax": "{{{{variable}}}}"}},
+ "prompts": {{"default": {{"id": "default", "name": "Default", "version": "1.0.0", "system_template": "{prompt}"}}}}}}
+"#
+    )
+}
+
+/// The manifests of version 1.0.0 with other files.
+fn with_files(data: &str) -> String {
+    let pack = example("support-pack-1.0.0.yaml");
+    format!("{}{data}{}", &pack[..pack.find("  pack.json").unwrap()], &pack[pack.find("---").unwrap()..])
+}
+
 impl Team {
+    /// The agent has another framework, and its pack is `prompt.md` and `old.txt`.
+    fn with_own_files() -> Self {
+        let framework = "\nspec:\n  framework: { type: custom, image: own }\n";
+        let pack = with_files("  old.txt: old\n  prompt.md: |\n    You answer.\n");
+        Self::with(&pack, &example("agent.yaml").replace("\nspec:\n", framework))
+    }
+
+    /// The files of a version in the clone.
+    fn files(&self, version: &str) -> serde_json::Value {
+        let text = self.clone.read(&format!("prod/support-pack-{version}.yaml"));
+        serde_saphyr::from_multiple::<serde_json::Value>(&text).unwrap()[0]["data"].clone()
+    }
+
     fn new() -> Self {
+        Self::with(&example("support-pack-1.0.0.yaml"), &example("agent.yaml"))
+    }
+
+    fn with(pack: &str, agent: &str) -> Self {
         let server = process::scratch("server");
         let created = hermetic_git().args(["init", "--quiet", "--bare", "--initial-branch=main"]).arg(&server).status();
         assert!(created.unwrap().success());
         let clone = Clone::of(&server.display().to_string());
-        clone.write(PACK, &example("support-pack-1.0.0.yaml"));
-        clone.push_file(AGENT, &example("agent.yaml"), "add the agent");
+        clone.write(PACK, pack);
+        clone.push_file(AGENT, agent, "add the agent");
         Self { server, clone }
     }
 
@@ -99,8 +139,7 @@ fn an_edit_in_place_becomes_the_next_version_and_the_candidate() {
          M\tprod/agent.yaml\nA\tprod/support-pack-1.1.0.yaml"
     );
     assert_eq!(team.clone.git(&["status", "--porcelain"]), "");
-    let new = edited().replace("1.0.0", "1.1.0").replace("1-0-0", "1-1-0");
-    assert_eq!(team.clone.read("prod/support-pack-1.1.0.yaml"), new);
+    assert_eq!(team.clone.read("prod/support-pack-1.1.0.yaml"), edited_as_next_version());
     let check = team.serin(&["check", "prod"]);
     assert_eq!(check.code, 0, "{}", check.stdout);
 }
@@ -140,7 +179,7 @@ fn the_check_compares_with_the_pushed_branch_and_accepts_drafts() {
 #[test]
 fn a_directory_with_a_pack_is_published() {
     let team = Team::new();
-    team.clone.write("prompts/pack.json", "{\"id\": \"support-pack\", \"version\": \"1.5.0\", \"prompts\": {}}\n");
+    team.clone.write("prompts/pack.json", &pack_json("1.5.0", "Hi"));
     team.clone.write("prompts/README.md", "Not a part of the ConfigMap.\n");
     team.publish(&["prompts", "--path", "prod"]);
     let published = team.clone.read("prod/support-pack-1.5.0.yaml");
@@ -156,14 +195,125 @@ fn a_directory_with_a_pack_is_published() {
 #[test]
 fn a_pack_in_git_gets_the_new_version() {
     let team = Team::new();
-    let pack = |version: &str, prompt: &str| {
-        format!("{{\"id\": \"support-pack\", \"version\": \"{version}\", \"prompts\": \"{prompt}\"}}\n")
-    };
-    team.clone.push_file("prompts/pack.json", &pack("1.0.0", "Hi"), "prompts in a file of their own");
-    team.clone.write("prompts/pack.json", &pack("1.0.0", "Hello"));
+    team.clone.push_file("prompts/pack.json", &pack_json("1.0.0", "Hi"), "prompts in a file of their own");
+    team.clone.write("prompts/pack.json", &pack_json("1.0.0", "Hello"));
     team.publish(&["prompts", "--path", "prod"]);
-    assert_eq!(team.clone.read("prompts/pack.json"), pack("1.1.0", "Hello"));
+    assert_eq!(team.clone.read("prompts/pack.json"), pack_json("1.1.0", "Hello"));
     assert_eq!(team.clone.git(&["status", "--porcelain"]), "");
+}
+
+#[test]
+fn an_invalid_pack_is_refused_unless_the_agent_accepts_it() {
+    let team = Team::new();
+    team.clone.write("prompts/pack.json", &pack_json("1.0.0", "Hi").replace("system_template", "system_templte"));
+    let finding = "prompts/pack.json:3:82: warning: prompts.default.system_templte: unknown field";
+    team.fails(&["prompts", "--path", "prod", "--yes"], 1, finding);
+    team.clone.write("support-pack/prompt.md", "Hi");
+    team.fails(&["support-pack", "--path", "prod", "--yes"], 1, "pack.json not found");
+    team.clone.write(PACK, &edited());
+    team.fails(&["prod", "--yes", "--version", "next"], 1, "pack.json: version: invalid value \"next\"");
+    team.clone.write(PACK, &edited().replace("\"Support\",", "\"Support\""));
+    team.fails(&["prod", "--yes"], 1, "prod/support-pack-1.0.0.yaml:11:7: warning: data[pack.json]: invalid JSON");
+
+    team.clone.git(&["restore", PACK]);
+    let mut agent: serde_json::Value = serde_saphyr::from_str(&example("agent.yaml")).unwrap();
+    agent["metadata"]["annotations"]["serin.dev/ignore-warnings"] = "invalid-pack".into();
+    team.clone.write(AGENT, &serde_saphyr::to_string(&agent).unwrap());
+    team.clone.commit("a newer runtime");
+    team.clone.push();
+    team.publish(&["prompts", "--path", "prod"]);
+}
+
+#[test]
+fn the_hint_for_an_invalid_version_in_use_leads_to_a_clean_check() {
+    let invalid = example("support-pack-1.0.0.yaml").replace("\"syntax\"", "\"sintax\"");
+    let team = Team::with(&invalid, &example("agent.yaml"));
+    let check = team.serin(&["check", "prod"]);
+    assert!(check.code == 1 && check.stdout.contains("correct it, and run `serin pack publish`"), "{}", check.stdout);
+    team.clone.write(PACK, &example("support-pack-1.0.0.yaml"));
+    team.publish(&["prod"]);
+    assert_eq!(team.clone.read(PACK), invalid);
+    assert!(team.serin(&["check", "prod"]).stdout.contains("annotate its PromptPack"));
+    let annotation = "  annotations: { serin.dev/ignore-warnings: invalid-pack }\n  labels:";
+    team.clone.write(PACK, &invalid.replace("  labels:", annotation));
+    let check = team.serin(&["check", "prod"]);
+    assert_eq!(check.code, 0, "{}", check.stdout);
+}
+
+#[test]
+fn a_directory_with_any_files_is_the_pack_of_another_framework() {
+    let team = Team::with_own_files();
+    team.clone.write(".gitignore", "*.env\n");
+    team.clone.push_file("support-pack/prompt.md", "You answer.\n", "the prompt in a file of its own");
+    let files = json!({"prompt.md": "  Be kind.\r\n\tä: #1", "model.yaml": "temperature: 1\n", "empty": ""});
+    for (name, text) in files.as_object().unwrap() {
+        team.clone.write(&format!("support-pack/{name}"), text.as_str().unwrap());
+    }
+    for name in [".hidden", "keys.env", "drafts/a.md"] {
+        team.clone.write(&format!("support-pack/{name}"), "private");
+    }
+    let output = team.publish(&["support-pack", "--path", "prod"]);
+    for note in ["drafts/ is left out", "model.yaml is new in the pack", "old.txt is removed from the pack"] {
+        assert!(output.stderr.contains(note), "{}", output.stderr);
+    }
+    assert_eq!(team.files("1.1.0"), files);
+    assert_eq!(team.clone.git(&["status", "--porcelain"]), "?? support-pack/.hidden\n?? support-pack/drafts/");
+    team.fails(&["support-pack", "--yes"], 3, "support-pack 1.1.0 has the same content");
+
+    team.clone.write("other/prompt.md", "Be brief.\n");
+    team.fails(&["other", "--yes"], 3, "PromptPack \"other\" not found");
+    team.publish(&["other", "--pack", "support-pack"]);
+    assert_eq!(team.files("1.2.0"), json!({"prompt.md": "Be brief.\n"}));
+    assert_eq!(team.clone.git(&["ls-files", "other"]), "");
+}
+
+#[test]
+fn the_pack_of_a_standalone_agent_has_all_files_beside_its_pack_json() {
+    let agent = "apiVersion: omnia.altairalabs.ai/v1alpha1
+kind: AgentRuntime
+metadata: { name: own, namespace: quickstart }
+spec:
+  framework: { type: custom, image: own, standalone: { healthPath: /healthz } }
+  facades: [{ type: custom }]
+  promptPackRef: { name: support-pack, version: 1.0.0 }
+  rollout: { steps: [{ setWeight: 100 }] }
+";
+    let team = Team::with(&with_files("  pack.json: '{}'\n"), agent);
+    team.clone.write("support-pack/pack.json", "{}");
+    team.clone.write("support-pack/tone.md", "Be kind.\n");
+    team.publish(&["support-pack", "--path", "prod"]);
+    assert_eq!(team.files("1.1.0"), json!({"pack.json": "{}", "tone.md": "Be kind.\n"}));
+}
+
+#[test]
+fn an_edited_config_map_with_any_files_is_published() {
+    let team = Team::with_own_files();
+    team.clone.write(PACK, &with_files("  new.txt: new\n  prompt.md: |\n    You kindly answer.\n"));
+    team.publish(&["prod"]);
+    assert_eq!(team.files("1.1.0"), json!({"new.txt": "new", "prompt.md": "You kindly answer.\n"}));
+    assert_eq!(team.files("1.0.0"), json!({"old.txt": "old", "prompt.md": "You answer.\n"}));
+    assert_eq!(team.clone.git(&["status", "--porcelain"]), "");
+}
+
+#[test]
+fn files_that_do_not_fit_into_a_config_map_are_refused() {
+    let team = Team::with_own_files();
+    team.clone.write("support-pack/prompt.md", &"a".repeat(600_000));
+    let args = ["support-pack", "--path", "prod", "--yes"];
+    for (name, bytes, message) in [
+        ("my notes.md", b"a".to_vec(), "invalid file name \"my notes.md\""),
+        ("logo.png", b"\x89PNG".to_vec(), "logo.png is not UTF-8 text"),
+        ("utf16.md", b"a\0b\0".to_vec(), "utf16.md is not UTF-8 text"),
+        ("large.md", vec![b'a'; (1 << 20) + 1], "large.md has 1048577 bytes"),
+        ("second.md", vec![b'a'; 600_000], "support-pack 1.1.0 has 1200000 bytes"),
+    ] {
+        let path = team.clone.path(&format!("support-pack/{name}"));
+        fs::write(&path, bytes).unwrap();
+        team.fails(&args, 1, message);
+        fs::remove_file(path).unwrap();
+    }
+    symlink(team.clone.path(AGENT), team.clone.path("support-pack/link.md")).unwrap();
+    team.fails(&args, 1, "link.md is a symbolic link");
 }
 
 #[test]
@@ -240,7 +390,7 @@ fn everything_can_be_in_one_file() {
     team.publish(&["one"]);
     let published = team.clone.read("one/all.yaml");
     assert!(published.starts_with(&all(&example("support-pack-1.0.0.yaml"))), "{published}");
-    assert!(published.ends_with(&edited().replace("1.0.0", "1.1.0").replace("1-0-0", "1-1-0")), "{published}");
+    assert!(published.ends_with(&edited_as_next_version()), "{published}");
 }
 
 #[test]

@@ -1,7 +1,10 @@
 //! `serin pack publish`: commits a new version of a prompt pack, as the candidate of its agents.
 
 mod content;
+mod copied;
+mod manifests;
 mod plan;
+mod refusal;
 mod version;
 
 use std::path::PathBuf;
@@ -22,14 +25,17 @@ use crate::settings::{Environment, GivenSettings, SettingsUse, load, setting_fla
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
-  serin pack publish prompts/support   publish the pack.json of this directory
+  serin pack publish prompts/support   publish the files in this directory
   serin pack publish .                 publish what you have edited in a ConfigMap";
 
 pub(crate) const HELP: &str = "\
 The commit has the ConfigMap and the PromptPack of the new version, beside those of the newest
 one, and makes it the candidate of the agents. If you have edited the ConfigMap of a version that
 agents use, the edit becomes the new version, and the old one gets its content back. If git has
-your pack.json, the commit has it too, with the new version.";
+the files of your directory, the commit has them too.
+
+Without a pack.json, all files in the directory are the pack, except for hidden ones and those that
+git ignores. A pack that a promptkit agent cannot answer with is refused.";
 
 /// Flags of `serin pack`.
 #[derive(Clone, Debug, clap::Args)]
@@ -53,20 +59,22 @@ pub enum PackCommand {
 #[command(mut_arg("repo", |arg| arg.help("Repository to commit to, without a clone of yours: a URL or a path")))]
 #[command(mut_arg("branch", |arg| arg.help("Branch that Serin follows [default: main]")))]
 #[command(mut_arg("path", |arg| arg.help(
-    "Directory with the manifests [default: DIR, or the current directory if DIR has a pack.json]"
+    "Directory with the manifests [default: DIR, or the current directory if DIR is a pack]"
 )))]
 #[command(mut_arg("cluster-name", |arg| arg.help("Cluster that promotes the candidates")))]
 pub struct PublishArgs {
-    /// Directory with a pack.json, or with the manifests of a PromptPack that you have edited
+    /// Directory with the files of a pack, or with the manifests of a PromptPack that you have
+    /// edited
     #[arg(value_name = "DIR")]
     pub directory: PathBuf,
 
-    /// Name of the pack [default: the id in pack.json, or the pack that you have edited]
+    /// Name of the pack [default: the id in a pack.json, the name of DIR, or the pack that you have
+    /// edited]
     #[arg(long, value_name = "NAME")]
     pub pack: Option<String>,
 
-    /// New version [default: the one in pack.json if it is new, or the next minor version after the
-    /// newest one]
+    /// New version [default: the one in a pack.json if it is new, or the next minor version after
+    /// the newest one]
     #[arg(long, value_name = "VERSION")]
     pub version: Option<String>,
 
@@ -98,7 +106,9 @@ pub fn run(args: &PackArgs, given: &GivenSettings, environment: &Environment) ->
 
     // 1. Find the directories.
     let mut directory = environment.current_dir.join(&args.directory);
-    let has_content = directory.join(PACK_FILE).is_file();
+    // With `--repo`, a local directory can have the name of one with manifests by chance.
+    let is_remote = clone.is_temporary() && content::has_manifests(&clone.root().join(&args.directory));
+    let has_content = directory.join(PACK_FILE).is_file() || !is_remote && content::is_pack(&directory);
     if clone.is_temporary() && !has_content {
         directory = clone.root().join(&args.directory);
     }
@@ -108,7 +118,7 @@ pub fn run(args: &PackArgs, given: &GivenSettings, environment: &Environment) ->
     }
     let mut given = given.clone().with("sources[].repo", clone.root().display().to_string());
     if given.text("sources[].path").is_none() {
-        let manifests = if has_content { &environment.current_dir } else { &directory };
+        let manifests = if content::is_pack(&directory) { &environment.current_dir } else { &directory };
         given = given.with("sources[].path", checkout.path_of(manifests).unwrap_or_default());
     }
     let settings = load(None, given.clone(), environment, SettingsUse::Files).map_err(Failure::usage)?.settings;

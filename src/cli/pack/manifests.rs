@@ -1,0 +1,66 @@
+//! The manifests in the clone of the user.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use crate::api::prompt_pack::PromptPack;
+use crate::cli::exit::{ExitStatus, Failure};
+use crate::ids::TreePath;
+use crate::manifest::Desired;
+use crate::object::{Kind, Object, ObjectKey};
+use crate::policy::Policies;
+use crate::reconcile::source::SourceOptions;
+
+/// The manifests in the clone of the user.
+pub(super) struct ClonedManifests<'a> {
+    pub(super) root: &'a Path,
+    pub(super) desired: &'a Desired,
+    pub(super) policies: &'a Policies,
+    pub(super) options: &'a SourceOptions,
+}
+
+impl ClonedManifests<'_> {
+    pub(super) fn read(&self, path: &TreePath) -> Option<Vec<u8>> {
+        std::fs::read(self.root.join(path.as_str())).ok()
+    }
+
+    pub(super) fn objects(&self, kind: Kind) -> impl Iterator<Item = Arc<Object>> {
+        self.desired.objects.iter().filter(move |(key, _)| key.kind == kind).map(|(_, manifest)| manifest.object())
+    }
+
+    pub(super) fn object(&self, key: &ObjectKey) -> Result<Arc<Object>, Failure> {
+        let found = self.desired.objects.get(key).map(|manifest| manifest.object());
+        found.ok_or_else(|| {
+            not_found(format!("no valid manifest of {key} found")).hint("serin check shows invalid manifests")
+        })
+    }
+
+    /// The ConfigMap with the content of a pack.
+    pub(super) fn config_map(&self, pack: &Object) -> Result<Arc<Object>, Failure> {
+        let name = PromptPack::read(pack).config_map.unwrap_or_default();
+        self.object(&ObjectKey::new(Kind::CONFIG_MAP, pack.namespace(), name))
+    }
+
+    /// The agents that use any version of a pack.
+    pub(super) fn users(&self, pack: &Object) -> Vec<Arc<Object>> {
+        let is_user = |agent: &Arc<Object>| {
+            agent.namespace() == pack.namespace()
+                && agent.text("/spec/promptPackRef/name") == pack.text("/spec/packName")
+        };
+        self.objects(Kind::AGENT_RUNTIME).filter(is_user).collect()
+    }
+}
+
+/// The files of a ConfigMap.
+pub(super) fn data(config_map: &Object) -> impl Iterator<Item = (&str, &str)> {
+    let data = config_map.at("/data").and_then(serde_json::Value::as_object);
+    data.into_iter().flatten().filter_map(|(file, text)| Some((file.as_str(), text.as_str()?)))
+}
+
+pub(super) fn usage(why: String) -> Failure {
+    Failure::message(ExitStatus::Usage, why)
+}
+
+pub(super) fn not_found(why: String) -> Failure {
+    Failure::message(ExitStatus::NotFound, why)
+}
