@@ -81,6 +81,7 @@
 //! | Question | File |
 //! |---|---|
 //! | Why does a candidate not start, for example a rejected one? | `rollout/start.rs` |
+//! | What is a valid prompt pack? | `manifest/pack/fields.yaml`, and `rollout/pack_content.rs` for a candidate |
 //! | Why does a trigger not roll out a new version? | `rollout/trigger.rs` |
 //! | When does a rollout go to its next phase? | `rollout/transition.rs` |
 //! | What happens if a person edits the spec during a rollout? | `rollout/transition.rs` |
