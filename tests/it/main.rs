@@ -61,6 +61,7 @@ mod e2e_traffic;
 mod e2e_trigger;
 mod decision_corpus;
 mod workload;
+mod node;
 mod mesh_examples;
 mod decision_message;
 

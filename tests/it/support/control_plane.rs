@@ -1,10 +1,11 @@
 //! A real control plane: etcd, kube-apiserver and kube-controller-manager.
 //!
 //! All tests of a process share one, and each has its own namespace. There are no nodes:
-//! [`super::kubelet`] writes the status of pods.
+//! [`super::kubelet`] writes the status of pods, unless a test starts a [`super::node`].
 
 use std::fmt::Write as _;
 use std::io::{Read as _, Seek as _, SeekFrom};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -15,7 +16,7 @@ use serde_json::{Value, json};
 
 use super::kubelet::Kubelet;
 use super::process::{self, Running};
-use super::{eventually, until};
+use super::{eventually, own_network, until};
 
 /// A user of the API server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -230,6 +231,16 @@ impl ControlPlane {
         self.kubelet.get_or_init(|| Kubelet::start(self.kubeconfig(User::Kubelet)))
     }
 
+    /// The address of the API server.
+    pub(crate) fn address(&self) -> SocketAddr {
+        (own_network::host(), self.ports.api_server).into()
+    }
+
+    /// The certificate of the API server and of its authority, in PEM.
+    pub(crate) fn certificate(&self) -> String {
+        std::fs::read_to_string(self.directory.join("certificates/apiserver.crt")).expect("a certificate")
+    }
+
     /// The path of a kubeconfig file of `user`.
     pub(crate) fn kubeconfig(&self, user: User) -> PathBuf {
         self.directory.join(format!("{}.kubeconfig", user.name()))
@@ -344,7 +355,7 @@ impl ControlPlane {
         vec![
             format!("--etcd-servers=http://127.0.0.1:{}", self.ports.etcd),
             format!("--secure-port={}", self.ports.api_server),
-            "--bind-address=127.0.0.1".into(),
+            format!("--bind-address={}", own_network::host()),
             format!("--cert-dir={}", file("certificates")),
             "--service-cluster-ip-range=10.96.0.0/16".into(),
             format!("--service-account-key-file={}", file("service-account.key")),
@@ -420,7 +431,7 @@ fn write_configuration(directory: &Path, port: u16) {
             "kind": "Config",
             "current-context": "tests",
             "clusters": [{"name": "tests", "cluster": {
-                "server": format!("https://127.0.0.1:{port}"),
+                "server": format!("https://{}:{port}", own_network::host()),
                 "certificate-authority": directory.join("certificates/apiserver.crt"),
             }}],
             "users": [{"name": name, "user": {"token": format!("token-of-{name}")}}],

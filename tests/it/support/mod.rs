@@ -1,5 +1,5 @@
-//! The environment of the integration tests: a real control plane with a simulated kubelet, real
-//! git servers, and functions that wait for a condition.
+//! The environment of the integration tests: a real control plane with a simulated kubelet or a node
+//! that runs pods, real git servers, and functions that wait for a condition.
 
 pub(crate) mod admission;
 pub(crate) mod api_proxy;
@@ -16,11 +16,15 @@ pub(crate) mod manifests;
 pub(crate) mod mesh;
 pub(crate) mod metrics;
 pub(crate) mod middleman;
+pub(crate) mod model;
+pub(crate) mod node;
 pub(crate) mod omnia_operator;
+pub(crate) mod own_network;
 pub(crate) mod pod_log;
 pub(crate) mod process;
 pub(crate) mod random;
 pub(crate) mod rights;
+pub(crate) mod service_client;
 pub(crate) mod session_api;
 pub(crate) mod signing_keys;
 pub(crate) mod site;

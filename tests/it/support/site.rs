@@ -16,6 +16,7 @@ use super::daemon::Daemon;
 use super::git_clone;
 use super::git_server::{GitServer, Protocol};
 use super::manifests::{Manifest, pack};
+use super::node::{Image, Node};
 use super::process::{self, Running};
 use super::small_disk::SmallDisk;
 use super::{rights, site_git};
@@ -81,9 +82,22 @@ impl Site {
         site
     }
 
+    /// A site whose pods run on a node with these images. Call it once, within `in_own_network`.
+    pub(crate) async fn with_node(images: &[(&str, Image)]) -> (Self, Node) {
+        let plane = ControlPlane::shared();
+        for (_, crd) in serin::api::crds::optional() {
+            plane.install_crd(&serde_saphyr::from_str(crd).expect("a CRD")).await;
+        }
+        (Self::without_kubelet(plane, Protocol::Git).await, Node::start(plane, images).await)
+    }
+
     pub(crate) async fn on(plane: &'static ControlPlane, protocol: Protocol) -> Self {
-        plane.install_serin_crds().await;
         let _started = plane.kubelet();
+        Self::without_kubelet(plane, protocol).await
+    }
+
+    async fn without_kubelet(plane: &'static ControlPlane, protocol: Protocol) -> Self {
+        plane.install_serin_crds().await;
         let namespace = plane.namespace().await;
         rights::grant(plane, &namespace).await;
         let server = GitServer::start(protocol);

@@ -127,9 +127,10 @@ pub(super) async fn list(client: &kube::Client, namespace: &str, plural: &str) -
 fn collection(namespace: &str, plural: &str) -> String {
     let root = match plural {
         "namespaces" => return "/api/v1/namespaces".to_owned(),
-        "agentruntimes" | "promptpacks" | "rolloutanalyses" => "/apis/omnia.altairalabs.ai/v1alpha1",
+        "agentruntimes" | "promptpacks" | "providers" | "rolloutanalyses" => "/apis/omnia.altairalabs.ai/v1alpha1",
         "agentrollouts" => "/apis/serin.dev/v1alpha1",
         "deployments" | "replicasets" => "/apis/apps/v1",
+        "endpointslices" => "/apis/discovery.k8s.io/v1",
         "horizontalpodautoscalers" => "/apis/autoscaling/v2",
         "poddisruptionbudgets" => "/apis/policy/v1",
         "events" => "/apis/events.k8s.io/v1",
