@@ -25,8 +25,28 @@ FORMATS = {
     "uri": lambda text: "://" in text,
 }
 TEXTS = [
-    "", "a", "en", "eng", "a-b", "a_b", "_a", "a:b c", "Ab", "a1", "1a", "-a", "ä", "1.0.0", "v1.2.3-rc.1+b.01",
-    "1.0", "01.0.0", "1.0.0-01", "1.0.0-", "2026-01-31", "2026-01-31T12:00:00Z", "https://example.com/a",
+    "",
+    "a",
+    "en",
+    "eng",
+    "a-b",
+    "a_b",
+    "_a",
+    "a:b c",
+    "Ab",
+    "a1",
+    "1a",
+    "-a",
+    "ä",
+    "1.0.0",
+    "v1.2.3-rc.1+b.01",
+    "1.0",
+    "01.0.0",
+    "1.0.0-01",
+    "1.0.0-",
+    "2026-01-31",
+    "2026-01-31T12:00:00Z",
+    "https://example.com/a",
 ]
 # No whole number has a decimal point: the schema takes 1.0 as an integer, but the runtime does not.
 OTHERS = [None, True, False, -1, 0, 1, 2, 3, 0.5, 1000, "a", "", [], ["a"], [1], {}, {"a": "b"}, {"a": 1}]
@@ -103,7 +123,7 @@ def changed(schema):
         if "format" in schema:
             limits = ["", "yesterday", "2026-01-31", "2026-13-01x", value]
     elif isinstance(value, list):
-        limits += [value[1:], value + [RANDOM.choice(OTHERS)]]
+        limits += [value[1:], [*value, RANDOM.choice(OTHERS)]]
     elif isinstance(value, dict):
         limits += [value | {"unknown": RANDOM.choice(OTHERS)}, value | {"unknown": {}}]
         limits += [{key: kept for key, kept in value.items() if key != removed} for removed in value]
