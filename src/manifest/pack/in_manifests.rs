@@ -126,7 +126,9 @@ pub(crate) fn place_in_manifest(
         found.position = key_at.unwrap_or(Position { line: manifest.line, column: 1 });
         match indent {
             Some(indent) => found.position = Position { line: found.position.line + line, column: indent + column },
-            None if text.is_some() => found.message += &format!(" (line {line}, column {column} of {PACK_FILE})"),
+            None if text.is_some() => {
+                found.message = format!("{} (line {line}, column {column} of {PACK_FILE})", found.message);
+            }
             None => {}
         }
         let dot = if found.field.is_empty() || found.field.starts_with('[') { "" } else { "." };

@@ -11,7 +11,6 @@ use crate::manifest::pack::{check_fields, json};
 const PACKS: usize = 6_000;
 
 #[test]
-#[expect(clippy::print_stdout, reason = "says what was compared")]
 fn verdicts_are_those_of_the_published_schema() {
     let schema = std::env::var_os("SERIN_TEST_CRDS").map(|crds| Path::new(&crds).join("promptpack.schema.json"));
     let Some(schema) = schema.filter(|schema| schema.is_file()) else {
