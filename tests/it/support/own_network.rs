@@ -30,6 +30,7 @@ pub(crate) fn in_own_network(test: impl Future<Output = ()>) {
     tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap().block_on(test);
 }
 
+#[expect(clippy::print_stdout, reason = "passes on the output of the test")]
 fn run_again() {
     // Installs the programs while the network can still be reached.
     control_plane::assets();

@@ -100,6 +100,7 @@ impl LocalPod {
     }
 
     /// Prints a line, which the output of a failed test shows.
+    #[expect(clippy::print_stdout, reason = "the log of the test")]
     pub(super) fn note(&self, event: &str) {
         println!("{:.3} pod {}: {event}", SystemClock.now(), self.name());
     }
