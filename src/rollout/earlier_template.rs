@@ -38,8 +38,8 @@ pub(super) fn has_same_inputs(agent: &Object, hash: &str, rendered: &Object) -> 
         || is_observed(agent) && earlier_deployments(rendered).iter().any(|earlier| hash_of(earlier) == hash)
 }
 
-/// Whether the spec was the same before the upgrade. The hashes of earlier releases do not cover
-/// all of its fields.
+/// Whether the spec was the same before the upgrade, as far as a status tells. The hashes of
+/// earlier releases do not cover all of its fields.
 fn is_observed(agent: &Object) -> bool {
-    agent.integer("/status/observedGeneration") == Some(agent.generation())
+    agent.integer("/status/observedGeneration").is_none_or(|observed| observed == agent.generation())
 }

@@ -5,19 +5,24 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 
 use super::Bench;
-use crate::api::names::APPLIED_ANNOTATION;
-use crate::apply::add_hash;
-use crate::object::{Kind, Object, Part};
+use crate::api::names::{APPLIED_ANNOTATION, KEPT_TEMPLATE_ANNOTATION};
+use crate::apply::{add_hash, hash_of, owned_fields};
+use crate::object::{FieldManager, Kind, Object, Part};
 use crate::rollout::workloads::apply;
 use crate::workload::earlier_deployments;
+
+/// The Deployment that the first release applies instead of `live`, without its hash.
+fn of_first_release(live: &Object) -> Object {
+    let mut rendered = owned_fields(live, FieldManager::Rollout, Part::Main);
+    rendered.remove_annotation(APPLIED_ANNOTATION);
+    earlier_deployments(&rendered).pop().unwrap()
+}
 
 impl Bench {
     /// Replaces the Deployments with those of the first release.
     fn downgrade(&mut self) {
         for live in self.world.live.clone().iter().filter(|live| live.is_of(&Kind::DEPLOYMENT)) {
-            let mut rendered = crate::apply::owned_fields(live, crate::object::FieldManager::Rollout, Part::Main);
-            rendered.remove_annotation(APPLIED_ANNOTATION);
-            let mut earlier: Object = earlier_deployments(&rendered).pop().unwrap();
+            let mut earlier = of_first_release(live);
             add_hash(&mut earlier);
             self.perform(&apply(earlier, Some(live), Part::Main));
         }
@@ -81,4 +86,23 @@ fn an_edit_of_a_kept_deployment_is_reverted_to_the_earlier_template() {
     Arc::make_mut(live).set(&["metadata", "managedFields"], json!([]));
     bench.run();
     assert_eq!(bench.templates(), before);
+}
+
+#[test]
+fn a_template_of_the_operator_that_the_first_release_has_kept_stays() {
+    let mut bench = Bench::new(json!({"steps": [{"setWeight": 100}]}));
+    bench.run();
+    let live = Arc::clone(bench.deployment("support").unwrap());
+    let mut kept = of_first_release(&live);
+    let hash = hash_of(&kept);
+    kept.set(&["metadata", "annotations", KEPT_TEMPLATE_ANNOTATION], hash);
+    kept.set(&["spec", "template", "spec", "containers"], json!([{"name": "theirs"}]));
+    add_hash(&mut kept);
+    bench.perform(&apply(kept, Some(&live), Part::Main));
+    let before = bench.templates();
+    bench.run();
+    assert_eq!(bench.templates(), before);
+    bench.push(|spec| spec["externalAuth"] = json!({"edgeTrust": {}}));
+    bench.run();
+    assert!(is_current(&bench.templates()[0]));
 }
