@@ -2,17 +2,18 @@
 //! preview` need this.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use jiff::SignedDuration;
 
 use crate::api::duration::{parse_duration, render_duration};
-use crate::api::{AgentRuntime, Metric, MetricQuery, Pause, RolloutAnalysis, Step};
+use crate::api::{AgentRuntime, Metric, MetricQuery, Pause, RolloutAnalysis, Standalone, Step};
 use crate::object::{Kind, Object, ObjectKey};
 
 use super::assemble::Desired;
 use super::diagnostic::{CheckRule, Diagnostic};
 use super::omnia_images::{has_facade, lacks_agent_metrics};
-use super::references::about_field;
+use super::references::{about_field, of_kind};
 
 /// Labels that series of Omnia do not have, although others do.
 const MISSING_LABELS: [(&str, &str); 3] = [
@@ -30,7 +31,8 @@ pub(super) fn check(desired: &Desired, is_checked: impl Fn(&ObjectKey) -> bool) 
     let mut found = Vec::new();
     for (key, manifest) in desired.objects.iter().filter(|(key, _)| key.kind == Kind::ROLLOUT_ANALYSIS) {
         let Ok(template) = RolloutAnalysis::read(&manifest.object()) else { continue };
-        for (i, series, label) in missing_labels(&template).into_iter().filter(|_| is_checked(key)) {
+        let missing = missing_labels(&template).into_iter();
+        for (i, series, label) in missing.filter(|_| is_checked(key) && !measures_only_standalone(desired, key)) {
             let field = format!("spec.metrics[{i}].provider.prometheus.query");
             let message = format!("{series} has no label `{label}`, so the query finds nothing");
             let warning = about_field(key, manifest, CheckRule::MissingLabel, &field, message);
@@ -50,6 +52,19 @@ pub(super) fn check(desired: &Desired, is_checked: impl Fn(&ObjectKey) -> bool) 
         }
     }
     found
+}
+
+/// Whether all agents with this template are containers of the user, which choose their own labels.
+fn measures_only_standalone(desired: &Desired, template: &ObjectKey) -> bool {
+    let uses_template = |agent: &Arc<Object>| {
+        let rollout = AgentRuntime::read(agent).ok().and_then(|agent| agent.rollout);
+        let mut steps = rollout.iter().flat_map(|rollout| &rollout.steps);
+        steps.any(|step| matches!(step, Step::Analysis(analysis) if analysis.template == template.name))
+    };
+    let kind = Kind::AGENT_RUNTIME;
+    let beside = of_kind(desired, &kind).filter(|(key, _)| key.namespace == template.namespace);
+    let mut agents = beside.map(|(_, manifest)| manifest.object()).filter(uses_template).peekable();
+    agents.peek().is_some() && agents.all(|agent| Standalone::of(&agent).is_some())
 }
 
 /// The queries that select a label which their series does not have: the index of the metric, the

@@ -4,8 +4,6 @@ kind: RolloutAnalysis
 metadata:
   name: assistant-error-rate
   namespace: shop
-  annotations:
-    serin.dev/ignore-warnings: missing-label # unlike Omnia's facade, this agent sets `variant`
 spec:
   metrics:
     - name: error-rate
