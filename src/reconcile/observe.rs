@@ -312,7 +312,11 @@ pub(crate) async fn referenced_objects(
     let analyses = cluster.serves(&Kind::ROLLOUT_ANALYSIS).await?;
     Ok(ReferencedObjects {
         packs,
-        providers: if providers { Some(all_of(cluster, &references.providers).await?) } else { None },
+        providers: if providers {
+            Some(readable_providers(cluster, &references.providers, namespace).await?)
+        } else {
+            None
+        },
         tool_registries: if tool_registries { Some(all_of(cluster, &references.tool_registries).await?) } else { None },
         analyses: if analyses { Some(all_of(cluster, &references.analyses).await?) } else { None },
         peers: all_of(cluster, &references.peers).await?,
@@ -322,6 +326,23 @@ pub(crate) async fn referenced_objects(
             found => found?,
         },
     })
+}
+
+/// The Providers that exist. Those in another namespace count as missing if Serin may not read it,
+/// so that the agent still gets a status.
+async fn readable_providers(
+    cluster: &dyn ClusterReader,
+    keys: &BTreeSet<ObjectKey>,
+    namespace: &str,
+) -> Result<Vec<Arc<Object>>, ClusterError> {
+    let mut found = Vec::new();
+    for key in keys {
+        match get(cluster, key).await {
+            Err(ClusterError::Forbidden { .. }) if key.namespace != namespace => {}
+            provider => found.extend(provider?),
+        }
+    }
+    Ok(found)
 }
 
 /// Reads the objects that Serin creates for the agent `live`, and others that have their names.

@@ -122,7 +122,9 @@ fn provider(
         Err(UnresolvedReference { reason, message: format!("Provider {namespace}/{name} {problem}") })
     };
     let Some(provider) = live.iter().find(|live| live.name() == name && live.namespace() == namespace) else {
-        return unresolved(Reason::ProviderNotFound, "not found");
+        let problem =
+            if namespace == own_namespace { "not found" } else { "not found, or Serin has no Role to read it" };
+        return unresolved(Reason::ProviderNotFound, problem);
     };
     if let Some(phase) = provider.text("/status/phase").filter(|phase| !phase.is_empty() && *phase != "Ready") {
         return unresolved(Reason::ProviderNotReady, &format!("is not ready: its phase is {phase}"));

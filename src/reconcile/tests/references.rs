@@ -201,3 +201,20 @@ fn the_status_has_the_endpoints_of_the_agent() {
     assert_eq!(live.text("/status/serviceEndpoint"), Some("agent.prod.svc.cluster.local:8080"));
     assert!(live.at("/status/a2a").is_none());
 }
+
+#[test]
+fn a_provider_in_a_namespace_that_serin_may_not_read_is_in_the_status() {
+    let mut test = AgentTest::new(STEPS);
+    test.write(AGENT, &agent_with_provider("", STEPS).replace("{name: openai}", "{name: openai, namespace: models}"));
+    test.cluster.inject_faults(Box::new(|call| {
+        let (kind, namespace) = (call.key.kind.clone(), call.key.namespace.clone());
+        if namespace != "models" {
+            return ClusterFault::None;
+        }
+        ClusterFault::FailBefore(ClusterError::Forbidden { verb: "get", kind, namespace, why: "forbidden".into() })
+    }));
+    test.fetch();
+    test.run_for(20);
+    let message = &test.condition("ProviderReady").unwrap()["message"];
+    assert_eq!(message, "Provider models/openai not found, or Serin has no Role to read it");
+}
