@@ -38,7 +38,8 @@ impl<'a> Standalone<'a> {
         })
     }
 
-    /// The port and the path of the metrics, if the container has any. `port` is that of the facade.
+    /// The port and the path of the metrics, if the container has any. `port` is that of the
+    /// facade.
     pub(crate) fn metrics(&self, port: u16) -> Option<(u16, &'a str)> {
         (self.metrics_port.is_some() || self.metrics_path.is_some())
             .then(|| (self.metrics_port.unwrap_or(port), self.metrics_path.unwrap_or("/metrics")))

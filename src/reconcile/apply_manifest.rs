@@ -54,8 +54,9 @@ impl Controller {
         Ok(next)
     }
 
-    /// Applies the `manifest` of an agent, which is now `live`. Returns the applied agent, also with
-    /// the fields that its CRD lacks. `None`: the manifest is refused, or the agent is being deleted.
+    /// Applies the `manifest` of an agent, which is now `live`. Returns the applied agent, also
+    /// with the fields that its CRD lacks. `None`: the manifest is refused, or the agent is being
+    /// deleted.
     pub(super) async fn sync_agent(
         &self,
         leading: &Leading,

@@ -1,5 +1,6 @@
-//! A digest of the pack, the tools and the models of a pod. It is an annotation of the pod template,
-//! so that a change replaces the pods. `startup_hash` covers the other fields that pods read.
+//! A digest of the pack, the tools and the models of a pod. It is an annotation of the pod
+//! template, so that a change replaces the pods. `startup_hash` covers the other fields that pods
+//! read.
 //!
 //! New versions of Serin must compute the same digest, or an upgrade would replace all pods. A test
 //! checks this.

@@ -354,7 +354,8 @@ fn a_check_says_what_the_last_change_does() {
             "apiVersion: omnia.altairalabs.ai/v1alpha1\nkind: AgentRuntime\nmetadata:\n  name: support\n  namespace: shop\n  \
              annotations: {{ serin.dev/on-edit: rollout }}\nspec:\n  facades: [{{ type: websocket }}]\n  \
              promptPackRef: {{ name: pack, version: {version} }}\n  providers:\n    \
-             - {{ name: default, providerRef: {{ name: large }} }}\n  rollout:\n{candidate}    steps: [{{ setWeight: 100 }}]\n    \
+             - {{ name: default, providerRef: {{ name: large }} }}\n  externalAuth: {{ edgeTrust: {{}} }}\n  \
+             rollout:\n{candidate}    steps: [{{ setWeight: 100 }}]\n    \
              trafficRouting: {{}}\n    rollback: {{ mode: automatic }}\n"
         )
     };
@@ -407,6 +408,8 @@ spec:
     steps:
       - setWeight: 50
       - pause: { duration: 10s }
+  providers: [{ name: default, providerRef: { name: small } }]
+  externalAuth: { edgeTrust: {} }
 ";
     let with_file = tree(&[("prod/agent.yaml", agent), (".serin/policies.yaml", &all)]);
     let output = check(with_file.path(), &[]);

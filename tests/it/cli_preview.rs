@@ -139,7 +139,7 @@ fn a_scenario_continues_after_the_push() {
     let edited = clone.read("agent.yaml").replace("version: 1.0.0", "version: 1.1.0");
     clone.write("agent.yaml", &edited);
     let scenario = "apiVersion: serin.dev/v1alpha1\nkind: Scenario\ndescription: The pods fail.\nmanifests: .\n\
-                    agent: quickstart/support-agent\nevents: [{failPods: 1.1.0}, {wait: 5m}]\n";
+                    agent: quickstart/support-agent\nevents: [{failPods: 1.1.0}, {wait: 11m}]\n";
     clone.write("fail.yaml", scenario);
     let run = || serin_in(clone.directory(), &["preview", "--scenario", "fail.yaml"]);
     let Output { code, stdout, stderr } = run();

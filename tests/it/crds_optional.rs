@@ -184,7 +184,8 @@ async fn verdicts_and_defaults_are_those_of_omnia() {
         for field in ["/spec/names", "/spec/scope", "/spec/versions/0/name", "/spec/versions/0/subresources"] {
             assert_eq!(ours.crd.pointer(field), theirs.crd.pointer(field));
         }
-        // A field that only one of them has shows as a different verdict on a value of another type.
+        // A field that only one of them has shows as a different verdict on a value of another
+        // type.
         let mut specs = combinations(ours.kind(), theirs.schema());
         for (i, sample) in samples(ours.kind()).iter().enumerate() {
             for mut schema in [theirs.schema().clone(), ours.schema().clone()] {

@@ -115,7 +115,7 @@ async fn serin_changes_nothing_until_the_operator_is_kept_away_and_then_rolls_ou
     .await;
     let deployment = site.get("deployments", AGENT).await.unwrap();
     let facade = &deployment["spec"]["template"]["spec"]["containers"][0];
-    assert_eq!(facade["lifecycle"], json!({"preStop": {"sleep": {"seconds": 5}}}));
+    assert_eq!(facade["lifecycle"], json!({"preStop": {"sleep": {"seconds": 30}}}));
     assert!(!facade["env"].to_string().contains("OMNIA_TRACING_ENABLED"), "{facade}");
 }
 
