@@ -1,9 +1,12 @@
 //! `serin promote`: the candidate becomes the stable version now.
 
 use crate::api::{Pause, Step};
-use crate::cli::commit::{self, AgentInGit, CloneDepth, CommitArgs, DuringFreeze, PlannedCommit, nothing_to_do};
+use crate::cli::commit::{
+    self, AgentInGit, CloneDepth, CommitArgs, DuringFreeze, PlannedCommit, not_ready, nothing_to_do,
+};
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::decision::by_hand::{self, ManualEdit};
+use crate::manifest::ACCEPT_INVALID_PACK;
 use crate::report::AgentHealth;
 use crate::rollout::PhaseName;
 use crate::settings::{Environment, GivenSettings};
@@ -25,6 +28,11 @@ fn plan(agent: &AgentInGit) -> Result<PlannedCommit, Failure> {
     let candidate = agent.candidate()?;
     if agent.status.as_ref().is_ok_and(|status| status.phase == PhaseName::RollingBack) {
         return Err(nothing_to_do(&format!("{candidate} is being rolled back")).hint("run serin retry afterwards"));
+    }
+    if agent.has_invalid_candidate {
+        let hint =
+            format!("serin check shows its problems; to accept it, annotate the agent with {ACCEPT_INVALID_PACK}");
+        return Err(not_ready(format!("{candidate} has an invalid pack, and would fail each message")).hint(&hint));
     }
     agent.check_rollout_of(&candidate)?;
     let edit = if agent.rolls_out_edits() { promote_edit(agent, &candidate)? } else { agent.edit(by_hand::promote)? };

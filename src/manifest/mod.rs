@@ -62,7 +62,7 @@ pub(crate) use names::{check_label_value, check_qualified_name};
 pub(crate) use node::{Content, MapEntry, Node};
 pub(crate) use object_rules::is_config_map_key;
 pub(crate) use omnia_images::check_images;
-pub(crate) use pack::{ACCEPT_INVALID_PACK, PackCheck, place_in_manifest};
+pub(crate) use pack::{ACCEPT_INVALID_PACK, PackCheck, has_invalid_candidate, place_in_manifest};
 pub(crate) use parse::{ParseBudget, check_keys, parse_document, parse_strings};
 pub(crate) use references::FileFields;
 pub use references::{add_positions, changed_in_use, check_references, rejected_before};

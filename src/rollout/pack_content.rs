@@ -39,7 +39,12 @@ pub(crate) fn why_refused(agent: &AgentContext<'_>, pack: &Object) -> Option<Str
     let content = |key: &ObjectKey| agent.world.pack_contents.iter().find(|object| object.is_named_by(key));
     let (key, stable) = (config_map(pack)?, content(&config_map(agent.stable.pack.as_ref().ok()?)?)?);
     let why = match content(&key) {
-        Some(new) => format!("invalid pack in {key}: {}", describe(check.of_config_map(new).first()?)),
+        Some(new) => {
+            // A misspelt field is also a missing one, and only the former has a hint.
+            let problems = check.of_config_map(new);
+            let problem = problems.iter().find(|problem| problem.hint.is_some()).or(problems.first())?;
+            format!("invalid pack in {key}: {}", describe(problem))
+        }
         // It can arrive after its PromptPack, and must not escape the check.
         None => format!("{key} not found; create it"),
     };

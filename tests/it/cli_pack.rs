@@ -470,3 +470,15 @@ fn a_pushed_edit_can_be_published_without_a_clone() {
         "publish support-pack 1.1.0\n\nM\tprod/agent.yaml\nM\tprod/support-pack-1.0.0.yaml\nA\tprod/support-pack-1.1.0.yaml"
     );
 }
+
+#[test]
+fn a_candidate_with_an_invalid_pack_is_not_promoted_by_hand() {
+    let candidate = "  rollout:\n    candidate: { promptPackRef: { name: support-pack, version: 1.1.0 } }\n";
+    let agent = example("agent.yaml").replace("on-edit: rollout", "on-edit: apply").replace("  rollout:\n", candidate);
+    for (field, is_refused) in [("system_templte", true), ("system_template", false)] {
+        let next = edited_as_next_version().replace("system_template", field);
+        let team = Team::with(&format!("{}---\n{next}", example("support-pack-1.0.0.yaml")), &agent);
+        let Output { code, stderr, .. } = team.serin(&["promote", "support-agent", "--dry-run"]);
+        assert_eq!((code != 0, stderr.contains("has an invalid pack")), (is_refused, is_refused), "{stderr}");
+    }
+}

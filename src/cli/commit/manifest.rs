@@ -13,7 +13,7 @@ use crate::decision::edit::find_object;
 use crate::git::Repository;
 use crate::git::checkout::Checkout;
 use crate::ids::{AgentKey, BlobId, CommitSha, TreePath};
-use crate::manifest::Schemas;
+use crate::manifest::{Schemas, has_invalid_candidate};
 use crate::object::{Object, ObjectKey};
 use crate::policy::{Policies, Request, Verdict};
 use crate::reconcile::source::{Source, SourceOptions};
@@ -24,6 +24,8 @@ pub(super) struct AgentManifest {
     pub(super) path: TreePath,
     pub(super) object: Object,
     pub(super) contents: Vec<u8>,
+    /// Whether the pack of its candidate is invalid, and that of stable is valid.
+    pub(super) has_invalid_candidate: bool,
     commit: CommitSha,
     default_namespace: String,
     repository: Arc<Checkout>,
@@ -66,7 +68,18 @@ impl AgentManifest {
         let contents = read(&repository, &loaded.snapshot.files[&path]).await?;
         let object = find(&path, &contents, &agent, &default_namespace)?;
         let policies = Arc::clone(&loaded.policies);
-        Ok(Self { agent, path, object, contents, commit, default_namespace, repository, policies })
+        let has_invalid_candidate = has_invalid_candidate(&loaded.desired, &key);
+        Ok(Self {
+            agent,
+            path,
+            object,
+            contents,
+            has_invalid_candidate,
+            commit,
+            default_namespace,
+            repository,
+            policies,
+        })
     }
 
     /// Why a policy refuses the edited agent. `serin run` would not apply it.

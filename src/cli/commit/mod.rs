@@ -105,6 +105,8 @@ pub struct CommitFlags {
 pub(crate) struct AgentInGit {
     pub(crate) key: AgentKey,
     pub(crate) manifest: Object,
+    /// Whether the pack of its candidate is invalid, and that of stable is valid.
+    pub(crate) has_invalid_candidate: bool,
     /// Earlier versions of the manifest, newest first, for commands with [`CloneDepth::All`].
     pub(crate) earlier: Vec<Object>,
     /// The status in the cluster or on the status branch.
@@ -243,6 +245,7 @@ pub(crate) fn run(
         let agent = AgentInGit {
             key: manifest.agent.clone(),
             manifest: manifest.object.clone(),
+            has_invalid_candidate: manifest.has_invalid_candidate,
             earlier,
             status: cluster.status_of(&manifest.agent, live, &given, environment).await,
             freeze: cluster.freeze.clone(),

@@ -42,7 +42,15 @@ pub(crate) fn agent(candidate: &str) -> AgentInGit {
         is_paused: false,
         all_steps: Vec::new(),
     });
-    AgentInGit { key, manifest, earlier: Vec::new(), status: Ok(status), freeze: None, last_change: None }
+    AgentInGit {
+        key,
+        manifest,
+        has_invalid_candidate: false,
+        earlier: Vec::new(),
+        status: Ok(status),
+        freeze: None,
+        last_change: None,
+    }
 }
 
 /// An agent whose spec was edited from 1.0.0 to 1.1.0, which is rolled out.

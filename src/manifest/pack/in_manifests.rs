@@ -62,6 +62,21 @@ pub(in crate::manifest) fn check_packs(
     all
 }
 
+/// Whether the candidate of an agent has an invalid pack, and its spec a valid one. `false` if the
+/// manifests do not have both.
+pub(crate) fn has_invalid_candidate(desired: &Desired, agent: &ObjectKey) -> bool {
+    let Some(manifest) = desired.objects.get(agent).map(|manifest| manifest.object()) else { return false };
+    let Some(check) = PackCheck::of_agent(&manifest) else { return false };
+    let packs: Vec<Arc<Object>> = of_kind(desired, &Kind::PROMPT_PACK).map(|(_, pack)| pack.object()).collect();
+    let is_valid = |reference| {
+        let name = PromptPack::read(resolve_pack(&packs, &agent.namespace, reference).ok()?).config_map?;
+        let config_map = desired.objects.get(&ObjectKey::new(Kind::CONFIG_MAP, &agent.namespace, name))?;
+        Some(check.of_config_map(&config_map.object()).is_empty())
+    };
+    let references = pack_refs(&manifest);
+    references.iter().map(is_valid).eq([Some(true), Some(false)])
+}
+
 /// The references to each pack, by namespace and `spec.packName`.
 fn uses(desired: &Desired, packs: &PacksByName) -> BTreeMap<(String, String), Vec<PackUse>> {
     let mut uses: BTreeMap<_, Vec<PackUse>> = BTreeMap::new();

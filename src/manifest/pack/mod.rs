@@ -31,7 +31,7 @@ use super::source_text::{Lines, Position, Snippet};
 use super::validate::{NamedSchemas, validate_json};
 
 pub(super) use in_manifests::check_packs;
-pub(crate) use in_manifests::place_in_manifest;
+pub(crate) use in_manifests::{has_invalid_candidate, place_in_manifest};
 
 /// The variable that selects one of several prompts, and its default.
 const PROMPT_VARIABLE: (&str, &str) = ("OMNIA_PROMPT_NAME", "default");
