@@ -18,12 +18,18 @@ struct AddedField {
     kind: Kind,
     /// Such as `spec.framework.standalone`.
     path: &'static str,
+    /// The refusal of a CRD that keeps unknown fields, as that of an earlier Serin does.
+    refusal: &'static str,
     /// Sets what Omnia's CRD requires of an object without the field.
     complete: fn(&mut Object),
 }
 
-static ADDED_FIELDS: [AddedField; 1] =
-    [AddedField { kind: Kind::AGENT_RUNTIME, path: "spec.framework.standalone", complete: complete_facade }];
+static ADDED_FIELDS: [AddedField; 1] = [AddedField {
+    kind: Kind::AGENT_RUNTIME,
+    path: "spec.framework.standalone",
+    refusal: "facade type 'custom' requires spec.facades[].image",
+    complete: complete_facade,
+}];
 
 /// Omnia's CRD requires an image for a facade of the type `custom`.
 fn complete_facade(agent: &mut Object) {
@@ -49,13 +55,15 @@ pub(crate) fn omitted_fields(live: &Object) -> impl Iterator<Item = &str> {
 /// The same write without the fields that the API server has refused with the message `why`.
 /// `None`: the refusal has another reason.
 pub(crate) fn without_refused_fields(apply: &Apply, why: &str) -> Option<Apply> {
-    let object = omit(&apply.object, |path| why.contains(&format!(".{path}: field not declared in schema")))?;
+    let object = omit(&apply.object, |field| {
+        why.contains(&format!(".{}: field not declared in schema", field.path)) || why.contains(field.refusal)
+    })?;
     Some(Apply { object, ..apply.clone() })
 }
 
 /// `desired` without the fields that `live` was applied without. `None`: there are none.
 pub(super) fn without_omitted_fields(desired: &Object, live: &Object) -> Option<Object> {
-    omit(desired, |path| omitted_fields(live).any(|omitted| omitted == path))
+    omit(desired, |field| omitted_fields(live).any(|path| path == field.path))
 }
 
 /// A live object with the omitted fields of `manifest`, from which it was applied.
@@ -74,8 +82,8 @@ pub(crate) fn with_omitted_fields(live: Arc<Object>, manifest: &Object) -> Arc<O
 }
 
 /// An object that is about to be applied, without the selected fields. `None`: it has none of them.
-fn omit(object: &Object, is_omitted: impl Fn(&str) -> bool) -> Option<Object> {
-    let fields = ADDED_FIELDS.iter().filter(|field| object.is_of(&field.kind) && is_omitted(field.path));
+fn omit(object: &Object, is_omitted: impl Fn(&AddedField) -> bool) -> Option<Object> {
+    let fields = ADDED_FIELDS.iter().filter(|field| object.is_of(&field.kind) && is_omitted(field));
     let found: Vec<(&AddedField, &Value)> =
         fields.filter_map(|field| Some((field, object.at(&pointer(field.path))?))).collect();
     if found.is_empty() {
@@ -100,4 +108,29 @@ fn omit(object: &Object, is_omitted: impl Fn(&str) -> bool) -> Option<Object> {
 
 fn pointer(path: &str) -> String {
     format!("/{}", path.replace('.', "/"))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::object::{Expect, FieldManager, ObjectKey, Part};
+
+    #[test]
+    fn a_refused_field_is_omitted_once_and_comes_back_from_the_manifest() {
+        let mut manifest = Object::bare(&ObjectKey::new(Kind::AGENT_RUNTIME, "shop", "bot"));
+        let framework = json!({"type": "custom", "image": "bot:1", "standalone": {"healthPath": "/up"}});
+        manifest.set(&["spec"], json!({"facades": [{"type": "custom"}], "framework": framework}));
+        let apply =
+            Apply { object: manifest.clone(), manager: FieldManager::Sync, expect: Expect::Absent, part: Part::Main };
+        assert_eq!(without_refused_fields(&apply, ".spec.other: field not declared in schema"), None);
+        for why in [".spec.framework.standalone: field not declared in schema", ADDED_FIELDS[0].refusal] {
+            let second = without_refused_fields(&apply, why).unwrap();
+            assert_eq!(without_refused_fields(&second, why), None);
+            assert_eq!(second.object.at("/spec/framework/standalone"), None);
+            assert_eq!(second.object.text("/spec/facades/0/image"), Some("bot:1"));
+            assert_eq!(with_omitted_fields(Arc::new(second.object), &manifest).at("/spec/framework"), Some(&framework));
+        }
+    }
 }
