@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::agent_runtime::SpecReader;
+use super::agent_runtime::{SpecReader, text};
 use crate::object::{Object, non_null};
 
 /// The fields of the spec that only Omnia's facade and runtime implement.
@@ -22,6 +22,15 @@ pub(crate) struct Standalone<'a> {
 }
 
 impl<'a> Standalone<'a> {
+    /// The start of the names of all variables for Providers.
+    pub(crate) const PROVIDER_VARIABLES: &'static str = "OMNIA_PROVIDER_";
+
+    /// The start of the names of the variables for an entry of `spec.providers`, whose name is a
+    /// DNS label.
+    pub(crate) fn provider_prefix(name: &str) -> String {
+        format!("{}{}_", Self::PROVIDER_VARIABLES, name.to_ascii_uppercase().replace('-', "_"))
+    }
+
     /// `None`: the agent runs a facade of Omnia, or a replacement for it.
     pub(crate) fn of(agent: &'a Object) -> Option<Self> {
         let spec = agent.at("/spec")?;
@@ -61,7 +70,9 @@ impl SpecReader {
         if spec["framework"]["type"] != "custom" {
             self.error("spec.framework.type", must_be_custom);
         }
-        self.name("spec", spec, "/framework/image");
+        if text(spec, "/framework/image").is_none() {
+            self.error("spec.framework.image", "this field is required for an agent with `spec.framework.standalone`");
+        }
         let facades = spec["facades"].as_array().into_iter().flatten().enumerate();
         for (i, _) in facades.filter(|(_, facade)| facade["type"] != "custom") {
             self.error(format!("spec.facades[{i}].type"), must_be_custom);

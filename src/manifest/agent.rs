@@ -10,7 +10,7 @@ use crate::object::Object;
 use super::diagnostic::{CheckRule, Diagnostic};
 use super::names::{self, MAX_LABEL};
 use super::node::{Node, quote};
-use super::rollout;
+use super::{rollout, standalone};
 
 /// Checks the AgentRuntime `object`, whose document is `root`.
 pub(super) fn check(object: &Object, root: &Node) -> Vec<Diagnostic> {
@@ -19,11 +19,7 @@ pub(super) fn check(object: &Object, root: &Node) -> Vec<Diagnostic> {
     check_facades(root, &mut found);
     check_references(object, root, &mut found);
     if let Some(standalone) = Standalone::of(object) {
-        found.extend(standalone.unused_fields().map(|field| {
-            let message = "this field has no effect for an agent with `spec.framework.standalone`";
-            let warning = root.diagnostic(CheckRule::Suspicious, &format!("spec.{field}"), message);
-            warning.hint("remove it; the container has to do this itself")
-        }));
+        found.extend(standalone::check(object, standalone, root));
     } else if object.at("/spec/externalAuth/clientKeys").is_some_and(|keys| !keys.is_null()) {
         let message = format!("the pods of this agent can read all Secrets in namespace {:?}", object.namespace());
         let warning = root.diagnostic(CheckRule::Suspicious, "spec.externalAuth.clientKeys", message);

@@ -43,6 +43,7 @@ mod rules;
 mod schema;
 mod secrecy;
 mod source_text;
+mod standalone;
 mod syntax_error;
 mod validate;
 

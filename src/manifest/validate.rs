@@ -421,6 +421,7 @@ fn describe_pattern(pattern: &str) -> String {
                 .to_owned()
         }
         r"^[^\x00-\x1f\x7f-\x9f]*$" => "not contain line breaks or other control characters".to_owned(),
+        "^/[!-~]*$" => "be a path that starts with `/` and has no spaces".to_owned(),
         _ if pattern.starts_with("^v?([0-9]+)") => "be a semantic version such as 1.2.3 or 1.2.3-rc.1".to_owned(),
         _ => format!("match the pattern {pattern}"),
     }

@@ -269,6 +269,6 @@ impl EnvVars {
     }
 }
 
-pub(super) fn variable_part(name: &str) -> String {
+fn variable_part(name: &str) -> String {
     name.chars().map(|c| if c.is_ascii_alphanumeric() { c.to_ascii_uppercase() } else { '_' }).collect()
 }

@@ -155,14 +155,16 @@ pub(super) fn security_context() -> Value {
 }
 
 /// Depends on the replicas of the agent and not on those of the Deployment, which change with the
-/// weight: the template must stay the same.
+/// weight: the template must stay the same. A standalone agent always has it, so that it keeps its
+/// pod when it gets a second one.
 fn topology_spread(inputs: &Inputs<'_>) -> Option<Value> {
     let spec = inputs.spec();
     let most = match Autoscaling::read(spec) {
         Some(autoscaling) => autoscaling.max_replicas.into(),
         None => non_null(spec, "/runtime/replicas").and_then(Value::as_u64).unwrap_or(1),
     };
-    (most > 1 && non_null(spec, "/runtime/affinity").is_none()).then(|| {
+    let is_spread = most > 1 || Standalone::of(inputs.agent).is_some();
+    (is_spread && non_null(spec, "/runtime/affinity").is_none()).then(|| {
         json!([{
             "maxSkew": 1,
             "topologyKey": "topology.kubernetes.io/zone",

@@ -7,7 +7,7 @@ use serde_json::{Map, Value, json};
 use super::container::{
     ENDPOINT_REMOVAL_SECONDS, env_from, non_empty, port, resources, security_context, sleep_before_stop,
 };
-use super::environment::{EnvVars, VARIANT, variable_part};
+use super::environment::{EnvVars, VARIANT};
 use super::json::{list, object};
 use super::pod::PORTS_OUTSIDE_MESH;
 use super::volumes::{PACK_MOUNT, TOOLS_FILE, TOOLS_MOUNT, Volumes};
@@ -104,7 +104,7 @@ fn environment(inputs: &Inputs<'_>, own: &Standalone<'_>, facades: &Facades<'_>)
 
 fn add_provider(env: &mut EnvVars, agent: &Object, reference: &ResolvedProvider<'_>) -> Result<(), RenderError> {
     let provider = reference.object.ok_or_else(|| RenderError::ProviderUnknown { name: reference.name.to_owned() })?;
-    let variable = |suffix: &str| format!("OMNIA_PROVIDER_{}_{suffix}", variable_part(reference.name));
+    let variable = |suffix: &str| Standalone::provider_prefix(reference.name) + suffix;
     for (suffix, field) in [("TYPE", "/spec/type"), ("MODEL", "/spec/model"), ("BASE_URL", "/spec/baseURL")] {
         add_text(env, &variable(suffix), provider.text(field));
     }

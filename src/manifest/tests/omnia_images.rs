@@ -119,6 +119,10 @@ fn an_analysis_has_to_see_the_errors_of_the_facade() {
 
 #[test]
 fn a_standalone_agent_is_one_custom_container() {
+    let with_variable = |name: &str, value: &str| {
+        let providers = json!([{"name": "main-llm", "providerRef": {"name": "model"}}]);
+        json!({"providers": providers, "runtime": {"extraEnv": [{"name": name, "value": value}]}})
+    };
     for (patch, expected) in [
         (json!({}), None),
         (json!({"framework": {"type": "promptkit"}}), Some("invalid-field spec.framework.type")),
@@ -130,6 +134,15 @@ fn a_standalone_agent_is_one_custom_container() {
             Some("invalid-field spec.framework.standalone.healthPath"),
         ),
         (json!({"externalAuth": {"oidc": {}}}), Some("suspicious spec.externalAuth")),
+        (json!({"facades": [{"type": "custom", "image": "other"}]}), Some("suspicious spec.facades[0].image")),
+        (
+            json!({"framework": {"standalone": {"command": ["node a.js"]}}}),
+            Some("suspicious spec.framework.standalone.command[0]"),
+        ),
+        (with_variable("PORT", "1"), Some("suspicious spec.runtime.extraEnv[0].name")),
+        (with_variable("KEY", "${OMNIA_VARIANT}"), Some("suspicious spec.runtime.extraEnv[0].value")),
+        (with_variable("KEY", "$(OMNIA_PROVIDER_DEFAULT_API_KEY)"), Some("suspicious spec.runtime.extraEnv[0].value")),
+        (with_variable("KEY", "$(OMNIA_PROVIDER_MAIN_LLM_API_KEY)"), None),
     ] {
         assert_eq!(findings(standalone(patch.clone()), &[]), Vec::from_iter(expected), "{patch}");
     }

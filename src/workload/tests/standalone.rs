@@ -85,3 +85,13 @@ fn a_key_in_another_namespace_and_an_unread_provider_are_errors() {
     fixture.providers[0].1 = None;
     assert_eq!(fixture.render(AgentSide::Stable), Err(RenderError::ProviderUnknown { name: "default".into() }));
 }
+
+#[test]
+fn a_second_pod_does_not_replace_the_first() {
+    let template = |replicas: u32| {
+        let deployment =
+            plain().with(&["spec", "runtime"], json!({"replicas": replicas})).deployment(AgentSide::Stable);
+        deployment.at("/spec/template").cloned()
+    };
+    assert_eq!(template(1), template(2));
+}
