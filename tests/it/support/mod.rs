@@ -1,6 +1,8 @@
 //! The environment of the integration tests: a real control plane with a simulated kubelet or a node
 //! that runs pods, real git servers, and functions that wait for a condition.
 
+#![expect(clippy::unwrap_used, reason = "a test whose ground is missing fails, and says where")]
+
 pub(crate) mod admission;
 pub(crate) mod api_proxy;
 pub(crate) mod certificates;
