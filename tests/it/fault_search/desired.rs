@@ -24,6 +24,14 @@ pub(super) const ROUTINGS: [&str; 3] = [
      stableSubset: stable, candidateSubset: canary}}}\n    stickySession: {hashOn: x-user}\n",
 ];
 
+/// What the pods run: Omnia's images, the same with a sign-in, or a container of the user. A change
+/// replaces the pods of both versions.
+pub(super) const PODS: [&str; 3] = [
+    "  facades: [{type: websocket}]\n",
+    "  facades: [{type: websocket}]\n  externalAuth: {edgeTrust: {}}\n",
+    "  facades: [{type: custom}]\n  framework: {type: custom, image: own, standalone: {healthPath: /up}}\n",
+];
+
 /// With all defaults of the CRD, so that the live object has the same fields.
 const AUTOSCALING: &str = "    autoscaling: {enabled: true, type: hpa, minReplicas: 1, maxReplicas: 8, \
     scaleDownStabilizationSeconds: 300, targetCPUUtilizationPercentage: 90, targetMemoryUtilizationPercentage: 70}\n";
@@ -39,6 +47,7 @@ pub(super) struct DesiredAgent {
     pub(super) is_autoscaled: bool,
     pub(super) steps: Vec<Value>,
     pub(super) routing: &'static str,
+    pub(super) pods: &'static str,
     pub(super) is_automatic: bool,
     pub(super) cooldown: &'static str,
     /// Whether new versions of the pack become the candidate.
@@ -61,6 +70,7 @@ impl DesiredAgent {
             is_autoscaled: random.is_in_percent(20),
             steps: steps(random),
             routing: ROUTINGS[[0, 1, 1, 1, 2][pick(random, 5)]],
+            pods: PODS[pick(random, PODS.len())],
             is_automatic: random.is_in_percent(60),
             cooldown: ["0s", "30s", "5m"][pick(random, 3)],
             has_trigger: random.is_in_percent(30),
@@ -89,6 +99,7 @@ impl DesiredAgent {
             is_autoscaled: text.contains(AUTOSCALING),
             steps,
             routing: ROUTINGS.into_iter().rfind(|routing| text.contains(routing)).unwrap_or_default(),
+            pods: PODS.into_iter().rfind(|pods| text.contains(pods))?,
             is_automatic: value("mode: ")?.as_str() == "automatic",
             cooldown: self.cooldown,
             has_trigger: self.has_trigger,
@@ -116,7 +127,7 @@ impl DesiredAgent {
         let candidate = self.candidate.as_ref().map_or_else(String::new, |version| {
             format!("    candidate:\n      promptPackRef:\n        name: pack # theirs\n        version: {version}\n")
         });
-        let routing = self.routing;
+        let (routing, pods) = (self.routing, self.pods);
         let autoscaling = if self.is_autoscaled { AUTOSCALING } else { "" };
         let on_edit = if self.rolls_out_edits { ", serin.dev/on-edit: rollout" } else { "" };
         let resumed = self.resumed.as_ref().map_or_else(String::new, |value| format!(", serin.dev/resume: {value}"));
@@ -124,7 +135,7 @@ impl DesiredAgent {
         let trigger = if self.has_trigger { "    trigger: {promptPackChannel: stable}\n" } else { "" };
         format!(
             "# note {}\napiVersion: omnia.altairalabs.ai/v1alpha1\nkind: AgentRuntime\nmetadata:\n  name: {}\n  namespace: prod\n  \
-             annotations: {{serin.dev/progress-deadline: 2m{on_edit}{resumed}}}\nspec:\n  facades: [{{type: websocket}}]\n  promptPackRef:\n    \
+             annotations: {{serin.dev/progress-deadline: 2m{on_edit}{resumed}}}\nspec:\n{pods}  promptPackRef:\n    \
              name: pack\n    version: {}\n  runtime:\n    replicas: {}\n{autoscaling}  rollout:\n{candidate}{routing}{trigger}    rollback:\n      \
              mode: {mode}\n      cooldown: {}\n    steps:\n{steps}",
             self.note, self.name, self.version, self.replicas, self.cooldown,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::desired::{DesiredAgent, FILES, NAMES, ROUTINGS, steps};
+use super::desired::{DesiredAgent, FILES, NAMES, PODS, ROUTINGS, steps};
 use super::metrics::TEMPLATE;
 use crate::support::random::SeededRandom;
 use jiff::SignedDuration;
@@ -191,7 +191,7 @@ impl People {
 
     /// Changes the manifest. Returns a description.
     fn change(&mut self, random: &mut SeededRandom, now: &mut DesiredAgent) -> String {
-        match random.below(13) {
+        match random.below(14) {
             0..5 => {
                 self.candidate_changes += 1;
                 now.try_version(VERSIONS[pick(random, VERSIONS.len())].to_owned(), random)
@@ -229,6 +229,10 @@ impl People {
                 now.name = NAMES[pick(random, NAMES.len())];
                 self.candidate_changes += 1;
                 format!("rename the agent to {}", now.name)
+            }
+            12 => {
+                now.pods = PODS[pick(random, PODS.len())];
+                format!("pods {:?}", now.pods.trim())
             }
             _ => "a comment".to_owned(),
         }
