@@ -5,28 +5,32 @@
 //! Serin also notices changes that the earlier template does not show, such as `externalAuth`.
 
 use crate::api::names::{APPLIED_ANNOTATION, PENDING_TEMPLATE_ANNOTATION};
-use crate::apply::hash_of;
+use crate::apply::{add_hash, hash_of};
 use crate::object::Object;
 use crate::workload::earlier_deployments;
 
-/// The Deployment to apply instead of `rendered`, if `live` is what an earlier release renders from
-/// the same inputs. `None`: the agent has changed, or its pods have the current template.
-pub(super) fn kept_deployment(agent: &Object, live: &Object, rendered: &Object) -> Option<Object> {
-    let hash = hash_of(rendered);
+/// The Deployment to apply instead of `desired`, if `live` is what an earlier release renders from
+/// the same inputs. Both `desired` and the result have their hash. `None`: the agent has changed,
+/// or its pods have the current template.
+pub(super) fn kept_deployment(agent: &Object, live: &Object, desired: &Object) -> Option<Object> {
+    let hash = desired.annotation(APPLIED_ANNOTATION)?;
     let applied = live.annotation(APPLIED_ANNOTATION).filter(|applied| *applied != hash)?;
+    let mut rendered = desired.clone();
+    rendered.remove_annotation(APPLIED_ANNOTATION);
     let pending = live.annotation(PENDING_TEMPLATE_ANNOTATION);
     let is_unchanged = match pending {
-        Some(pending) => has_same_inputs(agent, pending, rendered),
+        Some(pending) => has_same_inputs(agent, pending, &rendered),
         None => is_observed(agent),
     };
     if !is_unchanged {
         return None;
     }
-    earlier_deployments(rendered).into_iter().find_map(|mut earlier| {
+    earlier_deployments(&rendered).into_iter().find_map(|mut earlier| {
         let path = ["metadata", "annotations", PENDING_TEMPLATE_ANNOTATION];
         pending.into_iter().for_each(|pending| earlier.set(&path, pending));
         (hash_of(&earlier) == applied).then(|| {
-            earlier.set(&path, hash.as_str());
+            earlier.set(&path, hash);
+            add_hash(&mut earlier);
             earlier
         })
     })

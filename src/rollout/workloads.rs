@@ -326,10 +326,10 @@ impl Workloads<'_> {
             return None;
         }
         let live = live.map(AsRef::as_ref);
+        add_hash(&mut object);
         if let Some(live) = live.filter(|live| live.is_of(&Kind::DEPLOYMENT)) {
             object = kept_deployment(&self.agent.world.agent, live, &object).unwrap_or(object);
         }
-        add_hash(&mut object);
         let difference = difference(&object, live, FieldManager::Rollout);
         let refused = self.agent.world.refused_applies.get(&key);
         let is_due = refused.is_none_or(|refused| refused.is_due);
