@@ -18,6 +18,8 @@ fn crd_of_omnia() -> Value {
     let (_, text) = serin::api::crds::all().into_iter().find(|(name, _)| *name == "agentruntimes.yaml").unwrap();
     let mut crd: Value = serde_saphyr::from_str(text).unwrap();
     let spec = &mut crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"];
+    // Otherwise the API server drops an unknown field below `spec`, and does not refuse it.
+    spec.as_object_mut().unwrap().remove("x-kubernetes-preserve-unknown-fields");
     let text = json!({"type": "string"});
     spec["properties"]["framework"] = json!({"type": "object", "properties": {"type": text, "image": text}});
     spec["x-kubernetes-validations"] = json!([{"rule": "self.facades.all(f, f.type != 'custom' || has(f.image))"}]);
