@@ -18,7 +18,7 @@ struct AddedField {
     kind: Kind,
     /// Such as `spec.framework.standalone`.
     path: &'static str,
-    /// The refusal of a CRD that keeps unknown fields, as that of an earlier Serin does.
+    /// The error message of Serin's earlier CRD, which accepts the field but not the object.
     refusal: &'static str,
     /// Sets what Omnia's CRD requires of an object without the field.
     complete: fn(&mut Object),

@@ -39,7 +39,7 @@ pub(crate) fn render(
     version: &AgentVersion,
     replicas: u32,
 ) -> Result<Vec<Object>, RenderingProblem> {
-    check_whole(agent)?;
+    check_omitted_fields(agent)?;
     check_access(agent)?;
     let pack = version.pack.as_ref()?;
     let credential =
@@ -95,7 +95,7 @@ fn waypoint<'a>(agent: &'a AgentContext<'_>) -> Option<&'a str> {
 
 /// Fails if the agent has fields that only its manifest has, and the manifest is not applied. The
 /// reason is [`Reason::NotChecked`] until Serin has read git after its start.
-fn check_whole(agent: &AgentContext<'_>) -> Result<(), RenderingProblem> {
+fn check_omitted_fields(agent: &AgentContext<'_>) -> Result<(), RenderingProblem> {
     let Some(field) = omitted_fields(&agent.world.agent).next() else { return Ok(()) };
     let is_unread =
         matches!(&agent.world.origin, AgentOrigin::Git(git) if git.manifest_status == ManifestStatus::Unread);
@@ -103,7 +103,7 @@ fn check_whole(agent: &AgentContext<'_>) -> Result<(), RenderingProblem> {
         condition: ConditionType::DeploymentReady,
         reason: if is_unread { Reason::NotChecked } else { Reason::FieldsNotSupported },
         message: format!(
-            "the installed CRD has no {field}, and no manifest in git is applied that has it; the pods are left unchanged"
+            "the installed CRD has no {field}, so the agent needs a valid manifest in git; the pods are left unchanged"
         ),
     })
 }

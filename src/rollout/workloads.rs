@@ -190,6 +190,7 @@ impl Workloads<'_> {
             }
             Err(obstacle) => {
                 // The template stays, but the number of pods still follows the weight.
+                // `NotChecked` is not reported, or each restart of Serin would degrade the agent.
                 if obstacle.reason != Reason::NotChecked {
                     self.errors.stable.insert(obstacle.condition, (obstacle.reason, obstacle.message));
                 }
