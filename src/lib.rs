@@ -103,9 +103,9 @@
 //! | What happens if somebody edits a prompt in place? | `apply/packs_in_use.rs` |
 //! | What does a freeze hold? | `rollout/freeze.rs` |
 //! | Who manages an agent in a cluster with the Omnia operator? | `rollout/omnia_operator.rs` |
-//! | What if two clusters decide about the same manifests? | `reconcile/other_clusters.rs` |
+//! | What if two clusters decide about the same manifests? | `reconcile/status/other_clusters.rs` |
 //! | Whose commits are applied? | `git/signature.rs` and `git/remote.rs` |
-//! | What notices a change made with `kubectl edit`? | `reconcile/wake.rs`. Then `rollout/workloads.rs` restores the objects of an agent, and `reconcile/apply_manifest.rs` those in git |
+//! | What notices a change made with `kubectl edit`? | `reconcile/daemon/wake.rs`. Then `rollout/workloads.rs` restores the objects of an agent, and `reconcile/sync/apply_manifest.rs` those in git |
 //! | How does a person learn that something fails? | `reconcile/failures.rs`, and `rollout/missing_pods.rs` for pods |
 //! | What happens after a restore? | `rollout/adoption.rs`, and `cluster/api_server/watch.rs` for etcd |
 //! | Which fields of other tools does an apply remove? | `apply/earlier_managers.rs` |
@@ -113,11 +113,11 @@
 //! | Who may move a rollout forward? | `rollout/state.rs`, `apply/protected_fields.rs`, and `is_synced` in `rollout/context.rs` |
 //! | Where do the messages of `serin status` come from? | `rollout/waiting.rs` and `rollout/report.rs` |
 //! | How does `serin status` know that a push is not applied? | `reconcile/source/status.rs` |
-//! | What happens if somebody pushes at the same time as Serin? | `reconcile/publish_decisions.rs` |
+//! | What happens if somebody pushes at the same time as Serin? | `reconcile/decisions/mod.rs` |
 //! | How does another replica of Serin take over? | `reconcile/leader/mod.rs` |
-//! | With whose rights does Serin write an object? | `reconcile/sources.rs` |
+//! | With whose rights does Serin write an object? | `reconcile/source/all.rs` |
 //! | How does `serin preview` know the future? | `cli/preview/simulate.rs` runs the controller in a [`simulation`] |
-//! | What happens if the settings file changes? | `cli/reload.rs` |
+//! | What happens if the settings file changes? | `cli/run/reload.rs` |
 //!
 //! # Rules
 //!
@@ -126,7 +126,7 @@
 //!   the traffic at once and is committed afterwards.
 //! * **The state of a rollout has one home**, the status of its AgentRollout. Everything else in
 //!   memory or in a status is derived. If the state is lost, the rollout starts again, and the
-//!   status branch supplies the proven and rejected versions (`reconcile/remembered_state.rs`).
+//!   status branch supplies the proven and rejected versions (`reconcile/agent/remembered_state.rs`).
 //! * **Traffic only reaches available pods**, and a version loses pods only after its traffic.
 //! * **A fault stops only its own object, and is shown** after a minute. `Healthy` means that the
 //!   agent runs as git says.

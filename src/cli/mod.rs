@@ -1,33 +1,22 @@
-//! The command line: a file or directory for each command.
+//! The command line: a file or directory for each command, and `common` for what they share.
 
 pub mod abort;
 pub mod check;
 pub mod commit;
+mod common;
 pub mod completion;
-mod connect;
 pub mod crds;
 pub mod demo;
 pub mod diff;
 pub mod doctor;
-pub mod exit;
-mod live_objects;
-pub mod output;
 pub mod pack;
-mod paint;
 pub mod preview;
 pub mod promote;
-mod published_packs;
-mod reload;
 pub mod resume;
 pub mod retry;
-mod rollout_row;
 pub mod run;
-mod selection;
-mod signals;
-mod source;
 pub mod status;
 pub mod test;
-mod user_git;
 
 use std::path::Path;
 
@@ -36,6 +25,8 @@ use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::settings::{Environment, GivenSettings, load_log_settings, setting_flags};
 use crate::telemetry::start_logging;
+
+pub use common::{exit, output};
 
 /// Roll out AI agents on Kubernetes from git
 #[derive(Debug, Parser)]

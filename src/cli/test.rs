@@ -11,9 +11,9 @@ use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
 use regex::{Captures, Regex};
 use similar::TextDiff;
 
+use crate::cli::common::paint::Paint;
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::cli::output::print_result;
-use crate::cli::paint::Paint;
 use crate::encoding::{decode_lossy, text_of};
 use crate::git::working_tree::{WorkingTree, WorkingTreeFiles};
 use crate::ids::TreePath;

@@ -1,7 +1,7 @@
 //! Reads and writes objects of a Kubernetes cluster.
 //!
 //! [`api_server`] is a real cluster, [`simulated`] one in this process.
-//! `tests/it/cluster_contract` checks that both behave the same.
+//! `tests/it/cluster/contract` checks that both behave the same.
 
 pub mod api_server;
 pub mod simulated;

@@ -17,42 +17,17 @@
 //! [`simulation`](crate::simulation) in a simulated one. It can be dropped between any two passes:
 //! the next one finds everything in git and in the cluster again.
 
-mod agent;
-mod agent_cache;
-pub(crate) mod apply_manifest;
-pub(crate) mod credential_digests;
+pub(crate) mod agent;
 pub mod daemon;
+mod decisions;
 mod failures;
-mod fetch;
-mod last_change;
 pub mod leader;
-pub(crate) mod live_reader;
-mod manifest_history;
-mod measurements;
-mod missing_pods;
-pub(crate) mod observe;
-mod origin;
-pub(crate) mod other_clusters;
-mod outbox;
-pub(crate) mod policies;
-mod publish_decisions;
-mod publish_sources;
-mod publish_status;
-pub mod queue;
-pub(crate) mod reference_index;
-mod refused_writes;
-mod remembered_state;
-mod rollout_log;
-pub mod serve;
-mod session_api;
-mod signing_keys;
+mod news;
 pub mod source;
-mod sources;
-mod status_branches;
+pub(crate) mod status;
 pub(crate) mod sync;
 #[cfg(test)]
 mod tests;
-mod wake;
 
 use std::fmt;
 use std::sync::Arc;
@@ -74,18 +49,20 @@ use crate::rollout::freeze::Freeze;
 use crate::telemetry::Metrics;
 use crate::workload::WorkloadSettings;
 
-use agent_cache::AgentCache;
-use credential_digests::CredentialDigests;
+use agent::credential_digests::CredentialDigests;
+use agent::measurements::Measurements;
+use agent::missing_pods::UnreadyPods;
+use agent::reference_index::ReferenceIndex;
+use agent::refused_writes::RefusedWrites;
+use agent::signing_keys::SigningKeys;
 use failures::Failures;
 use leader::{GuardedCluster, Leading, NotLeading};
-use measurements::Measurements;
-use missing_pods::UnreadyPods;
-use reference_index::ReferenceIndex;
-use refused_writes::RefusedWrites;
-use signing_keys::SigningKeys;
 use source::Source;
-use sources::Sources;
-use status_branches::StatusBranches;
+use source::all::Sources;
+use status::agent_cache::AgentCache;
+use status::branches::StatusBranches;
+
+pub use daemon::{queue, serve};
 
 /// A unit of work. A task never runs twice at the same time.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

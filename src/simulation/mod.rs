@@ -28,9 +28,9 @@ use crate::ids::{AgentKey, BranchName, ClusterName, CommitSha, SourceName, TreeP
 use crate::manifest::{KindRule, Namespaces, Rules, Schemas};
 use crate::measure::{MetricSource, SimulatedMetrics};
 use crate::object::{Kind, Object, ObjectKey};
+use crate::reconcile::daemon::queue::{Priority, WorkQueue};
 use crate::reconcile::daemon::{LONGEST_RETRY, RESYNC, retry_after};
 use crate::reconcile::leader::Leading;
-use crate::reconcile::queue::{Priority, WorkQueue};
 use crate::reconcile::source::{Source, SourceOptions};
 use crate::reconcile::{Controller, ControllerOptions, PassError, Task};
 use crate::rollout::RolloutState;

@@ -19,10 +19,10 @@ use clap::ValueEnum;
 
 use crate::cli::check::before::manifests_before;
 pub(crate) use crate::cli::check::before::{behind_note, commit_before};
+use crate::cli::common::paint::Paint;
+use crate::cli::common::source::find_source;
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::cli::output::{print_note, print_result};
-use crate::cli::paint::Paint;
-use crate::cli::source::find_source;
 use crate::git::IgnoreFiles;
 use crate::git::working_tree::{WorkingTree, WorkingTreeError, WorkingTreeFiles, read_file};
 use crate::ids::TreePath;

@@ -4,9 +4,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crate::cli::check::before::commit_before;
-use crate::cli::connect::repository_failure;
+use crate::cli::common::connect::repository_failure;
+use crate::cli::common::published_packs::PublishedPacks;
 use crate::cli::exit::Failure;
-use crate::cli::published_packs::PublishedPacks;
 use crate::git::RepositoryError;
 use crate::git::checkout::Checkout;
 use crate::ids::TreePath;

@@ -1,7 +1,7 @@
 //! Output for people: each finding as the daemon logs it, and a summary.
 
 use crate::cli::check::CheckReport;
-use crate::cli::paint::Paint;
+use crate::cli::common::paint::Paint;
 use crate::manifest::{Diagnostic, DiagnosticSeverity};
 use crate::text::counted;
 

@@ -8,9 +8,9 @@ use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::cli::connect::{TemporaryDirectory, repository_failure};
+use crate::cli::common::connect::{TemporaryDirectory, repository_failure};
+use crate::cli::common::user_git::{read_git, run_git, user_git};
 use crate::cli::exit::{ExitStatus, Failure};
-use crate::cli::user_git::{read_git, run_git, user_git};
 use crate::git::checkout::Checkout;
 use crate::ids::{BranchName, CommitSha, TreePath};
 use crate::text::counted;

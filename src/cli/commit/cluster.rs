@@ -7,10 +7,10 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use crate::cli::commit::clone::{UserClone, not_ready};
+use crate::cli::common::user_git::read_git;
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::cli::output::print_note;
 use crate::cli::status::{AgentInCluster, live_agent, status_on_branch};
-use crate::cli::user_git::read_git;
 use crate::clock::{Clock, SystemClock};
 use crate::git::RepoAddress;
 use crate::ids::{AgentKey, BranchName, ClusterName, CommitSha, TreePath};

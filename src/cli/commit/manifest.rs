@@ -4,9 +4,9 @@ use std::path::Path;
 use std::sync::Arc;
 
 use crate::cli::commit::clone::not_ready;
-use crate::cli::connect::repository_failure;
+use crate::cli::common::connect::repository_failure;
+use crate::cli::common::selection::Selection;
 use crate::cli::exit::Failure;
-use crate::cli::selection::Selection;
 use crate::cluster::simulated::with_defaults;
 use crate::decision::by_hand::{ManualEdit, title};
 use crate::decision::edit::find_object;

@@ -15,7 +15,7 @@ use crate::cluster::simulated::{PodBehaviour, SimulatedCluster};
 use crate::ids::MetricValue;
 use crate::measure::SimulatedMetrics;
 use crate::reconcile::daemon::StopReason;
-use crate::reconcile::serve::DaemonProcess;
+use crate::reconcile::daemon::serve::DaemonProcess;
 use crate::rollout::MeasuredValue;
 use crate::settings::{Environment, GivenSettings, SettingsUse, load};
 use crate::simulation::pack_version;

@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
+use crate::cli::common::paint::Paint;
+use crate::cli::common::rollout_row::{STEP_WIDTH, header};
 use crate::cli::demo::daemon::DemoDaemon;
 use crate::cli::demo::directory::DemoDirectory;
 use crate::cli::demo::git::git;
 use crate::cli::demo::snapshot::AgentSnapshot;
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::cli::output::print_result;
-use crate::cli::paint::Paint;
-use crate::cli::rollout_row::{STEP_WIDTH, header};
 use crate::clock::{Clock, SystemClock};
 use crate::ids::AgentKey;
 use crate::text::shorten;

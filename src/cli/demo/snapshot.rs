@@ -2,8 +2,8 @@
 
 use jiff::Timestamp;
 
-use crate::cli::paint::Paint;
-use crate::cli::rollout_row::{RolloutRow, STEP_WIDTH, message_of, view_of};
+use crate::cli::common::paint::Paint;
+use crate::cli::common::rollout_row::{RolloutRow, STEP_WIDTH, message_of, view_of};
 use crate::cluster::simulated::SimulatedCluster;
 use crate::ids::AgentKey;
 

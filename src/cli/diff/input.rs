@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use crate::apply::{CONFIRM_PRUNE, SourceView, SourceViews, SyncPlan, stop_large_prune};
 use crate::cli::check::behind_note;
-use crate::cli::connect::{CommandMirror, command_mirror, repository_failure};
+use crate::cli::common::connect::{CommandMirror, command_mirror, repository_failure};
+use crate::cli::common::live_objects::LiveObjects;
+use crate::cli::common::source::source_of;
 use crate::cli::diff::DiffArgs;
 use crate::cli::exit::{ExitStatus, Failure};
-use crate::cli::live_objects::LiveObjects;
 use crate::cli::output::print_note;
-use crate::cli::source::source_of;
 use crate::git::checkout::Checkout;
 use crate::git::{Repository, RepositoryError, Revision};
 use crate::ids::{BranchName, CommitSha, SourceName};

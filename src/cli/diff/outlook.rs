@@ -17,9 +17,9 @@ use crate::cluster::{Cluster, ClusterError, ClusterReader};
 use crate::decision::RollbackReason;
 use crate::decision::by_hand::{pack, title};
 use crate::object::{Kind, Object, ObjectKey, Part};
-use crate::reconcile::credential_digests::CredentialDigests;
-use crate::reconcile::observe::{all_of, observe};
-use crate::reconcile::serve::workload_settings;
+use crate::reconcile::agent::credential_digests::CredentialDigests;
+use crate::reconcile::agent::observe::{all_of, observe};
+use crate::reconcile::daemon::serve::workload_settings;
 use crate::reconcile::source::LoadedCommit;
 use crate::reconcile::sync::synced_kinds;
 use crate::rollout::{

@@ -4,9 +4,9 @@ use std::fmt::Write as _;
 
 use serde::Serialize;
 
+use crate::cli::common::paint::Paint;
 use crate::cli::diff::entry::{DiffEntry, SyncAction};
 use crate::cli::exit::{ExitStatus, Failure};
-use crate::cli::paint::Paint;
 use crate::text::{counted, one_line};
 
 /// All differences. Scripts read it with `-o json`.

@@ -16,11 +16,11 @@ mod tests;
 use clap::ValueEnum;
 use futures::future::join_all;
 
-use crate::cli::connect::connection_of;
+use crate::cli::common::connect::connection_of;
+use crate::cli::common::paint::Paint;
 use crate::cli::doctor::report::{DoctorCheck, DoctorReport};
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::cli::output::{print_note, print_result};
-use crate::cli::paint::Paint;
 use crate::report::SourceStatus;
 use crate::settings::{Environment, GivenSettings, Settings, SettingsUse, SourceSettings, load, setting_flags};
 use crate::text::counted;

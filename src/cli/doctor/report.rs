@@ -5,8 +5,8 @@ use std::fmt::Write as _;
 use serde::Serialize;
 
 use crate::chain::Chain;
+use crate::cli::common::paint::Paint;
 use crate::cli::exit::ExitStatus;
-use crate::cli::paint::Paint;
 use crate::text::{counted, one_line, without_controls};
 
 /// What a check has found out.

@@ -9,14 +9,14 @@ use std::sync::Arc;
 
 use super::report::DoctorCheck;
 use crate::chain::Chain;
-use crate::cli::connect::command_mirror;
+use crate::cli::common::connect::command_mirror;
 use crate::clock::{Clock, SystemClock};
 use crate::git::mirror::Mirror;
 use crate::git::{NewCommit, Publication, PublishOutcome, Repository, RepositoryError, Revision};
 use crate::ids::BranchName;
 use crate::manifest::Schemas;
-use crate::reconcile::other_clusters::read_clusters;
 use crate::reconcile::source::{Source, SourceOptions};
+use crate::reconcile::status::other_clusters::read_clusters;
 use crate::report::{DecidedDirectory, SourceStatus, rival_clusters};
 use crate::settings::{Settings, SourceSettings, WebhookSecret};
 

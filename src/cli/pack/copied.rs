@@ -6,12 +6,12 @@ use std::sync::Arc;
 
 use crate::api::Standalone;
 use crate::api::prompt_pack::{PromptPack, parse_version};
-use crate::cli::connect::repository_failure;
+use crate::cli::common::connect::repository_failure;
+use crate::cli::common::published_packs::{ChangedPack, PublishedPacks};
 use crate::cli::exit::Failure;
 use crate::cli::pack::content::{self, PACK_FILE, PackFiles};
 use crate::cli::pack::manifests::{ClonedManifests, data, not_found, usage};
 use crate::cli::pack::plan::PublishRequest;
-use crate::cli::published_packs::{ChangedPack, PublishedPacks};
 use crate::decision::publish_pack::set_pack_version;
 use crate::ids::AgentKey;
 use crate::object::{Kind, Object, ObjectKey};

@@ -12,7 +12,7 @@ use std::path::PathBuf;
 use crate::cli::commit::{
     CloneDepth, CommitFlags, DecidingCluster, DuringFreeze, ManualCommit, find_live_agent, not_ready, print_diff,
 };
-use crate::cli::connect::repository_failure;
+use crate::cli::common::connect::repository_failure;
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::cli::output::print_note;
 use crate::cli::pack::content::PACK_FILE;

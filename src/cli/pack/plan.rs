@@ -6,13 +6,13 @@ use std::sync::Arc;
 
 use crate::api::prompt_pack::PromptPack;
 use crate::api::{AgentRuntime, PromptPackRef};
-use crate::cli::connect::repository_failure;
+use crate::cli::common::connect::repository_failure;
+use crate::cli::common::published_packs::PublishedPacks;
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::cli::pack::content::{self, PACK_FILE};
 use crate::cli::pack::copied::{CopiedVersion, DirectoryFiles};
 use crate::cli::pack::manifests::{ClonedManifests, data, not_found, usage};
 use crate::cli::pack::version::{exists, next_version};
-use crate::cli::published_packs::PublishedPacks;
 use crate::decision::by_hand::title;
 use crate::decision::publish_pack::{ManifestFiles, NewPackVersion, set_pack_version};
 use crate::encoding::Encoding;

@@ -6,9 +6,9 @@ use serde_json::Value;
 
 use crate::api::names::{APPLIED_ANNOTATION, SOURCE_LABEL, TRACKING_ANNOTATION};
 use crate::apply::{owned_fields, tracked_by};
-use crate::cli::connect::{connection, with_cluster_timeout};
+use crate::cli::common::connect::{connection, with_cluster_timeout};
+use crate::cli::common::live_objects::LiveObjects;
 use crate::cli::exit::Failure;
-use crate::cli::live_objects::LiveObjects;
 use crate::cli::preview::input::{KnownAgents, PreviewedSource};
 use crate::cli::status::agent_views;
 use crate::clock::{Clock, SystemClock};

@@ -6,14 +6,14 @@ use std::sync::Arc;
 use futures::FutureExt as _;
 
 use crate::apply::{CONFIRM_PRUNE, SyncPlan, stop_large_prune};
-use crate::cli::connect::repository_failure;
+use crate::cli::common::connect::repository_failure;
+use crate::cli::common::published_packs::PublishedPacks;
 use crate::cli::exit::Failure;
-use crate::cli::published_packs::PublishedPacks;
 use crate::git::Repository;
 use crate::ids::{AgentKey, TreePath, Uid};
 use crate::manifest::{Diagnostic, only_documents_at};
 use crate::object::{Kind, Object, ObjectKey};
-use crate::reconcile::reference_index::{AgentReferences, Referent};
+use crate::reconcile::agent::reference_index::{AgentReferences, Referent};
 use crate::reconcile::source::{LoadedCommit, Source, SourceOptions};
 use crate::rollout::RolloutState;
 use crate::simulation::{FileTexts, SCHEMAS};

@@ -19,9 +19,9 @@ use std::path::{Path, PathBuf};
 
 use clap::ValueEnum;
 
+use crate::cli::common::paint::Paint;
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::cli::output::{print_note, print_result, to_json, to_yaml};
-use crate::cli::paint::Paint;
 use crate::cli::preview::input::PreviewInput;
 use crate::cli::preview::report::{AgentPreview, ChangedObject, PreviewReport};
 use crate::cli::preview::simulate::{Moment, PlannedPush, PodSpeed, PreviewEvent, SimulatedOutcome};

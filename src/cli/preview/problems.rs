@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::cli::connect::repository_failure;
+use crate::cli::common::connect::repository_failure;
 use crate::cli::exit::Failure;
 use crate::cli::preview::manifests::PreviewedManifests;
 use crate::cli::preview::report::Change;

@@ -6,9 +6,9 @@ use jiff::SignedDuration;
 use serde::Serialize;
 
 use crate::api::duration::render_duration;
-use crate::cli::paint::Paint;
+use crate::cli::common::paint::Paint;
+use crate::cli::common::rollout_row::{STEP_WIDTH, header};
 use crate::cli::preview::simulate::{Moment, PreviewEvent};
-use crate::cli::rollout_row::{STEP_WIDTH, header};
 use crate::ids::AgentKey;
 use crate::simulation::indented;
 use crate::text::{counted, one_line};

@@ -9,7 +9,7 @@ use serde_json::json;
 
 use crate::api::duration::after;
 use crate::api::{AgentRuntime, Metric, Pause, RolloutAnalysis, Step};
-use crate::cli::rollout_row::{RolloutRow, message_of, view_of};
+use crate::cli::common::rollout_row::{RolloutRow, message_of, view_of};
 use crate::cli::status::AgentView;
 use crate::clock::Clock;
 use crate::cluster::simulated::PodBehaviour;

@@ -8,12 +8,12 @@ use std::time::Duration;
 use notify::{EventKindMask, RecommendedWatcher, RecursiveMode, Watcher as _};
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 
+use crate::cli::common::paint::Paint;
+use crate::cli::common::signals::StopSignals;
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::cli::output::{CLEAR, StdoutReader, print_more};
-use crate::cli::paint::Paint;
 use crate::cli::preview::input::PreviewInput;
 use crate::cli::preview::{PreviewArgs, render};
-use crate::cli::signals::StopSignals;
 use crate::ids::TreePath;
 use crate::manifest::is_manifest;
 use crate::settings::{Environment, GivenSettings};

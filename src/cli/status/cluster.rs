@@ -4,9 +4,9 @@ use futures::future::try_join_all;
 
 use crate::api::names::{AGENT_LABEL, TRACK_LABEL};
 use crate::chain::Chain;
-use crate::cli::connect::{cluster_failure, connection, with_cluster_timeout};
+use crate::cli::common::connect::{cluster_failure, connection, with_cluster_timeout};
+use crate::cli::common::selection::Selection;
 use crate::cli::exit::Failure;
-use crate::cli::selection::Selection;
 use crate::cli::status::Shown;
 use crate::cli::status::pods::AgentPods;
 use crate::cli::status::serin::SerinStates;

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use crate::cli::connect::{cluster_failure, connection, repository_failure, with_cluster_timeout};
+use crate::cli::common::connect::{cluster_failure, connection, repository_failure, with_cluster_timeout};
+use crate::cli::common::selection::Selection;
 use crate::cli::exit::{ExitStatus, Failure};
-use crate::cli::selection::Selection;
 use crate::cli::status::serin::SerinStates;
 use crate::cli::status::status_branch::StatusBranchReader;
 use crate::cli::status::view::AgentView;

@@ -24,9 +24,9 @@ use std::slice;
 use clap::ValueEnum;
 use serde::Serialize;
 
+use crate::cli::common::selection::Selection;
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::cli::output::{print_note, print_result, to_json, to_yaml};
-use crate::cli::selection::Selection;
 use crate::cli::status::cluster::LiveAgents;
 use crate::cli::status::list::render_list;
 use crate::cli::status::page::render_page;

@@ -8,7 +8,7 @@ use jiff::Timestamp;
 
 use crate::api::names::{SOURCE_LABEL, SOURCES_LABEL, sources_config};
 use crate::chain::Chain;
-use crate::cli::selection::Selection;
+use crate::cli::common::selection::Selection;
 use crate::cli::status::page::absolute;
 use crate::clock::{Clock, SystemClock};
 use crate::cluster::api_server::ApiServer;

@@ -6,14 +6,14 @@ use std::path::Path;
 use jiff::Timestamp;
 
 use crate::chain::Chain;
-use crate::cli::connect::{CommandMirror, command_mirror, repository_failure};
+use crate::cli::common::connect::{CommandMirror, command_mirror, repository_failure};
+use crate::cli::common::selection::Selection;
+use crate::cli::common::user_git::{read_git, user_git};
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::cli::output::print_note;
-use crate::cli::selection::Selection;
 use crate::cli::status::Shown;
 use crate::cli::status::page::moment;
 use crate::cli::status::view::AgentView;
-use crate::cli::user_git::{read_git, user_git};
 use crate::git::checkout::{Checkout, MAIN_BRANCH};
 use crate::git::{CommitInfo, Repository, RepositoryError};
 use crate::ids::{AgentKey, BlobId, BranchName, CommitSha, TreePath};

@@ -2,7 +2,7 @@
 //! Deployments and of garbage collection. `serin run --simulate`, scenario files and the fault
 //! search use it.
 //!
-//! `tests/it/cluster_contract` runs the same cases against this cluster and a real one. Missing
+//! `tests/it/cluster/contract` runs the same cases against this cluster and a real one. Missing
 //! here: Namespace objects (every namespace exists), admission beyond one hook, and the validation
 //! of custom resources.
 

@@ -1,5 +1,5 @@
 //! Several electors compete for one Lease in a simulated cluster. Time is real, so the expiry of a
-//! Lease is tested in `lease.rs` and in `tests/it/faults_lease.rs`.
+//! Lease is tested in `lease.rs` and in `tests/it/faults/lease.rs`.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 

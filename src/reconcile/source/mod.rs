@@ -1,14 +1,15 @@
 //! A source: a directory of a repository at a revision.
 
+pub(super) mod all;
+mod fetch;
 mod file_loader;
 mod files;
 mod history;
 mod loaded;
+pub(super) mod manifest_history;
 mod own_commits;
 mod remote;
 mod status;
-mod sync_state;
-mod unapplied;
 
 use std::path::Path;
 use std::sync::Arc;
@@ -25,7 +26,9 @@ use crate::ids::{AgentKey, BranchName, ClusterName, CommitSha, SourceName, Tenan
 use crate::manifest::{Rules, Schemas};
 use crate::object::ObjectKey;
 use crate::policy::Policies;
-use crate::reconcile::outbox::Outbox;
+use crate::reconcile::decisions::outbox::Outbox;
+use crate::reconcile::sync::state::SyncState;
+use crate::reconcile::sync::unapplied::UnappliedObjects;
 use crate::report::DecidedDirectory;
 use crate::rollout::DecisionProgress;
 use crate::rollout::freeze::Freeze;
@@ -34,8 +37,6 @@ use crate::settings::{Settings, SourceSettings};
 use files::Files;
 use own_commits::OwnCommits;
 use remote::RemoteState;
-use sync_state::SyncState;
-use unapplied::UnappliedObjects;
 
 pub(crate) use files::FetchGuard;
 pub use loaded::LoadedCommit;

@@ -1,0 +1,13 @@
+//! What several commands need.
+
+pub(super) mod connect;
+pub mod exit;
+pub(super) mod live_objects;
+pub mod output;
+pub(super) mod paint;
+pub(super) mod published_packs;
+pub(super) mod rollout_row;
+pub(super) mod selection;
+pub(super) mod signals;
+pub(super) mod source;
+pub(super) mod user_git;

@@ -1,0 +1,50 @@
+//! Finds the commit that has last changed an agent, because several commits can arrive in one
+//! fetch.
+
+use crate::git::RepositoryError;
+use crate::ids::{AgentKey, CommitSha};
+use crate::object::Object;
+use crate::reconcile::Controller;
+use crate::reconcile::source::Source;
+use crate::reconcile::source::manifest_history::ManifestHistory;
+
+impl Controller {
+    /// The commit that has last changed the spec of the agent `live`. Its manifest was applied from
+    /// the commit `tip`. `has_news`: something has happened to its rollout.
+    pub(crate) async fn last_change(
+        &self,
+        source: &Source,
+        live: &Object,
+        tip: &CommitSha,
+        has_news: bool,
+    ) -> CommitSha {
+        let agent = live.agent_key();
+        match self.agent_cache.generation(&agent) {
+            Some((generation, Some(commit))) if generation == live.generation() => commit,
+            // After a restart, the status branch still has the commit.
+            None if !has_news => tip.clone(),
+            known => {
+                let found = match self.agent_cache.unseen_decision(&agent) {
+                    Some(ours) => Some(ours),
+                    // People can do without the exact commit, so an error does not end the pass.
+                    None => search(source, &agent, tip).await.ok().flatten(),
+                };
+                found.or(known.and_then(|(_, commit)| commit)).unwrap_or_else(|| tip.clone())
+            }
+        }
+    }
+}
+
+/// The newest commit that has changed the manifest of an agent, and not only other agents in the
+/// same file.
+async fn search(source: &Source, agent: &AgentKey, tip: &CommitSha) -> Result<Option<CommitSha>, RepositoryError> {
+    let mut history = ManifestHistory::new(source, agent, tip);
+    let Some(mut newest) = history.next_in_file().await? else { return Ok(None) };
+    while let Some(before) = history.next_in_file().await? {
+        if newest.manifest.is_none() || newest.manifest != before.manifest {
+            break;
+        }
+        newest = before;
+    }
+    Ok(Some(newest.commit))
+}

@@ -1,0 +1,273 @@
+//! The measurements that rollouts wait for: those of `analysis` steps, and the open connections of
+//! old pods before a promotion.
+//!
+//! They are taken beside the passes, so that a slow server holds up no agent. A result wakes its
+//! agent, and the next pass reads it. Nothing is stored: after a restart, the engine requests what
+//! is still due.
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::net::{IpAddr, SocketAddr};
+use std::panic::AssertUnwindSafe;
+use std::pin::pin;
+use std::sync::Arc;
+
+use futures::channel::mpsc::{UnboundedReceiver, UnboundedSender, unbounded};
+use futures::channel::oneshot;
+use futures::future::select;
+use futures::stream::BoxStream;
+use futures::{FutureExt, StreamExt, stream};
+use jiff::Timestamp;
+use parking_lot::Mutex;
+
+use crate::api::MetricQuery;
+use crate::api::names::{AGENT_LABEL, METRICS_PATH_ANNOTATION, METRICS_PORT_ANNOTATION, STANDALONE_LABEL, TRACK_LABEL};
+use crate::chain::Chain;
+use crate::clock::Clock;
+use crate::cluster::ClusterReader;
+use crate::ids::AgentKey;
+use crate::measure::{Credentials, MetricSource, Places};
+use crate::object::{Kind, Object, ObjectKey};
+use crate::reconcile::agent::session_api::session_api;
+use crate::rollout::measurement::{MeasuredQuantity, MeasuredValue, Measurement, MeasurementRequest};
+use crate::telemetry::{Metrics, event};
+use crate::workload::AgentSide;
+
+/// How many measurements of one namespace are taken at the same time. The others wait, so that a
+/// tenant whose servers do not answer leaves room for those of others.
+const MAX_OF_NAMESPACE: usize = 64;
+
+/// The last measurement of each metric, and those in progress.
+pub(crate) struct Measurements {
+    source: Arc<dyn MetricSource>,
+    cluster: Arc<dyn ClusterReader>,
+    clock: Arc<dyn Clock>,
+    metrics: Metrics,
+    agents: Mutex<BTreeMap<AgentKey, Vec<Entry>>>,
+    /// The free places for measurements, by namespace.
+    places: Places,
+    requests: UnboundedSender<Job>,
+    /// The other end of `requests`, until [`Self::run`] takes it.
+    requested: Mutex<Option<UnboundedReceiver<Job>>>,
+}
+
+struct Entry {
+    request: MeasurementRequest,
+    /// `None` while the measurement is in progress.
+    result: Option<Measurement>,
+    /// Dropped with the entry, which ends the measurement.
+    _wanted: oneshot::Sender<Infallible>,
+}
+
+/// A measurement to take.
+struct Job {
+    agent: AgentKey,
+    request: MeasurementRequest,
+    requested_at: Timestamp,
+    /// Completes when nobody waits for the result any more.
+    unwanted: oneshot::Receiver<Infallible>,
+}
+
+impl Measurements {
+    pub(crate) fn new(
+        source: Arc<dyn MetricSource>,
+        cluster: Arc<dyn ClusterReader>,
+        clock: Arc<dyn Clock>,
+        metrics: Metrics,
+    ) -> Self {
+        let (requests, requested) = unbounded();
+        let requested = Mutex::new(Some(requested));
+        Self {
+            source,
+            cluster,
+            clock,
+            metrics,
+            agents: Mutex::default(),
+            places: Places::new(MAX_OF_NAMESPACE),
+            requests,
+            requested,
+        }
+    }
+
+    /// The last result of each metric of an agent.
+    pub(super) fn results(&self, agent: &AgentKey) -> Vec<Measurement> {
+        let agents = self.agents.lock();
+        agents.get(agent).into_iter().flatten().filter_map(|entry| entry.result.clone()).collect()
+    }
+
+    /// Starts the requested measurements, except for those that are in progress or have a result
+    /// that the engine has not seen yet.
+    pub(crate) fn request(&self, agent: &AgentKey, requests: Vec<MeasurementRequest>) {
+        if requests.is_empty() {
+            return;
+        }
+        let now = self.clock.now();
+        // As precise as the times in the state. Metrics that are requested together are due
+        // together again, and need only one pass.
+        let requested_at = Timestamp::from_millisecond(now.as_millisecond()).unwrap_or(now);
+        let mut agents = self.agents.lock();
+        let entries = agents.entry(agent.clone()).or_default();
+        for request in requests {
+            let known = entries.iter().position(|entry| entry.request.target.metric == request.target.metric);
+            if let Some(known) = known {
+                let Entry { request: before, result, .. } = &entries[known];
+                let is_unseen = result.as_ref().is_none_or(|result| Some(result.at) != request.repeats);
+                if before.target == request.target && is_unseen {
+                    continue;
+                }
+                entries.remove(known);
+            }
+            let (wanted, unwanted) = oneshot::channel();
+            entries.push(Entry { request: request.clone(), result: None, _wanted: wanted });
+            // This fails only while the process stops.
+            let _ = self.requests.unbounded_send(Job { agent: agent.clone(), request, requested_at, unwanted });
+        }
+    }
+
+    /// Forgets an agent without a rollout.
+    pub(crate) fn forget(&self, agent: &AgentKey) {
+        self.agents.lock().remove(agent);
+    }
+
+    pub(crate) fn clear(&self) {
+        self.agents.lock().clear();
+    }
+
+    /// Takes the requested measurements while the stream is polled. Returns each agent that has a
+    /// new result.
+    pub(crate) fn run(self: &Arc<Self>) -> BoxStream<'static, AgentKey> {
+        let Some(requested) = self.requested.lock().take() else { return stream::empty().boxed() };
+        let measurements = Arc::clone(self);
+        let measure = move |Job { agent, request, requested_at, unwanted }| {
+            let measurements = Arc::clone(&measurements);
+            async move {
+                {
+                    let measured = pin!(measurements.measure(&agent, request, requested_at));
+                    select(measured, unwanted).await;
+                }
+                agent
+            }
+        };
+        // The source limits the requests to each server.
+        requested.map(measure).buffer_unordered(usize::MAX).boxed()
+    }
+
+    async fn measure(&self, agent: &AgentKey, request: MeasurementRequest, at: Timestamp) {
+        let _place = self.places.take(&agent.namespace).await;
+        // A panic must not end the other measurements.
+        let result = AssertUnwindSafe(self.value(agent, &request)).catch_unwind().await;
+        let result = result.unwrap_or_else(|_| Err("internal error".to_owned()));
+        let mut agents = self.agents.lock();
+        let entry = agents.get_mut(agent).and_then(|entries| entries.iter_mut().find(|entry| entry.request == request));
+        if let Some(entry) = entry {
+            if let Err(why) = &result {
+                let is_repeated = request.repeats.is_some();
+                event::rollout::measurement_failed(&self.metrics, agent, &request.target.metric, why, is_repeated);
+            }
+            entry.result = Some(Measurement { target: request.target, at, result });
+        }
+    }
+
+    async fn value(&self, agent: &AgentKey, request: &MeasurementRequest) -> Result<MeasuredValue, String> {
+        let (query, credentials) = match &request.quantity {
+            MeasuredQuantity::Metric { query, credentials } => (query, credentials),
+            MeasuredQuantity::Connections(side) => return self.connections(agent, *side).await,
+        };
+        if let MetricQuery::ArenaEval { evaluation } = query {
+            return self.source.score(request, evaluation, session_api(&*self.cluster, agent).await).await;
+        }
+        let credentials = match credentials {
+            Some(secret) => Some(self.credentials(&ObjectKey::new(Kind::SECRET, &agent.namespace, secret)).await?),
+            None => None,
+        };
+        self.source.measure(request, query, credentials.as_ref()).await
+    }
+
+    async fn connections(&self, agent: &AgentKey, side: AgentSide) -> Result<MeasuredValue, String> {
+        let pods = self.cluster.list_labelled(&Kind::POD, Some(&agent.namespace), (AGENT_LABEL, &agent.name)).await;
+        let pods = pods.map_err(|error| Chain(&error).to_string())?;
+        let of_side = pods.iter().filter(|pod| pod.label(TRACK_LABEL) == Some(side.label()));
+        let addresses: Vec<String> = of_side.filter_map(|pod| metrics_address(pod)).collect();
+        self.source.count_connections(&addresses).await
+    }
+
+    async fn credentials(&self, secret: &ObjectKey) -> Result<Credentials, String> {
+        let found = match self.cluster.get(secret).await {
+            Ok(Some(watched)) => Ok(Some(watched)),
+            // Only labelled Secrets are watched.
+            Ok(None) | Err(_) => self.cluster.get_unfiltered(secret).await,
+        };
+        match found {
+            Ok(Some(found)) => Credentials::read(&found),
+            Ok(None) => Err(format!("{secret} not found")),
+            Err(error) => Err(Chain(&error).to_string()),
+        }
+    }
+}
+
+/// The address of the metrics with the open connections of a pod. `None` if the pod is not running,
+/// or has no metrics.
+fn metrics_address(pod: &Object) -> Option<String> {
+    // An evicted pod keeps its address.
+    pod.text("/status/phase").filter(|phase| *phase == "Running")?;
+    let address: IpAddr = pod.text("/status/podIP")?.parse().ok()?;
+    if pod.label(STANDALONE_LABEL.0).is_some() {
+        let port = pod.annotation(METRICS_PORT_ANNOTATION)?.parse().ok()?;
+        // Any other start could change the host.
+        let path = pod.annotation(METRICS_PATH_ANNOTATION).filter(|path| path.starts_with('/'))?;
+        return Some(format!("{}{path}", SocketAddr::new(address, port)));
+    }
+    let containers = pod.at("/spec/containers")?.as_array()?;
+    let facade = containers.iter().find(|container| container["name"] == "facade")?;
+    let port = facade["ports"].as_array()?.iter().find(|port| port["name"] == "metrics")?;
+    Some(SocketAddr::new(address, port["containerPort"].as_u64()?.try_into().ok()?).to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::executor::block_on;
+    use jiff::SignedDuration;
+
+    use super::*;
+    use crate::clock::SimulatedClock;
+    use crate::cluster::simulated::SimulatedCluster;
+    use crate::ids::RolloutId;
+    use crate::measure::SimulatedMetrics;
+    use crate::rollout::measurement::MeasurementTarget;
+
+    #[test]
+    fn the_metrics_of_a_standalone_pod_are_where_its_annotations_say() {
+        let address = |path: &str| {
+            let mut pod = Object::bare(&ObjectKey::new(Kind::POD, "prod", "support-1"));
+            pod.set(&["status"], serde_json::json!({"phase": "Running", "podIP": "127.0.0.7"}));
+            pod.set(&["metadata", "labels", STANDALONE_LABEL.0], STANDALONE_LABEL.1);
+            pod.set(&["metadata", "annotations", METRICS_PORT_ANNOTATION], "9090");
+            pod.set(&["metadata", "annotations", METRICS_PATH_ANNOTATION], path);
+            metrics_address(&pod)
+        };
+        assert_eq!(address("/stats").as_deref(), Some("127.0.0.7:9090/stats"));
+        assert_eq!(address("@example.com/"), None);
+    }
+
+    #[test]
+    fn metrics_that_are_requested_together_have_the_same_time() {
+        let clock = Arc::new(SimulatedClock::starting_at(Timestamp::UNIX_EPOCH));
+        let cluster = Arc::new(SimulatedCluster::new(clock.clone()));
+        let source = Arc::new(SimulatedMetrics::new());
+        let measurements = Arc::new(Measurements::new(source, cluster, clock.clone(), Metrics::new()));
+        let agent = AgentKey::new("prod", "support");
+        let request = |metric: &str| MeasurementRequest {
+            target: MeasurementTarget { rollout: RolloutId::new("r1"), metric: metric.to_owned(), run: None },
+            repeats: None,
+            quantity: MeasuredQuantity::Connections(AgentSide::Candidate),
+        };
+        measurements.request(&agent, vec![request("errors"), request("latency")]);
+        let mut measured = measurements.run();
+        for _ in 0..2 {
+            clock.advance(SignedDuration::from_millis(5));
+            assert_eq!(block_on(measured.next()), Some(agent.clone()));
+        }
+        let times: Vec<Timestamp> = measurements.results(&agent).iter().map(|result| result.at).collect();
+        assert_eq!(times, [Timestamp::UNIX_EPOCH; 2]);
+    }
+}

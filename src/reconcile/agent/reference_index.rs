@@ -1,0 +1,171 @@
+//! Which agents refer to which objects, so that a change of an object wakes only the agents that
+//! use it.
+//!
+//! Each pass over an agent updates its references. After a start every agent has a pass, so nothing
+//! is stored.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use serde_json::Value;
+
+use crate::api::IstioRouting;
+use crate::ids::AgentKey;
+use crate::object::{Kind, Object, ObjectKey};
+use crate::rollout::RolloutState;
+use crate::workload;
+
+/// Something that an agent refers to.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Referent {
+    /// All versions of a prompt pack: namespace and `spec.packName`.
+    Pack(String, String),
+    /// One object: another agent, a Provider, a credential, a ToolRegistry, a RolloutAnalysis, the
+    /// ConfigMap of a pack.
+    Object(ObjectKey),
+}
+
+/// The references of all agents.
+#[derive(Default)]
+pub(crate) struct ReferenceIndex(Mutex<Tables>);
+
+#[derive(Default)]
+struct Tables {
+    by_agent: BTreeMap<AgentKey, BTreeSet<Arc<Referent>>>,
+    by_referent: BTreeMap<Arc<Referent>, BTreeSet<AgentKey>>,
+}
+
+impl ReferenceIndex {
+    /// Replaces the references of an agent. Returns whether any is new: earlier changes of its
+    /// target have not woken the agent.
+    pub(crate) fn replace(&self, agent: &AgentKey, referents: BTreeSet<Referent>) -> bool {
+        let referents: BTreeSet<Arc<Referent>> = referents.into_iter().map(Arc::new).collect();
+        let mut tables = self.0.lock();
+        let before = tables.by_agent.remove(agent).unwrap_or_default();
+        for old in before.difference(&referents) {
+            if let Some(agents) = tables.by_referent.get_mut(old) {
+                agents.remove(agent);
+                if agents.is_empty() {
+                    tables.by_referent.remove(old);
+                }
+            }
+        }
+        let mut has_new = false;
+        for new in referents.difference(&before) {
+            has_new = true;
+            tables.by_referent.entry(Arc::clone(new)).or_default().insert(agent.clone());
+        }
+        if !referents.is_empty() {
+            tables.by_agent.insert(agent.clone(), referents);
+        }
+        has_new
+    }
+
+    /// Removes a deleted agent.
+    pub(crate) fn remove(&self, agent: &AgentKey) {
+        let _has_new = self.replace(agent, BTreeSet::new());
+    }
+
+    /// The agents that refer to an object.
+    pub(crate) fn to_object(&self, object: &ObjectKey) -> BTreeSet<AgentKey> {
+        self.to(&Referent::Object(object.clone()))
+    }
+
+    /// The agents that refer to a pack by its name.
+    pub(crate) fn to_pack(&self, namespace: &str, name: &str) -> BTreeSet<AgentKey> {
+        self.to(&Referent::Pack(namespace.to_owned(), name.to_owned()))
+    }
+
+    fn to(&self, referent: &Referent) -> BTreeSet<AgentKey> {
+        self.0.lock().by_referent.get(referent).cloned().unwrap_or_default()
+    }
+}
+
+/// The objects that an AgentRuntime names.
+#[derive(Debug, Default)]
+pub(crate) struct AgentReferences {
+    /// `spec.packName` of packs in the agent's namespace.
+    pub(crate) packs: BTreeSet<String>,
+    pub(crate) providers: BTreeSet<ObjectKey>,
+    pub(crate) tool_registries: BTreeSet<ObjectKey>,
+    pub(crate) analyses: BTreeSet<ObjectKey>,
+    /// Other agents that this one calls.
+    pub(crate) peers: BTreeSet<ObjectKey>,
+    /// VirtualServices and DestinationRules of the user.
+    pub(crate) istio: BTreeSet<ObjectKey>,
+}
+
+impl AgentReferences {
+    /// Reads the references of an AgentRuntime: in its spec, in its candidate, and in the recorded
+    /// state of its rollouts.
+    pub(crate) fn of(agent: &Object, state: &RolloutState) -> Self {
+        let namespace = agent.namespace();
+        let key = |kind: Kind, reference: &Value| {
+            let text = |field| reference.get(field).and_then(Value::as_str).filter(|text| !text.is_empty());
+            Some(ObjectKey::new(kind, text("namespace").unwrap_or(namespace), text("name")?))
+        };
+        let packs = ["/spec/promptPackRef/name", "/spec/rollout/candidate/promptPackRef/name"];
+        let providers = ["/spec/providers", "/spec/rollout/candidate/providerRefs"];
+        let providers = providers.iter().filter_map(|list| agent.at(list)?.as_array()).flatten();
+        let providers = providers.filter_map(|item| item.get("providerRef"));
+        let registries = ["/spec/toolRegistryRef", "/spec/rollout/candidate/toolRegistryRef"];
+        let registries = registries.iter().filter_map(|field| agent.at(field));
+        let steps = agent.at("/spec/rollout/steps").and_then(Value::as_array).into_iter().flatten();
+        let templates = steps.filter_map(|step| step.pointer("/analysis/templateName")?.as_str());
+        let of_spec = agent.at("/spec/rollout/trafficRouting/istio").map(IstioRouting::read);
+        let routings = of_spec.into_iter().chain(state.external_routes().into_iter().cloned());
+        let istio = routings.flat_map(|routing| {
+            [(Kind::VIRTUAL_SERVICE, routing.virtual_service), (Kind::DESTINATION_RULE, routing.destination_rule)]
+        });
+        let hashed =
+            state.load_balancer.iter().map(|replaced| (Kind::DESTINATION_RULE, replaced.destination_rule.clone()));
+        Self {
+            istio: istio.chain(hashed).map(|(kind, name)| ObjectKey::new(kind, namespace, name)).collect(),
+            analyses: templates.map(|name| ObjectKey::new(Kind::ROLLOUT_ANALYSIS, namespace, name)).collect(),
+            packs: packs.iter().filter_map(|field| agent.text(field)).map(str::to_owned).collect(),
+            providers: providers.filter_map(|reference| key(Kind::PROVIDER, reference)).collect(),
+            tool_registries: registries.filter_map(|reference| key(Kind::TOOL_REGISTRY, reference)).collect(),
+            peers: workload::peers(agent).map(|peer| ObjectKey::agent(&peer)).collect(),
+        }
+    }
+
+    /// All of them, for an agent in `namespace`.
+    pub(crate) fn referents(&self, namespace: &str) -> BTreeSet<Referent> {
+        let packs = self.packs.iter().map(|name| Referent::Pack(namespace.to_owned(), name.clone()));
+        let objects = self.providers.iter().chain(&self.tool_registries).chain(&self.analyses);
+        let objects = objects.chain(&self.peers).chain(&self.istio);
+        packs.chain(objects.cloned().map(Referent::Object)).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn agent(name: &str) -> AgentKey {
+        AgentKey::new("shop", name)
+    }
+
+    fn pack(name: &str) -> Referent {
+        Referent::Pack("shop".to_owned(), name.to_owned())
+    }
+
+    #[test]
+    fn the_index_finds_the_agents_that_refer_to_an_object_now() {
+        let index = ReferenceIndex::default();
+        let provider = ObjectKey::new(Kind::PROVIDER, "models", "big");
+        assert!(index.replace(&agent("a"), [pack("one"), Referent::Object(provider.clone())].into()));
+        assert!(index.replace(&agent("b"), [pack("one")].into()));
+        assert!(!index.replace(&agent("b"), [pack("one")].into()), "nothing is new");
+        assert_eq!(index.to_pack("shop", "one"), [agent("a"), agent("b")].into());
+        assert_eq!(index.to_object(&provider), [agent("a")].into());
+        index.replace(&agent("a"), [pack("two")].into());
+        assert_eq!(index.to_pack("shop", "one"), [agent("b")].into());
+        assert_eq!(index.to_pack("shop", "two"), [agent("a")].into());
+        index.remove(&agent("a"));
+        index.remove(&agent("b"));
+        let tables = index.0.lock();
+        assert!(tables.by_agent.is_empty() && tables.by_referent.is_empty());
+    }
+}

@@ -1,0 +1,143 @@
+//! What the status branch remembers of an agent whose state is lost, for example with its cluster.
+//!
+//! An agent that is deleted and created again has no status on the branch any more, so it starts
+//! without a state.
+
+use std::slice::from_ref;
+use std::sync::Arc;
+
+use serde_json::Value;
+
+use crate::api::PromptPackRef;
+use crate::api::prompt_pack::resolve_pack;
+use crate::git::RepositoryError;
+use crate::ids::{AgentKey, CommitSha};
+use crate::object::{Kind, Object, ObjectKey};
+use crate::reconcile::source::manifest_history::{earlier_file, read_manifest};
+use crate::reconcile::source::{LoadedCommit, Source};
+use crate::reconcile::status::MAX_FILE_BYTES;
+use crate::reconcile::{Controller, PassError};
+use crate::report::AgentStatus;
+use crate::rollout::on_edit::was_in_git;
+use crate::rollout::state::recorded_state;
+use crate::rollout::{ClusterManifest, RolloutState};
+use crate::status_branch::{parse, status_path};
+
+impl Controller {
+    /// Whether an agent has no state that can be read, and its source is not loaded. Then nothing
+    /// may be recorded, because the status branch may have a state.
+    pub(super) fn awaits_source(&self, live: &Object, recorded: Option<&Object>) -> bool {
+        let owner = self.sources.owner_of(live).filter(|_| !live.is_terminating());
+        owner.is_some_and(|source| source.loaded().is_none() && source.options.status.is_some())
+            && recorded_state(live, recorded).is_none()
+    }
+
+    /// The state that the status branch has for an agent, which is now `live`. Empty if `recorded`,
+    /// its AgentRollout, has a state that can be read, or if the agent is not in git.
+    pub(crate) async fn remembered_state(
+        &self,
+        agent: &AgentKey,
+        live: Option<&Object>,
+        recorded: Option<&Object>,
+        source: Option<&Arc<Source>>,
+    ) -> Result<RolloutState, PassError> {
+        let Some(source) = source else { return Ok(RolloutState::default()) };
+        if live.is_some_and(|live| recorded_state(live, recorded).is_some()) {
+            return Ok(RolloutState::default());
+        }
+        // Each source has a mirror of its own, and only that of the writer has the branch.
+        let writer = self.sources.get(self.status_branches.writer_of(&source.options.name)).unwrap_or(source);
+        let status = match self.status_commit(writer, agent).await? {
+            Some(commit) => read_status(writer, &commit, agent).await?,
+            None => None,
+        };
+        Ok(status.and_then(|status| status.state?.without_cluster()).unwrap_or_default())
+    }
+
+    /// Forgets proven versions that a new cluster cannot run, because their PromptPack was deleted
+    /// in git, and those that were never in the manifest of the agent. People who can push to the
+    /// status branch can forge them.
+    pub(super) async fn forget_unusable_versions(
+        &self,
+        source: &Source,
+        loaded: &LoadedCommit,
+        agent: &AgentKey,
+        state: &mut RolloutState,
+    ) -> Result<(), PassError> {
+        let key = ObjectKey::agent(agent);
+        let Some(manifest) = loaded.desired.objects.get(&key).filter(|_| !state.proven.is_empty()) else {
+            return Ok(());
+        };
+        if ClusterManifest::new(manifest.object(), state).edit.is_none() {
+            return Ok(());
+        }
+        let in_git = packs_in_git(loaded, &agent.namespace);
+        let all = [&in_git[..], &self.cluster.list(&Kind::PROMPT_PACK, Some(&agent.namespace)).await?].concat();
+        state.proven.retain(|proven| !is_deleted(proven, &agent.namespace, &in_git, &all));
+        let repository = &source.repository;
+        let mut earlier: Vec<Object> = Vec::new();
+        let mut next = Some((loaded.commit.clone(), manifest.file.clone()));
+        while let Some((commit, file)) = next.take() {
+            let mut versions = repository.earlier_versions(&commit, from_ref(&file)).await?;
+            let versions = versions.remove(&file).unwrap_or_default();
+            // The newest first. One at a time, because a file can be large and have many versions.
+            for version in &versions {
+                earlier.extend(read_manifest(source, &key, &file, &version.blob).await?);
+                if state.proven.iter().all(|proven| was_in_git(proven, &earlier)) {
+                    return Ok(());
+                }
+            }
+            if let Some(parent) = versions.into_iter().next_back().and_then(|oldest| oldest.parent) {
+                let file = match earlier_file(source, &key, &parent, &commit, &file).await {
+                    Err(RepositoryError::TooLarge { .. }) => None,
+                    file => file?,
+                };
+                next = file.map(|file| (parent, file));
+            }
+        }
+        state.proven.retain(|proven| was_in_git(proven, &earlier));
+        Ok(())
+    }
+
+    /// The newest commit with the status of an agent, on the status branch that `writer` writes.
+    async fn status_commit(&self, writer: &Source, agent: &AgentKey) -> Result<Option<CommitSha>, PassError> {
+        let Some((branch, _)) = &writer.options.status else { return Ok(None) };
+        let pass = self.status_branches.begin(&writer.options.name);
+        if let Some(known) = self.status_branches.commit_with(&pass, agent) {
+            return Ok(known);
+        }
+        // Many agents of a new cluster ask at the same time, and one of them fetches.
+        let _guard = writer.begin_fetch().await;
+        if let Some(known) = self.status_branches.commit_with(&pass, agent) {
+            return Ok(known);
+        }
+        let tip = writer.repository.fetch_branch(branch).await?;
+        self.status_branches.fetched(&pass, tip.as_ref());
+        Ok(tip)
+    }
+}
+
+/// The PromptPacks of a namespace in git.
+fn packs_in_git(loaded: &LoadedCommit, namespace: &str) -> Vec<Arc<Object>> {
+    let is_pack = |key: &ObjectKey| key.kind == Kind::PROMPT_PACK && key.namespace == namespace;
+    let packs = loaded.desired.objects.iter().filter(|(key, _)| is_pack(key));
+    packs.map(|(_, manifest)| manifest.object()).collect()
+}
+
+/// Whether git has other versions of a proven PromptPack, and nobody has this one.
+fn is_deleted(proven: &Value, namespace: &str, in_git: &[Arc<Object>], all: &[Arc<Object>]) -> bool {
+    let Some(reference) = PromptPackRef::read(&proven["promptPackRef"]) else { return true };
+    let is_other_version = |pack: &Arc<Object>| pack.text("/spec/packName") == Some(&reference.name);
+    in_git.iter().any(is_other_version) && resolve_pack(all, namespace, &reference).is_err()
+}
+
+/// The status of an agent at a commit of the status branch. `None` if it is missing or invalid.
+pub(crate) async fn read_status(
+    source: &Source,
+    commit: &CommitSha,
+    agent: &AgentKey,
+) -> Result<Option<AgentStatus>, RepositoryError> {
+    let Some(file) = source.repository.blob_at(commit, &status_path(agent)).await? else { return Ok(None) };
+    let contents = source.repository.read(&[file], MAX_FILE_BYTES).await?;
+    Ok(contents.into_iter().flatten().next().and_then(|text| parse(&text).ok()))
+}

@@ -1,0 +1,307 @@
+//! Builds the daemon from the settings, and runs it together with the HTTP server.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+
+use crate::api::istio::HOSTS;
+use crate::api::names;
+use crate::clock::Clock;
+use crate::cluster::Cluster;
+use crate::cluster::api_server::{ApiServer, ApiServerOptions, ConnectError, Connection, RequestObserver, WatchedKind};
+use crate::cluster::simulated::SimulatedCluster;
+use crate::git::RepositoryError;
+use crate::git::mirror::{Mirror, MirrorSettings};
+use crate::ids::SourceName;
+use crate::manifest::{Namespaces, Schemas};
+use crate::measure::MetricSource;
+use crate::object::{Kind, ObjectKey};
+use crate::reconcile::agent::observe::{PACK_NAME, SCALING_KINDS};
+use crate::reconcile::daemon::{Daemon, StopReason};
+use crate::reconcile::leader::{Elector, HolderIdentity, Leadership};
+use crate::reconcile::source::{Source, SourceOptions};
+use crate::reconcile::{Controller, ControllerOptions};
+use crate::settings::{ClusterAccess, Settings, SourceSettings};
+use crate::telemetry::{Metrics, event};
+use crate::web::{BindError, Health, HookTarget, HookedSource, Hooks, Server, monitoring_routes, webhook_routes};
+use crate::workload::WorkloadSettings;
+
+/// Why the daemon does not start.
+#[derive(Debug, thiserror::Error)]
+pub enum ServeError {
+    /// The API server cannot be reached.
+    #[error(transparent)]
+    Connect(#[from] ConnectError),
+    /// The mirror of a source cannot be opened, or its repository cannot be pushed to.
+    #[error("cannot use source {source_name}")]
+    Mirror {
+        /// The source.
+        source_name: SourceName,
+        /// Why.
+        #[source]
+        source: RepositoryError,
+    },
+    /// The HTTP server cannot listen.
+    #[error(transparent)]
+    Bind(#[from] BindError),
+}
+
+/// The daemon with everything that runs beside it.
+pub struct DaemonProcess {
+    /// The daemon.
+    pub daemon: Arc<Daemon>,
+    /// Readiness of the process.
+    pub health: Health,
+    metrics: Metrics,
+    cluster: AnyCluster,
+    server: Option<Server>,
+    webhook_server: Option<Server>,
+    workers: usize,
+    hooks: Arc<Hooks>,
+}
+
+enum AnyCluster {
+    Simulated(Arc<SimulatedCluster>),
+    ApiServer(Arc<ApiServer>),
+}
+
+impl AnyCluster {
+    async fn connect(settings: &Settings, metrics: &Metrics, clock: &Arc<dyn Clock>) -> Result<Self, ConnectError> {
+        let ClusterAccess::Kubernetes { kubeconfig, context, namespaces } = &settings.cluster else {
+            return Ok(Self::Simulated(Arc::new(SimulatedCluster::new(Arc::clone(clock)))));
+        };
+        let connection = Connection::of(kubeconfig.as_ref(), context.as_ref());
+        let options = ApiServerOptions {
+            namespaces: namespaces.clone(),
+            observer: Some(count_requests(metrics.clone())),
+            ..ApiServerOptions::watching(watched())
+        };
+        Ok(Self::ApiServer(Arc::new(ApiServer::connect(&connection, options).await?)))
+    }
+
+    fn shared(&self) -> Arc<dyn Cluster> {
+        match self {
+            Self::Simulated(cluster) => Arc::clone(cluster) as Arc<dyn Cluster>,
+            Self::ApiServer(cluster) => Arc::clone(cluster) as Arc<dyn Cluster>,
+        }
+    }
+}
+
+impl DaemonProcess {
+    /// Connects to the cluster, opens the mirrors and binds the port. Nothing runs until
+    /// [`Self::run`].
+    ///
+    /// # Errors
+    /// If one of these fails.
+    pub async fn new(
+        settings: &Settings,
+        metric_source: Arc<dyn MetricSource>,
+        metrics: Metrics,
+        clock: Arc<dyn Clock>,
+    ) -> Result<Self, ServeError> {
+        let server = bind(settings.listen).await?;
+        let webhook_server = bind(settings.webhook_listen).await?;
+        let cluster = AnyCluster::connect(settings, &metrics, &clock).await?;
+        let schemas = Arc::new(Schemas::embedded());
+        let mut sources = Vec::new();
+        for source in &settings.sources {
+            let mirror = open_mirror(source, mirror_settings(source, settings))?;
+            let options = SourceOptions::new(source, settings);
+            sources.push(Arc::new(Source::new(options, Arc::new(mirror), Arc::clone(&schemas))));
+        }
+        let options = ControllerOptions {
+            cluster_name: settings.cluster_name.clone(),
+            namespaces: match &settings.cluster {
+                ClusterAccess::Kubernetes { namespaces, .. } => namespaces.clone(),
+                ClusterAccess::Simulated => Namespaces::Any,
+            },
+            workload: Arc::new(workload_settings(settings)),
+            freeze: settings.freeze.clone(),
+            history_limit: settings.status_branch.as_ref().and_then(|status| status.history_limit),
+        };
+        let controller =
+            Controller::new(options, cluster.shared(), metric_source, Arc::clone(&clock), sources, metrics.clone());
+        let health = Health::new();
+        let leadership = match (&cluster, &settings.lease) {
+            (AnyCluster::ApiServer(server), Some(lease)) => {
+                let namespace = lease.namespace.as_deref().unwrap_or_else(|| server.default_namespace());
+                Leadership::Elected(Box::new(Elector::new(
+                    cluster.shared(),
+                    ObjectKey::new(Kind::LEASE, namespace, &lease.name),
+                    HolderIdentity::stored_in(&settings.mirror_dir),
+                    Arc::clone(&clock),
+                    metrics.clone(),
+                    health.check("lease", "the first read of the Lease"),
+                )))
+            }
+            (AnyCluster::ApiServer(_) | AnyCluster::Simulated(_), _) => Leadership::Alone,
+        };
+        let daemon = Daemon::new(controller, cluster.shared(), Arc::clone(&clock), metrics.clone(), leadership);
+        let target = Arc::clone(&daemon) as Arc<dyn HookTarget>;
+        let hooks = Hooks::new(hooked_sources(settings), target, clock, metrics.clone());
+        event::daemon::started(&settings.cluster_name, settings.sources.len());
+        Ok(Self { daemon, health, metrics, cluster, server, webhook_server, workers: settings.workers, hooks })
+    }
+
+    /// The simulated cluster, if the settings ask for it.
+    pub fn simulated_cluster(&self) -> Option<&Arc<SimulatedCluster>> {
+        match &self.cluster {
+            AnyCluster::Simulated(cluster) => Some(cluster),
+            AnyCluster::ApiServer(_) => None,
+        }
+    }
+
+    /// Runs until `stop` completes, then waits for the running passes.
+    pub async fn run(self, stop: impl Future<Output = StopReason>) -> StopReason {
+        let Self { daemon, health, metrics, cluster, server, webhook_server, workers, hooks } = self;
+        let (tell_end, end) = watch::channel(false);
+        let mut beside = JoinSet::new();
+        let lists = health.check("cluster", "the first lists of all kinds");
+        for source in daemon.controller().sources() {
+            let check = health.check(format!("source {}", source.options.name), "the first fetch");
+            let (mut summary, mut end) = (source.summary(), end.clone());
+            beside.spawn(async move {
+                loop {
+                    if let Some(summary) = summary.borrow_and_update().clone() {
+                        check.ready(summary);
+                    }
+                    tokio::select! {
+                        Ok(()) = summary.changed() => {}
+                        _ = end.changed() => break,
+                    }
+                }
+            });
+        }
+        let (mut monitoring, webhooks) = (monitoring_routes(metrics, health.clone()), webhook_routes(hooks));
+        if webhook_server.is_none() {
+            monitoring = monitoring.merge(webhooks.clone());
+        }
+        for (server, routes) in [(server, monitoring), (webhook_server, webhooks)] {
+            let Some(server) = server else { continue };
+            let mut end = end.clone();
+            beside.spawn(server.serve(routes, async move {
+                // Fails if the sender is dropped, which is the end too.
+                let _ = end.wait_for(|is_over| *is_over).await;
+            }));
+        }
+        let reason = match cluster {
+            AnyCluster::Simulated(simulated) => {
+                lists.ready("simulated cluster");
+                beside.spawn(simulated.run_in_real_time());
+                daemon.run(workers, stop).await
+            }
+            AnyCluster::ApiServer(server) => {
+                // Before the first lists are complete, existing objects would seem to be deleted.
+                let mut stop = std::pin::pin!(stop);
+                let stopped = tokio::select! {
+                    () = server.ready() => None,
+                    reason = stop.as_mut() => Some(reason),
+                };
+                match stopped {
+                    Some(reason) => reason,
+                    None => {
+                        lists.ready("all kinds are listed");
+                        daemon.run(workers, stop).await
+                    }
+                }
+            }
+        };
+        health.stop();
+        let _ = tell_end.send(true);
+        let drain = async { while beside.join_next().await.is_some() {} };
+        // The simulated cluster never ends by itself, and HTTP clients may keep connections open.
+        let _ = tokio::time::timeout(Duration::from_secs(1), drain).await;
+        reason
+    }
+}
+
+/// Checks what can prevent a start with the settings `new`, while a daemon runs with other ones.
+///
+/// # Errors
+/// As [`DaemonProcess::new`].
+pub async fn check_start(new: &Settings, running: &Settings) -> Result<(), ServeError> {
+    let addresses = |settings: &Settings| [settings.listen, settings.webhook_listen].into_iter().flatten();
+    for address in addresses(new) {
+        if !addresses(running).any(|open| open.port() == address.port()) {
+            Server::bind(address).await?;
+        }
+    }
+    if let ClusterAccess::Kubernetes { kubeconfig, context, .. } = &new.cluster {
+        Connection::of(kubeconfig.as_ref(), context.as_ref()).check().await?;
+    }
+    let open: Vec<_> = running.sources.iter().map(|source| mirror_settings(source, running).directory).collect();
+    for source in &new.sources {
+        let mirror = mirror_settings(source, new);
+        if !open.contains(&mirror.directory) {
+            open_mirror(source, mirror)?;
+        }
+    }
+    Ok(())
+}
+
+fn mirror_settings(source: &SourceSettings, settings: &Settings) -> MirrorSettings {
+    source.mirror(&settings.mirror_dir, settings.cluster_name.as_str(), settings.git_limits)
+}
+
+fn open_mirror(source: &SourceSettings, settings: MirrorSettings) -> Result<Mirror, ServeError> {
+    let failure = |error| ServeError::Mirror { source_name: source.name.clone(), source: error };
+    let mirror = Mirror::open(settings).map_err(failure)?;
+    mirror.check_push().map_err(failure)?;
+    Ok(mirror)
+}
+
+async fn bind(address: Option<SocketAddr>) -> Result<Option<Server>, BindError> {
+    match address {
+        Some(address) => Server::bind(address).await.map(Some),
+        None => Ok(None),
+    }
+}
+
+/// The settings for the workloads of agents. Each source adds its ServiceAccounts.
+pub(crate) fn workload_settings(settings: &Settings) -> WorkloadSettings {
+    WorkloadSettings {
+        facade_image: settings.images.facade.clone(),
+        framework_images: settings.images.frameworks.clone(),
+        mesh: settings.mesh,
+        ..WorkloadSettings::default()
+    }
+}
+
+/// The kinds that are watched. Of workload kinds and Secrets, only objects with our labels are.
+fn watched() -> Vec<WatchedKind> {
+    let all = [Kind::AGENT_RUNTIME, Kind::AGENT_ROLLOUT, Kind::CONFIG_MAP];
+    // Without the right to read them, only the agents that refer to them fail.
+    let referred =
+        [Kind::ROLLOUT_ANALYSIS, Kind::PROVIDER, Kind::TOOL_REGISTRY].map(|kind| WatchedKind::all(kind).optional());
+    let labelled = [Kind::DEPLOYMENT, Kind::SERVICE, Kind::SERVICE_ACCOUNT, Kind::ROLE, Kind::ROLE_BINDING];
+    let ours = |kind| WatchedKind::labelled(kind, names::MANAGED_BY_LABEL);
+    let credentials = WatchedKind::labelled(Kind::SECRET, names::CREDENTIALS_LABEL).optional();
+    let packs = WatchedKind::all(Kind::PROMPT_PACK).indexed_by(PACK_NAME);
+    let istio = [WatchedKind::all(Kind::VIRTUAL_SERVICE).indexed_by(HOSTS), WatchedKind::all(Kind::DESTINATION_RULE)]
+        .map(WatchedKind::optional);
+    let scaling = SCALING_KINDS.map(|kind| WatchedKind::all(kind).optional());
+    let workspaces = WatchedKind::all(Kind::WORKSPACE).cluster_scoped().optional();
+    all.into_iter()
+        .map(WatchedKind::all)
+        .chain(referred)
+        .chain(istio)
+        .chain(scaling)
+        .chain(labelled.into_iter().map(ours))
+        .chain([packs, credentials, workspaces])
+        .collect()
+}
+
+fn count_requests(metrics: Metrics) -> RequestObserver {
+    Arc::new(move |request| metrics.sync.cluster_request(request.verb, request.kind, request.result))
+}
+
+fn hooked_sources(settings: &Settings) -> Vec<HookedSource> {
+    let hooked = |source: &SourceSettings| {
+        let secret = source.webhook.clone()?;
+        Some(HookedSource { name: source.name.clone(), followed: source.revision.clone(), secret })
+    };
+    settings.sources.iter().filter_map(hooked).collect()
+}

@@ -1,0 +1,170 @@
+//! The tasks to run after an event: an object changed, a pass failed, or Serin has started.
+//!
+//! An unnecessary task costs one pass. A missing one can stop a rollout.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use crate::api::istio::HOSTS;
+use crate::api::names::service_of_host;
+use crate::apply::is_of_source;
+use crate::ids::AgentKey;
+use crate::object::{Kind, ObjectKey};
+use crate::reconcile::agent::observe::PACK_NAME;
+use crate::reconcile::source::Source;
+use crate::reconcile::{Controller, PassError, Task, sync};
+use crate::workload::{AgentSide, keys};
+
+impl Controller {
+    /// The tasks after a change of a live object.
+    ///
+    /// # Errors
+    /// If the object cannot be read.
+    pub async fn tasks_after_change(&self, changed: &ObjectKey) -> Result<Vec<Task>, PassError> {
+        let mut agents = match &changed.kind {
+            kind if *kind == Kind::PROMPT_PACK => self.agents_with_pack(changed).await?,
+            kind if *kind == Kind::WORKSPACE => self.agents_in_workspace(changed).await?,
+            _ => self.reference_index.to_object(changed),
+        };
+        if changed.kind == Kind::VIRTUAL_SERVICE {
+            let live = self.get(changed).await?;
+            let hosts = live.iter().flat_map(|live| live.texts(HOSTS));
+            agents.extend(
+                hosts
+                    .filter_map(|host| service_of_host(&changed.namespace, host))
+                    .filter(|it| self.agent_cache.has(it)),
+            );
+        }
+        let shared = [
+            Kind::PROMPT_PACK,
+            Kind::PROVIDER,
+            Kind::TOOL_REGISTRY,
+            Kind::ROLLOUT_ANALYSIS,
+            Kind::SECRET,
+            Kind::WORKSPACE,
+        ];
+        if !shared.contains(&changed.kind) {
+            agents.extend(owners_by_name(changed));
+        }
+        let mut tasks: Vec<Task> = agents.into_iter().map(Task::Agent).collect();
+        let is_in =
+            |source: &Arc<Source>| source.loaded().is_some_and(|loaded| loaded.desired.objects.contains_key(changed));
+        if changed.kind != Kind::AGENT_RUNTIME && self.sources.iter().any(is_in) {
+            tasks.push(Task::Object(changed.clone()));
+        }
+        tasks.extend(self.prune_again(changed).await?);
+        Ok(tasks)
+    }
+
+    /// The sync that deletes an object again that was deleted in git. A person or an earlier pass
+    /// may have created it again, and the sync of a new commit looks only at changed manifests.
+    async fn prune_again(&self, changed: &ObjectKey) -> Result<Option<Task>, PassError> {
+        if !sync::SYNCED_KINDS.contains(&changed.kind) || !self.sources.iter().any(|source| source.prunes(changed)) {
+            return Ok(None);
+        }
+        let live = self.get(changed).await?;
+        let Some(live) = live.filter(|live| !live.is_terminating()) else { return Ok(None) };
+        let is_owner =
+            |source: &&Arc<Source>| source.prunes(changed) && is_of_source(&live, changed, &source.options.name);
+        Ok(self.sources.iter().find(is_owner).map(|source| {
+            source.sync_state.compare_all_next();
+            Task::Sync(source.options.name.clone())
+        }))
+    }
+
+    /// All tasks, for the start and for the regular resync.
+    ///
+    /// # Errors
+    /// If the agents cannot be listed.
+    pub async fn all_tasks(&self) -> Result<Vec<Task>, PassError> {
+        let mut tasks: Vec<Task> = self.sources.iter().map(|source| Task::Fetch(source.options.name.clone())).collect();
+        let live = self.keys(&Kind::AGENT_RUNTIME).await?;
+        let live = live.iter().map(|agent| AgentKey::new(&agent.namespace, &agent.name));
+        // The event that an agent was deleted may have been lost.
+        let agents: BTreeSet<AgentKey> = live.chain(self.agent_cache.keys()).collect();
+        tasks.extend(agents.into_iter().map(Task::Agent));
+        for source in self.sources.iter() {
+            let name = &source.options.name;
+            if source.outbox.has_decisions() {
+                tasks.push(Task::Publish(name.clone()));
+            }
+            if source.loaded().is_some() {
+                source.sync_state.compare_all_next();
+                tasks.push(Task::Sync(name.clone()));
+            }
+        }
+        // Somebody may have changed or deleted a status branch.
+        tasks.extend(self.status_branches.writers().into_iter().map(Task::Status));
+        Ok(tasks)
+    }
+
+    /// The tasks after a failed pass. Agents with decisions show the error in their status, and
+    /// the status branch shows a failure that lasts.
+    pub fn tasks_after_failure(&self, failed: &Task) -> Vec<Task> {
+        let mut tasks = self.tasks_that_go_on(failed);
+        if self.failures.of(failed).is_some() && !matches!(failed, Task::Fetch(_) | Task::Status(_)) {
+            let sources = self.sources.iter().filter(|source| self.is_task_of(source, failed));
+            let writes = sources.filter_map(|source| self.status_branches.next_write(source, self.clock.now()));
+            tasks.extend(writes.map(|(writer, _)| Task::Status(writer)));
+        }
+        tasks
+    }
+
+    fn tasks_that_go_on(&self, failed: &Task) -> Vec<Task> {
+        match failed {
+            Task::Fetch(name) | Task::Publish(name) => {
+                let Some(source) = self.sources.get(name) else { return Vec::new() };
+                let sync = source.awaits_sync().then(|| Task::Sync(name.clone()));
+                sync.into_iter()
+                    .chain(self.agents_with_load_error(source))
+                    .chain(self.sources.affected_by(name).map(Task::Sync))
+                    .chain(source.outbox.agents().into_iter().map(Task::Agent))
+                    .collect()
+            }
+            // The agents do not wait for a first sync that fails.
+            Task::Sync(name) => {
+                let source = self.sources.get(name).filter(|source| !source.has_synced());
+                let loaded = source.and_then(|source| source.loaded());
+                loaded.iter().flat_map(|loaded| sync::agents_of(loaded)).collect()
+            }
+            Task::Object(_) | Task::Agent(_) | Task::Status(_) => Vec::new(),
+        }
+    }
+
+    /// All agents, if the error of the last load has changed. Their status shows it.
+    pub(crate) fn agents_with_load_error(&self, source: &Source) -> Vec<Task> {
+        let agents = if source.remote.has_new_load_error() { self.agent_cache.keys() } else { Vec::new() };
+        agents.into_iter().map(Task::Agent).collect()
+    }
+
+    /// The agents in the namespace of a Workspace. None after its deletion: the regular resync
+    /// finds them.
+    async fn agents_in_workspace(&self, changed: &ObjectKey) -> Result<BTreeSet<AgentKey>, PassError> {
+        let workspace = self.get(changed).await?;
+        let Some(namespace) = workspace.as_ref().and_then(|workspace| workspace.text("/spec/namespace/name")) else {
+            return Ok(BTreeSet::new());
+        };
+        let agents = self.keys(&Kind::AGENT_RUNTIME).await?.into_iter().filter(|agent| agent.namespace == namespace);
+        Ok(agents.map(|agent| AgentKey::new(&agent.namespace, &agent.name)).collect())
+    }
+
+    /// The agents that refer to a PromptPack by its `packName`, or have used this version.
+    pub(crate) async fn agents_with_pack(&self, changed: &ObjectKey) -> Result<BTreeSet<AgentKey>, PassError> {
+        let pack = self.get(changed).await?;
+        let mut agents = self.reference_index.to_object(changed);
+        if let Some(name) = pack.as_ref().and_then(|pack| pack.text(PACK_NAME)) {
+            agents.extend(self.reference_index.to_pack(&changed.namespace, name));
+        }
+        Ok(agents)
+    }
+}
+
+/// The agents that may own `changed`, by its name: the object may be deleted. Each object of an
+/// agent has the agent's name and a known suffix.
+fn owners_by_name(changed: &ObjectKey) -> Vec<AgentKey> {
+    // The objects of an agent without a name have only the suffixes as names.
+    let nameless = AgentKey::new(&changed.namespace, "");
+    let objects = [AgentSide::Stable, AgentSide::Candidate].into_iter().flat_map(|side| keys(&nameless, side));
+    let agents = objects.filter_map(|object| changed.name.strip_suffix(&object.name));
+    agents.map(|name| AgentKey::new(&changed.namespace, name)).collect()
+}

@@ -1,0 +1,336 @@
+//! Pushes the decisions of a source to its config branch: one commit for each decision, and one
+//! push for as many as the git server accepts.
+
+pub(super) mod outbox;
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::slice::from_ref;
+use std::sync::Arc;
+
+use jiff::{SignedDuration, Timestamp};
+
+use crate::decision::{Decision, Outcome, Planned, annotate, commit_message, plan};
+use crate::git::{NewCommit, Publication, PublishOutcome, RepositoryError};
+use crate::ids::{AgentKey, BranchName, CommitSha, TreePath};
+use crate::object::{Kind, ObjectKey};
+use crate::reconcile::decisions::outbox::QueueState;
+use crate::reconcile::leader::Leading;
+use crate::reconcile::source::manifest_history::was_candidate;
+use crate::reconcile::source::{FetchGuard, LoadedCommit, Source, SourceOptions};
+use crate::reconcile::{Controller, NextTasks, PassError, Task};
+use crate::rollout::WATCH_RETRY;
+use crate::rollout::freeze::active_freeze;
+use crate::telemetry::event;
+
+/// How often one pass fetches again after somebody else has pushed first. The engine then decides
+/// again for the new commit.
+const MAX_CONFLICTS: usize = 8;
+
+/// How long until the next pass after [`MAX_CONFLICTS`].
+const CONFLICT_RETRY: SignedDuration = SignedDuration::from_secs(1);
+
+/// After how many refused pushes a pass stops. A rule of the git server can concern a single file,
+/// so the pass has to try several times to find the refused decision.
+const MAX_REFUSALS: usize = 8;
+
+/// How long until a refused push is tried again. Usually a person has to change a rule first.
+const REFUSED_PUSH_RETRY: SignedDuration = SignedDuration::from_secs(60);
+
+/// One pass over the decisions of a source.
+struct PublishPass<'a> {
+    controller: &'a Controller,
+    leading: &'a Leading,
+    source: &'a Source,
+    branch: &'a BranchName,
+    next: NextTasks,
+}
+
+/// The result of a push.
+enum Pushed {
+    Done,
+    /// Somebody else has pushed first.
+    Conflict,
+    /// The git server refuses the push, for this reason.
+    Refused(String),
+}
+
+impl Controller {
+    /// Pushes all decisions of a source.
+    pub(super) async fn publish_decisions(&self, leading: &Leading, source: &Source) -> Result<NextTasks, PassError> {
+        let Some(branch) = &source.options.branch else { return Ok(NextTasks::default()) };
+        let mut pass = PublishPass { controller: self, leading, source, branch, next: NextTasks::default() };
+        match pass.run().await {
+            // The status of the agents shows the error. What follows from a new commit does not
+            // wait for the next push.
+            Err(_) if !pass.next.now.is_empty() => {
+                pass.wake_agents();
+                pass.retry_in(CONFLICT_RETRY);
+            }
+            outcome => outcome?,
+        }
+        Ok(pass.next)
+    }
+}
+
+impl PublishPass<'_> {
+    /// Pushes all decisions together. If the git server refuses that, pushes them one by one until
+    /// the refused one is found, and then the others together again.
+    async fn run(&mut self) -> Result<(), PassError> {
+        let outbox = &self.source.outbox;
+        let (mut conflicts, mut refusals, mut one_by_one) = (0, 0, false);
+        let mut tried: BTreeSet<AgentKey> = BTreeSet::new();
+        while conflicts < MAX_CONFLICTS {
+            if !outbox.has_decisions() {
+                return Ok(());
+            }
+            let guard = self.source.begin_fetch().await;
+            let loaded = self.fetch(&guard).await?;
+            self.leading.check()?;
+            outbox.retain(|agent| loaded.contains(&ObjectKey::agent(agent)));
+            let batch = if refusals < MAX_REFUSALS {
+                next_batch(outbox.pending(&loaded.commit), one_by_one, &tried)
+            } else {
+                Vec::new()
+            };
+            if batch.is_empty() {
+                self.wake_agents();
+                if refusals > 0 {
+                    self.retry_in(REFUSED_PUSH_RETRY);
+                }
+                return Ok(());
+            }
+            let agents: Vec<AgentKey> = batch.iter().map(|decision| decision.agent.clone()).collect();
+            let (commits, decisions) = self.make_commits(&loaded, batch).await?;
+            let [first, others @ ..] = &decisions[..] else {
+                tried.extend(agents);
+                self.wake_agents();
+                continue;
+            };
+            match self.push(&guard, &loaded, commits, &decisions).await? {
+                Pushed::Done => tried.extend(decisions.iter().map(|decision| decision.agent.clone())),
+                Pushed::Conflict => conflicts += 1,
+                Pushed::Refused(why) if others.is_empty() => {
+                    outbox.refuse(first, why, self.controller.clock.now());
+                    tried.insert(first.agent.clone());
+                    (refusals, one_by_one) = (refusals + 1, false);
+                }
+                Pushed::Refused(_) => (refusals, one_by_one) = (refusals + 1, true),
+            }
+        }
+        self.retry_in(CONFLICT_RETRY);
+        Ok(())
+    }
+
+    /// Loads the tip of the branch: decisions are made for what it says now.
+    async fn fetch(&mut self, guard: &FetchGuard<'_>) -> Result<Arc<LoadedCommit>, PassError> {
+        let (controller, source) = (self.controller, self.source);
+        let fetched = source.fetch(controller.clock.now()).await;
+        let tip = fetched.inspect_err(|error| source.outbox.fetch_failed(&error.to_string()))?;
+        let is_new = source.loaded().is_none_or(|loaded| loaded.commit != tip);
+        let loaded = controller.load(source, guard, &tip).await;
+        let loaded = loaded.inspect_err(|error| source.outbox.fetch_failed(&error.to_string()))?;
+        if is_new || source.awaits_sync() || source.remote.load_error().is_some() {
+            self.next.now.extend(controller.after_load(source, &loaded));
+        }
+        Ok(loaded)
+    }
+
+    /// Makes a commit for each decision, on top of `loaded`. Returns the commits and their
+    /// decisions. The others are marked in the outbox with the reason.
+    async fn make_commits(
+        &mut self,
+        loaded: &LoadedCommit,
+        batch: Vec<Decision>,
+    ) -> Result<(Vec<NewCommit>, Vec<Decision>), PassError> {
+        let (controller, source) = (self.controller, self.source);
+        let outbox = &source.outbox;
+        let mut files: BTreeMap<TreePath, Vec<u8>> = BTreeMap::new();
+        let (mut commits, mut decisions) = (Vec::new(), Vec::new());
+        // From here on, the engine cannot retract these decisions.
+        let mut taken = VecDeque::from(outbox.begin_push(batch));
+        while let Some(decision) = taken.pop_front() {
+            let void = |why| QueueState::Void { at: loaded.commit.clone(), why };
+            let Some(file) = file_of(loaded, &decision) else {
+                let why = format!("the manifest of {} was deleted or is invalid", decision.agent);
+                outbox.set_state(&[decision], &void(why));
+                continue;
+            };
+            let planned = match self.plan(loaded, &decision, &file, &mut files).await {
+                Ok(planned) => planned,
+                Err(error) => {
+                    decisions.push(decision);
+                    decisions.extend(taken);
+                    outbox.set_state(&decisions, &QueueState::Pending(error.to_string()));
+                    return Err(error.into());
+                }
+            };
+            match planned {
+                Planned::Edit { path, contents } => {
+                    if let Some(why) = self.why_held(&decision) {
+                        outbox.set_state(&[decision], &QueueState::Pending(why));
+                        self.retry_in(WATCH_RETRY);
+                        continue;
+                    }
+                    let contents = self.annotated(&decision, &path, contents);
+                    files.insert(path.clone(), contents.clone());
+                    commits.push(NewCommit {
+                        message: commit_message(&decision, &controller.options.cluster_name),
+                        author: source.options.author.clone(),
+                        at: controller.clock.now(),
+                        edits: BTreeMap::from([(path, Some(contents))]),
+                    });
+                    decisions.push(decision);
+                }
+                Planned::Unchanged => outbox.remove(&decision),
+                Planned::Void { why } => {
+                    event::decision::dropped(&decision, &why);
+                    outbox.set_state(from_ref(&decision), &void(why));
+                }
+                Planned::Blocked(blocked) => {
+                    let why = blocked.to_string();
+                    event::decision::blocked(&decision, &why);
+                    outbox.set_state(from_ref(&decision), &QueueState::Blocked { at: loaded.commit.clone(), why });
+                }
+            }
+        }
+        Ok((commits, decisions))
+    }
+
+    /// The manifest with an annotation about the decision, if the settings ask for it.
+    fn annotated(&self, decision: &Decision, path: &TreePath, contents: Vec<u8>) -> Vec<u8> {
+        let SourceOptions { annotates_outcomes, rules, .. } = &self.source.options;
+        if !annotates_outcomes {
+            return contents;
+        }
+        let annotated = annotate(decision, self.controller.clock.now(), path, &contents, &rules.default_namespace);
+        annotated.unwrap_or_else(|blocked| {
+            event::decision::not_annotated(decision, &blocked.to_string());
+            contents
+        })
+    }
+
+    /// Why a promotion has to wait, although it was decided: since then, the watch may have failed,
+    /// or a freeze may have begun.
+    fn why_held(&self, decision: &Decision) -> Option<String> {
+        let controller = self.controller;
+        if decision.outcome != Outcome::Promoted {
+            return None;
+        }
+        if !controller.cluster.is_current(&Kind::DEPLOYMENT, &decision.agent.namespace) {
+            return Some("the Deployment watch is failing".to_owned());
+        }
+        let freeze = active_freeze(&controller.freezes(Some(self.source)), controller.clock.now());
+        freeze.map(|freeze| freeze.to_string())
+    }
+
+    async fn push(
+        &mut self,
+        guard: &FetchGuard<'_>,
+        loaded: &LoadedCommit,
+        commits: Vec<NewCommit>,
+        decisions: &[Decision],
+    ) -> Result<Pushed, PassError> {
+        let (controller, source, branch) = (self.controller, self.source, self.branch);
+        let (name, metrics) = (&source.options.name, &controller.metrics);
+        let publication = Publication { branch: branch.clone(), expected_tip: Some(loaded.commit.clone()), commits };
+        self.leading.check()?;
+        let outcome = source.repository.publish(&publication).await.inspect_err(|error| {
+            event::decision::push_failed(metrics, name, error);
+            let why = error.to_string();
+            let state = match error {
+                RepositoryError::Commit { .. } => QueueState::Pending(why),
+                // The push may have succeeded. The next fetch shows it.
+                _ => QueueState::Pushing(why),
+            };
+            source.outbox.set_state(decisions, &state);
+        });
+        match outcome? {
+            PublishOutcome::Published(shas) => {
+                let Some(tip) = shas.last() else { return Ok(Pushed::Done) };
+                source.remote.note_push(tip, controller.clock.now());
+                source.own_commits.add(&loaded.commit, &shas, decisions.iter().map(|it| it.agent.clone()).collect());
+                for (decision, commit) in decisions.iter().zip(&shas) {
+                    self.log_published(decision, commit);
+                }
+                // Loaded before the decisions leave the outbox: in between, the engine would see a
+                // decision that is neither in git nor on its way.
+                controller.load(source, guard, tip).await?;
+                source.outbox.pushed(&loaded.commit, tip);
+                decisions.iter().for_each(|decision| source.outbox.remove(decision));
+                self.next.now.extend(decisions.iter().map(|decision| Task::Agent(decision.agent.clone())));
+                self.wake_agents();
+                self.next.now.push(Task::Sync(name.clone()));
+                Ok(Pushed::Done)
+            }
+            PublishOutcome::RemoteMoved { .. } => {
+                event::decision::branch_moved(metrics, name, branch, &loaded.commit);
+                source.outbox.set_state(decisions, &QueueState::Pending("somebody else pushed first".to_owned()));
+                Ok(Pushed::Conflict)
+            }
+            PublishOutcome::Refused { why } => {
+                event::decision::push_rejected(metrics, name, branch, &why);
+                let why = format!("{} rejected the push to {branch}: {why}", source.repository.address());
+                source.outbox.set_state(decisions, &QueueState::Pending(why.clone()));
+                Ok(Pushed::Refused(why))
+            }
+        }
+    }
+
+    /// Edits the manifest for a decision. `files` has the contents of those that this pass has
+    /// read or edited.
+    async fn plan(
+        &self,
+        loaded: &LoadedCommit,
+        decision: &Decision,
+        file: &TreePath,
+        files: &mut BTreeMap<TreePath, Vec<u8>>,
+    ) -> Result<Planned, RepositoryError> {
+        let source = self.source;
+        if !files.contains_key(file) {
+            let blob = loaded.snapshot.files.get(file);
+            let contents = source.repository.read(blob.map(from_ref).unwrap_or_default(), u64::MAX).await?;
+            files.insert(file.clone(), contents.into_iter().flatten().next().unwrap_or_default().to_vec());
+        }
+        let planned = plan(decision, file, &files[file], &source.options.rules.default_namespace);
+        if matches!((&planned, &decision.outcome), (Planned::Edit { .. }, Outcome::Triggered(_)))
+            && was_candidate(source, &decision.agent, &loaded.commit, &decision.candidate).await?
+        {
+            return Ok(Planned::Void { why: "a person has removed this version from the manifest".to_owned() });
+        }
+        Ok(planned)
+    }
+
+    fn log_published(&self, decision: &Decision, commit: &CommitSha) {
+        event::decision::pushed(&self.controller.metrics, &self.source.options.name, decision, commit);
+        self.controller.agent_cache.add_commit(decision, commit, self.controller.clock.now());
+    }
+
+    /// Queues the agents whose decisions are not in git yet, so that their status says why.
+    fn wake_agents(&mut self) {
+        self.next.now.extend(self.source.outbox.agents().into_iter().map(Task::Agent));
+    }
+
+    fn retry_in(&mut self, wait: SignedDuration) {
+        self.next.later.push(self.controller.later(Task::Publish(self.source.options.name.clone()), wait));
+    }
+}
+
+/// The decisions for the next push: all that were never refused alone. If there are none, or with
+/// `one_by_one`, a single decision. `pending` has the time of the last refusal. `tried` are the
+/// agents that this pass is done with.
+fn next_batch(
+    mut pending: Vec<(Decision, Option<Timestamp>)>,
+    one_by_one: bool,
+    tried: &BTreeSet<AgentKey>,
+) -> Vec<Decision> {
+    pending.retain(|(decision, _)| !tried.contains(&decision.agent));
+    // Never refused ones first, then the one whose refusal is the oldest.
+    pending.sort_by_key(|(_, refused_at)| *refused_at);
+    let together = pending.iter().take_while(|(_, refused_at)| refused_at.is_none()).count();
+    pending.truncate(if one_by_one { 1 } else { together.max(1) });
+    pending.into_iter().map(|(decision, _)| decision).collect()
+}
+
+fn file_of(loaded: &LoadedCommit, decision: &Decision) -> Option<TreePath> {
+    loaded.desired.objects.get(&ObjectKey::agent(&decision.agent)).map(|located| located.file.clone())
+}

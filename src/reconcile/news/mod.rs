@@ -1,0 +1,3 @@
+//! Passes on what has happened to agents.
+
+pub(super) mod log;

@@ -1,0 +1,89 @@
+//! Fetches a source, and loads the manifests of a new commit.
+
+use std::sync::Arc;
+
+use jiff::{SignedDuration, Timestamp};
+
+use crate::api::duration::after;
+use crate::ids::CommitSha;
+use crate::reconcile::source::{FetchGuard, LoadedCommit, Source};
+use crate::reconcile::sync::agents_of;
+use crate::reconcile::{Controller, NextTasks, PassError, Task};
+use crate::settings::POLL_JITTER_PERCENT;
+use crate::telemetry::event;
+
+impl Controller {
+    /// Fetches the branch of a source, and loads a new commit.
+    pub(crate) async fn fetch(&self, source: &Source) -> Result<NextTasks, PassError> {
+        let name = &source.options.name;
+        let guard = source.begin_fetch().await;
+        let before = source.loaded().map(|loaded| loaded.commit.clone());
+        let started = self.clock.now();
+        let fetched = source.fetch(started).await;
+        let now = self.clock.now();
+        let took = now.duration_since(started).unsigned_abs();
+        let commit = match fetched {
+            Ok(commit) => commit,
+            Err(error) => {
+                source.remote.fetch_failed(&error);
+                event::source::fetch_failed(&self.metrics, name, &error, took);
+                source.outbox.fetch_failed(&error.to_string());
+                return Err(error.into());
+            }
+        };
+        let (fetched_before, failure) = source.remote.fetch_succeeded(&commit);
+        failure.iter().for_each(|failure| event::source::fetch_recovered(name, failure.since));
+        event::source::fetched(&self.metrics, name, &commit, fetched_before.as_ref(), took, now);
+        let later = vec![(Task::Fetch(name.clone()), with_jitter(now, source.options.poll_interval))];
+        let is_applied = !source.awaits_sync() && source.remote.load_error().is_none();
+        if before.as_ref() == Some(&commit) && is_applied {
+            return Ok(NextTasks { now: Vec::new(), later });
+        }
+        let loaded = self.load(source, &guard, &commit).await?;
+        Ok(NextTasks { now: self.after_load(source, &loaded), later })
+    }
+
+    /// Loads a commit, and logs the new diagnostics of its manifests.
+    pub(crate) async fn load(
+        &self,
+        source: &Source,
+        guard: &FetchGuard<'_>,
+        commit: &CommitSha,
+    ) -> Result<Arc<LoadedCommit>, PassError> {
+        let before = source.loaded();
+        if let Some(loaded) = before.as_ref().filter(|loaded| loaded.commit == *commit) {
+            return Ok(Arc::clone(loaded));
+        }
+        let loaded = source.load_fetched(guard, commit).await?;
+        let before = before.as_ref().map(|before| &before.desired);
+        event::source::manifests_loaded(&self.metrics, &source.options.name, &loaded.commit, &loaded.desired, before);
+        Ok(loaded)
+    }
+
+    /// The tasks that follow from a new commit.
+    pub(crate) fn after_load(&self, source: &Source, loaded: &LoadedCommit) -> Vec<Task> {
+        let name = &source.options.name;
+        let mut tasks = vec![Task::Sync(name.clone())];
+        source.remote.load_succeeded();
+        tasks.extend(self.agents_with_load_error(source));
+        if source.has_new_freeze(loaded) {
+            tasks.extend(agents_of(loaded));
+        }
+        tasks.extend(self.sources.affected_by(name).map(Task::Sync));
+        tasks.extend(self.sources.siblings_behind(source, &loaded.commit).map(Task::Fetch));
+        tasks.extend(self.agent_cache.waiting_for(name, loaded).into_iter().map(Task::Agent));
+        if !self.never_applied(name).is_empty() || self.status_branches.has_missing(name) {
+            tasks.push(Task::Status(name.clone()));
+        }
+        tasks
+    }
+}
+
+/// The time after `interval`, up to [`POLL_JITTER_PERCENT`] earlier or later, so that many daemons
+/// do not fetch at the same time. The current time serves as the random number.
+fn with_jitter(now: Timestamp, interval: SignedDuration) -> Timestamp {
+    let spread = interval.as_millis() * i128::from(2 * POLL_JITTER_PERCENT) / 100;
+    let spread = i64::try_from(spread).unwrap_or(i64::MAX).max(1);
+    let offset = now.as_microsecond() % spread - spread / 2;
+    after(now, interval + SignedDuration::from_millis(offset))
+}

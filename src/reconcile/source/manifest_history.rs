@@ -1,0 +1,241 @@
+//! Reads earlier versions of an agent's manifest. Several commits can arrive in one fetch, and the
+//! engine sees only the last one.
+
+use std::slice::from_ref;
+use std::sync::Arc;
+
+use serde_json::Value;
+
+use crate::api::candidate::spec_has;
+use crate::decision::edit::find_object;
+use crate::decision::equals_without_defaults;
+use crate::encoding::decode;
+use crate::git::{LastChange, RepositoryError};
+use crate::ids::{AgentKey, BlobId, CommitSha, TreePath};
+use crate::manifest::{MANIFEST_EXTENSIONS, documents};
+use crate::object::{Object, ObjectKey};
+use crate::reconcile::source::{LoadedCommit, Source};
+use crate::rollout::{CandidateRemoval, ClusterManifest, RolloutState};
+
+/// How many changes of a file are searched for the removal of a candidate.
+const MAX_CHANGES: usize = if cfg!(test) { 50 } else { 1_000 };
+
+/// How many of the last changes of a file are searched for a candidate that a trigger would set.
+/// The state remembers all that the engine has seen.
+const RECENT_CHANGES: usize = 20;
+
+const CANDIDATE: &str = "/spec/rollout/candidate";
+
+/// Whether a candidate was removed and added again.
+pub(crate) enum Removal {
+    Found(CandidateRemoval),
+    None,
+    /// The history cannot be searched to the end, for this reason.
+    Unknown(String),
+}
+
+/// The last commit between `since` and `loaded` in which the agent had no candidate. There is none
+/// if it has none in `loaded`. If the loaded manifest has no `spec.rollout.candidate`, an edit that
+/// is rolled out counts as a candidate.
+pub(crate) async fn removal_since(
+    source: &Source,
+    agent: &AgentKey,
+    since: &CommitSha,
+    loaded: &LoadedCommit,
+    state: &RolloutState,
+) -> Result<Removal, RepositoryError> {
+    let Some(current) = loaded.manifest(agent).filter(|_| *since != loaded.commit) else { return Ok(Removal::None) };
+    let candidate = current.at(CANDIDATE);
+    let has_candidate = |manifest: &Arc<Object>| match candidate {
+        Some(_) => manifest.at(CANDIDATE).is_some(),
+        None => ClusterManifest::new(Arc::clone(manifest), state).object.at(CANDIDATE).is_some(),
+    };
+    let is_promoted = |manifest: &Object| {
+        manifest.at("/spec").zip(candidate).is_some_and(|(spec, candidate)| spec_has(spec, candidate, &agent.namespace))
+    };
+    if !has_candidate(&current) {
+        return Ok(Removal::None);
+    }
+    let mut history = ManifestHistory::new(source, agent, &loaded.commit);
+    (history.since, history.left) = (Some(since), MAX_CHANGES);
+    while let Some(ManifestVersion { commit, manifest }) = history.next().await? {
+        // A deleted or invalid manifest says nothing about the candidate.
+        if let Some(manifest) = manifest.map(Arc::new).filter(|manifest| !has_candidate(manifest)) {
+            let is_reverted_promotion = is_promoted(&manifest) && !is_promoted(&current);
+            return Ok(Removal::Found(CandidateRemoval { commit, is_reverted_promotion }));
+        }
+    }
+    Ok(history.gap.map_or(Removal::None, Removal::Unknown))
+}
+
+/// Whether the manifest of an agent has had a candidate before. The engine may not have seen it, if
+/// a person has replaced it at once.
+pub(crate) async fn was_candidate(
+    source: &Source,
+    agent: &AgentKey,
+    tip: &CommitSha,
+    candidate: &Value,
+) -> Result<bool, RepositoryError> {
+    let mut history = ManifestHistory::new(source, agent, tip);
+    while let Some(version) = history.next().await? {
+        let found = version.manifest.as_ref().and_then(|manifest| manifest.at(CANDIDATE));
+        if found.is_some_and(|found| equals_without_defaults(found, candidate)) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// The versions of an agent's manifest, newest first.
+pub(crate) struct ManifestHistory<'a> {
+    source: &'a Source,
+    agent: ObjectKey,
+    /// The file that is being searched.
+    file: Option<TreePath>,
+    /// The next version is the one in this commit.
+    from: Option<CommitSha>,
+    /// The child of `from`, if `file` has the manifest there. That commit may have moved it.
+    child: Option<CommitSha>,
+    /// The search ends at this commit.
+    since: Option<&'a CommitSha>,
+    /// How many changes may still be read.
+    left: usize,
+    /// Why some versions were not read.
+    gap: Option<String>,
+}
+
+/// A version of the file with an agent's manifest.
+pub(crate) struct ManifestVersion {
+    /// The commit that has written it.
+    pub(crate) commit: CommitSha,
+    /// `None`: it is missing or invalid, or the file is too large.
+    pub(crate) manifest: Option<Object>,
+}
+
+impl<'a> ManifestHistory<'a> {
+    pub(crate) fn new(source: &'a Source, agent: &AgentKey, tip: &CommitSha) -> Self {
+        let agent = ObjectKey::agent(agent);
+        let file = source.loaded().and_then(|loaded| Some(loaded.desired.objects.get(&agent)?.file.clone()));
+        Self { source, agent, file, from: Some(tip.clone()), child: None, since: None, left: RECENT_CHANGES, gap: None }
+    }
+
+    /// The next older version. If a person has moved the manifest, the search continues in its
+    /// earlier file.
+    async fn next(&mut self) -> Result<Option<ManifestVersion>, RepositoryError> {
+        let (from, child) = (self.from.clone(), self.child.take());
+        let version = self.next_in_file().await?;
+        if version.as_ref().is_none_or(|version| version.manifest.is_none())
+            && let (Some(from), Some(child), Some(file)) = (from, child, &self.file)
+            && !self.is_past_end(&from).await?
+        {
+            match earlier_file(self.source, &self.agent, &from, &child, file).await {
+                Ok(None) => {}
+                Ok(earlier) => {
+                    (self.file, self.from) = (earlier, Some(from));
+                    return self.next_in_file().await;
+                }
+                Err(error @ RepositoryError::TooLarge { .. }) => self.gap = Some(error.to_string()),
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(version)
+    }
+
+    /// The next older version of the same file.
+    pub(crate) async fn next_in_file(&mut self) -> Result<Option<ManifestVersion>, RepositoryError> {
+        let (Some(file), Some(from)) = (self.file.clone(), self.from.take()) else { return Ok(None) };
+        let Some(change) = self.last_change(from, &file).await? else { return Ok(None) };
+        if self.left == 0 {
+            self.gap = Some(format!("{file} has changed more than {MAX_CHANGES} times since"));
+            return Ok(None);
+        }
+        let text = match self.source.repository.blob_at(&change.commit, &file).await? {
+            Some(blob) => Some(read_file(self.source, &blob).await?),
+            None => None,
+        };
+        if text == Some(None) {
+            self.gap = Some(format!("{file} is too large in commit {}", change.commit.short()));
+        }
+        let manifest = text.flatten().and_then(|text| find_manifest(self.source, &self.agent, &file, &text));
+        self.child = manifest.is_some().then(|| change.commit.clone());
+        (self.from, self.left) = (change.parent, self.left - 1);
+        Ok(Some(ManifestVersion { commit: change.commit, manifest }))
+    }
+
+    /// The last change of `file` that may concern the agent.
+    async fn last_change(&self, mut from: CommitSha, file: &TreePath) -> Result<Option<LastChange>, RepositoryError> {
+        let Source { repository, own_commits, .. } = self.source;
+        let Some(since) = self.since else { return repository.last_change(&from, file).await };
+        let agent = AgentKey::new(&self.agent.namespace, &self.agent.name);
+        while !self.is_past_end(&from).await? {
+            let Some(change) = repository.last_change_since(&from, file, since).await? else { break };
+            match own_commits.skip(&change.commit, &agent) {
+                Some(earlier) => from = earlier,
+                None => return Ok((!self.is_past_end(&change.commit).await?).then_some(change)),
+            }
+        }
+        Ok(None)
+    }
+
+    async fn is_past_end(&self, commit: &CommitSha) -> Result<bool, RepositoryError> {
+        let Some(since) = self.since else { return Ok(false) };
+        self.source.repository.contains(since, commit).await
+    }
+}
+
+/// The file that had the manifest `key` at the commit `earlier`. At the commit `later`, the
+/// manifest is in `later_file`.
+pub(crate) async fn earlier_file(
+    source: &Source,
+    key: &ObjectKey,
+    earlier: &CommitSha,
+    later: &CommitSha,
+    later_file: &TreePath,
+) -> Result<Option<TreePath>, RepositoryError> {
+    let snapshot = |commit| source.repository.snapshot_of(commit, &source.options.root, MANIFEST_EXTENSIONS);
+    let (earlier, later) = match futures::future::try_join(snapshot(earlier), snapshot(later)).await {
+        Ok(snapshots) => snapshots,
+        Err(RepositoryError::NotFound { .. }) => return Ok(None),
+        Err(error) => return Err(error),
+    };
+    // Another file that is still the same does not have the manifest.
+    let may_have_it =
+        |(path, blob): &(&TreePath, &BlobId)| *path == later_file || later.files.get(*path) != Some(*blob);
+    let mut files: Vec<_> = earlier.files.iter().filter(may_have_it).collect();
+    // A renamed directory can have thousands of files. A file with the same contents comes first.
+    let contents = later.files.get(later_file);
+    files.sort_by_key(|(_, blob)| Some(*blob) != contents);
+    for (path, blob) in files {
+        if read_manifest(source, key, path, blob).await?.is_some() {
+            return Ok(Some(path.clone()));
+        }
+    }
+    Ok(None)
+}
+
+/// The manifest `key` in a version of a file. `None` if it is missing or invalid, or if the file is
+/// too large.
+pub(crate) async fn read_manifest(
+    source: &Source,
+    key: &ObjectKey,
+    file: &TreePath,
+    blob: &BlobId,
+) -> Result<Option<Object>, RepositoryError> {
+    Ok(read_file(source, blob).await?.and_then(|text| find_manifest(source, key, file, &text)))
+}
+
+/// `None` if the file is larger than a manifest may be.
+async fn read_file(source: &Source, blob: &BlobId) -> Result<Option<Arc<[u8]>>, RepositoryError> {
+    let limit = u64::try_from(source.options.rules.max_file_bytes).unwrap_or(u64::MAX);
+    Ok(source.repository.read(from_ref(blob), limit).await?.into_iter().flatten().next())
+}
+
+/// Parses the documents with the name of the object first. The file may have thousands of others.
+fn find_manifest(source: &Source, key: &ObjectKey, file: &TreePath, text: &[u8]) -> Option<Object> {
+    let namespace = &source.options.rules.default_namespace;
+    let find = |text: &[u8]| Some(find_object(file, text, key, namespace).ok()?.object().clone());
+    let decoded = decode(text).ok()?;
+    let all = documents(file, &decoded).unwrap_or_default();
+    let mut likely = all.iter().filter(|document| all.len() > 1 && document.text.contains(&key.name));
+    likely.find_map(|document| find(document.text.as_bytes())).or_else(|| find(text))
+}

@@ -1,0 +1,456 @@
+//! What the last pass over each agent has found: its status, and the history of its last rollouts.
+//!
+//! It goes to the status branch, and decides when an agent has its next pass. It never decides what
+//! happens to a rollout. After a restart, the next pass and the status branch restore it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use jiff::Timestamp;
+use parking_lot::Mutex;
+
+use crate::api::ConditionType;
+use crate::decision::Decision;
+use crate::ids::{AgentKey, CommitSha, RolloutId, SourceName, TreePath};
+use crate::object::{Object, ObjectKey};
+use crate::reconcile::source::LoadedCommit;
+use crate::report::{AgentStatus, RolloutHistory, RolloutOutcome};
+use crate::rollout::plan::MAX_DELAY;
+use crate::rollout::{Evaluation, Fact, RolloutReport};
+use crate::status_branch::{Overview, history_path, is_status_path, parse, status_path};
+
+/// How many rollouts of each agent are remembered. Several can end between two commits to the
+/// status branch.
+const MAX_ROLLOUTS: usize = 4;
+
+/// How many deleted agents are remembered, in case that there is no status branch.
+const MAX_DELETED: usize = 100;
+
+/// All agents that had a pass since the start.
+#[derive(Default)]
+pub(crate) struct AgentCache(Mutex<Agents>);
+
+#[derive(Default)]
+struct Agents {
+    live: BTreeMap<AgentKey, Box<CachedAgent>>,
+    /// Deleted agents whose histories are not on the status branch yet.
+    deleted: Vec<(AgentKey, Box<CachedAgent>)>,
+}
+
+#[derive(Default)]
+struct CachedAgent {
+    /// Whether it has a decision that is not in git yet.
+    has_decision: bool,
+    /// When the first of its delayed writes was planned.
+    deferred_since: Option<Timestamp>,
+    source: Option<SourceName>,
+    /// `metadata.generation`, which changes with the spec.
+    generation: Option<i64>,
+    /// The commit of a decision, until a pass has seen the new spec.
+    unseen_decision: Option<CommitSha>,
+    report: Option<RolloutReport>,
+    status: Option<AgentStatus>,
+    /// The last rollouts, oldest first.
+    histories: Vec<CachedHistory>,
+    /// Whether something is not on the status branch yet.
+    is_unpublished: bool,
+}
+
+struct CachedHistory {
+    history: RolloutHistory,
+    /// Whether the rollout began before this process did, so that the status branch may have the
+    /// first part.
+    is_partial: bool,
+}
+
+/// How a pass has changed the status of an agent.
+pub(crate) struct StatusUpdate {
+    /// The report of the previous pass.
+    pub(crate) before: Option<RolloutReport>,
+    /// The source that the agent does not belong to any more.
+    pub(crate) left: Option<SourceName>,
+    /// Whether the status branch has to be written.
+    pub(crate) is_changed: bool,
+    /// See [`AgentStatus::lasting_problem`].
+    pub(crate) problem: Option<String>,
+}
+
+/// The data for a commit on a status branch.
+pub(crate) struct StatusData {
+    pub(super) overview: Overview,
+    pub(crate) statuses: Vec<AgentStatus>,
+    pub(crate) histories: Vec<RolloutHistory>,
+}
+
+impl AgentCache {
+    pub(crate) fn keys(&self) -> Vec<AgentKey> {
+        self.0.lock().live.keys().cloned().collect()
+    }
+
+    pub(crate) fn has(&self, agent: &AgentKey) -> bool {
+        self.0.lock().live.contains_key(agent)
+    }
+
+    /// Whether a rollout of the agent was in progress in its last pass.
+    pub(crate) fn is_rolling_out(&self, agent: &AgentKey) -> bool {
+        let agents = self.0.lock();
+        let report = agents.live.get(agent).and_then(|known| known.report.as_ref());
+        report.is_some_and(|report| report.state.active.is_some())
+    }
+
+    /// The source that the agent belongs to.
+    pub(crate) fn source_of(&self, agent: &AgentKey) -> Option<SourceName> {
+        self.0.lock().live.get(agent)?.source.clone()
+    }
+
+    /// `metadata.generation` in the last pass, and the commit that had last changed the agent.
+    /// `None`: it had no pass since the start.
+    pub(crate) fn generation(&self, agent: &AgentKey) -> Option<(i64, Option<CommitSha>)> {
+        let agents = self.0.lock();
+        let known = agents.live.get(agent)?;
+        Some((known.generation?, known.status.as_ref().and_then(|status| status.config_commit.clone())))
+    }
+
+    /// The commit of a decision whose new spec no pass has seen yet.
+    pub(crate) fn unseen_decision(&self, agent: &AgentKey) -> Option<CommitSha> {
+        self.0.lock().live.get(agent)?.unseen_decision.clone()
+    }
+
+    /// The history of its last rollout.
+    pub(crate) fn history(&self, agent: &AgentKey) -> Option<RolloutHistory> {
+        self.0.lock().live.get(agent)?.histories.last().map(|known| known.history.clone())
+    }
+
+    /// The agents that need a pass after a new commit, even if their manifests are unchanged: their
+    /// status may show a problem in git that is solved now, or a new one.
+    pub(crate) fn waiting_for(&self, source: &SourceName, loaded: &LoadedCommit) -> Vec<AgentKey> {
+        let (invalid, has_unreadable_file) = (&loaded.desired.invalid, !loaded.desired.allows_pruning());
+        let is_waiting = |agent: &AgentKey, known: &CachedAgent| {
+            known.shows_sync_problem()
+                || known.has_decision && loaded.contains(&ObjectKey::agent(agent))
+                || !invalid.is_empty() && invalid.contains(&ObjectKey::agent(agent))
+                || has_unreadable_file
+                    && known.source.as_ref() == Some(source)
+                    && !loaded.contains(&ObjectKey::agent(agent))
+        };
+        let agents = self.0.lock();
+        agents.live.iter().filter(|(agent, known)| is_waiting(agent, known)).map(|(agent, _)| agent.clone()).collect()
+    }
+
+    /// Until when the deferrable writes of an agent wait. `None`: they are due. `has_deferrable`:
+    /// the current plan has such writes.
+    pub(crate) fn deferred_until(&self, agent: &AgentKey, has_deferrable: bool, now: Timestamp) -> Option<Timestamp> {
+        let mut agents = self.0.lock();
+        let known = agents.live.entry(agent.clone()).or_default();
+        if !has_deferrable {
+            known.deferred_since = None;
+            return None;
+        }
+        // If the clock was set back, the start can be in the future.
+        let since = (*known.deferred_since.get_or_insert(now)).min(now);
+        let due = since.saturating_add(MAX_DELAY).unwrap_or(now);
+        if due > now {
+            return Some(due);
+        }
+        known.deferred_since = None;
+        None
+    }
+
+    /// Stores the result of a pass.
+    pub(crate) fn update(
+        &self,
+        agent: &AgentKey,
+        source: Option<&SourceName>,
+        config_commit: Option<&CommitSha>,
+        live: &Object,
+        evaluation: &Evaluation,
+    ) -> StatusUpdate {
+        let mut agents = self.0.lock();
+        let known = agents.live.entry(agent.clone()).or_default();
+        let source_before = std::mem::replace(&mut known.source, source.cloned());
+        let has_moved = source_before.as_ref() != source;
+        known.has_decision = evaluation.decision.is_some();
+        let mut status = AgentStatus::new(live, &evaluation.report);
+        known.add_decision_commit(&mut status);
+        let generation = live.generation();
+        let is_same_spec = known.generation.replace(generation) == Some(generation);
+        if !is_same_spec {
+            known.unseen_decision = None;
+        }
+        let commit_before = known.status.as_ref().filter(|_| is_same_spec).and_then(|it| it.config_commit.clone());
+        status.config_commit = config_commit.cloned().or(commit_before);
+        let is_changed = has_moved || known.status.as_ref() != Some(&status);
+        let problem = status.lasting_problem().map(str::to_owned);
+        known.status = Some(status);
+        known.is_unpublished |= is_changed;
+        let before = known.report.replace(evaluation.report.clone());
+        StatusUpdate { before, left: source_before.filter(|_| has_moved), is_changed, problem }
+    }
+
+    /// Replaces the status of an agent whose passes fail, unless it has this message already.
+    pub(crate) fn set_failing(&self, source: Option<&SourceName>, mut status: AgentStatus) {
+        let mut agents = self.0.lock();
+        let known = agents.live.entry(status.agent.clone()).or_default();
+        if known.status.as_ref().is_some_and(|before| before.message == status.message) {
+            return;
+        }
+        known.add_decision_commit(&mut status);
+        status.config_commit = known.status.as_ref().and_then(|before| before.config_commit.clone());
+        known.source = known.source.take().or_else(|| source.cloned());
+        (known.status, known.is_unpublished) = (Some(status), true);
+    }
+
+    /// The report of the last pass that the engine has evaluated.
+    pub(crate) fn report(&self, agent: &AgentKey) -> Option<RolloutReport> {
+        self.0.lock().live.get(agent)?.report.clone()
+    }
+
+    /// Adds a fact to the history of its rollout.
+    pub(crate) fn add_fact(
+        &self,
+        agent: &AgentKey,
+        fact: &Fact,
+        config_commit: Option<&CommitSha>,
+        report: &RolloutReport,
+        now: Timestamp,
+    ) {
+        let mut agents = self.0.lock();
+        let known = agents.live.entry(agent.clone()).or_default();
+        let rollout = fact.rollout();
+        // As in the recorded state. Otherwise a step could begin before the last one ends.
+        let now = Timestamp::from_millisecond(now.as_millisecond()).unwrap_or(now);
+        if let Fact::Started { title, replaces, .. } = fact {
+            if let Some(replaced) = replaces {
+                // After a restart of Serin, only the status branch has its history.
+                known.history_of(agent, replaced, title, now);
+            }
+            known.end_rollouts(RolloutOutcome::Restarted, now);
+            let history = RolloutHistory::new(agent, rollout, title, config_commit, now);
+            known.add_history(CachedHistory { history, is_partial: false });
+        }
+        let title = match fact {
+            Fact::Started { title, .. } | Fact::Promoted { title, .. } | Fact::RolledBack { title, .. } => title,
+            Fact::StepCompleted { .. }
+            | Fact::Measured { .. }
+            | Fact::AnalysisFailed { .. }
+            | Fact::PromotionStarted { .. } => {
+                report.state.active.as_ref().map(|active| active.candidate.title.as_str()).unwrap_or_default()
+            }
+        };
+        known.history_of(agent, rollout, title, now).add(fact, config_commit, report, now);
+        known.is_unpublished = true;
+    }
+
+    /// Remembers the commit of a decision.
+    pub(crate) fn add_commit(&self, decision: &Decision, commit: &CommitSha, now: Timestamp) {
+        let mut agents = self.0.lock();
+        let known = agents.live.entry(decision.agent.clone()).or_default();
+        known.unseen_decision = Some(commit.clone());
+        let Some(rollout) = &decision.rollout else { return };
+        known.history_of(&decision.agent, rollout, &decision.title, now).add_commit(commit);
+        known.is_unpublished = true;
+    }
+
+    /// Removes a deleted agent, and ends its rollout. Returns whether it was known.
+    pub(crate) fn remove(&self, agent: &AgentKey, now: Timestamp) -> bool {
+        let mut agents = self.0.lock();
+        let Some(mut known) = agents.live.remove(agent) else { return false };
+        if let Some(active) = known.report.take().and_then(|report| report.state.active) {
+            known.history_of(agent, &active.id, &active.candidate.title, now);
+        }
+        known.end_rollouts(RolloutOutcome::AgentDeleted, now);
+        known.status = None;
+        if known.is_unpublished && !known.histories.is_empty() {
+            agents.deleted.push((agent.clone(), known));
+            let surplus = agents.deleted.len().saturating_sub(MAX_DELETED);
+            agents.deleted.drain(..surplus);
+        }
+        true
+    }
+
+    /// Ends the rollouts of agents that were deleted while Serin was not running. `files` are those
+    /// of the status branch that `writer` writes. Call this only after all agents had a pass.
+    pub(super) fn end_deleted(&self, writer: &SourceName, files: &BTreeMap<TreePath, Vec<u8>>, now: Timestamp) {
+        let Agents { live, deleted } = &mut *self.0.lock();
+        let statuses = files.iter().filter(|(path, _)| is_status_path(path));
+        for published in statuses.filter_map(|(_, file)| parse::<AgentStatus>(file).ok()) {
+            let AgentStatus { agent, rollout: Some(rollout), created_at, .. } = published else { continue };
+            // An agent that was created again does not continue the rollout.
+            let status = live.get(&agent).and_then(|known| known.status.as_ref());
+            let is_live = status.is_some_and(|status| status.created_at == created_at);
+            if !is_live && deleted.iter().all(|(other, _)| *other != agent) {
+                let mut known = CachedAgent { source: Some(writer.clone()), ..CachedAgent::default() };
+                known.history_of(&agent, &rollout.id, &rollout.candidate_version, now);
+                known.end_rollouts(RolloutOutcome::AgentDeleted, now);
+                deleted.push((agent, Box::new(known)));
+            }
+        }
+    }
+
+    /// Removes and returns all agents.
+    pub(crate) fn clear(&self) -> Vec<AgentKey> {
+        std::mem::take(&mut *self.0.lock()).live.into_keys().collect()
+    }
+
+    /// Filters for agents that had no complete pass since the start.
+    pub(super) fn without_status(&self, agents: impl Iterator<Item = AgentKey>) -> Vec<AgentKey> {
+        let known = self.0.lock();
+        agents.filter(|agent| known.live.get(agent).is_none_or(|known| known.status.is_none())).collect()
+    }
+
+    /// The files with the histories of the last rollouts.
+    pub(super) fn history_paths(&self, sources: &BTreeSet<SourceName>) -> BTreeSet<TreePath> {
+        self.paths_of_histories(sources, |_| true)
+    }
+
+    /// The files with histories that still have to be completed from the status branch.
+    pub(super) fn partial_history_paths(&self, sources: &BTreeSet<SourceName>) -> BTreeSet<TreePath> {
+        self.paths_of_histories(sources, |known| known.is_partial)
+    }
+
+    fn paths_of_histories(
+        &self,
+        sources: &BTreeSet<SourceName>,
+        is_wanted: impl Fn(&CachedHistory) -> bool,
+    ) -> BTreeSet<TreePath> {
+        let mut agents = self.0.lock();
+        let histories = agents.of(sources).flat_map(|(_, known)| &known.histories);
+        histories.filter(|known| is_wanted(known)).map(CachedHistory::path).collect()
+    }
+
+    /// Restores what a restart has lost, from the files of a status branch. `searched` are the
+    /// paths of all histories that were looked for.
+    pub(super) fn restore_published(
+        &self,
+        sources: &BTreeSet<SourceName>,
+        files: &BTreeMap<TreePath, Vec<u8>>,
+        searched: &BTreeSet<TreePath>,
+    ) {
+        let mut agents = self.0.lock();
+        for (agent, known) in agents.of(sources) {
+            known.restore_histories(files, searched);
+            known.restore_status(files.get(&status_path(agent)).and_then(|file| parse(file).ok()));
+        }
+    }
+
+    /// The statuses and histories of all agents of these sources. Marks them as published.
+    pub(crate) fn take_all(&self, sources: &BTreeSet<SourceName>) -> StatusData {
+        self.take(sources, |_| true)
+    }
+
+    /// The statuses and histories that are not published yet. Marks them as published. Call this
+    /// only after the last commit has succeeded.
+    pub(super) fn take_changed(&self, sources: &BTreeSet<SourceName>) -> StatusData {
+        self.0.lock().deleted.retain(|(_, known)| known.is_unpublished || !known.is_of(sources));
+        self.take(sources, |known| known.is_unpublished)
+    }
+
+    fn take(&self, sources: &BTreeSet<SourceName>, is_wanted: impl Fn(&CachedAgent) -> bool) -> StatusData {
+        let mut agents = self.0.lock();
+        let (mut statuses, mut histories) = (Vec::new(), Vec::new());
+        for (_, known) in agents.of(sources).filter(|(_, known)| is_wanted(known)) {
+            statuses.extend(known.status.clone());
+            // The branch has more of a partial history.
+            let complete = known.histories.iter().filter(|known| !known.is_partial);
+            histories.extend(complete.map(|known| known.history.clone()));
+            known.is_unpublished = known.histories.iter().any(|known| known.is_partial);
+        }
+        let all: Vec<&CachedAgent> = agents.of(sources).map(|(_, known)| &*known).collect();
+        let overview = Overview::of(all.into_iter().filter_map(|known| known.status.as_ref()));
+        StatusData { overview, statuses, histories }
+    }
+}
+
+impl Agents {
+    /// The agents of these sources, and the deleted ones.
+    fn of<'a>(
+        &'a mut self,
+        sources: &'a BTreeSet<SourceName>,
+    ) -> impl Iterator<Item = (&'a AgentKey, &'a mut CachedAgent)> {
+        let live = self.live.iter_mut().map(|(agent, known)| (agent, known.as_mut()));
+        let deleted = self.deleted.iter_mut().map(|(agent, known)| (&*agent, known.as_mut()));
+        live.chain(deleted).filter(|(_, known)| known.is_of(sources))
+    }
+}
+
+impl CachedHistory {
+    fn path(&self) -> TreePath {
+        history_path(&self.history.agent, &self.history.rollout)
+    }
+}
+
+impl CachedAgent {
+    fn is_of(&self, sources: &BTreeSet<SourceName>) -> bool {
+        self.source.as_ref().is_some_and(|source| sources.contains(source))
+    }
+
+    /// Whether its status says that its manifest is not applied.
+    fn shows_sync_problem(&self) -> bool {
+        let synced = ConditionType::Synced.to_string();
+        self.status.as_ref().is_some_and(|status| status.conditions.iter().any(|condition| condition.kind == synced))
+    }
+
+    /// The history of a rollout. If it began before this process did, the history is partial.
+    fn history_of(
+        &mut self,
+        agent: &AgentKey,
+        rollout: &RolloutId,
+        candidate: &str,
+        now: Timestamp,
+    ) -> &mut RolloutHistory {
+        let index = self.histories.iter().position(|known| known.history.rollout == *rollout);
+        let index = index.unwrap_or_else(|| {
+            let history = RolloutHistory::new(agent, rollout, candidate, None, now);
+            self.add_history(CachedHistory { history, is_partial: true })
+        });
+        &mut self.histories[index].history
+    }
+
+    /// Returns the index of the history.
+    fn add_history(&mut self, history: CachedHistory) -> usize {
+        self.histories.push(history);
+        let surplus = self.histories.len().saturating_sub(MAX_ROLLOUTS);
+        self.histories.drain(..surplus);
+        self.histories.len() - 1
+    }
+
+    /// Ends the rollout in progress without a promotion or a rollback.
+    fn end_rollouts(&mut self, outcome: RolloutOutcome, now: Timestamp) {
+        for CachedHistory { history, .. } in self.histories.iter_mut().filter(|known| known.history.outcome.is_none()) {
+            history.end(outcome, now);
+            self.is_unpublished = true;
+        }
+    }
+
+    /// Adds the commit of the last decision to a new status.
+    fn add_decision_commit(&self, status: &mut AgentStatus) {
+        let Some(last) = &mut status.last_outcome else { return };
+        let history = self.histories.iter().find(|known| known.history.rollout == last.rollout);
+        last.decision_commit = history.and_then(|known| known.history.commit_of(last.outcome)).cloned();
+        if let Some(before) = self.status.as_ref().and_then(|before| before.last_outcome.as_ref()) {
+            last.keep_commit(before);
+        }
+    }
+
+    fn restore_histories(&mut self, files: &BTreeMap<TreePath, Vec<u8>>, searched: &BTreeSet<TreePath>) {
+        for known in self.histories.iter_mut().filter(|known| known.is_partial && searched.contains(&known.path())) {
+            let before = files.get(&known.path()).and_then(|file| parse::<RolloutHistory>(file).ok());
+            if let Some(before) = before {
+                known.history.continue_from(before);
+            }
+            (known.is_partial, self.is_unpublished) = (false, true);
+        }
+    }
+
+    /// Restores two commits from the published status: the one of the last decision, and the one
+    /// that has last changed the agent.
+    fn restore_status(&mut self, published: Option<AgentStatus>) {
+        let (Some(status), Some(published)) = (&mut self.status, published) else { return };
+        if let (Some(last), Some(before)) = (&mut status.last_outcome, &published.last_outcome) {
+            last.keep_commit(before);
+        }
+        // If the agent has changed since the restart, its commit is newer.
+        if *status == (AgentStatus { config_commit: status.config_commit.clone(), ..published.clone() }) {
+            status.config_commit = published.config_commit;
+        }
+    }
+}

@@ -1,0 +1,291 @@
+//! Writes the status branches.
+//!
+//! After a restart, the histories of rollouts and the commits of decisions are read back from the
+//! branch. They decide nothing. Only agents without a state take one over from the branch:
+//! `remembered_state.rs`.
+
+pub(super) mod agent_cache;
+pub(super) mod branches;
+pub(crate) mod other_clusters;
+mod sources;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::api::duration::after;
+use crate::git::{NewCommit, Publication, PublishOutcome, Snapshot};
+use crate::ids::{AgentKey, BlobId, BranchName, CommitSha, SourceName, TreePath};
+use crate::object::{Kind, ObjectKey};
+use crate::reconcile::agent::remembered_state::read_status;
+use crate::reconcile::leader::Leading;
+use crate::reconcile::source::Source;
+use crate::reconcile::status::agent_cache::StatusData;
+use crate::reconcile::status::branches::{ComparedFiles, StatusPass};
+use crate::reconcile::{Controller, NextTasks, PassError, Task};
+use crate::report::AgentStatus;
+use crate::status_branch::{
+    CLUSTER, DASHBOARD, Overview, commit_message, is_status_path, limit_histories, render, render_cluster,
+};
+use crate::telemetry::event;
+
+/// How often one pass tries again after somebody else has pushed first.
+const MAX_CONFLICTS: usize = 5;
+
+/// Larger files on the status branch are overwritten without being read: anybody with access to the
+/// branch can add files.
+pub(super) const MAX_FILE_BYTES: u64 = 4 << 20;
+
+/// The size of all files together. With 10 000 agents, they have about 50 MB.
+const MAX_BRANCH_BYTES: usize = 256 << 20;
+
+/// How many files are read at once.
+const READ_BATCH: usize = 32;
+
+/// The status branch that a pass writes.
+pub(super) struct StatusTarget<'a> {
+    /// The source that writes it.
+    pub(super) writer: &'a Source,
+    branch: &'a BranchName,
+    /// The sources whose agents it shows.
+    pub(super) sources: BTreeSet<SourceName>,
+    pub(super) pass: StatusPass,
+}
+
+impl Controller {
+    /// Writes the statuses of the agents of a source to its status branch, if they have changed.
+    pub(super) async fn publish_status(&self, leading: &Leading, source: &Source) -> Result<NextTasks, PassError> {
+        let Some((branch, interval)) = &source.options.status else { return Ok(NextTasks::default()) };
+        let writer = self.status_branches.writer_of(&source.options.name);
+        if *writer != source.options.name {
+            return Ok(NextTasks { now: vec![Task::Status(writer.clone())], later: Vec::new() });
+        }
+        let later = |due| NextTasks { now: Vec::new(), later: vec![(Task::Status(writer.clone()), due)] };
+        let sources = self.status_branches.written_by(writer);
+        let target = StatusTarget { writer: source, branch, sources, pass: self.status_branches.begin(writer) };
+        let now = self.clock.now();
+        if let Some(due) = self.status_branches.too_early(&target.pass, *interval, now) {
+            return Ok(later(due));
+        }
+        if !self.status_branches.knows_all_agents(&target.pass) && self.has_seen_all_agents(&target.sources).await? {
+            self.status_branches.found_all_agents(&target.pass);
+        }
+        if let Some(due) = self.status_branches.wait_for_agents(&target.pass, self.clock.now()) {
+            return Ok(later(due));
+        }
+        if let Err(error) = self.write_status_branch(leading, &target).await {
+            self.status_branches.failed(&target.pass);
+            return Err(error);
+        }
+        self.status_branches.succeeded(&target.pass, now);
+        self.find_rivals(&target).await?;
+        // If a rollout was found since the branch was read, its history is completed next time.
+        let is_complete = self.agent_cache.partial_history_paths(&target.sources).is_empty();
+        Ok(if is_complete { NextTasks::default() } else { later(after(now, *interval)) })
+    }
+
+    /// Whether all agents had a pass since the start. Those in git may not exist in the cluster
+    /// yet.
+    async fn has_seen_all_agents(&self, sources: &BTreeSet<SourceName>) -> Result<bool, PassError> {
+        let mut agents = self.keys(&Kind::AGENT_RUNTIME).await?;
+        for source in sources.iter().filter_map(|source| self.sources.get(source)) {
+            let Some(loaded) = source.loaded() else { return Ok(false) };
+            let in_git = loaded.desired.objects.keys().filter(|key| key.kind == Kind::AGENT_RUNTIME);
+            let is_failing =
+                |key: &ObjectKey| key.as_agent().and_then(|it| self.failures.of(&Task::Agent(it))).is_some();
+            agents.extend(in_git.filter(|key| source.unapplied.refusal(key).is_none() && !is_failing(key)).cloned());
+        }
+        let agents = agents.iter().filter_map(ObjectKey::as_agent);
+        for agent in self.agent_cache.without_status(agents) {
+            let live = self.get(&ObjectKey::agent(&agent)).await?;
+            if live.is_none_or(|live| !self.sources.is_foreign(&live)) {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// The agents of a source that do not exist because their manifests are not applied, and why.
+    pub(super) fn never_applied(&self, source: &SourceName) -> Vec<(AgentKey, String)> {
+        let Some(source) = self.sources.get(source) else { return Vec::new() };
+        let Some(loaded) = source.loaded() else { return Vec::new() };
+        let unapplied = source.unapplied_manifests(&loaded);
+        let mut agents: BTreeSet<AgentKey> = unapplied.iter().filter_map(ObjectKey::as_agent).collect();
+        for (task, _) in self.failures.shown() {
+            if let Task::Agent(agent) = task
+                && loaded.has_manifest(&agent)
+            {
+                agents.insert(agent);
+            }
+        }
+        let agents = self.agent_cache.without_status(agents.into_iter()).into_iter();
+        let why = |agent: &AgentKey| {
+            let failure = || self.failures.of(&Task::Agent(agent.clone()));
+            source.why_unapplied(&loaded, &ObjectKey::agent(agent)).or_else(failure)
+        };
+        agents.filter_map(|agent| why(&agent).map(|why| (agent, why))).collect()
+    }
+
+    /// The agents whose manifests could not be applied before. Now they can, and the next pass over
+    /// the agent creates it.
+    fn corrected(&self, target: &StatusTarget<'_>) -> Vec<AgentKey> {
+        let is_in_git = |agent: &AgentKey| {
+            let loaded = target.sources.iter().filter_map(|source| self.sources.get(source)?.loaded());
+            loaded.into_iter().any(|loaded| loaded.has_manifest(agent))
+        };
+        let missing = self.status_branches.missing(&target.pass);
+        self.agent_cache.without_status(missing.into_iter().filter(is_in_git))
+    }
+
+    async fn write_status_branch(&self, leading: &Leading, target: &StatusTarget<'_>) -> Result<(), PassError> {
+        let StatusTarget { writer, branch, sources, pass } = target;
+        let repository = &writer.repository;
+        for _ in 0..MAX_CONFLICTS {
+            let tip = repository.fetch_branch(branch).await?;
+            self.status_branches.fetched(pass, tip.as_ref());
+            self.read_status_branch(target, tip.as_ref()).await?;
+            let invalid: Vec<_> = sources.iter().flat_map(|source| self.never_applied(source)).collect();
+            let corrected = self.corrected(target).into_iter().map(|agent| (agent, None));
+            let mut missing: BTreeMap<AgentKey, Option<String>> = corrected.collect();
+            // Before all agents had a pass, those that exist would seem to be missing.
+            if self.status_branches.knows_all_agents(pass) {
+                missing.extend(invalid.iter().cloned().map(|(agent, why)| (agent, Some(why))));
+            }
+            self.status_branches.set_missing(pass, missing.keys());
+            let Some(extent) = self.status_branches.begin_commit(pass) else { return Ok(()) };
+            let StatusData { mut overview, mut statuses, histories } = match extent {
+                ComparedFiles::Everything { .. } => self.agent_cache.take_all(sources),
+                ComparedFiles::Changes { .. } => self.agent_cache.take_changed(sources),
+            };
+            for (agent, why) in missing {
+                // A new cluster still needs the state when the manifest is applied.
+                let known = match &tip {
+                    Some(tip) => read_status(writer, tip, &agent).await?,
+                    None => None,
+                };
+                statuses.extend(match why {
+                    Some(why) => {
+                        let state = known.and_then(|status| status.state);
+                        Some(AgentStatus { state, ..AgentStatus::not_applied(agent, why) })
+                    }
+                    None => known,
+                });
+            }
+            overview.invalid = invalid;
+            let all = sources.iter().filter_map(|source| self.sources.get(source));
+            overview.problems = all.flat_map(|source| self.problems_for_branch(source)).collect();
+            if tip.is_none() && overview == Overview::default() && histories.is_empty() {
+                // A source without agents needs no branch.
+                return Ok(());
+            }
+            let mut files = render(&self.options.cluster_name, &overview, &statuses, &histories);
+            files.extend([render_cluster(&self.cluster_record(target))]);
+            let mut edits = self.status_branches.edits(pass, &extent, &files);
+            if let (Some(limit), Some(tip), false) = (self.options.history_limit, &tip, edits.is_empty()) {
+                let on_branch = repository.snapshot(tip, &TreePath::new("")).await?;
+                limit_histories(&mut edits, on_branch.files.keys(), limit);
+            }
+            if edits.is_empty() {
+                return Ok(());
+            }
+            let count = edits.len();
+            let gone = edits.iter().filter(|(_, contents)| contents.is_none());
+            let gone: Vec<TreePath> = gone.map(|(path, _)| path.clone()).collect();
+            let commit = NewCommit {
+                message: commit_message(&agents_of(&edits), &self.options.cluster_name),
+                author: writer.options.author.clone(),
+                at: self.clock.now(),
+                edits,
+            };
+            let publication = Publication { branch: (*branch).clone(), expected_tip: tip, commits: vec![commit] };
+            leading.check()?;
+            match repository.publish(&publication).await? {
+                PublishOutcome::Published(commits) => {
+                    let tip = commits.last();
+                    if let Some(commit) = tip {
+                        let repo = repository.address();
+                        event::status_branch::pushed(&repo, branch, commit, count);
+                    }
+                    let agents: Vec<AgentKey> = statuses.into_iter().map(|status| status.agent).collect();
+                    self.status_branches.committed(pass, tip, &agents, &files, &gone);
+                    return Ok(());
+                }
+                PublishOutcome::RemoteMoved { .. } => {}
+                PublishOutcome::Refused { why } => {
+                    return Err(PassError::Refused { branch: (*branch).clone(), why });
+                }
+            }
+        }
+        Err(PassError::Refused {
+            branch: (*branch).clone(),
+            why: format!("the branch has moved {MAX_CONFLICTS} times in a row"),
+        })
+    }
+
+    /// Reads the branch if somebody else has written its tip, or if a history has to be completed.
+    async fn read_status_branch(&self, target: &StatusTarget<'_>, tip: Option<&CommitSha>) -> Result<(), PassError> {
+        let StatusTarget { writer, sources, pass, .. } = target;
+        let partial = self.agent_cache.partial_history_paths(sources);
+        let Some(tip) = tip else {
+            self.status_branches.read(pass, None, &BTreeMap::new());
+            self.agent_cache.restore_published(sources, &BTreeMap::new(), &partial);
+            return Ok(());
+        };
+        let is_known = self.status_branches.is_at(pass, tip);
+        if is_known && partial.is_empty() {
+            return Ok(());
+        }
+        let snapshot = writer.repository.snapshot(tip, &TreePath::new("")).await?;
+        if is_known {
+            let files = read_files(writer, &snapshot, |path| partial.contains(path)).await?;
+            self.agent_cache.restore_published(sources, &files, &partial);
+            return Ok(());
+        }
+        let histories = self.agent_cache.history_paths(sources);
+        let is_wanted = |path: &TreePath| {
+            is_status_path(path) || [CLUSTER, DASHBOARD].contains(&path.as_str()) || histories.contains(path)
+        };
+        let files = read_files(writer, &snapshot, is_wanted).await?;
+        self.agent_cache.restore_published(sources, &files, &histories);
+        if self.status_branches.knows_all_agents(pass) {
+            self.agent_cache.end_deleted(&writer.options.name, &files, self.clock.now());
+        }
+        self.status_branches.read(pass, Some(tip), &files);
+        Ok(())
+    }
+}
+
+async fn read_files(
+    source: &Source,
+    snapshot: &Snapshot,
+    is_wanted: impl Fn(&TreePath) -> bool,
+) -> Result<BTreeMap<TreePath, Vec<u8>>, PassError> {
+    let wanted: Vec<_> = snapshot.files.iter().filter(|(path, _)| is_wanted(path)).collect();
+    let (mut files, mut bytes) = (BTreeMap::new(), 0);
+    for batch in wanted.chunks(READ_BATCH) {
+        let blobs: Vec<BlobId> = batch.iter().map(|(_, blob)| (*blob).clone()).collect();
+        let contents = source.repository.read(&blobs, MAX_FILE_BYTES).await?;
+        for ((path, _), contents) in batch.iter().zip(contents) {
+            let Some(contents) = contents else { continue };
+            bytes += contents.len();
+            if bytes > MAX_BRANCH_BYTES {
+                // Serin never writes this much. It overwrites the files that are not read.
+                return Ok(files);
+            }
+            files.insert((*path).clone(), contents.to_vec());
+        }
+    }
+    Ok(files)
+}
+
+/// The agents whose files are in `edits`.
+fn agents_of(edits: &BTreeMap<TreePath, Option<Vec<u8>>>) -> Vec<AgentKey> {
+    let mut agents: Vec<AgentKey> = edits
+        .keys()
+        .filter_map(|path| {
+            let mut parts = path.as_str().split('/');
+            let (namespace, name) = (parts.next()?, parts.next()?);
+            parts.next().map(|_| AgentKey::new(namespace, name))
+        })
+        .collect();
+    agents.dedup();
+    agents
+}

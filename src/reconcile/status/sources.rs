@@ -1,0 +1,98 @@
+//! Publishes the state of the sources for people who cannot read the log: in a ConfigMap beside
+//! the Lease, in `/readyz`, in a metric and on the status branch. Nothing reads it back.
+
+use jiff::Timestamp;
+
+use crate::api::names::{SOURCES_LABEL, sources_config};
+use crate::manifest::Namespaces;
+use crate::object::{Apply, Expect, FieldManager, Kind, Object, ObjectKey, Part};
+use crate::reconcile::leader::Leading;
+use crate::reconcile::source::{MAX_NAMED, Source};
+use crate::reconcile::{Controller, PassError, Task};
+use crate::report::{FormatVersion, SourceStatus, SourcesStatus, UnappliedManifest};
+use crate::rollout::freeze::active_freeze;
+
+impl Controller {
+    /// What people should know about the sources.
+    fn sources_status(&self) -> SourcesStatus {
+        let failures = self.failures.shown();
+        SourcesStatus {
+            version: FormatVersion,
+            namespaces: match &self.options.namespaces {
+                Namespaces::Any => Vec::new(),
+                Namespaces::Only(names) => names.clone(),
+            },
+            sources: self.sources.iter().map(|source| self.source_status(source, &failures)).collect(),
+        }
+    }
+
+    /// The state of a source, with the `failures` of its tasks.
+    fn source_status(&self, source: &Source, failures: &[(Task, String)]) -> SourceStatus {
+        let mut status = source.status();
+        status.freeze = active_freeze(&self.freezes(Some(source)), self.clock.now());
+        for (task, why) in failures.iter().filter(|(task, _)| self.is_task_of(source, task)) {
+            match task {
+                Task::Agent(_) if status.not_applied.len() >= MAX_NAMED => {}
+                Task::Agent(agent) => {
+                    status.not_applied.push(UnappliedManifest { agent: Some(agent.clone()), message: why.clone() });
+                }
+                // The outage of a git server is said once.
+                Task::Fetch(_) | Task::Publish(_) | Task::Status(_) if status.fetch_failure.is_some() => {}
+                Task::Fetch(_) | Task::Publish(_) | Task::Status(_) | Task::Sync(_) | Task::Object(_) => {
+                    status.problem.get_or_insert_with(|| why.clone());
+                }
+            }
+        }
+        status
+    }
+
+    /// The problems of a source for its status branch. When that is written, its own failure is
+    /// over.
+    pub(super) fn problems_for_branch(&self, source: &Source) -> Vec<String> {
+        let mut failures = self.failures.shown();
+        failures.retain(|(task, _)| !matches!(task, Task::Status(_)));
+        let status = self.source_status(source, &failures);
+        status.problems().map(|problem| format!("source {}: {problem}", status.name)).collect()
+    }
+
+    /// Updates what `/readyz` and the metrics say about a source.
+    pub(crate) fn show_problems(&self, source: &Source) {
+        let status = self.source_status(source, &self.failures.shown());
+        let count = usize::from(status.problem.is_some()) + status.not_applied.len() + status.more_not_applied;
+        self.metrics.problems.set_of_source(&status.name, count);
+        source.update_summary(status.problems().next());
+    }
+
+    /// The task that updates the status branch, if the problems of a source have changed.
+    pub(crate) fn write_new_problems(&self, source: &Source) -> Option<(Task, Timestamp)> {
+        let problems = self.problems_for_branch(source);
+        let is_new = std::mem::replace(&mut *source.known_problems.lock(), problems.clone()) != problems;
+        let (writer, at) = self.status_branches.next_write(source, self.clock.now()).filter(|_| is_new)?;
+        Some((Task::Status(writer), at))
+    }
+
+    /// Writes the ConfigMap if the state differs from what was `published` last.
+    pub(crate) async fn publish_sources(
+        &self,
+        leading: &Leading,
+        lease: &ObjectKey,
+        published: &mut Option<SourcesStatus>,
+    ) -> Result<(), PassError> {
+        let status = self.sources_status();
+        if published.as_ref() == Some(&status) {
+            return Ok(());
+        }
+        let key = ObjectKey::new(Kind::CONFIG_MAP, &lease.namespace, sources_config(&lease.name));
+        let mut object = Object::bare(&key);
+        object.set(&["metadata", "labels", SOURCES_LABEL.0], SOURCES_LABEL.1);
+        object.set(&["data", SourcesStatus::KEY], status.to_yaml());
+        let live = self.cluster.get(&key).await?;
+        if live.as_ref().is_none_or(|live| live.at("/data") != object.at("/data")) {
+            let expect = Expect::of(live.as_deref());
+            let write = Apply { object, manager: FieldManager::Rollout, expect, part: Part::Main };
+            self.cluster.as_leader(leading)?.apply(&write).await?;
+        }
+        *published = Some(status);
+        Ok(())
+    }
+}

@@ -1,0 +1,328 @@
+//! Syncs a source: compares its manifests with the cluster, applies what differs, and queues a pass
+//! for each agent that differs.
+
+pub(crate) mod apply_manifest;
+pub(crate) mod live_reader;
+pub(crate) mod policies;
+pub(super) mod state;
+pub(super) mod unapplied;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use jiff::SignedDuration;
+
+use crate::apply::{
+    CONFIRM_PRUNE, Prune, RolloutFields, SkippedObject, SourceViews, SyncPlan, plan_sync, refuse_pack_edits,
+    stop_large_prune,
+};
+use crate::cluster::ClusterError;
+use crate::ids::{AgentKey, SourceName};
+use crate::object::{Expect, Kind, Object, ObjectKey};
+use crate::reconcile::leader::Leading;
+use crate::reconcile::source::{LoadedCommit, Source, SourceOptions};
+use crate::reconcile::sync::apply_manifest::Applied;
+use crate::reconcile::sync::live_reader::{LiveReader, of_unused_kinds};
+use crate::reconcile::{Controller, NextTasks, PassError, Task};
+use crate::rollout::on_edit::rolls_out_edits;
+use crate::rollout::{ClusterManifest, RolloutState, fields_of_rollouts};
+use crate::telemetry::{SyncVerb, event};
+
+/// How long until a write that the API server refused is tried again. A CRD, a namespace or a role
+/// may exist by then.
+pub(super) const REFUSED_RETRY: SignedDuration = SignedDuration::from_secs(30);
+
+/// How long until a sync is repeated after some requests got no answer.
+const NO_ANSWER_RETRY: SignedDuration = SignedDuration::from_secs(5);
+
+/// How many live objects are read into memory at once.
+const CHUNK_SIZE: usize = 500;
+
+impl Controller {
+    /// Applies what differs between a source and the cluster, and queues the agents that differ.
+    pub(super) async fn sync(&self, leading: &Leading, source: &Source) -> Result<NextTasks, PassError> {
+        let Some(loaded) = source.loaded() else { return Ok(NextTasks::default()) };
+        let run = source.sync_state.begin();
+        let mut reader = LiveReader::new(&*self.cluster);
+        let mut plan = match &run.before {
+            Some(before) => self.plan_changes(&mut reader, source, before, &loaded).await?,
+            None => self.plan_everything(&mut reader, source, &loaded).await?,
+        };
+        self.refuse_pack_edits(source, &mut plan).await?;
+        let is_news = self.stop_large_prune(source, &loaded, &mut plan).await?;
+        self.metrics.sync.set_objects(&source.options.name, "not_owned", plan.refused.len());
+        let unread = self.report_unread(source, &loaded, reader, &mut plan);
+        for kept in source.note_plan(&plan) {
+            event::source::not_pruned(&source.options.name, &kept.key, &kept.why);
+        }
+        let is_first = !source.has_synced();
+        let Applied { is_complete, failure } = self.apply_plan(leading, source, &loaded, &plan).await?;
+        let planned: Vec<ObjectKey> = plan.applies.iter().map(|apply| apply.object.key()).collect();
+        let mut agents: Vec<Task> = agents_among(&planned).collect();
+        agents.extend(source.unapplied.set_pack_edits(&plan.pack_edits).into_iter().map(Task::Agent));
+        agents.extend(self.agents_with_unapplied_references(source, &loaded));
+        let is_complete = is_complete && unread.is_none();
+        let unanswered = unread.filter(|error| matches!(error, ClusterError::Unavailable { .. }));
+        let retry = match failure.or(unanswered.map(PassError::from)) {
+            Some(error) if agents.is_empty() => return Err(error),
+            // The agents are queued anyway. They do not wait for the other objects.
+            Some(error) => {
+                let task = Task::Sync(source.options.name.clone());
+                self.note_failure(&task, &format!("{}: {error}", task.failure(&error)));
+                Some(NO_ANSWER_RETRY)
+            }
+            None => (!is_complete).then_some(REFUSED_RETRY),
+        };
+        let is_pruned = source.unapplied.prune_stop().is_none();
+        source.sync_state.finish(&run, &loaded, is_complete && is_pruned);
+        if is_first || is_news {
+            agents.extend(agents_of(&loaded));
+        }
+        if is_news {
+            // Their status says why they are not deleted.
+            agents.extend(agents_among(&plan.prune_suspended));
+        }
+        let sync_in = |wait| self.later(Task::Sync(source.options.name.clone()), wait);
+        let mut later: Vec<_> = retry.map(sync_in).into_iter().collect();
+        if !(plan.prune_suspended.is_empty() && plan.kept.is_empty()) {
+            match source.read_history().await {
+                Ok(true) => agents.extend(source.loaded().iter().flat_map(|loaded| self.after_load(source, loaded))),
+                Ok(false) => {}
+                // Nothing is pruned then. The agents do not wait for that.
+                Err(error) => {
+                    event::source::history_unread(&source.options.name, &error);
+                    later.push(sync_in(REFUSED_RETRY));
+                }
+            }
+        }
+        Ok(NextTasks { now: agents, later })
+    }
+
+    /// Reports what a sync could not read, and adds it to the plan as refused. Returns the first
+    /// error.
+    fn report_unread(
+        &self,
+        source: &Source,
+        loaded: &LoadedCommit,
+        reader: LiveReader<'_>,
+        plan: &mut SyncPlan,
+    ) -> Option<ClusterError> {
+        let unread = reader.into_unread();
+        for (key, error) in &unread {
+            // A right is missing, whereas a server that does not answer may be back at once.
+            if loaded.desired.objects.contains_key(key) && !matches!(error, ClusterError::Unavailable { .. }) {
+                let why = format!("cannot read {key}: {error}");
+                if source.unapplied.set_refusal(key, Some(why.clone())) {
+                    event::source::apply_failed(&self.metrics, &source.options.name, key, SyncVerb::Update, error);
+                }
+                plan.refused.push(SkippedObject { key: key.clone(), why });
+            } else if !plan.refused.iter().any(|refused| refused.key.kind == key.kind) {
+                let why = format!("cannot read objects of kind {}: {error}", key.kind);
+                self.note_failure(&Task::Sync(source.options.name.clone()), &why);
+            }
+        }
+        unread.into_iter().next().map(|(_, error)| error)
+    }
+
+    /// The agents that may use an object whose manifest is not applied any more, or is applied
+    /// again. Their status shows it.
+    fn agents_with_unapplied_references(&self, source: &Source, loaded: &LoadedCommit) -> Vec<Task> {
+        let others = source.unapplied_manifests(loaded).into_iter().filter(|key| key.kind != Kind::AGENT_RUNTIME);
+        let changed = source.unapplied.set_others(others.collect());
+        if changed.is_empty() {
+            return Vec::new();
+        }
+        let namespaces: BTreeSet<&str> = changed.iter().map(|key| key.namespace.as_str()).collect();
+        let beside = self.agent_cache.keys().into_iter().filter(|agent| namespaces.contains(agent.namespace.as_str()));
+        beside.chain(changed.iter().flat_map(|key| self.reference_index.to_object(key))).map(Task::Agent).collect()
+    }
+
+    /// Takes the deletions out of a plan that would delete too many objects. Returns whether the
+    /// reason is new or gone since the last sync.
+    async fn stop_large_prune(
+        &self,
+        source: &Source,
+        loaded: &LoadedCommit,
+        plan: &mut SyncPlan,
+    ) -> Result<bool, PassError> {
+        let SourceOptions { author, max_prune_percent, .. } = &source.options;
+        let mut why = None;
+        // An interrupted deletion goes on without a new confirmation.
+        if !source.unapplied.continues_prune(plan) {
+            let confirmed = source.repository.trailer(&loaded.commit, CONFIRM_PRUNE, &author.name).await?;
+            why = stop_large_prune(plan, &loaded.desired, *max_prune_percent, confirmed.as_deref());
+        }
+        let is_news = source.unapplied.set_prune_stop(why.clone());
+        if let Some(why) = why.filter(|_| is_news) {
+            event::source::prune_stopped(&source.options.name, &loaded.commit, &why);
+        }
+        Ok(is_news)
+    }
+
+    /// Takes changes and deletions of PromptPack versions that agents use out of a plan.
+    pub(super) async fn refuse_pack_edits(&self, source: &Source, plan: &mut SyncPlan) -> Result<(), PassError> {
+        let changed =
+            plan.applies.iter().filter(|apply| apply.expect != Expect::Absent).map(|apply| apply.object.key());
+        let changed = changed.chain(plan.deletes.iter().map(|(key, _)| key.clone()));
+        let changed: Vec<ObjectKey> =
+            changed.filter(|key| [Kind::CONFIG_MAP, Kind::PROMPT_PACK].contains(&key.kind)).collect();
+        let mut live = Vec::new();
+        for key in &changed {
+            live.extend(self.get(key).await?);
+        }
+        let namespaces: BTreeSet<&str> = changed.iter().map(|key| key.namespace.as_str()).collect();
+        for namespace in namespaces {
+            for kind in [Kind::PROMPT_PACK, Kind::AGENT_RUNTIME] {
+                match self.cluster.list(&kind, Some(namespace)).await {
+                    Err(ClusterError::NotServed { .. }) => {}
+                    listed => live.extend(listed?),
+                }
+            }
+        }
+        refuse_pack_edits(plan, &live, &source.options.root);
+        Ok(())
+    }
+
+    /// Compares all objects. Reads them in chunks to save memory.
+    async fn plan_everything(
+        &self,
+        reader: &mut LiveReader<'_>,
+        source: &Source,
+        loaded: &LoadedCommit,
+    ) -> Result<SyncPlan, PassError> {
+        let mut keys: BTreeSet<ObjectKey> = loaded.desired.objects.keys().cloned().collect();
+        let (kinds, rules) = (synced_kinds(loaded), &source.options.rules);
+        for kind in &kinds {
+            keys.extend(reader.keys(kind, &rules.namespaces).await?);
+        }
+        keys.extend(of_unused_kinds(&*self.cluster, rules, &kinds).await.iter().map(|object| object.key()));
+        let keys: Vec<ObjectKey> = keys.into_iter().collect();
+        let (mut plans, mut left_behind) = (Vec::new(), BTreeMap::new());
+        for chunk in keys.chunks(CHUNK_SIZE) {
+            let live = reader.objects(chunk).await?;
+            let rollouts = self.rollout_fields(chunk).await?;
+            let views = self.sources.views(source, &loaded.commit);
+            let source_views = views.source_views();
+            for (source, objects) in source_views.left_behind(&live) {
+                left_behind.entry(source).or_insert_with(BTreeSet::new).extend(objects);
+            }
+            let desired = chunk
+                .iter()
+                .filter(|key| reader.has_read(key))
+                .filter_map(|key| Some((key, loaded.desired.objects.get(key)?.object())));
+            let invalid = &loaded.desired.invalid;
+            plans.push(plan_sync(
+                desired,
+                invalid,
+                prune(loaded),
+                &live,
+                &rollouts,
+                &source.options.name,
+                &source_views,
+            ));
+        }
+        for (source, objects) in &self.sources.set_left_behind(left_behind) {
+            event::source::orphaned(source, objects);
+        }
+        Ok(SyncPlan::joined(plans))
+    }
+
+    /// Compares only the manifests that differ from `before`, which was applied completely. Changes
+    /// in the cluster queue tasks of their own.
+    async fn plan_changes(
+        &self,
+        reader: &mut LiveReader<'_>,
+        source: &Source,
+        before: &LoadedCommit,
+        loaded: &LoadedCommit,
+    ) -> Result<SyncPlan, PassError> {
+        let (changed, gone) = loaded.desired.changes_since(&before.desired);
+        let keys: Vec<ObjectKey> = changed.iter().map(|(key, _)| *key).chain(gone).cloned().collect();
+        let live = reader.objects(&keys).await?;
+        let rollouts = self.rollout_fields(changed.iter().map(|(key, _)| *key)).await?;
+        let desired =
+            changed.into_iter().filter(|(key, _)| reader.has_read(key)).map(|(key, located)| (key, located.object()));
+        let views = self.sources.views(source, &loaded.commit);
+        let (invalid, source_views) = (&loaded.desired.invalid, views.source_views());
+        Ok(plan_sync(desired, invalid, prune(loaded), &live, &rollouts, &source.options.name, &source_views))
+    }
+
+    /// The fields that rollouts may have set in these objects.
+    pub(super) async fn rollout_fields(
+        &self,
+        objects: impl IntoIterator<Item = &ObjectKey>,
+    ) -> Result<Vec<RolloutFields>, PassError> {
+        let with_fields = objects.into_iter().filter(|key| RolloutFields::are_in(&key.kind));
+        let namespaces: BTreeSet<&str> = with_fields.map(|key| key.namespace.as_str()).collect();
+        let mut fields = Vec::new();
+        for namespace in namespaces {
+            for agent in self.cluster.list(&Kind::AGENT_RUNTIME, Some(namespace)).await? {
+                let recorded = self.get(&ObjectKey::agent_rollout(&AgentKey::new(namespace, agent.name()))).await?;
+                fields.push(fields_of_rollouts(&agent, recorded.as_deref()));
+            }
+        }
+        Ok(fields)
+    }
+}
+
+/// All agents of a commit. They have a pass after the first sync even if they do not differ,
+/// because an earlier pass may have seen no manifest, or missing references.
+pub(super) fn agents_of(loaded: &LoadedCommit) -> impl Iterator<Item = Task> {
+    agents_among(loaded.desired.objects.keys())
+}
+
+fn agents_among<'a>(keys: impl IntoIterator<Item = &'a ObjectKey>) -> impl Iterator<Item = Task> {
+    keys.into_iter().filter_map(ObjectKey::as_agent).map(Task::Agent)
+}
+
+/// The kinds that a sync compares: [`SYNCED_KINDS`] and the kinds in git.
+pub(crate) fn synced_kinds(loaded: &LoadedCommit) -> BTreeSet<Kind> {
+    SYNCED_KINDS.iter().cloned().chain(loaded.desired.objects.keys().map(|key| key.kind.clone())).collect()
+}
+
+/// Plans a sync of all objects. `live` are the objects of the [`synced_kinds`], and AgentRollouts.
+pub(crate) fn plan_whole(
+    loaded: &LoadedCommit,
+    live: &[Arc<Object>],
+    source: &SourceName,
+    source_views: &SourceViews<'_>,
+) -> SyncPlan {
+    let desired =
+        loaded.desired.objects.iter().map(|(key, located)| (key, cluster_manifest(located.object(), live).object));
+    let agents = live.iter().filter(|object| object.is_of(&Kind::AGENT_RUNTIME));
+    let fields = |agent: &Arc<Object>| {
+        let state = ObjectKey::agent_rollout(&agent.agent_key());
+        fields_of_rollouts(agent, live.iter().find(|object| object.is_named_by(&state)).map(AsRef::as_ref))
+    };
+    let rollouts: Vec<RolloutFields> = agents.map(fields).collect();
+    plan_sync(desired, &loaded.desired.invalid, prune(loaded), live, &rollouts, source, source_views)
+}
+
+/// A manifest as the cluster gets it. `live` has the AgentRollout of each agent.
+pub(crate) fn cluster_manifest(manifest: Arc<Object>, live: &[Arc<Object>]) -> ClusterManifest {
+    if !rolls_out_edits(&manifest) {
+        return ClusterManifest { object: manifest, edit: None };
+    }
+    let find = |key: ObjectKey| live.iter().find(|object| object.is_named_by(&key));
+    let agent = manifest.agent_key();
+    let recorded = find(ObjectKey::agent_rollout(&agent));
+    let state = find(ObjectKey::agent(&agent)).map(|live| RolloutState::read(live, recorded.map(AsRef::as_ref)));
+    ClusterManifest::new(manifest, &state.unwrap_or_default())
+}
+
+/// Why nothing is pruned.
+pub(crate) const UNREADABLE: &str = "a file cannot be read and may contain the object";
+
+fn prune(loaded: &LoadedCommit) -> Prune {
+    if loaded.desired.allows_pruning() { Prune::Allowed } else { Prune::Suspended }
+}
+
+/// The kinds whose live objects may have to be pruned, even if git contains none of them any more.
+pub(crate) const SYNCED_KINDS: [Kind; 6] = [
+    Kind::CONFIG_MAP,
+    Kind::PROMPT_PACK,
+    Kind::PROVIDER,
+    Kind::TOOL_REGISTRY,
+    Kind::ROLLOUT_ANALYSIS,
+    Kind::AGENT_RUNTIME,
+];
