@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use serin::ids::TreePath;
 use serin::manifest::{LoadedFile, Rules, Schemas, assemble, is_manifest, load_file};
 
-use crate::cli_support::serin;
+use crate::cli::program::serin;
 
 fn directory() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("examples")

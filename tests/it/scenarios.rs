@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use crate::cli_support::{Output, serin, serin_in};
+use crate::cli::program::{Output, serin, serin_in};
 
 const ROOT: &str = env!("CARGO_MANIFEST_DIR");
 

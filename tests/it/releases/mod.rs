@@ -21,7 +21,7 @@ use serin::rollout::{MeasuredValue, RolloutState};
 use serin::simulation::{Simulation, source};
 use serin::status_branch;
 
-use crate::cli_support::serin;
+use crate::cli::program::serin;
 use snapshot::Snapshot;
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");

@@ -1,0 +1,17 @@
+//! The commands, run as programs.
+
+mod check;
+mod commit;
+mod connect;
+mod demo;
+mod diff;
+pub(crate) mod doctor;
+mod help;
+mod pack;
+mod preview;
+pub(crate) mod program;
+mod run;
+mod settings;
+mod status;
+mod status_agent;
+mod watch;

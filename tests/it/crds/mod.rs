@@ -1,0 +1,4 @@
+//! The CustomResourceDefinitions on a real API server.
+
+mod optional;
+pub(crate) mod required;

@@ -1,0 +1,4 @@
+//! Edits of manifests and commit messages.
+
+mod corpus;
+mod message;

@@ -1,0 +1,32 @@
+//! `serin run` as a program, with a real control plane and a real git server.
+
+mod added_fields;
+mod analysis;
+mod by_hand;
+mod commands;
+mod daemon;
+mod edits;
+mod external;
+mod forgery;
+mod git_actions;
+mod hooks;
+mod measured;
+mod mesh;
+mod monitoring;
+mod names;
+mod omnia;
+mod ordinary;
+mod other_tools;
+mod own_agent;
+pub(crate) mod promotion;
+mod publish;
+mod requests;
+mod rollback;
+mod scaling;
+mod settings;
+mod signatures;
+mod sources;
+mod sync;
+mod tenants;
+mod traffic;
+mod trigger;

@@ -1,0 +1,221 @@
+//! `examples/own-agent` runs in pods and gets requests, while pushes and reverts change its version.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use serde_json::{Value, json};
+use serin::clock::{Clock as _, SystemClock};
+
+use crate::e2e::commands::command;
+use crate::support::metrics::Prometheus;
+use crate::support::model::{BROKEN_MODEL, Model, Question, read_answer};
+use crate::support::node::{Image, Node};
+use crate::support::own_network::in_own_network;
+use crate::support::service_client::{Exchange, ServiceClient};
+use crate::support::site::{AGENT, AGENT_FILE, CANDIDATE, Site};
+
+const CHAT: &str = "/v1/chat/completions";
+/// Replaces the five minutes that the query of the analysis covers.
+const WINDOW: &str = "[10s]";
+
+#[test]
+fn no_request_fails_during_rollouts_and_reverts_and_a_broken_model_is_rolled_back() {
+    in_own_network(async {
+        let shop = Shop::open().await;
+        let site = &shop.site;
+        let old = Question { prompt: prompt("1.0.0"), model: "gpt-4o-mini".into(), key: "small".into(), tools: vec![] };
+        let new = Question { prompt: prompt("1.1.0"), ..old.clone() };
+        let broken = Question { model: BROKEN_MODEL.into(), key: "large".into(), ..new.clone() };
+        shop.until_all_answers_are("1.0.0", &old).await;
+        shop.invalid_requests_are_refused().await;
+        // The slow answers take longer than preStop, so pods get SIGTERM with requests in flight.
+        let slow = [chat("wait 8"), streamed("wait 8")];
+        let bodies = [&[chat("hello"), streamed("hello")][..], &slow, &slow].concat();
+        let traffic = shop.client.keep_posting(CHAT, &bodies);
+
+        // 1. A new prompt is reverted at its first step.
+        let edit = shop.edit("version: 1.0.0", "version: 1.1.0");
+        assert_eq!(shop.answers_at(25).await, [(Some(old.clone()), 75), (Some(new.clone()), 25)]);
+        let revert = site.push_revert(&edit);
+        shop.until_all_answers_are("1.0.0", &old).await;
+
+        // 2. It comes again, passes all steps, and is promoted.
+        let edit = site.push_revert(&revert);
+        for weight in [25, 50] {
+            assert_eq!(shop.answers_at(weight).await, [(Some(old.clone()), 100 - weight), (Some(new.clone()), weight)]);
+            shop.end_pause("success").await;
+        }
+        shop.until_all_answers_are("1.1.0", &new).await;
+        assert_eq!(site.decisions(), [""; 0]);
+
+        // 3. A model that fails gets a quarter of the requests, until the analysis rolls it back.
+        let (good, failing_from) = (site.server_file(AGENT_FILE), SystemClock.now());
+        shop.add_broken_provider().await;
+        shop.edit("name: small-model", "name: large-model");
+        assert_eq!(shop.answers_at(25).await, [(Some(new.clone()), 75), (None, 25)]);
+        let failing_pod = shop.candidates().remove(0);
+        shop.end_pause("error").await;
+        let rollback = site.until_decisions(1).await;
+        let message = site.server_git(&["log", "-1", "--format=%B", &rollback]);
+        assert!(message.starts_with("roll back") && message.contains("error-rate"), "{message}");
+        assert!(site.server_file(AGENT_FILE).contains("name: small-model"));
+        assert_eq!(without_resume(&site.server_file(AGENT_FILE)), without_resume(&good));
+        shop.until_all_answers_are("1.1.0", &new).await;
+
+        // 4. The new prompt is reverted after its promotion.
+        site.push_revert(&edit);
+        shop.until_all_answers_are("1.0.0", &old).await;
+
+        let exchanges = traffic.finish().await;
+        let is_from_broken_model = |exchange: &Exchange| {
+            let is_reported = matches!(&exchange.response, Ok((502, body)) if body.contains("returned status 500"));
+            is_reported && exchange.pod == failing_pod && exchange.sent > failing_from
+        };
+        let failed = Vec::from_iter(exchanges.iter().filter(|it| answer(it).is_none() && !is_from_broken_model(it)));
+        assert!(failed.is_empty(), "{} of {} requests failed: {failed:#?}", failed.len(), exchanges.len());
+        // No pod has mixed the prompt, the model or the key of two versions.
+        assert_eq!(shop.model.questions(), BTreeSet::from([old, new, broken]));
+        let pods = BTreeSet::from_iter(exchanges.iter().map(|it| &it.pod));
+        assert_eq!(BTreeSet::from_iter(exchanges.iter().map(|it| (&it.pod, answer(it)))).len(), pods.len());
+        println!("{} requests to {} pods", exchanges.len(), pods.len());
+    });
+}
+
+/// The example in a cluster.
+struct Shop {
+    site: Site,
+    model: Model,
+    prometheus: Prometheus,
+    client: ServiceClient,
+    _node: Node,
+}
+
+impl Shop {
+    /// Does what the README of the example says.
+    async fn open() -> Self {
+        let image = Image::new(&["python3", "/app/agent.py"]).copy(example("agent.py"), "/app/agent.py");
+        let (site, _node) = Site::with_node(&[("registry.example.com/own-agent:1.0.0", image)]).await;
+        let (model, prometheus) = (Model::start(), Prometheus::start_for_pods(&site));
+        let replacements = [
+            ("namespace: shop", format!("namespace: {}", site.namespace)),
+            ("https://api.openai.com/v1", model.url()),
+            ("http://prometheus.monitoring:9090", prometheus.url()),
+            ("interval: 1m", "interval: 1s".to_owned()),
+            ("[5m]", WINDOW.to_owned()),
+        ];
+        for file in std::fs::read_dir(example("manifests")).unwrap().flatten() {
+            let text = std::fs::read_to_string(file.path()).unwrap();
+            let text = replacements.iter().fold(text, |text, (from, to)| text.replace(from, to));
+            site.clone.write(&format!("agents/{}", file.file_name().display()), &text);
+        }
+        site.clone.commit("add the assistant");
+        site.clone.push();
+        let shop = Self { client: ServiceClient::new(&site, AGENT, "facade"), site, model, prometheus, _node };
+        shop.create_secret("openai", "small").await;
+        shop.site.start().await;
+        shop
+    }
+
+    async fn create_secret(&self, name: &str, key: &str) {
+        let secret = json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name}, "stringData": {"OPENAI_API_KEY": key}});
+        self.site.apply("secrets", &secret, "kubectl").await;
+    }
+
+    /// Writes the Provider `large-model` into the clone, with a key of its own.
+    async fn add_broken_provider(&self) {
+        self.create_secret("other", "large").await;
+        let provider = self.site.clone.read("agents/provider.yaml").replace("name: small-model", "name: large-model");
+        let provider = provider.replace("gpt-4o-mini", BROKEN_MODEL).replace("name: openai", "name: other");
+        self.site.clone.write("agents/large-model.yaml", &provider);
+    }
+
+    /// Pushes an edit of the agent, and returns the commit.
+    fn edit(&self, from: &str, to: &str) -> String {
+        self.site.push_file(AGENT_FILE, &self.site.clone.read(AGENT_FILE).replace(from, to), to)
+    }
+
+    /// The pods of the candidate that get requests.
+    fn candidates(&self) -> Vec<String> {
+        self.client.endpoints().into_iter().map(|it| it.pod).filter(|pod| pod.starts_with(CANDIDATE)).collect()
+    }
+
+    /// Waits for the pause after a `setWeight`. Returns the answers of stable and of the candidate,
+    /// each with its percentage of the requests. `None` is a failure.
+    async fn answers_at(&self, weight: usize) -> Vec<(Option<Question>, usize)> {
+        self.site.until_step(if weight == 25 { 1 } else { 4 }).await;
+        self.sample().await
+    }
+
+    async fn until_all_answers_are(&self, version: &str, expected: &Question) {
+        self.site.until_stable(version, 4).await;
+        assert_eq!(self.sample().await, [(Some(expected.clone()), 100)]);
+    }
+
+    /// Sends requests once the client knows the pods that are ready now. Stable's answers are first.
+    async fn sample(&self) -> Vec<(Option<Question>, usize)> {
+        const REQUESTS: usize = 20;
+        let knows_pods = || async {
+            let pods = self.site.list("pods").await.into_iter().filter(crate::support::pod_log::is_ready);
+            let ready = BTreeSet::from_iter(pods.map(|pod| pod["metadata"]["name"].as_str().unwrap().to_owned()));
+            ready.len() == 4 && ready == self.client.endpoints().into_iter().map(|it| it.pod).collect()
+        };
+        self.site.until("the client knows the four ready pods", knows_pods).await;
+        let (mut client, mut counts) = (self.client.clone(), std::collections::BTreeMap::new());
+        for _ in 0..REQUESTS {
+            let exchange = client.post(CHAT, &chat("hello")).await;
+            *counts.entry((exchange.pod.starts_with(CANDIDATE), answer(&exchange))).or_default() += 100 / REQUESTS;
+        }
+        counts.into_iter().map(|((_, answer), percent)| (answer, percent)).collect()
+    }
+
+    /// Ends the pause before an analysis as soon as it has done its job: the window has requests with
+    /// `status` from this candidate, and none from an earlier one. A short pause would race with the
+    /// test on a busy machine.
+    async fn end_pause(&self, status: &str) {
+        let pods = self.candidates().join("|");
+        let any = |labels: String| format!("sum(rate(omnia_agent_requests_total{{{labels}}}{WINDOW})) > 0");
+        let earlier = any(format!("pod!~'{pods}', variant='candidate'"));
+        let query = format!("{} unless {earlier}", any(format!("pod=~'{pods}', status='{status}'")));
+        self.site.until("Prometheus has the candidate's requests", || self.prometheus.returns_data(&query)).await;
+        command(&self.site, "resume").await;
+    }
+
+    async fn invalid_requests_are_refused(&self) {
+        let mut client = self.client.clone();
+        for (path, body, status) in [(CHAT, json!({"messages": "hello"}), 400), ("/v1/embeddings", chat("hello"), 404)]
+        {
+            let (got, body) = client.post(path, &body).await.response.unwrap();
+            let body: Value = serde_json::from_str(&body).unwrap();
+            assert!(got == status && body["error"]["message"].is_string(), "{path}: {got} {body}");
+        }
+    }
+}
+
+fn example(path: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("examples/own-agent").join(path)
+}
+
+/// The prompt of a version of the pack.
+fn prompt(version: &str) -> String {
+    let file = std::fs::read_to_string(example(&format!("manifests/pack-{version}.yaml"))).unwrap();
+    let objects: Vec<Value> = serde_saphyr::from_multiple(&file).unwrap();
+    objects[0]["data"]["prompt.md"].as_str().unwrap().trim().to_owned()
+}
+
+fn chat(message: &str) -> Value {
+    json!({"messages": [{"role": "user", "content": message}]})
+}
+
+fn streamed(message: &str) -> Value {
+    json!({"messages": chat(message)["messages"], "stream": true})
+}
+
+/// What the model was asked with. `None` if the request has failed.
+fn answer(exchange: &Exchange) -> Option<Question> {
+    exchange.response.as_ref().ok().filter(|(status, _)| *status == 200).and_then(|(_, body)| read_answer(body))
+}
+
+/// A manifest without the annotation of `serin resume`.
+fn without_resume(manifest: &str) -> Vec<&str> {
+    manifest.lines().filter(|line| !line.contains(serin::api::names::RESUME_ANNOTATION)).collect()
+}

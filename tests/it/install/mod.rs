@@ -1,0 +1,4 @@
+//! The Helm chart and the manifests for kustomize.
+
+mod chart;
+mod rights;
