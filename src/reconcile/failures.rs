@@ -102,11 +102,11 @@ impl Controller {
         let recorded = self.get(&ObjectKey::agent_rollout(agent)).await.ok().flatten();
         let of_state =
             || Some(RolloutReport::new(recorded_state(&live, recorded.as_deref())?, [None; 2], None, String::new()));
-        if let Some(report) = self.agent_cache.report(agent).or_else(of_state) {
+        if let Some(report) = self.status.cache.report(agent).or_else(of_state) {
             let mut failing = Object::clone(&live);
             failing.set(&["status", "conditions"], object.at("/status/conditions").cloned());
             let source = self.sources.owner_of(&live).map(|source| &source.options.name);
-            self.agent_cache.set_failing(source, AgentStatus::new(&failing, &report));
+            self.status.cache.set_failing(source, AgentStatus::new(&failing, &report));
         }
         self.metrics.problems.set_of_agent(agent, Some(&Reason::ReconcileFailed.to_string()));
         if live.condition(&ConditionType::Reconciled.to_string()).is_some_and(|shown| shown["message"] == why) {

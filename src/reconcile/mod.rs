@@ -1,17 +1,18 @@
 //! The controller: it reads the cluster and git, asks the pure modules what to do, and does it.
 //!
-//! [`Controller::run`] runs one pass for a [`Task`], and returns the tasks that follow from it. How
-//! a pushed manifest becomes a Deployment:
+//! [`Controller::run`] runs one pass for a [`Task`], and returns the tasks that follow from it.
+//! Each task has a directory, with the state that it keeps between its passes:
 //!
-//! 1. [`Task::Fetch`] fetches the branch and loads the manifests of the new commit (`fetch.rs`).
-//! 2. [`Task::Sync`] compares them with the cluster (`sync.rs`). It applies all objects except for
-//!    agents, and queues each agent that differs.
-//! 3. [`Task::Agent`] applies the AgentRuntime, reads the objects around it (`observe.rs`), and
-//!    asks [`evaluate`](crate::rollout::evaluate). Then it carries out the plan, and so writes the
-//!    Deployment (`agent.rs`).
+//! | Task | Directory | What a pass does | State |
+//! |---|---|---|---|
+//! | [`Task::Fetch`] | [`source`] | fetches the branch, and loads the manifests of a new commit | [`Source`] |
+//! | [`Task::Sync`], [`Task::Object`] | `sync` | applies all objects except for agents, and queues each agent that differs | `SyncState` and `UnappliedObjects` of each source |
+//! | [`Task::Agent`] | `agent` | applies the AgentRuntime, reads the objects around it, asks [`evaluate`](crate::rollout::evaluate), and carries out the plan | `AgentMemory` |
+//! | [`Task::Publish`] | `decisions` | pushes decisions as commits, which are then fetched like any other | `Outbox` of each source |
+//! | [`Task::Status`] | `status` | writes the status branch | `StatusMemory` |
 //!
-//! How a decision becomes a commit: `agent.rs` adds it to the outbox of the source, and
-//! [`Task::Publish`] pushes it (`publish_decisions.rs`). The commit is then fetched like any other.
+//! All tasks share [`leader`], which says whether they may write, `failures`, which shows what
+//! keeps failing, and `news`, which tells the log, the history and Events what has happened.
 //!
 //! A controller has no threads and no timers. The [`daemon`] runs it on a real cluster, and
 //! [`simulation`](crate::simulation) in a simulated one. It can be dropped between any two passes:
@@ -49,18 +50,12 @@ use crate::rollout::freeze::Freeze;
 use crate::telemetry::Metrics;
 use crate::workload::WorkloadSettings;
 
-use agent::credential_digests::CredentialDigests;
-use agent::measurements::Measurements;
-use agent::missing_pods::UnreadyPods;
-use agent::reference_index::ReferenceIndex;
-use agent::refused_writes::RefusedWrites;
-use agent::signing_keys::SigningKeys;
+use agent::AgentMemory;
 use failures::Failures;
 use leader::{GuardedCluster, Leading, NotLeading};
 use source::Source;
 use source::all::Sources;
-use status::agent_cache::AgentCache;
-use status::branches::StatusBranches;
+use status::StatusMemory;
 
 pub use daemon::{queue, serve};
 
@@ -198,19 +193,13 @@ pub struct Controller {
     cluster: GuardedCluster,
     clock: Arc<dyn Clock>,
     metrics: Metrics,
-
-    // Each of these has a lock of its own, and holds it for one call at most.
-    sources: Sources,
-    agent_cache: AgentCache,
-    reference_index: ReferenceIndex,
-    credential_digests: CredentialDigests,
-    refused_writes: RefusedWrites,
-    failures: Failures,
-    missing_pods: UnreadyPods,
-    status_branches: StatusBranches,
-    measurements: Arc<Measurements>,
     metric_source: Arc<dyn MetricSource>,
-    signing_keys: SigningKeys,
+
+    // Each part of these has a lock of its own, and holds it for one call at most.
+    sources: Sources,
+    agents: AgentMemory,
+    status: StatusMemory,
+    failures: Failures,
 }
 
 impl Controller {
@@ -226,26 +215,15 @@ impl Controller {
     ) -> Self {
         let reader = Arc::clone(&cluster) as Arc<dyn ClusterReader>;
         Self {
-            measurements: Arc::new(Measurements::new(
-                Arc::clone(&metric_source),
-                reader,
-                Arc::clone(&clock),
-                metrics.clone(),
-            )),
+            agents: AgentMemory::new(Arc::clone(&metric_source), reader, Arc::clone(&clock), metrics.clone()),
+            status: StatusMemory::new(&sources),
+            sources: Sources::new(sources),
+            failures: Failures::default(),
             options,
             cluster: GuardedCluster::new(cluster),
             clock,
             metrics,
-            status_branches: StatusBranches::new(&sources),
-            sources: Sources::new(sources),
-            agent_cache: AgentCache::default(),
-            reference_index: ReferenceIndex::default(),
-            credential_digests: CredentialDigests::default(),
-            refused_writes: RefusedWrites::default(),
-            failures: Failures::default(),
-            missing_pods: UnreadyPods::default(),
             metric_source,
-            signing_keys: SigningKeys::default(),
         }
     }
 
@@ -319,25 +297,23 @@ impl Controller {
 
     /// Forgets everything that another leader may have changed.
     pub fn start_over(&self) {
-        self.agent_cache.clear().iter().for_each(|agent| self.metrics.forget(agent));
-        self.refused_writes.clear();
+        self.status.cache.clear().iter().for_each(|agent| self.metrics.forget(agent));
+        self.agents.start_over();
         self.failures.clear();
-        self.missing_pods.clear();
         self.metrics.problems.forget_sources();
-        self.measurements.clear();
-        self.status_branches.start_over();
+        self.status.branches.start_over();
         self.sources.iter().for_each(|source| source.start_over());
     }
 
     /// Whether a rollout of the agent was in progress in its last pass.
     pub fn is_rolling_out(&self, agent: &AgentKey) -> bool {
-        self.agent_cache.is_rolling_out(agent)
+        self.status.cache.is_rolling_out(agent)
     }
 
     /// Takes the measurements that agents wait for, while the stream is polled. Returns each agent
     /// that has a new result, and so needs a pass. Empty if called a second time.
     pub fn measured_agents(&self) -> BoxStream<'static, AgentKey> {
-        self.measurements.run()
+        self.agents.measurements.run()
     }
 
     /// The sources.

@@ -19,12 +19,12 @@ impl Controller {
         has_news: bool,
     ) -> CommitSha {
         let agent = live.agent_key();
-        match self.agent_cache.generation(&agent) {
+        match self.status.cache.generation(&agent) {
             Some((generation, Some(commit))) if generation == live.generation() => commit,
             // After a restart, the status branch still has the commit.
             None if !has_news => tip.clone(),
             known => {
-                let found = match self.agent_cache.unseen_decision(&agent) {
+                let found = match self.status.cache.unseen_decision(&agent) {
                     Some(ours) => Some(ours),
                     // People can do without the exact commit, so an error does not end the pass.
                     None => search(source, &agent, tip).await.ok().flatten(),

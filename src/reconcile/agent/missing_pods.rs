@@ -20,7 +20,7 @@ const MIN_INTERVAL: SignedDuration = SignedDuration::from_secs(10);
 
 /// The agents that lack pods.
 #[derive(Default)]
-pub(crate) struct UnreadyPods(Mutex<BTreeMap<AgentKey, Lack>>);
+pub(super) struct UnreadyPods(Mutex<BTreeMap<AgentKey, Lack>>);
 
 #[derive(Clone)]
 struct Lack {
@@ -31,7 +31,7 @@ struct Lack {
 
 impl UnreadyPods {
     /// See [`World::unready_pods`].
-    pub(crate) async fn read(
+    pub(super) async fn read(
         &self,
         cluster: &dyn ClusterReader,
         world: &World,
@@ -66,11 +66,11 @@ impl UnreadyPods {
         self.0.lock().get(agent).map(|lack| after(lack.at, PATIENCE))
     }
 
-    pub(crate) fn forget(&self, agent: &AgentKey) {
+    pub(super) fn forget(&self, agent: &AgentKey) {
         self.0.lock().remove(agent);
     }
 
-    pub(crate) fn clear(&self) {
+    pub(super) fn clear(&self) {
         self.0.lock().clear();
     }
 }

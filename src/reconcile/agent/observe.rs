@@ -39,7 +39,7 @@ impl Controller {
     ) -> Result<World, PassError> {
         let Origin { origin, history_gap } = origin;
         let settings = self.workload_settings(&live, source);
-        let note_references = |referents| self.reference_index.replace(agent, referents);
+        let note_references = |referents| self.agents.reference_index.replace(agent, referents);
         let mut world = observe(&*self.cluster, live, origin, settings, note_references).await?;
         let signing_keys = self.signing_keys_of(&world.agent).await;
         if signing_keys.is_some() {
@@ -58,16 +58,16 @@ impl Controller {
         let deleted_packs: Option<Vec<Option<String>>> = world.packs.iter().map(name_if_deleted).collect();
         Ok(World {
             deleted_packs: deleted_packs.map(|names| names.into_iter().flatten().collect()),
-            credentials: self.credential_digests.of_providers(providers, &*self.cluster, now).await?,
+            credentials: self.agents.credential_digests.of_providers(providers, &*self.cluster, now).await?,
             freezes: self.freezes(source.map(AsRef::as_ref)),
-            measurements: self.measurements.results(agent),
+            measurements: self.agents.measurements.results(agent),
             remembered,
-            refused_applies: self.refused_writes.of_agent(agent, WriteKind::Apply, now),
-            refused_deletes: self.refused_writes.of_agent(agent, WriteKind::Delete, now),
-            unknown_fields: self.refused_writes.unknown_fields(),
-            step_log: self.agent_cache.history(agent).map(|history| history.completed_steps()).unwrap_or_default(),
+            refused_applies: self.agents.refused_writes.of_agent(agent, WriteKind::Apply, now),
+            refused_deletes: self.agents.refused_writes.of_agent(agent, WriteKind::Delete, now),
+            unknown_fields: self.agents.refused_writes.unknown_fields(),
+            step_log: self.status.cache.history(agent).map(|history| history.completed_steps()).unwrap_or_default(),
             signing_keys,
-            unready_pods: self.missing_pods.read(&*self.cluster, &world, now).await,
+            unready_pods: self.agents.missing_pods.read(&*self.cluster, &world, now).await,
             failure: self.failures.of(&Task::Agent(agent.clone())),
             history_gap,
             ..world

@@ -18,17 +18,17 @@ use crate::text::has_same_words;
 
 /// A kind of write. The API server may allow one and refuse the other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum WriteKind {
+pub(super) enum WriteKind {
     Apply,
     Delete,
 }
 
 /// One write to one object.
-pub(crate) type RefusableWrite = (ObjectKey, WriteKind);
+pub(super) type RefusableWrite = (ObjectKey, WriteKind);
 
 /// The refused writes of all agents.
 #[derive(Default)]
-pub(crate) struct RefusedWrites {
+pub(super) struct RefusedWrites {
     by_agent: Mutex<BTreeMap<AgentKey, BTreeMap<RefusableWrite, RefusedWrite>>>,
     unknown_fields: Mutex<BTreeSet<String>>,
 }
@@ -40,7 +40,7 @@ struct RefusedWrite {
 
 impl RefusedWrites {
     /// Adds a refused write. Returns whether the refusal or its reason is new.
-    pub(crate) fn add(&self, agent: &AgentKey, write: RefusableWrite, why: &str, now: Timestamp) -> bool {
+    pub(super) fn add(&self, agent: &AgentKey, write: RefusableWrite, why: &str, now: Timestamp) -> bool {
         let mut all = self.by_agent.lock();
         let refused = all.entry(agent.clone()).or_default();
         let same = refused.remove(&write).map(|before| before.why).filter(|before| has_same_words(before, why));
@@ -51,17 +51,17 @@ impl RefusedWrites {
     }
 
     /// The reason of the first refused write of an agent.
-    pub(crate) fn first(&self, agent: &AgentKey) -> Option<String> {
+    pub(super) fn first(&self, agent: &AgentKey) -> Option<String> {
         Some(self.by_agent.lock().get(agent)?.values().next()?.why.clone())
     }
 
     /// Removes a write that the server has accepted. Returns whether it was refused before.
-    pub(crate) fn remove(&self, agent: &AgentKey, write: &RefusableWrite) -> bool {
+    pub(super) fn remove(&self, agent: &AgentKey, write: &RefusableWrite) -> bool {
         self.by_agent.lock().get_mut(agent).is_some_and(|refused| refused.remove(write).is_some())
     }
 
     /// Whether the server refused this write last time.
-    pub(crate) fn contains(&self, agent: &AgentKey, write: &RefusableWrite) -> bool {
+    pub(super) fn contains(&self, agent: &AgentKey, write: &RefusableWrite) -> bool {
         self.by_agent.lock().get(agent).is_some_and(|refused| refused.contains_key(write))
     }
 
@@ -92,11 +92,11 @@ impl RefusedWrites {
     }
 
     /// Removes a deleted agent.
-    pub(crate) fn forget(&self, agent: &AgentKey) {
+    pub(super) fn forget(&self, agent: &AgentKey) {
         self.by_agent.lock().remove(agent);
     }
 
-    pub(crate) fn clear(&self) {
+    pub(super) fn clear(&self) {
         self.by_agent.lock().clear();
         self.unknown_fields.lock().clear();
     }

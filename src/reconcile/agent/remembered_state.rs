@@ -46,7 +46,7 @@ impl Controller {
             return Ok(RolloutState::default());
         }
         // Each source has a mirror of its own, and only that of the writer has the branch.
-        let writer = self.sources.get(self.status_branches.writer_of(&source.options.name)).unwrap_or(source);
+        let writer = self.sources.get(self.status.branches.writer_of(&source.options.name)).unwrap_or(source);
         let status = match self.status_commit(writer, agent).await? {
             Some(commit) => read_status(writer, &commit, agent).await?,
             None => None,
@@ -102,17 +102,17 @@ impl Controller {
     /// The newest commit with the status of an agent, on the status branch that `writer` writes.
     async fn status_commit(&self, writer: &Source, agent: &AgentKey) -> Result<Option<CommitSha>, PassError> {
         let Some((branch, _)) = &writer.options.status else { return Ok(None) };
-        let pass = self.status_branches.begin(&writer.options.name);
-        if let Some(known) = self.status_branches.commit_with(&pass, agent) {
+        let pass = self.status.branches.begin(&writer.options.name);
+        if let Some(known) = self.status.branches.commit_with(&pass, agent) {
             return Ok(known);
         }
         // Many agents of a new cluster ask at the same time, and one of them fetches.
         let _guard = writer.begin_fetch().await;
-        if let Some(known) = self.status_branches.commit_with(&pass, agent) {
+        if let Some(known) = self.status.branches.commit_with(&pass, agent) {
             return Ok(known);
         }
         let tip = writer.repository.fetch_branch(branch).await?;
-        self.status_branches.fetched(&pass, tip.as_ref());
+        self.status.branches.fetched(&pass, tip.as_ref());
         Ok(tip)
     }
 }

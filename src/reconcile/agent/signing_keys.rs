@@ -25,7 +25,7 @@ const RETRY: SignedDuration = SignedDuration::from_mins(1);
 
 /// The keys of each issuer.
 #[derive(Default)]
-pub(crate) struct SigningKeys(Mutex<BTreeMap<String, IssuerKeys>>);
+pub(super) struct SigningKeys(Mutex<BTreeMap<String, IssuerKeys>>);
 
 struct IssuerKeys {
     /// `None` during the first attempt.
@@ -66,11 +66,11 @@ impl Controller {
     pub(super) async fn signing_keys_of(&self, agent: &Object) -> Option<SigningKeysResult> {
         let issuer = agent.text(ISSUER)?;
         let now = self.clock.now();
-        if self.signing_keys.begin(issuer, now) {
+        if self.agents.signing_keys.begin(issuer, now) {
             let result = self.metric_source.signing_keys(issuer).await;
-            self.signing_keys.finish(issuer, result.map(Arc::from), now);
+            self.agents.signing_keys.finish(issuer, result.map(Arc::from), now);
         }
-        self.signing_keys.0.lock().get(issuer)?.result.clone()
+        self.agents.signing_keys.0.lock().get(issuer)?.result.clone()
     }
 
     /// The next pass over an agent whose issuer has not answered yet.

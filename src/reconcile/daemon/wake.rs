@@ -24,7 +24,7 @@ impl Controller {
         let mut agents = match &changed.kind {
             kind if *kind == Kind::PROMPT_PACK => self.agents_with_pack(changed).await?,
             kind if *kind == Kind::WORKSPACE => self.agents_in_workspace(changed).await?,
-            _ => self.reference_index.to_object(changed),
+            _ => self.agents.reference_index.to_object(changed),
         };
         if changed.kind == Kind::VIRTUAL_SERVICE {
             let live = self.get(changed).await?;
@@ -32,7 +32,7 @@ impl Controller {
             agents.extend(
                 hosts
                     .filter_map(|host| service_of_host(&changed.namespace, host))
-                    .filter(|it| self.agent_cache.has(it)),
+                    .filter(|it| self.status.cache.has(it)),
             );
         }
         let shared = [
@@ -81,7 +81,7 @@ impl Controller {
         let live = self.keys(&Kind::AGENT_RUNTIME).await?;
         let live = live.iter().map(|agent| AgentKey::new(&agent.namespace, &agent.name));
         // The event that an agent was deleted may have been lost.
-        let agents: BTreeSet<AgentKey> = live.chain(self.agent_cache.keys()).collect();
+        let agents: BTreeSet<AgentKey> = live.chain(self.status.cache.keys()).collect();
         tasks.extend(agents.into_iter().map(Task::Agent));
         for source in self.sources.iter() {
             let name = &source.options.name;
@@ -94,7 +94,7 @@ impl Controller {
             }
         }
         // Somebody may have changed or deleted a status branch.
-        tasks.extend(self.status_branches.writers().into_iter().map(Task::Status));
+        tasks.extend(self.status.branches.writers().into_iter().map(Task::Status));
         Ok(tasks)
     }
 
@@ -104,7 +104,7 @@ impl Controller {
         let mut tasks = self.tasks_that_go_on(failed);
         if self.failures.of(failed).is_some() && !matches!(failed, Task::Fetch(_) | Task::Status(_)) {
             let sources = self.sources.iter().filter(|source| self.is_task_of(source, failed));
-            let writes = sources.filter_map(|source| self.status_branches.next_write(source, self.clock.now()));
+            let writes = sources.filter_map(|source| self.status.branches.next_write(source, self.clock.now()));
             tasks.extend(writes.map(|(writer, _)| Task::Status(writer)));
         }
         tasks
@@ -133,7 +133,7 @@ impl Controller {
 
     /// All agents, if the error of the last load has changed. Their status shows it.
     pub(crate) fn agents_with_load_error(&self, source: &Source) -> Vec<Task> {
-        let agents = if source.remote.has_new_load_error() { self.agent_cache.keys() } else { Vec::new() };
+        let agents = if source.remote.has_new_load_error() { self.status.cache.keys() } else { Vec::new() };
         agents.into_iter().map(Task::Agent).collect()
     }
 
@@ -151,9 +151,9 @@ impl Controller {
     /// The agents that refer to a PromptPack by its `packName`, or have used this version.
     pub(crate) async fn agents_with_pack(&self, changed: &ObjectKey) -> Result<BTreeSet<AgentKey>, PassError> {
         let pack = self.get(changed).await?;
-        let mut agents = self.reference_index.to_object(changed);
+        let mut agents = self.agents.reference_index.to_object(changed);
         if let Some(name) = pack.as_ref().and_then(|pack| pack.text(PACK_NAME)) {
-            agents.extend(self.reference_index.to_pack(&changed.namespace, name));
+            agents.extend(self.agents.reference_index.to_pack(&changed.namespace, name));
         }
         Ok(agents)
     }

@@ -11,10 +11,11 @@ use jiff::{SignedDuration, Timestamp};
 
 use crate::decision::{Decision, Outcome, Planned, annotate, commit_message, plan};
 use crate::git::{NewCommit, Publication, PublishOutcome, RepositoryError};
-use crate::ids::{AgentKey, BranchName, CommitSha, TreePath};
+use crate::ids::{AgentKey, BranchName, TreePath};
 use crate::object::{Kind, ObjectKey};
 use crate::reconcile::decisions::outbox::QueueState;
 use crate::reconcile::leader::Leading;
+use crate::reconcile::news::News;
 use crate::reconcile::source::manifest_history::was_candidate;
 use crate::reconcile::source::{FetchGuard, LoadedCommit, Source, SourceOptions};
 use crate::reconcile::{Controller, NextTasks, PassError, Task};
@@ -249,9 +250,9 @@ impl PublishPass<'_> {
                 let Some(tip) = shas.last() else { return Ok(Pushed::Done) };
                 source.remote.note_push(tip, controller.clock.now());
                 source.own_commits.add(&loaded.commit, &shas, decisions.iter().map(|it| it.agent.clone()).collect());
-                for (decision, commit) in decisions.iter().zip(&shas) {
-                    self.log_published(decision, commit);
-                }
+                let news = |(decision, commit)| News::Pushed { source: name, decision, commit };
+                let news: Vec<News<'_>> = decisions.iter().zip(&shas).map(news).collect();
+                news.iter().for_each(|news| controller.note(news, controller.clock.now()));
                 // Loaded before the decisions leave the outbox: in between, the engine would see a
                 // decision that is neither in git nor on its way.
                 controller.load(source, guard, tip).await?;
@@ -260,6 +261,9 @@ impl PublishPass<'_> {
                 self.next.now.extend(decisions.iter().map(|decision| Task::Agent(decision.agent.clone())));
                 self.wake_agents();
                 self.next.now.push(Task::Sync(name.clone()));
+                for news in &news {
+                    controller.send(self.leading, news).await?;
+                }
                 Ok(Pushed::Done)
             }
             PublishOutcome::RemoteMoved { .. } => {
@@ -298,11 +302,6 @@ impl PublishPass<'_> {
             return Ok(Planned::Void { why: "a person has removed this version from the manifest".to_owned() });
         }
         Ok(planned)
-    }
-
-    fn log_published(&self, decision: &Decision, commit: &CommitSha) {
-        event::decision::pushed(&self.controller.metrics, &self.source.options.name, decision, commit);
-        self.controller.agent_cache.add_commit(decision, commit, self.controller.clock.now());
     }
 
     /// Queues the agents whose decisions are not in git yet, so that their status says why.

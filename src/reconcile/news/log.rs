@@ -1,11 +1,27 @@
 //! Logs and metrics of rollouts.
 
+use jiff::Timestamp;
+
 use crate::ids::AgentKey;
+use crate::reconcile::Controller;
+use crate::reconcile::news::{News, Receiver};
 use crate::rollout::{Evaluation, Fact, PhaseName, RolloutReport, StepPosition};
 use crate::telemetry::{Metrics, event};
 
-/// Logs and counts a fact. The engine reports each fact once.
-pub(crate) fn log_fact(agent: &AgentKey, fact: &Fact, report: &RolloutReport, metrics: &Metrics) {
+pub(super) struct LogAndMetrics;
+
+impl Receiver for LogAndMetrics {
+    fn note(&self, Controller { metrics, .. }: &Controller, news: &News<'_>, _now: Timestamp) {
+        match *news {
+            News::Facts { world, facts, report, .. } => {
+                facts.iter().for_each(|fact| log_fact(&world.agent.agent_key(), fact, report, metrics));
+            }
+            News::Pushed { source, decision, commit } => event::decision::pushed(metrics, source, decision, commit),
+        }
+    }
+}
+
+fn log_fact(agent: &AgentKey, fact: &Fact, report: &RolloutReport, metrics: &Metrics) {
     match fact {
         Fact::Started { rollout, title, .. } => {
             let stable = report.state.stable_version().unwrap_or_default();

@@ -71,8 +71,8 @@ impl Controller {
         }
         tasks.extend(self.sources.affected_by(name).map(Task::Sync));
         tasks.extend(self.sources.siblings_behind(source, &loaded.commit).map(Task::Fetch));
-        tasks.extend(self.agent_cache.waiting_for(name, loaded).into_iter().map(Task::Agent));
-        if !self.never_applied(name).is_empty() || self.status_branches.has_missing(name) {
+        tasks.extend(self.status.cache.waiting_for(name, loaded).into_iter().map(Task::Agent));
+        if !self.never_applied(name).is_empty() || self.status.branches.has_missing(name) {
             tasks.push(Task::Status(name.clone()));
         }
         tasks

@@ -2,14 +2,16 @@
 //!
 //! After a restart, the histories of rollouts and the commits of decisions are read back from the
 //! branch. They decide nothing. Only agents without a state take one over from the branch:
-//! `remembered_state.rs`.
+//! `agent/remembered_state.rs`.
 
-pub(super) mod agent_cache;
-pub(super) mod branches;
+mod agent_cache;
+mod branches;
+mod of_agent;
 pub(crate) mod other_clusters;
 mod sources;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use crate::api::duration::after;
 use crate::git::{NewCommit, Publication, PublishOutcome, Snapshot};
@@ -26,6 +28,21 @@ use crate::status_branch::{
     CLUSTER, DASHBOARD, Overview, commit_message, is_status_path, limit_histories, render, render_cluster,
 };
 use crate::telemetry::event;
+
+use agent_cache::AgentCache;
+use branches::StatusBranches;
+
+/// The state of [`Task::Status`].
+pub(super) struct StatusMemory {
+    pub(super) cache: AgentCache,
+    pub(super) branches: StatusBranches,
+}
+
+impl StatusMemory {
+    pub(super) fn new(sources: &[Arc<Source>]) -> Self {
+        Self { cache: AgentCache::default(), branches: StatusBranches::new(sources) }
+    }
+}
 
 /// How often one pass tries again after somebody else has pushed first.
 const MAX_CONFLICTS: usize = 5;
@@ -54,31 +71,31 @@ impl Controller {
     /// Writes the statuses of the agents of a source to its status branch, if they have changed.
     pub(super) async fn publish_status(&self, leading: &Leading, source: &Source) -> Result<NextTasks, PassError> {
         let Some((branch, interval)) = &source.options.status else { return Ok(NextTasks::default()) };
-        let writer = self.status_branches.writer_of(&source.options.name);
+        let writer = self.status.branches.writer_of(&source.options.name);
         if *writer != source.options.name {
             return Ok(NextTasks { now: vec![Task::Status(writer.clone())], later: Vec::new() });
         }
         let later = |due| NextTasks { now: Vec::new(), later: vec![(Task::Status(writer.clone()), due)] };
-        let sources = self.status_branches.written_by(writer);
-        let target = StatusTarget { writer: source, branch, sources, pass: self.status_branches.begin(writer) };
+        let sources = self.status.branches.written_by(writer);
+        let target = StatusTarget { writer: source, branch, sources, pass: self.status.branches.begin(writer) };
         let now = self.clock.now();
-        if let Some(due) = self.status_branches.too_early(&target.pass, *interval, now) {
+        if let Some(due) = self.status.branches.too_early(&target.pass, *interval, now) {
             return Ok(later(due));
         }
-        if !self.status_branches.knows_all_agents(&target.pass) && self.has_seen_all_agents(&target.sources).await? {
-            self.status_branches.found_all_agents(&target.pass);
+        if !self.status.branches.knows_all_agents(&target.pass) && self.has_seen_all_agents(&target.sources).await? {
+            self.status.branches.found_all_agents(&target.pass);
         }
-        if let Some(due) = self.status_branches.wait_for_agents(&target.pass, self.clock.now()) {
+        if let Some(due) = self.status.branches.wait_for_agents(&target.pass, self.clock.now()) {
             return Ok(later(due));
         }
         if let Err(error) = self.write_status_branch(leading, &target).await {
-            self.status_branches.failed(&target.pass);
+            self.status.branches.failed(&target.pass);
             return Err(error);
         }
-        self.status_branches.succeeded(&target.pass, now);
+        self.status.branches.succeeded(&target.pass, now);
         self.find_rivals(&target).await?;
         // If a rollout was found since the branch was read, its history is completed next time.
-        let is_complete = self.agent_cache.partial_history_paths(&target.sources).is_empty();
+        let is_complete = self.status.cache.partial_history_paths(&target.sources).is_empty();
         Ok(if is_complete { NextTasks::default() } else { later(after(now, *interval)) })
     }
 
@@ -94,7 +111,7 @@ impl Controller {
             agents.extend(in_git.filter(|key| source.unapplied.refusal(key).is_none() && !is_failing(key)).cloned());
         }
         let agents = agents.iter().filter_map(ObjectKey::as_agent);
-        for agent in self.agent_cache.without_status(agents) {
+        for agent in self.status.cache.without_status(agents) {
             let live = self.get(&ObjectKey::agent(&agent)).await?;
             if live.is_none_or(|live| !self.sources.is_foreign(&live)) {
                 return Ok(false);
@@ -116,7 +133,7 @@ impl Controller {
                 agents.insert(agent);
             }
         }
-        let agents = self.agent_cache.without_status(agents.into_iter()).into_iter();
+        let agents = self.status.cache.without_status(agents.into_iter()).into_iter();
         let why = |agent: &AgentKey| {
             let failure = || self.failures.of(&Task::Agent(agent.clone()));
             source.why_unapplied(&loaded, &ObjectKey::agent(agent)).or_else(failure)
@@ -131,8 +148,8 @@ impl Controller {
             let loaded = target.sources.iter().filter_map(|source| self.sources.get(source)?.loaded());
             loaded.into_iter().any(|loaded| loaded.has_manifest(agent))
         };
-        let missing = self.status_branches.missing(&target.pass);
-        self.agent_cache.without_status(missing.into_iter().filter(is_in_git))
+        let missing = self.status.branches.missing(&target.pass);
+        self.status.cache.without_status(missing.into_iter().filter(is_in_git))
     }
 
     async fn write_status_branch(&self, leading: &Leading, target: &StatusTarget<'_>) -> Result<(), PassError> {
@@ -140,20 +157,20 @@ impl Controller {
         let repository = &writer.repository;
         for _ in 0..MAX_CONFLICTS {
             let tip = repository.fetch_branch(branch).await?;
-            self.status_branches.fetched(pass, tip.as_ref());
+            self.status.branches.fetched(pass, tip.as_ref());
             self.read_status_branch(target, tip.as_ref()).await?;
             let invalid: Vec<_> = sources.iter().flat_map(|source| self.never_applied(source)).collect();
             let corrected = self.corrected(target).into_iter().map(|agent| (agent, None));
             let mut missing: BTreeMap<AgentKey, Option<String>> = corrected.collect();
             // Before all agents had a pass, those that exist would seem to be missing.
-            if self.status_branches.knows_all_agents(pass) {
+            if self.status.branches.knows_all_agents(pass) {
                 missing.extend(invalid.iter().cloned().map(|(agent, why)| (agent, Some(why))));
             }
-            self.status_branches.set_missing(pass, missing.keys());
-            let Some(extent) = self.status_branches.begin_commit(pass) else { return Ok(()) };
+            self.status.branches.set_missing(pass, missing.keys());
+            let Some(extent) = self.status.branches.begin_commit(pass) else { return Ok(()) };
             let StatusData { mut overview, mut statuses, histories } = match extent {
-                ComparedFiles::Everything { .. } => self.agent_cache.take_all(sources),
-                ComparedFiles::Changes { .. } => self.agent_cache.take_changed(sources),
+                ComparedFiles::Everything { .. } => self.status.cache.take_all(sources),
+                ComparedFiles::Changes { .. } => self.status.cache.take_changed(sources),
             };
             for (agent, why) in missing {
                 // A new cluster still needs the state when the manifest is applied.
@@ -178,7 +195,7 @@ impl Controller {
             }
             let mut files = render(&self.options.cluster_name, &overview, &statuses, &histories);
             files.extend([render_cluster(&self.cluster_record(target))]);
-            let mut edits = self.status_branches.edits(pass, &extent, &files);
+            let mut edits = self.status.branches.edits(pass, &extent, &files);
             if let (Some(limit), Some(tip), false) = (self.options.history_limit, &tip, edits.is_empty()) {
                 let on_branch = repository.snapshot(tip, &TreePath::new("")).await?;
                 limit_histories(&mut edits, on_branch.files.keys(), limit);
@@ -205,7 +222,7 @@ impl Controller {
                         event::status_branch::pushed(&repo, branch, commit, count);
                     }
                     let agents: Vec<AgentKey> = statuses.into_iter().map(|status| status.agent).collect();
-                    self.status_branches.committed(pass, tip, &agents, &files, &gone);
+                    self.status.branches.committed(pass, tip, &agents, &files, &gone);
                     return Ok(());
                 }
                 PublishOutcome::RemoteMoved { .. } => {}
@@ -223,32 +240,32 @@ impl Controller {
     /// Reads the branch if somebody else has written its tip, or if a history has to be completed.
     async fn read_status_branch(&self, target: &StatusTarget<'_>, tip: Option<&CommitSha>) -> Result<(), PassError> {
         let StatusTarget { writer, sources, pass, .. } = target;
-        let partial = self.agent_cache.partial_history_paths(sources);
+        let partial = self.status.cache.partial_history_paths(sources);
         let Some(tip) = tip else {
-            self.status_branches.read(pass, None, &BTreeMap::new());
-            self.agent_cache.restore_published(sources, &BTreeMap::new(), &partial);
+            self.status.branches.read(pass, None, &BTreeMap::new());
+            self.status.cache.restore_published(sources, &BTreeMap::new(), &partial);
             return Ok(());
         };
-        let is_known = self.status_branches.is_at(pass, tip);
+        let is_known = self.status.branches.is_at(pass, tip);
         if is_known && partial.is_empty() {
             return Ok(());
         }
         let snapshot = writer.repository.snapshot(tip, &TreePath::new("")).await?;
         if is_known {
             let files = read_files(writer, &snapshot, |path| partial.contains(path)).await?;
-            self.agent_cache.restore_published(sources, &files, &partial);
+            self.status.cache.restore_published(sources, &files, &partial);
             return Ok(());
         }
-        let histories = self.agent_cache.history_paths(sources);
+        let histories = self.status.cache.history_paths(sources);
         let is_wanted = |path: &TreePath| {
             is_status_path(path) || [CLUSTER, DASHBOARD].contains(&path.as_str()) || histories.contains(path)
         };
         let files = read_files(writer, &snapshot, is_wanted).await?;
-        self.agent_cache.restore_published(sources, &files, &histories);
-        if self.status_branches.knows_all_agents(pass) {
-            self.agent_cache.end_deleted(&writer.options.name, &files, self.clock.now());
+        self.status.cache.restore_published(sources, &files, &histories);
+        if self.status.branches.knows_all_agents(pass) {
+            self.status.cache.end_deleted(&writer.options.name, &files, self.clock.now());
         }
-        self.status_branches.read(pass, Some(tip), &files);
+        self.status.branches.read(pass, Some(tip), &files);
         Ok(())
     }
 }

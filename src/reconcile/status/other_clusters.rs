@@ -34,7 +34,7 @@ impl Controller {
         let deciding: Vec<(&Source, DecidedDirectory)> =
             sources.filter_map(|source| Some((&**source, source.decided_directory()?))).collect();
         let now = self.clock.now();
-        if deciding.is_empty() || !self.status_branches.must_find_rivals(&target.pass, now) {
+        if deciding.is_empty() || !self.status.branches.must_find_rivals(&target.pass, now) {
             return Ok(());
         }
         let records = read_clusters(&*target.writer.repository).await?;
@@ -46,7 +46,7 @@ impl Controller {
             }
             *source.rivals.lock() = rivals;
         }
-        self.status_branches.found_rivals(&target.pass, now);
+        self.status.branches.found_rivals(&target.pass, now);
         Ok(())
     }
 }

@@ -67,7 +67,7 @@ impl Controller {
     pub(crate) fn write_new_problems(&self, source: &Source) -> Option<(Task, Timestamp)> {
         let problems = self.problems_for_branch(source);
         let is_new = std::mem::replace(&mut *source.known_problems.lock(), problems.clone()) != problems;
-        let (writer, at) = self.status_branches.next_write(source, self.clock.now()).filter(|_| is_new)?;
+        let (writer, at) = self.status.branches.next_write(source, self.clock.now()).filter(|_| is_new)?;
         Some((Task::Status(writer), at))
     }
 

@@ -133,8 +133,11 @@ impl Controller {
             return Vec::new();
         }
         let namespaces: BTreeSet<&str> = changed.iter().map(|key| key.namespace.as_str()).collect();
-        let beside = self.agent_cache.keys().into_iter().filter(|agent| namespaces.contains(agent.namespace.as_str()));
-        beside.chain(changed.iter().flat_map(|key| self.reference_index.to_object(key))).map(Task::Agent).collect()
+        let beside = self.status.cache.keys().into_iter().filter(|agent| namespaces.contains(agent.namespace.as_str()));
+        beside
+            .chain(changed.iter().flat_map(|key| self.agents.reference_index.to_object(key)))
+            .map(Task::Agent)
+            .collect()
     }
 
     /// Takes the deletions out of a plan that would delete too many objects. Returns whether the

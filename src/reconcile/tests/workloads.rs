@@ -51,7 +51,7 @@ impl AgentTest {
 
     /// The events and the outcome in the history of the last rollout.
     fn history(&self) -> (Vec<String>, Option<RolloutOutcome>) {
-        let history = self.controller.agent_cache.history(&AgentKey::new("prod", "agent")).unwrap();
+        let history = self.controller.status.cache.history(&AgentKey::new("prod", "agent")).unwrap();
         (history.events.into_iter().map(|event| event.reason).collect(), history.outcome)
     }
 }

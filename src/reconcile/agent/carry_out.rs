@@ -1,0 +1,189 @@
+//! Carries out the plan for one agent, and passes on what follows from it.
+
+use std::sync::Arc;
+
+use jiff::Timestamp;
+
+use crate::cluster::ClusterError;
+use crate::ids::AgentKey;
+use crate::object::{Kind, Object, ObjectKey, Part};
+use crate::reconcile::agent::refused_writes::{RefusableWrite, WriteKind};
+use crate::reconcile::leader::Leading;
+use crate::reconcile::news::News;
+use crate::reconcile::source::{LoadedCommit, Source};
+use crate::reconcile::sync::apply_manifest::why_refused;
+use crate::reconcile::{Controller, NextTasks, PassError, Task};
+use crate::rollout::{Evaluation, Stage, World, Write};
+use crate::telemetry::event;
+
+impl Controller {
+    /// Carries out the evaluation of `now`: writes the plan in its order, tells the news, updates
+    /// the status, and hands over the decision.
+    pub(super) async fn carry_out(
+        &self,
+        leading: &Leading,
+        agent: &AgentKey,
+        world: &World,
+        managing: Option<&(Arc<Source>, Arc<LoadedCommit>)>,
+        evaluation: Evaluation,
+        now: Timestamp,
+    ) -> Result<NextTasks, PassError> {
+        let source = managing.map(|(source, _)| source);
+        let commit = match source.zip(world.origin.synced()) {
+            Some((source, tip)) => {
+                Some(self.last_change(source, &world.agent, tip, !evaluation.facts.is_empty()).await)
+            }
+            None => None,
+        };
+        let commit = commit.as_ref();
+        let again = Task::Agent(agent.clone());
+        let writer = self.sources.user_for(agent, source.map(AsRef::as_ref));
+        // The rights of a tenant may be deleted before its agents.
+        let writer = writer.as_deref().filter(|_| !world.agent.is_terminating());
+        let mut next = NextTasks::default();
+        // A refusal is forgotten if its write is not tried again when it is due.
+        let can_wait = evaluation.plan.writes().iter().any(|action| action.can_wait)
+            && self.agents.refused_writes.first(agent).is_none();
+        let deferred_until = self.status.cache.deferred_until(agent, can_wait, self.clock.now());
+        let (record, rest): (Vec<_>, Vec<_>) =
+            evaluation.plan.writes().iter().partition(|action| action.stage == Stage::Record);
+        for action in record {
+            let refusal_changed = self.write(leading, agent, writer, &action.write).await?;
+            next.now.extend(refusal_changed.then(|| again.clone()));
+            if refusable(&action.write).is_some_and(|write| self.agents.refused_writes.contains(agent, &write)) {
+                // Nothing may follow from a state that was not stored. The next pass reports it.
+                self.note_refusals(agent);
+                return Ok(NextTasks { now: vec![again], ..NextTasks::default() });
+            }
+        }
+        // The state is stored, so no later evaluation reports these facts again.
+        let news = News::Facts { world, facts: &evaluation.facts, report: &evaluation.report, commit };
+        self.note(&news, now);
+        if evaluation.report.state.active.is_none() {
+            self.agents.measurements.forget(agent);
+        }
+        self.agents.measurements.request(agent, evaluation.measurements.clone());
+        let mut outcome = Ok(());
+        for action in rest.into_iter().filter(|action| !action.can_wait || deferred_until.is_none()) {
+            match self.write(leading, agent, writer, &action.write).await {
+                Ok(refusal_changed) => next.now.extend(refusal_changed.then(|| again.clone())),
+                Err(error) => {
+                    outcome = Err(error);
+                    break;
+                }
+            }
+        }
+        // Last, so that it does not delay traffic, and also after an error.
+        let sent = self.send(leading, &news).await;
+        outcome.and(sent)?;
+        leading.check()?;
+        let retry_at = self.agents.refused_writes.next_retry(agent, now);
+        self.note_refusals(agent);
+        let due = [retry_at, deferred_until, evaluation.wake_at, self.agents.missing_pods.next_read(agent)]
+            .into_iter()
+            .flatten();
+        next.later.extend(due.map(|at| (again.clone(), at)));
+        if let Some(live) = self.cluster.get(&ObjectKey::agent(agent)).await? {
+            let live = self.with_planned_conditions(live, &evaluation);
+            // An agent with an unreadable manifest stays on the status branch, with the reason.
+            let source = source.or_else(|| self.sources.owner_of(&live));
+            next.later.extend(self.update_status(agent, source.map(AsRef::as_ref), commit, &live, &evaluation));
+        }
+        // Nothing can fail after this, so the push is always queued.
+        if let (Some(decision), Some((source, loaded))) = (&evaluation.decision, managing)
+            && source.add_decision(decision, &loaded.commit)
+        {
+            next.now.push(Task::Publish(source.options.name.clone()));
+        }
+        Ok(next)
+    }
+
+    /// A refused write does not end a pass, but the pass has failed in part.
+    fn note_refusals(&self, agent: &AgentKey) {
+        self.agents
+            .refused_writes
+            .first(agent)
+            .iter()
+            .for_each(|why| self.note_failure(&Task::Agent(agent.clone()), why));
+    }
+
+    /// The agent with the conditions of this evaluation. Their write may have to wait, and the
+    /// watch shows it later.
+    fn with_planned_conditions(&self, live: Arc<Object>, evaluation: &Evaluation) -> Arc<Object> {
+        let planned = evaluation.plan.writes().iter().find(|action| action.stage == Stage::Status);
+        let conditions = |status: &Object| status.at("/status/conditions").cloned();
+        let is_refused = self.agents.refused_writes.contains(&live.agent_key(), &(live.key(), WriteKind::Apply));
+        let conditions = match planned.map(|action| &action.write) {
+            _ if is_refused => self.failing_status(&live).as_ref().and_then(conditions),
+            Some(Write::Apply(planned)) => conditions(&planned.object),
+            Some(Write::Patch(_) | Write::Delete(..)) | None => None,
+        };
+        let Some(conditions) = conditions else { return live };
+        let mut live = Arc::unwrap_or_clone(live);
+        live.set(&["status", "conditions"], conditions);
+        Arc::new(live)
+    }
+
+    /// Performs a write. Returns whether the server refuses it for a new reason, or accepts it
+    /// again. Both need another evaluation. `writer` is the user who writes for the agent.
+    ///
+    /// A refusal is not an error, so that the other writes follow: pods still get their weight if
+    /// an admission policy refuses a Role, or the webhook for Roles is down.
+    async fn write(
+        &self,
+        leading: &Leading,
+        agent: &AgentKey,
+        writer: Option<&str>,
+        write: &Write,
+    ) -> Result<bool, PassError> {
+        let cluster = self.cluster.as_writer(leading, writer.filter(|_| !is_record(write)))?;
+        let answer = match write {
+            Write::Apply(apply) => cluster.apply(apply).await.map(drop),
+            Write::Delete(key, uid) => cluster.delete(key, uid).await,
+            Write::Patch(patch) => cluster.patch(patch).await.map(drop),
+        };
+        let Some(write) = refusable(write) else { return Ok(answer.map(|()| false)?) };
+        match answer {
+            Ok(()) => Ok(self.agents.refused_writes.remove(agent, &write)),
+            // The next evaluation leaves these fields out.
+            Err(ClusterError::Invalid { why, .. })
+                if write.0.kind == Kind::AGENT_RUNTIME && self.agents.refused_writes.add_unknown_fields(&why) =>
+            {
+                Ok(true)
+            }
+            Err(error)
+                if matches!(error, ClusterError::Invalid { .. } | ClusterError::Forbidden { .. })
+                    || error.is_of_webhook() =>
+            {
+                let why = why_refused(&write.0, &error);
+                let is_new = self.agents.refused_writes.add(agent, write, &why, self.clock.now());
+                if is_new {
+                    event::rollout::workload_rejected(agent, &why);
+                }
+                Ok(is_new)
+            }
+            Err(error) => Err(error.into()),
+        }
+    }
+}
+
+/// The write, if the engine can continue after a refusal. After a refused decision about an agent
+/// that is not in git, it cannot.
+fn refusable(write: &Write) -> Option<RefusableWrite> {
+    match write {
+        Write::Apply(apply) => Some((apply.object.key(), WriteKind::Apply)),
+        Write::Patch(patch) if patch.part == Part::Main && patch.key.kind == Kind::AGENT_RUNTIME => None,
+        Write::Patch(patch) => Some((patch.key.clone(), WriteKind::Apply)),
+        Write::Delete(key, _) => Some((key.clone(), WriteKind::Delete)),
+    }
+}
+
+/// Whether a write is about the state or the status of a rollout, which only Serin itself writes.
+fn is_record(write: &Write) -> bool {
+    let (kind, part) = match write {
+        Write::Apply(apply) => (apply.object.kind(), apply.part),
+        Write::Delete(key, _) => (key.kind.clone(), Part::Main),
+        Write::Patch(patch) => (patch.key.kind.clone(), patch.part),
+    };
+    kind == Kind::AGENT_ROLLOUT || part == Part::Status
+}

@@ -1,0 +1,57 @@
+//! Takes the status of an agent from its passes, and says when to write it.
+
+use jiff::Timestamp;
+
+use crate::ids::{AgentKey, CommitSha};
+use crate::object::Object;
+use crate::reconcile::news::log::log_changes;
+use crate::reconcile::source::Source;
+use crate::reconcile::{Controller, Task};
+use crate::rollout::Evaluation;
+use crate::telemetry::event;
+
+impl Controller {
+    /// Updates the status of an agent for people. Returns which status branches to write, and when.
+    pub(crate) fn update_status(
+        &self,
+        agent: &AgentKey,
+        source: Option<&Source>,
+        config_commit: Option<&CommitSha>,
+        live: &Object,
+        evaluation: &Evaluation,
+    ) -> Vec<(Task, Timestamp)> {
+        let (branches, now) = (&self.status.branches, self.clock.now());
+        let name = source.map(|source| &source.options.name);
+        let update = self.status.cache.update(agent, name, config_commit, live, evaluation);
+        log_changes(agent, update.before.as_ref(), evaluation, &self.metrics);
+        if update.is_changed {
+            self.metrics.problems.set_of_agent(agent, update.problem.as_deref());
+        }
+        let mut due = Vec::new();
+        // Two sources can share a status branch. Then the status stays there.
+        if let Some(left) = update.left
+            && name.is_none_or(|name| branches.writer_of(name) != branches.writer_of(&left))
+        {
+            branches.agent_left(&left, agent);
+            due.push((Task::Status(left), now));
+        }
+        if let Some((writer, at)) = source
+            .filter(|_| update.is_changed || self.failures.of(&Task::Agent(agent.clone())).is_some())
+            .and_then(|source| branches.next_write(source, now))
+        {
+            due.push((Task::Status(writer), at));
+        }
+        due
+    }
+
+    /// Removes a deleted agent. Returns the task that removes it from the status branch.
+    pub(crate) fn remove_status(&self, agent: &AgentKey) -> Option<(Task, Timestamp)> {
+        let source = self.status.cache.source_of(agent);
+        if self.status.cache.remove(agent, self.clock.now()) {
+            event::rollout::agent_deleted(&self.metrics, agent);
+        }
+        let source = source?;
+        self.status.branches.agent_left(&source, agent);
+        Some((Task::Status(source), self.clock.now()))
+    }
+}
