@@ -11,6 +11,7 @@ mod ownership;
 mod packs_in_use;
 mod plan;
 mod rollout_fields;
+mod trust;
 
 #[cfg(test)]
 mod ownership_tests;

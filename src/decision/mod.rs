@@ -42,6 +42,7 @@ pub use message::{commit_message, publish_message};
 pub use plan::{Planned, PlannedObject, plan, plan_object};
 pub use promote::{OVERRIDES, possible_outcomes, set_version_fields, steps_and_routing, version_fields};
 pub use roll_back::RollbackReason;
+pub(crate) use trigger::{needs_history, with_history};
 
 /// One decision about one agent.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,7 +1,20 @@
 //! The engine: decides what happens next in the rollout of an agent.
 //!
 //! [`evaluate`] is a pure function of everything observed and the time. It never fails, and at rest
-//! its plan is empty. To follow a rollout through the code, read the files in this order:
+//! its plan is empty.
+//!
+//! "Pure" forbids all of this here, and `tests/it/architecture.rs` checks it:
+//!
+//! * Reads and writes: the cluster, git, files, the network, variables and other processes. What
+//!   the engine needs is a field of the [`World`], and what it wants is part of the [`Evaluation`].
+//! * The clock and random numbers. The time is an argument, and ids come from the state.
+//! * Logs and metrics. The engine returns a [`Fact`] instead.
+//! * `async`, threads, and state that outlasts a call. What must be remembered is in the
+//!   [`RolloutState`].
+//!
+//! So the same world gives the same plan in the daemon, in a preview and after a crash.
+//!
+//! To follow a rollout through the code, read the files in this order:
 //!
 //! | File | Contents |
 //! |---|---|
@@ -15,6 +28,7 @@
 //! | [`freeze`] | times in which no rollout starts or goes on |
 //! | [`measurement`] | requests for measurements, and their results |
 //! | `rejection` | rollbacks, and the list of rejected candidates |
+//! | `remembered` | which versions count as proven after the state was lost |
 //! | `settled` | candidates that equal the spec |
 //! | [`on_edit`] | agents whose edits are rolled out: what the cluster gets from their manifest |
 //! | `decision` | which change of the candidate is to be committed |
@@ -40,6 +54,7 @@ pub mod measurement;
 pub mod on_edit;
 mod pack_content;
 pub mod plan;
+pub(crate) mod remembered;
 pub mod report;
 pub mod routing;
 pub mod state;

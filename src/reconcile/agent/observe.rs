@@ -38,7 +38,11 @@ impl Controller {
         remembered: RolloutState,
     ) -> Result<World, PassError> {
         let Origin { origin, history_gap } = origin;
-        let settings = self.workload_settings(&live, source);
+        let managing = source.map(|source| &source.options.name);
+        let settings = match self.sources.current_views().source_views().trusted_accounts(&live, managing) {
+            Some(accounts) => Arc::new(self.options.workload.with_accounts(accounts)),
+            None => Arc::clone(&self.options.workload),
+        };
         let note_references = |referents| self.agents.reference_index.replace(agent, referents);
         let mut world = observe(&*self.cluster, live, origin, settings, note_references).await?;
         let signing_keys = self.signing_keys_of(&world.agent).await;
@@ -50,7 +54,8 @@ impl Controller {
             note_unapplied_reference(source, &mut world);
         }
         for template in world.analyses.iter_mut().flat_map(BTreeMap::values_mut) {
-            *template = template.clone().and_then(|live| self.as_in_git(live));
+            *template =
+                template.clone().and_then(|live| self.sources.current_views().source_views().trusted_template(live));
         }
         let (providers, now) = (world.providers.as_deref().unwrap_or_default(), self.clock.now());
         let name_if_deleted =
@@ -72,42 +77,6 @@ impl Controller {
             history_gap,
             ..world
         })
-    }
-
-    /// A RolloutAnalysis with the spec and the annotations that it has in git, if it is there. With
-    /// an edit of the live object, somebody who may not push could let a candidate pass.
-    fn as_in_git(&self, live: Arc<Object>) -> Result<Arc<Object>, String> {
-        let (key, name) = (live.key(), live.name());
-        let Some(loaded) = self.sources.commit_with(&live) else {
-            return match self.sources.owner_of(&live).filter(|owner| owner.loaded().is_none()) {
-                Some(owner) => {
-                    Err(format!("RolloutAnalysis {name:?}: source {} is not loaded yet", owner.options.name))
-                }
-                None => Ok(live),
-            };
-        };
-        let manifest = loaded.desired.objects.get(&key).map(|manifest| manifest.object());
-        let manifest = manifest.ok_or_else(|| format!("RolloutAnalysis {name:?}: the manifest in git is invalid"))?;
-        let mut template = Object::clone(&live);
-        for path in [["spec"].as_slice(), &["metadata", "annotations"]] {
-            template.set(path, manifest.at(&format!("/{}", path.join("/"))).cloned().unwrap_or_default());
-        }
-        Ok(Arc::new(template))
-    }
-
-    /// The settings for the workload of an agent. Only the source that owns the agent can allow it
-    /// to run as another ServiceAccount. An agent that was applied by hand never can: another
-    /// source could take it over, and give the rights of the account to another image.
-    fn workload_settings(&self, live: &Object, source: Option<&Arc<Source>>) -> Arc<WorkloadSettings> {
-        // Until the source is loaded, its annotation tells the owner. Later, anybody may have
-        // created an agent without a manifest.
-        let is_owner =
-            |owner: &&Arc<Source>| owner.loaded().is_none() && owner.options.rules.grants_namespace(live.namespace());
-        let owner = || self.sources.owner_of(live).filter(is_owner);
-        match source.or_else(owner) {
-            Some(owner) => Arc::new(self.options.workload.with_accounts(&owner.options.rules.service_accounts)),
-            None => Arc::clone(&self.options.workload),
-        }
     }
 
     /// A live object. `None` also if its CRD is not installed.

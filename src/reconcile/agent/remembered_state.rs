@@ -6,10 +6,6 @@
 use std::slice::from_ref;
 use std::sync::Arc;
 
-use serde_json::Value;
-
-use crate::api::PromptPackRef;
-use crate::api::prompt_pack::resolve_pack;
 use crate::git::RepositoryError;
 use crate::ids::{AgentKey, CommitSha};
 use crate::object::{Kind, Object, ObjectKey};
@@ -18,9 +14,8 @@ use crate::reconcile::source::{LoadedCommit, Source};
 use crate::reconcile::status::MAX_FILE_BYTES;
 use crate::reconcile::{Controller, PassError};
 use crate::report::AgentStatus;
-use crate::rollout::on_edit::was_in_git;
 use crate::rollout::state::recorded_state;
-use crate::rollout::{ClusterManifest, RolloutState};
+use crate::rollout::{RolloutState, remembered};
 use crate::status_branch::{parse, status_path};
 
 impl Controller {
@@ -54,9 +49,7 @@ impl Controller {
         Ok(status.and_then(|status| status.state?.without_cluster()).unwrap_or_default())
     }
 
-    /// Forgets proven versions that a new cluster cannot run, because their PromptPack was deleted
-    /// in git, and those that were never in the manifest of the agent. People who can push to the
-    /// status branch can forge them.
+    /// Forgets the proven versions from the status branch that do not count.
     pub(super) async fn forget_unusable_versions(
         &self,
         source: &Source,
@@ -65,15 +58,10 @@ impl Controller {
         state: &mut RolloutState,
     ) -> Result<(), PassError> {
         let key = ObjectKey::agent(agent);
-        let Some(manifest) = loaded.desired.objects.get(&key).filter(|_| !state.proven.is_empty()) else {
-            return Ok(());
-        };
-        if ClusterManifest::new(manifest.object(), state).edit.is_none() {
-            return Ok(());
-        }
-        let in_git = packs_in_git(loaded, &agent.namespace);
-        let all = [&in_git[..], &self.cluster.list(&Kind::PROMPT_PACK, Some(&agent.namespace)).await?].concat();
-        state.proven.retain(|proven| !is_deleted(proven, &agent.namespace, &in_git, &all));
+        let manifest = loaded.desired.objects.get(&key);
+        let Some(manifest) = manifest.filter(|manifest| remembered::are_needed(state, manifest)) else { return Ok(()) };
+        let live = self.cluster.list(&Kind::PROMPT_PACK, Some(&agent.namespace)).await?;
+        remembered::forget_deleted(state, &agent.namespace, &loaded.desired, &live);
         let repository = &source.repository;
         let mut earlier: Vec<Object> = Vec::new();
         let mut next = Some((loaded.commit.clone(), manifest.file.clone()));
@@ -83,7 +71,7 @@ impl Controller {
             // The newest first. One at a time, because a file can be large and have many versions.
             for version in &versions {
                 earlier.extend(read_manifest(source, &key, &file, &version.blob).await?);
-                if state.proven.iter().all(|proven| was_in_git(proven, &earlier)) {
+                if remembered::were_all_in_git(state, &earlier) {
                     return Ok(());
                 }
             }
@@ -95,7 +83,7 @@ impl Controller {
                 next = file.map(|file| (parent, file));
             }
         }
-        state.proven.retain(|proven| was_in_git(proven, &earlier));
+        remembered::forget_forged(state, &earlier);
         Ok(())
     }
 
@@ -115,20 +103,6 @@ impl Controller {
         self.status.branches.fetched(&pass, tip.as_ref());
         Ok(tip)
     }
-}
-
-/// The PromptPacks of a namespace in git.
-fn packs_in_git(loaded: &LoadedCommit, namespace: &str) -> Vec<Arc<Object>> {
-    let is_pack = |key: &ObjectKey| key.kind == Kind::PROMPT_PACK && key.namespace == namespace;
-    let packs = loaded.desired.objects.iter().filter(|(key, _)| is_pack(key));
-    packs.map(|(_, manifest)| manifest.object()).collect()
-}
-
-/// Whether git has other versions of a proven PromptPack, and nobody has this one.
-fn is_deleted(proven: &Value, namespace: &str, in_git: &[Arc<Object>], all: &[Arc<Object>]) -> bool {
-    let Some(reference) = PromptPackRef::read(&proven["promptPackRef"]) else { return true };
-    let is_other_version = |pack: &Arc<Object>| pack.text("/spec/packName") == Some(&reference.name);
-    in_git.iter().any(is_other_version) && resolve_pack(all, namespace, &reference).is_err()
 }
 
 /// The status of an agent at a commit of the status branch. `None` if it is missing or invalid.

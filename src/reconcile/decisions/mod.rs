@@ -9,14 +9,14 @@ use std::sync::Arc;
 
 use jiff::{SignedDuration, Timestamp};
 
-use crate::decision::{Decision, Outcome, Planned, annotate, commit_message, plan};
+use crate::decision::{Decision, Outcome, Planned, annotate, commit_message, needs_history, plan, with_history};
 use crate::git::{NewCommit, Publication, PublishOutcome, RepositoryError};
 use crate::ids::{AgentKey, BranchName, TreePath};
 use crate::object::{Kind, ObjectKey};
 use crate::reconcile::decisions::outbox::QueueState;
 use crate::reconcile::leader::Leading;
 use crate::reconcile::news::News;
-use crate::reconcile::source::manifest_history::was_candidate;
+use crate::reconcile::source::manifest_history::recent_manifests;
 use crate::reconcile::source::{FetchGuard, LoadedCommit, Source, SourceOptions};
 use crate::reconcile::{Controller, NextTasks, PassError, Task};
 use crate::rollout::WATCH_RETRY;
@@ -296,12 +296,10 @@ impl PublishPass<'_> {
             files.insert(file.clone(), contents.into_iter().flatten().next().unwrap_or_default().to_vec());
         }
         let planned = plan(decision, file, &files[file], &source.options.rules.default_namespace);
-        if matches!((&planned, &decision.outcome), (Planned::Edit { .. }, Outcome::Triggered(_)))
-            && was_candidate(source, &decision.agent, &loaded.commit, &decision.candidate).await?
-        {
-            return Ok(Planned::Void { why: "a person has removed this version from the manifest".to_owned() });
+        if !needs_history(decision, &planned) {
+            return Ok(planned);
         }
-        Ok(planned)
+        Ok(with_history(decision, planned, &recent_manifests(source, &decision.agent, &loaded.commit).await?))
     }
 
     /// Queues the agents whose decisions are not in git yet, so that their status says why.

@@ -35,6 +35,11 @@ impl Sources {
         self.by_name.values()
     }
 
+    /// What each source contains now.
+    pub(crate) fn current_views(&self) -> Views<'_> {
+        Views(self.in_order.iter().map(|source| View::of(source)).collect())
+    }
+
     /// What each source contains, for a sync of `about` to `commit`.
     pub(crate) fn views(&self, about: &Source, commit: &CommitSha) -> Views<'_> {
         let view = |source| {
@@ -53,20 +58,12 @@ impl Sources {
         if candidates.is_empty() || self.by_name.len() == 1 {
             return candidates.pop();
         }
-        let views = Views(self.in_order.iter().map(|source| View::of(source)).collect());
+        let views = self.current_views();
         let source_views = views.source_views();
         let ObjectOwner::Source(owner) = source_views.owner(&key, live.and_then(tracked_by)) else {
             return None;
         };
         candidates.into_iter().find(|(source, _)| source.options.name.as_str() == owner)
-    }
-
-    /// The commit that contains the manifest of a `live` object, valid or not. If several sources
-    /// contain it, the tracking annotation chooses one of them.
-    pub(crate) fn commit_with(&self, live: &Object) -> Option<Arc<LoadedCommit>> {
-        let mut found = self.containing(&live.key());
-        let tracked = found.iter().position(|(source, _)| Some(source.options.name.as_str()) == tracked_by(live));
-        (!found.is_empty()).then(|| found.swap_remove(tracked.unwrap_or(0)).1)
     }
 
     fn containing(&self, key: &ObjectKey) -> Vec<(Arc<Source>, Arc<LoadedCommit>)> {

@@ -4,11 +4,8 @@
 use std::slice::from_ref;
 use std::sync::Arc;
 
-use serde_json::Value;
-
 use crate::api::candidate::spec_has;
 use crate::decision::edit::find_object;
-use crate::decision::equals_without_defaults;
 use crate::encoding::decode;
 use crate::git::{LastChange, RepositoryError};
 use crate::ids::{AgentKey, BlobId, CommitSha, TreePath};
@@ -68,22 +65,17 @@ pub(crate) async fn removal_since(
     Ok(history.gap.map_or(Removal::None, Removal::Unknown))
 }
 
-/// Whether the manifest of an agent has had a candidate before. The engine may not have seen it, if
-/// a person has replaced it at once.
-pub(crate) async fn was_candidate(
+/// The last valid versions of an agent's manifest, up to the commit `tip`.
+pub(crate) async fn recent_manifests(
     source: &Source,
     agent: &AgentKey,
     tip: &CommitSha,
-    candidate: &Value,
-) -> Result<bool, RepositoryError> {
-    let mut history = ManifestHistory::new(source, agent, tip);
+) -> Result<Vec<Object>, RepositoryError> {
+    let (mut history, mut found) = (ManifestHistory::new(source, agent, tip), Vec::new());
     while let Some(version) = history.next().await? {
-        let found = version.manifest.as_ref().and_then(|manifest| manifest.at(CANDIDATE));
-        if found.is_some_and(|found| equals_without_defaults(found, candidate)) {
-            return Ok(true);
-        }
+        found.extend(version.manifest);
     }
-    Ok(false)
+    Ok(found)
 }
 
 /// The versions of an agent's manifest, newest first.
