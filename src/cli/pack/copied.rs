@@ -12,7 +12,7 @@ use crate::cli::exit::Failure;
 use crate::cli::pack::content::{self, PACK_FILE, PackFiles};
 use crate::cli::pack::manifests::{ClonedManifests, data, not_found, usage};
 use crate::cli::pack::plan::PublishRequest;
-use crate::decision::publish_pack::set_pack_version;
+use crate::decision::publish_pack::{self, set_pack_version};
 use crate::ids::AgentKey;
 use crate::object::{Kind, Object, ObjectKey};
 
@@ -85,7 +85,7 @@ impl ClonedManifests<'_> {
         config_map: &Object,
         notes: &mut Vec<String>,
     ) -> Result<DirectoryFiles, Failure> {
-        let users = self.users(pack);
+        let users = publish_pack::users(self.desired, pack);
         let is_standalone = !users.is_empty() && users.iter().all(|it| Standalone::of(it).is_some());
         let published: BTreeSet<String> = data(config_map).map(|(file, _)| file.to_owned()).collect();
         if directory.join(PACK_FILE).is_file() && !is_standalone {

@@ -40,15 +40,6 @@ impl ClonedManifests<'_> {
         let name = PromptPack::read(pack).config_map.unwrap_or_default();
         self.object(&ObjectKey::new(Kind::CONFIG_MAP, pack.namespace(), name))
     }
-
-    /// The agents that use any version of a pack.
-    pub(super) fn users(&self, pack: &Object) -> Vec<Arc<Object>> {
-        let is_user = |agent: &Arc<Object>| {
-            agent.namespace() == pack.namespace()
-                && agent.text("/spec/promptPackRef/name") == pack.text("/spec/packName")
-        };
-        self.objects(Kind::AGENT_RUNTIME).filter(is_user).collect()
-    }
 }
 
 /// The files of a ConfigMap.

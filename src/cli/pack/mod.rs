@@ -5,7 +5,6 @@ mod copied;
 mod manifests;
 mod plan;
 mod refusal;
-mod version;
 
 use std::path::PathBuf;
 

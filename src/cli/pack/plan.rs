@@ -4,23 +4,21 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use crate::api::prompt_pack::PromptPack;
-use crate::api::{AgentRuntime, PromptPackRef};
 use crate::cli::common::connect::repository_failure;
 use crate::cli::common::published_packs::PublishedPacks;
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::cli::pack::content::{self, PACK_FILE};
 use crate::cli::pack::copied::{CopiedVersion, DirectoryFiles};
 use crate::cli::pack::manifests::{ClonedManifests, data, not_found, usage};
-use crate::cli::pack::version::{exists, next_version};
-use crate::decision::by_hand::title;
-use crate::decision::publish_pack::{ManifestFiles, NewPackVersion, set_pack_version};
+use crate::decision::publish_pack::{
+    AgentChoice, BadAgent, ChosenAgents, ManifestFiles, NewPackVersion, new_version, other_change, set_pack_version,
+};
 use crate::encoding::Encoding;
 use crate::git::checkout::Checkout;
 use crate::git::{Repository, RepositoryError};
 use crate::ids::{AgentKey, BlobId, CommitSha, TreePath};
-use crate::manifest::{Desired, Diagnostic, Schemas, assemble, load_file};
-use crate::object::{Kind, Object, ObjectKey};
+use crate::manifest::{Diagnostic, Schemas, assemble, load_file};
+use crate::object::{Object, ObjectKey};
 use crate::policy::check_policies;
 use crate::reconcile::source::{Source, SourceOptions};
 
@@ -118,10 +116,18 @@ impl ClonedManifests<'_> {
         let config_map = self.config_map(&pack)?;
         let kept = data(&config_map).find(|(file, _)| *file == PACK_FILE && !removed.contains(*file));
         let prompts = content.get(PACK_FILE).cloned().or_else(|| kept.map(|(_, text)| text.to_owned()));
-        let version = self.new_version(request, &pack, &old_version, prompts.as_deref())?;
+        let in_prompts = prompts.as_deref().and_then(|prompts| content::field(prompts, "version").ok()?);
+        let version = new_version(self.desired, &pack, &old_version, request.version.as_deref(), in_prompts.as_deref());
+        let version = version.map_err(usage)?;
         content.extend(prompts.map(|prompts| (PACK_FILE.to_owned(), set_pack_version(&prompts, &version))));
 
-        let agents = self.agents(request, &pack, &version, users.as_ref(), &mut notes)?;
+        let choice = AgentChoice { named: &request.agents, default: users.as_ref() };
+        let ChosenAgents { agents, notes: about_agents } =
+            choice.choose(self.desired, &pack, &version).map_err(|bad| match bad {
+                BadAgent::NotFound(why) => not_found(why),
+                BadAgent::WithoutSteps(why) => usage(why),
+            })?;
+        notes.extend(about_agents);
         let sources = self.sources(&request.directory, &content);
         let title = format!("{name} {version}");
         let mut new_config_map = Object::clone(&config_map);
@@ -144,47 +150,15 @@ impl ClonedManifests<'_> {
     /// Refuses files in which the user has changed other objects than those of the pack. The commit
     /// would have these changes too.
     fn check_other_changes(&self, planned: &PlannedVersion) -> Result<(), Failure> {
-        let schemas = Schemas::embedded();
-        let load = |path, text: &[u8]| assemble([load_file(path, text, &self.options.rules, &schemas)]);
         let is_of_pack = |path: &TreePath| planned.files.contains_key(path) && !planned.agent_files.contains(path);
         for (path, before) in planned.before.iter().filter(|(path, _)| is_of_pack(path)) {
-            let (before, now) = (load(path, before), load(path, &self.read(path).unwrap_or_default()));
-            let object =
-                |desired: &Desired, key: &ObjectKey| desired.objects.get(key).map(|manifest| manifest.object());
-            let mut others =
-                before.objects.keys().chain(now.objects.keys()).filter(|key| !planned.copied.contains(key));
-            if let Some(other) = others.find(|key| object(&before, key) != object(&now, key)) {
+            let now = self.read(path).unwrap_or_default();
+            if let Some(other) = other_change(path, [before, &now], &planned.copied, &self.options.rules) {
                 let why = format!("{path} has other uncommitted changes, in {other}");
                 return Err(Failure::message(ExitStatus::Findings, why).hint("commit or stash them first"));
             }
         }
         Ok(())
-    }
-
-    /// The version to publish.
-    fn new_version(
-        &self,
-        request: &PublishRequest,
-        pack: &Object,
-        old_version: &str,
-        prompts: Option<&str>,
-    ) -> Result<String, Failure> {
-        let name = pack.text("/spec/packName").unwrap_or_default();
-        let siblings = self.objects(Kind::PROMPT_PACK).filter(|other| {
-            other.key() != pack.key()
-                && other.namespace() == pack.namespace()
-                && other.text("/spec/packName") == Some(name)
-        });
-        let mut existing: Vec<String> = siblings.map(|pack| PromptPack::read(&pack).version).collect();
-        existing.push(old_version.to_owned());
-        let existing: Vec<&str> = existing.iter().map(String::as_str).collect();
-        let in_prompts = prompts.and_then(|prompts| content::field(prompts, "version").ok()?);
-        let written = [pack.text("/spec/version").map(str::to_owned), in_prompts];
-        match &request.version {
-            Some(version) if exists(&existing, version) => Err(usage(format!("{name} {version} already exists"))),
-            Some(version) => Ok(version.clone()),
-            None => Ok(next_version(&existing, written.iter().flatten().map(String::as_str))),
-        }
     }
 
     /// The new contents of the manifests.
@@ -224,57 +198,4 @@ impl ClonedManifests<'_> {
         };
         content.iter().filter_map(file).collect()
     }
-
-    /// The agents that get the new version as their candidate. Without `--agent`, these are
-    /// `default`.
-    fn agents(
-        &self,
-        request: &PublishRequest,
-        pack: &Object,
-        version: &str,
-        default: Option<&BTreeSet<AgentKey>>,
-        notes: &mut Vec<String>,
-    ) -> Result<Vec<AgentKey>, Failure> {
-        let name = pack.text("/spec/packName").unwrap_or_default();
-        let mut users = BTreeMap::new();
-        for agent in self.users(pack) {
-            let Ok(spec) = AgentRuntime::read(&agent) else { continue };
-            users.insert(agent.name().to_owned(), (why_without_steps(&spec), title(&agent)));
-        }
-        if let Some(unknown) = request.agents.iter().find(|agent| !users.contains_key(*agent)) {
-            return Err(not_found(format!(
-                "no agent {unknown:?} with {name} found in namespace {:?}",
-                pack.namespace()
-            )));
-        }
-        let mut agents = Vec::new();
-        for (agent, (why, candidate)) in users {
-            let is_named = request.agents.contains(&agent);
-            let key = AgentKey::new(pack.namespace(), &agent);
-            match why {
-                _ if !is_named && !request.agents.is_empty() => {}
-                _ if !is_named && default.is_some_and(|users| !users.contains(&key)) => {
-                    notes.push(format!("{agent} gets no candidate: it uses another version of {name}"));
-                }
-                None => {
-                    let ends = |candidate| format!("{agent} has the candidate {candidate}, whose rollout ends");
-                    notes.extend(candidate.map(ends));
-                    agents.push(key);
-                }
-                Some(why) if is_named => return Err(usage(format!("{agent} cannot roll out {name} {version}: {why}"))),
-                Some(why) => notes.push(format!("{agent} gets no candidate: {why}")),
-            }
-        }
-        Ok(agents)
-    }
-}
-
-/// Why an agent cannot roll out a new version step by step. `None`: it can.
-fn why_without_steps(spec: &AgentRuntime) -> Option<&'static str> {
-    let PromptPackRef { version, .. } = &spec.prompt_pack_ref;
-    if version.is_none() {
-        return Some("it follows a release channel, and gets new versions at once");
-    }
-    let has_steps = spec.rollout.as_ref().is_some_and(|rollout| !rollout.steps.is_empty());
-    (!has_steps).then_some("it has no `rollout.steps`")
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::cli::pack::content::{self, PACK_FILE};
 use crate::cli::pack::manifests::{ClonedManifests, data};
-use crate::decision::publish_pack::NewPackVersion;
+use crate::decision::publish_pack::{self, NewPackVersion};
 use crate::encoding::decode_lossy;
 use crate::ids::TreePath;
 use crate::manifest::{ACCEPT_INVALID_PACK, Diagnostic, FileFields, PackCheck, place_in_manifest};
@@ -25,7 +25,7 @@ impl ClonedManifests<'_> {
         let title = format!("{} {}", new.name, new.version);
         content::check_size(&title, data(config_map).map(|(_, text)| text.len() as u64).sum())?;
         let pack = self.object(&new.pack)?;
-        let users = self.users(&pack);
+        let users = publish_pack::users(self.desired, &pack);
         let (checks, annotated) = match &users[..] {
             [] => (PackCheck::without_agent(&pack, config_map).into_iter().collect(), "the PromptPack"),
             users => (checks(users, new), "the agent"),

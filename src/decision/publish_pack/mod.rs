@@ -1,5 +1,9 @@
-//! The edits of `serin pack publish`: a new version of a PromptPack beside the old one, and the
-//! candidate of the agents that use it.
+//! The decisions of `serin pack publish`: a new version of a PromptPack beside the old one, and the
+//! candidate of the agents that use it. This file has the edits.
+
+mod agents;
+mod other_changes;
+mod version;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -11,6 +15,10 @@ use crate::encoding::{Encoding, decode};
 use crate::ids::{AgentKey, TreePath};
 use crate::manifest::Desired;
 use crate::object::{Object, ObjectKey};
+
+pub(crate) use agents::{AgentChoice, BadAgent, ChosenAgents, users};
+pub(crate) use other_changes::other_change;
+pub(crate) use version::new_version;
 
 /// A new version of a PromptPack.
 #[derive(Clone, Debug)]

@@ -2,11 +2,36 @@
 
 use semver::{BuildMetadata, Prerelease, Version};
 
-use crate::api::prompt_pack::{is_same_version, parse_version};
+use crate::api::prompt_pack::{PromptPack, is_same_version, parse_version};
+use crate::manifest::Desired;
+use crate::object::{Kind, Object, ObjectKey};
+
+/// The version to publish, as a copy of `pack`, which had `old_version` before somebody edited it.
+/// `in_prompts` is the version in the new `pack.json`. `Err`: the `requested` one exists.
+pub(crate) fn new_version(
+    desired: &Desired,
+    pack: &Object,
+    old_version: &str,
+    requested: Option<&str>,
+    in_prompts: Option<&str>,
+) -> Result<String, String> {
+    let name = pack.text("/spec/packName").unwrap_or_default();
+    let is_other_pack =
+        |key: &ObjectKey| key.kind == Kind::PROMPT_PACK && key.namespace == pack.namespace() && key.name != pack.name();
+    let others = desired.objects.iter().filter(|(key, _)| is_other_pack(key)).map(|(_, other)| other.object());
+    let siblings = others.filter(|other| other.text("/spec/packName") == Some(name));
+    let siblings: Vec<String> = siblings.map(|pack| PromptPack::read(&pack).version).collect();
+    let existing: Vec<&str> = siblings.iter().map(String::as_str).chain([old_version]).collect();
+    match requested {
+        Some(version) if exists(&existing, version) => Err(format!("{name} {version} already exists")),
+        Some(version) => Ok(version.to_owned()),
+        None => Ok(next_version(&existing, pack.text("/spec/version").into_iter().chain(in_prompts))),
+    }
+}
 
 /// The first of `wanted` that is newer than all releases among `existing`, or else the next minor
 /// version.
-pub(super) fn next_version<'a>(existing: &[&str], wanted: impl IntoIterator<Item = &'a str>) -> String {
+fn next_version<'a>(existing: &[&str], wanted: impl IntoIterator<Item = &'a str>) -> String {
     let versions = existing.iter().filter_map(|version| parse_version(version).ok());
     let newest = versions.max_by(|a, b| a.pre.is_empty().cmp(&b.pre.is_empty()).then(a.cmp_precedence(b)));
     let newest = newest.unwrap_or(Version::new(0, 0, 0));
@@ -21,7 +46,7 @@ pub(super) fn next_version<'a>(existing: &[&str], wanted: impl IntoIterator<Item
 }
 
 /// Whether a pack with this version exists.
-pub(super) fn exists(existing: &[&str], version: &str) -> bool {
+fn exists(existing: &[&str], version: &str) -> bool {
     existing.iter().any(|other| is_same_version(other, version))
 }
 

@@ -1,0 +1,86 @@
+//! Which agents get a new version of a PromptPack as their candidate.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use crate::api::{AgentRuntime, PromptPackRef};
+use crate::decision::by_hand::title;
+use crate::ids::AgentKey;
+use crate::manifest::Desired;
+use crate::object::{Kind, Object};
+
+/// Which agents the user means.
+pub(crate) struct AgentChoice<'a> {
+    /// The names of `--agent`.
+    pub(crate) named: &'a [String],
+    /// The agents that are meant if none is named. `None`: all that use the pack.
+    pub(crate) default: Option<&'a BTreeSet<AgentKey>>,
+}
+
+/// The agents that get the new version.
+pub(crate) struct ChosenAgents {
+    pub(crate) agents: Vec<AgentKey>,
+    /// What the user may not expect.
+    pub(crate) notes: Vec<String>,
+}
+
+/// Why an agent that the user has named cannot get the new version.
+pub(crate) enum BadAgent {
+    NotFound(String),
+    WithoutSteps(String),
+}
+
+impl AgentChoice<'_> {
+    /// Chooses among the users of `pack`, for its new `version`.
+    pub(crate) fn choose(&self, desired: &Desired, pack: &Object, version: &str) -> Result<ChosenAgents, BadAgent> {
+        let (name, namespace) = (pack.text("/spec/packName").unwrap_or_default(), pack.namespace());
+        let mut all = BTreeMap::new();
+        for agent in users(desired, pack) {
+            let Ok(spec) = AgentRuntime::read(&agent) else { continue };
+            all.insert(agent.name().to_owned(), (why_without_steps(&spec), title(&agent)));
+        }
+        if let Some(unknown) = self.named.iter().find(|agent| !all.contains_key(*agent)) {
+            let why = format!("no agent {unknown:?} with {name} found in namespace {namespace:?}");
+            return Err(BadAgent::NotFound(why));
+        }
+        let (mut agents, mut notes) = (Vec::new(), Vec::new());
+        for (agent, (why, candidate)) in all {
+            let is_named = self.named.contains(&agent);
+            let key = AgentKey::new(namespace, &agent);
+            match why {
+                _ if !is_named && !self.named.is_empty() => {}
+                _ if !is_named && self.default.is_some_and(|users| !users.contains(&key)) => {
+                    notes.push(format!("{agent} gets no candidate: it uses another version of {name}"));
+                }
+                None => {
+                    let ends = |candidate| format!("{agent} has the candidate {candidate}, whose rollout ends");
+                    notes.extend(candidate.map(ends));
+                    agents.push(key);
+                }
+                Some(why) if is_named => {
+                    return Err(BadAgent::WithoutSteps(format!("{agent} cannot roll out {name} {version}: {why}")));
+                }
+                Some(why) => notes.push(format!("{agent} gets no candidate: {why}")),
+            }
+        }
+        Ok(ChosenAgents { agents, notes })
+    }
+}
+
+/// The agents that use any version of a pack.
+pub(crate) fn users(desired: &Desired, pack: &Object) -> Vec<Arc<Object>> {
+    let beside =
+        desired.objects.iter().filter(|(key, _)| key.kind == Kind::AGENT_RUNTIME && key.namespace == pack.namespace());
+    let agents = beside.map(|(_, manifest)| manifest.object());
+    agents.filter(|agent| agent.text("/spec/promptPackRef/name") == pack.text("/spec/packName")).collect()
+}
+
+/// Why an agent cannot roll out a new version step by step. `None`: it can.
+fn why_without_steps(spec: &AgentRuntime) -> Option<&'static str> {
+    let PromptPackRef { version, .. } = &spec.prompt_pack_ref;
+    if version.is_none() {
+        return Some("it follows a release channel, and gets new versions at once");
+    }
+    let has_steps = spec.rollout.as_ref().is_some_and(|rollout| !rollout.steps.is_empty());
+    (!has_steps).then_some("it has no `rollout.steps`")
+}
