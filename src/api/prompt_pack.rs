@@ -11,7 +11,7 @@ use semver::{BuildMetadata, Version};
 use serde_json::Value;
 
 use super::{PackTrack, PromptPackRef, Reason};
-use crate::object::Object;
+use crate::object::{Kind, Object, ObjectKey};
 
 /// The file with the prompts.
 pub const PACK_FILE: &str = "pack.json";
@@ -37,6 +37,11 @@ impl PromptPack {
             config_map: config_map.map(str::to_owned),
             rejected: rejected(object),
         }
+    }
+
+    /// The ConfigMap with the content of a pack, if its source is one.
+    pub(crate) fn content_of(pack: &Object) -> Option<ObjectKey> {
+        Some(ObjectKey::new(Kind::CONFIG_MAP, pack.namespace(), Self::read(pack).config_map?))
     }
 }
 

@@ -75,8 +75,7 @@ impl PacksInUse {
                 let is_left = reference.version.is_none()
                     && deleted.contains(&pack.key())
                     && resolve_pack(staying, agent.namespace(), &reference).is_ok();
-                let PromptPack { version, config_map, .. } = PromptPack::read(pack);
-                let config_map = config_map.map(|name| ObjectKey::new(Kind::CONFIG_MAP, agent.namespace(), name));
+                let (version, config_map) = (PromptPack::read(pack).version, PromptPack::content_of(pack));
                 for object in [(!is_left).then(|| pack.key()), config_map].into_iter().flatten() {
                     let in_use = found.entry(object).or_insert_with(|| PackInUse {
                         pack: pack.key(),

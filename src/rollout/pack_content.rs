@@ -8,7 +8,7 @@ use std::sync::Arc;
 use crate::api::candidate::pack_refs;
 use crate::api::prompt_pack::{PACK_FILE, PromptPack, is_newer_version, resolve_pack};
 use crate::manifest::{ACCEPT_INVALID_PACK, Diagnostic, PackCheck};
-use crate::object::{Kind, Object, ObjectKey};
+use crate::object::{Object, ObjectKey};
 use crate::rollout::context::AgentContext;
 use crate::rollout::state::RolloutState;
 use crate::text::{one_line, shorten};
@@ -28,7 +28,8 @@ pub(crate) fn needed_pack_contents(agent: &Object, state: &RolloutState, packs: 
     let stable = selected.first().and_then(|pack| pack.text("/spec/version")).unwrap_or_default();
     let is_newer = |pack: &&Arc<Object>| is_newer_version(pack.text("/spec/version").unwrap_or_default(), stable);
     let newer = packs.iter().filter(|pack| has_trigger && is_newer(pack));
-    let keys: BTreeSet<ObjectKey> = selected.into_iter().chain(newer).filter_map(|pack| config_map(pack)).collect();
+    let keys: BTreeSet<ObjectKey> =
+        selected.into_iter().chain(newer).filter_map(|pack| PromptPack::content_of(pack)).collect();
     if keys.len() > 1 { keys } else { BTreeSet::new() }
 }
 
@@ -37,7 +38,8 @@ pub(crate) fn needed_pack_contents(agent: &Object, state: &RolloutState, packs: 
 pub(crate) fn why_refused(agent: &AgentContext<'_>, pack: &Object) -> Option<String> {
     let check = PackCheck::of_agent(agent.edited_object())?;
     let content = |key: &ObjectKey| agent.world.pack_contents.iter().find(|object| object.is_named_by(key));
-    let (key, stable) = (config_map(pack)?, content(&config_map(agent.stable.pack.as_ref().ok()?)?)?);
+    let (key, stable) =
+        (PromptPack::content_of(pack)?, content(&PromptPack::content_of(agent.stable.pack.as_ref().ok()?)?)?);
     let why = match content(&key) {
         Some(new) => {
             // A misspelt field is also a missing one, and only the former has a hint.
@@ -57,8 +59,4 @@ fn describe(Diagnostic { position, field, message, hint, .. }: &Diagnostic) -> S
     let place = if message.starts_with(PACK_FILE) { String::new() } else { format!("{PACK_FILE}:{}: ", position.line) };
     let hint = hint.as_ref().map(|hint| format!(" ({})", shorten(hint, MAX_FIELD_CHARS))).unwrap_or_default();
     one_line(&format!("{place}{field}{message}{hint}; publish a corrected version"))
-}
-
-fn config_map(pack: &Object) -> Option<ObjectKey> {
-    Some(ObjectKey::new(Kind::CONFIG_MAP, pack.namespace(), PromptPack::read(pack).config_map?))
 }

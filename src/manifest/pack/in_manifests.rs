@@ -37,8 +37,7 @@ pub(in crate::manifest) fn check_packs(
     let uses = uses(desired, packs);
     let mut by_file: BTreeMap<&TreePath, BTreeMap<&ObjectKey, Vec<Diagnostic>>> = BTreeMap::new();
     for (name, pack) in packs.iter().flat_map(|(name, versions)| versions.iter().map(move |pack| (name, pack))) {
-        let key =
-            PromptPack::read(pack).config_map.map(|name| ObjectKey::new(Kind::CONFIG_MAP, pack.namespace(), name));
+        let key = PromptPack::content_of(pack);
         let Some((key, manifest)) = key.and_then(|key| desired.objects.get_key_value(&key)) else { continue };
         let uses = uses.get(name).map(Vec::as_slice).unwrap_or_default();
         let direct: Vec<&PackUse> = uses.iter().filter(|it| it.selected.as_deref() == Some(pack.name())).collect();
@@ -69,8 +68,8 @@ pub(crate) fn has_invalid_candidate(desired: &Desired, agent: &ObjectKey) -> boo
     let Some(check) = PackCheck::of_agent(&manifest) else { return false };
     let packs: Vec<Arc<Object>> = of_kind(desired, &Kind::PROMPT_PACK).map(|(_, pack)| pack.object()).collect();
     let is_valid = |reference| {
-        let name = PromptPack::read(resolve_pack(&packs, &agent.namespace, reference).ok()?).config_map?;
-        let config_map = desired.objects.get(&ObjectKey::new(Kind::CONFIG_MAP, &agent.namespace, name))?;
+        let pack = resolve_pack(&packs, &agent.namespace, reference).ok()?;
+        let config_map = desired.objects.get(&PromptPack::content_of(pack)?)?;
         Some(check.of_config_map(&config_map.object()).is_empty())
     };
     let references = pack_refs(&manifest);

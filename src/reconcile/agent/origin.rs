@@ -112,9 +112,6 @@ fn used_objects(source: &Source, loaded: &LoadedCommit, world: &World) -> Vec<Ob
     let references = ["/spec/promptPackRef", "/spec/rollout/candidate/promptPackRef"].into_iter();
     let references = references.filter_map(|field| PromptPackRef::read(agent.at(field)?));
     let used = references.filter_map(|reference| resolve_pack(&packs, namespace, &reference).ok());
-    let with_content = used.flat_map(|pack| {
-        let content = PromptPack::read(pack).config_map.map(|name| ObjectKey::new(Kind::CONFIG_MAP, namespace, name));
-        content.into_iter().chain([pack.key()])
-    });
+    let with_content = used.flat_map(|pack| PromptPack::content_of(pack).into_iter().chain([pack.key()]));
     with_content.chain(providers).chain(tool_registries).chain(istio).collect()
 }

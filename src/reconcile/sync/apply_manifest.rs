@@ -134,7 +134,8 @@ impl Controller {
         if failure.as_ref().is_some_and(|error| !error.is_of_webhook()) {
             return Ok(Applied { is_complete: false, failure: failure.map(PassError::from) });
         }
-        is_complete &= failure.is_none() & self.release(leading, source, loaded, plan).await?;
+        is_complete &= failure.is_none();
+        is_complete &= self.release(leading, source, loaded, plan).await?;
         let pruned = self.prune(leading, source, loaded, plan).await?;
         Ok(Applied { is_complete: is_complete && pruned.is_complete, ..pruned })
     }
