@@ -4,6 +4,7 @@
 //! gives no line numbers and drops misspelt fields without an error.
 
 use std::collections::BTreeMap;
+use std::sync::LazyLock;
 
 use regex::Regex;
 use serde::{Deserialize, Deserializer};
@@ -92,8 +93,12 @@ pub struct Schemas {
 impl Schemas {
     /// The schemas of Serin's CRDs and of ConfigMaps.
     pub fn embedded() -> Self {
-        let files = crds::all().into_iter().chain(crds::optional());
-        Self::from_crds(files.map(|(_, crd)| crd)).expect("the embedded CRDs are valid")
+        // Parsing the CRDs takes longer than most commands and tests.
+        static PARSED: LazyLock<Schemas> = LazyLock::new(|| {
+            let files = crds::all().into_iter().chain(crds::optional());
+            Schemas::from_crds(files.map(|(_, crd)| crd)).expect("the embedded CRDs are valid")
+        });
+        PARSED.clone()
     }
 
     pub(super) fn from_crds<'a>(crds: impl IntoIterator<Item = &'a str>) -> Result<Self, serde_saphyr::Error> {
