@@ -2,8 +2,6 @@
 //!
 //! Other tests need the shared control plane without these kinds, so there they have other groups.
 
-use std::path::Path;
-
 use futures::{StreamExt as _, stream};
 use kube::api::PostParams;
 use serde_json::{Value, json};
@@ -11,6 +9,7 @@ use serin::api::crds;
 
 use crate::crds::required::assert_within;
 use crate::support::control_plane::{ControlPlane, User};
+use crate::support::foreign_crds::published;
 use crate::support::manifests::Manifest;
 use crate::support::site::{AGENT, AGENT_FILE, Site};
 
@@ -172,14 +171,9 @@ fn combinations(kind: &str, schema: &Value) -> Vec<Value> {
 }
 
 #[tokio::test]
-async fn verdicts_and_defaults_are_those_of_omnia() {
-    let Some(directory) = std::env::var_os("SERIN_TEST_CRDS").filter(|directory| !directory.is_empty()) else {
-        println!("skipped: SERIN_TEST_CRDS does not name a directory with the CRDs of Omnia");
-        return;
-    };
+async fn verdicts_and_defaults_are_those_of_the_published_crds() {
     for (file, text) in crds::optional() {
-        let path = Path::new(&directory).join(format!("omnia.altairalabs.ai_{file}"));
-        let theirs = std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
+        let theirs = published(&format!("omnia.altairalabs.ai_{file}")).expect("SERIN_TEST_CRDS is set");
         let (ours, theirs) = (Installed::new(text, "ours.test").await, Installed::new(&theirs, "theirs.test").await);
         for field in ["/spec/names", "/spec/scope", "/spec/versions/0/name", "/spec/versions/0/subresources"] {
             assert_eq!(ours.crd.pointer(field), theirs.crd.pointer(field));

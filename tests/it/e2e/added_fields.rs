@@ -4,6 +4,7 @@ use serde_json::{Value, json};
 
 use crate::cli::program::serin;
 use crate::support::control_plane::{ControlPlane, User};
+use crate::support::foreign_crds::published;
 use crate::support::git_server::Protocol;
 use crate::support::manifests::Manifest;
 use crate::support::site::{AGENT, AGENT_FILE, Site};
@@ -11,9 +12,8 @@ use crate::support::site::{AGENT, AGENT_FILE, Site};
 /// Omnia's CRD of AgentRuntimes from the directory in `SERIN_TEST_CRDS`, or else Serin's with the
 /// same limits.
 fn crd_of_omnia() -> Value {
-    if let Some(directory) = std::env::var_os("SERIN_TEST_CRDS") {
-        let file = std::path::Path::new(&directory).join("omnia.altairalabs.ai_agentruntimes.yaml");
-        return serde_saphyr::from_str(&std::fs::read_to_string(file).unwrap()).unwrap();
+    if let Some(text) = published("omnia.altairalabs.ai_agentruntimes.yaml") {
+        return serde_saphyr::from_str(&text).unwrap();
     }
     let (_, text) = serin::api::crds::all().into_iter().find(|(name, _)| *name == "agentruntimes.yaml").unwrap();
     let mut crd: Value = serde_saphyr::from_str(text).unwrap();

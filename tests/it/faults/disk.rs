@@ -35,10 +35,6 @@ async fn until_the_promotion_waits(site: &Site, disk: SmallDisk) {
 #[tokio::test]
 async fn a_full_disk_is_reported_and_the_rollout_continues_when_there_is_space() {
     let disk = SmallDisk::FileSystem;
-    if !disk.is_permitted() {
-        println!("skipped: this system does not allow user namespaces");
-        return;
-    }
     let manifest = Manifest::new(&["50", "100"]);
     let site = with_full_disk(disk, &manifest).await;
     let pods = site.watch_pods().await;

@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 
 use super::kubelet::Kubelet;
 use super::process::{self, Running};
-use super::{eventually, own_network, until};
+use super::{eventually, foreign_crds, own_network, until};
 
 /// A user of the API server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -317,11 +317,7 @@ impl ControlPlane {
 
     /// Installs the CRDs of the routes in an Istio mesh.
     pub(crate) async fn install_istio_crds(&self) {
-        let file = script_output("tests/istio-crds");
-        let text = std::fs::read_to_string(&file).unwrap_or_else(|error| panic!("{}: {error}", file.display()));
-        let crds: Vec<Value> = serde_saphyr::from_multiple(&text).expect("the CRDs of Istio");
-        let names = ["virtualservices.networking.istio.io", "destinationrules.networking.istio.io"];
-        for crd in crds.iter().filter(|crd| names.iter().any(|name| crd["metadata"]["name"] == *name)) {
+        for crd in foreign_crds::istio() {
             self.install_crd(crd).await;
         }
     }

@@ -8,6 +8,7 @@ pub(crate) mod api_proxy;
 pub(crate) mod certificates;
 pub(crate) mod control_plane;
 pub(crate) mod daemon;
+pub(crate) mod foreign_crds;
 pub(crate) mod git_clone;
 pub(crate) mod git_remotes;
 pub(crate) mod git_server;

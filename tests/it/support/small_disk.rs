@@ -20,12 +20,6 @@ pub(crate) enum SmallDisk {
 }
 
 impl SmallDisk {
-    /// Whether this machine allows it.
-    pub(crate) fn is_permitted(self) -> bool {
-        let tried = Command::new("unshare").args(["--user", "--map-root-user", "--mount", "true"]).output();
-        self == Self::Quota || tried.is_ok_and(|output| output.status.success())
-    }
-
     /// The error of a write to the full disk.
     pub(crate) fn words(self) -> &'static str {
         match self {

@@ -11,11 +11,10 @@ use crate::manifest::pack::{check_fields, json};
 const PACKS: usize = 6_000;
 
 #[test]
+#[ignore = "needs Python and SERIN_TEST_CRDS"]
 fn verdicts_are_those_of_the_published_schema() {
-    let schema = std::env::var_os("SERIN_TEST_CRDS").map(|crds| Path::new(&crds).join("promptpack.schema.json"));
-    let Some(schema) = schema.filter(|schema| schema.is_file()) else {
-        return println!("skipped: SERIN_TEST_CRDS does not name a directory with promptpack.schema.json");
-    };
+    let published = std::env::var_os("SERIN_TEST_CRDS").expect("SERIN_TEST_CRDS is set");
+    let schema = Path::new(&published).join("promptpack.schema.json");
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/generate_packs.py");
     let output = Command::new("/usr/bin/python3").arg(script).arg(schema).arg(PACKS.to_string()).output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
