@@ -5,7 +5,6 @@ use serde_json::{Value, json};
 use crate::cli::program::serin;
 use crate::support::control_plane::{ControlPlane, User};
 use crate::support::foreign_crds::published;
-use crate::support::git_server::Protocol;
 use crate::support::manifests::Manifest;
 use crate::support::site::{AGENT, AGENT_FILE, Site};
 
@@ -41,9 +40,9 @@ async fn health_paths(site: &Site) -> Vec<Value> {
 
 #[tokio::test]
 async fn a_standalone_agent_runs_from_git_although_the_crd_lacks_its_field() {
-    let plane = Box::leak(Box::new(ControlPlane::start_private()));
+    let plane = ControlPlane::start_private();
     plane.install_crd(&crd_of_omnia()).await;
-    let site = Site::on(plane, Protocol::Git).await;
+    let site = Site::owning(plane).await;
     let manifest = Manifest::new(&["50", "100"]);
     site.start_with(&manifest).await;
     site.push_file(AGENT_FILE, &standalone(&site, &manifest, "/up"), "run our own container");

@@ -11,58 +11,68 @@ use crate::support::certificates::Shown;
 use crate::support::git_remotes::{Real, Remote, Simulated, Way, noon};
 use crate::support::git_server::Protocol;
 
+/// The cases of the first list talk to the server in a way of their own, and run with each protocol.
 macro_rules! contract {
-    ($($case:ident),+ $(,)?) => {
-        contract!(@for simulated, Simulated::new(), $($case),+);
-        contract!(@for a_directory, Real::new(Way::Directory), $($case),+);
-        contract!(@for git_daemon, Real::new(Way::Server(Protocol::Git)), $($case),+);
-        contract!(@for smart_http, Real::new(Way::Server(Protocol::Http)), $($case),+);
-        contract!(@for smart_https, Real::new(Way::Server(Protocol::Https(Shown::Good))), $($case),+);
-        contract!(@for ssh, Real::new(Way::Server(Protocol::Ssh)), $($case),+);
+    ([$($each:ident,)+], [$($other:ident,)+]) => {
+        contract!(@for simulated, Simulated::new(), test, $($each,)+ $($other,)+);
+        contract!(@for a_directory, Real::new(Way::Directory), test, $($each,)+ $($other,)+);
+        contract!(@for smart_http, Real::new(Way::Server(Protocol::Http)), real, $($each,)+ $($other,)+);
+        contract!(@for git_daemon, Real::new(Way::Server(Protocol::Git)), real, $($each,)+);
+        contract!(@for smart_https, Real::new(Way::Server(Protocol::Https(Shown::Good))), real, $($each,)+);
+        contract!(@for ssh, Real::new(Way::Server(Protocol::Ssh)), real, $($each,)+);
     };
-    (@for $kind:ident, $remote:expr, $($case:ident),+) => {
+    (@for $kind:ident, $remote:expr, $tier:ident, $($case:ident,)+) => {
         mod $kind {
             use super::*;
-            $(
-                #[tokio::test]
-                async fn $case() {
-                    super::$case(&$remote).await;
-                }
-            )+
+            $(contract!(@$tier $case, $remote);)+
+        }
+    };
+    (@real $case:ident, $remote:expr) => {
+        contract!(@test $case, $remote, #[ignore = "needs a git server"]);
+    };
+    (@test $case:ident, $remote:expr $(, #[$ignore:meta])?) => {
+        #[tokio::test]
+        $(#[$ignore])?
+        async fn $case() {
+            super::$case(&$remote).await;
         }
     };
 }
 
 contract!(
-    a_fetch_finds_what_was_pushed_and_then_nothing_new,
-    a_tag_is_the_commit_it_points_to,
-    a_commit_can_be_followed_and_is_fetched_once,
-    the_error_names_the_missing_revision_or_directory,
-    a_directory_that_lost_its_last_file_is_empty,
-    a_trailer_is_read_from_the_last_commit_of_somebody_else,
-    a_snapshot_holds_the_files_below_its_directory_and_no_others,
-    a_snapshot_is_the_same_for_a_new_mirror,
-    a_file_above_the_limit_is_not_read,
-    contains_knows_only_fetched_commits,
-    other_branches_can_be_fetched,
-    a_mirror_knows_nothing_of_what_the_mirror_of_another_source_has_pushed,
-    the_last_change_is_found_behind_other_commits,
-    branches_and_single_files_are_found_by_name,
-    one_commit_changes_one_file_and_nothing_else,
-    several_commits_go_out_together_in_order,
-    a_commit_has_the_given_author_time_and_message,
-    a_deleted_file_is_gone_and_an_empty_change_is_still_a_commit,
-    an_orphan_branch_starts_with_a_root_commit,
-    an_empty_repository_is_filled,
-    a_branch_that_must_not_exist_is_not_overwritten,
-    a_push_after_another_one_is_not_published,
-    a_commit_that_is_pushed_at_the_same_time_is_not_lost,
-    the_same_publication_twice_is_published_once,
-    a_refusal_has_the_message_of_the_server,
-    fetched_commits_can_be_read_while_the_remote_is_down,
-    a_force_push_is_followed,
-    a_deleted_branch_is_not_found,
-    a_revert_restores_the_file,
+    [
+        a_fetch_finds_what_was_pushed_and_then_nothing_new,
+        a_commit_can_be_followed_and_is_fetched_once,
+        the_error_names_the_missing_revision_or_directory,
+        other_branches_can_be_fetched,
+        the_last_change_is_found_behind_other_commits,
+        an_empty_repository_is_filled,
+        a_push_after_another_one_is_not_published,
+        a_refusal_has_the_message_of_the_server,
+        fetched_commits_can_be_read_while_the_remote_is_down,
+        a_force_push_is_followed,
+    ],
+    [
+        a_tag_is_the_commit_it_points_to,
+        a_directory_that_lost_its_last_file_is_empty,
+        a_trailer_is_read_from_the_last_commit_of_somebody_else,
+        a_snapshot_holds_the_files_below_its_directory_and_no_others,
+        a_snapshot_is_the_same_for_a_new_mirror,
+        a_file_above_the_limit_is_not_read,
+        contains_knows_only_fetched_commits,
+        a_mirror_knows_nothing_of_what_the_mirror_of_another_source_has_pushed,
+        branches_and_single_files_are_found_by_name,
+        one_commit_changes_one_file_and_nothing_else,
+        several_commits_go_out_together_in_order,
+        a_commit_has_the_given_author_time_and_message,
+        a_deleted_file_is_gone_and_an_empty_change_is_still_a_commit,
+        an_orphan_branch_starts_with_a_root_commit,
+        a_branch_that_must_not_exist_is_not_overwritten,
+        a_commit_that_is_pushed_at_the_same_time_is_not_lost,
+        the_same_publication_twice_is_published_once,
+        a_deleted_branch_is_not_found,
+        a_revert_restores_the_file,
+    ]
 );
 
 async fn a_fetch_finds_what_was_pushed_and_then_nothing_new(remote: &dyn Remote) {

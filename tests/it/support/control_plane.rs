@@ -9,7 +9,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Mutex, OnceLock};
+use std::sync::{Mutex, OnceLock, PoisonError};
 
 use kube::config::{KubeConfigOptions, Kubeconfig};
 use serde_json::{Value, json};
@@ -219,6 +219,13 @@ impl ControlPlane {
         drop(self.api_server.lock().expect("never poisoned").take());
     }
 
+    /// Kills all programs.
+    pub(crate) fn stop(&self) {
+        for program in [&self.controllers, &self.api_server, &self.etcd] {
+            drop(program.lock().unwrap_or_else(PoisonError::into_inner).take());
+        }
+    }
+
     /// Kills etcd and starts it again with the same data.
     pub(crate) fn restart_etcd(&self) {
         let mut etcd = self.etcd.lock().expect("never poisoned");
@@ -348,17 +355,22 @@ impl ControlPlane {
 
     /// The requests since `mark`, in the order of their answers.
     pub(crate) fn audit_since(&self, mark: AuditMark) -> Vec<AuditEvent> {
+        self.audit_with(mark, &[])
+    }
+
+    /// The requests since `mark` whose lines have all these texts. Only those are parsed.
+    pub(super) fn audit_with(&self, mark: AuditMark, texts: &[&str]) -> Vec<AuditEvent> {
         let mut file = std::fs::File::open(self.audit_log()).expect("the audit log");
         // The mark can be within a line, which was before it.
         let before = mark.0.saturating_sub(1);
         file.seek(SeekFrom::Start(before)).expect("a place in the log");
         let mut log = Vec::new();
         file.read_to_end(&mut log).expect("the audit log");
-        let mut lines: Vec<&[u8]> = log.split(|byte| *byte == b'\n').collect();
+        let log = String::from_utf8_lossy(&log);
         // The last line may be incomplete.
-        lines.pop();
-        let lines = lines.into_iter().skip(usize::from(mark.0 > 0));
-        lines.map(|line| AuditEvent(serde_json::from_slice(line).expect("JSON"))).collect()
+        let lines = log[..log.rfind('\n').unwrap_or(0)].lines().skip(usize::from(mark.0 > 0));
+        let wanted = lines.filter(|line| texts.iter().all(|text| line.contains(text)));
+        wanted.map(|line| AuditEvent(serde_json::from_str(line).expect("JSON"))).collect()
     }
 
     fn audit_log(&self) -> PathBuf {
@@ -469,6 +481,7 @@ fn write_configuration(directory: &Path, port: u16) {
         "rules": [
             {"level": "None", "nonResourceURLs": ["/readyz*", "/livez*", "/healthz*"]},
             {"level": "None", "resources": [{"group": "coordination.k8s.io"}]},
+            {"level": "None", "users": ["system:apiserver"]},
             {"level": "Metadata", "users": [User::Controllers.name(), User::Kubelet.name()]},
             {"level": "Request", "verbs": ["create", "update", "patch", "delete"]},
             {"level": "Metadata"},

@@ -45,6 +45,10 @@ const TIMEOUT: Duration = Duration::from_secs(180);
 /// How often a condition is checked.
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(25);
 
+/// The longest time between two checks. Each is a request or a process, and so slows down what the
+/// test waits for.
+const SLOWEST_POLL: Duration = Duration::from_millis(200);
+
 /// Calls `probe` until it returns a value.
 ///
 /// # Panics
@@ -74,11 +78,12 @@ where
     F: Future<Output = Option<T>>,
 {
     let search = async {
+        let started = tokio::time::Instant::now();
         loop {
             if let Some(found) = probe().await {
                 return found;
             }
-            tokio::time::sleep(POLL_INTERVAL).await;
+            tokio::time::sleep((started.elapsed() / 4).clamp(POLL_INTERVAL, SLOWEST_POLL)).await;
         }
     };
     tokio::time::timeout(TIMEOUT, search).await.ok()

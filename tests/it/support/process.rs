@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::mpsc::{Sender, channel};
-use std::sync::{Mutex, OnceLock};
+use std::sync::{LazyLock, Mutex, OnceLock};
 use std::time::Duration;
 
 /// A running program. Dropping it kills it.
@@ -24,8 +24,10 @@ impl Running {
     /// Starts a program. Its output is appended to the file `log`.
     pub(crate) fn start(program: &Path, arguments: &[String], log: PathBuf) -> Self {
         let file = File::options().create(true).append(true).open(&log).expect("log file");
-        let mut command = Command::new("setpriv");
-        command.args(["--pdeathsig", "KILL", "--"]).arg(program).args(arguments);
+        let mut command = ending_with_the_tests(program);
+        command.args(arguments);
+        // The control plane is written in Go. With more memory, it needs less CPU.
+        command.env("GOGC", "400");
         command.env("GIT_CONFIG_NOSYSTEM", "1").env("GIT_CONFIG_GLOBAL", "/dev/null");
         command.stdin(Stdio::null()).stdout(file.try_clone().expect("log file")).stderr(file);
         Self { child: spawn(command), log }
@@ -67,9 +69,20 @@ impl Drop for Running {
     }
 }
 
+/// `tests/run` installs `setpriv`. Without it, a program outlives tests that are killed.
+fn ending_with_the_tests(program: &Path) -> Command {
+    static HAS_SETPRIV: LazyLock<bool> = LazyLock::new(|| Command::new("setpriv").arg("--version").output().is_ok());
+    if !*HAS_SETPRIV {
+        return Command::new(program);
+    }
+    let mut command = Command::new("setpriv");
+    command.args(["--pdeathsig", "KILL", "--"]).arg(program);
+    command
+}
+
 /// Sends a process a signal by name, such as `TERM`.
 pub(crate) fn signal(process: u32, name: &str) {
-    let sent = Command::new("kill").args(["-s", name, &process.to_string()]).output().expect("kill");
+    let sent = Command::new("sh").args(["-c", &format!("kill -s {name} {process}")]).output().expect("sh");
     assert!(sent.status.success(), "kill: {}", String::from_utf8_lossy(&sent.stderr));
 }
 

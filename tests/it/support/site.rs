@@ -35,6 +35,7 @@ pub(super) const REPOSITORY: &str = "config";
 /// An installation of Serin.
 pub(crate) struct Site {
     pub(crate) plane: &'static ControlPlane,
+    owns_plane: bool,
     pub(crate) namespace: String,
     pub(crate) server: GitServer,
     pub(crate) clone: git_clone::Clone,
@@ -63,11 +64,18 @@ impl Site {
         Self::on(ControlPlane::shared(), protocol).await
     }
 
-    /// A site with a control plane of its own, which runs until the test process ends.
+    /// A site with a control plane of its own.
     pub(crate) async fn alone() -> Self {
-        let site = Self::on(Box::leak(Box::new(ControlPlane::start_private())), Protocol::Git).await;
+        let site = Self::owning(ControlPlane::start_private()).await;
         // An API server that a test has started again denies everything until it has read the roles.
         site.expect_denials();
+        site
+    }
+
+    /// A site that stops `plane` when it ends. An idle control plane would slow down other tests.
+    pub(crate) async fn owning(plane: ControlPlane) -> Self {
+        let mut site = Self::on(Box::leak(Box::new(plane)), Protocol::Git).await;
+        site.owns_plane = true;
         site
     }
 
@@ -109,6 +117,7 @@ impl Site {
             client: plane.client(User::Admin).await,
             mark: plane.audit_mark(),
             plane,
+            owns_plane: false,
             namespace,
             server,
             clone,
@@ -297,6 +306,9 @@ impl Site {
 /// The rights of an installation are enough for everything that the tests do.
 impl Drop for Site {
     fn drop(&mut self) {
+        if self.owns_plane {
+            self.plane.stop();
+        }
         if std::thread::panicking() || self.expects_denials.load(Ordering::Relaxed) {
             return;
         }

@@ -108,7 +108,7 @@ impl Site {
 
     /// The requests since `mark`.
     pub(crate) fn requests_since(&self, mark: AuditMark) -> Vec<AuditEvent> {
-        let all = self.plane.audit_since(mark).into_iter();
+        let all = self.plane.audit_with(mark, &[&format!("\"{}\"", self.namespace), "\"serin\""]).into_iter();
         all.filter(|event| event.user() == User::Serin.name() && event.namespace() == self.namespace).collect()
     }
 
