@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use regex::Regex;
 
-/// Pure modules: no IO, no clock, no logs.
+/// Pure modules: no IO, no clock, no logs, no shared state.
 const PURE: &[&str] = &[
     "ids",
     "chain",
@@ -30,7 +30,7 @@ const PURE: &[&str] = &[
 ];
 
 /// What pure modules must not use.
-const IMPURE: &str = r"\b(tokio|kube|k8s_openapi|git2|tracing|tracing_subscriber|axum|rand|clap|prometheus_client)::|\bstd::(fs|net|env|process|thread|time::Instant|time::SystemTime)\b|\bstd::\{[^}]*\b(fs|net|env|process|thread)\b|\bTimestamp::now\b|\bZoned::now\b|\bSystemTime\b|\bInstant\b|\bSystemClock\b";
+const IMPURE: &str = r"\b(tokio|kube|k8s_openapi|git2|tracing|tracing_subscriber|axum|rand|clap|prometheus_client)::|\bstd::(fs|net|env|process|thread|time::Instant|time::SystemTime)\b|\bstd::\{[^}]*\b(fs|net|env|process|thread)\b|\bTimestamp::now\b|\bZoned::now\b|\bSystemTime\b|\bInstant\b|\bSystemClock\b|\basync\b|\bstatic mut\b|\bthread_local!|\b(Mutex|RwLock|Atomic[A-Z]\w*)\b";
 
 /// Libraries that only these directories may use, so that they are easy to replace.
 const RESERVED: &[(&str, &[&str])] = &[
@@ -255,6 +255,8 @@ fn the_patterns_find_what_they_are_for() {
         "let now = Timestamp::now();",
         "use std::time::Instant;",
         "kube::Client",
+        "async fn a() {}",
+        "static SEEN: Mutex<u8>",
         "tracing::info!(\"a\")",
     ] {
         assert!(pattern.is_match(bad), "{bad}");
@@ -368,17 +370,22 @@ fn lib_rs_lists_all_modules() {
 }
 
 #[test]
-fn tests_it_main_rs_lists_all_files() {
+fn each_file_in_tests_it_is_compiled() {
     let directory = root().join("tests/it");
-    let main = fs::read_to_string(directory.join("main.rs")).expect("a file");
-    let is_module = |path: &PathBuf| path.extension().is_some_and(|e| e == "rs") || path.join("mod.rs").is_file();
-    let forgotten: Vec<String> = entries(&directory)
-        .iter()
-        .filter(|path| is_module(path))
-        .map(|path| path.file_stem().expect("a name").to_str().expect("UTF-8").to_owned())
-        .filter(|name| name != "main" && !main.lines().any(|line| line == format!("mod {name};")))
-        .collect();
-    assert_none(&forgotten, "tests/it/main.rs must list these:");
+    let (mut pending, mut forgotten) = (vec![directory.join("main.rs")], Vec::new());
+    while let Some(parent) = pending.pop() {
+        let text = fs::read_to_string(&parent).expect("a file");
+        for path in entries(parent.parent().expect("a directory")).into_iter().filter(|path| *path != parent) {
+            let has_modules = path.join("mod.rs").is_file();
+            let name = path.file_stem().expect("a name").to_str().expect("UTF-8");
+            let is_module = has_modules || path.extension().is_some_and(|extension| extension == "rs");
+            if is_module && !text.contains(&format!("mod {name};")) {
+                forgotten.push(format!("{}: mod {name};", parent.display()));
+            }
+            pending.extend(has_modules.then(|| path.join("mod.rs")));
+        }
+    }
+    assert_none(&forgotten, "add these lines:");
 }
 
 /// The fuzz targets compile the pure modules in another crate, which must use the same libraries.

@@ -1,4 +1,5 @@
-//! All integration tests, one binary.
+//! All integration tests, one binary. Those with `#[ignore]` need more than git, or take long:
+//! `tests/run` runs them.
 
 #![expect(clippy::unwrap_used, reason = "a test whose ground is missing fails, and says where")]
 

@@ -9,6 +9,7 @@ fn config_map(namespace: &str, name: &str) -> String {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn a_rollout_with_a_missing_pack_starts_when_the_pack_is_created() {
     let manifest = Manifest::new(&["50", "100"]);
     let site = Site::running(&manifest).await;
@@ -31,6 +32,7 @@ async fn a_rollout_with_a_missing_pack_starts_when_the_pack_is_created() {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn objects_without_a_crd_are_applied_when_the_crd_is_installed() {
     let manifest = Manifest::new(&["100"]);
     let site = Site::alone().await;

@@ -255,6 +255,7 @@ fn a_pull_request_may_go_to_any_branch() {
 }
 
 #[test]
+#[ignore = "needs ssh-keygen"]
 fn a_commit_without_a_signature_is_not_pushed_where_it_would_stop_all_agents() {
     let team = Team::new().with_cluster("prod", "{branch: main, path: prod}");
     let team = team.with_cluster("eu", "{branch: main, path: eu, requiresSignatures: true}");
@@ -333,6 +334,7 @@ fn a_hook_that_adds_other_changes_stops_the_push() {
 }
 
 #[test]
+#[ignore = "needs util-linux"]
 fn a_push_that_is_interrupted_is_undone() {
     let team = Team::new();
     Team::install_hook(&team.clone.path(".git"), "pre-push", "kill -INT 0");

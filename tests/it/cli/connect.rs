@@ -18,6 +18,7 @@ fn status(change: impl FnOnce(&mut Value), variables: &[(&str, &str)]) -> Output
 }
 
 #[test]
+#[ignore = "needs a control plane"]
 fn the_proxy_of_the_kubeconfig_is_used_and_that_of_the_environment_not_for_this_machine() {
     let proxy = Middleman::forward_proxy(None);
     let url = format!("http://{}", proxy.authority());
@@ -32,6 +33,7 @@ fn the_proxy_of_the_kubeconfig_is_used_and_that_of_the_environment_not_for_this_
 }
 
 #[test]
+#[ignore = "needs a control plane"]
 fn a_missing_program_for_credentials_is_named() {
     let exec = json!({"apiVersion": "client.authentication.k8s.io/v1", "command": "corp-login"});
     let output = status(|config| config["users"][0]["user"] = json!({"exec": exec}), &[]);

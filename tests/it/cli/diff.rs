@@ -29,6 +29,7 @@ fn last_lines(output: &Output, count: usize) -> Vec<&str> {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn a_clone_is_compared_before_the_push_and_nothing_is_written() {
     let manifest = Manifest::new(&["25", "50", "100"]);
     let site = Site::running(&manifest).await;
@@ -96,6 +97,7 @@ async fn a_clone_is_compared_before_the_push_and_nothing_is_written() {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn revisions_and_remote_repositories_are_compared() {
     let manifest = Manifest::new(&["50", "forever", "100"]);
     let site = Site::running(&manifest).await;
@@ -135,6 +137,7 @@ async fn revisions_and_remote_repositories_are_compared() {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn a_missing_permission_is_named() {
     let site = Site::empty().await;
     let map = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: a}\n";
@@ -154,6 +157,7 @@ async fn a_missing_permission_is_named() {
 const AUTHORIZATION: &str = "Basic eC1hY2Nlc3MtdG9rZW46dzByZA==";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs a control plane"]
 async fn a_private_repository_is_read_with_a_token() {
     let site = Site::served_by(Protocol::Http).await;
     site.clone.push_file("a.yaml", "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: a}\n", "one");

@@ -42,6 +42,7 @@ fn assert_passes(output: &Output) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs a control plane"]
 async fn a_working_installation_passes_before_and_after_the_start_of_the_daemon() {
     let site = Site::empty().await;
     site.clone.push_file("pack.yaml", &pack(&site.namespace, "9.0.0"), "a pack");
@@ -62,6 +63,7 @@ async fn a_working_installation_passes_before_and_after_the_start_of_the_daemon(
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs a control plane"]
 async fn what_the_daemon_cannot_push_or_apply_is_reported() {
     let manifest = Manifest::new(&["100"]);
     let site = Site::running(&manifest).await;
@@ -78,6 +80,7 @@ async fn what_the_daemon_cannot_push_or_apply_is_reported() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs a control plane"]
 async fn each_missing_part_is_reported_with_what_to_do() {
     let site = Site::empty().await;
     site.clone.push_file("pack.yaml", &pack(&site.namespace, "1.0.0"), "a pack");
@@ -103,6 +106,7 @@ async fn each_missing_part_is_reported_with_what_to_do() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs a control plane"]
 async fn a_missing_namespace_is_found_before_the_first_start() {
     let site = Site::empty().await;
     site.clone.write("here.yaml", &pack(&site.namespace, "9.0.0"));

@@ -170,6 +170,7 @@ async fn a_watch_follows_the_files_until_it_is_interrupted() {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn a_preview_can_start_from_the_live_agents() {
     let manifest = Manifest { rolls_out_edits: true, ..Manifest::new(&["50", "forever", "100"]) };
     let site = Site::running(&manifest).await;

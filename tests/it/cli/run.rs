@@ -32,6 +32,7 @@ fn arguments(directory: &Path, repo: &str, port: u16) -> Vec<String> {
 }
 
 #[tokio::test]
+#[ignore = "needs util-linux"]
 async fn a_daemon_ends_when_its_terminal_is_closed() {
     let (directory, port) = (scratch("terminal"), free_port());
     let command = arguments(&directory, repository(&directory).to_str().unwrap(), port).join(" ");

@@ -50,6 +50,7 @@ fn deployment(namespace: &str, name: &str, agent: &Object, replicas: u32) -> Val
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn status_shows_the_weight_that_available_pods_carry() {
     let plane = ControlPlane::shared();
     plane.install_serin_crds().await;
@@ -137,6 +138,7 @@ async fn status_shows_the_weight_that_available_pods_carry() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs a control plane"]
 async fn a_push_without_effect_is_reported() {
     let site = Site::running(&Manifest::new(&["100"])).await;
     // As in the pod of a Serin that may only read one namespace.
@@ -176,6 +178,7 @@ async fn a_push_without_effect_is_reported() {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn status_of_a_user_who_may_not_list_agents_ends_with_4() {
     let plane = ControlPlane::shared();
     plane.install_serin_crds().await;

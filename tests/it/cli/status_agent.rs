@@ -21,6 +21,7 @@ fn args(parts: &[&str]) -> Vec<String> {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn one_agent_is_shown_during_its_rollout() {
     let manifest = Manifest::new(&["25", "50", "forever", "100"]);
     let site = Site::running(&manifest).await;
@@ -71,6 +72,7 @@ async fn one_agent_is_shown_during_its_rollout() {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn a_watch_on_a_pipe_adds_a_line_for_each_change_until_it_is_interrupted() {
     let manifest = Manifest::new(&["25", "50", "100"]);
     let site = Site::running(&manifest).await;
@@ -101,6 +103,7 @@ async fn a_watch_on_a_pipe_adds_a_line_for_each_change_until_it_is_interrupted()
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn the_status_branch_is_shown_without_a_cluster() {
     let manifest = Manifest::new(&["50", "100"]);
     let site = Site::running(&manifest).await;

@@ -16,6 +16,7 @@ fn screen(written: &str) -> String {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn a_watch_reports_an_outage_of_the_api_server_and_continues_after_it() {
     let manifest = Manifest::new(&["100"]);
     let site = Site::alone().await;

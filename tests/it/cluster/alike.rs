@@ -23,6 +23,7 @@ const SEEDS: u64 = 6;
 const WRITES: u64 = 25;
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn the_simulated_cluster_and_the_real_one_store_the_same() {
     let plane = ControlPlane::shared();
     plane.install_serin_crds().await;

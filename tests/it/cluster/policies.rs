@@ -126,6 +126,7 @@ fn agent(namespace: &str, rollout: &Value) -> Value {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn the_shipped_policies_say_the_same_in_serin_and_in_a_cluster() {
     // Agents that are older than the policies: one has no analysis, the other has no owner.
     let old_agent = |namespace: &str, version: &str, candidate: &str| {
@@ -371,6 +372,7 @@ const ERRORS: &[&str] = &[
 ];
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn the_language_is_that_of_the_server() {
     let validations: Vec<Value> = EXPRESSIONS
         .iter()
@@ -502,6 +504,7 @@ async fn other_kinds_have_the_same_verdicts(judges: &Judges) {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn the_daemon_applies_what_a_policy_in_the_repository_allows() {
     let manifest = Manifest::new(&["50", "100"]);
     let site = Site::running(&manifest).await;

@@ -82,6 +82,7 @@ fn uid(object: &Object) -> Uid {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn a_read_is_never_older_than_our_last_write() {
     let plane = ControlPlane::shared();
     let namespace = plane.namespace().await;
@@ -101,6 +102,7 @@ async fn a_read_is_never_older_than_our_last_write() {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn a_cluster_scoped_object_is_refused() {
     let plane = ControlPlane::shared();
     let namespace = plane.namespace().await;
@@ -117,6 +119,7 @@ async fn a_cluster_scoped_object_is_refused() {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn a_lost_race_leaves_no_fields_on_the_object_of_another_client() {
     let plane = ControlPlane::shared();
     let namespace = plane.namespace().await;
@@ -146,6 +149,7 @@ async fn a_lost_race_leaves_no_fields_on_the_object_of_another_client() {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn a_reader_that_lags_behind_gets_every_key() {
     let plane = ControlPlane::shared();
     let namespace = plane.namespace().await;
@@ -164,6 +168,7 @@ async fn a_reader_that_lags_behind_gets_every_key() {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn a_missing_namespace_is_not_found_and_a_wrong_object_names_its_fields() {
     let plane = ControlPlane::shared();
     let namespace = plane.namespace().await;
@@ -184,6 +189,7 @@ async fn a_missing_namespace_is_not_found_and_a_wrong_object_names_its_fields() 
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn a_forbidden_request_names_the_verb_and_the_kind() {
     let plane = ControlPlane::shared();
     let namespace = plane.namespace().await;
@@ -200,6 +206,7 @@ async fn a_forbidden_request_names_the_verb_and_the_kind() {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn a_crd_can_be_installed_and_removed_at_any_time() {
     let plane = ControlPlane::shared();
     let namespace = plane.namespace().await;
@@ -233,6 +240,7 @@ async fn a_crd_can_be_installed_and_removed_at_any_time() {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn objects_without_the_watched_label_are_hidden() {
     let plane = ControlPlane::shared();
     let namespace = plane.namespace().await;
@@ -257,6 +265,7 @@ async fn objects_without_the_watched_label_are_hidden() {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn free_names_are_known_from_a_few_reads_and_one_list() {
     let plane = ControlPlane::shared();
     let namespace = plane.namespace().await;
@@ -302,6 +311,7 @@ async fn free_names_are_known_from_a_few_reads_and_one_list() {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn a_forbidden_optional_kind_does_not_delay_the_start() {
     let plane = ControlPlane::shared();
     let namespace = plane.namespace().await;
@@ -326,6 +336,7 @@ async fn a_forbidden_optional_kind_does_not_delay_the_start() {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn events_are_recorded() {
     let plane = ControlPlane::shared();
     let namespace = plane.namespace().await;
@@ -350,6 +361,7 @@ async fn events_are_recorded() {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn a_quiet_cluster_gets_one_list_and_one_watch_for_each_kind() {
     let plane = ControlPlane::start_private();
     let mark = plane.audit_mark();
@@ -389,6 +401,7 @@ async fn a_quiet_cluster_gets_one_list_and_one_watch_for_each_kind() {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn reads_continue_during_an_outage_and_changes_arrive_after_it() {
     let plane = ControlPlane::start_private();
     let namespace = plane.namespace().await;

@@ -121,6 +121,7 @@ fn rendered(agent: &Object, side: AgentSide) -> Vec<Object> {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn the_api_server_keeps_every_rendered_field() {
     let plane = plane().await;
     let namespace = plane.namespace().await;
@@ -135,6 +136,7 @@ async fn the_api_server_keeps_every_rendered_field() {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn a_second_apply_changes_nothing() {
     let plane = plane().await;
     let namespace = plane.namespace().await;

@@ -171,6 +171,7 @@ fn combinations(kind: &str, schema: &Value) -> Vec<Value> {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn verdicts_and_defaults_are_those_of_the_published_crds() {
     for (file, text) in crds::optional() {
         let theirs = published(&format!("omnia.altairalabs.ai_{file}")).expect("SERIN_TEST_CRDS is set");
@@ -216,6 +217,7 @@ fn with_unknown_fields(schema: &Value, mut value: Value) -> Value {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn unknown_fields_are_kept_and_defaults_are_added() {
     let [(_, providers), (_, registries)] = crds::optional();
     let (providers, registries) =
@@ -237,6 +239,7 @@ async fn unknown_fields_are_kept_and_defaults_are_added() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs a control plane"]
 async fn a_running_daemon_notices_the_crds_and_replaces_no_pod() {
     let site = Site::alone().await;
     let manifest = Manifest::new(&["100"]);

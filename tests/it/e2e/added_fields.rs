@@ -39,6 +39,7 @@ async fn health_paths(site: &Site) -> Vec<Value> {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn a_standalone_agent_runs_from_git_although_the_crd_lacks_its_field() {
     let plane = ControlPlane::start_private();
     plane.install_crd(&crd_of_omnia()).await;

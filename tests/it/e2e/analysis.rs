@@ -43,6 +43,7 @@ fn measurements(site: &Site, commit: &str) -> Vec<String> {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn a_good_candidate_is_promoted_and_a_worse_one_is_rolled_back_by_its_metrics() {
     let site = Site::empty().await;
     let (prometheus, scores) = (Prometheus::start(&site), Scores::start(0.93));
@@ -84,6 +85,7 @@ async fn a_good_candidate_is_promoted_and_a_worse_one_is_rolled_back_by_its_metr
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn an_analysis_waits_for_prometheus_and_then_continues() {
     let site = Site::empty().await;
     let prometheus = Prometheus::start(&site);
@@ -107,6 +109,7 @@ async fn an_analysis_waits_for_prometheus_and_then_continues() {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn a_daemon_killed_during_a_measurement_repeats_it_and_counts_it_once() {
     let (site, scores) = (Site::empty().await, Scores::start(0.9));
     let manifest = Manifest {

@@ -22,6 +22,7 @@ async fn site_with(manifest: &Manifest) -> Site {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn an_agent_without_git_is_promoted_by_a_patch() {
     let manifest = Manifest::new(&["25", "100"]);
     let site = site_with(&manifest).await;
@@ -40,6 +41,7 @@ async fn an_agent_without_git_is_promoted_by_a_patch() {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn an_agent_without_git_is_rolled_back_by_a_patch() {
     let manifest = Manifest { progress_deadline: "10s", ..Manifest::new(&["50", "100"]) };
     let site = site_with(&manifest).await;

@@ -19,6 +19,7 @@ pub(crate) async fn command(site: &Site, name: &'static str) -> String {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn commands_retry_resume_promote_and_abort_a_rollout() {
     let manifest = Manifest { progress_deadline: "10s", ..Manifest::new(&["25", "forever", "50", "forever", "100"]) };
     let site = Site::running(&manifest).await;

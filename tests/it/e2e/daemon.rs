@@ -9,6 +9,7 @@ use crate::support::manifests::{Manifest, pack};
 use crate::support::site::{AGENT, Site};
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn a_sighup_fetches_at_once() {
     let site = Site::served_by(Protocol::Http).await;
     site.clone.push_file("pack.yaml", &pack(&site.namespace, "1.0.0"), "a pack");
@@ -22,6 +23,7 @@ async fn a_sighup_fetches_at_once() {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn an_agent_of_an_unknown_source_is_not_changed() {
     let site = Site::empty().await;
     site.clone.push_file("pack.yaml", &pack(&site.namespace, "1.0.0"), "a pack");

@@ -11,6 +11,7 @@ fn manifest(steps: &[&str]) -> Manifest {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn an_edit_is_promoted_without_a_commit_and_rolled_back_by_one() {
     let manifest = manifest(&["50", "1s", "100"]);
     let site = Site::running(&manifest).await;
@@ -30,6 +31,7 @@ async fn an_edit_is_promoted_without_a_commit_and_rolled_back_by_one() {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn with_a_read_only_token_the_status_names_the_revert() {
     let manifest = manifest(&["50", "1s", "100"]);
     let site = Site::running(&manifest).await;
@@ -64,6 +66,7 @@ async fn with_a_read_only_token_the_status_names_the_revert() {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn commands_control_the_rollout_of_an_edit() {
     let manifest = manifest(&["50", "forever", "50", "forever", "100"]);
     let site = Site::running(&manifest).await;

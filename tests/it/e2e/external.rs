@@ -70,6 +70,7 @@ async fn start(manifest: &Manifest) -> Site {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn the_weights_of_a_virtual_service_in_git_belong_to_the_rollout() {
     let manifest = Manifest { routing: ROUTING, ..Manifest::new(&["10", "forever", "100"]) };
     let site = start(&manifest).await;
@@ -99,6 +100,7 @@ async fn the_weights_of_a_virtual_service_in_git_belong_to_the_rollout() {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn a_missing_right_for_istio_is_reported_and_the_rollout_waits_for_it() {
     let manifest = Manifest { routing: ROUTING, ..Manifest::new(&["10", "forever", "100"]) };
     let site = start(&manifest).await;

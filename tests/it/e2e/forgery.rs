@@ -54,6 +54,7 @@ async fn assert_unchanged(site: &Site, before: &Value) {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn the_service_account_of_an_agent_cannot_change_its_rollout() {
     let (site, _) = paused().await;
     let before = site.active_rollout().await;
@@ -86,6 +87,7 @@ async fn editor(site: &Site) -> kube::Client {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn an_editor_of_agentruntimes_cannot_change_the_rollout_of_an_agent_in_git() {
     let (site, token) = paused().await;
     let before = site.active_rollout().await;
@@ -105,6 +107,7 @@ async fn an_editor_of_agentruntimes_cannot_change_the_rollout_of_an_agent_in_git
 
 /// Kubernetes does not check the names of field managers.
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn an_editor_cannot_skip_steps_under_the_name_of_serins_field_manager() {
     let (site, _) = paused().await;
     let before = site.active_rollout().await;
@@ -121,6 +124,7 @@ async fn an_editor_cannot_skip_steps_under_the_name_of_serins_field_manager() {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn with_the_policy_an_editor_can_neither_change_nor_delete_an_agent_in_git() {
     let manifest = Manifest::new(&["100"]);
     let site = Site::running(&manifest).await;

@@ -11,6 +11,7 @@ async fn rollout_id(site: &Site) -> String {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn each_edit_of_a_rollout_in_git_has_its_effect() {
     let manifest = Manifest { replicas: 2, ..Manifest::new(&["50", "forever", "100"]) };
     let site = Site::running(&manifest).await;
@@ -74,6 +75,7 @@ async fn lose_agent(site: &Site) {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn a_lost_cluster_is_restored_from_the_repository() {
     let manifest = Manifest { replicas: 2, progress_deadline: "10s", ..Manifest::new(&["50", "forever", "100"]) };
     let site = Site::running(&manifest).await;

@@ -55,6 +55,7 @@ async fn is_applied(site: &Site, value: &str) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs a control plane"]
 async fn many_deliveries_lead_to_one_fetch() {
     let site = Site::empty().await;
     let by_test = site.server.fetch_requests();
@@ -104,6 +105,7 @@ async fn many_deliveries_lead_to_one_fetch() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs a control plane"]
 async fn a_delivery_to_a_standby_reaches_the_leader() {
     let site = Site::empty().await;
     let _secret = start(&site).await;

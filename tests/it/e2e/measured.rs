@@ -9,6 +9,7 @@ use crate::support::site::{AGENT, AGENT_FILE, Site};
 const CANDIDATE_PODS: &str = "assistant-canary-";
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn the_end_of_a_pause_replaces_no_pods() {
     let manifest = Manifest::new(&["50", "700ms", "50", "100"]);
     let site = Site::running(&manifest).await;
@@ -40,6 +41,7 @@ async fn until_candidate_is(site: &Site, candidate: &Value) {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn an_old_manifest_that_another_tool_applies_does_not_affect_a_promotion() {
     let manifest = Manifest::new(&["50", "100"]);
     let site = Site::running(&manifest).await;
@@ -64,6 +66,7 @@ async fn an_old_manifest_that_another_tool_applies_does_not_affect_a_promotion()
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn an_old_manifest_that_another_tool_applies_does_not_start_a_rejected_candidate() {
     let manifest = Manifest { progress_deadline: "10s", ..Manifest::new(&["50", "100"]) };
     let site = Site::running(&manifest).await;
@@ -83,6 +86,7 @@ async fn an_old_manifest_that_another_tool_applies_does_not_start_a_rejected_can
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn an_old_manifest_that_another_tool_applies_does_not_end_a_rollout() {
     let manifest = Manifest::new(&["50", "forever", "100"]);
     let site = Site::running(&manifest).await;
@@ -102,6 +106,7 @@ async fn an_old_manifest_that_another_tool_applies_does_not_end_a_rollout() {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn a_healthy_rollout_has_no_failed_status_and_no_conflicts() {
     let manifest = Manifest::new(&["25", "200ms", "50", "100"]);
     let site = Site::running(&manifest).await;

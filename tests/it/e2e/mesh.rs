@@ -12,6 +12,7 @@ async fn routed(site: &Site) -> Option<u64> {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn a_candidate_gets_its_weights_from_istio_and_is_promoted() {
     let manifest = Manifest { routing: "mesh", ..Manifest::new(&["10", "forever", "100"]) };
     let site = Site::in_mesh().await;

@@ -46,6 +46,7 @@ fn alerts() -> BTreeMap<String, String> {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn the_dashboard_shows_a_rollout_and_each_alert_fires() {
     let (site, scores) = (Site::empty().await, Scores::start(0.93));
     let prometheus = Prometheus::start_for(&site);
@@ -100,6 +101,7 @@ async fn the_dashboard_shows_a_rollout_and_each_alert_fires() {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn invalid_settings_fire_an_alert() {
     let site = Site::empty().await;
     site.clone.push_file("map.yaml", &config_map(&site.namespace, "first", "value"), "a map");

@@ -38,6 +38,7 @@ async fn assert_untouched(site: &Site, before: &Value) {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn a_deployment_of_another_owner_with_the_name_of_the_agent_is_reported_and_not_changed() {
     let site = Site::empty().await;
     let theirs = foreign_deployment(&site, AGENT).await;
@@ -56,6 +57,7 @@ async fn a_deployment_of_another_owner_with_the_name_of_the_agent_is_reported_an
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn a_deployment_of_another_owner_with_the_name_of_the_candidate_stops_the_rollout() {
     let manifest = Manifest::new(&["50", "100"]);
     let site = Site::running(&manifest).await;
@@ -72,6 +74,7 @@ async fn a_deployment_of_another_owner_with_the_name_of_the_candidate_stops_the_
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn an_agent_with_the_name_of_another_agents_candidate_keeps_its_pods() {
     let manifest = Manifest { replicas: 2, ..Manifest::new(&["50", "100"]) };
     let site = Site::running(&manifest).await;

@@ -53,6 +53,7 @@ fn writers(object: &Value) -> BTreeSet<&str> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs a control plane"]
 async fn an_agent_moves_from_the_operator_to_serin_and_back_without_a_restart() {
     let manifest = Manifest::new(&["50", "100"]);
     let (site, _operator) = site_of_operator(&manifest).await;
@@ -88,6 +89,7 @@ async fn an_agent_moves_from_the_operator_to_serin_and_back_without_a_restart() 
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs a control plane"]
 async fn serin_changes_nothing_until_the_operator_is_kept_away_and_then_rolls_out() {
     let manifest = Manifest::new(&["50", "100"]);
     let (site, _operator) = site_of_operator(&manifest).await;
@@ -172,6 +174,7 @@ async fn create_workspace(site: &Site, session_api: &str) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs a control plane"]
 async fn an_agent_in_a_workspace_finds_its_session_api() {
     let site = Site::empty().await;
     let workspace = create_workspace(&site, "").await;
@@ -222,6 +225,7 @@ async fn an_agent_in_a_workspace_finds_its_session_api() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs a control plane"]
 async fn a_candidate_with_a_bad_evaluation_is_rolled_back_and_the_commit_names_the_session() {
     let site = Site::empty().await;
     let session_api = SessionApi::start(&site.namespace);

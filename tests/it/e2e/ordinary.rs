@@ -21,6 +21,7 @@ async fn set_quota(site: &Site, hard: Value) {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn a_promotion_in_a_mesh_needs_no_room_beyond_the_pods_of_both_versions() {
     let manifest = Manifest { routing: "mesh", replicas: 2, ..Manifest::new(&["100"]) };
     let site = Site::in_mesh().await;
@@ -35,6 +36,7 @@ async fn a_promotion_in_a_mesh_needs_no_room_beyond_the_pods_of_both_versions() 
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn a_quota_that_refuses_pods_is_shown_and_unready_pods_block_no_drain() {
     let manifest = Manifest { replicas: 2, ..Manifest::new(&["100"]) };
     let site = Site::running(&manifest).await;
@@ -54,6 +56,7 @@ async fn a_quota_that_refuses_pods_is_shown_and_unready_pods_block_no_drain() {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn a_rollback_for_want_of_pods_names_the_quota() {
     let manifest = Manifest { replicas: 2, progress_deadline: "15s", ..Manifest::new(&["50"]) };
     let site = Site::running(&manifest).await;
@@ -65,6 +68,7 @@ async fn a_rollback_for_want_of_pods_names_the_quota() {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn fields_of_an_earlier_apply_go_when_git_drops_them() {
     let manifest = Manifest::new(&["100"]);
     let site = Site::running(&manifest).await;
@@ -84,6 +88,7 @@ async fn fields_of_an_earlier_apply_go_when_git_drops_them() {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn objects_that_have_lost_their_owner_are_adopted_and_keep_their_pods() {
     let site = Site::running(&Manifest::new(&["100"])).await;
     let pods = async || site.list("pods").await.iter().map(|pod| pod["metadata"]["uid"].clone()).collect::<Vec<_>>();
@@ -104,6 +109,7 @@ async fn objects_that_have_lost_their_owner_are_adopted_and_keep_their_pods() {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn the_last_object_of_an_added_kind_goes_although_serin_has_missed_the_commit() {
     let site = Site::empty().await;
     let (namespace, repo) = (&site.namespace, site.repo());

@@ -65,6 +65,7 @@ fn with_agent_of_another_tool() -> Simulation {
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn the_values_for_argo_cd_and_flux_are_valid() {
     let file = scratch("values").join("values.yaml");
     for (name, values) in [("argo-cd.md", "/spec/source/helm/valuesObject"), ("flux.md", "/spec/values")] {
@@ -76,6 +77,7 @@ fn the_values_for_argo_cd_and_flux_are_valid() {
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn argo_cd_ignores_all_fields_that_a_promotion_changes() {
     let mut simulation = with_agent_of_another_tool();
     let page = page("argo-cd.md");
@@ -102,6 +104,7 @@ fn argo_cd_ignores_all_fields_that_a_promotion_changes() {
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn an_agent_moves_to_serin_and_back_with_the_same_pods() {
     let mut simulation = with_agent_of_another_tool();
     let pods = simulation.cluster.pods();

@@ -19,6 +19,7 @@ const CHAT: &str = "/v1/chat/completions";
 const WINDOW: &str = "[10s]";
 
 #[test]
+#[ignore = "needs a control plane"]
 fn no_request_fails_during_rollouts_and_reverts_and_a_broken_model_is_rolled_back() {
     in_own_network(async {
         let shop = Shop::open().await;

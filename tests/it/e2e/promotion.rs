@@ -24,6 +24,7 @@ pub(crate) fn assert_never_fewer(samples: &[Pods], pods: usize) {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn a_candidate_gets_its_weights_and_is_promoted_by_a_commit() {
     let manifest = Manifest::new(&["25", "200ms", "50", "100"]);
     let site = Site::running(&manifest).await;
@@ -50,6 +51,7 @@ async fn a_candidate_gets_its_weights_and_is_promoted_by_a_commit() {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn a_promotion_waits_for_the_git_server() {
     let manifest = Manifest::new(&["50", "forever", "100"]);
     let site = Site::running(&manifest).await;
@@ -104,6 +106,7 @@ data: {a: \"1\"}
 ";
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn a_promotion_keeps_comments_key_order_and_line_endings() {
     let site = Site::empty().await;
     let with_candidate = WINDOWS.replace("NAMESPACE", &site.namespace).replace('\n', "\r\n");

@@ -20,6 +20,7 @@ async fn why_not_synced(site: &Site) -> Option<String> {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn a_prompt_that_was_edited_in_place_is_refused_and_then_published_as_a_candidate() {
     let site = Site::running(&Manifest::new(&["25", "forever", "100"])).await;
     // `serin pack publish` also needs the required fields.

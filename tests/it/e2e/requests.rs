@@ -37,6 +37,7 @@ const KINDS: [(&str, usize); 10] = [
 ];
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn a_rollout_of_four_steps_makes_few_requests() {
     let manifest = Manifest::new(&["25", "1s", "50", "100"]);
     let site = Site::running(&manifest).await;

@@ -8,6 +8,7 @@ use crate::support::site::{AGENT, AGENT_FILE, Site};
 const CANDIDATE_PODS: &str = "assistant-canary-";
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn a_revert_at_full_weight_restores_stable_before_it_deletes_the_candidate() {
     let manifest = Manifest::new(&["100", "10m"]);
     let site = Site::running(&manifest).await;
@@ -21,6 +22,7 @@ async fn a_revert_at_full_weight_restores_stable_before_it_deletes_the_candidate
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn a_reverted_promotion_restores_the_old_version_and_removes_the_candidate() {
     let manifest = Manifest::new(&["100"]);
     let site = Site::running(&manifest).await;
@@ -36,6 +38,7 @@ async fn a_reverted_promotion_restores_the_old_version_and_removes_the_candidate
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn a_candidate_with_crashing_pods_is_rolled_back_and_starts_again_only_after_a_revert() {
     let manifest = Manifest { progress_deadline: "10s", ..Manifest::new(&["50", "100"]) };
     let site = Site::running(&manifest).await;
@@ -63,6 +66,7 @@ async fn a_candidate_with_crashing_pods_is_rolled_back_and_starts_again_only_aft
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn with_manual_rollback_a_failed_candidate_stays_until_a_person_removes_it() {
     let manifest = Manifest { progress_deadline: "2s", rollback: "manual", ..Manifest::new(&["25", "100"]) };
     let site = Site::running(&manifest).await;
@@ -84,6 +88,7 @@ async fn with_manual_rollback_a_failed_candidate_stays_until_a_person_removes_it
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn a_rollback_without_git_is_committed_later() {
     let manifest = Manifest { progress_deadline: "10s", ..Manifest::new(&["50", "10m"]) };
     let site = Site::running(&manifest).await;

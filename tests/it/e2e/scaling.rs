@@ -34,6 +34,7 @@ fn writes(site: &Site, mark: AuditMark, deployment: &str) -> usize {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn the_split_follows_the_autoscaler_and_nobody_fights_over_replicas() {
     let manifest = Manifest::new(&["50", "forever"]);
     let site = Site::running(&manifest).await;

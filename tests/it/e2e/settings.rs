@@ -22,6 +22,7 @@ async fn until_applied(site: &Site, name: &str) {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn changed_settings_apply_at_once_and_the_daemon_keeps_its_lease() {
     let site = Site::empty().await;
     site.clone.write("one/map.yaml", &config_map(&site.namespace, "first", "value"));
@@ -61,6 +62,7 @@ async fn changed_settings_apply_at_once_and_the_daemon_keeps_its_lease() {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn a_replaced_ssh_key_is_used_without_a_restart() {
     let site = Site::served_by(Protocol::Ssh).await;
     site.clone.push_file("map.yaml", &config_map(&site.namespace, "first", "value"), "a map");

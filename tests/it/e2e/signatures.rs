@@ -5,6 +5,7 @@ use crate::support::signing_keys::SigningKeys;
 use crate::support::site::{AGENT, AGENT_FILE, Site};
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn a_signed_candidate_is_promoted_by_a_signed_commit_and_an_unsigned_one_does_not_start() {
     let site = Site::empty().await;
     let keys = SigningKeys::new(&["ann", "serin"], &["ann", "serin"]);

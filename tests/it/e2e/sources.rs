@@ -57,6 +57,7 @@ impl Two {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn sources_apply_only_what_is_granted_to_them_and_what_they_own() {
     let two = Two::empty().await;
     let (here, there) = (two.a.namespace.clone(), two.b.namespace.clone());
@@ -109,6 +110,7 @@ async fn sources_apply_only_what_is_granted_to_them_and_what_they_own() {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn a_renamed_source_can_adopt_its_objects_and_a_removed_one_leaves_them() {
     let two = Two::empty().await;
     let there = two.b.namespace.clone();
@@ -143,6 +145,7 @@ async fn a_renamed_source_can_adopt_its_objects_and_a_removed_one_leaves_them() 
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn a_new_agent_starts_in_the_second_source_of_one_repository() {
     let site = Site::empty().await;
     let (namespace, repo) = (&site.namespace, site.repo());

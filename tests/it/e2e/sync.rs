@@ -16,6 +16,7 @@ async fn value_of(site: &Site, name: &str) -> Value {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn objects_are_created_corrected_and_pruned_and_fields_of_others_stay() {
     let site = Site::empty().await;
     site.clone.push_file("a.yaml", &config_map(&site.namespace, "one", "first"), "one");
@@ -60,6 +61,7 @@ async fn objects_are_created_corrected_and_pruned_and_fields_of_others_stay() {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn an_unreadable_file_changes_nothing_and_the_others_are_applied() {
     let site = Site::empty().await;
     site.clone.write("a.yaml", &config_map(&site.namespace, "one", "first"));
@@ -88,6 +90,7 @@ async fn an_unreadable_file_changes_nothing_and_the_others_are_applied() {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn an_invalid_agent_stays_unchanged_and_other_objects_are_applied() {
     let manifest = Manifest::new(&["100"]);
     let site = Site::running(&manifest).await;
@@ -102,6 +105,7 @@ async fn an_invalid_agent_stays_unchanged_and_other_objects_are_applied() {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn an_agent_that_is_deleted_in_git_is_deleted_with_its_workloads() {
     let manifest = Manifest::new(&["50", "10m"]);
     let site = Site::running(&manifest).await;
@@ -132,6 +136,7 @@ async fn requests_within(site: &Site, time: Duration) -> Vec<String> {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn an_idle_daemon_sends_no_requests() {
     let site = Site::running(&Manifest::new(&["50", "100"])).await;
     // The tasks after the start end first.
@@ -144,6 +149,7 @@ async fn an_idle_daemon_sends_no_requests() {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn an_agent_reports_why_its_manifest_is_not_applied() {
     let manifest = Manifest::new(&["50", "100"]);
     let site = Site::running(&manifest).await;
@@ -182,6 +188,7 @@ async fn an_agent_reports_why_its_manifest_is_not_applied() {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn the_values_of_a_refused_secret_are_not_logged() {
     const VALUE: &str = "hush-0123456789";
     let site = Site::empty().await;

@@ -66,6 +66,7 @@ async fn start(site: &Site, manifest: &Manifest) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs a control plane"]
 async fn a_whole_rollout_works_with_the_rights_of_the_tenant() {
     let site = Site::empty().await;
     create_tenant(&site, |_| true).await;
@@ -103,6 +104,7 @@ async fn a_whole_rollout_works_with_the_rights_of_the_tenant() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs a control plane"]
 async fn a_repository_cannot_do_more_than_its_tenant() {
     let site = Site::empty().await;
     create_tenant(&site, |rule| rule["resources"] != json!(["deployments"])).await;

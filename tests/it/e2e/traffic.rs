@@ -49,6 +49,7 @@ fn assert_open(sockets: &mut [WebSocket]) {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn each_step_delivers_its_weight() {
     let steps = ["10", "forever", "50", "forever", "100", "forever"];
     let manifest = Manifest { routing: "mesh", ..Manifest::new(&steps) };
@@ -81,6 +82,7 @@ async fn each_step_delivers_its_weight() {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn routes_of_the_user_deliver_the_weight_and_keep_a_user_at_a_pod() {
     let routing = "external
       istio:
@@ -128,6 +130,7 @@ async fn routes_of_the_user_deliver_the_weight_and_keep_a_user_at_a_pod() {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn a_promotion_with_slow_pods_and_kills_loses_no_request() {
     let manifest = Manifest { routing: "mesh", ..Manifest::new(&["50", "100"]) };
     let site = in_mesh(&manifest, Duration::from_secs(2)).await;
@@ -143,6 +146,7 @@ async fn a_promotion_with_slow_pods_and_kills_loses_no_request() {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn a_rollback_with_slow_pods_and_kills_loses_no_request() {
     let manifest = Manifest { routing: "mesh", ..Manifest::new(&["50", "forever"]) };
     let site = in_mesh(&manifest, Duration::from_secs(2)).await;

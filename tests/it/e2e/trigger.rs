@@ -12,6 +12,7 @@ fn with_trigger(site: &Site, manifest: &Manifest) -> String {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn a_new_version_is_rolled_out_and_a_revert_of_that_stands_even_if_the_state_is_lost() {
     let site = Site::empty().await;
     let manifest = Manifest::new(&["50", "forever"]);

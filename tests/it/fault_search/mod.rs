@@ -1,7 +1,9 @@
 //! The fault search: whole rollouts in a simulation, with random faults, and invariants that are
 //! checked after each reconcile. One seed makes one reproducible run.
 //!
-//! * `SEEDS=70000 cargo test --release --test it fault_search` runs a million rollouts.
+//! Run it with `cargo test --release --test it no_fault_breaks -- --ignored --nocapture`:
+//!
+//! * `SEEDS=70000` runs a million rollouts.
 //! * `FIRST=70000` starts at this seed.
 //! * `SEED=17` runs one seed and prints its trace.
 
@@ -23,6 +25,7 @@ use driver::Driver;
 const SEEDS: u64 = 40;
 
 #[test]
+#[ignore = "takes minutes"]
 fn no_fault_breaks_an_invariant() {
     if let Some(seed) = number("SEED") {
         let run = Driver::run(seed);
@@ -74,9 +77,9 @@ fn no_fault_breaks_an_invariant() {
 
 #[test]
 fn a_seed_always_makes_the_same_run() {
-    for seed in [1, 2, 3] {
-        assert_eq!(Driver::run(seed).trace(), Driver::run(seed).trace());
-    }
+    let run = Driver::run(1);
+    run.assert_correct();
+    assert_eq!(run.trace(), Driver::run(1).trace());
 }
 
 fn number(name: &str) -> Option<u64> {

@@ -31,6 +31,7 @@ async fn create_hanging_webhook(site: &Site, silent: &Middleman, failure_policy:
 
 /// The API server ignores the webhook after 10 s, the default of Kubernetes.
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn a_hanging_webhook_that_may_be_ignored_only_delays_a_rollout() {
     let manifest = Manifest::new(&["50", "100"]);
     let site = Site::running(&manifest).await;
@@ -42,6 +43,7 @@ async fn a_hanging_webhook_that_may_be_ignored_only_delays_a_rollout() {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn a_rollout_waits_for_a_hanging_webhook() {
     let manifest = Manifest::new(&["50", "100"]);
     let site = Site::running(&manifest).await;
@@ -58,6 +60,7 @@ async fn a_rollout_waits_for_a_hanging_webhook() {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn a_denial_is_reported_delays_no_other_object_and_is_retried() {
     let manifest = Manifest::new(&["50", "100"]);
     let site = Site::running(&manifest).await;

@@ -20,6 +20,7 @@ pub(crate) async fn proxied(manifest: &Manifest) -> (Site, ApiProxy) {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn a_rollout_succeeds_although_its_watches_are_closed_every_few_seconds() {
     let manifest = Manifest::new(&["25", "500ms", "50", "100"]);
     let (site, proxy) = proxied(&manifest).await;
@@ -41,6 +42,7 @@ async fn a_rollout_succeeds_although_its_watches_are_closed_every_few_seconds() 
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn retry_after_is_respected() {
     let manifest = Manifest::new(&["50", "100"]);
     let (site, proxy) = proxied(&manifest).await;
@@ -68,6 +70,7 @@ async fn retry_after_is_respected() {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn a_candidate_is_not_promoted_while_the_watch_of_deployments_fails() {
     let manifest = Manifest::new(&["100", "3s"]);
     let (site, proxy) = proxied(&manifest).await;
@@ -92,6 +95,7 @@ async fn a_candidate_is_not_promoted_while_the_watch_of_deployments_fails() {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn serin_takes_and_keeps_the_lease_of_a_slow_api_server() {
     let (site, proxy) = proxied(&Manifest::new(&["100"])).await;
     let delay = ProxyAction::Delay(Duration::from_millis(2200));

@@ -45,6 +45,7 @@ fn push_commits(url: &str, person: usize) -> Vec<String> {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn every_decision_lands_and_no_commit_is_lost_while_many_people_push() {
     let directory = scratch("crowd");
     let repository = directory.join("config.git");

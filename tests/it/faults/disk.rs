@@ -33,6 +33,7 @@ async fn until_the_promotion_waits(site: &Site, disk: SmallDisk) {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn a_full_disk_is_reported_and_the_rollout_continues_when_there_is_space() {
     let disk = SmallDisk::FileSystem;
     let manifest = Manifest::new(&["50", "100"]);
@@ -68,6 +69,7 @@ async fn a_full_disk_is_reported_and_the_rollout_continues_when_there_is_space()
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn a_rollback_replaces_a_promotion_that_waits_for_disk_space() {
     let disk = SmallDisk::Quota;
     let manifest = Manifest { progress_deadline: "10s", ..Manifest::new(&["50", "100"]) };

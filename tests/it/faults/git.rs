@@ -5,6 +5,7 @@ use crate::support::manifests::Manifest;
 use crate::support::site::{AGENT, AGENT_FILE, Site};
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn a_push_that_a_hook_rejects_is_reported_and_retried() {
     let manifest = Manifest::new(&["100"]);
     let site = Site::running(&manifest).await;
@@ -23,6 +24,7 @@ async fn a_push_that_a_hook_rejects_is_reported_and_retried() {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn a_decision_is_pushed_after_twenty_lost_races() {
     let manifest = Manifest::new(&["100"]);
     let site = Site::running(&manifest).await;
@@ -49,6 +51,7 @@ async fn a_decision_is_pushed_after_twenty_lost_races() {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn a_forced_push_without_the_candidate_ends_its_rollout() {
     let manifest = Manifest::new(&["50", "forever", "100"]);
     let site = Site::running(&manifest).await;

@@ -133,6 +133,7 @@ fn assert_nothing_twice(site: &Site, proxy: &ApiProxy, events: &[Value]) {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn a_kill_at_every_write_of_a_promotion_repeats_nothing() {
     let manifest = Manifest { replicas: 2, ..Manifest::new(&["50", "100"]) };
     let site = Site::running(&manifest).await;
@@ -162,6 +163,7 @@ async fn a_kill_at_every_write_of_a_promotion_repeats_nothing() {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn a_kill_at_every_write_of_a_rollback_repeats_nothing() {
     let manifest = Manifest { replicas: 2, progress_deadline: "15s", ..Manifest::new(&["50", "100"]) };
     let site = Site::running(&manifest).await;
@@ -193,6 +195,7 @@ async fn a_kill_at_every_write_of_a_rollback_repeats_nothing() {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn a_promotion_that_is_reverted_while_the_daemon_is_down_is_not_repeated() {
     let manifest = Manifest { replicas: 1, ..Manifest::new(&["100"]) };
     let site = Site::running(&manifest).await;

@@ -6,6 +6,7 @@ use crate::support::manifests::Manifest;
 use crate::support::site::{AGENT, AGENT_FILE, Site};
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn a_standby_daemon_takes_over_within_15_seconds_after_a_kill() {
     let manifest = Manifest::new(&["50", "forever", "100"]);
     let site = Site::running(&manifest).await;
@@ -37,6 +38,7 @@ async fn a_standby_daemon_takes_over_within_15_seconds_after_a_kill() {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn a_standby_daemon_takes_over_at_once_after_a_sigterm() {
     let manifest = Manifest::new(&["100"]);
     let site = Site::running(&manifest).await;
@@ -62,6 +64,7 @@ async fn a_standby_daemon_takes_over_at_once_after_a_sigterm() {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn a_restarted_daemon_keeps_its_lease() {
     let site = Site::running(&Manifest::new(&["100"])).await;
     site.kill();

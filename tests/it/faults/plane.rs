@@ -23,6 +23,7 @@ async fn outage(site: &Site) {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn rollouts_survive_outages_of_the_api_server_in_every_phase() {
     let manifest = Manifest::new(&["50", "forever", "100"]);
     let site = Site::alone().await;
@@ -58,6 +59,7 @@ async fn rollouts_survive_outages_of_the_api_server_in_every_phase() {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn agents_are_created_again_after_their_crd_was_deleted() {
     let manifest = Manifest::new(&["100"]);
     let site = Site::alone().await;
@@ -79,6 +81,7 @@ async fn agents_are_created_again_after_their_crd_was_deleted() {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn the_cluster_equals_git_again_after_etcd_was_restored() {
     let site = Site::alone().await;
     site.start_with(&Manifest::new(&["100"])).await;

@@ -7,6 +7,7 @@ use crate::support::manifests::{Manifest, config_map};
 use crate::support::site::{AGENT_FILE, Site};
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn a_rollout_continues_after_all_rights_were_revoked_and_granted_again() {
     let manifest = Manifest::new(&["50", "forever", "100"]);
     let site = Site::running(&manifest).await;
@@ -27,6 +28,7 @@ async fn a_rollout_continues_after_all_rights_were_revoked_and_granted_again() {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn a_missing_right_to_write_is_reported_and_the_rollout_waits_for_it() {
     let manifest = Manifest::new(&["50", "forever", "100"]);
     let site = Site::running(&manifest).await;
@@ -54,6 +56,7 @@ async fn a_missing_right_to_write_is_reported_and_the_rollout_waits_for_it() {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn a_missing_right_to_list_is_logged_and_the_daemon_waits_for_it() {
     let manifest = Manifest::new(&["100"]);
     let site = Site::running(&manifest).await;

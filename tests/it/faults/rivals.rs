@@ -55,6 +55,7 @@ fn commits(site: &Site) -> Vec<String> {
 const PERSON: &str = "a person was first";
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn a_decision_is_made_again_on_top_of_other_changes_in_the_file() {
     let manifest = Manifest::new(&["100"]);
     let site = raced(&manifest, Some("sed -e 's/of the shop/of the till/' -e 's/cooldown: 1s/cooldown: 2s/'")).await;
@@ -68,6 +69,7 @@ async fn a_decision_is_made_again_on_top_of_other_changes_in_the_file() {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn a_replaced_candidate_is_rolled_out_instead_of_the_decided_one() {
     let manifest = Manifest::new(&["100"]);
     let site = raced(&manifest, Some("sed -e 's/version: 2.0.0 # on trial/version: 3.0.0 # on trial/'")).await;
@@ -81,6 +83,7 @@ async fn a_replaced_candidate_is_rolled_out_instead_of_the_decided_one() {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn a_withdrawn_candidate_is_not_promoted() {
     let manifest = Manifest::new(&["100"]);
     let site = raced(&manifest, Some("sed -e '/^    candidate:/,/# on trial/d'")).await;
@@ -91,6 +94,7 @@ async fn a_withdrawn_candidate_is_not_promoted() {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn a_deleted_file_is_not_restored() {
     let manifest = Manifest::new(&["100"]);
     let site = raced(&manifest, None).await;

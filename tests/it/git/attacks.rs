@@ -164,6 +164,7 @@ fn read_until(client: &mut TcpStream, end: &[u8]) -> std::io::Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "needs a git server"]
 async fn a_commit_with_a_message_of_a_gigabyte_is_not_fetched_and_a_correction_is() {
     let remote = Real::new(Way::Server(Protocol::Git));
     let good = remote.commit("main", &[("map.yaml", Some(MAP))], "one");
@@ -183,6 +184,7 @@ async fn a_commit_with_a_message_of_a_gigabyte_is_not_fetched_and_a_correction_i
 }
 
 #[tokio::test]
+#[ignore = "needs a git server"]
 async fn a_small_pack_with_a_file_of_a_gigabyte_is_not_fetched() {
     let remote = Real::new(Way::Server(Protocol::Git));
     push_bomb(&remote, 1 << 10);
@@ -192,6 +194,7 @@ async fn a_small_pack_with_a_file_of_a_gigabyte_is_not_fetched() {
 }
 
 #[tokio::test]
+#[ignore = "needs a git server"]
 async fn a_manifest_that_is_stored_as_a_part_of_a_large_file_is_read_in_limited_memory() {
     let remote = Real::new(Way::Server(Protocol::Git));
     push_bomb(&remote, 350);
@@ -201,6 +204,7 @@ async fn a_manifest_that_is_stored_as_a_part_of_a_large_file_is_read_in_limited_
 }
 
 #[tokio::test]
+#[ignore = "needs a git server"]
 async fn an_endless_list_of_refs_is_not_read_to_its_end() {
     let url = hostile_server(|mut client| {
         let name = "x".repeat(60_000);
@@ -212,6 +216,7 @@ async fn an_endless_list_of_refs_is_not_read_to_its_end() {
 }
 
 #[tokio::test]
+#[ignore = "needs a git server"]
 async fn an_endless_pack_does_not_fill_the_disk() {
     let url = hostile_server(|mut client| {
         let refs = line(format!("{ID} refs/heads/main\0side-band-64k shallow ofs-delta\n").as_bytes());
@@ -237,6 +242,7 @@ async fn an_endless_pack_does_not_fill_the_disk() {
 }
 
 #[tokio::test]
+#[ignore = "needs a git server"]
 async fn a_daemon_stops_soon_although_the_server_is_silent() {
     let silent = Middleman::silent();
     let mut attacked = Attacked::start(&format!("http://{}/shop.git", silent.authority()));
@@ -259,6 +265,7 @@ async fn a_daemon_stops_soon_although_the_server_is_silent() {
 }
 
 #[test]
+#[ignore = "needs a git server"]
 fn a_missing_git_is_reported_at_the_start() {
     let output = Command::new(env!("CARGO_BIN_EXE_serin"))
         .args(["run", "--simulate", "--allow-push", "--listen=none", "--repo=https://git.invalid/shop.git"])

@@ -23,6 +23,7 @@ const HTTP: Way = Way::Server(Protocol::Http);
 const HTTPS: Way = Way::Server(Protocol::Https(Shown::Good));
 
 #[tokio::test]
+#[ignore = "needs a git server"]
 async fn a_certificate_authority_is_trusted_for_its_source_only() {
     let remote = Real::new(HTTPS);
     let tip = remote.commit("main", &[("a", Some("1"))], "one");
@@ -42,6 +43,7 @@ async fn a_certificate_authority_is_trusted_for_its_source_only() {
 }
 
 #[tokio::test]
+#[ignore = "needs a git server"]
 async fn the_error_says_why_a_certificate_is_invalid() {
     for (shown, why) in [
         (Shown::Expired, "certificate has expired on 2002-02-03"),
@@ -57,6 +59,7 @@ async fn the_error_says_why_a_certificate_is_invalid() {
 }
 
 #[tokio::test]
+#[ignore = "needs a git server"]
 async fn a_self_signed_certificate_in_the_ca_file_is_trusted() {
     let remote = Real::new(Way::Server(Protocol::Https(Shown::SelfSigned)));
     let tip = remote.commit("main", &[("a", Some("1"))], "one");
@@ -65,6 +68,7 @@ async fn a_self_signed_certificate_in_the_ca_file_is_trusted() {
 }
 
 #[tokio::test]
+#[ignore = "needs a git server"]
 async fn a_changed_ca_file_applies_to_the_next_call() {
     let remote = Real::new(HTTPS);
     let tip = remote.commit("main", &[("a", Some("1"))], "one");
@@ -78,6 +82,7 @@ async fn a_changed_ca_file_applies_to_the_next_call() {
 }
 
 #[tokio::test]
+#[ignore = "needs a git server"]
 async fn a_rotated_token_applies_to_the_next_call_and_the_error_for_a_wrong_one_names_its_file() {
     let remote = Real::new(HTTP);
     let tip = remote.commit("main", &[("a", Some("1"))], "one");
@@ -105,6 +110,7 @@ async fn a_rotated_token_applies_to_the_next_call_and_the_error_for_a_wrong_one_
 }
 
 #[tokio::test]
+#[ignore = "needs a git server"]
 async fn a_token_can_be_sent_as_bearer() {
     let remote = Real::new(HTTP);
     let tip = remote.commit("main", &[("a", Some("1"))], "one");
@@ -119,6 +125,7 @@ async fn a_token_can_be_sent_as_bearer() {
 }
 
 #[tokio::test]
+#[ignore = "needs a git server"]
 async fn errors_name_the_cause_and_contain_no_secret() {
     let remote = Real::new(HTTP);
     for (status, access, kind, words) in [
@@ -147,6 +154,7 @@ async fn errors_name_the_cause_and_contain_no_secret() {
 }
 
 #[tokio::test]
+#[ignore = "needs a git server"]
 async fn the_daemon_logs_no_secret_and_needs_no_restart_for_a_new_token() {
     let remote = Real::new(HTTP);
     remote.commit("main", &[("a.txt", Some("1"))], "one");
@@ -202,6 +210,7 @@ async fn the_daemon_logs_no_secret_and_needs_no_restart_for_a_new_token() {
 }
 
 #[tokio::test]
+#[ignore = "needs a git server"]
 async fn a_redirect_is_not_followed() {
     let remote = Real::new(HTTP);
     remote.commit("main", &[("a", Some("1"))], "one");
@@ -214,6 +223,7 @@ async fn a_redirect_is_not_followed() {
 }
 
 #[tokio::test]
+#[ignore = "needs a git server"]
 async fn the_proxy_of_the_environment_is_used_except_for_hosts_in_no_proxy() {
     let remote = Real::new(HTTPS);
     remote.commit("main", &[("map.yaml", Some("apiVersion: v1\nkind: ConfigMap\nmetadata: {name: map}\n"))], "one");
@@ -253,6 +263,7 @@ async fn the_proxy_of_the_environment_is_used_except_for_hosts_in_no_proxy() {
 }
 
 #[tokio::test]
+#[ignore = "needs a git server"]
 async fn a_proxy_is_used_for_http_and_https_and_its_errors_are_reported() {
     for way in [HTTPS, HTTP] {
         let remote = Real::new(way);
@@ -280,6 +291,7 @@ async fn a_proxy_is_used_for_http_and_https_and_its_errors_are_reported() {
 }
 
 #[tokio::test]
+#[ignore = "needs a git server"]
 async fn a_new_mirror_is_shallow_until_it_needs_the_history() {
     for way in [HTTP, Way::Server(Protocol::Git), Way::Server(Protocol::Ssh)] {
         let remote = Real::new(way);
@@ -324,6 +336,7 @@ async fn a_new_mirror_is_shallow_until_it_needs_the_history() {
 }
 
 #[tokio::test]
+#[ignore = "needs a git server"]
 async fn an_old_commit_can_be_read_from_a_mirror_without_a_past() {
     let remote = Real::new(HTTP);
     let first = remote.commit("main", &[("a", Some("1"))], "one");
@@ -355,6 +368,7 @@ fn through(proxy: &Middleman) -> String {
 }
 
 #[test]
+#[ignore = "needs a git server"]
 fn all_kinds_of_error_have_names_for_metrics() {
     let (address, why) = ("a".to_owned(), "w".to_owned());
     let untrusted = RepositoryError::Untrusted { address: address.clone(), why: why.clone() };

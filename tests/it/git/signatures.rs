@@ -49,6 +49,7 @@ fn signature(keys: &SigningKeys, server: &Path, branch: &str) -> String {
 }
 
 #[tokio::test]
+#[ignore = "needs ssh-keygen"]
 async fn commits_of_serin_on_the_config_branch_have_a_signature_that_git_verifies() {
     let keys = SigningKeys::new(&["ann", "serin"], &["ann", "serin"]);
     let (server, _, mirror) = repository(&keys, "ann", "serin");
@@ -69,6 +70,7 @@ async fn commits_of_serin_on_the_config_branch_have_a_signature_that_git_verifie
 }
 
 #[tokio::test]
+#[ignore = "needs ssh-keygen"]
 async fn the_last_commit_with_a_valid_signature_stays_until_a_signed_one_follows() {
     let keys = SigningKeys::new(&["ann", "stranger", "serin"], &["ann", "serin"]);
     let (_, clone, mirror) = repository(&keys, "ann", "serin");
@@ -95,6 +97,7 @@ async fn the_last_commit_with_a_valid_signature_stays_until_a_signed_one_follows
 }
 
 #[tokio::test]
+#[ignore = "needs ssh-keygen"]
 async fn serin_pushes_no_commit_that_it_could_not_sign_or_would_not_apply() {
     let keys = SigningKeys::new(&["ann", "serin"], &["ann"]);
     let (server, clone, mirror) = repository(&keys, "ann", "serin");

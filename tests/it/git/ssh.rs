@@ -17,6 +17,7 @@ use crate::support::{process, ssh_server};
 const SSH: Way = Way::Server(Protocol::Ssh);
 
 #[tokio::test]
+#[ignore = "needs sshd"]
 async fn all_common_types_of_private_keys_are_accepted() {
     let remote = Real::new(SSH);
     let tip = remote.commit("main", &[("a", Some("1"))], "one");
@@ -40,6 +41,7 @@ async fn all_common_types_of_private_keys_are_accepted() {
 }
 
 #[tokio::test]
+#[ignore = "needs sshd"]
 async fn the_short_form_of_an_address_starts_in_the_home_directory() {
     let remote = Real::new(SSH);
     let access = remote.access();
@@ -50,6 +52,7 @@ async fn the_short_form_of_an_address_starts_in_the_home_directory() {
 }
 
 #[tokio::test]
+#[ignore = "needs sshd"]
 async fn the_error_for_a_wrong_key_names_its_file() {
     let remote = Real::new(SSH);
     remote.commit("main", &[("a", Some("1"))], "one");
@@ -74,6 +77,7 @@ async fn the_error_for_a_wrong_key_names_its_file() {
 }
 
 #[tokio::test]
+#[ignore = "needs sshd"]
 async fn the_error_for_an_unknown_host_has_the_line_to_add() {
     let remote = Real::new(SSH);
     let tip = remote.commit("main", &[("a", Some("1"))], "one");
@@ -91,6 +95,7 @@ async fn the_error_for_an_unknown_host_has_the_line_to_add() {
 }
 
 #[tokio::test]
+#[ignore = "needs sshd"]
 async fn one_host_key_is_enough_and_names_can_be_hashed() {
     let remote = Real::new(SSH);
     let tip = remote.commit("main", &[("a", Some("1"))], "one");
@@ -107,6 +112,7 @@ async fn one_host_key_is_enough_and_names_can_be_hashed() {
 }
 
 #[tokio::test]
+#[ignore = "needs sshd"]
 async fn a_changed_or_revoked_host_key_is_refused() {
     let remote = Real::new(SSH);
     remote.commit("main", &[("a", Some("1"))], "one");
@@ -127,6 +133,7 @@ async fn a_changed_or_revoked_host_key_is_refused() {
 }
 
 #[tokio::test]
+#[ignore = "needs sshd"]
 async fn a_missing_repository_is_not_found_and_a_hook_can_refuse_a_push() {
     let remote = Real::new(SSH);
     let error = open(&remote.url().replace(NAME, "nothing-here"), remote.access()).fetch().await.unwrap_err();
@@ -149,6 +156,7 @@ async fn a_missing_repository_is_not_found_and_a_hook_can_refuse_a_push() {
 }
 
 #[tokio::test]
+#[ignore = "needs sshd"]
 async fn a_push_with_a_key_that_may_only_read_is_refused_in_the_words_of_the_host() {
     let remote = Real::new(Way::Directory);
     let tip = remote.commit("main", &[("a", Some("1"))], "one");
@@ -165,6 +173,7 @@ async fn a_push_with_a_key_that_may_only_read_is_refused_in_the_words_of_the_hos
 }
 
 #[tokio::test]
+#[ignore = "needs sshd"]
 async fn a_silent_ssh_server_is_unreachable_within_the_limit() {
     let silent = Middleman::silent();
     let settings = settings(&format!("ssh://git@{}/shop.git", silent.authority()), ssh_server::access(1));

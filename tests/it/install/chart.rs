@@ -15,6 +15,7 @@ use crate::support::until;
 const CRDS: &str = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
 
 #[test]
+#[ignore = "needs Helm and a control plane"]
 fn a_wrong_value_is_refused() {
     for (value, message) in [
         ("replcas=3", "additional properties 'replcas' not allowed"),
@@ -34,6 +35,7 @@ fn a_wrong_value_is_refused() {
 }
 
 #[test]
+#[ignore = "needs Helm and a control plane"]
 fn the_values_in_the_documentation_are_valid() {
     let file = scratch("values").join("values.yaml");
     for page in ["README.md", "docs/installation.md"] {
@@ -49,6 +51,7 @@ fn the_values_in_the_documentation_are_valid() {
 }
 
 #[test]
+#[ignore = "needs Helm and a control plane"]
 fn the_chart_has_the_version_of_the_program() {
     let chart: Value = serde_saphyr::from_str(&std::fs::read_to_string(chart().join("Chart.yaml")).unwrap()).unwrap();
     let version = env!("CARGO_PKG_VERSION");
@@ -57,6 +60,7 @@ fn the_chart_has_the_version_of_the_program() {
 }
 
 #[test]
+#[ignore = "needs Helm and a control plane"]
 fn the_manifests_for_kustomize_are_those_of_the_chart() {
     let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("deploy/kustomize");
     let without_crds = render(&["--set=crds.install=false"]).unwrap();
@@ -65,7 +69,7 @@ fn the_manifests_for_kustomize_are_those_of_the_chart() {
         std::fs::write(&file, &without_crds).unwrap();
     }
     let is_current = std::fs::read_to_string(&file).unwrap() == without_crds;
-    assert!(is_current, "write {} with UPDATE_MANIFESTS=1 cargo test --test it kustomize", file.display());
+    assert!(is_current, "write {} with UPDATE_MANIFESTS=1 cargo test --test it kustomize -- --ignored", file.display());
 
     let built = run("kustomize", &["build", directory.to_str().unwrap()]);
     let built = objects(&String::from_utf8(built.stdout).unwrap());
@@ -86,6 +90,7 @@ fn the_manifests_for_kustomize_are_those_of_the_chart() {
 }
 
 #[test]
+#[ignore = "needs Helm and a control plane"]
 fn an_installation_for_some_namespaces_has_no_right_in_the_others() {
     let rules = |objects: &[Value], kind: &str, namespace: Option<&str>| -> Vec<Value> {
         let is_for_people = |role: &Value| !role["metadata"]["labels"][AGGREGATE_TO_VIEW].is_null();
@@ -120,6 +125,7 @@ fn earlier_chart() -> PathBuf {
 }
 
 #[tokio::test]
+#[ignore = "needs Helm and a control plane"]
 async fn the_chart_is_installed_upgraded_and_uninstalled_under_restricted_pod_security() {
     let plane = ControlPlane::start_private();
     plane.kubelet();
@@ -179,6 +185,7 @@ async fn the_chart_is_installed_upgraded_and_uninstalled_under_restricted_pod_se
 }
 
 #[tokio::test]
+#[ignore = "needs Helm and a control plane"]
 async fn the_chart_installs_provider_and_tool_registry_only_where_none_exist() {
     const PROVIDERS: &str = "providers.omnia.altairalabs.ai";
     const REGISTRIES: &str = "toolregistries.omnia.altairalabs.ai";

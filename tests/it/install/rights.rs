@@ -160,6 +160,7 @@ async fn start_installed(plane: &ControlPlane, directory: &Path) -> Daemon {
 }
 
 #[tokio::test]
+#[ignore = "needs Helm and a control plane"]
 async fn the_role_has_exactly_the_permissions_that_serin_uses() {
     // A control plane of its own, because this daemon watches all namespaces.
     let plane = ControlPlane::start_private();

@@ -57,6 +57,7 @@ impl Default for ExampleRequest {
 }
 
 #[tokio::test]
+#[ignore = "needs Envoy"]
 async fn requests_go_where_the_documentation_of_istio_says() {
     let examples: Examples = serde_saphyr::from_str(EXAMPLES).expect("valid examples");
     let (mut servers, mut pods) = (Vec::new(), Vec::new());

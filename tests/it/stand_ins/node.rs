@@ -11,6 +11,7 @@ use crate::support::site::Site;
 const IDLE: &str = "trap 'echo TERM; exit 0' TERM; echo idle; sleep 1000 & wait";
 
 #[test]
+#[ignore = "needs a control plane"]
 fn pods_run_as_in_kubernetes() {
     // One test, because each one starts a control plane.
     in_own_network(async {

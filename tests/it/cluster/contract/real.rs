@@ -72,6 +72,7 @@ impl Fixture for Real {
 }
 
 #[tokio::test]
+#[ignore = "needs a control plane"]
 async fn the_real_cluster_keeps_the_contract() {
     let plane = ControlPlane::shared();
     plane.kubelet();
