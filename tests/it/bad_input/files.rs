@@ -212,7 +212,7 @@ fn check(directory: &Path, arguments: &[&str]) -> (i32, String, u64) {
         most = peak(&child).unwrap_or(most);
         match child.try_wait().unwrap() {
             Some(status) => break status,
-            None => std::thread::yield_now(),
+            None => std::thread::sleep(std::time::Duration::from_millis(1)),
         }
     };
     (status.code().unwrap(), fs::read_to_string(output.path()).unwrap(), most)

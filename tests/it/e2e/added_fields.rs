@@ -52,7 +52,7 @@ async fn a_standalone_agent_runs_from_git_although_the_crd_lacks_its_field() {
 
     // A change of only this field reaches the pods, and `serin diff` sees it.
     let diff = || {
-        let kubeconfig = format!("--kubeconfig={}", plane.kubeconfig(User::Admin).display());
+        let kubeconfig = format!("--kubeconfig={}", site.plane.kubeconfig(User::Admin).display());
         serin(&["diff", site.clone.directory().to_str().unwrap(), &kubeconfig, "--allow-namespace", &site.namespace])
     };
     assert_eq!(diff().stdout, "no differences, 7 unchanged\n");

@@ -51,8 +51,7 @@ async fn shares(site: &Site) -> [Option<u64>; 2] {
 
 /// A site whose agent and Istio objects are in git.
 async fn start(manifest: &Manifest) -> Site {
-    let site = Site::alone().await;
-    site.plane.install_istio_crds().await;
+    let site = Site::in_mesh().await;
     site.clone.write("routes.yaml", &routes(&site, "5s"));
     for version in ["1.0.0", "2.0.0"] {
         site.clone.write(&format!("{version}.yaml"), &crate::support::manifests::pack(&site.namespace, version));
