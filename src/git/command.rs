@@ -157,7 +157,7 @@ mod tests {
     #[test]
     fn memory_and_files_are_limited() {
         assert_eq!(sh("ulimit -d", (LONG, LONG)), Ok("393216\n".to_owned()));
-        let full = sh("truncate -s 3G serin-limit-test", (LONG, LONG));
+        let full = sh("dd if=/dev/zero of=serin-limit-test bs=1048576 seek=3072 count=1", (LONG, LONG));
         assert!(matches!(full, Err(ChildFailure::Exit(output)) if output.contains("File too large")));
     }
 

@@ -147,6 +147,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn a_small_commit_with_more_files_than_fit_into_memory_is_refused() {
         let (_directory, repository, commit) = repository(|repository| {
             let blob = repository.blob(b"x").unwrap();

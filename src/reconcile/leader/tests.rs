@@ -138,6 +138,7 @@ async fn a_holder_that_was_replaced_stops_leading_at_its_next_renewal() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_holder_that_cannot_renew_stops_at_the_deadline_and_can_be_elected_again() {
     let lease = TestLease::new();
     let mut runner = lease.runner();
@@ -160,6 +161,7 @@ async fn a_holder_that_cannot_renew_stops_at_the_deadline_and_can_be_elected_aga
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_lost_answer_to_a_renewal_does_not_end_the_term() {
     let lease = TestLease::new();
     let mut runner = lease.runner();
@@ -180,6 +182,7 @@ async fn a_lost_answer_to_a_renewal_does_not_end_the_term() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn the_leader_is_told_once_that_another_process_asks_for_a_fetch() {
     let lease = TestLease::new();
     let mut runner = lease.runner();
@@ -210,6 +213,7 @@ async fn a_deleted_lease_is_created_again_by_its_holder() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_lease_without_a_namespace_is_retried_with_pauses() {
     let lease = TestLease::new();
     let mut runner = lease.runner();

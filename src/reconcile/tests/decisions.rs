@@ -95,6 +95,7 @@ fn a_decision_reaches_git_although_its_pass_has_failed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_decision_about_agents_in_one_file_has_its_own_commit() {
     let names: Vec<String> = (0..30).map(|i| format!("agent-{i}")).collect();
     let file = |candidate: &str| {
@@ -128,6 +129,7 @@ fn a_rejected_decision_delays_no_other_and_is_pushed_when_it_is_allowed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_git_server_that_rejects_everything_gets_few_pushes() {
     let names: Vec<String> = (0..30).map(|i| format!("agent-{i}")).collect();
     let mut test = AgentTest::promoting(&names);

@@ -50,7 +50,7 @@ fn a_promotion_is_held_if_the_history_cannot_be_searched_to_the_end() {
 }
 
 #[test]
-#[ignore = "takes half a minute"]
+#[ignore = "slow"]
 fn the_commits_of_serin_about_other_agents_in_the_file_do_not_count() {
     let file = |candidate: &str| {
         let others = (0..60).map(|i| format!("---\n{}", agent_named(&format!("other-{i}"), candidate, STEPS)));

@@ -276,6 +276,8 @@ fn neither_a_hundred_thousand_files_nor_one_of_a_gigabyte_take_too_much_memory()
     println!("{peak:>7} KiB  a hundred thousand files, ten thousand of them manifests");
     assert_eq!((code, output.as_str()), (0, "no problems in 10000 files, 10000 objects\n"));
     assert!(peak < MAX_MEMORY, "{peak} KiB");
+    // Otherwise the next run waits for that before its first test.
+    fs::remove_dir_all(directory).unwrap();
 
     let directory = process::scratch("bad-input");
     fs::write(directory.join("good.yaml"), map("good")).unwrap();

@@ -468,6 +468,7 @@ fn no_clone_is_needed_with_the_address_of_the_repository() {
 }
 
 #[test]
+#[ignore = "needs util-linux"]
 fn a_terminal_is_asked() {
     let team = Team::new();
     for (answer, code, is_pushed) in [("n", 1, false), ("", 1, false), ("y", 0, true)] {

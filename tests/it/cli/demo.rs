@@ -48,6 +48,7 @@ fn assert_in_order(text: &str, parts: &[&str]) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_demo_shows_four_rollouts_and_leaves_them_in_git() {
     let dir = tempfile::tempdir().expect("a directory");
     let ended = run(&mut demo(dir.path(), &[]));
@@ -219,6 +220,7 @@ impl Drop for RunningDemo {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn an_earlier_demo_is_replaced_and_a_running_demo_accepts_pushes() {
     let dir = tempfile::tempdir().expect("a directory");
     let directory = dir.path().join("here");

@@ -25,7 +25,7 @@ use driver::Driver;
 const SEEDS: u64 = 40;
 
 #[test]
-#[ignore = "takes minutes"]
+#[ignore = "slow"]
 fn no_fault_breaks_an_invariant() {
     if let Some(seed) = number("SEED") {
         let run = Driver::run(seed);

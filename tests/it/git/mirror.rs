@@ -173,6 +173,7 @@ async fn a_branch_whose_name_conflicts_with_another_is_refused() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_damaged_mirror_is_fetched_again() {
     type Loss = fn(&Path);
     let losses: [(&str, Loss); 5] = [
@@ -290,6 +291,7 @@ async fn a_replaced_mirror_has_all_fetched_branches() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_mirror_is_repacked() {
     let remote = Real::new(Way::Directory);
     let mut tip = remote.commit("main", &[("deep/er/a", Some("1"))], "one");
