@@ -80,7 +80,7 @@ fn the_values_for_argo_cd_and_flux_are_valid() {
 #[ignore = "needs Helm"]
 fn argo_cd_ignores_all_fields_that_a_promotion_changes() {
     let mut simulation = with_agent_of_another_tool();
-    let page = page("argo-cd.md");
+    let page = page("argo-cd.md") + &page("other-tools.md");
     let manifests = manifests(&page);
     let ignored = manifests.iter().find_map(|manifest| manifest.pointer("/spec/ignoreDifferences/0/jsonPointers"));
     let ignored: Vec<&str> = ignored.unwrap().as_array().unwrap().iter().filter_map(Value::as_str).collect();
