@@ -16,6 +16,7 @@ mod cluster;
 mod crds;
 mod daemon;
 mod decision;
+mod docs;
 mod e2e;
 mod examples;
 mod fault_search;

@@ -1,0 +1,17 @@
+//! `docs/events.md` has the reasons of the Events and of the history.
+
+use std::collections::BTreeSet;
+
+use super::{find_all, page, product_code, rows};
+
+#[test]
+fn the_reference_has_exactly_the_reasons_that_serin_records() {
+    let code = product_code("src");
+    let facts = code.iter().find(|code| code.contains("pub enum Fact {")).unwrap();
+    let mut recorded = BTreeSet::from_iter(find_all(r#"=> "([A-Z]\w+)","#, facts));
+    recorded.extend(code.iter().flat_map(|code| find_all(r#"EventRecord \{[^}]*reason: "(\w+)""#, code)));
+
+    let page = page("events.md");
+    let documented: BTreeSet<&str> = rows(&page).iter().map(|row| row[0].trim_matches('`')).collect();
+    assert_eq!(documented, recorded);
+}

@@ -1,0 +1,62 @@
+//! The manual agrees with the product: its links, its references and its tutorial.
+
+mod commands;
+mod events;
+mod links;
+mod metrics;
+mod troubleshooting;
+mod tutorial;
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use regex::Regex;
+
+const ROOT: &str = env!("CARGO_MANIFEST_DIR");
+
+/// The text of a page in `docs`.
+fn page(name: &str) -> String {
+    fs::read_to_string(Path::new(ROOT).join("docs").join(name)).unwrap()
+}
+
+/// The title and the text of each `##` section.
+fn sections(page: &str) -> Vec<(&str, &str)> {
+    page.split("\n## ").skip(1).filter_map(|section| section.split_once('\n')).collect()
+}
+
+/// The cells of each table row that begins with code.
+fn rows(text: &str) -> Vec<Vec<&str>> {
+    let rows = text.lines().filter(|line| line.starts_with("| `"));
+    rows.map(|row| row.trim_matches('|').split('|').map(str::trim).collect()).collect()
+}
+
+/// The texts between backticks.
+fn code_spans(text: &str) -> Vec<&str> {
+    text.split('`').skip(1).step_by(2).collect()
+}
+
+/// The first group of each match.
+fn find_all<'a>(pattern: &str, text: &'a str) -> Vec<&'a str> {
+    Regex::new(pattern).unwrap().captures_iter(text).map(|found| found.get(1).unwrap().as_str()).collect()
+}
+
+/// All files with this extension below a directory of the repository.
+fn files(directory: &str, extension: &str) -> Vec<PathBuf> {
+    let entries = ignore::WalkBuilder::new(Path::new(ROOT).join(directory)).parents(false).require_git(false).build();
+    let paths = entries.map(|entry| entry.unwrap().into_path());
+    paths.filter(|path| path.extension().is_some_and(|found| found == extension)).collect()
+}
+
+/// The code of each file below a directory of `src`, without tests and comment lines. A string that
+/// continues on the next line is joined.
+fn product_code(directory: &str) -> Vec<String> {
+    let continuation = Regex::new(r"\\\n\s*").unwrap();
+    let is_test = |path: &PathBuf| path.strip_prefix(ROOT).unwrap().to_str().unwrap().contains("tests");
+    let code = |path: PathBuf| {
+        let text = fs::read_to_string(path).unwrap();
+        let lines = text.split("#[cfg(test)]\nmod tests {").next().unwrap().lines();
+        let lines: Vec<&str> = lines.filter(|line| !line.trim_start().starts_with("//")).collect();
+        continuation.replace_all(&lines.join("\n"), "").into_owned()
+    };
+    files(directory, "rs").into_iter().filter(|path| !is_test(path)).map(code).collect()
+}
