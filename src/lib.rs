@@ -106,11 +106,12 @@
 //! | What if two clusters decide about the same manifests? | `reconcile/status/other_clusters.rs` |
 //! | Whose commits are applied? | `git/signature.rs` and `git/remote.rs` |
 //! | What notices a change made with `kubectl edit`? | `reconcile/daemon/wake.rs`. Then `rollout/workloads.rs` restores the objects of an agent, and `reconcile/sync/apply_manifest.rs` those in git |
+//! | Who is told about a promotion or a rollback? | `reconcile/news/mod.rs` |
 //! | How does a person learn that something fails? | `reconcile/failures.rs`, and `rollout/missing_pods.rs` for pods |
 //! | What happens after a restore? | `rollout/adoption.rs`, and `cluster/api_server/watch.rs` for etcd |
 //! | Which fields of other tools does an apply remove? | `apply/earlier_managers.rs` |
 //! | Who wins if two sources contain the same object? | `apply/ownership.rs` |
-//! | Who may move a rollout forward? | `rollout/state.rs`, `apply/protected_fields.rs`, and `is_synced` in `rollout/context.rs` |
+//! | Who may move a rollout forward? | `rollout/state.rs`, `apply/protected_fields.rs`, `apply/trust.rs`, and `is_synced` in `rollout/context.rs` |
 //! | Where do the messages of `serin status` come from? | `rollout/waiting.rs` and `rollout/report.rs` |
 //! | How does `serin status` know that a push is not applied? | `reconcile/source/status.rs` |
 //! | What happens if somebody pushes at the same time as Serin? | `reconcile/decisions/mod.rs` |
@@ -126,7 +127,7 @@
 //!   the traffic at once and is committed afterwards.
 //! * **The state of a rollout has one home**, the status of its AgentRollout. Everything else in
 //!   memory or in a status is derived. If the state is lost, the rollout starts again, and the
-//!   status branch supplies the proven and rejected versions (`reconcile/agent/remembered_state.rs`).
+//!   status branch supplies the proven and rejected versions (`rollout/remembered.rs`).
 //! * **Traffic only reaches available pods**, and a version loses pods only after its traffic.
 //! * **A fault stops only its own object, and is shown** after a minute. `Healthy` means that the
 //!   agent runs as git says.

@@ -6,8 +6,8 @@
 //!    Choose the mode in `RoutingMode::of`.
 //! 2. If it has routes, render them in `rollout/workloads.rs` or `rollout/user_objects.rs`, and
 //!    read the live weight in `LiveRoutes::read`.
-//! 3. `reconcile/agent/observe.rs` reads the new objects, `reconcile/agent/reference_index.rs` wakes the agent
-//!    when they change, and `reconcile/daemon/serve.rs` watches their kinds.
+//! 3. In `reconcile`, `agent/observe.rs` reads the new objects, `agent/reference_index.rs` wakes
+//!    the agent when they change, and `daemon/serve.rs` watches their kinds.
 //! 4. To find the other places, search for `Kind::VIRTUAL_SERVICE`.
 //!
 //! In a mode without routes, the Service spreads traffic evenly over all pods, so the ratio of pods

@@ -10,7 +10,7 @@
 //!    `manifest/agent.rs`.
 //! 3. What the step needs to know, such as measurements, becomes a field of the
 //!    [`World`](crate::rollout::World), which `reconcile/agent/observe.rs` fills. If it comes from
-//!    another object, `reconcile/agent/reference_index.rs` wakes the agent when that object changes.
+//!    another object, `reconcile/agent/reference_index.rs` wakes the agent when it changes.
 //!    A step that acts outside of the cluster asks for it with a
 //!    [`MeasurementRequest`](crate::rollout::MeasurementRequest), which may be carried out twice.
 //! 4. What it has to remember becomes a field of [`StepProgress`], with a default: a state without
