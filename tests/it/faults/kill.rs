@@ -165,7 +165,8 @@ async fn a_kill_at_every_write_of_a_promotion_repeats_nothing() {
 #[tokio::test]
 #[ignore = "needs a control plane"]
 async fn a_kill_at_every_write_of_a_rollback_repeats_nothing() {
-    let manifest = Manifest { replicas: 2, progress_deadline: "15s", ..Manifest::new(&["50", "100"]) };
+    // The daemon starts four times before it has created the candidate, also on a busy machine.
+    let manifest = Manifest { replicas: 2, progress_deadline: "60s", ..Manifest::new(&["50", "100"]) };
     let site = Site::running(&manifest).await;
     let proxy = ApiProxy::before(site.plane);
     site.kill();
