@@ -68,7 +68,7 @@
 //! | [`workload`] | renders the Deployment, the Service and the other objects of an agent |
 //! | [`decision`] | edits the manifest for a promotion, a rollback or a new candidate, and writes the commit message |
 //! | [`rollout`] | the engine: decides what happens next in a rollout |
-//! | [`report`], [`status_branch`] | the status and history of agents, and their files |
+//! | [`report`], [`status_branch`] | what people read about agents, and its files in git |
 //! | [`measure`] | takes the measurements of RolloutAnalysis templates |
 //! | [`cluster`] | the API server, and a simulated one |
 //! | [`policy`] | evaluates ValidatingAdmissionPolicies as the API server does |
@@ -112,7 +112,7 @@
 //! | Which fields of other tools does an apply remove? | `apply/earlier_managers.rs` |
 //! | Who wins if two sources contain the same object? | `apply/ownership.rs` |
 //! | Who may move a rollout forward? | `rollout/state.rs`, `apply/protected_fields.rs`, `apply/trust.rs`, and `is_synced` in `rollout/context.rs` |
-//! | Where do the messages of `serin status` come from? | `rollout/waiting.rs` and `rollout/report.rs` |
+//! | Where do the messages of `serin status` come from? | `rollout/waiting.rs` and `rollout/report.rs`. `report/view.rs` puts them together |
 //! | How does `serin status` know that a push is not applied? | `reconcile/source/status.rs` |
 //! | What happens if somebody pushes at the same time as Serin? | `reconcile/decisions/mod.rs` |
 //! | How does another replica of Serin take over? | `reconcile/leader/mod.rs` |

@@ -2,12 +2,18 @@
 //!
 //! Serin writes these types to the status branch or the cluster, and `serin status` prints them.
 //! They are derived. Only an agent without a state, as in a new cluster, takes its state from them.
+//!
+//! [`AgentView`] has everything about one agent. Commands and pages only arrange it.
 
 mod cluster;
 mod health;
 mod history;
+mod next;
+mod pods;
 mod sources;
 mod status;
+pub(crate) mod times;
+mod view;
 
 use serde::{Deserialize, Serialize};
 
@@ -16,8 +22,11 @@ pub use health::AgentHealth;
 pub use history::{
     HistoryEvent, MetricHistory, PromotionRevert, RolloutHistory, RolloutOutcome, StepHistory, add_measurements,
 };
+pub use next::NextEvent;
+pub use pods::{AgentPods, PodCounts, UnreadyPod};
 pub use sources::{FetchFailure, SourceStatus, SourcesStatus, UnappliedManifest};
 pub use status::{AgentCondition, AgentStatus, LastOutcome, RolloutStatus};
+pub use view::{AgentView, DecisionView, StepState, StepView, agent_views};
 
 /// The field `version` of a file on the status branch: always 1.
 ///

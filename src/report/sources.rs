@@ -6,7 +6,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::ids::{AgentKey, BranchName, ClusterName, CommitSha, SourceName};
 use crate::report::FormatVersion;
+use crate::report::times::absolute;
 use crate::rollout::freeze::ActiveFreeze;
+
+/// How many manifests of a source a warning names.
+const MAX_NAMED: usize = 3;
 
 /// The state of all sources of one Serin. It changes only when something happens.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -87,6 +91,31 @@ impl SourceStatus {
     pub(crate) fn problems(&self) -> impl Iterator<Item = String> {
         let others = self.not_applied.iter().filter(|manifest| manifest.agent.is_none());
         self.problem.iter().cloned().chain(others.map(|manifest| format!("not applied: {}", manifest.message)))
+    }
+
+    /// What is wrong with the source, one line each.
+    pub(crate) fn warnings(&self) -> Vec<String> {
+        let Self { name, fetch_failure, problem, freeze, rivals, not_applied, more_not_applied, .. } = self;
+        let mut warnings = Vec::new();
+        if let Some(failure) = fetch_failure {
+            warnings.push(format!(
+                "source {name}: fetches have failed since {}: {}",
+                absolute(failure.since),
+                failure.message
+            ));
+        }
+        warnings.extend(problem.iter().map(|problem| format!("source {name}: {problem}")));
+        warnings.extend(freeze.iter().map(|freeze| format!("source {name}: rollouts are {freeze}")));
+        let rivalry = Self::rivalry(rivals);
+        warnings.extend(rivalry.map(|(problem, hint)| format!("source {name}: {problem}; {hint}")));
+        // Agents have a line of their own.
+        let others: Vec<_> = not_applied.iter().filter(|manifest| manifest.agent.is_none()).collect();
+        warnings.extend(others.iter().take(MAX_NAMED).map(|it| format!("source {name}: not applied: {}", it.message)));
+        let more = others.len().saturating_sub(MAX_NAMED) + more_not_applied;
+        if more > 0 {
+            warnings.push(format!("source {name}: {more} more not applied; `serin diff` shows all"));
+        }
+        warnings
     }
 
     /// The problem that another cluster decides about the same manifests, and what to do.

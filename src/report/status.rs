@@ -94,6 +94,11 @@ pub struct RolloutStatus {
 }
 
 impl RolloutStatus {
+    /// The current step, such as `2 of 4`. `None` during a rollback.
+    pub(crate) fn position(&self) -> Option<String> {
+        Some(format!("{} of {}", self.step?, self.steps?))
+    }
+
     fn new(rollout: &ActiveRollout, report: &RolloutReport) -> Self {
         let steps: Vec<Option<Step>> = rollout.steps.iter().map(Step::read).collect();
         let (step_started_at, is_paused) = match &rollout.phase {

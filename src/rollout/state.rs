@@ -7,10 +7,11 @@
 
 use std::collections::BTreeSet;
 
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use crate::api::duration::after;
 use crate::api::{IstioRouting, PackTrack, PromptPackRef, Step};
 use crate::decision::{MetricSummary, RollbackReason};
 use crate::ids::{CommitSha, Digest, RolloutId, Weight};
@@ -353,6 +354,14 @@ pub enum PodProgress {
 }
 
 impl PodProgress {
+    /// When missing pods are overdue. `allowed` is the progress deadline of the agent.
+    pub(crate) fn deadline(self, step_started_at: Timestamp, allowed: SignedDuration) -> Timestamp {
+        match self {
+            Self::Missing { since, .. } => after(since, allowed),
+            Self::Starting | Self::Available => after(step_started_at, allowed),
+        }
+    }
+
     fn is_starting(&self) -> bool {
         *self == Self::Starting
     }

@@ -95,9 +95,7 @@ fn row(status: &AgentStatus) -> String {
     let cells = [
         format!("[{}]({})", escape(&status.agent.to_string()), status_path(&status.agent)),
         status.health().to_string(),
-        rollout
-            .and_then(|rollout| Some(format!("{} of {}", rollout.step?, rollout.steps?)))
-            .unwrap_or_else(|| NONE.to_owned()),
+        rollout.and_then(RolloutStatus::position).unwrap_or_else(|| NONE.to_owned()),
         rollout.map_or_else(|| NONE.to_owned(), weight),
         text(&status.stable_version),
         rollout.map_or_else(|| NONE.to_owned(), |rollout| escape(&rollout.candidate_version)),

@@ -22,6 +22,7 @@ const PURE: &[&str] = &[
     "workload",
     "decision",
     "rollout",
+    "report",
     "status_branch",
     "cluster/secrecy",
     "git/message",

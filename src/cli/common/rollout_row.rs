@@ -5,11 +5,10 @@ use serde::Serialize;
 
 use crate::api::names::candidate_deployment;
 use crate::cli::common::paint::Paint;
-use crate::cli::status::{AgentView, PodCounts, StepState};
 use crate::cluster::simulated::SimulatedCluster;
 use crate::ids::{AgentKey, Weight};
 use crate::object::{Kind, ObjectKey};
-use crate::rollout::PhaseName;
+use crate::report::{AgentView, PodCounts};
 use crate::simulation::pack_version;
 
 /// The usual width of the step column.
@@ -96,7 +95,7 @@ impl RolloutRow {
         };
         let rollout = view.status.rollout.as_ref();
         Self {
-            step: current_step(view),
+            step: view.current_step().unwrap_or_else(|| "-".to_owned()),
             desired_weight: rollout.map(|rollout| rollout.desired_weight),
             delivered_weight: rollout.map(|rollout| rollout.delivered_weight),
             stable: version_pods(name, pods.stable),
@@ -128,16 +127,6 @@ pub(crate) fn view_of(cluster: &SimulatedCluster, agent: &AgentKey, now: Timesta
 pub(crate) fn message_of(cluster: &SimulatedCluster, agent: &AgentKey) -> String {
     let live = cluster.live(&ObjectKey::agent(agent));
     live.and_then(|live| live.text("/status/rollout/message").map(str::to_owned)).unwrap_or_default()
-}
-
-fn current_step(view: &AgentView) -> String {
-    let step = view.steps.iter().find(|step| step.state == StepState::Current);
-    match (view.status.phase, step) {
-        (_, Some(step)) => format!("{}/{} {}", step.step, view.steps.len(), step.what),
-        (PhaseName::Idle, None) => "-".to_owned(),
-        (PhaseName::RollingBack, None) => "rolling back".to_owned(),
-        (PhaseName::Stepping | PhaseName::AwaitingPromotion | PhaseName::Promoting, None) => "promoting".to_owned(),
-    }
 }
 
 #[cfg(test)]

@@ -8,15 +8,14 @@ use crate::cli::common::connect::{cluster_failure, connection, with_cluster_time
 use crate::cli::common::selection::Selection;
 use crate::cli::exit::Failure;
 use crate::cli::status::Shown;
-use crate::cli::status::pods::AgentPods;
 use crate::cli::status::serin::SerinStates;
-use crate::cli::status::view::{AgentView, agent_views};
 use crate::clock::{Clock, SystemClock};
 use crate::cluster::api_server::{ApiServer, ApiServerOptions};
 use crate::cluster::{Cluster, ClusterError, ClusterReader as _};
 use crate::ids::AgentKey;
 use crate::measure::open_connections;
 use crate::object::{Kind, Object};
+use crate::report::{AgentPods, AgentView, agent_views};
 use crate::settings::{Environment, GivenSettings};
 use crate::workload::AgentSide;
 

@@ -7,13 +7,12 @@ use crate::cli::common::selection::Selection;
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::cli::status::serin::SerinStates;
 use crate::cli::status::status_branch::StatusBranchReader;
-use crate::cli::status::view::AgentView;
 use crate::clock::{Clock, SystemClock};
 use crate::cluster::ClusterReader as _;
 use crate::cluster::api_server::{ApiServer, ApiServerOptions};
 use crate::ids::{AgentKey, CommitSha};
 use crate::object::ObjectKey;
-use crate::report::{AgentStatus, SourceStatus};
+use crate::report::{AgentStatus, AgentView, SourceStatus};
 use crate::settings::{Environment, GivenSettings};
 
 /// An agent in the cluster.

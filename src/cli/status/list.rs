@@ -1,8 +1,9 @@
 //! The table of `serin status`.
 
-use jiff::{SignedDuration, Timestamp};
+use jiff::Timestamp;
 
-use crate::cli::status::view::AgentView;
+use crate::report::AgentView;
+use crate::report::times::span;
 use crate::text::{render_columns, render_table};
 
 const HEADERS: [&str; 10] =
@@ -22,7 +23,7 @@ fn cells(view: &AgentView, now: Timestamp) -> [String; 10] {
     let step = rollout.and_then(|rollout| Some(format!("{}/{}", rollout.step?, rollout.steps?)));
     // As in `kubectl get hpa`: the current value, and the desired one.
     let weight = rollout.map(|rollout| format!("{}%/{}%", rollout.delivered_weight, rollout.desired_weight));
-    let age = status.created_at.map(|created| render_age(now.duration_since(created).as_secs().max(0)));
+    let age = status.created_at.map(|created| span(now.duration_since(created)));
     [
         status.agent.namespace.clone(),
         status.agent.name.clone(),
@@ -35,23 +36,4 @@ fn cells(view: &AgentView, now: Timestamp) -> [String; 10] {
         or_dash(age),
         status.message.clone(),
     ]
-}
-
-/// Formats an age as kubectl does.
-pub(super) fn render_age(seconds: i64) -> String {
-    let age = SignedDuration::from_secs(seconds);
-    let (minutes, hours) = (age.as_mins(), age.as_hours());
-    let days = hours / 24;
-    match seconds {
-        _ if days >= 8 => format!("{days}d"),
-        _ if days >= 2 && hours % 24 > 0 => format!("{days}d{}h", hours % 24),
-        _ if days >= 2 => format!("{days}d"),
-        _ if hours >= 8 => format!("{hours}h"),
-        _ if hours >= 3 && minutes % 60 > 0 => format!("{hours}h{}m", minutes % 60),
-        _ if hours >= 3 => format!("{hours}h"),
-        _ if minutes >= 10 => format!("{minutes}m"),
-        _ if minutes >= 2 && seconds % 60 > 0 => format!("{minutes}m{}s", seconds % 60),
-        _ if minutes >= 2 => format!("{minutes}m"),
-        _ => format!("{seconds}s"),
-    }
 }

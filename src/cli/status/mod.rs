@@ -5,16 +5,13 @@
 mod cluster;
 mod current;
 mod list;
-mod next;
 mod page;
-mod pods;
 mod serin;
 #[cfg(test)]
 mod serin_tests;
 mod status_branch;
 #[cfg(test)]
 mod tests;
-mod view;
 #[cfg(test)]
 mod view_tests;
 mod watch;
@@ -35,10 +32,10 @@ use crate::clock::{Clock, SystemClock};
 use crate::settings::{Environment, GivenSettings, setting_flags};
 use crate::text::render_columns;
 
+pub use crate::report::{
+    AgentPods, AgentView, DecisionView, NextEvent, PodCounts, StepState, StepView, UnreadyPod, agent_views,
+};
 pub(crate) use current::{AgentInCluster, BranchStatuses, live_agent, status_on_branch, statuses_on_branch};
-pub use next::NextEvent;
-pub use pods::{AgentPods, PodCounts, UnreadyPod};
-pub use view::{AgentView, DecisionView, StepState, StepView, agent_views};
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:

@@ -2,12 +2,10 @@
 
 use std::fmt::Write as _;
 
-use jiff::{SignedDuration, Timestamp};
+use jiff::Timestamp;
 
-use crate::cli::status::list::render_age;
-use crate::cli::status::pods::PodCounts;
-use crate::cli::status::view::{AgentView, DecisionView, StepState, StepView};
-use crate::report::MetricHistory;
+use crate::report::times::{absolute, moment, span};
+use crate::report::{AgentView, DecisionView, MetricHistory, PodCounts, StepState, StepView};
 use crate::rollout::measurement::{MetricRecord, TakenMeasurement};
 use crate::text::{counted, one_line, render_columns, without_controls};
 
@@ -98,8 +96,7 @@ fn head(view: &AgentView, now: Timestamp) -> Vec<[String; 2]> {
     }
     line("weight", weight(view));
     if let Some(rollout) = &status.rollout {
-        let step = rollout.step.zip(rollout.steps).map(|(step, steps)| format!(", step {step} of {steps}"));
-        let step = step.unwrap_or_default();
+        let step = rollout.position().map(|position| format!(", step {position}")).unwrap_or_default();
         line("rollout", Some(format!("{}{step}, started {}", rollout.id, moment(rollout.started_at, now))));
     }
     line("commit", status.config_commit.as_ref().map(|commit| commit.short().to_owned()));
@@ -169,27 +166,4 @@ fn decision_cells(decision: &DecisionView, now: Timestamp) -> [String; 4] {
     let what = format!("  {} {}{reason}", decision.outcome, decision.candidate);
     let commit = decision.commit.as_ref().map(|commit| commit.short().to_owned()).unwrap_or_default();
     [what, moment(decision.at, now), commit, decision.subject.clone().unwrap_or_default()]
-}
-
-pub(super) fn absolute(at: Timestamp) -> String {
-    at.strftime("%Y-%m-%d %H:%M:%S UTC").to_string()
-}
-
-/// An absolute and a relative time.
-pub(super) fn moment(at: Timestamp, now: Timestamp) -> String {
-    format!("{} ({})", absolute(at), distance(at, now))
-}
-
-fn distance(at: Timestamp, now: Timestamp) -> String {
-    let distance = at.duration_since(now);
-    if distance.is_positive() {
-        // Rounded up, so that the time is not over early.
-        format!("in {}", span(distance.saturating_add(SignedDuration::from_millis(999))))
-    } else {
-        format!("{} ago", span(distance.abs()))
-    }
-}
-
-fn span(duration: SignedDuration) -> String {
-    render_age(duration.as_secs().max(0))
 }

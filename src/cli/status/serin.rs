@@ -9,7 +9,6 @@ use jiff::Timestamp;
 use crate::api::names::{SOURCE_LABEL, SOURCES_LABEL, sources_config};
 use crate::chain::Chain;
 use crate::cli::common::selection::Selection;
-use crate::cli::status::page::absolute;
 use crate::clock::{Clock, SystemClock};
 use crate::cluster::api_server::ApiServer;
 use crate::cluster::{ClusterError, ClusterReader as _};
@@ -17,10 +16,8 @@ use crate::ids::AgentKey;
 use crate::manifest::Namespaces;
 use crate::object::{Kind, Object, ObjectKey};
 use crate::reconcile::leader::unheld_since;
+use crate::report::times::absolute;
 use crate::report::{AgentStatus, SourceStatus, SourcesStatus};
-
-/// How many manifests of a source are named.
-const MAX_NAMED: usize = 3;
 
 /// What is known of each Serin in the cluster. Usually there is one.
 #[derive(Clone, Debug, Default)]
@@ -137,30 +134,6 @@ impl SerinState {
             let (namespace, at) = (&self.namespace, absolute(at));
             format!("Serin in namespace {namespace} has not been running since {at}, so changes in git are not applied")
         });
-        stopped.into_iter().chain(self.sources.sources.iter().flat_map(warnings_of)).collect()
+        stopped.into_iter().chain(self.sources.sources.iter().flat_map(SourceStatus::warnings)).collect()
     }
-}
-
-fn warnings_of(source: &SourceStatus) -> Vec<String> {
-    let SourceStatus { name, fetch_failure, problem, freeze, rivals, not_applied, more_not_applied, .. } = source;
-    let mut warnings = Vec::new();
-    if let Some(failure) = fetch_failure {
-        warnings.push(format!(
-            "source {name}: fetches have failed since {}: {}",
-            absolute(failure.since),
-            failure.message
-        ));
-    }
-    warnings.extend(problem.iter().map(|problem| format!("source {name}: {problem}")));
-    warnings.extend(freeze.iter().map(|freeze| format!("source {name}: rollouts are {freeze}")));
-    let rivalry = SourceStatus::rivalry(rivals);
-    warnings.extend(rivalry.map(|(problem, hint)| format!("source {name}: {problem}; {hint}")));
-    // Agents have a line of their own.
-    let others: Vec<_> = not_applied.iter().filter(|manifest| manifest.agent.is_none()).collect();
-    warnings.extend(others.iter().take(MAX_NAMED).map(|it| format!("source {name}: not applied: {}", it.message)));
-    let more = others.len().saturating_sub(MAX_NAMED) + more_not_applied;
-    if more > 0 {
-        warnings.push(format!("source {name}: {more} more not applied; `serin diff` shows all"));
-    }
-    warnings
 }

@@ -4,7 +4,6 @@ use serde_json::json;
 
 use jiff::Timestamp;
 
-use super::list::render_age;
 use super::*;
 use crate::api::names;
 use crate::cluster::ClusterError;
@@ -172,23 +171,6 @@ async fn a_missing_right_to_read_rollouts_is_an_error() {
     let (all, serin) = (Selection::parse(None, None).unwrap(), serin::SerinStates::default());
     let failure = LiveAgents::list(&cluster, &all, &serin).await.err().unwrap();
     assert!(failure.text().starts_with("not allowed to list AgentRollout"), "{}", failure.text());
-}
-
-#[test]
-fn ages_have_the_format_of_kubectl() {
-    for (seconds, text) in [
-        (0, "0s"),
-        (119, "119s"),
-        (120, "2m"),
-        (130, "2m10s"),
-        (3600, "60m"),
-        (3 * 3600 + 60, "3h1m"),
-        (30 * 3600, "30h"),
-        (3 * 86400 + 3600, "3d1h"),
-        (100 * 86400, "100d"),
-    ] {
-        assert_eq!(render_age(seconds), text);
-    }
 }
 
 #[test]

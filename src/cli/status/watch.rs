@@ -22,13 +22,13 @@ use crate::cli::status::cluster::LiveAgents;
 use crate::cli::status::page::render_line;
 use crate::cli::status::serin::SerinStates;
 use crate::cli::status::status_branch::StatusBranchReader;
-use crate::cli::status::view::AgentView;
 use crate::cli::status::{Shown, StatusArgs, StatusFormat, render, render_data};
 use crate::clock::{Clock, SystemClock};
 use crate::cluster::api_server::{ApiServer, ApiServerOptions, WatchState, WatchedKind};
 use crate::cluster::{ClusterError, ClusterReader as _};
 use crate::manifest::Namespaces;
 use crate::object::Kind;
+use crate::report::AgentView;
 use crate::settings::{Environment, GivenSettings};
 use crate::text::{one_line, without_controls};
 

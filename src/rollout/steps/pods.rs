@@ -5,7 +5,7 @@
 
 use jiff::{SignedDuration, Timestamp};
 
-use crate::api::duration::{after, elapsed, render_duration};
+use crate::api::duration::{elapsed, render_duration};
 use crate::api::names::candidate_deployment;
 use crate::decision::RollbackReason;
 use crate::object::{Kind, ObjectKey};
@@ -39,16 +39,13 @@ pub(crate) fn check(
     let is_requested = deployment.is_some_and(|deployment| deployment.desired >= needed);
     let requested_at = if is_requested { started_at } else { agent.now };
     *progress = missing(*progress, available, started_at, requested_at, allowed, agent.now);
-    let since = match progress {
-        PodProgress::Missing { since, .. } => *since,
-        PodProgress::Starting | PodProgress::Available => started_at,
-    };
+    let due = progress.deadline(started_at, allowed);
     let has_exceeded = deployment.is_some_and(|deployment| deployment.has_exceeded_deadline);
     if has_exceeded && *progress == PodProgress::Starting {
         // No evaluation is scheduled after a failure, so the progress is recorded now.
         *progress = PodProgress::Missing { available, since: requested_at };
     }
-    if has_exceeded || elapsed(since, agent.now) >= allowed {
+    if has_exceeded || agent.now >= due {
         let (pods, deadline) = (counted(needed, "available pod"), render_duration(allowed));
         let key = ObjectKey::new(Kind::DEPLOYMENT, &agent.key.namespace, candidate_deployment(&agent.key.name));
         let overdue = format!("expected {pods} of the candidate, got {available}, without progress for {deadline}");
@@ -66,8 +63,7 @@ pub(crate) fn check(
             waiting: WaitReason::CandidatePodsOverdue { needed, deadline: allowed, is_in_git: agent.is_in_git() },
         });
     }
-    let until = Some(after(since, allowed));
-    StepOutcome::Waiting(Wait { until, ..WaitReason::CandidatePods { needed }.into() })
+    StepOutcome::Waiting(Wait { until: Some(due), ..WaitReason::CandidatePods { needed }.into() })
 }
 
 /// The new progress while some pods are missing.

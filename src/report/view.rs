@@ -9,12 +9,12 @@ use serde::Serialize;
 use serde_json::Value;
 
 use crate::api::names::candidate_deployment;
-use crate::cli::status::next::{NextEvent, next_event};
-use crate::cli::status::pods::{AgentPods, PodCounts, UnreadyPod, unready_pods};
 use crate::decision::RollbackReason;
 use crate::git::CommitInfo;
 use crate::ids::{CommitSha, RolloutId};
 use crate::object::{Kind, Object, ObjectKey};
+use crate::report::next::{NextEvent, next_event};
+use crate::report::pods::{AgentPods, PodCounts, UnreadyPod, unready_pods};
 use crate::report::{
     AgentHealth, AgentStatus, LastOutcome, MetricHistory, RolloutHistory, RolloutOutcome, RolloutStatus,
     add_measurements,
@@ -162,6 +162,17 @@ impl AgentView {
         }
     }
 
+    /// The step or the phase, such as `2/4 pause 5m`. `None`: there is no rollout.
+    pub(crate) fn current_step(&self) -> Option<String> {
+        let step = self.steps.iter().find(|step| step.state == StepState::Current);
+        Some(match (self.status.phase, step) {
+            (_, Some(step)) => format!("{}/{} {}", step.step, self.steps.len(), step.what),
+            (PhaseName::Idle, None) => return None,
+            (PhaseName::RollingBack, None) => "rolling back".to_owned(),
+            (PhaseName::Stepping | PhaseName::AwaitingPromotion | PhaseName::Promoting, None) => "promoting".to_owned(),
+        })
+    }
+
     /// Adds the numbers of pods. Conditions only say whether any pod is ready.
     fn add_deployments(&mut self, stable: Option<&Deployment>, candidate: Option<&Deployment>) {
         let pods = AgentPods { stable: stable.map(PodCounts::from), candidate: candidate.map(PodCounts::from) };
@@ -180,7 +191,7 @@ impl AgentView {
 
     /// Adds what Serin says about the agent in the state of its source, unless the conditions show
     /// a problem.
-    pub(super) fn add_failure(&mut self, failure: Option<&str>) {
+    pub(crate) fn add_failure(&mut self, failure: Option<&str>) {
         if let Some(failure) = failure.filter(|_| self.health < AgentHealth::Degraded) {
             self.add_problem(AgentHealth::Degraded, failure);
         }

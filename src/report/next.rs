@@ -36,13 +36,13 @@ pub(super) fn next_event(
         }
         Phase::RollingBack { .. } => return event(None, "the candidate's pods are deleted"),
     };
-    let missing_since = match pods {
-        PodProgress::Missing { since, .. } => Some(*since),
-        PodProgress::Starting if candidate.is_none_or(|it| it.available < it.desired) => Some(started_at),
-        PodProgress::Starting | PodProgress::Available => None,
+    let are_pods_missing = match pods {
+        PodProgress::Missing { .. } => true,
+        PodProgress::Starting => candidate.is_none_or(|it| it.available < it.desired),
+        PodProgress::Available => false,
     };
-    if let Some(since) = missing_since {
-        let deadline = after(since, progress_deadline(agent));
+    if are_pods_missing {
+        let deadline = pods.deadline(started_at, progress_deadline(agent));
         let mode = AgentRuntime::read(agent).ok().and_then(|spec| spec.rollout).map(|rollout| rollout.rollback.mode);
         let what = match mode {
             Some(RollbackMode::Automatic) => "rollback, unless the candidate's pods are available",
