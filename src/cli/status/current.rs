@@ -78,7 +78,7 @@ pub(crate) async fn status_on_branch(
     environment: &Environment,
 ) -> Result<AgentStatus, Failure> {
     let branch = StatusBranchReader::open(given, environment).await?;
-    branch.status(agent).cloned().ok_or_else(|| not_found(agent))
+    branch.status(agent)?.cloned().ok_or_else(|| not_found(agent))
 }
 
 fn not_found(agent: &AgentKey) -> Failure {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use jiff::Timestamp;
+use serde::de::DeserializeOwned;
 
 use crate::chain::Chain;
 use crate::cli::common::connect::{CommandMirror, command_mirror, repository_failure};
@@ -19,7 +20,7 @@ use crate::report::times::moment;
 use crate::report::{AgentStatus, AgentView, RolloutHistory};
 use crate::settings::{Environment, GivenSettings, SettingsUse, load};
 use crate::spelling::nearest;
-use crate::status_branch::{DEFAULT_PREFIX, InvalidStatusFile, parse, status_path};
+use crate::status_branch::{DEFAULT_PREFIX, parse, status_path};
 
 /// How many rollouts of an agent are read.
 const MAX_ROLLOUTS: usize = 20;
@@ -32,6 +33,8 @@ pub(super) struct StatusBranchReader {
     branch: BranchName,
     tip: CommitSha,
     statuses: BTreeMap<AgentKey, AgentStatus>,
+    /// The agents whose status cannot be read, and why. They are not deleted.
+    unreadable: BTreeMap<AgentKey, String>,
     /// The files with the history of a rollout, oldest rollout first.
     histories: Vec<(TreePath, BlobId)>,
 }
@@ -99,12 +102,26 @@ impl StatusBranchReader {
             let message = format!("branch {branch} not found in {}", repository.files().address());
             return Err(Failure::message(ExitStatus::NotFound, message));
         }
-        Ok(Self { repository, branch, tip, statuses: BTreeMap::new(), histories: Vec::new() })
+        Ok(Self {
+            repository,
+            branch,
+            tip,
+            statuses: BTreeMap::new(),
+            unreadable: BTreeMap::new(),
+            histories: Vec::new(),
+        })
     }
 
-    /// The status of one agent.
-    pub(super) fn status(&self, agent: &AgentKey) -> Option<&AgentStatus> {
-        self.statuses.get(agent)
+    /// The status of one agent. `None`: the branch does not have it.
+    pub(super) fn status(&self, agent: &AgentKey) -> Result<Option<&AgentStatus>, Failure> {
+        match (self.statuses.get(agent), self.unreadable.get(agent)) {
+            (None, Some(why)) => {
+                let message = format!("cannot read {} on branch {}: {why}", status_path(agent), self.branch);
+                let hint = "if a later version of Serin wrote the file, use that version";
+                Err(Failure::message(ExitStatus::Unavailable, message).hint(hint))
+            }
+            (status, _) => Ok(status),
+        }
     }
 
     /// The status of each agent.
@@ -117,38 +134,42 @@ impl StatusBranchReader {
         &self.tip
     }
 
-    /// Reads the status of all agents.
+    /// Reads the status of all agents. An agent whose file is unreadable keeps its last status.
     pub(super) async fn read(&mut self) -> Result<(), RepositoryError> {
         let snapshot = self.repository.files().snapshot(&self.tip, &TreePath::new("")).await?;
-        let (mut paths, mut blobs) = (Vec::new(), Vec::new());
+        let (mut agents, mut blobs, mut histories) = (Vec::new(), Vec::new(), Vec::new());
         for (path, blob) in &snapshot.files {
             match path.as_str().split('/').collect::<Vec<_>>()[..] {
-                [_, _, "status.yaml"] => {
-                    paths.push(path.clone());
+                [namespace, name, "status.yaml"] => {
+                    agents.push(AgentKey::new(namespace, name));
                     blobs.push(blob.clone());
                 }
-                [_, _, "history", _] => self.histories.push((path.clone(), blob.clone())),
+                [_, _, "history", _] => histories.push((path.clone(), blob.clone())),
                 _ => {}
             }
         }
         let contents = self.repository.files().read(&blobs, MAX_BYTES).await?;
-        for (path, content) in paths.iter().zip(contents) {
-            if let Some(status) = self.valid(path, content.as_deref().map(parse::<AgentStatus>)) {
-                self.statuses.insert(status.agent.clone(), status);
+        let mut before = std::mem::take(&mut self.statuses);
+        (self.histories, self.unreadable) = (histories, BTreeMap::new());
+        for (agent, content) in agents.into_iter().zip(contents) {
+            let status = parse_file::<AgentStatus>(content.as_deref()).and_then(|status| match &status.agent {
+                other if *other != agent => Err(format!("expected the status of {agent}, got that of {other}")),
+                _ => Ok(status),
+            });
+            match status {
+                Ok(status) => self.statuses.extend([(agent, status)]),
+                Err(why) => {
+                    self.warn(&status_path(&agent), &why);
+                    self.statuses.extend(before.remove_entry(&agent));
+                    self.unreadable.insert(agent, why);
+                }
             }
         }
         Ok(())
     }
 
-    /// Returns a valid document, and warns about an invalid one.
-    fn valid<T>(&self, path: &TreePath, parsed: Option<Result<T, InvalidStatusFile>>) -> Option<T> {
-        let why = match parsed {
-            Some(Ok(document)) => return Some(document),
-            Some(Err(error)) => error.to_string(),
-            None => "file too large".to_owned(),
-        };
+    fn warn(&self, path: &TreePath, why: &str) {
         print_note(&format!("warning: skipping {path} on branch {}: {why}", self.branch));
-        None
     }
 
     /// Fetches the branch, and reads it again if it has new commits. If it was deleted, the last
@@ -162,15 +183,15 @@ impl StatusBranchReader {
             StatusRepository::Remote(_) => Ok(()),
         };
         // Without the remote, the clone may still have new commits.
-        self.read_again().await.map_err(|error| Chain(&error).to_string()).and(fetched)
+        self.read_again().await.map_err(|error| Chain(&error).to_string()).and(fetched)?;
+        let outdated = self.unreadable.iter().find(|(agent, _)| self.statuses.contains_key(agent));
+        outdated.map_or(Ok(()), |(agent, why)| Err(format!("cannot read {}: {why}", status_path(agent))))
     }
 
     async fn read_again(&mut self) -> Result<(), RepositoryError> {
         let tip = self.repository.files().fetch_branch(&self.branch).await?;
         let Some(tip) = tip.filter(|tip| *tip != self.tip) else { return Ok(()) };
         self.tip = tip;
-        self.statuses.clear();
-        self.histories.clear();
         self.read().await
     }
 
@@ -182,7 +203,8 @@ impl StatusBranchReader {
 
     /// The selected agents.
     pub(super) async fn show(&self, selection: &Selection) -> Result<Shown, Failure> {
-        let agents: Vec<&AgentKey> = self.statuses.keys().collect();
+        let unknown = self.unreadable.keys().filter(|agent| !self.statuses.contains_key(agent));
+        let agents: Vec<&AgentKey> = self.statuses.keys().chain(unknown).collect();
         let found = selection.find(&agents).map_err(|failure| match failure.status() {
             ExitStatus::NotFound => self.deleted(selection).unwrap_or(failure),
             _ => failure,
@@ -192,7 +214,7 @@ impl StatusBranchReader {
                 |status: &&AgentStatus| selection.has_namespace_of(&status.agent) && selection.has_labels_of(status);
             return Ok(Shown::List(self.statuses.values().filter(is_selected).map(AgentView::of_branch).collect()));
         };
-        let mut view = AgentView::of_branch(&self.statuses[agent]);
+        let mut view = AgentView::of_branch(self.status(agent)?.expect("it is readable or not"));
         self.complete(&mut view).await?;
         Ok(Shown::Agent(Box::new(view)))
     }
@@ -236,9 +258,14 @@ impl StatusBranchReader {
         let of_agent = self.histories.iter().filter(|(path, _)| path.as_str().starts_with(directory));
         let (paths, blobs): (Vec<_>, Vec<_>) = of_agent.rev().take(MAX_ROLLOUTS).cloned().unzip();
         let contents = self.repository.files().read(&blobs, MAX_BYTES).await?;
-        let parsed = paths.iter().zip(&contents);
-        Ok(parsed.filter_map(|(path, content)| self.valid(path, content.as_deref().map(parse))).collect())
+        let parsed = paths.iter().zip(&contents).map(|(path, content)| (path, parse_file(content.as_deref())));
+        Ok(parsed.filter_map(|(path, history)| history.map_err(|why| self.warn(path, &why)).ok()).collect())
     }
+}
+
+/// `contents` are `None` if the file is too large.
+fn parse_file<T: DeserializeOwned>(contents: Option<&[u8]>) -> Result<T, String> {
+    parse(contents.ok_or("file too large")?).map_err(|error| error.to_string())
 }
 
 async fn only_branch(repository: &StatusRepository) -> Result<BranchName, Failure> {
@@ -344,6 +371,36 @@ mod tests {
         assert!(deleted.starts_with(expected), "{deleted}");
         let age = branch.last_commit(Timestamp::now()).await.unwrap();
         assert!(age.starts_with("as of 2") && age.ends_with(" ago), the last commit on serin/status/prod"), "{age}");
+    }
+
+    #[tokio::test]
+    async fn an_agent_whose_status_cannot_be_read_is_not_deleted() {
+        let status = |name: &str| format!("{{version: 1, agent: {{namespace: shop, name: {name}}}, phase: idle}}");
+        let too_large = "#".repeat(usize::try_from(MAX_BYTES).unwrap() + 1);
+        for unreadable in ["", "{", &status("beta").replace('1', "2"), &status("other"), &too_large] {
+            let dir = tempfile::tempdir().unwrap();
+            let commit = |text: &str| {
+                std::fs::write(dir.path().join("shop/beta/status.yaml"), text).unwrap();
+                git(dir.path(), &["add", "."]);
+                git(dir.path(), &["commit", "--quiet", "-m", "status"]);
+            };
+            git(dir.path(), &["init", "--quiet", "--initial-branch=serin/status/prod"]);
+            std::fs::create_dir_all(dir.path().join("shop/beta/history")).unwrap();
+            std::fs::write(dir.path().join("shop/beta/history/r.yaml"), "").unwrap();
+            commit(&status("beta"));
+            let mut watched = open(dir.path(), None).await.unwrap();
+            commit(unreadable);
+
+            let beta = Selection::parse(Some("beta"), None).unwrap();
+            let failure = open(dir.path(), None).await.unwrap().show(&beta).await.err().unwrap();
+            assert_eq!(failure.status(), ExitStatus::Unavailable);
+            assert!(failure.text().starts_with("cannot read shop/beta/status.yaml on "), "{}", failure.text());
+
+            // A watch calls each agent deleted that is no longer in the list.
+            assert!(watched.refresh().await.unwrap_err().starts_with("cannot read shop/beta/status.yaml: "));
+            let all = watched.show(&Selection::parse(None, None).unwrap()).await;
+            assert!(matches!(all, Ok(Shown::List(views)) if views.len() == 1));
+        }
     }
 
     #[tokio::test]
