@@ -6,6 +6,7 @@
 //! [`AgentView`] has everything about one agent. Commands and pages only arrange it.
 
 mod cluster;
+pub(crate) mod deprecated;
 mod health;
 mod history;
 mod next;

@@ -23,7 +23,7 @@ use serde::de::DeserializeOwned;
 use sha2::{Digest as _, Sha256};
 
 use crate::ids::{AgentKey, ClusterName, RolloutId, TreePath};
-use crate::report::{AgentStatus, ClusterRecord, RolloutHistory};
+use crate::report::{AgentStatus, ClusterRecord, RolloutHistory, deprecated};
 use crate::text::one_line;
 
 pub use self::dashboard::Overview;
@@ -76,8 +76,12 @@ pub struct InvalidStatusFile(String);
 /// # Errors
 /// If the file is invalid or has a later version.
 pub fn parse<T: DeserializeOwned>(contents: &[u8]) -> Result<T, InvalidStatusFile> {
-    serde_saphyr::from_slice(contents)
-        .map_err(|error| InvalidStatusFile(one_line(&error.without_snippet().to_string())))
+    let invalid = |error: serde_saphyr::Error| InvalidStatusFile(one_line(&error.without_snippet().to_string()));
+    if !contents.starts_with(deprecated::HEADER.as_bytes()) {
+        return serde_saphyr::from_slice(contents).map_err(invalid);
+    }
+    let document = deprecated::upgrade_document(serde_saphyr::from_slice(contents).map_err(invalid)?);
+    serde_json::from_value(document).map_err(|error| InvalidStatusFile(one_line(&error.to_string())))
 }
 
 /// The SHA-256 of a file on the status branch. Serin keeps digests in memory instead of contents,

@@ -343,6 +343,22 @@ fn a_file_with_a_later_version_or_an_invalid_value_is_an_error() {
     assert_eq!(parse(format!("{status}addedLater: true\n").as_bytes()), Ok(in_flight()));
 }
 
+#[test]
+fn each_status_that_the_build_c76c927_could_write_is_read() {
+    let read = |rest: &str| {
+        let text = format!("{}\nversion: 1\nagent: {{namespace: a, name: b}}\n{rest}", deprecated::HEADER);
+        parse::<AgentStatus>(text.as_bytes())
+    };
+    let ended = read("phase: invalid\nrollout: {startedAt: '2026-01-01T00:00:00Z'}\nwaitingFor: git").unwrap();
+    assert_eq!((ended.phase, ended.rollout, ended.message.as_str()), (PhaseName::Idle, None, "git"));
+    let rollout = "{id: 20260102t030405-ab-1, requestedWeight: 5, deliveredWeight: 0, candidateVersion: stable}";
+    let started = read(&format!("phase: stepping\nrollout: {rollout}")).unwrap().rollout.unwrap();
+    assert_eq!(started.started_at.to_string(), "2026-01-02T03:04:05Z");
+    for invalid in ["", "phase: 5", "phase: idle\nrejectedCandidates: [5]", "phase: idle\nlastOutcome: [5]"] {
+        assert!(read(invalid).is_err(), "{invalid}");
+    }
+}
+
 fn digests(files: &BTreeMap<TreePath, Vec<u8>>) -> BTreeMap<TreePath, ContentDigest> {
     files.iter().map(|(path, contents)| (path.clone(), ContentDigest::of(contents))).collect()
 }

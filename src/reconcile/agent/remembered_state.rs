@@ -46,7 +46,9 @@ impl Controller {
             Some(commit) => read_status(writer, &commit, agent).await?,
             None => None,
         };
-        Ok(status.and_then(|status| status.state?.without_cluster()).unwrap_or_default())
+        let state = status.and_then(|status| status.state).unwrap_or_default();
+        // Only a status of the build c76c927 has a last result. It moves no rollout forward.
+        Ok(RolloutState { last_result: state.last_result.clone(), ..state.without_cluster().unwrap_or_default() })
     }
 
     /// Forgets the proven versions from the status branch that do not count.

@@ -280,7 +280,10 @@ impl AgentCache {
             if !is_live && deleted.iter().all(|(other, _)| *other != agent) {
                 let mut known = CachedAgent { source: Some(writer.clone()), ..CachedAgent::default() };
                 known.history_of(&agent, &rollout.id, &rollout.candidate_version, now);
-                known.end_rollouts(RolloutOutcome::AgentDeleted, now);
+                // The build c76c927 wrote no `createdAt`, and its rollouts start again.
+                let is_upgraded = status.is_some() && created_at.is_none();
+                let outcome = if is_upgraded { RolloutOutcome::Restarted } else { RolloutOutcome::AgentDeleted };
+                known.end_rollouts(outcome, now);
                 deleted.push((agent, Box::new(known)));
             }
         }
