@@ -96,6 +96,7 @@
 //! | What does a container of the user get? | `workload/standalone.rs` |
 //! | What if the installed CRD lacks a field of Serin? | `apply/added_fields.rs` |
 //! | Why does an upgrade of Serin replace no pod? | `rollout/earlier_template.rs` and `workload/earlier_templates.rs` |
+//! | What still works as in the build c76c927? | `report/deprecated.rs` |
 //! | How do an autoscaler and a rollout share the pods? | `rollout/scaling.rs` |
 //! | What does a new way to deliver weight need? | `rollout/routing/mod.rs` |
 //! | Why does a policy deny an agent? | `policy/review.rs` |
@@ -139,7 +140,8 @@
 //!
 //! Tests enforce the rules: `tests/it/architecture.rs` the purity, direction and size of modules;
 //! `tests/it/fault_search` the rules on git, traffic and rejected candidates, while everything
-//! fails at random; `tests/scenarios` shows each kind of rollout as a timeline.
+//! fails at random; `tests/scenarios` shows each kind of rollout as a timeline. `tests/it/releases`
+//! checks that the data and the programs of earlier releases still work.
 
 #![cfg_attr(test, expect(clippy::disallowed_methods, reason = "tests read the git objects that they have written"))]
 

@@ -13,9 +13,11 @@ use crate::api::{Pause, Step};
 use crate::cluster::ClusterError;
 use crate::decision::RollbackReason;
 use crate::git::RepositoryError;
-use crate::ids::{AgentKey, CommitSha, RolloutId, SourceName, TreePath, Weight};
+use crate::ids::{AgentKey, CommitSha, MetricValue, RolloutId, SourceName, TreePath, Weight};
 use crate::manifest::{Desired, Rules, Schemas, assemble, load_file};
 use crate::object::{Kind, ObjectKey};
+use crate::rollout::Awaited;
+use crate::rollout::state::StepPosition;
 use crate::settings::{LogFormat, LogLevel, LogSettings};
 
 fn agent(name: &str) -> AgentKey {
@@ -138,6 +140,8 @@ fn events_update_the_metrics_of_serin() {
     let shown: String = all
         .lines()
         .filter(|line| !line.contains("_bucket") && !line.starts_with("# HELP") && !line.contains("build_info"))
+        // The deprecated names share their series with `serin_reconcile*`.
+        .filter(|line| !line.contains("serin_pass"))
         .map(|line| format!("{line}\n"))
         .collect();
     insta::assert_snapshot!(shown, @r#"
@@ -171,6 +175,43 @@ fn events_update_the_metrics_of_serin() {
     serin_sync_writes_total{source="prod",verb="create",result="ok"} 1
     serin_sync_writes_total{source="prod",verb="prune",result="unavailable"} 1
     "#);
+}
+
+/// Metrics with a series in each family.
+fn all_series() -> Metrics {
+    let (metrics, agent, source, took) = (Metrics::new(), &agent("support"), &SourceName::new("prod"), Duration::ZERO);
+    report_rollouts(agent, &metrics);
+    metrics.rollout.analysis_completed(agent, "answers", "pass");
+    metrics.progress.set(agent, Some(StepPosition::new(0, 2)), Some(Awaited::Person));
+    let value = MetricValue::new(1.0).unwrap();
+    metrics.analysis.measured(agent, "answers", "score", value, value);
+    metrics.analysis.failed(agent, "score");
+    metrics.sync.fetched(source, "changed", took);
+    metrics.sync.set_last_success(source, 1);
+    metrics.sync.hook_received(Some(source), HookResult::Ping);
+    metrics.sync.set_objects(source, "valid", 1);
+    metrics.sync.wrote(source, SyncVerb::Create, "ok");
+    metrics.sync.published(source, "published");
+    metrics.sync.pass_ended("agent", "ok", took);
+    metrics.sync.cluster_request("patch", &Kind::DEPLOYMENT, "ok");
+    metrics
+}
+
+#[test]
+fn the_metrics_of_each_release_have_their_types_and_labels() {
+    let text = all_series().render();
+    let releases = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/releases")).unwrap();
+    for offered in releases.filter_map(|release| std::fs::read(release.unwrap().path().join("offered.yaml")).ok()) {
+        let offered: serde_json::Value = serde_saphyr::from_slice(&offered).unwrap();
+        for metric in offered["metrics"].as_array().unwrap() {
+            let words: Vec<&str> = metric.as_str().unwrap().split(' ').collect();
+            let [name, kind, labels @ ..] = &words[..] else { panic!("{metric}") };
+            let mut family = text.lines().skip_while(|line| *line != format!("# TYPE {name} {kind}"));
+            let series = family.nth(1).unwrap_or_else(|| panic!("{metric} is gone"));
+            let found: Vec<&str> = series.split(['{', ',']).filter_map(|pair| Some(pair.split_once('=')?.0)).collect();
+            assert!(labels.iter().all(|label| found.contains(label)), "{metric}: {series}");
+        }
+    }
 }
 
 #[derive(Clone, Default)]

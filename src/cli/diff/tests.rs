@@ -221,6 +221,22 @@ async fn new_changed_and_deleted_objects_are_shown() {
 }
 
 #[tokio::test]
+async fn the_json_has_the_keys_of_each_release() {
+    let fixture = Fixture::new();
+    fixture.write("agent.yaml", AGENT);
+    let mut report = fixture.diff().await;
+    report.objects[0].reason = Some("refused".to_owned());
+    let json: Value = serde_json::from_str(&report.json().unwrap()).unwrap();
+    let releases = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/releases")).unwrap();
+    for offered in releases.filter_map(|release| std::fs::read(release.unwrap().path().join("offered.yaml")).ok()) {
+        let offered: Value = serde_saphyr::from_slice(&offered).unwrap();
+        for key in offered["diffJson"].as_array().unwrap() {
+            assert!(json.pointer(&key.as_str().unwrap().replace('*', "0")).is_some(), "{key} is gone: {json:#}");
+        }
+    }
+}
+
+#[tokio::test]
 async fn a_setting_of_the_source_that_the_command_does_not_know_is_named() {
     let fixture = Fixture::new();
     fixture.write("agent.yaml", &format!("{AGENT}  rollout: {{steps: [{{setWeight: 50}}]}}\n"));

@@ -10,7 +10,7 @@ use serin::git::mirror::{Mirror, MirrorSettings};
 use serin::git::{Access, Repository as _};
 use serin::ids::BranchName;
 
-use super::{all_releases, check_or_update};
+use super::{check_or_update, releases_with};
 use crate::support::git_clone::{Clone, hermetic_git};
 use crate::support::git_remotes::settings;
 use crate::support::process::scratch;
@@ -92,7 +92,7 @@ async fn the_mirror_of_this_version_is_what_it_writes() {
 
 #[tokio::test]
 async fn the_mirror_of_an_earlier_release_is_fetched_into() {
-    for release in all_releases() {
+    for release in releases_with(FILE) {
         let (remote, directory) = (remote(), scratch("mirror").join("config"));
         let text = fs::read_to_string(release.join(FILE)).unwrap().replace(REMOTE, remote.to_str().unwrap());
         let files: BTreeMap<String, String> = serde_saphyr::from_str(&text).unwrap();

@@ -2,9 +2,12 @@
 //!
 //! `tests/fixtures/releases/<version>` has what a release leaves behind when it stops in the middle
 //! of several rollouts. The files of a release never change. Those of the current version must be
-//! what it writes.
+//! what it writes. `offered.yaml` lists what scripts could use of a release.
 
+mod c76c927;
 mod mirror;
+mod offered;
+mod repository;
 mod snapshot;
 
 use std::collections::BTreeMap;
@@ -20,6 +23,7 @@ use serin::report::RolloutHistory;
 use serin::rollout::{MeasuredValue, RolloutState};
 use serin::simulation::{Simulation, source};
 use serin::status_branch;
+use sha2::{Digest as _, Sha256};
 
 use crate::cli::program::serin;
 use snapshot::Snapshot;
@@ -28,6 +32,21 @@ const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// Set this variable to write the files of the current version.
 const UPDATE: &str = "UPDATE_RELEASE";
+
+/// The release 35cd7bf.
+const FIRST_RELEASE: &str = "0.1.0";
+
+/// The files that earlier builds wrote, and the start of their SHA-256. Add those of each release.
+const RELEASED: &[(&str, &str)] = &[
+    ("0.1.0/cluster.yaml", "48675c2b7f62e2f0"),
+    ("0.1.0/git.yaml", "0d45ed8fdd69e283"),
+    ("0.1.0/mirror.yaml", "2bd19cde9820fbc5"),
+    ("0.1.0/offered.yaml", "3011d19e2267db9e"),
+    ("0.1.0/serin.yaml", "3c6e0c663d4b8eab"),
+    ("c76c927/git.yaml", "4f9d525802ff03db"),
+    ("c76c927/offered.yaml", "8ada423478b6e2c7"),
+    ("c76c927/serin.yaml", "b0416cb9408331b6"),
+];
 
 /// One agent for each phase: its name, its steps, and the version that it has at the end.
 const AGENTS: [(&str, &str, &str); 6] = [
@@ -168,8 +187,26 @@ fn restore(release: &Path) -> Simulation {
     simulation
 }
 
-fn all_releases() -> impl Iterator<Item = PathBuf> {
-    std::fs::read_dir(releases()).unwrap().map(|release| release.unwrap().path())
+/// Ends all faults of a restored simulation, and starts Serin.
+fn recover(simulation: &mut Simulation) {
+    simulation.cluster.set_pod_script(Box::new(|_, _| PodBehaviour::ReadyAfter(SignedDuration::ZERO)));
+    for name in STUCK {
+        simulation.cluster.recover_pods(&ObjectKey::new(Kind::DEPLOYMENT, "shop", name));
+    }
+    simulation.repository.allow_all_changes();
+    simulation.restart();
+}
+
+/// The directories of the releases that have this file.
+fn releases_with(name: &str) -> impl Iterator<Item = PathBuf> {
+    let all = std::fs::read_dir(releases()).unwrap().map(|release| release.unwrap().path());
+    all.filter(move |release| release.join(name).exists())
+}
+
+/// Whether [`UPDATE`] may write the files of a version.
+fn is_writable(version: &str, changelog: &str) -> bool {
+    let is_released = RELEASED.iter().any(|(file, _)| Path::new(file).starts_with(version));
+    !is_released && changelog.contains(&format!("## {version} (not released yet)"))
 }
 
 /// Compares a file of the current version with what this version writes, or writes it.
@@ -177,8 +214,8 @@ fn check_or_update(name: &str, written: &str) {
     let file = releases().join(VERSION).join(name);
     if std::env::var_os(UPDATE).is_some() {
         let changelog = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/CHANGELOG.md")).unwrap();
-        let is_released = !changelog.contains(&format!("## {VERSION} (not released yet)"));
-        assert!(!is_released, "the files of a release never change; set the next version in Cargo.toml");
+        let hint = "set the next version in Cargo.toml and CHANGELOG.md";
+        assert!(is_writable(VERSION, &changelog), "the files of a release never change; {hint}");
         std::fs::create_dir_all(file.parent().unwrap()).unwrap();
         std::fs::write(&file, written).unwrap();
     }
@@ -210,19 +247,32 @@ fn the_files_of_this_version_are_what_it_writes() {
 }
 
 #[test]
+fn the_files_of_a_release_never_change() {
+    for (file, expected) in RELEASED {
+        let digest = Sha256::digest(std::fs::read(releases().join(file)).unwrap());
+        let digest: String = digest[..8].iter().map(|byte| format!("{byte:02x}")).collect();
+        assert_eq!(digest, *expected, "restore {file} with git, and make Serin work with it");
+    }
+    assert!(!is_writable(FIRST_RELEASE, "## 0.1.0 (not released yet)"));
+    assert!(is_writable("99.0.0", "## 99.0.0 (not released yet)"));
+}
+
+#[test]
 fn the_settings_file_of_an_earlier_release_means_the_same() {
-    for release in all_releases() {
+    for release in releases_with("serin.yaml") {
         let file = release.join("serin.yaml");
         let now = print_settings(&["--config", file.to_str().unwrap()]);
         for line in std::fs::read_to_string(&file).unwrap().lines() {
-            assert!(now.lines().any(|found| found == line), "{}: {line}\n{now}", file.display());
+            // c76c927 put more strings in quotes.
+            let is_same = |found: &str| found == line || found == line.replace('"', "");
+            assert!(now.lines().any(is_same), "{}: {line}\n{now}", file.display());
         }
     }
 }
 
 #[test]
 fn an_upgrade_changes_no_pods_and_no_state() {
-    for release in all_releases() {
+    for release in releases_with("cluster.yaml") {
         let mut simulation = restore(&release);
         let (pods, states) = (deployments(&simulation), AGENTS.map(|(name, ..)| state(&simulation, name)));
         simulation.restart();
@@ -238,16 +288,11 @@ fn an_upgrade_changes_no_pods_and_no_state() {
 
 #[test]
 fn each_rollout_continues_after_an_upgrade() {
-    for release in all_releases() {
+    for release in releases_with("cluster.yaml") {
         let mut simulation = restore(&release);
         let started = AGENTS.map(|(name, ..)| state(&simulation, name).started_rollouts);
         let known = histories(&simulation);
-        simulation.cluster.set_pod_script(Box::new(|_, _| PodBehaviour::ReadyAfter(SignedDuration::ZERO)));
-        for name in STUCK {
-            simulation.cluster.recover_pods(&ObjectKey::new(Kind::DEPLOYMENT, "shop", name));
-        }
-        simulation.repository.allow_all_changes();
-        simulation.restart();
+        recover(&mut simulation);
         run(&mut simulation, 120);
 
         for ((name, _, version), started) in AGENTS.iter().zip(started) {
