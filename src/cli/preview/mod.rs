@@ -18,6 +18,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use clap::ValueEnum;
+use indicatif::{ProgressBar, ProgressStyle};
+use rayon::iter::{IntoParallelIterator as _, ParallelIterator as _};
 
 use crate::cli::common::paint::Paint;
 use crate::cli::exit::{ExitStatus, Failure};
@@ -149,10 +151,20 @@ fn preview(input: &PreviewInput, limit: usize) -> PreviewReport {
     PreviewReport {
         objects: objects.collect(),
         problems: input.problems.iter().map(ToString::to_string).collect(),
-        agents: agents.by_ref().take(limit).map(|agent| preview_agent(input, agent)).collect(),
+        agents: preview_agents(input, agents.by_ref().take(limit).collect()),
         not_simulated: agents.cloned().collect(),
         notes: input.notes.clone(),
     }
+}
+
+/// Simulates agents on all cores, and keeps their order. Shows the progress if stderr is a terminal.
+fn preview_agents(input: &PreviewInput, agents: Vec<&AgentKey>) -> Vec<AgentPreview> {
+    let style = ProgressStyle::with_template("simulating agents {wide_bar} {pos}/{len}").expect("a valid template");
+    let progress = ProgressBar::new(agents.len() as u64).with_style(style);
+    let previews = agents.into_par_iter().map(|agent| preview_agent(input, agent));
+    let previews = previews.inspect(|_| progress.inc(1)).collect();
+    progress.finish_and_clear();
+    previews
 }
 
 fn preview_agent(input: &PreviewInput, agent: &AgentKey) -> AgentPreview {

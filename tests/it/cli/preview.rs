@@ -1,10 +1,11 @@
 //! `serin preview`, in a real clone.
 
 use std::path::Path;
+use std::process::Command;
 
 use serde_json::Value;
 
-use crate::cli::program::{Output, serin_in};
+use crate::cli::program::{Output, in_clone, run, serin_in};
 use crate::support::control_plane::User;
 use crate::support::git_clone::{Clone, hermetic_git};
 use crate::support::manifests::Manifest;
@@ -56,6 +57,29 @@ fn an_edit_is_followed_to_its_end_before_it_is_pushed() {
     clone.write("agent.yaml", &edited.replace("setWeight: 25", "setWieght: 25"));
     let Output { code, stderr, .. } = preview(&[]);
     assert!(code == 1 && stderr.contains("spec.rollout.steps[0].setWieght: unknown field"), "{stderr}");
+}
+
+#[test]
+#[ignore = "needs util-linux"]
+fn a_terminal_shows_the_progress_until_the_result_is_printed() {
+    let clone = quickstart();
+    let agent = clone.read("agent.yaml");
+    for name in ["a", "b", "c"] {
+        clone.write(&format!("{name}.yaml"), &agent.replace("name: support-agent", &format!("name: {name}")));
+    }
+    let piped = serin_in(clone.directory(), &["preview", "-o", "json"]);
+    assert!(piped.code == 0 && !piped.stderr.contains("simulating"), "{}", piped.stderr);
+    let report: Value = serde_json::from_str(&piped.stdout).unwrap();
+    let names: Vec<_> = report["agents"].as_array().unwrap().iter().map(|agent| &agent["agent"]["name"]).collect();
+    assert_eq!(names, ["a", "b", "c"]);
+
+    let line = format!("exec {} preview -o json", env!("CARGO_BIN_EXE_serin"));
+    let mut script = Command::new("script");
+    script.args(["--quiet", "--return", "--command", &line, "/dev/null"]);
+    let terminal = run(in_clone(&mut script, clone.directory()).env("TERM", "xterm")).stdout;
+    let (progress, result) = terminal.rsplit_once("\u{1b}[2K").expect("the last line of progress is erased");
+    assert!(progress.contains("simulating agents") && progress.contains("/3"), "{terminal:?}");
+    assert_eq!(result.replace('\r', ""), piped.stdout);
 }
 
 #[test]
