@@ -26,9 +26,11 @@ const VARIABLES: [(&str, &str); 6] = [
 ];
 
 /// Settings for each call.
-const SETTINGS: [(&str, &str); 10] = [
+const SETTINGS: [(&str, &str); 11] = [
     ("safe.directory", "*"),
     ("gc.auto", "0"),
+    // Each fetch would start a process that has nothing to do.
+    ("maintenance.auto", "false"),
     ("gc.writeCommitGraph", "false"),
     ("repack.writeBitmaps", "false"),
     // Credentials would be sent to the other server.
