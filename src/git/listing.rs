@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use git2::{ObjectType, Oid, Repository, Tree, TreeEntry};
 use imbl::OrdMap;
+use parking_lot::Mutex;
 
 use super::objects::{ReadFailure, directory_at, entry_at, read_tree, resolve_link};
 use super::{SkippedEntry, Snapshot, has_ending};
@@ -40,6 +41,67 @@ pub(super) fn list(
         listing.add(directory, &tree, 0)?;
     }
     Ok(listing.snapshot)
+}
+
+/// The last listing of a mirror. Most commits only edit files, and [`list`] would read each
+/// directory again.
+#[derive(Debug, Default)]
+pub(super) struct LastListing(Mutex<Option<(TreePath, Endings, Snapshot)>>);
+
+impl LastListing {
+    /// Returns the same as [`list`].
+    pub(super) fn list(
+        &self,
+        repo: &Repository,
+        commit: &CommitSha,
+        directory: &TreePath,
+        endings: Endings,
+    ) -> Result<Snapshot, ReadFailure> {
+        // Whether a link is broken depends on files outside of the directory.
+        let last =
+            self.0.lock().clone().filter(|(at, of, last)| (at, *of) == (directory, endings) && last.skipped.is_empty());
+        let edited = last.and_then(|(_, _, last)| with_edits(repo, last, commit, directory));
+        let snapshot = edited.map_or_else(|| list(repo, commit, directory, endings), Ok)?;
+        *self.0.lock() = Some((directory.clone(), endings, snapshot.clone()));
+        Ok(snapshot)
+    }
+}
+
+/// The files of `last` at another commit. `None`: more than the contents of files differs, or a
+/// tree cannot be read. With the same paths, the commit is within the limits too.
+fn with_edits(repo: &Repository, mut last: Snapshot, commit: &CommitSha, directory: &TreePath) -> Option<Snapshot> {
+    let directory = directory.as_str().trim_matches('/');
+    let tree_at = |commit| directory_at(repo, commit, directory).ok()?.1;
+    add_edits(repo, directory, &tree_at(&last.commit)?, &tree_at(commit)?, &mut last.files)?;
+    Some(Snapshot { commit: commit.clone(), ..last })
+}
+
+/// Reads only the directories that differ between two trees.
+fn add_edits(
+    repo: &Repository,
+    directory: &str,
+    before: &Tree<'_>,
+    after: &Tree<'_>,
+    files: &mut OrdMap<TreePath, BlobId>,
+) -> Option<()> {
+    if before.len() != after.len() {
+        return None;
+    }
+    for (old, new) in before.iter().zip(after) {
+        if (old.name_bytes(), old.filemode()) != (new.name_bytes(), new.filemode()) {
+            return None;
+        }
+        if old.id() == new.id() {
+            continue;
+        }
+        let path = path_of(directory, &new);
+        if new.kind() == Some(ObjectType::Tree) {
+            add_edits(repo, &path, &read_tree(repo, old.id()).ok()?, &read_tree(repo, new.id()).ok()?, files)?;
+        } else if let Some(blob) = files.get_mut(&TreePath::new(path)) {
+            *blob = BlobId::new(new.id().to_string());
+        }
+    }
+    Some(())
 }
 
 struct Listing<'r> {
@@ -192,6 +254,39 @@ mod tests {
         });
         let failure = list(&repository, &commit, &TreePath::new(""), None).unwrap_err();
         assert!(matches!(&failure, ReadFailure::TooLarge(why) if why.contains("deeper than 256")), "{failure:?}");
+    }
+
+    #[test]
+    fn a_listing_is_the_same_whichever_commit_was_listed_before() {
+        let (_directory, repository, _) = repository(|repository| tree(repository, &[]));
+        let blob = |text: &str| repository.blob(text.as_bytes()).unwrap();
+        let commit = |below: &[(&str, Oid, i32)], beside: &str| {
+            let root = [("a", tree(&repository, below), DIRECTORY), (beside, blob("x"), REGULAR)];
+            let root = repository.find_tree(tree(&repository, &root)).unwrap();
+            let who = git2::Signature::new("a", "a@example.com", &git2::Time::new(0, 0)).unwrap();
+            CommitSha::new(repository.commit(None, &who, &who, "x", &root, &[]).unwrap().to_string())
+        };
+        let nested = |text| tree(&repository, &[("c.yaml", blob(text), REGULAR), ("d.txt", blob(text), REGULAR)]);
+        let commits = [
+            commit(&[("b.yaml", blob("1"), REGULAR)], "z"),
+            commit(&[("b.yaml", blob("2"), REGULAR)], "z"),
+            commit(&[("b.yaml", blob("1"), REGULAR), ("new.yaml", blob("1"), REGULAR)], "z"),
+            commit(&[("renamed.yaml", blob("1"), REGULAR)], "z"),
+            commit(&[("b.yaml", nested("1"), DIRECTORY)], "z"),
+            commit(&[("b.yaml", nested("2"), DIRECTORY)], "z"),
+            commit(&[("b.yaml", blob("../z"), SYMLINK)], "z"),
+            commit(&[("b.yaml", blob("../z"), SYMLINK)], "other"),
+        ];
+        let questions: [(&str, Endings); 3] = [("", None), ("a", None), ("a", Some(&[".yaml"]))];
+        let all: Vec<_> = commits.iter().flat_map(|commit| questions.map(|question| (commit, question))).collect();
+        for pair in all.iter().flat_map(|first| all.iter().map(move |second| [first, second])) {
+            let last = LastListing::default();
+            for (commit, (directory, endings)) in pair {
+                let directory = TreePath::new(*directory);
+                let listed = last.list(&repository, commit, &directory, *endings).unwrap();
+                assert_eq!(listed, list(&repository, commit, &directory, *endings).unwrap(), "{pair:?}");
+            }
+        }
     }
 
     #[test]

@@ -25,7 +25,7 @@ use futures::stream::{self, BoxStream};
 use super::access::Access;
 use super::earlier_versions::earlier_versions;
 use super::last_change::last_change;
-use super::listing::{self, Endings};
+use super::listing::{self, Endings, LastListing};
 use super::objects::{self, ReadFailure, sha};
 use super::remote::Remote;
 use super::{
@@ -55,6 +55,7 @@ pub struct MirrorSettings {
 #[derive(Debug)]
 pub struct Mirror {
     store: Arc<MirrorStore>,
+    last_listing: Arc<LastListing>,
 }
 
 impl Mirror {
@@ -68,7 +69,7 @@ impl Mirror {
         command::check_git().map_err(|why| RepositoryError::Unreachable { address: address.to_string(), why })?;
         address.add_credentials(&mut access);
         let store = MirrorStore::open(Remote { address, access, limits }, revision, &directory)?;
-        Ok(Self { store: Arc::new(store) })
+        Ok(Self { store: Arc::new(store), last_listing: Arc::default() })
     }
 
     /// Checks whether the followed branch is checked out in a repository on this machine, which
@@ -97,8 +98,12 @@ impl Mirror {
     }
 
     async fn list(&self, commit: &CommitSha, root: &TreePath, endings: Endings) -> Result<Snapshot, RepositoryError> {
-        let (commit, root) = (commit.clone(), root.clone());
-        let list = move |mirror: &git2::Repository| listing::list(mirror, &commit, &root, endings);
+        let (commit, root, last) = (commit.clone(), root.clone(), Arc::clone(&self.last_listing));
+        let list = move |mirror: &git2::Repository| match endings {
+            Some(_) => last.list(mirror, &commit, &root, endings),
+            // The files of the status branch must not replace the manifests, or stay in memory.
+            None => listing::list(mirror, &commit, &root, endings),
+        };
         // Without older commits, an empty directory looks like one that never existed.
         let may_lack_history =
             |found: &_| matches!(found, Err(ReadFailure::UnknownCommit(_) | ReadFailure::NoDirectory(_)));
