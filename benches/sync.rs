@@ -5,7 +5,11 @@
 //! install, the loop also writes everything that Serin creates, and the statuses. The agents have
 //! no pods, because pods would measure the controllers of Kubernetes.
 //!
-//! `cargo bench --bench sync -- --applications=1000`
+//! The change of one application is timed from the start of `git push`. Its floor is the same push,
+//! a `git fetch` and one apply. With `--grow-to`, it is measured again at the end, among more agents.
+//! These lack their packs, so they have no workloads and take a third of the time to install.
+//!
+//! `cargo bench --bench sync -- --applications=1000 --grow-to=10000`
 
 #[path = "common/agents.rs"]
 mod agents;
@@ -19,16 +23,20 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use agents::Agents;
-use common::{Goal, Table, application, now, option, patiently};
+use common::{Goal, Process, Table, application, median, now, option, patiently};
 use futures::StreamExt as _;
 use kube::api::{ListParams, Patch, PatchParams};
 use serde_json::{Value, json};
+use serin::object::{Kind, ObjectKey};
 use support::control_plane::User;
-use support::rights;
 use support::site::Site;
+use support::{git_clone, rights};
 
 /// The number of concurrent requests of the floor.
 const CONCURRENT_REQUESTS: usize = 32;
+
+/// How often one application is changed. The median counts.
+const SINGLE_CHANGES: usize = 5;
 
 /// The kinds in git.
 const APPLIED: [(&str, &str); 3] = [
@@ -47,12 +55,12 @@ const OWNED: [(&str, &str); 6] = [
 ];
 
 fn main() {
-    let applications = option("applications", 1_000);
+    let (applications, grow_to) = (option("applications", 1_000), option("grow-to", 0));
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().expect("a runtime");
-    runtime.block_on(measure(applications));
+    runtime.block_on(measure(applications, grow_to));
 }
 
-async fn measure(applications: u64) {
+async fn measure(applications: u64, grow_to: u64) {
     let site = Site::empty().await;
     for i in 0..applications {
         write(&site, i, "as it was");
@@ -73,16 +81,18 @@ async fn measure(applications: u64) {
     let written = asked.iter().filter(|request| request.is_write()).count();
     let (floor_install, floor_agents) = floor_of_an_install(&site).await;
 
-    let mark = site.plane.audit_mark();
-    write(&site, 1, "one");
-    site.clone.commit("one of them");
-    site.clone.push();
-    let started = now();
-    site.announce();
-    agents.until(1, "the change is applied", |agent| has_note(agent, "one")).await;
-    let one = started.elapsed();
-    until_quiet(&site).await;
-    let requests = site.requests_since(mark).iter().filter(|request| request.verb() != "watch").count();
+    let mut table = Table::default();
+    let (seconds, floor) = (|time: Duration| time.as_secs_f64(), Some(floor_install.as_secs_f64()));
+    table.row("first install, what git says", seconds(installed), None, "s", Goal::None);
+    table.row("first install, with what agents run as", seconds(installed_whole), floor, "s", Goal::Ratio(1.1));
+    let of_each = |count: usize| count as f64 / applications as f64;
+    table.row("first install, writes of each application", of_each(written), Some(11.0), "", Goal::None);
+    table.row("first install, reads of each application", of_each(reads), None, "", Goal::None);
+
+    let floor_agent = floor_agents[0].clone();
+    change_one(&site, &agents, applications, &floor_agent, &mut table).await;
+    let memory = Process::of(&site.namespace).kib("VmRSS") / 1024.0;
+    table.row("memory at rest after the install", memory, None, "MiB", Goal::AtMost(64.0));
 
     let floor_all = floor_of_a_field(&site, floor_agents).await;
     let mark = site.plane.audit_mark();
@@ -98,18 +108,57 @@ async fn measure(applications: u64) {
     until_quiet(&site).await;
     let writes = site.requests_since(mark).iter().filter(|request| request.is_write()).count();
 
-    let mut table = Table::default();
-    let (seconds, floor) = (|time: Duration| time.as_secs_f64(), Some(floor_install.as_secs_f64()));
-    table.row("first install, what git says", seconds(installed), None, "s", Goal::None);
-    table.row("first install, with what agents run as", seconds(installed_whole), floor, "s", Goal::Ratio(1.1));
-    let of_each = |count: usize| count as f64 / applications as f64;
-    table.row("first install, writes of each application", of_each(written), Some(11.0), "", Goal::None);
-    table.row("first install, reads of each application", of_each(reads), None, "", Goal::None);
-    table.row("one changed, from the signal to applied", seconds(one), None, "s", Goal::AtMost(0.5));
-    table.row("one changed, API requests", requests as f64, None, "", Goal::AtMost(5.0));
     table.row("a field in each", seconds(all), Some(seconds(floor_all)), "s", Goal::Ratio(1.3));
     table.row("a field in each, writes", writes as f64, Some(applications as f64), "", Goal::None);
-    table.print("a bare loop of the same applies, 32 at once");
+    let floors = "a bare loop of the same applies, 32 at once; for one change, git push, git fetch and one apply";
+    table.print(floors);
+
+    if grow_to > applications {
+        for i in applications..grow_to {
+            let [(file, agent), _pack] = application(&site.namespace, i, "without a pack");
+            site.clone.write(&file, &agent);
+        }
+        site.clone.commit("more agents");
+        site.clone.push();
+        site.announce();
+        agents.until(grow_to, "all have a status", |agent| !agent["status"].is_null()).await;
+        let mut table = Table::default();
+        change_one(&site, &agents, grow_to, &floor_agent, &mut table).await;
+        table.print(floors);
+    }
+}
+
+/// Changes one of `count` agents, and adds the rows. The floor applies `floor_agent`.
+async fn change_one(site: &Site, agents: &Agents, count: u64, floor_agent: &Write, table: &mut Table) {
+    let key = ObjectKey::new(Kind::AGENT_RUNTIME, &site.namespace, "agent-0");
+    let (client, mirror) = (site.plane.client(User::Serin).await, git_clone::Clone::of(&site.repo()));
+    // The daemon is connected already.
+    send_all(&client, [vec![floor_agent.clone()]]).await;
+    until_quiet(site).await;
+    let (mut ours, mut floor, mut requests) = (Vec::new(), Vec::new(), Vec::new());
+    for run in 0..SINGLE_CHANGES {
+        let (note, mark) = (format!("change {run} among {count}"), site.plane.audit_mark());
+        write(site, 0, &note);
+        site.clone.commit(&note);
+        let started = now();
+        site.clone.push();
+        let pushed = started.elapsed();
+        site.announce();
+        agents.until_one(&key, |agent| has_note(agent, &note)).await;
+        ours.push(1e3 * started.elapsed().as_secs_f64());
+        until_quiet(site).await;
+        requests.push(site.requests_since(mark).iter().filter(|request| request.verb() != "watch").count() as f64);
+
+        let mut apply = floor_agent.clone();
+        apply.object["metadata"]["annotations"]["note"] = note.into();
+        let started = now();
+        mirror.git(&["fetch", "--quiet", "--no-tags", "--no-auto-maintenance", "origin", "main"]);
+        send_all(&client, [vec![apply]]).await;
+        floor.push(1e3 * (pushed + started.elapsed()).as_secs_f64());
+    }
+    let what = format!("one of {count} changed");
+    table.row(&format!("{what}, from the push to applied"), median(ours), Some(median(floor)), "ms", Goal::Ratio(1.5));
+    table.row(&format!("{what}, API requests"), median(requests), None, "", Goal::AtMost(5.0));
 }
 
 fn write(site: &Site, i: u64, note: &str) {

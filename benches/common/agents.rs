@@ -14,6 +14,9 @@ use crate::common::patiently;
 use crate::support::control_plane::User;
 use crate::support::site::Site;
 
+/// How long a change of one agent may take.
+const TIMEOUT: Duration = Duration::from_secs(300);
+
 /// A watch of all agents of a site.
 pub(crate) struct Agents(ApiServer);
 
@@ -21,6 +24,22 @@ impl Agents {
     /// Starts the watch.
     pub(crate) async fn of(site: &Site) -> Self {
         Self(watching(site, Kind::AGENT_RUNTIME).await)
+    }
+
+    /// Waits until `holds` returns true for one agent. Reads no others, which would take time.
+    pub(crate) async fn until_one(&self, agent: &ObjectKey, holds: impl Fn(&Value) -> bool) {
+        let mut changes = self.0.changes();
+        let search = async {
+            while !self.holds(agent, &holds).await {
+                changes.next().await;
+            }
+        };
+        tokio::time::timeout(TIMEOUT, search).await.unwrap_or_else(|_| panic!("{agent} changes within {TIMEOUT:?}"));
+    }
+
+    async fn holds(&self, agent: &ObjectKey, holds: impl Fn(&Value) -> bool) -> bool {
+        let live = self.0.get(agent).await.expect("a watch");
+        live.is_some_and(|live| holds(&Value::Object(live.fields().clone())))
     }
 
     /// Waits until `holds` returns true for `count` agents.
@@ -32,9 +51,7 @@ impl Agents {
             let mut waiting = all;
             loop {
                 for key in waiting {
-                    let live = self.0.get(&key).await.expect("a watch");
-                    let is_so = live.is_some_and(|live| holds(&Value::Object(live.fields().clone())));
-                    if is_so {
+                    if self.holds(&key, &holds).await {
                         holding.insert(key)
                     } else {
                         holding.remove(&key)

@@ -25,6 +25,12 @@ pub(crate) fn cpu() -> Duration {
     Duration::from_nanos(nanoseconds)
 }
 
+/// The middle one of several measurements.
+pub(crate) fn median(mut values: Vec<f64>) -> f64 {
+    values.sort_by(f64::total_cmp);
+    values[values.len() / 2]
+}
+
 /// The value of the flag `--name=value` or of the environment variable `NAME`.
 pub(crate) fn option(name: &str, default: u64) -> u64 {
     let flag = format!("--{name}=");
