@@ -30,3 +30,4 @@ mod sync;
 mod tenants;
 mod traffic;
 mod trigger;
+mod two_installations;
