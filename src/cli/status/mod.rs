@@ -105,6 +105,7 @@ pub enum StatusFormat {
 }
 
 /// The selected agents.
+#[derive(Clone)]
 enum Shown {
     /// All that were selected.
     List(Vec<AgentView>),

@@ -114,7 +114,7 @@ async fn watch_cluster(
     };
     let server = connect(options).await.map_err(Failure::unavailable)?;
     wait_for_lists(&server).await?;
-    let mut changes = server.changes();
+    let (mut changes, mut last) = (server.changes(), None);
     let mut redraw = tokio::time::interval(REDRAW_INTERVAL);
     loop {
         if elapsed(serin_read_at, SystemClock.now()).unsigned_abs() >= FETCH_INTERVAL
@@ -125,12 +125,21 @@ async fn watch_cluster(
             serin = read.unwrap_or(serin);
             serin_read_at = SystemClock.now();
         }
-        let shown = LiveAgents::list(&server, selection, &serin).await.map(|LiveAgents { shown, warnings }| {
-            output.set_problems(warnings);
-            shown
-        });
-        output
-            .set_warning(connection_error(&server).map(|error| error.to_string()), "connected to the API server again");
+        let mut error = connection_error(&server).map(|error| error.to_string());
+        let shown = match (LiveAgents::list(&server, selection, &serin).await, last.take()) {
+            (Ok(LiveAgents { shown, warnings }), _) => {
+                output.set_problems(warnings);
+                Ok(shown)
+            }
+            // A kind that was never listed, such as one without a CRD, has nothing to show instead.
+            (Err(failure), Some(last)) if failure.status() == ExitStatus::Unavailable => {
+                error.get_or_insert_with(|| failure.text().to_owned());
+                Ok(last)
+            }
+            (Err(failure), _) => Err(failure),
+        };
+        last = shown.as_ref().ok().cloned();
+        output.set_warning(error, "connected to the API server again");
         if output.show(shown)? == StdoutReader::Gone {
             return Ok(());
         }

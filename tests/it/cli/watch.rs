@@ -39,6 +39,8 @@ async fn a_watch_reports_an_outage_of_the_api_server_and_continues_after_it() {
     const AWAY: &str = "the status may be outdated";
     site.plane.stop_api_server();
     site.until("both say that it is away", || async { shows(AWAY) }).await;
+    // The kinds that could not be listed before the outage are tried again during it.
+    site.until("it lasts", || async { read(&on_pipe).contains("VirtualService") }).await;
     let drawn = read(&on_terminal).matches(CLEAR).count();
     site.until("the terminal is redrawn", || async { read(&on_terminal).matches(CLEAR).count() > drawn + 1 }).await;
     assert!(shows(AWAY) && screen(&read(&on_terminal)).contains(&name), "the note stays, and so does what was known");
