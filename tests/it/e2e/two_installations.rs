@@ -50,7 +50,7 @@ impl Two {
     /// Starts the installation of a site. `source` has the name and more settings of its source.
     async fn start(&self, site: &Site, source: &str) {
         let (namespace, repo) = (&site.namespace, self.shop.repo());
-        let sources = format!("[{{{source}, repo: '{repo}', path: {namespace}}}]");
+        let sources = format!("[{{{source}, repo: '{repo}', path: {namespace}, defaultNamespace: {namespace}}}]");
         site.start_with_settings(&format!("kubernetes: {{namespaces: [{namespace}]}}\nsources: {sources}\n")).await;
     }
 
