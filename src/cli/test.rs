@@ -8,6 +8,7 @@ use std::sync::LazyLock;
 
 use clap::ValueEnum;
 use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
+use rayon::iter::{IntoParallelRefIterator as _, ParallelIterator as _};
 use regex::{Captures, Regex};
 use similar::TextDiff;
 
@@ -79,7 +80,7 @@ enum TestFailure {
 pub fn run(args: &TestArgs, environment: &Environment) -> Result<ExitStatus, Failure> {
     let here = &environment.current_dir;
     let paths = if args.paths.is_empty() { vec![here.clone()] } else { args.paths.clone() };
-    let mut tested = Vec::new();
+    let mut scenarios = Vec::new();
     for path in &paths {
         for (name, place) in manifests_below(&here.join(path))? {
             let contents = fs::read(&place).map_err(|error| {
@@ -87,14 +88,18 @@ pub fn run(args: &TestArgs, environment: &Environment) -> Result<ExitStatus, Fai
             })?;
             let text = decode_lossy(&contents);
             if is_scenario(&text) {
-                tested.push(Tested { result: test(&place, &text, args.update), file: name.to_string() });
+                scenarios.push((name, place, text.into_owned()));
             }
         }
     }
-    if tested.is_empty() {
+    if scenarios.is_empty() {
         let message = "no scenarios found\n  hint: a scenario file begins with `apiVersion: serin.dev/v1alpha1` and `kind: Scenario`";
         return Err(Failure::message(ExitStatus::NotFound, message));
     }
+    let tested: Vec<Tested> = scenarios
+        .par_iter()
+        .map(|(name, place, text)| Tested { result: test(place, text, args.update), file: name.to_string() })
+        .collect();
     print_result(&match args.output {
         TestFormat::Text => render_text(&tested, Paint::for_stdout()),
         TestFormat::Junit => render_junit(&tested)?,

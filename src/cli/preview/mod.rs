@@ -157,7 +157,7 @@ fn preview(input: &PreviewInput, limit: usize) -> PreviewReport {
     }
 }
 
-/// Simulates agents on all cores, and keeps their order. Shows the progress if stderr is a terminal.
+/// Simulates agents on all cores, and keeps their order. Shows the progress on a terminal.
 fn preview_agents(input: &PreviewInput, agents: Vec<&AgentKey>) -> Vec<AgentPreview> {
     let style = ProgressStyle::with_template("simulating agents {wide_bar} {pos}/{len}").expect("a valid template");
     let progress = ProgressBar::new(agents.len() as u64).with_style(style);
