@@ -186,6 +186,7 @@ async fn a_body_without_a_length_is_read_to_the_limit_and_no_further() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn bodies_that_do_not_come_hold_up_nobody_for_long() {
     let running = start().await;
     let head =

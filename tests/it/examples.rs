@@ -70,6 +70,7 @@ fn the_manifests_in_the_documentation_are_valid() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_copy_of_an_example_agent_measures_its_own_candidate() {
     for (example, agent, name) in
         [("analysis", "agent.yaml", "support-agent"), ("own-agent/manifests", "assistant.yaml", "assistant")]

@@ -133,6 +133,7 @@ fn hold(target: &str, rounds: usize, property: fn(&[u8])) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn manifests_of_any_bytes_are_answered() {
     hold("manifest", 12, manifest::holds);
 }

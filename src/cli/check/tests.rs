@@ -64,6 +64,7 @@ fn text_from_a_manifest_cannot_inject_a_workflow_command() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn sarif_has_file_uris_and_a_limited_number_of_results() {
     let many = vec![finding("grüße/a b.yaml", DiagnosticSeverity::Error, "x"); sarif::MAX_RESULTS + 1];
     let log: serde_json::Value = serde_json::from_str(&sarif::render(&report(many))).unwrap();

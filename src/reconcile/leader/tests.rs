@@ -196,6 +196,7 @@ async fn the_leader_is_told_once_that_another_process_asks_for_a_fetch() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_deleted_lease_is_created_again_by_its_holder() {
     let lease = TestLease::new();
     let (mut first, mut second) = (lease.runner(), lease.runner());

@@ -334,6 +334,7 @@ fn a_refused_push_restores_what_was_edited_and_staged() {
 }
 
 #[test]
+#[ignore = "needs util-linux"]
 fn an_edit_during_the_question_is_not_lost() {
     let team = Team::new();
     team.clone.write(PACK, &edited());

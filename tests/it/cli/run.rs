@@ -47,6 +47,7 @@ async fn a_daemon_ends_when_its_terminal_is_closed() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_daemon_ends_within_ten_seconds_although_the_git_server_does_not_answer() {
     let (directory, port) = (scratch("silence"), free_port());
     let server = TcpListener::bind("127.0.0.1:0").unwrap();

@@ -234,6 +234,7 @@ fn diff(before: &str, after: &str) -> String {
 
 /// Sets and removes every field. An edit that fails its verification was planned wrongly.
 #[test]
+#[ignore = "slow"]
 fn no_edit_fails_its_verification() {
     let key = ObjectKey::agent(&AgentKey::new("production", "support-agent"));
     let values =

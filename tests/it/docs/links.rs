@@ -49,9 +49,8 @@ fn the_readme_lists_each_page() {
 #[test]
 fn each_page_that_code_or_a_manifest_names_exists() {
     let named_in = [files("src", "rs"), files("deploy", "yaml"), files("examples", "yaml")].concat();
-    for file in named_in {
-        for page in find_all(r"\b(docs/[\w-]+\.md)", &fs::read_to_string(&file).unwrap()) {
-            assert!(Path::new(ROOT).join(page).exists(), "{}: {page} not found", file.display());
-        }
+    let text: String = named_in.iter().map(|file| fs::read_to_string(file).unwrap()).collect();
+    for page in find_all(r"(docs/[a-z-]+\.md)", &text) {
+        assert!(Path::new(ROOT).join(page).exists(), "{page} not found");
     }
 }

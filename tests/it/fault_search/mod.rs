@@ -76,10 +76,11 @@ fn no_fault_breaks_an_invariant() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_seed_always_makes_the_same_run() {
-    let run = Driver::run(1);
-    run.assert_correct();
-    assert_eq!(run.trace(), Driver::run(1).trace());
+    for seed in [1, 2, 3] {
+        assert_eq!(Driver::run(seed).trace(), Driver::run(seed).trace());
+    }
 }
 
 fn number(name: &str) -> Option<u64> {

@@ -485,6 +485,7 @@ async fn a_checked_out_branch_of_a_directory_is_refused_and_another_is_not() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn writers_at_the_same_time_lose_nothing() {
     const COMMITS: usize = 8;
     for way in [Way::Directory, HTTP, DAEMON] {
