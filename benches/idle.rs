@@ -4,6 +4,7 @@
 //!
 //! `cargo bench --bench idle -- --agents=100 --seconds=60`
 
+#[expect(dead_code, reason = "each program uses a part of it")]
 #[path = "common/agents.rs"]
 mod agents;
 #[expect(dead_code, reason = "each program uses a part of it")]

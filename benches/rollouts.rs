@@ -8,6 +8,7 @@
 //!
 //! `cargo bench --bench rollouts -- --agents=20 --pods=4`
 
+#[expect(dead_code, reason = "each program uses a part of it")]
 #[path = "common/agents.rs"]
 mod agents;
 #[expect(dead_code, reason = "each program uses a part of it")]
