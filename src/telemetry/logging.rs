@@ -87,10 +87,12 @@ fn write_field(writer: &mut Writer<'_>, field: &Field, value: &dyn fmt::Debug) -
 
 /// A plain level applies to Serin. Libraries log warnings and errors only.
 fn filter(level: &LogLevel) -> Result<EnvFilter, LogError> {
+    // It logs each failed request. Serin reports those that matter, with their purpose.
+    const QUIET: &str = "kube_client::client::builder=off";
     let directives = match level {
-        LogLevel::Error => "error".to_owned(),
-        LogLevel::Warn => "warn".to_owned(),
-        LogLevel::Info => "warn,serin=info".to_owned(),
+        LogLevel::Error => format!("error,{QUIET}"),
+        LogLevel::Warn => format!("warn,{QUIET}"),
+        LogLevel::Info => format!("warn,{QUIET},serin=info"),
         LogLevel::Debug => "warn,serin=debug".to_owned(),
         LogLevel::Trace => "warn,serin=trace".to_owned(),
         LogLevel::Directives(directives) => directives.clone(),

@@ -45,6 +45,7 @@ async fn a_watch_reports_an_outage_of_the_api_server_and_continues_after_it() {
     site.until("the terminal is redrawn", || async { read(&on_terminal).matches(CLEAR).count() > drawn + 1 }).await;
     assert!(shows(AWAY) && screen(&read(&on_terminal)).contains(&name), "the note stays, and so does what was known");
     assert!(!read(&on_pipe).contains(CLEAR));
+    assert!(!read(&on_pipe).contains("failed with error"), "each failed request is logged");
 
     site.plane.start_api_server().await;
     site.until("both know that it is back", || async {
