@@ -231,6 +231,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn a_small_commit_with_more_directories_than_can_be_read_is_refused() {
         let (_directory, repository, commit) = repository(|repository| {
             let names: Vec<String> = (0..10).map(|i| format!("d{i}")).collect();

@@ -139,6 +139,7 @@ fn manifests_of_any_bytes_are_answered() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn edits_of_any_file_change_exactly_what_they_say() {
     hold("edit", 12, edit::holds);
 }

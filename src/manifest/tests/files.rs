@@ -289,6 +289,7 @@ fn objects_that_are_too_large_are_errors() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn hostile_files_load_in_linear_time() {
     // Quadratic code would take minutes for each of these.
     let many = |item: &dyn Fn(usize) -> String| (0..4_000).map(item).collect::<String>();

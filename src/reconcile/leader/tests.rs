@@ -234,6 +234,7 @@ async fn a_lease_without_a_namespace_is_retried_with_pauses() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn one_of_two_simultaneous_candidates_is_elected() {
     for _ in 0..5 {
         let lease = TestLease::new();

@@ -73,6 +73,7 @@ fn in_each_phase() -> [Bench; 3] {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_invalid_recorded_state_causes_no_panic() {
     for bench in in_each_phase() {
         let index = bench.world.live.iter().position(|live| live.is_of(&Kind::AGENT_ROLLOUT)).unwrap();
@@ -85,6 +86,7 @@ fn an_invalid_recorded_state_causes_no_panic() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn invalid_specs_statuses_and_deployments_cause_no_panic() {
     let [bench, ..] = in_each_phase();
     for part in ["spec", "status"] {

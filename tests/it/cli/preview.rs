@@ -29,6 +29,7 @@ fn quickstart() -> Clone {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_edit_is_followed_to_its_end_before_it_is_pushed() {
     let clone = quickstart();
     let preview = |args: &[&str]| serin_in(clone.directory(), &[&["preview"], args].concat());

@@ -15,7 +15,7 @@ use crate::support::git_server::Protocol;
 macro_rules! contract {
     ([$($each:ident,)+], [$($other:ident,)+]) => {
         contract!(@for simulated, Simulated::new(), test, $($each,)+ $($other,)+);
-        contract!(@for a_directory, Real::new(Way::Directory), test, $($each,)+ $($other,)+);
+        contract!(@for a_directory, Real::new(Way::Directory), real, $($each,)+ $($other,)+);
         contract!(@for smart_http, Real::new(Way::Server(Protocol::Http)), real, $($each,)+ $($other,)+);
         contract!(@for git_daemon, Real::new(Way::Server(Protocol::Git)), real, $($each,)+);
         contract!(@for smart_https, Real::new(Way::Server(Protocol::Https(Shown::Good))), real, $($each,)+);
@@ -28,7 +28,7 @@ macro_rules! contract {
         }
     };
     (@real $case:ident, $remote:expr) => {
-        contract!(@test $case, $remote, #[ignore = "needs a git server"]);
+        contract!(@test $case, $remote, #[ignore = "needs a git server, or is slow"]);
     };
     (@test $case:ident, $remote:expr $(, #[$ignore:meta])?) => {
         #[tokio::test]

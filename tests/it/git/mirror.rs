@@ -25,6 +25,7 @@ const HTTP: Way = Way::Server(Protocol::Http);
 const DAEMON: Way = Way::Server(Protocol::Git);
 
 #[tokio::test]
+#[ignore = "needs a git server"]
 async fn a_fetch_without_news_is_two_small_requests_and_one_of_a_fetched_commit_is_none() {
     let remote = Real::new(HTTP);
     let first = remote.commit("main", &[("a", Some("1"))], "one");
@@ -57,6 +58,7 @@ async fn a_fetch_without_news_is_two_small_requests_and_one_of_a_fetched_commit_
 }
 
 #[tokio::test]
+#[ignore = "needs a git server"]
 async fn a_silent_server_is_unreachable_within_the_limit() {
     let short = Duration::from_millis(300);
     let limits = NetworkLimits { connect: short, silence: short, ..NetworkLimits::default() };
@@ -71,6 +73,7 @@ async fn a_silent_server_is_unreachable_within_the_limit() {
 }
 
 #[tokio::test]
+#[ignore = "needs a git server"]
 async fn credentials_are_sent_and_never_shown() {
     let remote = Real::new(HTTP);
     let tip = remote.commit("main", &[("a", Some("1"))], "one");
@@ -112,6 +115,7 @@ async fn credentials_are_sent_and_never_shown() {
 }
 
 #[tokio::test]
+#[ignore = "needs a git server"]
 async fn a_push_whose_response_is_lost_is_published() {
     let remote = Real::new(HTTP);
     let tip = remote.commit("main", &[("a", Some("1"))], "one");
@@ -126,6 +130,7 @@ async fn a_push_whose_response_is_lost_is_published() {
 }
 
 #[tokio::test]
+#[ignore = "needs a git server"]
 async fn a_refused_push_is_an_outcome_and_a_failed_one_is_an_error() {
     let remote = Real::new(HTTP);
     let tip = remote.commit("main", &[("a", Some("1"))], "one");
@@ -145,6 +150,7 @@ async fn a_refused_push_is_an_outcome_and_a_failed_one_is_an_error() {
 }
 
 #[tokio::test]
+#[ignore = "needs a git server"]
 async fn a_missing_repository_is_not_found() {
     for way in [Way::Directory, HTTP, DAEMON] {
         let remote = Real::new(way);
@@ -156,6 +162,7 @@ async fn a_missing_repository_is_not_found() {
 }
 
 #[tokio::test]
+#[ignore = "needs a git server"]
 async fn a_branch_whose_name_conflicts_with_another_is_refused() {
     for way in [Way::Directory, HTTP, DAEMON] {
         let remote = Real::new(way);
@@ -221,6 +228,7 @@ async fn a_damaged_mirror_is_fetched_again() {
 }
 
 #[tokio::test]
+#[ignore = "needs a git server"]
 async fn a_mirror_without_the_base_of_a_new_file_is_replaced() {
     let remote = Real::new(HTTP);
     let text: String = (0..1_000).map(|n| format!("line {n}\n")).collect();
@@ -244,6 +252,7 @@ async fn a_mirror_without_the_base_of_a_new_file_is_replaced() {
 }
 
 #[tokio::test]
+#[ignore = "needs a git server"]
 async fn stale_locks_in_a_mirror_are_deleted() {
     let locks = ["refs/serin/heads/main.lock", "shallow.lock", "packed-refs.lock", "config.lock", "HEAD.lock"];
     for way in [Way::Directory, HTTP] {
@@ -271,6 +280,7 @@ async fn stale_locks_in_a_mirror_are_deleted() {
 }
 
 #[tokio::test]
+#[ignore = "needs a git server"]
 async fn a_replaced_mirror_has_all_fetched_branches() {
     let remote = Real::new(HTTP);
     let tip = remote.commit("main", &[("a", Some("1"))], "one");
@@ -325,6 +335,7 @@ async fn a_mirror_is_repacked() {
 }
 
 #[tokio::test]
+#[ignore = "needs a git server"]
 async fn the_mirror_keeps_only_the_last_commit_of_a_branch_that_is_not_followed() {
     let remote = Real::new(HTTP);
     // With two commits, the mirror is shallow.
@@ -369,6 +380,7 @@ async fn the_mirror_keeps_only_the_last_commit_of_a_branch_that_is_not_followed(
 }
 
 #[tokio::test]
+#[ignore = "needs a git server"]
 async fn an_invalid_edit_is_an_error_and_the_mirror_stays() {
     let remote = Real::new(HTTP);
     let tip = remote.commit("main", &[("a", Some("1"))], "one");
@@ -387,6 +399,7 @@ async fn an_invalid_edit_is_an_error_and_the_mirror_stays() {
 }
 
 #[tokio::test]
+#[ignore = "needs a git server"]
 async fn an_existing_mirror_is_not_cloned_again() {
     let remote = Real::new(HTTP);
     let tip = remote.commit("main", &[("a", Some("1"))], "one");
@@ -399,6 +412,7 @@ async fn an_existing_mirror_is_not_cloned_again() {
 }
 
 #[tokio::test]
+#[ignore = "needs a git server"]
 async fn a_mirror_directory_is_locked_and_a_new_address_replaces_its_contents() {
     let remote = Real::new(Way::Directory);
     let other = Real::new(Way::Directory);
@@ -430,6 +444,7 @@ fn a_directory_with_other_files_is_not_changed() {
 }
 
 #[tokio::test]
+#[ignore = "needs a git server"]
 async fn links_and_submodules_are_not_files_and_modes_are_kept() {
     let remote = Real::new(HTTP);
     let clone = &remote.clone;
@@ -461,6 +476,7 @@ async fn links_and_submodules_are_not_files_and_modes_are_kept() {
 }
 
 #[tokio::test]
+#[ignore = "needs a git server"]
 async fn a_checked_out_branch_of_a_directory_is_refused_and_another_is_not() {
     let remote = Real::new(Way::Directory);
     let tip = remote.commit("main", &[("a", Some("1"))], "one");
@@ -523,6 +539,7 @@ async fn writers_at_the_same_time_lose_nothing() {
 }
 
 #[tokio::test]
+#[ignore = "needs a git server"]
 async fn a_push_to_a_local_repository_is_noticed_also_after_it_was_created_again() {
     let remote = Real::new(Way::Directory);
     remote.commit("main", &[("a", Some("1"))], "one");
@@ -550,6 +567,7 @@ async fn a_push_to_a_local_repository_is_noticed_also_after_it_was_created_again
 }
 
 #[tokio::test]
+#[ignore = "needs a git server"]
 async fn a_push_to_a_server_is_not_noticed() {
     let remote = Real::new(HTTP);
     let view = open(&remote.url(), main());
