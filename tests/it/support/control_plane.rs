@@ -155,10 +155,15 @@ struct Ports {
 }
 
 impl ControlPlane {
-    /// The shared control plane.
+    /// The shared control plane. It has the CRDs of Serin, whichever test comes first.
     pub(crate) fn shared() -> &'static Self {
         static SHARED: OnceLock<ControlPlane> = OnceLock::new();
-        SHARED.get_or_init(Self::start_private)
+        SHARED.get_or_init(|| {
+            let plane = Self::start_private();
+            let runtime = || tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+            std::thread::scope(|scope| drop(scope.spawn(|| runtime().block_on(plane.install_serin_crds()))));
+            plane
+        })
     }
 
     /// Starts another control plane, for a test that stops parts of it.
