@@ -80,9 +80,27 @@ text_id!(
     RolloutId
 );
 text_id!(
-    /// The digest of what a version of an agent runs: PromptPack, Providers and ToolRegistry.
+    /// The digest of what a version of an agent runs.
     Digest
 );
+
+impl RolloutId {
+    /// The id of the rollout of `candidate` that is the `number`th of its agent.
+    pub(crate) fn of(started_at: jiff::Timestamp, candidate: &Digest, number: u64) -> Self {
+        Self::new(format!("{}-{}-{number}", started_at.strftime("%Y%m%dt%H%M%S"), candidate.start()))
+    }
+
+    /// Whether the id shows that the rollout is of another version than `candidate`.
+    pub(crate) fn is_of_other_than(&self, candidate: &Digest) -> bool {
+        matches!(self.as_str().split('-').collect::<Vec<_>>()[..], [_, digest, _] if digest != candidate.start())
+    }
+}
+
+impl Digest {
+    fn start(&self) -> &str {
+        self.as_str().get(..8).unwrap_or_default()
+    }
+}
 
 impl TreePath {
     /// Whether one of two directories contains the other. An empty path is the whole repository.

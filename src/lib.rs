@@ -34,7 +34,8 @@
 //! | Word | Meaning |
 //! |---|---|
 //! | agent | an AgentRuntime, and the objects that it runs as |
-//! | stable, candidate | the two versions of an agent: the one in `spec`, and the one in `spec.rollout.candidate` |
+//! | version | the references of an agent, and with `on-edit: rollout-all` also the fields of its pods |
+//! | stable, candidate | the two versions of an agent: the one in the live `spec`, and the one on trial, from `spec.rollout.candidate` or from an edit in git |
 //! | step, phase | a step is an entry of `spec.rollout.steps`; a phase says where a rollout stands, such as `Promoting` |
 //! | promotion, rollback | the two ends of a rollout. A promotion is a commit that gives stable the candidate's version, and the change of the pods that follows. An edit of the spec is already in git, and needs no commit |
 //! | rejected | a candidate that failed, or whose promotion was reverted. It starts again only after a person changes it, or removes it and adds it again |
@@ -82,6 +83,8 @@
 //! | Question | File |
 //! |---|---|
 //! | Why does a candidate not start, for example a rejected one? | `rollout/start.rs` |
+//! | Which fields make a version, and when are two the same? | `api/version` |
+//! | What is known about a version: proven, rejected, promoted? | `rollout/known_versions.rs` |
 //! | What is a valid prompt pack? | `manifest/pack/fields.yaml`, and `rollout/pack_content.rs` for a candidate |
 //! | Why does a trigger not roll out a new version? | `rollout/trigger.rs` |
 //! | When does a rollout go to its next phase? | `rollout/transition.rs` |
@@ -89,7 +92,8 @@
 //! | How is an edit of the spec rolled out and reverted? | `rollout/on_edit.rs` |
 //! | Where does Serin continue after a crash? | `rollout/state.rs`: the state in the status of the AgentRollout |
 //! | What protects a live agent if its manifest has a typo? | `manifest/assemble.rs` |
-//! | When does an analysis pass? | `rollout/steps/analysis.rs` |
+//! | When does an analysis pass? | `rollout/steps/analysis.rs`, and `rollout/background.rs` for the whole rollout |
+//! | What if a rollback returns to a pack that was deleted? | `decision/lost_pack.rs` |
 //! | When is an answer of Prometheus partial? | `measure/prometheus.rs` |
 //! | How does Istio split the traffic? | `rollout/routing/mesh.rs` and `rollout/routes.rs` |
 //! | What does a new kind of step need? | `rollout/steps/mod.rs` |

@@ -115,6 +115,8 @@ pub struct Rollout {
     pub candidate: Option<Candidate>,
     /// The steps, at least one.
     pub steps: Vec<Step>,
+    /// The analyses that measure from the first traffic until the promotion.
+    pub background_analysis: Vec<AnalysisStep>,
     /// What happens if the candidate fails.
     pub rollback: Rollback,
     /// How traffic is split. Without it, weights have no effect.
@@ -126,6 +128,21 @@ pub struct Rollout {
 }
 
 impl Rollout {
+    /// The analyses of the steps and of the background, each with its field.
+    pub(crate) fn analyses(&self) -> impl Iterator<Item = (String, &AnalysisStep)> {
+        let of_steps = self.steps.iter().enumerate().filter_map(|(i, step)| match step {
+            Step::Analysis(analysis) => Some((format!("spec.rollout.steps[{i}].analysis"), analysis)),
+            Step::SetWeight(_) | Step::Pause(_) => None,
+        });
+        of_steps.chain(self.in_background())
+    }
+
+    /// The analyses of the background, each with its field.
+    pub(crate) fn in_background(&self) -> impl Iterator<Item = (String, &AnalysisStep)> {
+        let numbered = self.background_analysis.iter().enumerate();
+        numbered.map(|(i, analysis)| (format!("spec.rollout.backgroundAnalysis[{i}]"), analysis))
+    }
+
     /// The Istio objects of the user, if the mode is `external`.
     pub fn external_routing(&self) -> Option<&IstioRouting> {
         self.traffic_routing.as_ref()?.external()
@@ -143,7 +160,7 @@ pub enum Step {
     Analysis(AnalysisStep),
 }
 
-/// `analysis` of a step.
+/// `analysis` of a step, or an entry of `backgroundAnalysis`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AnalysisStep {
     /// The name of a RolloutAnalysis in the agent's namespace.
@@ -469,6 +486,7 @@ impl SpecReader {
         Rollout {
             candidate,
             steps: steps.collect(),
+            background_analysis: self.background_analysis(&format!("{path}.backgroundAnalysis"), value),
             rollback: self.rollback(&format!("{path}.rollback"), non_null(value, "/rollback")),
             traffic_routing: non_null(value, "/trafficRouting").map(|routing| {
                 let modes = [
@@ -512,13 +530,7 @@ impl SpecReader {
                     Some(Step::Pause(Pause::For(duration)))
                 }
             },
-            [("analysis", analysis)] => {
-                let path = format!("{path}.analysis");
-                let template = self.name(&path, analysis, "/templateName");
-                let arguments = self.arguments(&format!("{path}.args"), non_null(analysis, "/args"));
-                let arguments = arguments.into_iter().map(|(name, value)| (name, value.unwrap_or_default())).collect();
-                Some(Step::Analysis(AnalysisStep { template, arguments }))
-            }
+            [("analysis", analysis)] => Some(Step::Analysis(self.analysis(&format!("{path}.analysis"), analysis))),
             [] if value.get("pause").is_some() => {
                 self.error(
                     format!("{path}.pause"),

@@ -3,8 +3,7 @@
 use serde_json::Value;
 
 use crate::api::agent_runtime::SpecReader;
-use crate::api::prompt_pack::is_same_version;
-use crate::api::{AgentRuntime, DEFAULT_ROLE, PackTrack, PromptPackRef, ProviderRef, ToolRegistryRef};
+use crate::api::{AgentRuntime, PromptPackRef, ProviderRef, ToolRegistryRef, Version};
 use crate::object::{Object, non_null};
 
 /// `spec.rollout.candidate`. Fields that are not set have the value of the spec.
@@ -51,41 +50,13 @@ pub fn pack_refs(agent: &Object) -> Vec<PromptPackRef> {
 
 /// Whether the candidate of `agent` is the version that its spec already has.
 pub fn equals_spec(agent: &Object) -> bool {
-    let spec = agent.at("/spec").unwrap_or(&Value::Null);
+    let spec = agent.spec();
     non_null(spec, "/rollout/candidate").is_some_and(|candidate| spec_has(spec, candidate, agent.namespace()))
 }
 
 /// Whether `spec` already has the version `candidate`. `namespace` is that of the agent.
 pub fn spec_has(spec: &Value, candidate: &Value, namespace: &str) -> bool {
-    let mut reader = SpecReader::default();
-    let new = Candidate::read(&mut reader, candidate);
-    let pack = reader.pack_ref("", spec.get("promptPackRef").unwrap_or(&Value::Null));
-    let providers = reader.provider_refs("", non_null(spec, "/providers"));
-    let registry = reader.registry_ref("", non_null(spec, "/toolRegistryRef"));
-    reader.errors.is_empty()
-        && new.prompt_pack_ref.is_none_or(|new| selects_same(&new, &pack))
-        && (new.provider_refs.is_empty()
-            || with_defaults(new.provider_refs, namespace) == with_defaults(providers, namespace))
-        // The namespace can only be that of the agent.
-        && new.tool_registry_ref.is_none_or(|new| registry.is_some_and(|old| new.name == old.name))
-}
-
-fn selects_same(a: &PromptPackRef, b: &PromptPackRef) -> bool {
-    let is_same = match (&a.version, &b.version) {
-        (Some(a), Some(b)) => is_same_version(a, b),
-        (None, None) => a.track.unwrap_or(PackTrack::Stable) == b.track.unwrap_or(PackTrack::Stable),
-        _ => false,
-    };
-    is_same && a.name == b.name
-}
-
-/// The references with explicit defaults, in one order.
-fn with_defaults(mut references: Vec<ProviderRef>, namespace: &str) -> Vec<ProviderRef> {
-    for reference in &mut references {
-        reference.namespace.get_or_insert_with(|| namespace.to_owned());
-        reference.role.get_or_insert_with(|| DEFAULT_ROLE.to_owned());
-        reference.required_capabilities.sort();
-    }
-    references.sort();
-    references
+    let old = Version::references_of(spec);
+    let new = old.clone().with_candidate(candidate);
+    old.is_valid() && new.is_valid() && new.is_same(&old, namespace)
 }

@@ -42,14 +42,14 @@ pub fn schemas<Schema: DeserializeOwned>(crd: &str) -> Result<Vec<(Kind, Schema)
     struct Spec<Schema> {
         group: String,
         names: Names,
-        versions: Vec<Version<Schema>>,
+        versions: Vec<ServedVersion<Schema>>,
     }
     #[derive(Deserialize)]
     struct Names {
         kind: String,
     }
     #[derive(Deserialize)]
-    struct Version<Schema> {
+    struct ServedVersion<Schema> {
         name: String,
         schema: Validation<Schema>,
     }

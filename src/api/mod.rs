@@ -9,6 +9,7 @@ pub mod candidate;
 pub mod condition;
 pub mod crds;
 pub mod duration;
+pub(crate) mod facade;
 pub mod istio;
 pub(crate) mod json_path;
 pub mod names;
@@ -20,6 +21,7 @@ pub mod rollout_analysis;
 pub(crate) mod several_series;
 pub(crate) mod standalone;
 pub mod success_condition;
+pub(crate) mod version;
 
 pub use agent_runtime::{
     AgentRuntime, AnalysisStep, DEFAULT_ROLE, FieldError, MeshRouting, PackTrack, Pause, PromptPackRef, ProviderRef,
@@ -32,3 +34,4 @@ pub use istio::IstioRouting;
 pub use rollout_analysis::{Metric, MetricQuery, RolloutAnalysis, WebMethod, WebQuery};
 pub(crate) use standalone::Standalone;
 pub use success_condition::SuccessCondition;
+pub(crate) use version::Version;

@@ -56,8 +56,15 @@ pub const ROLLBACK_ANNOTATION: &str = "serin.dev/last-rollback";
 pub const ON_EDIT_ANNOTATION: &str = "serin.dev/on-edit";
 /// See [`ON_EDIT_ANNOTATION`].
 pub const ON_EDIT_ROLLOUT: &str = "rollout";
-/// The other value of [`ON_EDIT_ANNOTATION`]: an edit is applied directly. The default.
+/// The value of [`ON_EDIT_ANNOTATION`] with which each edit of the pod template is rolled out.
+pub(crate) const ON_EDIT_ROLLOUT_ALL: &str = "rollout-all";
+/// The value of [`ON_EDIT_ANNOTATION`] with which an edit is applied directly. The default.
 pub const ON_EDIT_APPLY: &str = "apply";
+/// Annotation on live AgentRuntimes: the version in git, while the spec has another one.
+pub(crate) const EDIT_ANNOTATION: &str = "serin.dev/edit";
+/// Annotation on live AgentRuntimes with [`ON_EDIT_ROLLOUT_ALL`]: the digest of the fields of the
+/// pods.
+pub(crate) const PODS_ANNOTATION: &str = "serin.dev/pods";
 /// Annotation on objects from git: what happens when the manifest is deleted. With the value
 /// [`ON_DELETE_RELEASE`], the object stays and no longer belongs to a source.
 pub const ON_DELETE_ANNOTATION: &str = "serin.dev/on-delete";

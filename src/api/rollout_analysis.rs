@@ -6,7 +6,7 @@ use std::fmt;
 use jiff::SignedDuration;
 use serde_json::Value;
 
-use crate::api::agent_runtime::{FieldError, SpecReader};
+use crate::api::agent_runtime::{AnalysisStep, FieldError, SpecReader};
 use crate::api::placeholders::{BuiltInArguments, MAX_FILLED, argument_names, check_filled, fill};
 use crate::api::provider_text::ProviderText;
 use crate::api::success_condition::SuccessCondition;
@@ -29,7 +29,11 @@ pub struct Metric {
     pub name: String,
     /// The time between two measurements.
     pub interval: SignedDuration,
-    /// The number of measurements.
+    /// The time before the first measurement.
+    pub initial_delay: SignedDuration,
+    /// Whether the metric is only reported, and never decides.
+    pub is_dry_run: bool,
+    /// The number of measurements. In the background: how many of the last ones count.
     pub count: u32,
     /// How many of them may fail.
     pub failure_limit: u32,
@@ -89,6 +93,12 @@ const MAX_TIMEOUT: SignedDuration = SignedDuration::from_mins(5);
 
 /// The maximum number of metrics. The state of a rollout has a few measurements of each.
 const MAX_METRICS: usize = 100;
+
+/// The maximum number of metrics of one background analysis. An agent can have ten of these.
+const MAX_IN_BACKGROUND: usize = 20;
+
+/// The maximum `failureLimit` in the background. The state has a number for each failure.
+const MAX_BACKGROUND_FAILURES: u32 = 100;
 
 /// The maximum length of a metric's name, as for names of objects.
 const MAX_NAME: usize = 253;
@@ -164,11 +174,24 @@ impl RolloutAnalysis {
     }
 }
 
+/// Checks that the state of a rollout can hold these metrics of a background analysis.
+pub(crate) fn check_background(metrics: &[Metric]) -> Result<(), String> {
+    if metrics.len() > MAX_IN_BACKGROUND {
+        return Err(format!("a background analysis can have at most {MAX_IN_BACKGROUND} metrics"));
+    }
+    match metrics.iter().find(|metric| metric.failure_limit > MAX_BACKGROUND_FAILURES) {
+        Some(Metric { name, .. }) => {
+            Err(format!("metric {name:?}: failureLimit must be at most {MAX_BACKGROUND_FAILURES} in the background"))
+        }
+        None => Ok(()),
+    }
+}
+
 impl Metric {
-    /// The time from the first measurement to the last.
+    /// The time from the start of an analysis to the last measurement.
     pub fn duration(&self) -> SignedDuration {
         let intervals = i32::try_from(self.count.saturating_sub(1)).unwrap_or(i32::MAX);
-        self.interval.checked_mul(intervals).unwrap_or(SignedDuration::MAX)
+        self.interval.saturating_mul(intervals).saturating_add(self.initial_delay)
     }
 }
 
@@ -251,8 +274,30 @@ fn without_secrets(url: &str) -> Option<String> {
 }
 
 impl SpecReader {
+    /// A template with its arguments.
+    pub(super) fn analysis(&mut self, path: &str, value: &Value) -> AnalysisStep {
+        let template = self.name(path, value, "/templateName");
+        let arguments = self.arguments(&format!("{path}.args"), non_null(value, "/args"));
+        let arguments = arguments.into_iter().map(|(name, value)| (name, value.unwrap_or_default())).collect();
+        AnalysisStep { template, arguments }
+    }
+
+    /// `backgroundAnalysis` of a `rollout`.
+    pub(super) fn background_analysis(&mut self, path: &str, rollout: &Value) -> Vec<AnalysisStep> {
+        let mut all = Vec::new();
+        for (i, value) in rollout["backgroundAnalysis"].as_array().into_iter().flatten().enumerate() {
+            let path = format!("{path}[{i}]");
+            let analysis = self.analysis(&path, value);
+            if all.contains(&analysis) {
+                self.error(path, format!("duplicate analysis {:?} with the same arguments", analysis.template));
+            }
+            all.push(analysis);
+        }
+        all
+    }
+
     /// A list of arguments. A value can be missing.
-    pub(super) fn arguments(&mut self, path: &str, value: Option<&Value>) -> BTreeMap<String, Option<String>> {
+    fn arguments(&mut self, path: &str, value: Option<&Value>) -> BTreeMap<String, Option<String>> {
         let mut arguments = BTreeMap::new();
         for (i, item) in value.and_then(Value::as_array).into_iter().flatten().enumerate() {
             let name = self.name(&format!("{path}[{i}]"), item, "/name");
@@ -273,6 +318,10 @@ impl SpecReader {
             );
         }
         let interval = self.duration(format!("{path}.interval"), value.get("interval").unwrap_or(&Value::Null));
+        let initial_delay = match non_null(value, "/initialDelay") {
+            Some(delay) => self.duration(format!("{path}.initialDelay"), delay),
+            None => Some(SignedDuration::ZERO),
+        };
         let count = self.count(format!("{path}.count"), value.get("count"), 1);
         let failure_limit = match non_null(value, "/failureLimit") {
             None => Some(0),
@@ -286,6 +335,8 @@ impl SpecReader {
         Some(Metric {
             name,
             interval: interval?,
+            initial_delay: initial_delay?,
+            is_dry_run: value["dryRun"] == true,
             count: count?,
             failure_limit: failure_limit?,
             condition: condition.ok()?,

@@ -1,9 +1,9 @@
 //! The fields that Serin's CRDs have and those of Omnia lack.
 //!
-//! If the API server refuses such a field, Serin applies the manifest without it, and takes its
-//! value from git whenever it reads the object. An annotation names the omitted fields, so that
-//! Serin never mistakes the live object for the whole. Each change is first sent with all fields,
-//! because the CRD may have been replaced.
+//! If the API server refuses or drops such a field, Serin applies the manifest without it, and
+//! takes its value from git whenever it reads the object. An annotation names the omitted fields,
+//! so that Serin never mistakes the live object for the whole. Each change is first sent with all
+//! fields, because the CRD may have been replaced.
 
 use std::sync::Arc;
 
@@ -11,25 +11,65 @@ use serde_json::Value;
 
 use crate::api::names::{APPLIED_ANNOTATION, OMITTED_FIELDS_ANNOTATION};
 use crate::apply::add_hash;
-use crate::object::{Apply, Kind, Object, short_hash};
+use crate::object::{Apply, Expect, Kind, Object, short_hash};
 
 /// An optional field that Omnia's CRD lacks.
 struct AddedField {
     kind: Kind,
-    /// Such as `spec.framework.standalone`.
+    /// Such as `spec.framework.standalone`. A list in it stands for each of its items.
     path: &'static str,
     /// The error message of Serin's earlier CRD, which accepts the field but not the object.
-    refusal: &'static str,
+    refusal: Option<&'static str>,
     /// Sets what Omnia's CRD requires of an object without the field.
     complete: fn(&mut Object),
 }
 
-static ADDED_FIELDS: [AddedField; 1] = [AddedField {
-    kind: Kind::AGENT_RUNTIME,
-    path: "spec.framework.standalone",
-    refusal: "facade type 'custom' requires spec.facades[].image",
-    complete: complete_facade,
-}];
+static ADDED_FIELDS: [AddedField; 4] = [
+    AddedField {
+        kind: Kind::AGENT_RUNTIME,
+        path: "spec.framework.standalone",
+        refusal: Some("facade type 'custom' requires spec.facades[].image"),
+        complete: complete_facade,
+    },
+    AddedField::new(Kind::AGENT_RUNTIME, "spec.rollout.backgroundAnalysis"),
+    AddedField::new(Kind::ROLLOUT_ANALYSIS, "spec.metrics.initialDelay"),
+    AddedField::new(Kind::ROLLOUT_ANALYSIS, "spec.metrics.dryRun"),
+];
+
+impl AddedField {
+    const fn new(kind: Kind, path: &'static str) -> Self {
+        Self { kind, path, refusal: None, complete: |_| {} }
+    }
+
+    /// Whether the API server has refused it with the message `why`.
+    fn is_refused(&self, why: &str) -> bool {
+        // The message has the items of lists: `.spec.metrics[0].dryRun`.
+        let without_items: String = why.split(['[', ']']).step_by(2).collect();
+        without_items.contains(&format!(".{}: field not declared in schema", self.path))
+            || self.refusal.is_some_and(|refusal| why.contains(refusal))
+    }
+
+    fn is_in(&self, object: &Object) -> bool {
+        let Some((parent, name)) = self.path.rsplit_once('.') else { return false };
+        match object.at(&pointer(parent)) {
+            Some(Value::Array(items)) => items.iter().any(|item| item.get(name).is_some()),
+            parent => parent.is_some_and(|parent| parent.get(name).is_some()),
+        }
+    }
+
+    /// Removes the field from an object, and returns its value: a list, if it is in one.
+    fn take(&self, object: &mut Object) -> Option<Value> {
+        let (parent, name) = self.path.strip_prefix("spec")?.rsplit_once('.')?;
+        let take = |parent: &mut Value| parent.as_object_mut()?.remove(name);
+        match object.fields_mut().get_mut("spec")?.pointer_mut(&parent.replace('.', "/"))? {
+            Value::Array(items) => {
+                let values: Vec<Option<Value>> = items.iter_mut().map(take).collect();
+                values.iter().any(Option::is_some).then(|| values.into())
+            }
+            parent => take(parent),
+        }
+    }
+}
 
 /// Omnia's CRD requires an image for a facade of the type `custom`.
 fn complete_facade(agent: &mut Object) {
@@ -55,10 +95,17 @@ pub(crate) fn omitted_fields(live: &Object) -> impl Iterator<Item = &str> {
 /// The same write without the fields that the API server has refused with the message `why`.
 /// `None`: the refusal has another reason.
 pub(crate) fn without_refused_fields(apply: &Apply, why: &str) -> Option<Apply> {
-    let object = omit(&apply.object, |field| {
-        why.contains(&format!(".{}: field not declared in schema", field.path)) || why.contains(field.refusal)
-    })?;
+    let object = omit(&apply.object, |field| field.is_refused(why))?;
     Some(Apply { object, ..apply.clone() })
+}
+
+/// The same write without the fields that the API server has silently left out of `stored`, as it
+/// does with the CRD of an earlier Serin. `None`: it has stored them all.
+pub(crate) fn without_dropped_fields(apply: &Apply, stored: &Object) -> Option<Apply> {
+    let object = omit(&apply.object, |field| field.is_in(&apply.object) && !field.is_in(stored))?;
+    // A dry run has not created the object.
+    let expect = if stored.resource_version().is_some() { Expect::of(Some(stored)) } else { apply.expect.clone() };
+    Some(Apply { object, expect, ..apply.clone() })
 }
 
 /// `desired` without the fields that `live` was applied without. `None`: there are none.
@@ -66,7 +113,8 @@ pub(super) fn without_omitted_fields(desired: &Object, live: &Object) -> Option<
     omit(desired, |field| omitted_fields(live).any(|path| path == field.path))
 }
 
-/// A live object with the omitted fields of `manifest`, from which it was applied.
+/// A live agent with the omitted fields of `manifest`, from which it was applied. A RolloutAnalysis
+/// gets its whole spec from git (`trust`).
 pub(crate) fn with_omitted_fields(live: Arc<Object>, manifest: &Object) -> Arc<Object> {
     if live.annotation(OMITTED_FIELDS_ANNOTATION).is_none() {
         return live;
@@ -83,19 +131,18 @@ pub(crate) fn with_omitted_fields(live: Arc<Object>, manifest: &Object) -> Arc<O
 
 /// An object that is about to be applied, without the selected fields. `None`: it has none of them.
 fn omit(object: &Object, is_omitted: impl Fn(&AddedField) -> bool) -> Option<Object> {
-    let fields = ADDED_FIELDS.iter().filter(|field| object.is_of(&field.kind) && is_omitted(field));
-    let found: Vec<(&AddedField, &Value)> =
-        fields.filter_map(|field| Some((field, object.at(&pointer(field.path))?))).collect();
+    let mut fields = ADDED_FIELDS.iter().filter(|field| object.is_of(&field.kind) && is_omitted(field)).peekable();
+    fields.peek()?;
+    let mut rest = object.clone();
+    let found: Vec<(&AddedField, Value)> = fields.filter_map(|field| Some((field, field.take(&mut rest)?))).collect();
     if found.is_empty() {
         return None;
     }
-    let mut rest = object.clone();
     let before = object.annotation(OMITTED_FIELDS_ANNOTATION).into_iter().flat_map(|value| value.split(','));
     let mut entries: Vec<String> = before.map(str::to_owned).collect();
     for (field, value) in found {
         // With the hash, a change of the value is a change of the object.
         entries.push(format!("{}={}", field.path, short_hash(value.to_string().as_bytes())));
-        rest.set(&field.path.split('.').collect::<Vec<_>>(), Value::Null);
         (field.complete)(&mut rest);
     }
     entries.sort();
@@ -115,7 +162,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::object::{Expect, FieldManager, ObjectKey, Part};
+    use crate::object::{FieldManager, ObjectKey, Part};
 
     #[test]
     fn a_refused_field_is_omitted_once_and_comes_back_from_the_manifest() {
@@ -125,7 +172,7 @@ mod tests {
         let apply =
             Apply { object: manifest.clone(), manager: FieldManager::Sync, expect: Expect::Absent, part: Part::Main };
         assert_eq!(without_refused_fields(&apply, ".spec.other: field not declared in schema"), None);
-        for why in [".spec.framework.standalone: field not declared in schema", ADDED_FIELDS[0].refusal] {
+        for why in [".spec.framework.standalone: field not declared in schema", ADDED_FIELDS[0].refusal.unwrap()] {
             let second = without_refused_fields(&apply, why).unwrap();
             assert_eq!(without_refused_fields(&second, why), None);
             assert_eq!(second.object.at("/spec/framework/standalone"), None);

@@ -5,6 +5,7 @@ mod added_fields;
 mod protected_fields;
 mod difference;
 mod earlier_managers;
+mod edited_pods;
 mod large_prune;
 mod managed_fields;
 mod ownership;
@@ -18,10 +19,13 @@ mod ownership_tests;
 #[cfg(test)]
 mod plan_tests;
 
-pub(crate) use added_fields::{is_added_field, omitted_fields, with_omitted_fields, without_refused_fields};
+pub(crate) use added_fields::{
+    is_added_field, omitted_fields, with_omitted_fields, without_dropped_fields, without_refused_fields,
+};
 pub(crate) use difference::hash_of;
 pub use difference::{Difference, add_hash, difference};
 pub(crate) use earlier_managers::{take_earlier_fields, without_earlier_fields};
+pub(crate) use edited_pods::write_of_edited_pods;
 pub use large_prune::{CONFIRM_PRUNE, stop_large_prune};
 pub use managed_fields::{owned_fields, take_ownership};
 pub use ownership::{ObjectOwner, SourceView, SourceViews, tracked_by, tracking_id};

@@ -6,20 +6,28 @@
 use serde_json::{Map, Value};
 
 use crate::api::DEFAULT_ROLE;
-use crate::api::names::{CANARY, MOCK_PROVIDER_ANNOTATION};
+use crate::api::names::{CANARY, EDIT_ANNOTATION, MOCK_PROVIDER_ANNOTATION, PODS_ANNOTATION};
 use crate::object::{Kind, Object};
 
 const PROVIDERS: &[&str] = &["spec", "providers"];
 const STEPS: &[&str] = &["spec", "rollout", "steps"];
 const FACADES: &[&str] = &["spec", "facades"];
+const BACKGROUND_ANALYSIS: &[&str] = &["spec", "rollout", "backgroundAnalysis"];
+
+/// The annotations that say which versions run.
+const VERSIONS: [&[&str]; 2] =
+    [&["metadata", "annotations", EDIT_ANNOTATION], &["metadata", "annotations", PODS_ANNOTATION]];
 
 /// Only git may set the fields below these paths.
 const PROTECTED: &[&[&str]] = &[
     &["metadata", "annotations", MOCK_PROVIDER_ANNOTATION],
+    VERSIONS[0],
+    VERSIONS[1],
     &["spec", "promptPackRef"],
     PROVIDERS,
     &["spec", "toolRegistryRef"],
     &["spec", "rollout", "candidate"],
+    BACKGROUND_ANALYSIS,
     &["spec", "rollout", "trafficRouting"],
     &["spec", "rollout", "stickySession"],
     &["spec", "rollout", "trigger"],
@@ -35,13 +43,15 @@ const PROTECTED: &[&[&str]] = &[
 
 /// The lists whose items must not have more fields than in git. For example, a `duration` would end
 /// a pause that waits for a person. [`is_default`] knows all defaults in these lists.
-const EXACT_LISTS: [&[&str]; 3] = [STEPS, PROVIDERS, &["spec", "rollout", "candidate", "providerRefs"]];
+const EXACT_LISTS: [&[&str]; 4] =
+    [STEPS, BACKGROUND_ANALYSIS, PROVIDERS, &["spec", "rollout", "candidate", "providerRefs"]];
 
 /// Whether the spec of an agent has other values than its manifest.
 pub(super) fn has_changed_values(live: &Object, manifest: &Object) -> bool {
     let both = |path: &[&str]| Some((field(live, path).unwrap_or(&Value::Null), field(manifest, path)?));
     manifest.is_of(&Kind::AGENT_RUNTIME)
         && (both(&["spec"]).is_some_and(|(live, desired)| !contains(live, desired))
+            || VERSIONS.into_iter().filter_map(both).any(|(live, desired)| live != desired)
             || EXACT_LISTS.into_iter().filter_map(both).any(|(live, desired)| !contains(desired, live))
             || both(FACADES).is_some_and(|(live, desired)| has_added_container_fields(live, desired)))
 }

@@ -73,6 +73,10 @@ fn promote_edit(agent: &AgentInGit, candidate: &str) -> Result<ManualEdit, Failu
         let hint = "to apply edits at once, remove annotation serin.dev/on-edit";
         return Err(nothing_to_do(&format!("{key} has no rollout in progress")).hint(hint));
     };
+    if let Some(edit) = agent.waiting_edit() {
+        let why = format!("git also has {edit}, which waits for this rollout and would be promoted with it");
+        return Err(not_ready(why).hint("let the rollout end, or revert that edit first"));
+    }
     let moved = by_hand::promote(key, manifest).map(|edit| edit.agent);
     by_hand::promote_edit(key, moved.as_ref().unwrap_or(manifest), candidate, &rollout.id)
         .ok_or_else(|| nothing_to_do(&format!("{key} is already promoted in git, and Serin fetches it soon")))

@@ -1,10 +1,12 @@
 //! `serin retry`: tries a candidate again that was rolled back.
 
+use crate::api::Version;
 use crate::cli::commit::{
     self, AgentInGit, CloneDepth, CommitArgs, DuringFreeze, PlannedCommit, not_ready, nothing_to_do,
 };
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::decision::by_hand::{self, RemovedCandidate};
+use crate::object::Object;
 use crate::report::RolloutOutcome;
 use crate::settings::{Environment, GivenSettings};
 
@@ -43,21 +45,22 @@ fn plan(agent: &AgentInGit) -> Result<PlannedCommit, Failure> {
         let hint = "run the command again when serin status shows no rollout";
         return Err(not_ready(format!("{key} is not rolled back yet")).hint(hint));
     }
-    let (candidate, steps) =
-        (by_hand::title(&edit.agent).unwrap_or_else(|| by_hand::pack(&edit.agent)), commit::steps(&edit.agent));
+    let (candidate, steps) = (&edit.candidate, commit::steps(&edit.agent));
     let first = steps.first().map(|step| format!(": {step}")).unwrap_or_default();
     let effect = format!("a new rollout of {candidate} starts at step 1 of {}{first}", steps.len());
-    let notes = notes(agent, &candidate);
+    let notes = notes(agent, &edit.agent);
     Ok(PlannedCommit { edit, effect, during_freeze: DuringFreeze::Waits, notes, hint: None })
 }
 
 /// Why the last candidate was rolled back. It may be another one than the last in git.
-fn notes(agent: &AgentInGit, candidate: &str) -> Vec<String> {
+fn notes(agent: &AgentInGit, retried: &Object) -> Vec<String> {
     let last = agent.status.as_ref().ok().and_then(|status| status.last_outcome.as_ref());
     let reason = last.and_then(|last| Some((last, last.reason.as_ref()?)));
-    let note = reason.map(|(last, reason)| match last.candidate == candidate {
-        true => format!("its last rollout was rolled back: {reason}"),
-        false => format!(
+    let spec = Version::as_rolled_out(retried.spec(), agent.on_edit());
+    let digest = spec.with_candidate_of(retried).unwrap_or(spec).known_digest(&agent.key.namespace);
+    let note = reason.map(|(last, reason)| match digest.is_some_and(|digest| last.rollout.is_of_other_than(&digest)) {
+        false => format!("its last rollout was rolled back: {reason}"),
+        true => format!(
             "the last rollback was of {} ({reason}); to retry that one, run git revert on the commit of its rollback",
             last.candidate
         ),
@@ -74,7 +77,7 @@ fn retry(agent: &AgentInGit) -> RemovedCandidate {
     if last.is_some_and(|last| last.outcome == RolloutOutcome::Promoted) {
         return RemovedCandidate::Promoted;
     }
-    match by_hand::retry_edit(key, manifest, earlier) {
+    match by_hand::retry_edit_with(key, manifest, earlier, agent.on_edit()) {
         Some(edit) => RemovedCandidate::RolledBack(edit),
         None => by_hand::retry(key, manifest, earlier),
     }
@@ -86,7 +89,7 @@ mod tests {
 
     use super::*;
     use crate::cli::commit::tests::{agent, agent_at, edited_agent, effect};
-    use crate::object::Object;
+    use crate::ids::RolloutId;
 
     fn after(earlier: &[Object]) -> AgentInGit {
         let mut agent = AgentInGit { earlier: earlier.to_vec(), ..agent("") };
@@ -107,16 +110,19 @@ mod tests {
     #[test]
     fn the_reason_of_the_rollback_is_shown() {
         let mut agent = after(&[agent("1.1.0").manifest]);
-        let mut notes = |candidate: &str| {
+        let mut notes = |version: &str| {
+            let digest = Version::of(&agent.manifest).pinned_to(Some(version)).digest("shop");
+            let (rollout, candidate) =
+                (RolloutId::of(jiff::Timestamp::UNIX_EPOCH, &digest, 1), format!("support-pack {version}"));
             let outcome = json!({
-                "rollout": "r-1", "outcome": "rolled-back", "reason": "errors", "candidate": candidate,
+                "rollout": rollout, "outcome": "rolled-back", "reason": "errors", "candidate": candidate,
                 "at": "2026-01-01T00:00:00Z",
             });
             agent.status.as_mut().unwrap().last_outcome = Some(serde_json::from_value(outcome).unwrap());
             plan(&agent).unwrap().notes.concat()
         };
-        assert_eq!(notes("support-pack 1.1.0"), "its last rollout was rolled back: errors");
-        assert!(notes("support-pack 1.2.0").starts_with("the last rollback was of support-pack 1.2.0 (errors); to"));
+        assert_eq!(notes("1.1.0"), "its last rollout was rolled back: errors");
+        assert!(notes("1.2.0").starts_with("the last rollback was of support-pack 1.2.0 (errors); to"));
     }
 
     #[test]

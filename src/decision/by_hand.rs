@@ -7,16 +7,14 @@ use std::iter;
 
 use serde_json::Value;
 
-use crate::api::AgentRuntime;
 use crate::api::candidate::spec_has;
 use crate::api::names::{LAST_ROLLED_BACK_ANNOTATION, PROMOTE_ANNOTATION, RESUME_ANNOTATION, resume_value};
+use crate::api::version::OnEdit;
+use crate::api::{AgentRuntime, Version};
 use crate::ids::{AgentKey, RolloutId};
 use crate::object::Object;
 
-use super::{
-    Decision, Outcome, PlannedObject, RollbackReason, candidate, equals_without_defaults, plan_object,
-    set_version_fields, version_fields,
-};
+use super::{Decision, Outcome, PlannedObject, RollbackReason, candidate, plan_object};
 
 /// An edit, and what its commit message says about it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -83,14 +81,12 @@ pub enum RemovedCandidate {
     NotFound,
 }
 
-/// Pack and version of the candidate of `agent`, such as `support-pack 2.0.0`. `None`: it has no
+/// What the candidate of `agent` changes, such as `support-pack 2.0.0`. `None`: it has no
 /// candidate.
 pub fn title(agent: &Object) -> Option<String> {
-    let spec = AgentRuntime::read(agent).ok()?;
-    let candidate = spec.rollout.as_ref()?.candidate.as_ref()?;
-    let pack = candidate.prompt_pack_ref.as_ref().unwrap_or(&spec.prompt_pack_ref);
-    let changes = if *pack == spec.prompt_pack_ref { candidate.other_changes(&spec) } else { "" };
-    Some(format!("{pack}{changes}"))
+    AgentRuntime::read(agent).ok()?;
+    let stable = Version::of(agent);
+    Some(stable.on_trial_in(agent)?.title(&stable, agent.namespace()))
 }
 
 /// Pack and version in the spec of `agent`.
@@ -129,13 +125,22 @@ pub fn abort_edit(key: &AgentKey, agent: &Object, in_cluster: &Object) -> Option
 /// Gives the spec the versions from before the last change of them, as a revert of a rollback
 /// would. `earlier` has the previous versions of `agent`, newest first.
 pub fn retry_edit(key: &AgentKey, agent: &Object, earlier: &[Object]) -> Option<ManualEdit> {
-    let versions = |agent: &Object| version_fields(agent.at("/spec").unwrap_or(&Value::Null));
-    let (current, mut earlier) = (versions(agent), earlier.iter().map(versions));
-    let removed = earlier.find(|earlier| !equals_without_defaults(earlier, &current))?;
+    retry_edit_with(key, agent, earlier, OnEdit::of(agent))
+}
+
+/// [`retry_edit`] for an agent whose `on_edit` can be a setting of its source.
+pub(crate) fn retry_edit_with(
+    key: &AgentKey,
+    agent: &Object,
+    earlier: &[Object],
+    on_edit: OnEdit,
+) -> Option<ManualEdit> {
+    let (namespace, current) = (&key.namespace, Version::as_rolled_out(agent.spec(), on_edit));
+    let mut earlier = earlier.iter().map(|earlier| Version::whole_of(earlier.spec()));
+    let removed = earlier.find(|earlier| !earlier.is_same(&current, namespace))?;
     let mut retried = agent.clone();
-    set_version_fields(&mut retried, &removed);
-    let candidate = pack(&retried);
-    Some(retried_edit(key, retried, candidate))
+    removed.write(&mut retried, removed.changes(&current, namespace));
+    Some(retried_edit(key, retried, removed.title(&current, namespace)))
 }
 
 fn retried_edit(key: &AgentKey, agent: Object, candidate: String) -> ManualEdit {
@@ -181,7 +186,7 @@ pub fn retry(key: &AgentKey, agent: &Object, earlier: &[Object]) -> RemovedCandi
         return RemovedCandidate::NotFound;
     };
     let removed = candidate::find(before).unwrap_or(&Value::Null);
-    if spec_has(after.at("/spec").unwrap_or(&Value::Null), removed, &key.namespace) {
+    if spec_has(after.spec(), removed, &key.namespace) {
         return RemovedCandidate::Promoted;
     }
     let mut agent = agent.clone();

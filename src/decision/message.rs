@@ -5,7 +5,7 @@ use crate::git::CommitMessage;
 use crate::ids::{AgentKey, ClusterName};
 
 use super::by_hand::{ManualEdit, ManualOutcome, Progress};
-use super::{Decision, MetricSummary, Outcome};
+use super::{Decision, MetricSummary, Outcome, step_label};
 
 /// The commit message of `decision`.
 pub fn commit_message(decision: &Decision, cluster: &ClusterName) -> String {
@@ -30,7 +30,7 @@ pub fn commit_message(decision: &Decision, cluster: &ClusterName) -> String {
     let trailers = trailers.chain([("Rollout-Cluster", cluster.as_str())]);
     let rows = metrics.iter().map(|metric| {
         let MetricSummary { step, name, condition, passed, failed, last, .. } = metric;
-        [step.to_string(), name.clone(), condition.clone(), passed.to_string(), failed.to_string(), last.to_string()]
+        [step_label(*step), name.clone(), condition.clone(), passed.to_string(), failed.to_string(), last.to_string()]
     });
     let headers = ["Step", "Metric", "Condition", "Passed", "Failed", "Last value"];
     let message = message.list(step_log).table(headers, &rows.collect::<Vec<_>>());

@@ -11,6 +11,7 @@
 
 pub mod by_hand;
 pub mod edit;
+pub(crate) mod lost_pack;
 pub mod publish_pack;
 
 mod annotate;
@@ -54,7 +55,8 @@ pub struct Decision {
     /// What happens to the candidate.
     pub outcome: Outcome,
     /// `spec.rollout.candidate` at the time of the decision, or the new one of
-    /// [`Outcome::Triggered`]. The decision is void if the manifest has a different one.
+    /// [`Outcome::Triggered`]. For [`Outcome::Reverted`], its field `edit` can have the whole
+    /// version that has failed. The decision is void if the manifest has a different one.
     pub candidate: Value,
     /// The [`version_fields`] at the start of the rollout. A promotion or a new candidate is void
     /// if the manifest has a different one.
@@ -72,10 +74,18 @@ pub struct Decision {
     pub pinned_version: Option<String>,
 }
 
+/// The number of the step that measurements of the background analysis have.
+pub(crate) const BACKGROUND_STEP: usize = 0;
+
+/// The number of the step of a measurement, for people.
+pub(crate) fn step_label(step: usize) -> String {
+    if step == BACKGROUND_STEP { "background".to_owned() } else { step.to_string() }
+}
+
 /// The measurements of one metric in an `analysis` step.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MetricSummary {
-    /// The number of the step, from 1.
+    /// The number of the step, from 1. The background analysis has 0.
     pub step: usize,
     /// The name of the metric.
     pub name: String,

@@ -3,13 +3,16 @@
 //! A decision is made at one commit and pushed on top of another. In between, people may have made
 //! the same change, or changed the candidate.
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
+use crate::api::Version;
 use crate::api::names::{PROMOTE_ANNOTATION, RESUME_ANNOTATION};
+use crate::api::version::Edit;
 use crate::ids::{AgentKey, TreePath};
 use crate::object::{Object, ObjectKey};
 
 use super::edit::{Blocked, find_object};
+use super::revert::EDIT;
 use super::{Decision, Outcome, steps_and_routing, version_fields};
 
 /// What a decision changes in a file.
@@ -78,21 +81,36 @@ pub fn plan_object(decision: &Decision, agent: &Object) -> PlannedObject {
 }
 
 impl Decision {
-    /// A decision about the candidate in the manifest `agent`.
+    /// A decision about the candidate of `agent`, a manifest as the cluster gets it.
     pub fn new(key: &AgentKey, agent: &Object, outcome: Outcome, title: String) -> Self {
-        let spec = agent.at("/spec").unwrap_or(&Value::Null);
+        let spec = agent.spec();
+        let mut candidate = spec.pointer("/rollout/candidate").cloned().unwrap_or(Value::Null);
+        let baseline = match (Edit::of(agent), &outcome) {
+            (Some(edit), Outcome::Reverted(_)) => {
+                candidate = json!({EDIT: edit.version.to_value()});
+                Version::of(agent).to_value()
+            }
+            // The promotion is committed to the manifest, which has the edit.
+            (Some(edit), Outcome::Promoted) => edit.version.without_pods().to_value(),
+            _ => version_fields(spec),
+        };
         Self {
             agent: key.clone(),
             rollout: None,
             outcome,
-            candidate: spec.pointer("/rollout/candidate").cloned().unwrap_or(Value::Null),
-            baseline: version_fields(spec),
+            candidate,
+            baseline,
             steps_and_routing: steps_and_routing(spec),
             title,
             step_log: Vec::new(),
             metrics: Vec::new(),
             pinned_version: None,
         }
+    }
+
+    /// Whether the spec of `agent` still has the references for which the decision was made.
+    pub(super) fn has_baseline(&self, agent: &Object) -> bool {
+        Version::references_of(agent.spec()).is_same(&Version::read(&self.baseline), &self.agent.namespace)
     }
 
     pub(super) fn void(&self, why: &str) -> PlannedObject {

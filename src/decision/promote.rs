@@ -1,16 +1,20 @@
 //! Promote: a commit moves the candidate's values to the spec and removes the candidate.
 
-use serde_json::{Value, json};
+use serde_json::Value;
 
-use crate::api::candidate::spec_has;
+use crate::api::Version;
+use crate::api::version::{PACK, PROVIDERS, REGISTRY, VersionField};
 use crate::ids::AgentKey;
 use crate::object::{Kind, Object};
 
 use super::{Decision, DecisionKind, PlannedObject, candidate};
 
 /// The fields of a candidate, and the fields of the spec that they override.
-pub const OVERRIDES: [(&str, &str); 3] =
-    [("promptPackRef", "promptPackRef"), ("providerRefs", "providers"), ("toolRegistryRef", "toolRegistryRef")];
+pub const OVERRIDES: [(&str, &str); 3] = [names(PACK), names(PROVIDERS), names(REGISTRY)];
+
+const fn names(field: &VersionField) -> (&'static str, &'static str) {
+    (field.in_candidate().expect("a reference"), field.path)
+}
 
 pub(super) struct Promote;
 
@@ -24,7 +28,7 @@ impl DecisionKind for Promote {
     }
 
     fn plan(&self, decision: &Decision, agent: &Object) -> PlannedObject {
-        let spec = agent.at("/spec").unwrap_or(&Value::Null);
+        let spec = agent.spec();
         let namespace = &decision.agent.namespace;
         let Some(candidate) = candidate::find(agent) else {
             return match overrides(&decision.candidate, spec, namespace)[..] {
@@ -39,17 +43,16 @@ impl DecisionKind for Promote {
             return decision.void("the steps or the traffic routing have changed since the rollout");
         }
         let overrides = overrides(candidate, spec, namespace);
-        if !overrides.is_empty() && !candidate::equals_without_defaults(&version_fields(spec), &decision.baseline) {
+        if !overrides.is_empty() && !decision.has_baseline(agent) {
             return decision.void("the spec has changed since the rollout");
         }
         PlannedObject::Changed(promoted(agent, overrides))
     }
 }
 
-fn promoted(agent: &Object, overrides: Vec<(&'static str, &Value)>) -> Object {
+fn promoted(agent: &Object, overrides: Vec<(&'static str, Value)>) -> Object {
     let mut promoted = agent.clone();
-    for (field, value) in overrides {
-        let mut value = value.clone();
+    for (field, mut value) in overrides {
         let old = agent.at("/spec").and_then(|spec| spec.get(field));
         candidate::keep_defaults(old.unwrap_or(&Value::Null), &mut value);
         promoted.set(&["spec", field], value);
@@ -64,36 +67,34 @@ pub fn possible_outcomes(agent: &Object) -> Vec<Object> {
     let Some(candidate) = candidate::find(agent).filter(|_| agent.is_of(&Kind::AGENT_RUNTIME)) else {
         return Vec::new();
     };
-    let overrides = overrides(candidate, agent.at("/spec").unwrap_or(&Value::Null), agent.namespace());
+    let overrides = overrides(candidate, agent.spec(), agent.namespace());
     vec![promoted(agent, overrides), promoted(agent, Vec::new())]
 }
 
-/// The fields of `spec` that `candidate` changes, with their new values.
-fn overrides<'a>(candidate: &'a Value, spec: &Value, namespace: &str) -> Vec<(&'static str, &'a Value)> {
-    if spec_has(spec, candidate, namespace) {
+/// The fields of `spec` that `candidate` changes, with their new values. Beside a change, the spec
+/// also gets the order and the spelling of the candidate.
+fn overrides(candidate: &Value, spec: &Value, namespace: &str) -> Vec<(&'static str, Value)> {
+    let old = Version::references_of(spec);
+    let new = old.clone().with_candidate(candidate);
+    if new.is_same(&old, namespace) {
         return Vec::new();
     }
-    let is_override = |value: &&Value| !value.is_null() && value.as_array().is_none_or(|items| !items.is_empty());
-    let values = OVERRIDES.iter().filter_map(|(from, to)| Some((*to, candidate.get(from).filter(is_override)?)));
+    let is_written = |field, value| old.get(field).is_some_and(|old| candidate::equals_without_defaults(old, value));
+    let values = [PACK, PROVIDERS, REGISTRY].into_iter().filter_map(|field| Some((field, new.get(field)?)));
     values
-        .filter(|(to, value)| !spec.get(to).is_some_and(|old| candidate::equals_without_defaults(old, value)))
+        .filter(|(field, value)| !is_written(field, value))
+        .map(|(field, value)| (field.path, value.clone()))
         .collect()
 }
 
 /// The fields of a spec that a candidate can override.
 pub fn version_fields(spec: &Value) -> Value {
-    let fields = OVERRIDES.iter().filter_map(|(_, field)| Some(((*field).to_owned(), spec.get(*field)?.clone())));
-    Value::Object(fields.filter(|(_, value)| !value.is_null()).collect())
+    Version::references_of(spec).to_value()
 }
 
 /// Gives the spec of `agent` the fields that [`version_fields`] has read from another spec.
 pub fn set_version_fields(agent: &mut Object, fields: &Value) {
-    for (_, field) in OVERRIDES {
-        agent.merge(&json!({"spec": {field: null}}));
-        if let Some(value) = fields.get(field) {
-            agent.set(&["spec", field], value.clone());
-        }
-    }
+    Version::read(fields).write(agent, [PACK, PROVIDERS, REGISTRY]);
 }
 
 /// `steps` and `trafficRouting` of a spec's `rollout`.

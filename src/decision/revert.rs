@@ -1,13 +1,15 @@
 //! Revert: a commit gives the spec its proven versions back, after the rollout of an edit has
 //! failed.
 
-use serde_json::{Value, json};
-
+use crate::api::Version;
 use crate::ids::AgentKey;
 use crate::object::Object;
 
 use super::roll_back::RollBack;
-use super::{Decision, DecisionKind, OVERRIDES, PlannedObject, RollbackReason, candidate};
+use super::{Decision, DecisionKind, PlannedObject, RollbackReason};
+
+/// The field of [`Decision::candidate`] with the version that has failed.
+pub(super) const EDIT: &str = "edit";
 
 pub(super) struct Revert(pub(super) RollbackReason);
 
@@ -27,23 +29,21 @@ impl DecisionKind for Revert {
     /// Changes only the fields that were rolled out, and none of them if somebody else has changed
     /// one since.
     fn plan(&self, decision: &Decision, agent: &Object) -> PlannedObject {
-        let spec = agent.at("/spec").unwrap_or(&Value::Null);
+        let namespace = &decision.agent.namespace;
+        let proven = Version::read(&decision.baseline);
+        let failed = match decision.candidate.get(EDIT) {
+            Some(edit) => Version::read(edit),
+            None => proven.clone().with_candidate(&decision.candidate),
+        };
+        let (current, fields) = (Version::whole_of(agent.spec()), failed.changes(&proven, namespace));
+        if current.agrees_with(&proven, &fields, namespace) {
+            return PlannedObject::Unchanged;
+        }
+        if !current.agrees_with(&failed, &fields, namespace) {
+            return decision.void("the spec has other versions now");
+        }
         let mut reverted = agent.clone();
-        let (mut has_edit, mut is_reverted) = (true, true);
-        for (name, field) in OVERRIDES {
-            let Some(edited) = decision.candidate.get(name) else { continue };
-            let (current, proven) = (spec.get(field).unwrap_or(&Value::Null), decision.baseline.get(field));
-            has_edit &= candidate::equals_without_defaults(current, edited);
-            is_reverted &= candidate::equals_without_defaults(current, proven.unwrap_or(&Value::Null));
-            match proven {
-                Some(proven) => reverted.set(&["spec", field], proven.clone()),
-                None => reverted.merge(&json!({"spec": {field: null}})),
-            }
-        }
-        match (is_reverted, has_edit) {
-            (true, _) => PlannedObject::Unchanged,
-            (false, true) => PlannedObject::Changed(reverted),
-            (false, false) => decision.void("the spec has other versions now"),
-        }
+        proven.write(&mut reverted, fields);
+        PlannedObject::Changed(reverted)
     }
 }

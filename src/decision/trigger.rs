@@ -1,12 +1,10 @@
 //! Trigger: a commit makes a new version of the PromptPack the candidate.
 
-use serde_json::Value;
-
 use crate::api::PackTrack;
 use crate::ids::AgentKey;
 use crate::object::Object;
 
-use super::{Decision, DecisionKind, Outcome, Planned, PlannedObject, candidate, version_fields};
+use super::{Decision, DecisionKind, Outcome, Planned, PlannedObject, candidate};
 
 /// With the release channel that has the version.
 pub(super) struct Trigger(pub(super) PackTrack);
@@ -35,10 +33,7 @@ impl DecisionKind for Trigger {
         if agent.text("/spec/rollout/trigger/promptPackChannel") != Some(self.0.as_str()) {
             return decision.void("the trigger has changed");
         }
-        if !candidate::equals_without_defaults(
-            &version_fields(agent.at("/spec").unwrap_or(&Value::Null)),
-            &decision.baseline,
-        ) {
+        if !decision.has_baseline(agent) {
             return decision.void("the spec has changed");
         }
         let mut agent = agent.clone();

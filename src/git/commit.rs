@@ -89,7 +89,8 @@ pub(super) fn trailer_of(message: &str, name: &str) -> Option<String> {
 
 /// The tree of the new commit. Reads and writes each changed directory once.
 fn edited_tree<'r>(repo: &'r Repository, base: Tree<'r>, new: &NewCommit) -> Result<Tree<'r>, git2::Error> {
-    let edits: Vec<Edit<'_>> = new.edits.iter().map(|(path, contents)| (path.as_str(), contents.as_deref())).collect();
+    let edits: Vec<TreeEdit<'_>> =
+        new.edits.iter().map(|(path, contents)| (path.as_str(), contents.as_deref())).collect();
     let edited = match edited_directory(repo, Some(&base), &edits)? {
         Some(tree) => tree,
         None => repo.treebuilder(None)?.write()?,
@@ -98,16 +99,16 @@ fn edited_tree<'r>(repo: &'r Repository, base: Tree<'r>, new: &NewCommit) -> Res
 }
 
 /// The path of a file below a directory, and its new contents. `None` deletes the file.
-type Edit<'e> = (&'e str, Option<&'e [u8]>);
+type TreeEdit<'e> = (&'e str, Option<&'e [u8]>);
 
 /// The tree of a directory after the edits. `None`: it is empty, and git has no empty directories.
 fn edited_directory(
     repo: &Repository,
     base: Option<&Tree<'_>>,
-    edits: &[Edit<'_>],
+    edits: &[TreeEdit<'_>],
 ) -> Result<Option<Oid>, git2::Error> {
     let mut directory = repo.treebuilder(base)?;
-    let (mut below, mut files): (BTreeMap<&str, Vec<Edit<'_>>>, Vec<Edit<'_>>) = Default::default();
+    let (mut below, mut files): (BTreeMap<&str, Vec<TreeEdit<'_>>>, Vec<TreeEdit<'_>>) = Default::default();
     for (path, contents) in edits {
         match path.split_once('/') {
             Some((name, rest)) => below.entry(name).or_default().push((rest, *contents)),

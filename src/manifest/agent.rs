@@ -1,9 +1,8 @@
 //! Checks of AgentRuntimes that a schema cannot express.
 
-use serde_json::Value;
-
-use crate::api::names::{ON_EDIT_ANNOTATION, ON_EDIT_ROLLOUT, candidate_deployment};
+use crate::api::names::candidate_deployment;
 use crate::api::prompt_pack::parse_version;
+use crate::api::version::{OnEdit, has_steps};
 use crate::api::{AgentRuntime, Standalone};
 use crate::object::Object;
 
@@ -39,13 +38,12 @@ pub(super) fn check(object: &Object, root: &Node) -> Vec<Diagnostic> {
 
 /// Checks what a rollout of an edit needs.
 fn check_on_edit(object: &Object, root: &Node) -> Option<Diagnostic> {
-    if object.annotation(ON_EDIT_ANNOTATION) != Some(ON_EDIT_ROLLOUT) {
+    if OnEdit::annotated(object) == OnEdit::Apply {
         return None;
     }
     let field = "metadata.annotations[serin.dev/on-edit]";
     let warning = |message: &str| Some(root.diagnostic(CheckRule::Suspicious, field, message));
-    let steps = object.at("/spec/rollout/steps").and_then(Value::as_array);
-    if steps.is_none_or(Vec::is_empty) {
+    if !has_steps(object) {
         let message =
             "this annotation has no effect without `spec.rollout.steps`: edits are applied to all pods at once";
         return warning(message).map(|found| found.hint("add steps, or remove the annotation"));

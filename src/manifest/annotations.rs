@@ -3,9 +3,10 @@
 use crate::api::duration::parse_duration;
 use crate::api::names::{
     CREDENTIALS_ANNOTATION, DRAIN_TIMEOUT_ANNOTATION, IGNORE_ANNOTATION, ON_DELETE_ANNOTATION, ON_DELETE_DELETE,
-    ON_DELETE_RELEASE, ON_EDIT_ANNOTATION, ON_EDIT_APPLY, ON_EDIT_ROLLOUT, PROGRESS_DEADLINE_ANNOTATION,
-    PROMOTE_ANNOTATION, PROMOTION_ANNOTATION, RESUME_ANNOTATION, ROLLBACK_ANNOTATION,
+    ON_DELETE_RELEASE, ON_EDIT_ANNOTATION, PROGRESS_DEADLINE_ANNOTATION, PROMOTE_ANNOTATION, PROMOTION_ANNOTATION,
+    RESUME_ANNOTATION, ROLLBACK_ANNOTATION,
 };
+use crate::api::version::OnEdit;
 use crate::object::Kind;
 use crate::spelling::did_you_mean;
 
@@ -78,8 +79,8 @@ fn invalid(entry: &MapEntry) -> Option<Diagnostic> {
         return Some(Diagnostic::new(entry.value.at, CheckRule::Suspicious, field(entry), message).hint(hint));
     }
     let values = match entry.key.as_str() {
-        ON_EDIT_ANNOTATION => Some([ON_EDIT_ROLLOUT, ON_EDIT_APPLY]),
-        ON_DELETE_ANNOTATION => Some([ON_DELETE_RELEASE, ON_DELETE_DELETE]),
+        ON_EDIT_ANNOTATION => Some(&OnEdit::NAMES[..]),
+        ON_DELETE_ANNOTATION => Some(&[ON_DELETE_RELEASE, ON_DELETE_DELETE][..]),
         _ => None,
     };
     if let Some(values) = values {

@@ -4,8 +4,8 @@
 
 use std::sync::Arc;
 
-use crate::api::names::{ON_EDIT_ANNOTATION, ON_EDIT_ROLLOUT};
-use crate::api::{AgentRuntime, Candidate};
+use crate::api::version::{OnEdit, SkippedEdit, skipped_edit};
+use crate::api::{AgentRuntime, Version};
 use crate::ids::TreePath;
 use crate::object::{Kind, Object, ObjectKey};
 use crate::text::counted;
@@ -42,7 +42,7 @@ pub fn check_edits(
             let message = "this edit replaces all pods at once, without the steps of the rollout".to_owned();
             let warning = about_field(key, manifest, CheckRule::SkipsSteps, "spec.promptPackRef", message);
             found.push(
-                warning.hint("set `rollout.candidate` instead, or add the annotation `serin.dev/on-edit: rollout`"),
+                warning.hint("set `rollout.candidate` instead, or add the annotation `serin.dev/on-edit: rollout-all`"),
             );
         }
     }
@@ -51,9 +51,28 @@ pub fn check_edits(
     found
 }
 
+/// Warns of edits of the pods, such as a new image, that skip the steps of their agent. They are
+/// common without `rollout-all`, so they are no findings of `serin check`.
+pub(crate) fn check_edits_of_pods(
+    desired: &Desired,
+    before: &Desired,
+    read: impl FnMut(&TreePath) -> Option<Vec<u8>>,
+) -> Vec<Diagnostic> {
+    let (changed, _) = desired.changes_since(before);
+    let warnings = changed.into_iter().filter_map(|(key, manifest)| {
+        let now = manifest.object();
+        let SkippedEdit { field, changes, hint } = skipped_edit(&before.objects.get(key)?.object(), &now)?;
+        let message = format!("this edit skips the steps of the rollout, and reaches all pods at once: {changes}");
+        Some(about_field(key, manifest, CheckRule::SkipsSteps, &field.path_in(now.spec()), message).hint(hint))
+    });
+    let mut found: Vec<Diagnostic> = warnings.filter(|warning| !ignores(desired, warning)).collect();
+    add_positions(&mut found, read);
+    found
+}
+
 fn rolls_out_first_registry(before: &Object, now: &Object) -> bool {
     let has_registry = |agent: &Object| agent.at("/spec/toolRegistryRef").is_some();
-    now.annotation(ON_EDIT_ANNOTATION) == Some(ON_EDIT_ROLLOUT) && has_registry(now) && !has_registry(before)
+    OnEdit::annotated(now) != OnEdit::Apply && has_registry(now) && !has_registry(before)
 }
 
 /// Whether an agent with steps gets another pack in its spec. A promotion by hand has done its
@@ -62,27 +81,20 @@ fn skips_steps(before: &Arc<Object>, now: &Arc<Object>) -> bool {
     let (Ok(before), Ok(spec)) = (AgentRuntime::read(before), AgentRuntime::read(now)) else { return false };
     let candidate =
         before.rollout.and_then(|rollout| rollout.candidate).and_then(|candidate| candidate.prompt_pack_ref);
-    now.annotation(ON_EDIT_ANNOTATION) != Some(ON_EDIT_ROLLOUT)
+    OnEdit::annotated(now) == OnEdit::Apply
         && spec.rollout.is_some_and(|rollout| !rollout.steps.is_empty() && rollout.candidate.is_none())
         && spec.prompt_pack_ref != before.prompt_pack_ref
         && Some(&spec.prompt_pack_ref) != candidate.as_ref()
 }
 
 /// The fields of the spec that were edited although the candidate sets them, too.
-fn waiting_edits(before: &Arc<Object>, now: &Arc<Object>) -> Vec<&'static str> {
-    let (Ok(before), Ok(spec)) = (AgentRuntime::read(before), AgentRuntime::read(now)) else { return Vec::new() };
-    let candidate = spec.rollout.as_ref().and_then(|rollout| rollout.candidate.as_ref());
-    let Some(Candidate { prompt_pack_ref, provider_refs, tool_registry_ref }) =
-        candidate.filter(|_| now.annotation(ON_EDIT_ANNOTATION) == Some(ON_EDIT_ROLLOUT))
-    else {
+fn waiting_edits(before: &Object, now: &Object) -> Vec<&'static str> {
+    let candidate = now.at("/spec/rollout/candidate").filter(|_| OnEdit::annotated(now) != OnEdit::Apply);
+    let Some(overrides) = candidate.map(|candidate| Version::default().with_candidate(candidate)) else {
         return Vec::new();
     };
-    let edits = [
-        ("promptPackRef", prompt_pack_ref.is_some() && before.prompt_pack_ref != spec.prompt_pack_ref),
-        ("providers", !provider_refs.is_empty() && before.providers != spec.providers),
-        ("toolRegistryRef", tool_registry_ref.is_some() && before.tool_registry_ref != spec.tool_registry_ref),
-    ];
-    edits.into_iter().filter(|(_, waits)| *waits).map(|(field, _)| field).collect()
+    let changes = Version::of(now).changes(&Version::of(before), now.namespace());
+    changes.into_iter().filter(|field| overrides.get(field).is_some()).map(|field| field.path).collect()
 }
 
 /// Which agents a change of `shared` restarts at once, and how to try it on one of them first.

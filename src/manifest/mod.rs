@@ -57,6 +57,7 @@ mod validate;
 mod tests;
 
 pub use assemble::{Assembly, Desired, assemble};
+pub(crate) use changes::check_edits_of_pods;
 pub use changes::{check_edits, restart_note};
 pub use diagnostic::{CheckRule, Diagnostic, DiagnosticSeverity};
 pub(crate) use documents::{Document, documents, only_documents_at};
@@ -74,6 +75,8 @@ pub(crate) use pack::{ACCEPT_INVALID_PACK, PackCheck, has_invalid_candidate, pla
 pub(crate) use parse::{ParseBudget, check_keys, parse_document, parse_strings};
 pub(crate) use references::FileFields;
 pub use references::{add_positions, changed_in_use, check_references, rejected_before};
-pub use rules::{DEFAULT_MAX_FILE_BYTES, DEFAULT_OWN_NAMESPACE, KindRule, Namespaces, OnEdit, Rules};
+pub use rules::{DEFAULT_MAX_FILE_BYTES, DEFAULT_OWN_NAMESPACE, KindRule, Namespaces, Rules};
+
+pub use crate::api::version::OnEdit;
 pub use schema::Schemas;
 pub use source_text::{Position, Snippet};

@@ -9,7 +9,8 @@ use jiff::SignedDuration;
 use crate::api::duration::{parse_duration, render_duration};
 use crate::api::placeholders::fill_with_any;
 use crate::api::promql::selectors;
-use crate::api::{AgentRuntime, AnalysisStep, Metric, MetricQuery, Pause, RolloutAnalysis, Standalone, Step};
+use crate::api::rollout_analysis::check_background;
+use crate::api::{AgentRuntime, AnalysisStep, Metric, MetricQuery, Pause, Rollout, RolloutAnalysis, Standalone, Step};
 use crate::object::{Kind, Object, ObjectKey};
 
 use super::analysis_template::metrics_of_step;
@@ -60,12 +61,14 @@ pub(super) fn check(desired: &Desired, is_checked: impl Fn(&ObjectKey) -> bool) 
             template.and_then(|template| metrics_of_step(template, step, key).ok()).unwrap_or_default()
         };
         let steps = rollout.as_ref().map(|rollout| rollout.steps.as_slice()).unwrap_or_default();
-        for (i, step) in steps.iter().enumerate() {
-            let Step::Analysis(step) = step else { continue };
+        for (field, step) in rollout.iter().flat_map(Rollout::analyses) {
             if let Some(message) = metrics_of(step).iter().find_map(|metric| other_agents::find(metric, key, &agents)) {
-                let field = format!("spec.rollout.steps[{i}].analysis");
                 found.push(about_field(key, manifest, CheckRule::OtherAgent, &field, message).hint(SELECTOR_HINT));
             }
+        }
+        for (field, analysis) in rollout.iter().flat_map(Rollout::in_background) {
+            let warning = |(rule, message, hint)| about_field(key, manifest, rule, &field, message).hint(hint);
+            found.extend(background_problem(&metrics_of(analysis)).map(warning));
         }
         for analysis in analyses(steps, metrics_of) {
             let field = format!("spec.rollout.steps[{}].analysis", analysis.step);
@@ -81,8 +84,7 @@ pub(super) fn check(desired: &Desired, is_checked: impl Fn(&ObjectKey) -> bool) 
 fn measures_only_standalone(desired: &Desired, template: &ObjectKey) -> bool {
     let uses_template = |agent: &Arc<Object>| {
         let rollout = AgentRuntime::read(agent).ok().and_then(|agent| agent.rollout);
-        let mut steps = rollout.iter().flat_map(|rollout| &rollout.steps);
-        steps.any(|step| matches!(step, Step::Analysis(analysis) if analysis.template == template.name))
+        rollout.iter().flat_map(Rollout::analyses).any(|(_, analysis)| analysis.template == template.name)
     };
     let kind = Kind::AGENT_RUNTIME;
     let beside = of_kind(desired, &kind).filter(|(key, _)| key.namespace == template.namespace);
@@ -130,8 +132,9 @@ impl Analysis {
 
     /// A query looks further back than the candidate has had traffic.
     fn long_window(&self) -> Option<Problem> {
-        let (window, traffic) = (longest_window(&self.metrics), self.traffic?);
-        (window > traffic).then(|| {
+        let at_start = self.traffic?;
+        let windows = self.metrics.iter().map(|it| (longest_window(it), at_start.saturating_add(it.initial_delay)));
+        windows.filter(|(window, traffic)| window > traffic).max().map(|(window, traffic)| {
             let [window, traffic] = [window, traffic].map(render_duration);
             let message = format!("a query covers {window}, but the candidate has had traffic for {traffic} only");
             (
@@ -159,6 +162,16 @@ impl Analysis {
     }
 }
 
+/// The first problem of the metrics of a background analysis.
+fn background_problem(metrics: &[Metric]) -> Option<Problem> {
+    if let Err(why) = check_background(metrics) {
+        return Some((CheckRule::Suspicious, why, "the rollout would wait for it; use another template"));
+    }
+    let analysis = Analysis { step: 0, metrics: metrics.to_vec(), traffic: Some(SignedDuration::ZERO) };
+    let (rule, message, _) = analysis.long_window()?;
+    Some((rule, message, "set `initialDelay` of the metric, so that requests to an earlier candidate do not count"))
+}
+
 /// The analysis steps after the first weight.
 fn analyses(steps: &[Step], metrics_of: impl Fn(&AnalysisStep) -> Vec<Metric>) -> Vec<Analysis> {
     let has_traffic = |step: &Step| matches!(step, Step::SetWeight(weight) if weight.percent() > 0);
@@ -178,9 +191,9 @@ fn analyses(steps: &[Step], metrics_of: impl Fn(&AnalysisStep) -> Vec<Metric>) -
     found
 }
 
-/// The longest time range in the queries of these metrics, such as `[5m]`.
-fn longest_window(metrics: &[Metric]) -> SignedDuration {
-    let ranges = metrics.iter().filter_map(prometheus_query).flat_map(|query| query.split('[').skip(1));
+/// The longest time range in the query of a metric, such as `[5m]`.
+fn longest_window(metric: &Metric) -> SignedDuration {
+    let ranges = prometheus_query(metric).into_iter().flat_map(|query| query.split('[').skip(1));
     ranges.filter_map(|rest| time_range(rest.split([']', ':']).next()?.trim())).max().unwrap_or_default()
 }
 

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use crate::api::names::IGNORE_ANNOTATION;
 use crate::api::prompt_pack::{is_same_version, resolve_pack};
-use crate::api::{AgentRuntime, PromptPackRef, ProviderRef, RolloutAnalysis, Step};
+use crate::api::{AgentRuntime, PromptPackRef, ProviderRef, Rollout, RolloutAnalysis};
 use crate::ids::TreePath;
 use crate::object::{Kind, Object, ObjectKey};
 use crate::spelling::did_you_mean;
@@ -63,10 +63,7 @@ pub fn check_references(
         let mut warn = |field: String, message: String, hint: &str| {
             found.push(about_field(key, manifest, CheckRule::UnresolvedReference, &field, message).hint(hint));
         };
-        let steps = agent.rollout.iter().flat_map(|rollout| &rollout.steps).enumerate();
-        for (i, step) in steps {
-            let Step::Analysis(analysis) = step else { continue };
-            let field = format!("spec.rollout.steps[{i}].analysis");
+        for (field, analysis) in agent.rollout.iter().flat_map(Rollout::analyses) {
             let mut beside = templates.iter().filter(|(template, _)| template.namespace == key.namespace).peekable();
             let is_empty = beside.peek().is_none();
             match beside.find(|(template, _)| template.name == analysis.template) {
@@ -80,7 +77,11 @@ pub fn check_references(
                 None => {
                     let message =
                         format!("RolloutAnalysis {:?} not found in namespace {:?}", analysis.template, key.namespace);
-                    warn(format!("{field}.templateName"), message, "the rollout would wait at this step");
+                    let hint = match field.ends_with(".analysis") {
+                        true => "the rollout would wait at this step",
+                        false => "the rollout would wait for it",
+                    };
+                    warn(format!("{field}.templateName"), message, hint);
                 }
             }
         }

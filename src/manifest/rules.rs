@@ -4,7 +4,8 @@ use std::fmt;
 
 use serde_json::Value;
 
-use crate::api::names::{ON_EDIT_ANNOTATION, ON_EDIT_ROLLOUT, facade_account};
+use crate::api::names::{EDIT_ANNOTATION, facade_account};
+use crate::api::version::{OnEdit, annotate_pods};
 use crate::object::{Kind, Object};
 
 /// The default size limit of a file. Much larger than a single object can be.
@@ -77,8 +78,11 @@ impl Rules {
     /// starts a rollout.
     pub fn translate(&self, mut manifest: Object) -> Object {
         let is_agent = manifest.is_of(&Kind::AGENT_RUNTIME);
-        if is_agent && self.on_edit == OnEdit::Rollout && manifest.annotation(ON_EDIT_ANNOTATION).is_none() {
-            manifest.set(&["metadata", "annotations", ON_EDIT_ANNOTATION], ON_EDIT_ROLLOUT);
+        if is_agent {
+            self.on_edit.set_default(&mut manifest);
+            // The manifest may be a copy of a live object.
+            manifest.remove_annotation(EDIT_ANNOTATION);
+            annotate_pods(&mut manifest);
         }
         if !self.decides
             && is_agent
@@ -94,15 +98,6 @@ impl Rules {
     pub fn adopts(&self, kind: &Kind) -> bool {
         kind.group == Kind::AGENT_RUNTIME.group || self.adopt_kinds.iter().any(|rule| rule.matches(kind))
     }
-}
-
-/// What an edit of the versions in the spec of an agent does.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum OnEdit {
-    /// All pods get the new versions.
-    Apply,
-    /// The new versions are rolled out like a candidate.
-    Rollout,
 }
 
 /// A set of namespaces.

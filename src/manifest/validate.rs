@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use serde_json::{Number, Value};
 
 use crate::api::prompt_pack::parse_version;
+use crate::api::version::FIELDS;
 use crate::spelling::{did_you_mean, nearest};
 
 use super::diagnostic::{CheckRule, Diagnostic, MAX_DIAGNOSTICS, QUOTE_IT};
@@ -254,6 +255,7 @@ impl<'s> Validator<'s> {
         }
         let fields = schema.properties.keys().map(String::as_str);
         let suggestion = renamed(&self.path.concat())
+            .or_else(|| edit_instead(&self.path.concat()))
             .or_else(|| did_you_mean(key, fields.clone().filter(|name| !present.contains(name))));
         // An open schema keeps unknown fields, because another version of Omnia may have them. One
         // that is close to a known field is most likely misspelt.
@@ -418,6 +420,17 @@ fn renamed(path: &str) -> Option<String> {
         _ => return None,
     };
     Some(format!("this field was renamed: use {now}"))
+}
+
+/// The hint for a field of the pods in a candidate. In the spec alone, it would reach all pods.
+fn edit_instead(path: &str) -> Option<String> {
+    let name = path.strip_prefix("spec.rollout.candidate.")?;
+    let mut of_pods = FIELDS.iter().filter(|field| field.in_candidate().is_none());
+    of_pods.any(|field| field.path.split(['.', '[']).next() == Some(name)).then(|| {
+        format!(
+            "to roll out a change of `spec.{name}`, edit it there, with the annotation `serin.dev/on-edit: rollout-all`"
+        )
+    })
 }
 
 /// The patterns of the CRDs in words.

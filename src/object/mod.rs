@@ -390,6 +390,11 @@ impl Object {
         value_at(self.0.get(first)?, rest)
     }
 
+    /// `spec`, or null.
+    pub(crate) fn spec(&self) -> &Value {
+        self.0.get("spec").unwrap_or(&Value::Null)
+    }
+
     /// The string at a JSON pointer, or the strings in a list there.
     pub(crate) fn texts(&self, pointer: &str) -> impl Iterator<Item = &str> + use<'_> {
         let values = self.at(pointer).map(|value| value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice));

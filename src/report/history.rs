@@ -124,7 +124,7 @@ pub struct StepHistory {
 /// The measurements of one metric in an `analysis` step.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MetricHistory {
-    /// The number of the step, from 1.
+    /// The number of the step, from 1. The background analysis has 0.
     pub step: usize,
     /// The metric and its measurements.
     #[serde(flatten)]

@@ -6,6 +6,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use crate::api::version::OnEdit;
 use crate::api::{ConditionType, Reason, Step};
 use crate::decision::MetricSummary;
 use crate::ids::{AgentKey, CommitSha, RolloutId, Weight};
@@ -217,6 +218,15 @@ impl AgentStatus {
             conditions: vec![condition],
             last_outcome: None,
             state: None,
+        }
+    }
+
+    /// Which edits of the agent are rolled out, also if a setting of its source says so.
+    pub(crate) fn on_edit(&self) -> OnEdit {
+        match self.state.as_ref().and_then(|state| state.last_proven()) {
+            _ if !self.rolls_out_edits => OnEdit::Apply,
+            Some(proven) if proven.has_pods() => OnEdit::RolloutAll,
+            Some(_) | None => OnEdit::Rollout,
         }
     }
 

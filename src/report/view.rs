@@ -9,7 +9,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 use crate::api::names::candidate_deployment;
-use crate::decision::RollbackReason;
+use crate::decision::{BACKGROUND_STEP, RollbackReason};
 use crate::git::CommitInfo;
 use crate::ids::{CommitSha, RolloutId};
 use crate::object::{Kind, Object, ObjectKey};
@@ -19,7 +19,7 @@ use crate::report::{
     AgentHealth, AgentStatus, LastOutcome, MetricHistory, RolloutHistory, RolloutOutcome, RolloutStatus,
     add_measurements,
 };
-use crate::rollout::state::StepProgress;
+use crate::rollout::background::BackgroundProgress;
 use crate::rollout::{
     ActiveRollout, Deployment, LiveRoutes, Phase, PhaseName, RolloutReport, RolloutState, own_deployments,
 };
@@ -127,7 +127,7 @@ impl AgentView {
         let deployments = own_deployments(agent, objects);
         let deployments @ [stable, candidate] = deployments.each_ref().map(Option::as_ref);
         let next = next_event(agent, &state, candidate, now);
-        let metrics = state.active.as_ref().map(measurements).unwrap_or_default();
+        let metrics = measurements(&state);
         // The state is written before the status, which may still be about the last step.
         let message = match agent.text("/status/rollout/message") {
             Some(message) if is_message_current(agent, &state) => message.to_owned(),
@@ -339,13 +339,14 @@ impl DecisionView {
     }
 }
 
-/// The measurements of the current step.
-fn measurements(rollout: &ActiveRollout) -> Vec<MetricHistory> {
-    let Phase::Stepping(StepProgress { steps_done, analysis: Some(analysis), .. }) = &rollout.phase else {
-        return Vec::new();
-    };
-    let metrics = analysis.metrics.iter().cloned();
-    metrics.map(|record| MetricHistory { step: steps_done.saturating_add(1), record }).collect()
+/// The measurements of the background analysis and of the current step.
+fn measurements(state: &RolloutState) -> Vec<MetricHistory> {
+    let background = state.background.iter().flat_map(BackgroundProgress::records);
+    let mut all: Vec<_> = background.map(|record| (BACKGROUND_STEP, record)).collect();
+    if let Some(Phase::Stepping(progress)) = state.active.as_ref().map(|rollout| &rollout.phase) {
+        all.extend(progress.analysis.iter().flat_map(|it| &it.metrics).map(|record| (progress.number(), record)));
+    }
+    all.into_iter().map(|(step, record)| MetricHistory { step, record: record.clone() }).collect()
 }
 
 /// The steps of the current rollout.

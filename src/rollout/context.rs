@@ -6,14 +6,14 @@ use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
 
 use crate::api::duration::{after, parse_duration};
-use crate::api::{AgentRuntime, FieldError, IstioRouting, Rollout, Step, names};
+use crate::api::{AgentRuntime, FieldError, IstioRouting, Rollout, Step, Version, names};
 use crate::ids::{AgentKey, Digest, Uid, Weight};
 use crate::object::{Kind, Object, ObjectKey, short_hash};
 use crate::rollout::freeze::{ActiveFreeze, active_freeze};
 use crate::rollout::routing::{LiveRoutes, Replicas, RoutingMode, external};
 use crate::rollout::scaling;
 use crate::rollout::state::{ActiveRollout, ObservedRoutes, RolloutState, belongs_to};
-use crate::rollout::version::AgentVersion;
+use crate::rollout::version::{AgentVersion, read_versions};
 use crate::rollout::world::{AgentOrigin, DecisionProgress, GitView, World};
 use crate::workload::AgentSide;
 
@@ -72,7 +72,7 @@ pub(crate) struct AgentContext<'a> {
     pub(crate) spec: AgentRuntime,
     /// The version in `spec`.
     pub(crate) stable: AgentVersion,
-    /// The version in `spec.rollout.candidate`.
+    /// The version on trial: that of `spec.rollout.candidate`, or an edit in git.
     pub(crate) candidate: Option<AgentVersion>,
     /// The Deployment of stable, if this agent owns it.
     pub(crate) stable_deployment: Option<Deployment>,
@@ -96,8 +96,7 @@ impl<'a> AgentContext<'a> {
         let spec = AgentRuntime::read(agent)?;
         let key = agent.agent_key();
         let uid = agent.uid().unwrap_or_else(|| Uid::new(""));
-        let candidate = spec.rollout.as_ref().and_then(|rollout| rollout.candidate.as_ref());
-        let stable = AgentVersion::stable(world, &spec);
+        let (stable, candidate) = read_versions(world);
         let [stable_deployment, candidate_deployment] = own_deployments(agent, &world.live);
         // People read the recorded times: milliseconds are enough.
         let now = Timestamp::from_millisecond(now.as_millisecond()).unwrap_or(now);
@@ -108,7 +107,7 @@ impl<'a> AgentContext<'a> {
         Ok(Self {
             world,
             now,
-            candidate: candidate.map(|candidate| AgentVersion::candidate(world, &spec, &stable, candidate)),
+            candidate,
             stable,
             stable_deployment,
             candidate_deployment,
@@ -212,6 +211,13 @@ impl<'a> AgentContext<'a> {
             && self.world.refused_deletes.contains_key(&ObjectKey::new(Kind::DEPLOYMENT, &self.key.namespace, name))
     }
 
+    /// The share of traffic that reaches available pods with the version of `rollout`.
+    pub(crate) fn delivered_weight(&self, rollout: &ActiveRollout) -> Weight {
+        let routed = self.routes.and_then(|routes| routes.weight);
+        let (stable, candidate) = (self.stable_deployment.as_ref(), self.candidate_deployment.as_ref());
+        delivered_weight(stable, candidate, &rollout.candidate.digest, routed)
+    }
+
     /// How long the number of available candidate pods may stay too small without growing.
     pub(crate) fn progress_deadline(&self) -> SignedDuration {
         progress_deadline(self.edited_object())
@@ -246,6 +252,11 @@ impl<'a> AgentContext<'a> {
             // A manifest that was not applied has not run.
             AgentOrigin::Git(_) | AgentOrigin::ByHand => &self.world.agent,
         }
+    }
+
+    /// The version of stable as people have written it, without the defaults of the API server.
+    pub(crate) fn stable_as_edited(&self) -> Version {
+        Version::references_of(self.edited_object().spec()).with_pods_of(&self.stable.written)
     }
 
     /// Whether all pods of stable run the version in the spec.

@@ -12,7 +12,7 @@ use crate::rollout::context::AgentContext;
 use crate::rollout::on_edit;
 use crate::rollout::plan::{Plan, Stage, Write};
 use crate::rollout::settled;
-use crate::rollout::state::{CandidateVersion, Phase};
+use crate::rollout::state::{CandidateVersion, Phase, RolloutState};
 use crate::rollout::transition::Transition;
 use crate::rollout::trigger::TriggerWait;
 use crate::rollout::waiting::WaitReason;
@@ -25,14 +25,15 @@ use crate::rollout::world::AgentOrigin;
 /// candidate is removed in the same way, and also while its promotion is in progress. `trigger`
 /// decides about new versions. No decision is due before the state that leads to it is recorded.
 pub(crate) fn due(agent: &AgentContext<'_>, next: &Transition) -> Option<Decision> {
-    if next.state != agent.state {
+    // Measurements in the background go on while a promotion waits for git.
+    if agent.state != (RolloutState { background: agent.state.background.clone(), ..next.state.clone() }) {
         return None;
     }
     if let Some(rollout) = &next.state.active {
         match rollout.phase {
             Phase::AwaitingPromotion { .. } if next.is_promotion_due => {
                 let decision = about_candidate(agent, Some(&rollout.id), Outcome::Promoted, &rollout.candidate, None);
-                return Some(Decision { metrics: rollout.all_metrics(), ..decision });
+                return Some(Decision { metrics: next.state.measurements_of(rollout), ..decision });
             }
             Phase::Promoting => {}
             Phase::Stepping(_) | Phase::AwaitingPromotion { .. } | Phase::RollingBack { .. } => return None,

@@ -7,7 +7,7 @@ use serde_json::json;
 
 use crate::api::MetricQuery;
 use crate::api::names::CREDENTIALS_ANNOTATION;
-use crate::decision::MetricSummary;
+use crate::decision::{BACKGROUND_STEP, MetricSummary};
 use crate::ids::{MetricValue, RolloutId, Uid};
 use crate::object::{Object, short_hash};
 use crate::text::shorten;
@@ -27,10 +27,21 @@ pub struct MeasurementTarget {
     pub run: Option<AnalysisRun>,
 }
 
+impl MeasurementTarget {
+    /// Whether a request for `other` replaces one for this target. The analyses in the background
+    /// run beside each other and beside the steps, and their metrics can have the same names.
+    pub(crate) fn is_replaced_by(&self, other: &Self) -> bool {
+        fn in_background(target: &MeasurementTarget) -> Option<&TemplateVersion> {
+            target.run.as_ref().filter(|run| run.step == BACKGROUND_STEP).map(|run| &run.template)
+        }
+        self.metric == other.metric && in_background(self) == in_background(other)
+    }
+}
+
 /// A place in an `analysis` step.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AnalysisRun {
-    /// The number of the step, from 1.
+    /// The number of the step, from 1. The background analysis has 0.
     pub step: usize,
     /// The template.
     pub template: TemplateVersion,

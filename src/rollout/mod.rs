@@ -20,14 +20,17 @@
 //! |---|---|
 //! | [`world`] | the input: the agent, its manifest in git, and the live objects |
 //! | [`state`] | the recorded state of a rollout, from which Serin continues after a crash |
-//! | `context`, `version` | the input, parsed and with all references resolved |
+//! | `context`, `version` | the input, parsed: two versions with their references resolved |
 //! | `transition` | the next state: the rules of each [`Phase`] |
 //! | `start` | when a candidate starts, and what prevents it |
 //! | `trigger` | when a new version of the PromptPack becomes the candidate |
 //! | `steps` | when a step is done, one file for each kind of step |
 //! | [`freeze`] | times in which no rollout starts or goes on |
 //! | [`measurement`] | requests for measurements, and their results |
-//! | `rejection` | rollbacks, and the list of rejected candidates |
+//! | `measuring` | when a metric is due, and what its result counts as |
+//! | [`background`] | analyses that watch the whole rollout |
+//! | `known_versions` | what is known about a version: proven, rejected, promoted, settled, used |
+//! | `rejection` | rollbacks, and how long a candidate stays rejected |
 //! | `remembered` | which versions count as proven after the state was lost |
 //! | `settled` | candidates that equal the spec |
 //! | [`on_edit`] | agents whose edits are rolled out: what the cluster gets from their manifest |
@@ -48,6 +51,7 @@
 //! next step, or awaits the promotion after the last one. One plan then records this state and
 //! changes the pods for the new weight.
 
+pub mod background;
 pub mod fact;
 pub mod freeze;
 pub mod measurement;
@@ -65,6 +69,8 @@ mod context;
 mod decision;
 mod draining;
 mod earlier_template;
+mod known_versions;
+mod measuring;
 mod missing_pods;
 mod omnia_operator;
 mod rejection;

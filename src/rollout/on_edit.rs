@@ -1,30 +1,26 @@
-//! Agents whose edits are rolled out: those with the annotation `serin.dev/on-edit: rollout`.
+//! Agents whose edits are rolled out: those with the annotation `serin.dev/on-edit`.
 //!
-//! If git has other versions than those that stable has proven, [`ClusterManifest::new`] gives the
-//! cluster the proven versions as the spec, and those in git as the candidate. The rest of the
-//! engine sees a normal candidate. Two things differ at the end of the rollout:
+//! If git has another version than those that stable has proven, [`ClusterManifest::new`] gives the
+//! cluster the last proven version as the spec, and the one in git as an annotation. The engine
+//! takes these two versions. Two things differ from the rollout of a candidate, both at the end:
 //!
-//! * After the last step, the versions in git count as proven. Then the cluster gets the manifest
+//! * After the last step, the version in git counts as proven. Then the cluster gets the manifest
 //!   as it is in git. No commit is needed.
-//! * After a rollback, a commit puts the proven versions back ([`Outcome::Reverted`]).
+//! * After a rollback, a commit puts the proven version back ([`Outcome::Reverted`]).
 //!
 //! [`Outcome::Reverted`]: crate::decision::Outcome::Reverted
 
 use std::sync::Arc;
 
-use serde_json::{Map, Value};
+use serde_json::Value;
 
-use crate::api::candidate::spec_has;
-use crate::api::names::{ON_EDIT_ANNOTATION, ON_EDIT_ROLLOUT, PROMOTE_ANNOTATION};
-use crate::decision::by_hand::title;
-use crate::decision::{OVERRIDES, version_fields};
-use crate::object::{Kind, Object};
+use crate::api::Version;
+use crate::api::names::PROMOTE_ANNOTATION;
+use crate::api::version::{Edit, FIELDS, OnEdit, annotate_pods};
+use crate::object::Object;
 use crate::rollout::context::AgentContext;
 use crate::rollout::state::{ActiveRollout, Phase, RolloutState};
 use crate::rollout::world::{AgentOrigin, GitView};
-
-/// The versions that an agent can return to without a rollout: the current one, and the one before.
-const MAX_PROVEN: usize = 2;
 
 /// The manifest of an agent as the cluster gets it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -38,7 +34,7 @@ pub struct ClusterManifest {
 /// An edit in git that stable does not run yet.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PendingEdit {
-    /// Pack and version in git, such as `support-pack 2.0.0`.
+    /// What it changes, such as `support-pack 2.0.0`.
     pub title: String,
     /// Where it stands.
     pub stage: EditStage,
@@ -61,6 +57,11 @@ impl ClusterManifest {
             None => Self { object: manifest, edit: None },
         }
     }
+
+    /// The version on trial: the candidate, or else the edit.
+    pub(crate) fn on_trial(&self) -> Option<Version> {
+        Version::of(&self.object).on_trial_in(&self.object)
+    }
 }
 
 /// `None`: the cluster gets the manifest as it is in git.
@@ -68,101 +69,87 @@ fn translate(manifest: &Object, state: &RolloutState) -> Option<(Object, Pending
     if !rolls_out_edits(manifest) {
         return None;
     }
+    let (version, namespace) = (Version::of(manifest), manifest.namespace());
     // Without a proven version, this is the first deployment.
-    let proven = state.proven.last()?;
-    let (written, namespace) = (version_fields(manifest.at("/spec")?), manifest.namespace());
-    if state.proven.iter().any(|proven| select_same_versions(proven, &written, namespace)) {
-        return None;
-    }
-    // A candidate cannot leave out a field, so a removed one is removed at once.
-    let changes = changes(proven, &written, namespace);
-    if changes.is_empty() {
+    let stable = kept_beside(state.last_proven()?, &version);
+    if version.is_same(&stable, namespace)
+        || state.is_proven(&version, namespace)
+        || is_promoted_by_hand(manifest, state, &version)
+    {
         return None;
     }
     let mut object = manifest.clone();
-    for (_, field) in OVERRIDES.iter().filter(|(name, _)| changes.contains_key(*name)) {
-        object.set(&["spec", field], proven.get(field).cloned().unwrap_or(Value::Null));
+    stable.write(&mut object, version.changes(&stable, namespace));
+    annotate_pods(&mut object);
+    let candidate = manifest.at("/spec/rollout/candidate").cloned();
+    let candidate = candidate.or_else(|| promoted_candidate(state, &stable, &version, namespace));
+    let waits = candidate.is_some();
+    // Only for others: admission policies and dashboards tell a rollout by its candidate.
+    let shown = || version.as_candidate(&stable, namespace);
+    object.set(&["spec", "rollout", "candidate"], candidate.unwrap_or_else(shown));
+    let title = version.title(&stable, namespace);
+    Edit { version, waits }.annotate(&mut object);
+    Some((object, PendingEdit { title, stage: if waits { EditStage::Waiting } else { EditStage::Candidate } }))
+}
+
+/// What stable keeps of the `proven` version while `edit` is rolled out. The rest changes at once.
+fn kept_beside(proven: Version, edit: &Version) -> Version {
+    match edit.has_pods() {
+        true if proven.can_run_beside(edit) => proven,
+        true => proven.with_pods_of(edit),
+        false => proven.without_pods().without_removed(edit),
     }
-    object.remove_nulls();
-    let mut on_trial = object.clone();
-    on_trial.set(&["spec", "rollout", "candidate"], changes);
-    let title = title(&on_trial).unwrap_or_default();
-    if is_promoted_by_hand(manifest, state, &title) {
-        return None;
-    }
-    Some(match object.at("/spec/rollout/candidate") {
-        None => (on_trial, PendingEdit { title, stage: EditStage::Candidate }),
-        Some(_) => (object, PendingEdit { title, stage: EditStage::Waiting }),
-    })
+}
+
+/// The candidate whose promotion is now part of `edit`. Its rollout ends before the rest of the
+/// edit is tried, which has waited for that.
+fn promoted_candidate(state: &RolloutState, stable: &Version, edit: &Version, namespace: &str) -> Option<Value> {
+    let rollout = state.active.as_ref().filter(|rollout| matches!(rollout.phase, Phase::AwaitingPromotion { .. }))?;
+    let promoted = rollout.version_of_candidate().filter(|promoted| promoted.has_pods_of(stable))?;
+    let fields = promoted.changes(stable, namespace);
+    let is_part = !fields.is_empty() && edit.agrees_with(&promoted, &fields, namespace);
+    (is_part && !edit.is_same(&promoted, namespace)).then(|| promoted.as_candidate(stable, namespace))
 }
 
 /// Whether edits of this agent are rolled out. Without steps, there is no rollout.
 pub fn rolls_out_edits(manifest: &Object) -> bool {
-    let steps = manifest.at("/spec/rollout/steps").and_then(Value::as_array);
-    manifest.is_of(&Kind::AGENT_RUNTIME)
-        && manifest.annotation(ON_EDIT_ANNOTATION) == Some(ON_EDIT_ROLLOUT)
-        && steps.is_some_and(|steps| !steps.is_empty())
+    OnEdit::of(manifest) != OnEdit::Apply
 }
 
 /// Whether a person has ended the trial of this edit, with `serin promote`. A later edit has a
 /// rollout of its own, and a version that is being rolled back gets no traffic.
-fn is_promoted_by_hand(manifest: &Object, state: &RolloutState, edit: &str) -> bool {
-    state.active.as_ref().is_some_and(|rollout| {
-        let is_same = rollout.candidate.pinned_version.is_none() || rollout.candidate.title == edit;
-        let is_failed = matches!(rollout.phase, Phase::RollingBack { .. });
-        is_same && !is_failed && has_promotion(manifest, rollout)
-    })
+fn is_promoted_by_hand(manifest: &Object, state: &RolloutState, edit: &Version) -> bool {
+    let Some(rollout) = state.active.as_ref().filter(|rollout| has_promotion(manifest, rollout)) else { return false };
+    let namespace = manifest.namespace();
+    let is_same = match rollout.version() {
+        Some(version) => version.is_same(edit, namespace),
+        None => rollout.candidate.pinned_version.is_none() || rollout.candidate.digest == edit.digest(namespace),
+    };
+    is_same && !matches!(rollout.phase, Phase::RollingBack { .. })
 }
 
 fn has_promotion(manifest: &Object, rollout: &ActiveRollout) -> bool {
     manifest.annotation(PROMOTE_ANNOTATION) == Some(rollout.id.as_str())
 }
 
-/// The fields of `new` that select another version than `old`, as the fields of a candidate.
-fn changes(old: &Value, new: &Value, namespace: &str) -> Map<String, Value> {
-    let mut changes = Map::new();
-    for (name, field) in OVERRIDES {
-        let Some(value) = new.get(field).filter(|value| value.as_array().is_none_or(|items| !items.is_empty())) else {
-            continue;
-        };
-        let change = Map::from_iter([(name.to_owned(), value.clone())]);
-        if !spec_has(old, &Value::Object(change.clone()), namespace) {
-            changes.extend(change);
-        }
-    }
-    changes
-}
-
-/// Whether two specs select the same versions.
-pub(crate) fn select_same_versions(a: &Value, b: &Value, namespace: &str) -> bool {
-    a == b || changes(a, b, namespace).is_empty() && changes(b, a, namespace).is_empty()
-}
-
-/// Whether each of these versions was in the spec or the candidate of one of these manifests.
+/// Whether each reference of these versions was in the spec or the candidate of one of these
+/// manifests.
 pub fn was_in_git(versions: &Value, manifests: &[Object]) -> bool {
-    OVERRIDES.iter().filter_map(|(name, field)| Some((name, field, versions.get(field)?))).all(
-        |(name, field, value)| {
-            let places = [format!("/spec/{field}"), format!("/spec/rollout/candidate/{name}")];
-            manifests.iter().any(|manifest| places.iter().any(|place| manifest.at(place) == Some(value)))
-        },
-    )
+    let version = Version::read(versions).without_pods();
+    let written = |manifest: &Object| {
+        let spec = Version::references_of(manifest.spec());
+        spec.with_candidate_of(manifest).into_iter().chain([spec])
+    };
+    FIELDS
+        .iter()
+        .filter(|field| version.get(field).is_some())
+        .all(|field| manifests.iter().flat_map(written).any(|earlier| earlier.get(field) == version.get(field)))
 }
 
-/// Records that stable runs these versions, or is about to. If it returns to the versions from
-/// before, those that it leaves are no longer proven.
-fn add_proven(state: &mut RolloutState, versions: Value, namespace: &str) {
-    if let Some(known) = state.proven.iter().position(|known| select_same_versions(known, &versions, namespace)) {
-        state.proven.truncate(known);
-    }
-    state.proven.push(versions);
-    let surplus = state.proven.len().saturating_sub(MAX_PROVEN);
-    state.proven.drain(..surplus);
-}
-
-/// Records that the versions in the spec are proven.
+/// Records that the version in the spec is proven.
 pub(crate) fn prove_spec(agent: &AgentContext<'_>, state: &mut RolloutState) {
     if agent.is_synced() {
-        add_proven(state, spec_versions(agent), &agent.key.namespace);
+        prove_complete(agent, state);
     }
 }
 
@@ -174,34 +161,29 @@ pub(crate) fn prove_promoted(agent: &AgentContext<'_>, state: &mut RolloutState,
     }
 }
 
-/// Records that the versions of a complete promotion are proven. If the manifest in git cannot be
-/// applied, they are those of the live spec.
+/// Records that the version of a complete promotion is proven. If the manifest in git cannot be
+/// applied, it is that of the live spec.
 pub(crate) fn prove_complete(agent: &AgentContext<'_>, state: &mut RolloutState) {
-    add_proven(state, spec_versions(agent), &agent.key.namespace);
+    state.prove(&agent.stable_as_edited(), &agent.key.namespace);
+    if agent.is_in_git() && agent.is_synced() && !agent.stable.written.has_pods() {
+        let pods = agent.rollout_spec().map(|_| Version::whole_of(agent.edited_object().spec()));
+        let candidate = agent.candidate.as_ref().map(|it| &it.digest).filter(|it| **it != agent.stable.digest);
+        state.note_pods(&pods.unwrap_or_default(), candidate);
+    }
 }
 
-/// Notices that the spec has returned to proven versions.
+/// Notices that the spec has returned to a proven version.
 pub(crate) fn note_return(agent: &AgentContext<'_>, state: &mut RolloutState) {
-    let (versions, namespace) = (spec_versions(agent), &agent.key.namespace);
-    if state.proven.iter().any(|known| select_same_versions(known, &versions, namespace)) {
+    if state.is_proven(&agent.stable.written, &agent.key.namespace) {
         prove_spec(agent, state);
     }
 }
 
-/// Records that the versions of the candidate are proven, so that the spec gets them.
+/// Records that the candidate is proven, so that the spec gets its version.
 pub(crate) fn prove_candidate(agent: &AgentContext<'_>, state: &mut RolloutState) {
-    let mut versions = spec_versions(agent);
-    let candidate = agent.edited_object().at("/spec/rollout/candidate").unwrap_or(&Value::Null);
-    for (name, field) in OVERRIDES {
-        if let Some(value) = candidate.get(name).filter(|value| !value.is_null()) {
-            versions[field] = value.clone();
-        }
+    if let Some(candidate) = agent.stable_as_edited().on_trial_in(agent.edited_object()) {
+        state.prove(&candidate, &agent.key.namespace);
     }
-    add_proven(state, versions, &agent.key.namespace);
-}
-
-fn spec_versions(agent: &AgentContext<'_>) -> Value {
-    version_fields(agent.edited_object().at("/spec").unwrap_or(&Value::Null))
 }
 
 /// The edit in git that stable does not run yet.
@@ -215,4 +197,28 @@ pub(crate) fn pending_edit<'a>(agent: &AgentContext<'a>) -> Option<&'a PendingEd
 /// Whether the candidate is an edit of the spec in git.
 pub(crate) fn is_candidate_edit(agent: &AgentContext<'_>) -> bool {
     pending_edit(agent).is_some_and(|edit| edit.stage == EditStage::Candidate)
+}
+
+/// The version of an edit that waits for the rollout of the candidate.
+pub(crate) fn waiting_edit(agent: &AgentContext<'_>) -> Option<Version> {
+    pending_edit(agent).filter(|edit| edit.stage == EditStage::Waiting)?;
+    Edit::of(agent.edited_object()).map(|edit| edit.version)
+}
+
+/// Whether the candidate is promoted without a commit: it is an edit, or the commit would overwrite
+/// one.
+pub(crate) fn is_promoted_in_place(agent: &AgentContext<'_>) -> bool {
+    let (stable, namespace) = (&agent.stable.written, &agent.key.namespace);
+    let overwrites = waiting_edit(agent).zip(agent.candidate.as_ref()).is_some_and(|(edit, candidate)| {
+        !edit.agrees_with(stable, &candidate.written.changes(stable, namespace), namespace)
+    });
+    is_candidate_edit(agent) || overwrites
+}
+
+/// Names the edits since the candidate was added that all pods have got. A rollback leaves them in
+/// place.
+pub(crate) fn left_in_place(agent: &AgentContext<'_>, state: &RolloutState) -> Option<String> {
+    let before = state.pods_before_candidate().filter(|_| agent.is_synced() && !agent.stable.written.has_pods())?;
+    let changes = Version::whole_of(agent.edited_object().spec()).changes_of_pods(&before)?;
+    Some(format!("not rolled back, and still in all pods: {changes}"))
 }

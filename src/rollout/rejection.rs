@@ -1,16 +1,32 @@
-//! Starts rollbacks, and keeps the list of rejected candidates.
+//! Starts rollbacks, and decides how long a candidate stays rejected.
 //!
-//! A rejected candidate does not start again (`start`) until a person changes it, or removes it
-//! and adds it again.
-
-use std::mem;
+//! A candidate is rejected if it fails, or if its promotion is reverted. It does not start again
+//! (`start`) until a person changes it, or removes it and adds it again. Each synced commit decides
+//! about each rejection by the first row that applies:
+//!
+//! | The manifest | The rejection |
+//! |---|---|
+//! | has the version as its candidate, and an earlier commit has removed it | ends |
+//! | has the version as its candidate | stays |
+//! | is in a commit from before the rollback | stays |
+//! | has the version as an edit that waits for the candidate | stays |
+//! | has a candidate with the track that has selected the version | stays |
+//! | has the version in the spec again, after a revert of its promotion | stays |
+//! | does not have the version | stays, and notes the first such commit as the removal |
+//!
+//! A removal between two fetches counts too, unless it is the promotion whose revert has rejected
+//! the version. One that a force push has undone does not count. For an agent that is not in git,
+//! all rejections end when it has no candidate.
 
 use crate::decision::RollbackReason;
+use crate::ids::CommitSha;
 use crate::rollout::context::AgentContext;
 use crate::rollout::fact::Fact;
+use crate::rollout::known_versions::RejectionUpdate;
 use crate::rollout::on_edit;
 use crate::rollout::state::{ActiveRollout, CandidateVersion, Phase, Promotion, RejectedCandidate, RolloutResult};
 use crate::rollout::transition::Transition;
+use crate::rollout::version::AgentVersion;
 use crate::rollout::world::{AgentOrigin, GitView};
 
 /// Starts the rollback of a rollout, and rejects the candidate if it failed or its promotion was
@@ -27,12 +43,14 @@ pub(crate) fn roll_back(
     let is_in_spec = agent.candidate.as_ref().is_some_and(|it| it.digest == rollout.candidate.digest);
     let is_reverted = reason == RollbackReason::PromotionReverted && is_in_spec;
     if reason.is_failure() || is_reverted {
+        let left = on_edit::left_in_place(agent, &next.state).filter(|_| reason.is_failure());
+        let detail = [detail].into_iter().chain(left).collect::<Vec<_>>().join("; ");
         next.state.reject(RejectedCandidate {
             rollout: rollout.id.clone(),
             candidate: rollout.candidate.clone(),
             reason,
             detail,
-            metrics: rollout.all_metrics(),
+            metrics: next.state.measurements_of(&rollout),
             at: agent.now,
             commit: agent.world.origin.synced().cloned(),
             removed_by: None,
@@ -53,65 +71,60 @@ pub(crate) fn roll_back(
 /// and rejects the candidate of a reverted promotion.
 pub(crate) fn update_rejections(agent: &AgentContext<'_>, next: &mut Transition) {
     let candidate = agent.candidate.as_ref().map(|candidate| &candidate.digest);
-    if let AgentOrigin::Git(git) = &agent.world.origin
-        && let Some(synced) = &git.synced
-    {
-        next.state.rejected.retain_mut(|rejected| {
-            // The revert of a promotion puts the candidate back, but does not ask for another try.
-            if let Some(removal) = git.removals.get(&rejected.rollout)
-                && !(removal.is_reverted_promotion && rejected.reason == RollbackReason::PromotionReverted)
-            {
-                // This also replaces a removal that a force push has undone.
-                rejected.removed_by = Some(removal.commit.clone());
-            }
-            // After a force push, a commit that is no ancestor any more proves nothing.
-            let removed_by = rejected.removed_by.as_ref().filter(|commit| git.ancestors.contains(*commit));
-            if candidate == Some(&rejected.candidate.digest) {
-                // If an older commit did not have the candidate, a person has added it again.
-                let is_added_again = removed_by.is_some_and(|commit| commit != synced);
-                let commit = rejected.commit.take().unwrap_or_else(|| synced.clone());
-                rejected.commit = Some(agent.world.origin.on_branch(commit));
-                return !is_added_again;
-            }
-            if removed_by.is_none() && was_removed(agent, git, rejected) {
-                rejected.removed_by = Some(synced.clone());
-            }
-            true
-        });
+    let is_idle = next.state.active.is_none();
+    match &agent.world.origin {
+        AgentOrigin::Git(git @ GitView { synced: Some(synced), .. }) => {
+            next.state.update_rejections(|rejected| follow_commit(agent, git, synced, rejected));
+        }
+        // The next candidate is one that a person adds. A trigger does not set a version twice.
+        AgentOrigin::ByHand if candidate.is_none() && is_idle => {
+            next.state.update_rejections(|_| RejectionUpdate::Ends);
+        }
+        AgentOrigin::Git(_) | AgentOrigin::ByHand => {}
     }
-    if !agent.is_in_git() && candidate.is_none() && next.state.active.is_none() {
-        // The next candidate is one that a person adds, also if it is the same. A trigger does not
-        // set a version twice.
-        next.state.rejected.clear();
-    }
-    if next.state.active.is_none() && agent.is_synced() {
-        // The spec has the version from before these promotions again.
-        let (undone, others) = mem::take(&mut next.state.promotions)
-            .into_iter()
-            .partition(|promotion: &Promotion| promotion.from == agent.stable.digest);
-        next.state.promotions = others;
-        let undone: Vec<Promotion> = undone;
+    if is_idle && agent.is_synced() {
         // If the candidate was an edit of the spec, its revert leaves no candidate.
         let is_revert = |promotion: &Promotion| candidate.is_none_or(|found| *found == promotion.candidate.digest);
-        let reverted = undone.into_iter().rfind(is_revert);
+        let reverted = next.state.undo_promotions_from(&agent.stable.digest).into_iter().rfind(is_revert);
         reverted.into_iter().for_each(|promotion| record_revert(agent, next, promotion));
     }
 }
 
-/// Whether the manifest no longer has a rejected candidate, which is not the current one.
-fn was_removed(agent: &AgentContext<'_>, git: &GitView, rejected: &RejectedCandidate) -> bool {
-    // The digest of a candidate with a track also changes with the PromptPacks in the cluster.
-    let follows_track = rejected.candidate.pinned_version.is_none()
-        && agent.candidate.as_ref().is_some_and(|it| CandidateVersion::of(it).version == rejected.candidate.version);
-    // An edit that waits for the rollout of a candidate is still in git.
-    let waits = on_edit::pending_edit(agent).is_some_and(|edit| edit.title == rejected.candidate.title);
-    // Git servers sometimes return an older commit, from before the candidate was added.
-    let is_newer = rejected.commit.as_ref().is_none_or(|commit| git.ancestors.contains(commit));
-    // Such a commit can look like the revert of a promotion. When the promotion is back, the
-    // candidate stays rejected, so that a real revert does not start it.
-    let is_promoted_again =
-        rejected.reason == RollbackReason::PromotionReverted && rejected.candidate.digest == agent.stable.digest;
-    is_newer && !follows_track && !waits && !is_promoted_again
+/// The table at the top of this file.
+fn follow_commit(
+    agent: &AgentContext<'_>,
+    git: &GitView,
+    synced: &CommitSha,
+    rejected: &RejectedCandidate,
+) -> RejectionUpdate {
+    let was_reverted = rejected.reason == RollbackReason::PromotionReverted;
+    let unseen = git.removals.get(&rejected.rollout).filter(|removal| !(removal.is_reverted_promotion && was_reverted));
+    let removed_by = unseen.map(|removal| removal.commit.clone()).or_else(|| rejected.removed_by.clone());
+    let removal = removed_by.as_ref().filter(|commit| git.ancestors.contains(*commit));
+    let (version, commit) = (&rejected.candidate, rejected.commit.clone());
+    let candidate = agent.candidate.as_ref();
+    if candidate.is_some_and(|candidate| candidate.digest == version.digest) {
+        if removal.is_some_and(|commit| commit != synced) {
+            return RejectionUpdate::Ends;
+        }
+        let commit = agent.world.origin.on_branch(commit.unwrap_or_else(|| synced.clone()));
+        return RejectionUpdate::Stays { commit: Some(commit), removed_by };
+    }
+    // Git servers sometimes return an older commit. It can look like the revert of a promotion.
+    let is_older = commit.as_ref().is_some_and(|commit| !git.ancestors.contains(commit));
+    let waits = || {
+        on_edit::waiting_edit(agent)
+            .is_some_and(|edit| AgentVersion::resolve(agent.world, edit).digest == version.digest)
+    };
+    // An edit of the pods only inherits the track of stable.
+    let has_its_track = version.pinned_version.is_none()
+        && candidate.is_some_and(|candidate| {
+            CandidateVersion::of(candidate).version == version.version
+                && candidate.written.has_pods_of(&agent.stable.written)
+        });
+    let is_promoted_again = was_reverted && version.digest == agent.stable.digest;
+    let is_removal = removal.is_none() && !(is_older || waits() || has_its_track || is_promoted_again);
+    RejectionUpdate::Stays { commit, removed_by: if is_removal { Some(synced.clone()) } else { removed_by } }
 }
 
 /// Whether a person has reverted the promotion of a rollout before the engine saw that promotion.

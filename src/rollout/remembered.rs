@@ -5,18 +5,18 @@
 
 use std::sync::Arc;
 
-use serde_json::Value;
-
-use crate::api::PromptPackRef;
 use crate::api::prompt_pack::resolve_pack;
-use crate::manifest::{Desired, Manifest};
+use crate::api::version::PACK;
+use crate::api::{PromptPackRef, Version};
+use crate::manifest::Desired;
 use crate::object::{Kind, Object, ObjectKey};
-use crate::rollout::on_edit::was_in_git;
-use crate::rollout::{ClusterManifest, RolloutState};
+use crate::rollout::RolloutState;
+use crate::rollout::on_edit::{rolls_out_edits, was_in_git};
 
 /// Whether stable would run a proven version, and not that of the manifest.
-pub(crate) fn are_needed(state: &RolloutState, manifest: &Manifest) -> bool {
-    !state.proven.is_empty() && ClusterManifest::new(manifest.object(), state).edit.is_some()
+pub(crate) fn are_needed(state: &RolloutState, manifest: &Object) -> bool {
+    let is_new = || !state.is_proven(&Version::of(manifest), manifest.namespace());
+    rolls_out_edits(manifest) && state.last_proven().is_some() && is_new()
 }
 
 /// Forgets the versions whose PromptPack was deleted in git, and is not among the `live` ones.
@@ -25,23 +25,28 @@ pub(crate) fn forget_deleted(state: &mut RolloutState, namespace: &str, desired:
     let in_git = desired.objects.iter().filter(|(key, _)| is_pack(key)).map(|(_, manifest)| manifest.object());
     let in_git: Vec<Arc<Object>> = in_git.collect();
     let all = [&in_git, live].concat();
-    state.proven.retain(|proven| !is_deleted(proven, namespace, &in_git, &all));
+    state.change_proven(|proven| Some(proven).filter(|proven| !is_deleted(proven, namespace, &in_git, &all)));
 }
 
 /// Whether these earlier manifests of the agent have all proven versions, so that no more have to
 /// be read.
 pub(crate) fn were_all_in_git(state: &RolloutState, earlier: &[Object]) -> bool {
-    state.proven.iter().all(|proven| was_in_git(proven, earlier))
+    state.proven_versions().iter().all(|proven| is_genuine(proven, earlier))
 }
 
 /// Forgets the versions that none of the `earlier` manifests of the agent has.
 pub(crate) fn forget_forged(state: &mut RolloutState, earlier: &[Object]) {
-    state.proven.retain(|proven| was_in_git(proven, earlier));
+    state.change_proven(|proven| Some(proven).filter(|proven| is_genuine(proven, earlier)));
+}
+
+/// The fields of its pods are only known if they were restored from a manifest.
+fn is_genuine(proven: &Version, earlier: &[Object]) -> bool {
+    proven.has_pods() == proven.has_pod_fields() && was_in_git(&proven.to_value(), earlier)
 }
 
 /// Whether git has other versions of a proven PromptPack, and nobody has this one.
-fn is_deleted(proven: &Value, namespace: &str, in_git: &[Arc<Object>], all: &[Arc<Object>]) -> bool {
-    let Some(reference) = PromptPackRef::read(&proven["promptPackRef"]) else { return true };
+fn is_deleted(proven: &Version, namespace: &str, in_git: &[Arc<Object>], all: &[Arc<Object>]) -> bool {
+    let Some(reference) = proven.get(PACK).and_then(PromptPackRef::read) else { return true };
     let is_other_version = |pack: &Arc<Object>| pack.text("/spec/packName") == Some(&reference.name);
     in_git.iter().any(is_other_version) && resolve_pack(all, namespace, &reference).is_err()
 }

@@ -1,8 +1,13 @@
 //! Renders the objects that one version of an agent runs as.
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
-use crate::api::{ConditionType, Reason, names};
+use serde_json::Value;
+
+use crate::api::version::{ACCOUNT, FIELDS};
+use crate::api::{ConditionType, DEFAULT_ROLE, Reason, names};
 use crate::apply::omitted_fields;
 use crate::object::{Kind, Object, ObjectKey};
 use crate::rollout::context::{AgentContext, name_taken};
@@ -60,10 +65,10 @@ pub(crate) fn render(
         i32::try_from(agent.progress_deadline().as_secs()).ok().and_then(|seconds| u32::try_from(seconds).ok());
     let has_routes = agent.routing_mode().is_ok_and(|mode| mode.implementation().has_routes());
     let min_ready = (has_routes && side == AgentSide::Candidate).then_some(SECONDS_BEFORE_TRAFFIC);
-    workload::render(&Inputs {
-        agent: &agent.world.agent,
+    let objects = workload::render(&Inputs {
+        agent: &with_version(agent, version),
         side,
-        references: if version.digest == agent.stable.digest { AgentSide::Stable } else { side },
+        references: AgentSide::Stable,
         pack,
         providers: &providers,
         credentials: &credentials(agent),
@@ -79,12 +84,48 @@ pub(crate) fn render(
         waypoint: waypoint(agent),
         a2a_peers: &workload::peers(&agent.world.agent).filter_map(url).collect(),
         settings: &agent.world.settings,
-    })
-    .map_err(|error| RenderingProblem {
+    });
+    let mut objects = objects.map_err(|error| RenderingProblem {
         condition: error.condition(),
         reason: error.reason(),
         message: error.to_string(),
-    })
+    })?;
+    if let Some(binding) = objects.iter_mut().find(|object| object.is_of(&Kind::ROLE_BINDING)) {
+        workload::bind_accounts(binding, &agent.world.agent, other_accounts(agent), &agent.world.settings);
+    }
+    Ok(objects)
+}
+
+/// The live agent with `version` in its spec, as it will be after a promotion.
+fn with_version<'a>(agent: &AgentContext<'a>, version: &AgentVersion) -> Cow<'a, Object> {
+    let live = agent.world.agent.as_ref();
+    if version.digest == agent.stable.digest {
+        return Cow::Borrowed(live);
+    }
+    let has_own_pods = !version.written.has_pods_of(&agent.stable.written);
+    let mut object = live.clone();
+    version.written.write(&mut object, FIELDS.iter().filter(|field| has_own_pods || field.in_candidate().is_some()));
+    // The API server has added no defaults to an edit.
+    let providers = object.fields_mut().get_mut("spec").and_then(|spec| spec.get_mut("providers")?.as_array_mut());
+    for reference in providers.into_iter().flatten().filter_map(Value::as_object_mut) {
+        reference.entry("role").or_insert_with(|| DEFAULT_ROLE.into());
+    }
+    Cow::Owned(object)
+}
+
+/// The ServiceAccounts of pods that may have another one than the spec: those of the candidate, and
+/// during a rollout those that the Deployments have now.
+fn other_accounts<'a>(agent: &'a AgentContext<'_>) -> impl Iterator<Item = Option<&'a str>> {
+    let has_own_pods = |version: &&AgentVersion| !version.written.has_pods_of(&agent.stable.written);
+    let of_candidate = agent.candidate.as_ref().filter(has_own_pods).map(|it| it.written.get(ACCOUNT)?.as_str());
+    let is_in_use = |live: &&Arc<Object>| {
+        agent.stable.written.has_pods()
+            && agent.candidate_deployment.is_some()
+            && live.is_of(&Kind::DEPLOYMENT)
+            && live.is_controlled_by(&agent.uid)
+    };
+    let deployments = agent.world.live.iter().filter(is_in_use);
+    of_candidate.into_iter().chain(deployments.map(|live| live.text("/spec/template/spec/serviceAccountName")))
 }
 
 /// The waypoint that routes the traffic of the Service.

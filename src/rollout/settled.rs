@@ -19,17 +19,17 @@ pub(crate) fn update(agent: &AgentContext<'_>, state: &mut RolloutState) {
         return;
     }
     if on_edit::is_candidate_edit(agent) {
-        state.settled = None;
+        state.set_settled(None);
         return;
     }
     let equals_spec = agent.candidate.as_ref().is_some_and(|candidate| candidate.digest == agent.stable.digest);
     let is_settled = equals_spec || is_settled(agent, state);
-    state.settled = if is_settled { digest_as_written(agent) } else { None };
+    state.set_settled(if is_settled { digest_as_written(agent) } else { None });
 }
 
 /// Whether the candidate equals the spec, or did so before the spec changed.
 pub(crate) fn is_settled(agent: &AgentContext<'_>, state: &RolloutState) -> bool {
-    state.settled.is_some() && state.settled == digest_as_written(agent)
+    state.is_settled(digest_as_written(agent).as_ref())
 }
 
 /// Whether the candidate of `manifest` is to be removed. One that follows a track stays: it can get

@@ -1,10 +1,8 @@
 //! Decides whether a candidate starts, and starts its rollout.
 
 use jiff::SignedDuration;
-use serde_json::Value;
 
 use crate::api::names;
-use crate::decision::version_fields;
 use crate::ids::RolloutId;
 use crate::object::ObjectKey;
 use crate::rollout::context::AgentContext;
@@ -12,7 +10,9 @@ use crate::rollout::fact::Fact;
 use crate::rollout::on_edit;
 use crate::rollout::pack_content;
 use crate::rollout::settled;
-use crate::rollout::state::{ActiveRollout, CandidateVersion, RejectedCandidate, RolloutState, StableVersion};
+use crate::rollout::state::{
+    ActiveRollout, CandidateVersion, RejectedCandidate, RolloutState, StableVersion, baseline,
+};
 use crate::rollout::transition::{Transition, at_step};
 use crate::rollout::version::AgentVersion;
 use crate::rollout::waiting::WaitReason;
@@ -136,12 +136,7 @@ fn why_not_started(agent: &AgentContext<'_>, state: &RolloutState, candidate: &A
 pub(crate) fn start_unchecked(agent: &AgentContext<'_>, next: &mut Transition, replaces: Option<&ActiveRollout>) {
     let (Some(candidate), Ok(routing)) = (&agent.candidate, agent.routing_mode()) else { return };
     next.state.started_rollouts = next.state.started_rollouts.saturating_add(1);
-    let id = RolloutId::new(format!(
-        "{}-{}-{}",
-        agent.now.strftime("%Y%m%dt%H%M%S"),
-        candidate.digest.as_str().get(..8).unwrap_or_default(),
-        next.state.started_rollouts
-    ));
+    let id = RolloutId::of(agent.now, &candidate.digest, next.state.started_rollouts);
     next.facts.push(Fact::Started {
         rollout: id.clone(),
         title: candidate.title(),
@@ -155,7 +150,10 @@ pub(crate) fn start_unchecked(agent: &AgentContext<'_>, next: &mut Transition, r
         stable: agent.stable.digest.clone(),
         baseline: match replaces {
             Some(rollout) => rollout.baseline.clone(),
-            None => version_fields(agent.edited_object().at("/spec").unwrap_or(&Value::Null)),
+            None => {
+                let edit = on_edit::pending_edit(agent).map(|edit| edit.stage);
+                baseline(agent.stable_as_edited(), candidate.written.clone(), edit)
+            }
         },
         steps: agent.steps_as_written().to_vec(),
         completed_at: Vec::new(),

@@ -12,17 +12,15 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::api::duration::after;
-use crate::api::{IstioRouting, PackTrack, PromptPackRef, Step};
-use crate::decision::{MetricSummary, RollbackReason};
+use crate::api::{IstioRouting, PackTrack, PromptPackRef, Step, Version};
+use crate::decision::{BACKGROUND_STEP, MetricSummary, RollbackReason};
 use crate::ids::{CommitSha, Digest, RolloutId, Weight};
 use crate::object::Object;
+use crate::rollout::background::BackgroundProgress;
 use crate::rollout::measurement::{MetricRecord, TemplateVersion};
+use crate::rollout::on_edit::EditStage;
 use crate::rollout::routing::{RoutingMode, external};
 use crate::rollout::version::AgentVersion;
-
-/// The maximum number of rejected candidates, of promotions, and of used versions. The oldest is
-/// dropped first.
-const MAX_REMEMBERED: usize = 20;
 
 /// The maximum number of metrics whose measurements a rollout remembers for the commit message.
 const MAX_SUMMARIES: usize = 100;
@@ -36,13 +34,16 @@ pub struct RolloutState {
     /// The last version that stable ran with all its pods available.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stable: Option<StableVersion>,
-    /// The versions that stable has proven, as `spec` writes them: those from before, and the
-    /// current ones. An edit to any others can be rolled out (`on_edit`).
+    /// The versions that stable has proven, as `spec` writes them: the one from before, and the
+    /// current one. An edit to any other can be rolled out (`on_edit`).
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub proven: Vec<Value>,
     /// The rollout in progress.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub active: Option<ActiveRollout>,
+    /// The measurements of its `backgroundAnalysis`, from the first traffic on.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub background: Option<BackgroundProgress>,
     /// Candidates that do not start again, oldest first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub rejected: Vec<RejectedCandidate>,
@@ -114,7 +115,7 @@ pub struct ActiveRollout {
     pub stable: Digest,
     /// The fields of the spec that a candidate can change, as they were at the start. If a person
     /// changes one that the candidate sets, the rollout waits for a person. A change of any other
-    /// replaces the candidate.
+    /// replaces the candidate. Since 0.2.0, the key `candidate` or `edit` has the version on trial.
     #[serde(default, skip_serializing_if = "Value::is_null")]
     pub baseline: Value,
     /// A copy of `spec.rollout.steps`, to notice changes.
@@ -132,7 +133,32 @@ pub struct ActiveRollout {
     pub phase: Phase,
 }
 
+/// The key in [`ActiveRollout::baseline`] for the version of a `spec.rollout.candidate`. The CRD of
+/// 0.1.0 accepts any key there.
+const OF_CANDIDATE: &str = "candidate";
+
+/// The same for the version of an edit.
+const OF_EDIT: &str = "edit";
+
+/// The [`ActiveRollout::baseline`] of a rollout of `version`.
+pub(crate) fn baseline(stable: Version, version: Version, edit: Option<EditStage>) -> Value {
+    let mut baseline = stable.without_pods().to_value();
+    let key = if edit == Some(EditStage::Candidate) { OF_EDIT } else { OF_CANDIDATE };
+    baseline[key] = version.without_values().to_value();
+    baseline
+}
+
 impl ActiveRollout {
+    /// The version on trial. `None`: Serin 0.1.0 has started the rollout.
+    pub(crate) fn version(&self) -> Option<Version> {
+        self.baseline.get(OF_EDIT).map(Version::read).or_else(|| self.version_of_candidate())
+    }
+
+    /// The same, if it was the `spec.rollout.candidate` of the manifest.
+    pub(crate) fn version_of_candidate(&self) -> Option<Version> {
+        self.baseline.get(OF_CANDIDATE).map(Version::read)
+    }
+
     /// How many steps are done: the index of the current step. `None` during a rollback.
     pub fn steps_done(&self) -> Option<usize> {
         match &self.phase {
@@ -200,9 +226,10 @@ impl StepPosition {
 pub struct CandidateVersion {
     /// Its digest.
     pub digest: Digest,
-    /// Pack and version, such as `support-pack 2.0.0`.
+    /// What it changes, such as `support-pack 2.0.0`. Only for people.
     pub title: String,
-    /// `status.rollout.candidateVersion`: the pack version, or else its track or name.
+    /// `status.rollout.candidateVersion`: the pack version, or else its track or name. A new image
+    /// follows in parentheses.
     pub version: String,
     /// The pack version, if the candidate sets one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -216,7 +243,7 @@ impl CandidateVersion {
         Self {
             digest: candidate.digest.clone(),
             title: candidate.title(),
-            version: label.to_owned(),
+            version: candidate.image.as_ref().map_or_else(|| label.to_owned(), |image| format!("{label} ({image})")),
             pinned_version: version.clone(),
         }
     }
@@ -435,14 +462,6 @@ impl RolloutState {
         recorded_state(agent, agent_rollout).unwrap_or_else(|| remembered.clone())
     }
 
-    /// The part of the state that is also true in a new cluster. `None`: there is nothing. It never
-    /// moves a rollout forward, because people who can push to the status branch can forge it.
-    pub fn without_cluster(&self) -> Option<Self> {
-        let Self { started_rollouts, proven, rejected, promotions, settled, used_versions, .. } = self.clone();
-        let state = Self { started_rollouts, proven, rejected, promotions, settled, used_versions, ..Self::default() };
-        (state != Self::default()).then_some(state)
-    }
-
     /// The status to write: the state, and a summary for `kubectl get` that Serin never reads.
     pub fn to_status(&self) -> Value {
         let mut status = serde_json::to_value(self).expect("the state has only string keys");
@@ -501,39 +520,22 @@ impl RolloutState {
         external::in_use(self, None)
     }
 
-    /// The rejection of a candidate with this digest.
-    pub fn rejection(&self, candidate: &Digest) -> Option<&RejectedCandidate> {
-        self.rejected.iter().find(|rejected| rejected.candidate.digest == *candidate)
+    /// All measurements of `rollout`, with those of its background analysis.
+    pub(crate) fn measurements_of(&self, rollout: &ActiveRollout) -> Vec<MetricSummary> {
+        let background = self.background.iter().flat_map(BackgroundProgress::records);
+        let mut all = rollout.all_metrics();
+        all.extend(background.filter_map(|record| record.summary(BACKGROUND_STEP)));
+        all
     }
-
-    /// Adds a rejected candidate. Replaces an earlier rejection of the same version.
-    pub(crate) fn reject(&mut self, candidate: RejectedCandidate) {
-        self.rejected.retain(|other| other.candidate.digest != candidate.candidate.digest);
-        // Only the commit about the last one can be missing.
-        self.rejected.iter_mut().for_each(|other| other.metrics.clear());
-        self.rejected.push(candidate);
-        drop_oldest(&mut self.rejected);
-    }
-
-    /// Adds a promotion. It may return to the version from before an earlier one, which is then no
-    /// longer reverted by that version.
-    pub(crate) fn add_promotion(&mut self, promotion: Promotion) {
-        self.promotions.retain(|earlier| earlier.from != promotion.candidate.digest);
-        self.promotions.push(promotion);
-        drop_oldest(&mut self.promotions);
-    }
-}
-
-pub(crate) fn drop_oldest<T>(entries: &mut Vec<T>) {
-    let surplus = entries.len().saturating_sub(MAX_REMEMBERED);
-    entries.drain(..surplus);
 }
 
 /// The state that the AgentRollout of `agent` has. `None` if no state was written yet. One that
 /// cannot be read counts as lost, for example after a downgrade of Serin.
 pub(crate) fn recorded_state(agent: &Object, agent_rollout: Option<&Object>) -> Option<RolloutState> {
     let status = agent_rollout.filter(|object| belongs_to(object, agent))?.at("/status")?;
-    RolloutState::deserialize(status).ok()
+    let mut state = RolloutState::deserialize(status).ok()?;
+    state.assume_pods_of(agent);
+    Some(state)
 }
 
 /// Whether `agent` owns this AgentRollout. It may also be a copy, or that of a deleted agent with

@@ -6,11 +6,10 @@
 //! decides the same again or continues from the recorded state.
 
 use jiff::{SignedDuration, Timestamp};
-use serde_json::Value;
 
-use crate::api::Step;
 use crate::api::duration::{after, elapsed};
-use crate::decision::{MetricSummary, RollbackReason, version_fields};
+use crate::api::{Step, Version};
+use crate::decision::{MetricSummary, RollbackReason};
 use crate::ids::{CommitSha, Weight};
 use crate::object::ObjectKey;
 use crate::rollout::context::AgentContext;
@@ -21,7 +20,7 @@ use crate::rollout::state::{ActiveRollout, Phase, PodProgress, Promotion, Rollou
 use crate::rollout::steps::{self, CandidateFailure, StepOutcome, initial_pods};
 use crate::rollout::user_objects::replaced_load_balancer;
 use crate::rollout::waiting::{Wait, WaitReason};
-use crate::rollout::{on_edit, rejection, routes, settled, start, trigger};
+use crate::rollout::{background, on_edit, rejection, routes, settled, start, trigger};
 
 /// The interval of evaluations while the Deployment watch is failing. Its recovery changes no
 /// object, so nothing else triggers an evaluation.
@@ -75,6 +74,9 @@ pub(crate) enum PhaseOutcome {
 /// Decides the next state.
 pub(crate) fn next(agent: &AgentContext<'_>) -> Transition {
     let mut next = decide(agent);
+    if !background::goes_on(&agent.state, &next.state) {
+        next.state.background = None;
+    }
     next.state.routes.clone_from(&agent.observed_routes);
     next.state.load_balancer = replaced_load_balancer(agent, &next.state);
     let refused = agent.world.refused_applies.get(&ObjectKey::agent_rollout(&agent.key));
@@ -117,6 +119,7 @@ fn decide(agent: &AgentContext<'_>) -> Transition {
         Phase::Promoting => promoting(agent, &rollout),
         Phase::RollingBack { .. } => rolling_back(agent),
     };
+    let (outcome, watch) = background::watch(agent, &rollout, outcome, &mut next);
     let outcome = held_by(agent, &outcome).map_or(outcome, PhaseOutcome::Stay);
     // After any change, the next evaluation follows at once.
     next.wake_at = Some(agent.now);
@@ -156,6 +159,8 @@ fn decide(agent: &AgentContext<'_>) -> Transition {
         }
         PhaseOutcome::Finish => finish(agent, &mut next, rollout),
     }
+    next.measurements.extend(watch.measurements);
+    next.wake_at = next.wake_at.into_iter().chain(watch.until).min();
     next
 }
 
@@ -265,7 +270,7 @@ fn awaiting_promotion(
         }
         StepOutcome::Done => match agent.freeze() {
             Some(freeze) => PhaseOutcome::Stay(freeze.into()),
-            None if on_edit::pending_edit(agent).is_some() => PhaseOutcome::ProveEdit,
+            None if on_edit::is_promoted_in_place(agent) => PhaseOutcome::ProveEdit,
             None => match &agent.world.history_gap {
                 Some(why) => PhaseOutcome::Stay(WaitReason::HistoryGap(why.clone()).into()),
                 None => PhaseOutcome::CommitPromotion,
@@ -324,9 +329,8 @@ fn follow_spec(agent: &AgentContext<'_>, rollout: &mut ActiveRollout) {
 
 /// Whether a person has changed a field of the spec that the promotion would overwrite.
 fn has_baseline_changed(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> bool {
-    let spec = agent.edited_object().at("/spec").unwrap_or(&Value::Null);
     !rollout.baseline.is_null()
-        && !on_edit::select_same_versions(&rollout.baseline, &version_fields(spec), &agent.key.namespace)
+        && !Version::read(&rollout.baseline).is_same(&agent.stable.written, &agent.key.namespace)
 }
 
 /// Whether a person changed any step up to the one with the index `current`.
@@ -385,8 +389,10 @@ fn finish(agent: &AgentContext<'_>, next: &mut Transition, rollout: ActiveRollou
         Phase::RollingBack { reason } => Some(reason),
         Phase::Stepping(_) | Phase::AwaitingPromotion { .. } | Phase::Promoting => None,
     };
-    let rejected = next.state.rejected.iter().find(|rejected| rejected.rollout == id && rolled_back.is_some());
+    let rejected = next.state.rejection_by(&id).filter(|_| rolled_back.is_some());
     let detail = rejected.map(|rejected| rejected.detail.clone()).filter(|detail| !detail.is_empty());
+    let is_withdrawn = rolled_back == Some(RollbackReason::Withdrawn);
+    let detail = detail.or_else(|| on_edit::left_in_place(agent, &next.state).filter(|_| is_withdrawn));
     let warnings = MetricSummary::warnings(rejected.map_or(&metrics, |rejected| &rejected.metrics));
     let detail = detail.into_iter().chain(warnings).collect::<Vec<_>>().join("; ");
     let (rollout, candidate_title) = (id.clone(), candidate.title.clone());

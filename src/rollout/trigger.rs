@@ -11,12 +11,12 @@ use jiff::{SignedDuration, Timestamp};
 
 use crate::api::candidate::pack_refs;
 use crate::api::duration::after;
-use crate::api::prompt_pack::{canonical_version, is_newer_version, is_same_version, parse_version, resolve_pack};
+use crate::api::prompt_pack::{is_newer_version, is_same_version, parse_version, resolve_pack};
 use crate::api::{PackTrack, PromptPackRef, names};
 use crate::rollout::context::AgentContext;
 use crate::rollout::pack_content;
 use crate::rollout::start::CRD_RETRY;
-use crate::rollout::state::{RolloutState, drop_oldest};
+use crate::rollout::state::RolloutState;
 use crate::rollout::transition::Transition;
 use crate::rollout::version::usable_pack;
 use crate::rollout::waiting::WaitReason;
@@ -64,19 +64,12 @@ pub(crate) fn update_used_versions(agent: &AgentContext<'_>, state: &mut Rollout
         AgentOrigin::Git(git) => git.manifest.as_ref().unwrap_or(&agent.world.agent),
         AgentOrigin::ByHand => &agent.world.agent,
     };
-    let written = pack_refs(manifest).into_iter().filter_map(|it| Some(title(&it.name, &it.version?)));
+    let written = pack_refs(manifest).into_iter().map(|it| (it.name, it.version));
     // The version that a candidate with a track selects.
-    let selected = agent.candidate.iter().filter_map(|it| Some(title(&it.pack_ref.name, it.pack_version.as_deref()?)));
-    for version in written.chain(selected) {
-        if !state.used_versions.contains(&version) {
-            state.used_versions.push(version);
-        }
+    let selected = agent.candidate.iter().map(|it| (it.pack_ref.name.clone(), it.pack_version.clone()));
+    for (pack, version) in written.chain(selected) {
+        version.iter().for_each(|version| state.note_used(&pack, version));
     }
-    drop_oldest(&mut state.used_versions);
-}
-
-fn title(pack: &str, version: &str) -> String {
-    format!("{pack} {}", canonical_version(version))
 }
 
 /// Looks for a version to set, if the agent has a trigger and no candidate.
@@ -132,9 +125,10 @@ fn wait_reason(
         return None;
     }
     // 2. The manifest never had it. Without the state, the annotation still has the last rollback.
-    let is_used = state.used_versions.contains(&title(&name, number));
+    let is_used = state.is_used(&name, number);
     let version = PromptPackRef { name, version: Some(number.to_owned()), track: None };
-    let is_rejected = state.rejected.iter().any(|rejected| rejected.candidate.title == version.to_string());
+    let is_rejected =
+        state.rejection(&agent.stable.written.clone().pinned_to(Some(number)).digest(&agent.key.namespace)).is_some();
     let rolled_back = agent.edited_object().annotation(names::LAST_ROLLED_BACK_ANNOTATION);
     if is_used || is_rejected || rolled_back.is_some_and(|text| is_same_version(text, number)) {
         return wait(TriggerWait::UsedBefore(version));

@@ -1,26 +1,26 @@
-//! A version of an agent: the PromptPack, Providers and ToolRegistry that it runs.
+//! A [`Version`] of an agent with its PromptPack, Providers and ToolRegistry in a cluster.
 //!
-//! Two versions are equal if their digests are equal. The engine compares digests to see whether a
-//! rollout is needed, whether the candidate changed or was rejected, and whether it was promoted.
+//! Its digest also has the version of the pack that a track selects. The engine compares digests to
+//! see whether a rollout is needed, whether the candidate changed or was rejected, and whether it
+//! was promoted.
 
 use std::sync::Arc;
 
-use serde_json::{Value, json};
+use serde_json::Value;
 
-use crate::api::{
-    AgentRuntime, Candidate, DEFAULT_ROLE, PromptPackRef, ProviderRef, Reason, ToolRegistryRef, prompt_pack,
-};
+use crate::api::{DEFAULT_ROLE, PromptPackRef, ProviderRef, Reason, ToolRegistryRef, Version, prompt_pack};
 use crate::ids::Digest;
-use crate::object::{Object, short_hash};
-use crate::rollout::world::World;
+use crate::object::Object;
+use crate::rollout::world::{AgentOrigin, GitView, World};
 
 /// A version of an agent, with its references resolved.
 #[derive(Clone, Debug)]
 pub(crate) struct AgentVersion {
+    pub(crate) written: Version,
     pub(crate) digest: Digest,
-    /// The end of the title of a candidate that keeps the pack version of stable, such as ` with
-    /// other providers`.
-    title_suffix: &'static str,
+    title: String,
+    /// The image of a candidate that has another one than stable.
+    pub(crate) image: Option<String>,
     pub(crate) pack_ref: PromptPackRef,
     /// The version as the pack writes it, or as pinned if there is no such pack.
     pub(crate) pack_version: Option<String>,
@@ -42,59 +42,68 @@ pub(crate) struct UnresolvedReference {
     pub(crate) message: String,
 }
 
-impl AgentVersion {
-    /// The stable version, from `spec`.
-    pub(crate) fn stable(world: &World, spec: &AgentRuntime) -> Self {
-        Self::new(world, spec.prompt_pack_ref.clone(), &spec.providers, spec.tool_registry_ref.clone())
-    }
-
-    /// The candidate. Fields that it does not set are those of `spec`.
-    pub(crate) fn candidate(world: &World, spec: &AgentRuntime, stable: &Self, candidate: &Candidate) -> Self {
-        let pack = candidate.prompt_pack_ref.as_ref().unwrap_or(&spec.prompt_pack_ref);
-        let providers = if candidate.provider_refs.is_empty() { &spec.providers } else { &candidate.provider_refs };
-        let registry = candidate.tool_registry_ref.as_ref().or(spec.tool_registry_ref.as_ref());
-        let version = Self::new(world, pack.clone(), providers, registry.cloned());
-        if version.pack_ref.name != stable.pack_ref.name || version.pack_version != stable.pack_version {
-            return version;
+/// The two versions that the engine works with: that of stable, and the one on trial.
+pub(crate) fn read_versions(world: &World) -> (AgentVersion, Option<AgentVersion>) {
+    let live = world.agent.as_ref();
+    let references = Version::references_of(live.spec());
+    let stable = match &world.origin {
+        AgentOrigin::Git(GitView { synced: Some(_), manifest: Some(manifest), .. }) => {
+            references.with_pods_of(&Version::of(manifest))
         }
-        Self { title_suffix: candidate.other_changes(spec), ..version }
+        AgentOrigin::Git(_) => Version::of_live(live),
+        AgentOrigin::ByHand => references,
+    };
+    let candidate = match &world.origin {
+        AgentOrigin::Git(_) => stable.on_trial_in(live),
+        AgentOrigin::ByHand => stable.with_candidate_of(live),
+    };
+    let mut stable = AgentVersion::resolve(world, stable);
+    let mut candidate = candidate.map(|candidate| AgentVersion::resolve(world, candidate));
+    let (old, namespace) = (stable.pinned(), live.namespace());
+    let new = candidate.as_ref().map(AgentVersion::pinned);
+    stable.title = old.title_beside(new.as_ref().unwrap_or(&old), namespace);
+    if let Some((candidate, new)) = candidate.as_mut().zip(new) {
+        (candidate.title, candidate.image) = (new.title(&old, namespace), new.other_image(&old));
     }
+    (stable, candidate)
+}
 
-    fn new(
-        world: &World,
-        pack_ref: PromptPackRef,
-        provider_refs: &[ProviderRef],
-        registry_ref: Option<ToolRegistryRef>,
-    ) -> Self {
-        let namespace = world.agent.namespace();
+impl AgentVersion {
+    /// Finds the objects that a version refers to. The result has no title.
+    pub(crate) fn resolve(world: &World, written: Version) -> Self {
+        let (namespace, pack_ref, registry_ref) = (world.agent.namespace(), written.pack_ref(), written.registry_ref());
         let pack = prompt_pack::resolve_pack(&world.packs, namespace, &pack_ref);
         let found = pack.as_ref().ok().and_then(|pack| pack.text("/spec/version"));
         let pack_version = found.or(pack_ref.version.as_deref()).map(str::to_owned);
-        let digest = digest(&pack_ref, pack_version.as_deref(), provider_refs, registry_ref.as_ref(), namespace);
         let pack = match pack {
             Ok(pack) => usable_pack(pack),
             Err(error) => Err(UnresolvedReference { reason: error.reason(), message: error.to_string() }),
         };
-        let providers = provider_refs.iter().map(|reference| {
-            let provider = world.providers.as_ref().map(|live| provider(live, namespace, reference)).transpose()?;
-            Ok((reference.name.clone(), provider))
+        let providers = written.provider_refs().into_iter().map(|reference| {
+            let provider = world.providers.as_ref().map(|live| provider(live, namespace, &reference)).transpose()?;
+            Ok((reference.name, provider))
         });
         Self {
-            digest,
-            title_suffix: "",
+            digest: written.clone().pinned_to(pack_version.as_deref()).digest(namespace),
+            title: String::new(),
+            image: None,
             pack_ref,
             pack_version,
             pack,
             providers: providers.collect(),
             registry: registry_ref.as_ref().map_or(Ok(None), |reference| registry(world, reference)),
             registry_ref,
+            written,
         }
     }
 
-    /// Pack and version, such as `support-pack 2.0.0` or `support-pack 1.0.0 with other providers`.
+    fn pinned(&self) -> Version {
+        self.written.clone().pinned_to(self.pack_version.as_deref())
+    }
+
+    /// Its name for people, such as `support-pack 2.0.0` or `image bot:1.4 (was 1.3)`.
     pub(crate) fn title(&self) -> String {
-        let pack = PromptPackRef { version: self.pack_version.clone(), ..self.pack_ref.clone() };
-        format!("{pack}{}", self.title_suffix)
+        self.title.clone()
     }
 
     /// The first reference that cannot be used.
@@ -158,38 +167,4 @@ fn registry(world: &World, reference: &ToolRegistryRef) -> Result<Option<Arc<Obj
             message: format!("ToolRegistry {namespace}/{name} not found"),
         }),
     }
-}
-
-/// The hash of a version. It is recorded in the cluster, so it must not change between versions of
-/// Serin.
-fn digest(
-    pack: &PromptPackRef,
-    pack_version: Option<&str>,
-    providers: &[ProviderRef],
-    registry: Option<&ToolRegistryRef>,
-    namespace: &str,
-) -> Digest {
-    // The order of Providers, explicit defaults and the spelling of a version make no difference.
-    let provider = |reference: &ProviderRef| {
-        let mut capabilities = reference.required_capabilities.clone();
-        capabilities.sort();
-        json!([
-            reference.name,
-            reference.provider,
-            reference.namespace.as_deref().unwrap_or(namespace),
-            reference.role.as_deref().unwrap_or(DEFAULT_ROLE),
-            capabilities
-        ])
-    };
-    let mut providers: Vec<Value> = providers.iter().map(provider).collect();
-    providers.sort_by_key(ToString::to_string);
-    let content = json!({
-        "pack": pack.name,
-        "version": pack_version.map(prompt_pack::canonical_version),
-        "track": if pack_version.is_none() { pack.track.map(|track| track.as_str()) } else { None },
-        "providers": providers,
-        "registry": registry.map(|r| json!([r.name, r.namespace.as_deref().unwrap_or(namespace)])),
-    });
-    // serde_json sorts the keys of objects, so equal values have equal texts.
-    Digest::new(short_hash(content.to_string().as_bytes()))
 }

@@ -64,6 +64,8 @@ pub(crate) enum WaitReason {
     AnalysisFailed { message: String, is_stopped: bool, is_in_git: bool },
     /// A value of a metric.
     CannotMeasure { message: String, since: Timestamp, is_overdue: bool },
+    /// The first measurement of this metric of the background analysis.
+    FirstMeasurement(String),
     /// The result of the push of its promotion. The steps have changed since.
     PromotionPushed,
     /// A person, because the spec has changed since the start of the rollout.
@@ -144,6 +146,7 @@ impl WaitReason {
             Self::CandidatePods { .. }
             | Self::ScaleDown { .. }
             | Self::Routes
+            | Self::FirstMeasurement(_)
             | Self::Connections(_)
             | Self::DeploymentWatch
             | Self::NotSynced
@@ -216,6 +219,7 @@ impl fmt::Display for WaitReason {
             Self::CannotMeasure { message, since, .. } => {
                 write!(f, "cannot measure since {}, retrying: {message}", since.strftime("%Y-%m-%dT%H:%M:%SZ"))
             }
+            Self::FirstMeasurement(metric) => write!(f, "waiting for the first measurement of {metric}"),
             Self::PromotionPushed => f.write_str(
                 "waiting for the result of the promotion's push; the changed steps apply only if the push failed",
             ),

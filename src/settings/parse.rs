@@ -69,11 +69,7 @@ pub(crate) fn parse_percent(text: &str) -> Parsed<u8> {
 
 /// What an edit of an agent's versions does.
 pub(crate) fn parse_on_edit(text: &str) -> Parsed<OnEdit> {
-    match text {
-        "apply" => Ok(OnEdit::Apply),
-        "rollout" => Ok(OnEdit::Rollout),
-        _ => Err(Invalid::new("must be apply or rollout")),
-    }
+    OnEdit::parse(text).ok_or_else(|| Invalid::new("must be apply, rollout or rollout-all"))
 }
 
 /// The number of agents that are reconciled at the same time.

@@ -22,7 +22,7 @@ use crate::manifest::{Desired, assemble, is_manifest, load_file};
 use crate::object::{Kind, Object, ObjectKey};
 use crate::rollout::measurement::{MeasuredValue, MeasurementRequest};
 use crate::simulation::scenario::{Component, Event, Lost, MetricEvent, Move, Push, Resumed, Scenario, WrittenFile};
-use crate::simulation::timeline::{Timeline, pack_version, routed_weight};
+use crate::simulation::timeline::{Timeline, images, pack_version, routed_weight};
 use crate::simulation::{RESYNC, SCHEMAS, Simulation, source};
 use crate::spelling::did_you_mean;
 use crate::text::counted;
@@ -116,13 +116,12 @@ struct Run {
 
 impl Run {
     fn new(scenario: &Scenario, simulation: Simulation) -> Self {
-        let failing = Arc::new(Mutex::new(BTreeSet::new()));
+        let failing = Arc::new(Mutex::new(BTreeSet::<String>::new()));
         let versions = Arc::clone(&failing);
         simulation.cluster.set_pod_script(Box::new(move |_, template| {
-            let versions = versions.lock();
-            match pack_version(template) {
-                Some(version) if versions.contains(version) => PodBehaviour::NeverReady,
-                _ => PodBehaviour::ReadyAfter(POD_START),
+            match versions.lock().iter().any(|version| runs(template, version)) {
+                true => PodBehaviour::NeverReady,
+                false => PodBehaviour::ReadyAfter(POD_START),
             }
         }));
         let agent = scenario.agent.clone();
@@ -325,7 +324,7 @@ impl Run {
         self.failing.lock().insert(version.to_owned());
         for object in self.simulation.cluster.all_objects() {
             if object.key().kind == Kind::DEPLOYMENT
-                && object.at("/spec/template").and_then(pack_version) == Some(version)
+                && object.at("/spec/template").is_some_and(|template| runs(template, version))
             {
                 self.simulation.cluster.fail_pods(&object.key(), PodCount::All);
             }
@@ -357,6 +356,12 @@ impl Run {
             })),
         }
     }
+}
+
+/// Whether the pods of a template have this version of the PromptPack, or this image.
+fn runs(template: &Value, version: &str) -> bool {
+    let is_it = |image: &str| image == version || image.rsplit('/').next() == Some(version);
+    pack_version(template) == Some(version) || images(template).any(is_it)
 }
 
 /// The candidate's share of the traffic.

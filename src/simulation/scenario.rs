@@ -79,7 +79,7 @@ pub enum Event {
     Protect(String),
     /// The cluster is lost with everything in it. Serin starts in a new, empty one.
     Lose(Lost),
-    /// From now on, all pods with this version of the PromptPack are unready.
+    /// From now on, all pods with this version of the PromptPack, or this image, are unready.
     FailPods(String),
     /// The autoscaler of the agent asks for this number of pods.
     Scale(u32),

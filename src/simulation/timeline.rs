@@ -9,6 +9,7 @@ use similar::TextDiff;
 
 use crate::api::AgentRuntime;
 use crate::api::names::{VERSION_ANNOTATION, candidate_deployment, routes};
+use crate::api::version::OnEdit;
 use crate::clock::Clock;
 use crate::cluster::simulated::SimulatedCluster;
 use crate::encoding::decode_lossy;
@@ -19,6 +20,7 @@ use crate::rollout::routing::external;
 use crate::rollout::{LiveRoutes, RolloutState};
 use crate::simulation::Simulation;
 use crate::text::without_controls;
+use crate::workload::{DEFAULT_FACADE_IMAGE, DEFAULT_RUNTIME_IMAGE};
 
 const NO_ROLLOUT: &str = "no rollout";
 const NO_PODS: &str = "none";
@@ -139,6 +141,8 @@ impl Timeline {
     fn read_pods(&mut self, simulation: &Simulation) -> String {
         let AgentKey { namespace, name } = &self.agent;
         let pods = simulation.cluster.pods();
+        let agent = simulation.cluster.live(&ObjectKey::agent(&self.agent));
+        let has_pods_in_version = agent.is_some_and(|agent| OnEdit::of(&agent) == OnEdit::RolloutAll);
         let mut sides = Vec::new();
         for (side, deployment) in [("stable", name.clone()), ("candidate", candidate_deployment(name))] {
             let key = ObjectKey::new(Kind::DEPLOYMENT, namespace, deployment);
@@ -147,7 +151,9 @@ impl Timeline {
                 && let Some(digest) = live.annotation(VERSION_ANNOTATION)
                 && let Some(version) = live.at("/spec/template").and_then(pack_version)
             {
-                self.versions.insert(digest.to_owned(), version.to_owned());
+                let image = live.at("/spec/template").and_then(own_image).filter(|_| has_pods_in_version);
+                let image = image.map(|image| format!(" ({})", image.rsplit('/').next().unwrap_or_default()));
+                self.versions.insert(digest.to_owned(), format!("{version}{}", image.unwrap_or_default()));
             }
             let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
             for pod in pods.iter().filter(|pod| pod.deployment == key && pod.is_available) {
@@ -181,6 +187,16 @@ pub(crate) fn pack_version(template: &Value) -> Option<&str> {
     let containers = template["spec"]["containers"].as_array()?;
     let mut variables = containers.iter().filter_map(|container| container["env"].as_array()).flatten();
     variables.find(|variable| variable["name"] == "OMNIA_PROMPTPACK_VERSION")?["value"].as_str()
+}
+
+/// The images in a pod template.
+pub(super) fn images(template: &Value) -> impl Iterator<Item = &str> {
+    template["spec"]["containers"].as_array().into_iter().flatten().filter_map(|container| container["image"].as_str())
+}
+
+/// The last image in a pod template that is not a default.
+fn own_image(template: &Value) -> Option<&str> {
+    images(template).filter(|image| ![DEFAULT_FACADE_IMAGE, DEFAULT_RUNTIME_IMAGE].contains(image)).last()
 }
 
 /// The lines of `text`, below an entry of a timeline.

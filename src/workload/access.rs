@@ -7,7 +7,7 @@ use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 
 use super::json::{list, non_null};
-use super::pod::{owned_labels, service_account};
+use super::pod::{account, owned_labels, service_account};
 use super::render::owned;
 use super::{RenderError, WorkloadSettings};
 use crate::api::names::{CREDENTIALS_LABEL, facade_account, signing_keys};
@@ -31,10 +31,28 @@ pub fn render_access(
 
     let mut binding = labelled(Kind::ROLE_BINDING)?;
     binding.set(&["roleRef"], json!({"apiGroup": "rbac.authorization.k8s.io", "kind": "Role", "name": name}));
-    let subject = service_account(agent, settings)?;
-    let subject = json!({"kind": "ServiceAccount", "name": subject, "namespace": agent.namespace()});
-    binding.set(&["subjects"], [subject]);
+    binding.set(&["subjects"], [subject(agent, &service_account(agent, settings)?)]);
     Ok([render_account(agent)?, role, binding])
+}
+
+/// Gives the Role of `agent` also to the accounts of other pods, as far as the settings allow them.
+/// `named` has the names in their specs.
+pub(crate) fn bind_accounts<'a>(
+    binding: &mut Object,
+    agent: &Object,
+    named: impl Iterator<Item = Option<&'a str>>,
+    settings: &WorkloadSettings,
+) {
+    let Some(Value::Array(subjects)) = binding.fields_mut().get_mut("subjects") else { return };
+    for subject in named.filter_map(|name| account(agent, name, settings).ok()).map(|name| subject(agent, &name)) {
+        if !subjects.contains(&subject) {
+            subjects.push(subject);
+        }
+    }
+}
+
+fn subject(agent: &Object, account: &str) -> Value {
+    json!({"kind": "ServiceAccount", "name": account, "namespace": agent.namespace()})
 }
 
 /// The ServiceAccount of an agent.

@@ -6,7 +6,7 @@ use super::json::{list, object, text};
 use super::pod::owned_labels;
 use super::render::owned;
 use super::volumes::OVERRIDE_FILE;
-use super::{EffectiveReferences, Inputs, RenderError};
+use super::{Inputs, RenderError};
 use crate::api::names::candidate_config;
 use crate::object::{Kind, Object};
 
@@ -25,8 +25,7 @@ pub(super) fn render_candidate_config(inputs: &Inputs<'_>) -> Result<Object, Ren
 
 /// The contents of [`OVERRIDE_FILE`]. Sorted, because another order must not replace pods.
 pub(super) fn provider_override(inputs: &Inputs<'_>) -> String {
-    let references = EffectiveReferences::of(inputs.agent, inputs.references).providers;
-    let mut references: Vec<Value> = references.iter().map(reference).collect();
+    let mut references: Vec<Value> = inputs.version().providers().iter().map(reference).collect();
     references.sort_by(|a, b| text(a, "/name").cmp(&text(b, "/name")));
     json!({"providerRefs": references}).to_string()
 }

@@ -8,8 +8,8 @@
 use serde_json::Value;
 
 use super::json::{list, non_null, text};
-use super::{EffectiveReferences, ResolvedProvider, credential_secret, secret_in_use};
-use crate::api::DEFAULT_ROLE;
+use super::{ResolvedProvider, credential_secret, secret_in_use};
+use crate::api::{DEFAULT_ROLE, Version};
 use crate::object::{Object, short_hash};
 
 /// The hashed fields of a Provider, in order.
@@ -33,11 +33,12 @@ const PROVIDER_FIELDS: [&str; 10] = [
 pub(super) fn config_hash(
     namespace: &str,
     pack: Option<&Object>,
-    effective: &EffectiveReferences<'_>,
+    version: &Version,
     tool_registry: Option<&Object>,
     providers: &[ResolvedProvider<'_>],
 ) -> Option<String> {
-    if pack.is_none() && effective.tool_registry_ref.is_none() && effective.providers.is_empty() {
+    let registry_ref = version.registry_ref();
+    if pack.is_none() && registry_ref.is_none() && version.providers().is_empty() {
         return None;
     }
     let mut records = Records(Vec::new());
@@ -45,15 +46,15 @@ pub(super) fn config_hash(
         records.add("promptPack.name", pack.name());
         records.add("promptPack.generation", &pack.generation().to_string());
     }
-    match (tool_registry, effective.tool_registry()) {
+    match (tool_registry, registry_ref) {
         (Some(registry), _) => {
             records.add("toolRegistry.name", registry.name());
             records.add("toolRegistry.generation", &registry.generation().to_string());
         }
-        (None, Some(name)) => records.add("toolRegistry.name", name),
+        (None, Some(reference)) => records.add("toolRegistry.name", &reference.name),
         (None, None) => {}
     }
-    let mut references: Vec<&Value> = effective.providers.iter().collect();
+    let mut references: Vec<&Value> = version.providers().iter().collect();
     references.sort_by_key(|reference| text(reference, "/name"));
     for reference in references {
         records.reference(namespace, reference);

@@ -4,6 +4,7 @@ use serde_json::Value;
 
 use super::json::{list, non_null, text};
 use crate::api::Standalone;
+use crate::api::facade::{facade_type, primary_facade};
 use crate::object::Object;
 
 /// Default port of the primary facade.
@@ -48,9 +49,9 @@ impl<'a> Facades<'a> {
     /// `None` if there is none of these.
     pub fn of(agent: &'a Object) -> Option<Self> {
         let facades = list(agent.at("/spec")?, "/facades");
-        let of_type = |wanted| facades.iter().find(|facade| type_of(facade) == wanted);
+        let of_type = |wanted| facades.iter().find(|facade| facade_type(facade) == wanted);
         Some(Self {
-            primary: ["websocket", "rest", "a2a", "custom"].into_iter().find_map(of_type)?,
+            primary: facades.get(primary_facade(agent.spec())?)?,
             websocket: of_type("websocket"),
             a2a: of_type("a2a"),
             mcp: of_type("mcp"),
@@ -130,10 +131,6 @@ impl<'a> Facades<'a> {
     fn second_a2a(&self) -> Option<&'a Value> {
         self.a2a.filter(|_| self.websocket.is_some())
     }
-}
-
-fn type_of(facade: &Value) -> &str {
-    text(facade, "/type").unwrap_or("websocket")
 }
 
 fn port(facade: &Value, pointer: &str) -> Option<u16> {

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::api::Version;
 use crate::api::names::CANARY;
 use crate::ids::{AgentKey, Digest};
 use crate::object::Object;
@@ -190,7 +191,16 @@ impl Workspace {
 impl Inputs<'_> {
     /// `spec` of the agent.
     pub(super) fn spec(&self) -> &serde_json::Value {
-        self.agent.at("/spec").unwrap_or(&serde_json::Value::Null)
+        self.agent.spec()
+    }
+
+    /// The references that the pods get.
+    pub(super) fn version(&self) -> Version {
+        let stable = Version::references_of(self.spec());
+        match self.references {
+            AgentSide::Stable => stable,
+            AgentSide::Candidate => stable.with_candidate_of(self.agent).unwrap_or(stable),
+        }
     }
 
     /// Whether the pods get their provider references from an annotation of their own. Otherwise,

@@ -32,7 +32,6 @@ mod credential;
 mod deployment;
 mod disruption_budget;
 mod earlier_templates;
-mod effective;
 mod environment;
 mod error;
 mod eval_worker;
@@ -47,6 +46,7 @@ mod startup_hash;
 mod tools;
 mod volumes;
 
+pub(crate) use access::bind_accounts;
 pub use access::{readable_secrets, render_access, render_signing_keys};
 pub use autoscaler::{pod_selector, render_autoscaler};
 pub use clients::{A2aAddress, A2aClient, a2a_clients, peer_url, peers};
@@ -66,7 +66,6 @@ pub use render::{keys, owned_by, render};
 use candidate_config::render_candidate_config;
 use config_hash::config_hash;
 use deployment::render_deployment;
-use effective::EffectiveReferences;
 use service::render_service;
 
 #[cfg(test)]

@@ -9,7 +9,7 @@ use super::container::render_containers;
 use super::json::{list, map, non_null, object, text};
 use super::startup_hash::startup_hash;
 use super::volumes::Volumes;
-use super::{AgentSide, EffectiveReferences, Facades, Inputs, RenderError, WorkloadSettings, config_hash, standalone};
+use super::{AgentSide, Facades, Inputs, RenderError, WorkloadSettings, config_hash, standalone};
 use crate::api::{Autoscaling, Standalone, names};
 use crate::object::Object;
 
@@ -64,9 +64,13 @@ pub(super) fn pod_labels(inputs: &Inputs<'_>) -> Map<String, Value> {
 /// The ServiceAccount of the pods. An agent that somebody applied by hand may name any account, and
 /// would get all its rights, so the settings must allow it.
 pub(super) fn service_account(agent: &Object, settings: &WorkloadSettings) -> Result<String, RenderError> {
+    account(agent, agent.text("/spec/podOverrides/serviceAccountName"), settings)
+}
+
+/// The ServiceAccount of pods of `agent` whose spec has this name for it.
+pub(super) fn account(agent: &Object, named: Option<&str>, settings: &WorkloadSettings) -> Result<String, RenderError> {
     let own = names::facade_account(agent.name());
-    let named = agent.text("/spec/podOverrides/serviceAccountName").filter(|name| !name.is_empty());
-    match named {
+    match named.filter(|name| !name.is_empty()) {
         Some(name) if name != own && !settings.service_accounts.contains(name) => {
             Err(RenderError::ServiceAccountNotAllowed { name: name.to_owned() })
         }
@@ -129,7 +133,7 @@ fn with_common_annotations(inputs: &Inputs<'_>, mut annotations: Map<String, Val
     let hash = config_hash(
         inputs.agent.namespace(),
         Some(inputs.pack),
-        &EffectiveReferences::of(inputs.agent, inputs.references),
+        &inputs.version(),
         inputs.tool_registry,
         inputs.providers,
     );

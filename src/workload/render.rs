@@ -5,10 +5,9 @@ use serde_json::{Map, Value, json};
 use super::access::render_account;
 use super::tools::render_tools_config;
 use super::{
-    AgentSide, EffectiveReferences, Inputs, RenderError, render_access, render_candidate_config, render_deployment,
-    render_service,
+    AgentSide, Inputs, RenderError, render_access, render_candidate_config, render_deployment, render_service,
 };
-use crate::api::{Standalone, names};
+use crate::api::{Standalone, ToolRegistryRef, names};
 use crate::ids::AgentKey;
 use crate::object::{Kind, Object, ObjectKey};
 
@@ -92,14 +91,10 @@ pub fn owned_by(agent: &Object, key: &ObjectKey) -> Option<Object> {
 }
 
 fn check_registry(inputs: &Inputs<'_>) -> Result<(), RenderError> {
-    let Some(reference) = EffectiveReferences::of(inputs.agent, inputs.references).tool_registry_ref else {
-        return Ok(());
-    };
-    match super::json::text(reference, "/namespace") {
-        Some(namespace) if namespace != inputs.agent.namespace() => Err(RenderError::ToolRegistryCrossNamespace {
-            name: super::json::text(reference, "/name").unwrap_or_default().to_owned(),
-            namespace: namespace.to_owned(),
-        }),
+    match inputs.version().registry_ref() {
+        Some(ToolRegistryRef { name, namespace: Some(namespace) }) if namespace != inputs.agent.namespace() => {
+            Err(RenderError::ToolRegistryCrossNamespace { name, namespace })
+        }
         _ => Ok(()),
     }
 }

@@ -95,6 +95,14 @@ impl UserClone {
         Ok(Self { root, upstream: Some(Upstream { remote: "origin".to_owned(), branch }), temporary })
     }
 
+    /// Fetches the history that a shallow clone lacks. Returns whether it has got any.
+    pub(super) fn deepen(&self) -> bool {
+        let is_shallow = self.read(&["rev-parse", "--is-shallow-repository"]).is_ok_and(|answer| answer == "true");
+        let fetch =
+            |branch: &BranchName| self.read(&["fetch", "--quiet", "--unshallow", "--", self.remote(), branch.as_str()]);
+        is_shallow && self.config_branch().is_some_and(|branch| fetch(branch).is_ok())
+    }
+
     pub(crate) fn root(&self) -> &Path {
         &self.root
     }

@@ -127,7 +127,7 @@ impl DecidingCluster {
     }
 
     /// The status of an agent: the one in the cluster, or else the one on the status branch.
-    pub(super) async fn status_of(
+    pub(crate) async fn status_of(
         &self,
         agent: &AgentKey,
         live: Result<AgentInCluster, Failure>,

@@ -3,33 +3,33 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::cli::commit::clone::not_ready;
+use crate::api::Version;
+use crate::cli::commit::clone::{FileContents, UserClone, not_ready};
 use crate::cli::common::connect::repository_failure;
 use crate::cli::common::selection::Selection;
 use crate::cli::exit::Failure;
 use crate::cluster::simulated::with_defaults;
-use crate::decision::by_hand::{ManualEdit, title};
-use crate::decision::edit::find_object;
-use crate::git::Repository;
+use crate::decision::by_hand::{ManualEdit, ManualOutcome, title};
+use crate::decision::edit::{Blocked, find_object};
+use crate::decision::lost_pack::{LostObject, NeededPack};
 use crate::git::checkout::Checkout;
 use crate::ids::{AgentKey, BlobId, CommitSha, TreePath};
 use crate::manifest::{Schemas, has_invalid_candidate};
 use crate::object::{Object, ObjectKey};
-use crate::policy::{Policies, Request, Verdict};
-use crate::reconcile::source::{Source, SourceOptions};
+use crate::policy::{Request, Verdict};
+use crate::reconcile::source::manifest_history::restore_proven_pods;
+use crate::reconcile::source::{LoadedCommit, Source, SourceOptions};
+use crate::rollout::RolloutState;
 use crate::settings::{Environment, GivenSettings, SettingsUse, load};
 
 pub(super) struct AgentManifest {
     pub(super) agent: AgentKey,
     pub(super) path: TreePath,
     pub(super) object: Object,
-    pub(super) contents: Vec<u8>,
     /// Whether the pack of its candidate is invalid, and that of stable is valid.
     pub(super) has_invalid_candidate: bool,
-    commit: CommitSha,
-    default_namespace: String,
-    repository: Arc<Checkout>,
-    policies: Arc<Policies>,
+    source: Source,
+    loaded: Arc<LoadedCommit>,
 }
 
 impl AgentManifest {
@@ -44,10 +44,7 @@ impl AgentManifest {
         let settings = load(None, given.clone(), environment, SettingsUse::Files).map_err(Failure::usage)?.settings;
         let options = SourceOptions::new(&settings.sources[0], &settings);
         let (directory, default_namespace) = (options.root.clone(), options.rules.default_namespace.clone());
-        let checkout = Checkout::find(root).and_then(|clone| clone.at(commit.as_str())).map_err(repository_failure)?;
-        let repository = Arc::new(checkout);
-        let source = Source::new(options, repository.clone(), Arc::new(Schemas::embedded()));
-        let loaded = source.load(&commit).await.map_err(repository_failure)?;
+        let (source, loaded) = open(root, &commit, options).await?;
 
         let manifests = loaded.desired.objects.keys().chain(&loaded.desired.invalid);
         let agents: Vec<AgentKey> = manifests.filter_map(ObjectKey::as_agent).collect();
@@ -65,21 +62,10 @@ impl AgentManifest {
             return Err(not_ready(format!("the manifest of {agent} is invalid: {why}")).hint(hint));
         };
         let path = manifest.file.clone();
-        let contents = read(&repository, &loaded.snapshot.files[&path]).await?;
+        let contents = read(&source, &loaded.snapshot.files[&path]).await?;
         let object = find(&path, &contents, &agent, &default_namespace)?;
-        let policies = Arc::clone(&loaded.policies);
         let has_invalid_candidate = has_invalid_candidate(&loaded.desired, &key);
-        Ok(Self {
-            agent,
-            path,
-            object,
-            contents,
-            has_invalid_candidate,
-            commit,
-            default_namespace,
-            repository,
-            policies,
-        })
+        Ok(Self { agent, path, object, has_invalid_candidate, source, loaded })
     }
 
     /// Why a policy refuses the edited agent. `serin run` would not apply it.
@@ -90,32 +76,103 @@ impl AgentManifest {
             object
         };
         let (object, old) = (stored(edited), stored(&self.object));
-        let findings = self.policies.review(&Request { object: &object, old: Some(&old), namespace: None });
+        let findings = self.loaded.policies.review(&Request { object: &object, old: Some(&old), namespace: None });
         match findings {
             Ok(findings) => findings.iter().find(|it| it.verdict == Verdict::Denied).map(ToString::to_string),
             Err(problem) => Some(problem.to_string()),
         }
     }
 
-    /// The text of its file after an edit. `before` is the text that is checked out.
-    pub(super) fn edit(&self, before: &[u8], edit: &ManualEdit) -> Result<Vec<u8>, Failure> {
-        let found = find_object(&self.path, before, &ObjectKey::agent(&self.agent), &self.default_namespace);
-        found.and_then(|object| object.replace(&edit.agent)).map_err(|blocked| not_ready(blocked.to_string()))
+    fn default_namespace(&self) -> &str {
+        &self.source.options.rules.default_namespace
+    }
+
+    /// Those of the files that the commit has.
+    pub(super) async fn contents_of(&self, paths: &[TreePath]) -> Result<FileContents, Failure> {
+        let mut found = FileContents::new();
+        for path in paths {
+            if let Some(blob) =
+                self.source.repository.blob_at(&self.loaded.commit, path).await.map_err(repository_failure)?
+            {
+                found.insert(path.clone(), read(&self.source, &blob).await?);
+            }
+        }
+        Ok(found)
+    }
+
+    /// The files `before` with an edit of the agent, and with the `lost` objects.
+    pub(super) fn edit(
+        &self,
+        before: &FileContents,
+        edit: &ManualEdit,
+        lost: &[LostObject],
+    ) -> Result<FileContents, Failure> {
+        let (mut files, namespace) = (before.clone(), self.default_namespace());
+        let text = before.get(&self.path).map(Vec::as_slice).unwrap_or_default();
+        let found = find_object(&self.path, text, &ObjectKey::agent(&self.agent), namespace);
+        let failure = |blocked: Blocked| not_ready(blocked.to_string());
+        files.insert(self.path.clone(), found.and_then(|object| object.replace(&edit.agent)).map_err(failure)?);
+        for lost in lost {
+            let restored = lost.restore(files.get(&lost.file).map(Vec::as_slice), namespace).map_err(failure)?;
+            files.insert(lost.file.clone(), restored);
+        }
+        Ok(files)
+    }
+
+    /// Finds the pods of the last proven version in the history. A status has only their digest.
+    pub(super) async fn restore_proven_pods(
+        &mut self,
+        clone: &UserClone,
+        state: &mut RolloutState,
+    ) -> Result<(), Failure> {
+        state.restore_proven_pods(&self.object);
+        for is_last_try in [false, true] {
+            let restored = restore_proven_pods(&self.source, &self.agent, &self.loaded.commit, state).await;
+            if restored.map_err(repository_failure)? {
+                return Ok(());
+            }
+            if is_last_try || !self.deepen(clone).await? {
+                break;
+            }
+        }
+        let why = format!("the last good version of {} is not in the history of {}", self.agent, self.path);
+        Err(not_ready(why).hint("to return to it, edit the manifest"))
+    }
+
+    /// The parts of its pack that git lacks after an edit that rolls back.
+    pub(super) async fn lost_pack(&mut self, clone: &UserClone, edit: &ManualEdit) -> Result<Vec<LostObject>, Failure> {
+        let reference = Version::references_of(edit.agent.spec()).pack_ref();
+        let pack = NeededPack { namespace: self.agent.namespace.clone(), reference };
+        if edit.outcome != ManualOutcome::RolledBack || !pack.is_missing(&self.loaded.desired) {
+            return Ok(Vec::new());
+        }
+        self.deepen(clone).await?;
+        self.source.lost_objects(&self.loaded, &self.path, &pack).await.map_err(repository_failure)
+    }
+
+    /// Gets the whole history of a shallow clone. Returns whether there is more of it now.
+    async fn deepen(&mut self, clone: &UserClone) -> Result<bool, Failure> {
+        let has_more = clone.deepen();
+        if has_more {
+            (self.source, self.loaded) = open(clone.root(), &self.loaded.commit, self.source.options.clone()).await?;
+        }
+        Ok(has_more)
     }
 
     /// The earlier versions of the agent, newest first, up to the first one with a candidate.
     pub(super) async fn earlier_versions(&self) -> Result<Vec<Object>, Failure> {
         let paths = [self.path.clone()];
-        let found = self.repository.earlier_versions(&self.commit, &paths).await.map_err(repository_failure)?;
+        let found =
+            self.source.repository.earlier_versions(&self.loaded.commit, &paths).await.map_err(repository_failure)?;
         let Some(versions) = found.get(&self.path) else {
             let why = format!("the history of {} is not complete", self.path);
             return Err(not_ready(why).hint("run git fetch --unshallow first"));
         };
         let mut earlier = Vec::new();
         for version in versions.iter().skip(1) {
-            let contents = read(&self.repository, &version.blob).await?;
+            let contents = read(&self.source, &version.blob).await?;
             // An earlier version of the file may be invalid, or not have the agent.
-            let Ok(object) = find(&self.path, &contents, &self.agent, &self.default_namespace) else { continue };
+            let Ok(object) = find(&self.path, &contents, &self.agent, self.default_namespace()) else { continue };
             let has_candidate = title(&object).is_some();
             earlier.push(object);
             if has_candidate {
@@ -126,8 +183,17 @@ impl AgentManifest {
     }
 }
 
-async fn read(repository: &Checkout, blob: &BlobId) -> Result<Vec<u8>, Failure> {
-    let mut contents = repository.read(std::slice::from_ref(blob), u64::MAX).await.map_err(repository_failure)?;
+/// Reads the manifests of a commit in the clone at `root`.
+async fn open(root: &Path, commit: &CommitSha, options: SourceOptions) -> Result<(Source, Arc<LoadedCommit>), Failure> {
+    let checkout = Checkout::find(root).and_then(|clone| clone.at(commit.as_str())).map_err(repository_failure)?;
+    let source = Source::new(options, Arc::new(checkout), Arc::new(Schemas::embedded()));
+    let loaded = source.load(commit).await.map_err(repository_failure)?;
+    Ok((source, loaded))
+}
+
+async fn read(source: &Source, blob: &BlobId) -> Result<Vec<u8>, Failure> {
+    let mut contents =
+        source.repository.read(std::slice::from_ref(blob), u64::MAX).await.map_err(repository_failure)?;
     Ok(contents.pop().flatten().unwrap_or_default().to_vec())
 }
 

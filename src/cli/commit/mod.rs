@@ -9,15 +9,15 @@ mod manifest;
 #[cfg(test)]
 pub(super) mod tests;
 
+use std::collections::BTreeSet;
+use std::fs;
 use std::io::{self, IsTerminal as _, Write as _};
 use std::sync::Arc;
-use std::{fs, slice};
 
 use similar::TextDiff;
 
-use crate::api::candidate::pack_refs;
-use crate::api::names::{ON_EDIT_ANNOTATION, ON_EDIT_ROLLOUT};
 use crate::api::prompt_pack::is_same_version;
+use crate::api::version::OnEdit;
 use crate::api::{AgentRuntime, Step};
 use crate::cli::commit::clone::PushOutcome;
 use crate::cli::commit::manifest::AgentManifest;
@@ -35,8 +35,7 @@ use crate::ids::{AgentKey, BranchName, CommitSha, TreePath};
 use crate::object::Object;
 use crate::report::{AgentStatus, RolloutStatus};
 use crate::rollout::freeze::ActiveFreeze;
-use crate::rollout::on_edit::rolls_out_edits;
-use crate::rollout::{ClusterManifest, EditStage, PhaseName};
+use crate::rollout::{ClusterManifest, EditStage, PhaseName, RolloutState, remembered};
 use crate::settings::{Environment, GivenSettings, setting_flags};
 
 pub(crate) use clone::{CloneDepth, FileContents, UserClone, not_ready};
@@ -51,7 +50,8 @@ What happens to traffic, as soon as Serin fetches the commit:
 
 By default, Serin fetches once a minute. To follow the effect, run serin status --watch.
 
-The commit changes only the manifest. It is made by your own git, with your settings, keys and hooks.";
+The commit changes the manifest, and a rollback restores a deleted pack. It is made by your own git,
+with your settings, keys and hooks.";
 
 /// How often a commit is made again after somebody else has pushed first.
 const MAX_ATTEMPTS: usize = 5;
@@ -128,11 +128,12 @@ impl AgentInGit {
     /// Checks that the rollout in progress is that of `candidate`, the one in git.
     pub(crate) fn check_rollout_of(&self, candidate: &str) -> Result<(), Failure> {
         let Some(rollout) = self.rollout() else { return Ok(()) };
-        let on_trial = self.edit_on_trial();
-        let references = pack_refs(on_trial.as_ref().unwrap_or(&self.manifest));
+        let on_trial = self.as_applied().on_trial().unwrap_or_default();
         // Without a version, it depends on the PromptPacks in the cluster.
-        let version = references.last().and_then(|reference| reference.version.as_deref());
-        if version.is_none_or(|version| is_same_version(version, &rollout.candidate_version)) {
+        let started = rollout.candidate_version.split(' ').next().unwrap_or_default();
+        let has_its_pack = on_trial.pack_ref().version.is_none_or(|version| is_same_version(&version, started));
+        let digest = on_trial.known_digest(&self.key.namespace).filter(|_| on_trial.has_pods());
+        if has_its_pack && !digest.is_some_and(|digest| rollout.id.is_of_other_than(&digest)) {
             return Ok(());
         }
         let why = format!("the rollout of {} is still in progress, and that of", rollout.candidate_version);
@@ -141,17 +142,39 @@ impl AgentInGit {
 
     /// Whether an edit of the versions in the spec is rolled out.
     pub(crate) fn rolls_out_edits(&self) -> bool {
-        // The settings of the source can say so, too.
-        rolls_out_edits(&self.manifest) || self.status.as_ref().is_ok_and(|status| status.rolls_out_edits)
+        self.on_edit() != OnEdit::Apply
+    }
+
+    /// Which edits are rolled out. The settings of the source can say so, too.
+    pub(crate) fn on_edit(&self) -> OnEdit {
+        match OnEdit::of(&self.manifest) {
+            OnEdit::Apply => self.status.as_ref().map_or(OnEdit::Apply, AgentStatus::on_edit),
+            annotated => annotated,
+        }
+    }
+
+    /// The manifest with the settings of its source.
+    fn with_settings(&self) -> Object {
+        let mut manifest = self.manifest.clone();
+        manifest.set(&["metadata", "namespace"], self.key.namespace.as_str());
+        self.on_edit().set_default(&mut manifest);
+        manifest
+    }
+
+    fn as_applied(&self) -> ClusterManifest {
+        let state = self.status.as_ref().ok().and_then(|status| status.state.as_deref());
+        ClusterManifest::new(Arc::new(self.with_settings()), state.unwrap_or(&RolloutState::default()))
     }
 
     /// The AgentRuntime as the cluster gets it, if its candidate is an edit of the spec in git.
     pub(crate) fn edit_on_trial(&self) -> Option<Object> {
-        let state = self.status.as_ref().ok()?.state.as_deref().filter(|_| self.rolls_out_edits())?;
-        let mut manifest = self.manifest.clone();
-        manifest.set(&["metadata", "annotations", ON_EDIT_ANNOTATION], ON_EDIT_ROLLOUT);
-        let ClusterManifest { object, edit } = ClusterManifest::new(Arc::new(manifest), state);
+        let ClusterManifest { object, edit } = self.as_applied();
         edit.filter(|edit| edit.stage == EditStage::Candidate).map(|_| Arc::unwrap_or_clone(object))
+    }
+
+    /// The edit in git that waits for the rollout of the candidate.
+    pub(crate) fn waiting_edit(&self) -> Option<String> {
+        self.as_applied().edit.filter(|edit| edit.stage == EditStage::Waiting).map(|edit| edit.title)
     }
 
     /// Makes an edit that needs a candidate.
@@ -236,14 +259,14 @@ pub(crate) fn run(
     let (clone, tip) = args.commit.open_clone(given, environment, depth)?;
     let given = in_clone(given, &clone, environment)?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(Failure::internal)?;
-    let (manifest, cluster, planned, message) = runtime.block_on(async {
-        let manifest = AgentManifest::find(clone.root(), tip.clone(), &selection, &given, environment).await?;
+    let (manifest, cluster, planned, message, lost) = runtime.block_on(async {
+        let mut manifest = AgentManifest::find(clone.root(), tip.clone(), &selection, &given, environment).await?;
         // Before the status branch is fetched, which can make the clone shallow.
         let earlier = if depth == CloneDepth::All { manifest.earlier_versions().await? } else { Vec::new() };
         let live = find_live_agent(&manifest.agent, &given, environment).await;
         let source = live.as_ref().ok().and_then(|live| live.source.as_ref());
         let cluster = DecidingCluster::find(&clone, &tip, &manifest.path, source, &given)?;
-        let agent = AgentInGit {
+        let mut agent = AgentInGit {
             key: manifest.agent.clone(),
             manifest: manifest.object.clone(),
             has_invalid_candidate: manifest.has_invalid_candidate,
@@ -252,28 +275,45 @@ pub(crate) fn run(
             freeze: cluster.freeze.clone(),
             last_change: clone.last_change(&tip, &manifest.path),
         };
+        let as_written = agent.with_settings();
+        let state = agent.status.as_mut().ok().and_then(|status| status.state.as_deref_mut());
+        if let Some(state) = state.filter(|state| remembered::are_needed(state, &as_written)) {
+            manifest.restore_proven_pods(&clone, state).await?;
+        }
         let mut planned = plan(&agent)?;
         if let Some(why) = manifest.denial(&planned.edit.agent) {
             return Err(not_ready(format!("a policy refuses the new manifest: {why}")));
         }
         planned.edit.annotate(SystemClock.now(), agent.progress().as_ref());
         let message = agent.commit_message(&planned.edit, args.commit.message.as_deref());
-        Ok::<_, Failure>((manifest, cluster, planned, message))
+        let lost = manifest.lost_pack(&clone, &planned.edit).await?;
+        planned
+            .notes
+            .extend((!lost.is_empty()).then(|| format!("the commit also restores {}", pack(&planned.edit.agent))));
+        Ok::<_, Failure>((manifest, cluster, planned, message, lost))
     })?;
-    let path = &manifest.path;
-    clone.check_unchanged(path)?;
-    print_diff(path, &manifest.contents, &manifest.edit(&manifest.contents, &planned.edit)?)?;
+    let paths: BTreeSet<&TreePath> = lost.iter().map(|lost| &lost.file).chain([&manifest.path]).collect();
+    let paths: Vec<TreePath> = paths.into_iter().cloned().collect();
+    let check_unchanged = || paths.iter().try_for_each(|path| clone.check_unchanged(path));
+    check_unchanged()?;
+    let before = runtime.block_on(manifest.contents_of(&paths))?;
+    for (path, after) in manifest.edit(&before, &planned.edit, &lost)? {
+        print_diff(&path, before.get(&path).map(Vec::as_slice).unwrap_or_default(), &after)?;
+    }
     print_note(&format!("{}, {}.", cluster.when(planned.during_freeze), planned.effect));
     planned.notes.iter().for_each(|note| print_note(&format!("  note: {note}")));
     planned.hint.iter().for_each(|hint| print_note(&format!("  hint: {hint}")));
 
-    let commit = ManualCommit { planned_at: &tip, message: &message, paths: slice::from_ref(path) };
+    let commit = ManualCommit { planned_at: &tip, message: &message, paths: &paths };
     args.commit.finish(&clone, &cluster, &commit, || {
-        clone.check_unchanged(path)?;
-        // Git may have converted the line endings, so this is not the file in the commit.
-        let file = clone.root().join(path.as_str());
-        let before = fs::read(&file).map_err(|error| not_ready(format!("cannot read {}: {error}", file.display())))?;
-        Ok([(path.clone(), manifest.edit(&before, &planned.edit)?)].into())
+        check_unchanged()?;
+        // Git may have converted the line endings, so these are not the files in the commit.
+        let read = |path: &TreePath| {
+            let file = clone.root().join(path.as_str());
+            let text = fs::read(&file).map_err(|error| not_ready(format!("cannot read {}: {error}", file.display())));
+            Ok((path.clone(), text?))
+        };
+        manifest.edit(&before.keys().map(read).collect::<Result<_, Failure>>()?, &planned.edit, &lost)
     })
 }
 

@@ -4,7 +4,6 @@ use serde_json::json;
 use super::*;
 use crate::decision::version_fields;
 use crate::ids::{RolloutId, Weight};
-use crate::rollout::RolloutState;
 
 /// An agent in git, whose rollout is at its first step. Without a version, it has no candidate.
 pub(crate) fn agent(candidate: &str) -> AgentInGit {

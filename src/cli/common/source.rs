@@ -3,7 +3,7 @@
 use crate::api::names::ON_EDIT_ANNOTATION;
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::ids::AgentKey;
-use crate::manifest::Desired;
+use crate::manifest::{Desired, OnEdit};
 use crate::settings::{Settings, SourceSettings, parse_source_name};
 use crate::spelling::nearest;
 
@@ -44,12 +44,13 @@ pub(crate) fn source_of(
     Ok(SourceSettings { name, ..settings.sources[0].clone() })
 }
 
-/// The note that a command does not know the setting `onEdit` of the source. `rolls_out_edits` says
-/// whether edits of an agent are rolled out now.
-pub(crate) fn on_edit_note(desired: &Desired, rolls_out_edits: impl Fn(&AgentKey) -> bool) -> Option<String> {
+/// The note that a command does not know the setting `onEdit` of the source. `live` says which
+/// edits of an agent are rolled out now.
+pub(crate) fn on_edit_note(desired: &Desired, live: impl Fn(&AgentKey) -> Option<OnEdit>) -> Option<String> {
     let without =
         desired.objects.iter().filter(|(_, manifest)| manifest.object().annotation(ON_EDIT_ANNOTATION).is_none());
-    let mut keys = without.filter_map(|(key, _)| key.as_agent());
-    let agent = keys.find(rolls_out_edits)?;
-    Some(format!("a setting of the source rolls out edits of {agent}; to see that, add --on-edit rollout or --config"))
+    let mut agents = without.filter_map(|(key, _)| key.as_agent());
+    let (value, agent) =
+        agents.find_map(|agent| Some((live(&agent).filter(|it| *it != OnEdit::Apply)?.as_str(), agent)))?;
+    Some(format!("a setting of the source rolls out edits of {agent}; to see that, add --on-edit {value} or --config"))
 }

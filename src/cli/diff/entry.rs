@@ -9,7 +9,7 @@ use futures::StreamExt as _;
 use futures::stream;
 use serde::{Serialize, Serializer};
 
-use crate::apply::{SyncPlan, remove_additions, without_earlier_fields};
+use crate::apply::{SyncPlan, remove_additions, without_earlier_fields, write_of_edited_pods};
 use crate::cli::diff::object_diff::ObjectDiff;
 use crate::cluster::simulated::with_defaults;
 use crate::cluster::{Cluster, ClusterError};
@@ -125,7 +125,10 @@ pub(super) async fn entries(
         })
         .collect();
     let mut unchanged = plan.unchanged;
-    let tries = plan.applies.iter().map(|write| async move { (write, preview(cluster, write).await) });
+    let tries = plan.applies.iter().map(|write| {
+        let before = live.get(&write.object.key()).map(|before| before.as_ref());
+        async move { (write, preview_with_pods(cluster, loaded, write, before).await) }
+    });
     let mut tried = stream::iter(tries).buffered(PARALLEL);
     while let Some((write, outcome)) = tried.next().await {
         let key = write.object.key();
@@ -171,6 +174,22 @@ pub(super) async fn entries(
         ..DiffEntry::new(SyncAction::Prune, key.clone(), None)
     }));
     (entries, unchanged)
+}
+
+/// [`preview`], after the check of new pods that `serin run` makes before it rolls them out.
+async fn preview_with_pods(
+    cluster: &dyn Cluster,
+    loaded: &LoadedCommit,
+    write: &Apply,
+    live: Option<&Object>,
+) -> Result<Arc<Object>, ClusterError> {
+    if let Some(pods) = write_of_edited_pods(write, live) {
+        let stored = preview(cluster, &pods).await?;
+        if let Some(why) = PolicyReview::of(&loaded.policies, cluster, &stored, live).await.denial {
+            return Err(ClusterError::Invalid { key: write.object.key(), why });
+        }
+    }
+    preview(cluster, write).await
 }
 
 /// The object as the API server would store it.

@@ -17,6 +17,7 @@ use std::sync::Arc;
 
 use clap::ValueEnum;
 
+use crate::api::version::{OnEdit, skipped_edit};
 use crate::apply::{RolloutFields, refuse_pack_edits, tracked_by};
 use crate::cli::common::connect::{connection_of, with_cluster_timeout};
 use crate::cli::common::live_objects::LiveObjects;
@@ -139,10 +140,8 @@ async fn compare(cluster: &dyn Cluster, mut input: DiffInput, clock: &dyn Clock)
     let changed = entries.iter().filter(|entry| entry.action == SyncAction::Change);
     live.notes.extend(changed.filter_map(|entry| restart_note(&loaded.desired, &entry.object)));
     live.notes.extend(pending_edits(&live.objects, &entries));
-    let rolls_out_edits = |agent: &AgentKey| {
-        live.objects.iter().any(|object| object.is_named_by(&ObjectKey::agent(agent)) && rolls_out_edits(object))
-    };
-    let note = on_edit_note(&loaded.desired, rolls_out_edits);
+    let find = |agent: &AgentKey| live.objects.iter().find(|object| object.is_named_by(&ObjectKey::agent(agent)));
+    let note = on_edit_note(&loaded.desired, |agent| find(agent).map(|live| OnEdit::of(live)));
     live.notes.extend(note);
     add_outlooks(cluster, input, &mut entries, &mut live, clock).await;
     let problems = loaded.desired.diagnostics.iter().filter(|problem| problem.is_error()).count();
@@ -190,7 +189,13 @@ async fn add_outlooks(
             continue;
         }
         match outlook(&after, agent, input, clock.now()).await {
-            Ok(outlook) => entry.rollout = Some(outlook),
+            Ok(outlook) => {
+                let before = live.objects.iter().find(|object| object.is_named_by(&entry.object));
+                let skipped = before.and_then(|before| skipped_edit(before, agent)).map(|edit| {
+                    format!("; this skips the steps, and reaches all pods at once: {}; {}", edit.changes, edit.hint)
+                });
+                entry.rollout = Some(outlook + &skipped.unwrap_or_default());
+            }
             Err(error) => {
                 live.notes.push(format!("cannot tell which rollouts would start: {error}"));
                 return;

@@ -6,6 +6,7 @@ use serde_json::{Map, Value};
 use similar::TextDiff;
 
 use crate::api::names::APPLIED_ANNOTATION;
+use crate::api::version::Edit;
 use crate::object::{Object, SERVER_METADATA};
 
 /// Replaces a secret value.
@@ -55,7 +56,8 @@ impl ObjectDiff {
 }
 
 fn without_server_fields(object: &Object) -> Map<String, Value> {
-    let mut fields = object.fields().clone();
+    // An edit of the pods is easier to read in the spec than in its annotation.
+    let mut fields = std::mem::take(Edit::with_edited_pods(object).fields_mut());
     fields.remove("status");
     if let Some(Value::Object(metadata)) = fields.get_mut("metadata") {
         metadata.retain(|name, _| !SERVER_METADATA.contains(&name.as_str()));

@@ -9,13 +9,14 @@ use futures::stream::{self, BoxStream};
 use jiff::Timestamp;
 use serde_json::Value;
 
-use crate::api::AgentRuntime;
 use crate::api::names::APPLIED_ANNOTATION;
+use crate::api::version::Edit;
+use crate::api::{AgentRuntime, Version};
 use crate::apply::with_omitted_fields;
 use crate::cli::diff::input::DiffInput;
 use crate::cluster::{Cluster, ClusterError, ClusterReader};
 use crate::decision::RollbackReason;
-use crate::decision::by_hand::{pack, title};
+use crate::decision::by_hand::title;
 use crate::object::{Kind, Object, ObjectKey, Part};
 use crate::reconcile::agent::credential_digests::CredentialDigests;
 use crate::reconcile::agent::observe::{all_of, observe};
@@ -170,7 +171,13 @@ fn describe(world: &World, evaluation: &Evaluation) -> String {
     let text = if parts.is_empty() { "does nothing".to_owned() } else { parts.join("; ") };
     match &world.origin {
         AgentOrigin::Git(GitView { edit: Some(edit), .. }) => {
-            format!("git has {}, and stable runs {}: {text}", edit.title, pack(&world.agent))
+            let stable = Version::of(&world.agent);
+            let on_trial = Edit::of(&world.agent).map_or_else(|| stable.clone(), |edit| edit.version);
+            format!(
+                "git has {}, and stable runs {}: {text}",
+                edit.title,
+                stable.title_beside(&on_trial, world.agent.namespace())
+            )
         }
         AgentOrigin::Git(_) | AgentOrigin::ByHand => text,
     }

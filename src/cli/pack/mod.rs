@@ -6,6 +6,7 @@ mod manifests;
 mod plan;
 mod refusal;
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use crate::cli::commit::{
@@ -17,8 +18,10 @@ use crate::cli::output::print_note;
 use crate::cli::pack::content::PACK_FILE;
 use crate::cli::pack::plan::{PlannedVersion, PublishRequest, plan};
 use crate::decision::publish_message;
+use crate::decision::publish_pack::EditChoice;
 use crate::git::checkout::Checkout;
 use crate::ids::{AgentKey, TreePath};
+use crate::manifest::OnEdit;
 use crate::reconcile::source::SourceOptions;
 use crate::settings::{Environment, GivenSettings, SettingsUse, load, setting_flags};
 
@@ -29,9 +32,10 @@ Examples:
 
 pub(crate) const HELP: &str = "\
 The commit has the ConfigMap and the PromptPack of the new version, beside those of the newest
-one, and makes it the candidate of the agents. If you have edited the ConfigMap of a version that
-agents use, the edit becomes the new version, and the old one gets its content back. If git has
-the files of your directory, the commit has them too.
+one, and makes it the candidate of the agents. An agent with on-edit: rollout-all gets it in its
+spec instead. If you have edited the ConfigMap of a version that agents use, the edit becomes the
+new version, and the old one gets its content back. If git has the files of your directory, the
+commit has them too.
 
 Without a pack.json, all files in the directory are the pack, except for hidden ones and those that
 git ignores. A pack that a promptkit agent cannot answer with is refused.";
@@ -82,6 +86,10 @@ pub struct PublishArgs {
     #[arg(long = "agent", value_name = "NAME")]
     pub agents: Vec<String>,
 
+    /// Edit the spec of agents with on-edit: rollout, as for those with rollout-all
+    #[arg(long)]
+    pub as_edit: bool,
+
     /// Namespace of the pack and its agents
     #[arg(short, long, value_name = "NAME")]
     pub namespace: Option<String>,
@@ -124,23 +132,29 @@ pub fn run(args: &PackArgs, given: &GivenSettings, environment: &Environment) ->
     let options = SourceOptions::new(&settings.sources[0], &settings);
 
     // 2. Plan the commit, and show it.
-    let request = PublishRequest {
+    let mut request = PublishRequest {
         directory,
         pack: args.pack.clone(),
         namespace: args.namespace.clone(),
         version: args.version.clone(),
         agents: args.agents.clone(),
+        edits: EditChoice { is_asked_for: args.as_edit, ..EditChoice::default() },
     };
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(Failure::internal)?;
-    let (planned, source) = runtime.block_on(async {
-        let planned = plan(&request, clone.root(), &base, options).await?;
+    let (planned, cluster) = runtime.block_on(async {
+        let mut planned = plan(&request, clone.root(), &base, options.clone()).await?;
         let live = match planned.agents.first() {
             Some(agent) => find_live_agent(agent, &given, environment).await.ok(),
             None => None,
         };
-        Ok::<_, Failure>((planned, live.and_then(|live| live.source)))
+        let source = live.and_then(|live| live.source);
+        let cluster = DecidingCluster::find(&clone, &base, &planned.pack_file, source.as_ref(), &given)?;
+        request.edits.of_source = on_edit_of_source(&cluster, &planned.without_on_edit, &given, environment).await;
+        if !request.edits.of_source.is_empty() {
+            planned = plan(&request, clone.root(), &base, options).await?;
+        }
+        Ok::<_, Failure>((planned, cluster))
     })?;
-    let cluster = DecidingCluster::find(&clone, &base, &planned.pack_file, source.as_ref(), &given)?;
     for file in &planned.agent_files {
         clone.check_unchanged(file)?;
     }
@@ -164,6 +178,26 @@ pub fn run(args: &PackArgs, given: &GivenSettings, environment: &Environment) ->
             None => Ok(planned.files.clone()),
         }
     })
+}
+
+/// The setting `onEdit` of the source of these agents, as far as their status shows one.
+async fn on_edit_of_source(
+    cluster: &DecidingCluster,
+    agents: &[AgentKey],
+    given: &GivenSettings,
+    environment: &Environment,
+) -> BTreeMap<AgentKey, OnEdit> {
+    let mut found = BTreeMap::new();
+    for agent in agents {
+        let status =
+            cluster.status_of(agent, find_live_agent(agent, given, environment).await, given, environment).await;
+        match status.map(|status| status.on_edit()) {
+            // The others most likely have the same source, and a candidate is never wrong.
+            Ok(OnEdit::Apply) | Err(_) => break,
+            Ok(setting) => found.insert(agent.clone(), setting),
+        };
+    }
+    found
 }
 
 fn effect(planned: &PlannedVersion) -> String {

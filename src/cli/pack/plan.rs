@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use crate::api::names::ON_EDIT_ANNOTATION;
 use crate::cli::common::connect::repository_failure;
 use crate::cli::common::published_packs::PublishedPacks;
 use crate::cli::exit::{ExitStatus, Failure};
@@ -11,7 +12,8 @@ use crate::cli::pack::content::{self, PACK_FILE};
 use crate::cli::pack::copied::{CopiedVersion, DirectoryFiles};
 use crate::cli::pack::manifests::{ClonedManifests, data, not_found, usage};
 use crate::decision::publish_pack::{
-    AgentChoice, BadAgent, ChosenAgents, ManifestFiles, NewPackVersion, new_version, other_change, set_pack_version,
+    AgentChoice, BadAgent, ChosenAgents, EditChoice, ManifestFiles, NewPackVersion, new_version, other_change,
+    set_pack_version,
 };
 use crate::encoding::Encoding;
 use crate::git::checkout::Checkout;
@@ -32,6 +34,7 @@ pub(super) struct PublishRequest {
     pub(super) version: Option<String>,
     /// The names of the agents. Empty: all that use the pack.
     pub(super) agents: Vec<String>,
+    pub(super) edits: EditChoice,
 }
 
 /// The commit of a new version.
@@ -47,6 +50,8 @@ pub(super) struct PlannedVersion {
     pub(super) pack_file: TreePath,
     /// The agents whose candidate it becomes.
     pub(super) agents: Vec<AgentKey>,
+    /// Those of them whose manifest does not say which edits are rolled out.
+    pub(super) without_on_edit: Vec<AgentKey>,
     /// The files of these agents, without those of the pack. They must not have other changes.
     pub(super) agent_files: BTreeSet<TreePath>,
     /// The PromptPack that it is a copy of, and its ConfigMap. The user may have edited them.
@@ -121,8 +126,8 @@ impl ClonedManifests<'_> {
         let version = version.map_err(usage)?;
         content.extend(prompts.map(|prompts| (PACK_FILE.to_owned(), set_pack_version(&prompts, &version))));
 
-        let choice = AgentChoice { named: &request.agents, default: users.as_ref() };
-        let ChosenAgents { agents, notes: about_agents } =
+        let choice = AgentChoice { named: &request.agents, default: users.as_ref(), edits: &request.edits };
+        let ChosenAgents { agents, as_edit, notes: about_agents } =
             choice.choose(self.desired, &pack, &version).map_err(|bad| match bad {
                 BadAgent::NotFound(why) => not_found(why),
                 BadAgent::WithoutSteps(why) => usage(why),
@@ -136,15 +141,31 @@ impl ClonedManifests<'_> {
             NewPackVersion { name, version, old_version, pack, config_map, content, restored, agents: agents.clone() };
         new.set_files(&mut new_config_map, &removed);
         self.check_content(&new, &new_config_map, directory)?;
-        let files = self.edit(&new, &removed)?;
+        let files = self.edit(&new, &removed, &as_edit)?;
 
         let file = |key: &ObjectKey| self.desired.objects[key].file.clone();
         let pack_file = file(&new.pack);
         let pack_files = [&new.pack, &new.config_map].map(file);
         let agent_files = agents.iter().map(|agent| file(&ObjectKey::agent(agent)));
         let agent_files = agent_files.filter(|file| !pack_files.contains(file)).collect();
+        let lacks_on_edit = |agent: &&AgentKey| {
+            self.desired.objects[&ObjectKey::agent(agent)].object().annotation(ON_EDIT_ANNOTATION).is_none()
+        };
+        let without_on_edit = agents.iter().filter(lacks_on_edit).cloned().collect();
         let (before, copied) = (BTreeMap::new(), [new.pack, new.config_map]);
-        Ok(PlannedVersion { title, files, before, pack_file, agents, agent_files, copied, notes, sources, added })
+        Ok(PlannedVersion {
+            title,
+            files,
+            before,
+            pack_file,
+            agents,
+            without_on_edit,
+            agent_files,
+            copied,
+            notes,
+            sources,
+            added,
+        })
     }
 
     /// Refuses files in which the user has changed other objects than those of the pack. The commit
@@ -162,7 +183,12 @@ impl ClonedManifests<'_> {
     }
 
     /// The new contents of the manifests.
-    fn edit(&self, new: &NewPackVersion, removed: &BTreeSet<String>) -> Result<BTreeMap<TreePath, Vec<u8>>, Failure> {
+    fn edit(
+        &self,
+        new: &NewPackVersion,
+        removed: &BTreeSet<String>,
+        as_edit: &BTreeSet<AgentKey>,
+    ) -> Result<BTreeMap<TreePath, Vec<u8>>, Failure> {
         let failed = |why: String| {
             Failure::message(ExitStatus::Findings, format!("cannot publish {} {}: {why}", new.name, new.version))
         };
@@ -170,7 +196,7 @@ impl ClonedManifests<'_> {
         let default_namespace = &self.options.rules.default_namespace;
         let mut files =
             ManifestFiles { desired: self.desired, default_namespace, read: &read, edited: BTreeMap::new() };
-        new.edit_without(removed, &mut files).map_err(|blocked| failed(blocked.to_string()))?;
+        new.edit_without(removed, as_edit, &mut files).map_err(|blocked| failed(blocked.to_string()))?;
         let schemas = Schemas::embedded();
         let mut loaded = Vec::new();
         for (path, text) in &files.edited {

@@ -25,6 +25,7 @@ use crate::object::{Object, ObjectKey};
 use crate::reconcile::agent::reference_index::Referent;
 use crate::reconcile::source::SourceOptions;
 use crate::report::AgentStatus;
+use crate::rollout::remembered;
 use crate::settings::{Environment, GivenSettings, SettingsUse, load};
 use crate::simulation::FileTexts;
 
@@ -165,7 +166,8 @@ impl PreviewInput {
         let after = PreviewedManifests::load(Arc::new(after), &source.options, Some(parsed)).await?;
         notes.extend(policy_note(&before, &after));
         let is_live = given.first_flag(|key| ["kubernetes.context", "kubernetes.kubeconfig"].contains(&key)).is_some();
-        let known = if is_live {
+        let in_git = Arc::clone(&before);
+        let mut known = if is_live {
             let live = LiveManifests::read(&after.loaded, &source, given, environment).await?;
             let parsed = last.map(|last| &*last.before);
             before = Arc::new(PreviewedManifests::load(live.repository, &source.options, parsed).await?);
@@ -176,8 +178,7 @@ impl PreviewInput {
             KnownAgents::on_branch(&source, environment, last.map(|last| &last.known)).await
         };
         notes.extend(known.note.clone());
-        let rolls_out_edits = |agent: &AgentKey| known.statuses.get(agent).is_some_and(|status| status.rolls_out_edits);
-        notes.extend(on_edit_note(&before.loaded.desired, rolls_out_edits));
+        notes.extend(on_edit_note(&before.loaded.desired, |agent| known.statuses.get(agent).map(AgentStatus::on_edit)));
         notes.extend(after.loaded.policies.note());
         notes.extend(
             after.loaded.freeze.as_ref().map(|freeze| format!("the preview ignores this freeze: {}", freeze.reason)),
@@ -191,6 +192,13 @@ impl PreviewInput {
         let mut problems = errors(&before, &after, &changes).await?;
         mark_refused(&mut changes, &before, &after, &problems, prune_stop.is_some());
         let agents = affected_agents(&before, &after, &changes);
+        for (agent, status) in known.statuses.iter_mut().filter(|(agent, _)| agents.contains(*agent)) {
+            if let Some((state, manifest)) = status.state.as_mut().zip(before.object(&ObjectKey::agent(agent)))
+                && remembered::are_needed(state, &manifest)
+            {
+                in_git.restore_proven_pods(agent, state).await?;
+            }
+        }
         problems.extend(warnings(&before, &after, &changes, &agents, &known.statuses));
         problems.sort();
         let place = format!("{target}, compared with {base_name}");

@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
-use crate::api::names::{APPLIED_ANNOTATION, SOURCE_LABEL, TRACKING_ANNOTATION};
+use crate::api::names::{APPLIED_ANNOTATION, EDIT_ANNOTATION, PODS_ANNOTATION, SOURCE_LABEL, TRACKING_ANNOTATION};
+use crate::api::version::{Edit, FIELDS};
 use crate::apply::{owned_fields, tracked_by};
 use crate::cli::common::connect::{connection, with_cluster_timeout};
 use crate::cli::common::live_objects::LiveObjects;
@@ -79,8 +80,13 @@ fn path_of(key: &ObjectKey, options: &SourceOptions) -> TreePath {
 /// The manifest in git that Serin has applied.
 fn manifest_of(live: &Object, loaded: &LoadedCommit, all_live: &[Arc<Object>]) -> Vec<u8> {
     let mut applied = owned_fields(live, FieldManager::Sync, Part::Main);
-    if AgentCondition::of_edit_on_trial(live).is_some() {
-        // The cluster has proven versions in the spec. If the manifest still translates to that, it
+    if let Some(edit) = Edit::of(live) {
+        edit.version.write(&mut applied, &FIELDS);
+        if !edit.waits {
+            applied.merge(&json!({"spec": {"rollout": {"candidate": null}}}));
+        }
+    } else if AgentCondition::of_edit_on_trial(live).is_some() {
+        // Serin 0.1.0 does not note the edit. If the manifest still translates to the spec, it
         // is the one. Otherwise, the candidate most likely was an edit of the spec.
         let manifest = loaded.desired.objects.get(&live.key()).map(|manifest| manifest.object());
         let is_applied = |manifest: &Arc<Object>| {
@@ -89,7 +95,7 @@ fn manifest_of(live: &Object, loaded: &LoadedCommit, all_live: &[Arc<Object>]) -
         let manifest = manifest.filter(is_applied).map(Arc::unwrap_or_clone);
         applied = manifest.or_else(|| possible_outcomes(&applied).into_iter().next()).unwrap_or(applied);
     }
-    for annotation in [TRACKING_ANNOTATION, APPLIED_ANNOTATION] {
+    for annotation in [TRACKING_ANNOTATION, APPLIED_ANNOTATION, EDIT_ANNOTATION, PODS_ANNOTATION] {
         applied.remove_annotation(annotation);
     }
     if let Some(metadata) = applied.fields_mut().get_mut("metadata").and_then(Value::as_object_mut) {

@@ -14,6 +14,7 @@ use crate::ids::{AgentKey, TreePath, Uid};
 use crate::manifest::{Diagnostic, only_documents_at};
 use crate::object::{Kind, Object, ObjectKey};
 use crate::reconcile::agent::reference_index::{AgentReferences, Referent};
+use crate::reconcile::source::manifest_history::restore_proven_pods;
 use crate::reconcile::source::{LoadedCommit, Source, SourceOptions};
 use crate::rollout::RolloutState;
 use crate::simulation::{FileTexts, SCHEMAS};
@@ -120,6 +121,11 @@ impl PreviewedManifests {
         let deletes = deleted.into_iter().map(|key| (key, Uid::new(""))).collect();
         let mut plan = SyncPlan { deletes, ..SyncPlan::default() };
         Ok(stop_large_prune(&mut plan, &self.loaded.desired, options.max_prune_percent, confirmed.as_deref()))
+    }
+
+    /// Finds the pods of the last proven version of an agent in the history, if it has them.
+    pub(super) async fn restore_proven_pods(&self, agent: &AgentKey, state: &mut RolloutState) -> Result<(), Failure> {
+        restore_proven_pods(&self.source, agent, &self.loaded.commit, state).await.map(drop).map_err(repository_failure)
     }
 
     /// The contents of a file.

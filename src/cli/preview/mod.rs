@@ -6,6 +6,7 @@
 mod input;
 mod live;
 mod manifests;
+mod metric;
 mod problems;
 mod report;
 mod simulate;

@@ -2,17 +2,20 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::api::Version;
 use crate::cli::common::connect::repository_failure;
 use crate::cli::exit::Failure;
 use crate::cli::preview::manifests::PreviewedManifests;
 use crate::cli::preview::report::Change;
-use crate::decision::by_hand;
 use crate::ids::{AgentKey, TreePath};
-use crate::manifest::{Diagnostic, add_positions, check_edits, check_images, check_references, rejected_before};
+use crate::manifest::{
+    Diagnostic, add_positions, check_edits, check_edits_of_pods, check_images, check_references, rejected_before,
+};
 use crate::object::{Kind, ObjectKey};
 use crate::policy::check_policies;
 use crate::report::AgentStatus;
 use crate::rollout::ClusterManifest;
+use crate::rollout::on_edit::rolls_out_edits;
 
 /// The errors in all files, and what policies say about the changes.
 pub(super) async fn errors(
@@ -49,12 +52,16 @@ pub(super) fn warnings(
     found.extend(check_references(desired, is_concerned, read));
     found.extend(check_images(desired, is_concerned, read));
     found.extend(check_edits(desired, &before.loaded.desired, read));
+    found.extend(check_edits_of_pods(desired, &before.loaded.desired, read));
     let rejected = agents.iter().filter_map(|agent| {
         let key = ObjectKey::agent(agent);
         let (manifest, state) = (desired.objects.get(&key)?, statuses.get(agent)?.state.as_ref()?);
         // An edit of the spec can be the candidate, too.
-        let candidate = by_hand::title(&ClusterManifest::new(manifest.object(), state).object)?;
-        let rejected = state.rejected.iter().find(|rejected| rejected.candidate.title == candidate)?;
+        let spec = Version::of(&manifest.object());
+        let edit = rolls_out_edits(&manifest.object()) && !state.is_proven(&spec, &agent.namespace);
+        let on_trial = ClusterManifest::new(manifest.object(), state).on_trial().or(edit.then_some(spec))?;
+        let rejected = state.rejection(&on_trial.known_digest(&agent.namespace)?)?;
+        let candidate = &rejected.candidate.title;
         rejected_before(&key, manifest, format!("{candidate} has failed in an earlier rollout: {}", rejected.reason))
     });
     let mut rejected: Vec<Diagnostic> = rejected.collect();

@@ -175,16 +175,8 @@ impl AgentPreview {
                     let _ = writeln!(text, "{time}  {}", paint.green(&format!("◆ commit by Serin: {subject}")));
                     text.push_str(&indented(diff));
                 }
-                PreviewEvent::Measurements { metric, count, interval, condition, failure_limit } => {
-                    let interval = render_duration(SignedDuration::from_secs(*interval));
-                    let times =
-                        if *count == 1 { "once".to_owned() } else { format!("{count} times, every {interval}") };
-                    let values = match failure_limit {
-                        0 => "each value has".to_owned(),
-                        limit => format!("all but {} have", counted(usize::try_from(*limit).unwrap_or(0), "value")),
-                    };
-                    let _ = writeln!(text, "{time}  measures {metric} {times}; {values} to meet {condition}");
-                }
+                PreviewEvent::Measurements(metric) => _ = writeln!(text, "{time}  {}", metric.in_step()),
+                PreviewEvent::Background(metric) => _ = writeln!(text, "{time}  {}", metric.in_background()),
                 PreviewEvent::Resume { step } => {
                     let _ = writeln!(
                         text,

@@ -8,15 +8,17 @@ use serde::Serialize;
 use serde_json::json;
 
 use crate::api::duration::after;
-use crate::api::{AgentRuntime, Metric, Pause, RolloutAnalysis, Step};
+use crate::api::version::FIELDS;
+use crate::api::{AgentRuntime, AnalysisStep, Pause, Rollout, RolloutAnalysis, Step, Version};
 use crate::cli::common::rollout_row::{RolloutRow, message_of, view_of};
+use crate::cli::preview::metric::PreviewedMetric;
 use crate::cli::status::AgentView;
 use crate::clock::Clock;
 use crate::cluster::simulated::PodBehaviour;
+use crate::decision::BACKGROUND_STEP;
 use crate::decision::edit::ObjectInFile;
-use crate::decision::set_version_fields;
 use crate::git::simulated::LoggedCommit;
-use crate::ids::{AgentKey, CommitSha, TreePath};
+use crate::ids::{AgentKey, CommitSha, TreePath, Weight};
 use crate::manifest::{KindRule, Rules};
 use crate::object::{Kind, Object, ObjectKey};
 use crate::reconcile::source::SourceOptions;
@@ -93,9 +95,10 @@ pub(super) enum PreviewEvent {
     /// Serin commits a decision.
     #[serde(rename_all = "camelCase")]
     Commit { subject: String, diff: String },
-    /// An analysis begins. `interval` is in seconds.
-    #[serde(rename_all = "camelCase")]
-    Measurements { metric: String, count: u32, interval: i64, condition: String, failure_limit: u32 },
+    /// An analysis begins.
+    Measurements(PreviewedMetric),
+    /// A metric of the background analysis is measured from now on.
+    Background(PreviewedMetric),
     /// A pause waits for a person. The simulation resumes it at once.
     #[serde(rename_all = "camelCase")]
     Resume { step: usize },
@@ -151,8 +154,9 @@ impl PlannedPush<'_> {
         let state = self.status?.state.as_ref()?;
         let (path, found) = self.find_manifest(self.before)?;
         let mut agent = found.object().clone();
-        ClusterManifest::new(Arc::new(agent.clone()), state).edit?;
-        set_version_fields(&mut agent, state.proven.last()?);
+        let applied = ClusterManifest::new(Arc::new(self.options.rules.translate(agent.clone())), state);
+        applied.edit?;
+        Version::of(&applied.object).write(&mut agent, &FIELDS);
         agent.merge(&json!({"spec": {"rollout": {"candidate": null}}}));
         Some((path.clone(), found.replace(&agent).ok()?))
     }
@@ -185,6 +189,11 @@ impl PlannedPush<'_> {
         });
         pauses.max().unwrap_or_default() + QUIET
     }
+}
+
+/// When the pause in progress ends, if it has a duration.
+fn end_of_pause(view: AgentView) -> Option<Timestamp> {
+    view.next?.at.filter(|_| view.status.rollout.is_some_and(|rollout| rollout.is_paused))
 }
 
 struct Run<'a> {
@@ -222,7 +231,7 @@ impl<'a> Run<'a> {
             let mut status = status.clone();
             // A person has removed these from git, so they start again if they are back.
             if let Some(state) = &mut status.state {
-                state.rejected.retain(|rejected| rejected.removed_by.is_none());
+                state.forget_removed_rejections();
             }
             let text = serde_json::to_vec(&status).unwrap_or_default();
             let files = BTreeMap::from([(status_path(push.agent), Some(text))]);
@@ -247,10 +256,7 @@ impl<'a> Run<'a> {
 
     /// Lets the time pass until the current pause only takes this long.
     fn shorten_pause(&mut self, left: SignedDuration) {
-        let end_of_pause = |run: &Self| {
-            let view = run.view()?;
-            view.next?.at.filter(|_| view.status.rollout.is_some_and(|rollout| rollout.is_paused))
-        };
+        let end_of_pause = |run: &Self| end_of_pause(run.view()?);
         // In the first step, the pods have to become available.
         let latest = self.simulation.clock.now() + SETTLED;
         while end_of_pause(self).is_none() && self.simulation.advance_to_next_event(latest) {
@@ -268,7 +274,7 @@ impl<'a> Run<'a> {
         let mut last_commit = self.simulation.repository.tip(&self.simulation.branch);
         let mut outcome = SimulatedOutcome::default();
         let (mut last, mut changed_at) = (None, started);
-        let mut measured = None;
+        let (mut measured, mut watched) = (None, None);
         for _ in 0..MAX_EVENTS {
             self.simulation.settle();
             let now = self.simulation.clock.now();
@@ -289,13 +295,19 @@ impl<'a> Run<'a> {
                 let is_same_row = current.as_ref().map(|(row, _)| row) == last.as_ref().map(|(row, _)| row);
                 current.iter().filter(|_| !is_same_row).for_each(|(row, _)| add(PreviewEvent::Rollout(row.clone())));
                 if reached != measured {
-                    for event in self.measurements(reached) {
-                        if let PreviewEvent::Measurements { interval, .. } = &event {
-                            self.longest_wait = self.longest_wait.max(SignedDuration::from_secs(*interval) + QUIET);
-                        }
-                        add(event);
+                    for metric in self.measurements(reached) {
+                        self.longest_wait = self.longest_wait.max(metric.longest_wait() + QUIET);
+                        add(PreviewEvent::Measurements(metric));
                     }
                     measured = reached;
+                }
+                let with_traffic = rollout.filter(|rollout| rollout.delivered_weight > Weight::ZERO);
+                if let Some(rollout) = with_traffic.filter(|rollout| watched.as_ref() != Some(&rollout.id)) {
+                    for metric in self.in_background() {
+                        self.longest_wait = self.longest_wait.max(metric.longest_wait() + QUIET);
+                        add(PreviewEvent::Background(metric));
+                    }
+                    watched = Some(rollout.id.clone());
                 }
                 (last, changed_at) = (current, now);
             }
@@ -312,6 +324,13 @@ impl<'a> Run<'a> {
                     return outcome;
                 }
                 None => {
+                    // Measurements that pass change nothing, and a long pause can have thousands.
+                    let is_watched = |view: &AgentView| view.metrics.iter().any(|it| it.step == BACKGROUND_STEP);
+                    if let Some(end) = view.filter(is_watched).and_then(end_of_pause) {
+                        self.simulation.clock.set(end.min(latest));
+                        self.simulation.follow();
+                        continue;
+                    }
                     self.simulation.advance_to_next_event(latest.min(after(now, wait)));
                 }
             }
@@ -331,26 +350,27 @@ impl<'a> Run<'a> {
     }
 
     /// The measurements that begin with a step.
-    fn measurements(&self, step: Option<usize>) -> Vec<PreviewEvent> {
-        let cluster = &self.simulation.cluster;
-        let live = cluster.live(&ObjectKey::agent(self.push.agent));
-        let steps = live.and_then(|live| AgentRuntime::read(&live).ok()?.rollout).map(|rollout| rollout.steps);
-        let number = step.and_then(|step| step.checked_sub(1));
-        let Some(Step::Analysis(analysis)) =
-            steps.zip(number).and_then(|(steps, number)| steps.into_iter().nth(number))
-        else {
-            return Vec::new();
-        };
-        let template = ObjectKey::new(Kind::ROLLOUT_ANALYSIS, &self.push.agent.namespace, analysis.template);
-        let metrics = cluster.live(&template).and_then(|template| RolloutAnalysis::read(&template).ok());
-        let event = |metric: Metric| PreviewEvent::Measurements {
-            metric: one_line(&metric.name),
-            count: metric.count,
-            interval: metric.interval.as_secs(),
-            condition: one_line(&metric.condition.to_string()),
-            failure_limit: metric.failure_limit,
-        };
-        metrics.into_iter().flat_map(|template| template.metrics).map(event).collect()
+    fn measurements(&self, step: Option<usize>) -> Vec<PreviewedMetric> {
+        let step = self.rollout().and_then(|rollout| rollout.steps.into_iter().nth(step?.checked_sub(1)?));
+        let Some(Step::Analysis(analysis)) = step else { return Vec::new() };
+        self.metrics_of(&analysis)
+    }
+
+    /// The measurements that begin with the first traffic.
+    fn in_background(&self) -> Vec<PreviewedMetric> {
+        let analyses = self.rollout().map(|rollout| rollout.background_analysis).unwrap_or_default();
+        analyses.iter().flat_map(|analysis| self.metrics_of(analysis)).collect()
+    }
+
+    fn rollout(&self) -> Option<Rollout> {
+        let live = self.simulation.cluster.live(&ObjectKey::agent(self.push.agent))?;
+        AgentRuntime::read(&live).ok()?.rollout
+    }
+
+    fn metrics_of(&self, analysis: &AnalysisStep) -> Vec<PreviewedMetric> {
+        let template = ObjectKey::new(Kind::ROLLOUT_ANALYSIS, &self.push.agent.namespace, &analysis.template);
+        let template = self.simulation.cluster.live(&template).and_then(|it| RolloutAnalysis::read(&it).ok());
+        template.iter().flat_map(|template| &template.metrics).map(PreviewedMetric::of).collect()
     }
 
     /// Ends a pause that waits for a person. Returns the number of the step.

@@ -1,5 +1,6 @@
 use jiff::{SignedDuration, Timestamp};
 
+use super::metric::PreviewedMetric;
 use super::*;
 use crate::ids::TreePath;
 use crate::report::AgentStatus;
@@ -68,9 +69,10 @@ fn simulate_from(
     let lines = push.simulate(PodSpeed::Fast).moments.into_iter().map(|moment| match moment.event {
         PreviewEvent::Rollout(row) => format!("{}s {}", moment.seconds, row.render(Paint::Plain, 0)),
         PreviewEvent::Commit { subject, .. } => format!("{}s {subject}", moment.seconds),
-        PreviewEvent::Measurements { metric, count, interval, condition, .. } => {
+        PreviewEvent::Measurements(PreviewedMetric { metric, count, interval, condition, .. }) => {
             format!("{}s {metric}: {count} x {condition}, every {interval}s", moment.seconds)
         }
+        PreviewEvent::Background(metric) => format!("{}s {}", moment.seconds, metric.in_background()),
         PreviewEvent::Resume { step } => format!("{}s resume {step}", moment.seconds),
     });
     lines.map(|line| line.split_whitespace().collect::<Vec<_>>().join(" ")).collect()

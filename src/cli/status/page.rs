@@ -4,6 +4,7 @@ use std::fmt::Write as _;
 
 use jiff::Timestamp;
 
+use crate::decision::step_label;
 use crate::report::times::{absolute, moment, span};
 use crate::report::{AgentView, DecisionView, MetricHistory, PodCounts, StepState, StepView};
 use crate::rollout::measurement::{MetricRecord, TakenMeasurement};
@@ -148,7 +149,7 @@ fn measurement_rows(metric: &MetricHistory) -> Vec<[String; 6]> {
     let row = |(i, taken): (usize, &TakenMeasurement)| {
         let verdict = if taken.passed { "passed" } else { "failed" };
         let query = if i == 0 { one_line(query) } else { String::new() };
-        let (place, value) = (format!("  {} {name}", metric.step), taken.value.to_string());
+        let (place, value) = (format!("  {} {name}", step_label(metric.step)), taken.value.to_string());
         [place, absolute(taken.at), value, condition.clone(), verdict.to_owned(), query]
     };
     shown.iter().enumerate().map(row).collect()
@@ -157,7 +158,7 @@ fn measurement_rows(metric: &MetricHistory) -> Vec<[String; 6]> {
 /// The warnings of the last measurement of a metric that has any.
 fn warning_rows(metric: &MetricHistory) -> Vec<[String; 3]> {
     let Some(taken) = metric.record.last.iter().rfind(|taken| !taken.warnings.is_empty()) else { return Vec::new() };
-    let place = format!("  {} {}", metric.step, metric.record.name);
+    let place = format!("  {} {}", step_label(metric.step), metric.record.name);
     taken.warnings.iter().map(|warning| [place.clone(), absolute(taken.at), without_controls(warning)]).collect()
 }
 

@@ -111,6 +111,29 @@ pub fn find_object<'a>(
     }
 }
 
+/// The file at `path` with one more document. A file that has no contents yet gets `encoding`.
+pub(super) fn add_document(
+    path: &TreePath,
+    contents: Option<&[u8]>,
+    encoding: Encoding,
+    document: &str,
+) -> Result<Vec<u8>, Blocked> {
+    let blocked = |why| Blocked { file: path.clone(), line: None, why };
+    let old = decode(contents.unwrap_or_default()).map_err(|error| blocked(error.to_string()))?;
+    // A JSON file can have several values, without anything in between.
+    let separator = if path.as_str().ends_with(".json") { "" } else { "---" };
+    Ok(contents.map_or(encoding, Encoding::of).encode(&append(&old, separator, document)))
+}
+
+/// A file with one more document, after the line `separator` unless that is empty.
+fn append(file: &str, separator: &str, document: &str) -> String {
+    let newline = if document.contains("\r\n") { "\r\n" } else { "\n" };
+    let document = document.strip_prefix("---").and_then(|rest| rest.strip_prefix(newline)).unwrap_or(document);
+    let file = file.trim_ascii_end();
+    let parts = [file, if file.is_empty() { "" } else { separator }, document.trim_end()];
+    parts.into_iter().filter(|part| !part.is_empty()).flat_map(|part| [part, newline]).collect()
+}
+
 /// The data of a document, as kubectl reads it.
 fn read(document: Document<'_>, budget: &mut ParseBudget) -> Result<Value, Diagnostic> {
     let root = parse_document(document, budget)?;

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use crate::api::version::OnEdit;
 use crate::api::{AgentRuntime, PromptPackRef};
 use crate::decision::by_hand::title;
 use crate::ids::AgentKey;
@@ -15,11 +16,40 @@ pub(crate) struct AgentChoice<'a> {
     pub(crate) named: &'a [String],
     /// The agents that are meant if none is named. `None`: all that use the pack.
     pub(crate) default: Option<&'a BTreeSet<AgentKey>>,
+    pub(crate) edits: &'a EditChoice,
+}
+
+/// Which agents get the new version in their spec, and not as `spec.rollout.candidate`.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct EditChoice {
+    /// `--as-edit`: also those with `on-edit: rollout`.
+    pub(crate) is_asked_for: bool,
+    /// What the settings of their source say about agents without the annotation.
+    pub(crate) of_source: BTreeMap<AgentKey, OnEdit>,
+}
+
+impl EditChoice {
+    /// Whether `agent` gets an edit. The error says why it does not, although the user has asked.
+    fn is_edited(&self, agent: &Object) -> Result<bool, &'static str> {
+        let mut agent = agent.clone();
+        self.of_source.get(&agent.agent_key()).into_iter().for_each(|setting| setting.set_default(&mut agent));
+        match (OnEdit::of(&agent), agent.at("/spec/rollout/candidate")) {
+            (OnEdit::RolloutAll, None) => Ok(true),
+            _ if !self.is_asked_for => Ok(false),
+            (OnEdit::Apply, _) => {
+                Err("an edit would skip its steps, because it lacks the annotation serin.dev/on-edit")
+            }
+            (_, Some(_)) => Err("an edit would wait for the candidate that it has"),
+            (OnEdit::Rollout, None) => Ok(true),
+        }
+    }
 }
 
 /// The agents that get the new version.
 pub(crate) struct ChosenAgents {
     pub(crate) agents: Vec<AgentKey>,
+    /// Those of them that get it in their spec.
+    pub(crate) as_edit: BTreeSet<AgentKey>,
     /// What the user may not expect.
     pub(crate) notes: Vec<String>,
 }
@@ -37,14 +67,17 @@ impl AgentChoice<'_> {
         let mut all = BTreeMap::new();
         for agent in users(desired, pack) {
             let Ok(spec) = AgentRuntime::read(&agent) else { continue };
-            all.insert(agent.name().to_owned(), (why_without_steps(&spec), title(&agent)));
+            all.insert(
+                agent.name().to_owned(),
+                (why_without_steps(&spec), title(&agent), self.edits.is_edited(&agent)),
+            );
         }
         if let Some(unknown) = self.named.iter().find(|agent| !all.contains_key(*agent)) {
             let why = format!("no agent {unknown:?} with {name} found in namespace {namespace:?}");
             return Err(BadAgent::NotFound(why));
         }
-        let (mut agents, mut notes) = (Vec::new(), Vec::new());
-        for (agent, (why, candidate)) in all {
+        let (mut agents, mut as_edit, mut notes) = (Vec::new(), BTreeSet::new(), Vec::new());
+        for (agent, (why, candidate, is_edited)) in all {
             let is_named = self.named.contains(&agent);
             let key = AgentKey::new(namespace, &agent);
             match why {
@@ -55,6 +88,8 @@ impl AgentChoice<'_> {
                 None => {
                     let ends = |candidate| format!("{agent} has the candidate {candidate}, whose rollout ends");
                     notes.extend(candidate.map(ends));
+                    notes.extend(is_edited.err().map(|why| format!("{agent} gets a candidate: {why}")));
+                    as_edit.extend((is_edited == Ok(true)).then(|| key.clone()));
                     agents.push(key);
                 }
                 Some(why) if is_named => {
@@ -63,7 +98,7 @@ impl AgentChoice<'_> {
                 Some(why) => notes.push(format!("{agent} gets no candidate: {why}")),
             }
         }
-        Ok(ChosenAgents { agents, notes })
+        Ok(ChosenAgents { agents, as_edit, notes })
     }
 }
 

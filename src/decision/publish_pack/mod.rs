@@ -10,13 +10,13 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
-use super::edit::{Blocked, find_object};
-use crate::encoding::{Encoding, decode};
+use super::edit::{Blocked, add_document, find_object};
+use crate::encoding::Encoding;
 use crate::ids::{AgentKey, TreePath};
 use crate::manifest::Desired;
 use crate::object::{Object, ObjectKey};
 
-pub(crate) use agents::{AgentChoice, BadAgent, ChosenAgents, users};
+pub(crate) use agents::{AgentChoice, BadAgent, ChosenAgents, EditChoice, users};
 pub(crate) use other_changes::other_change;
 pub(crate) use version::new_version;
 
@@ -59,7 +59,7 @@ impl NewPackVersion {
     /// # Errors
     /// If a file cannot be edited safely.
     pub fn edit(&self, files: &mut ManifestFiles<'_>) -> Result<(), Blocked> {
-        self.edit_without(&BTreeSet::new(), files)
+        self.edit_without(&BTreeSet::new(), &BTreeSet::new(), files)
     }
 
     /// Gives a ConfigMap the files of the new version, which lacks those in `removed`.
@@ -70,10 +70,12 @@ impl NewPackVersion {
         }
     }
 
-    /// As [`Self::edit`], for a version that lacks the files in `removed`.
+    /// As [`Self::edit`], for a version that lacks the files in `removed`. The agents in `as_edit`
+    /// get it in their spec.
     pub(crate) fn edit_without(
         &self,
         removed: &BTreeSet<String>,
+        as_edit: &BTreeSet<AgentKey>,
         files: &mut ManifestFiles<'_>,
     ) -> Result<(), Blocked> {
         let Self { old_version, pack, config_map, .. } = self;
@@ -107,8 +109,10 @@ impl NewPackVersion {
         }
         for agent in &self.agents {
             let reference = json!({"name": self.name, "version": self.version});
-            let change =
-                |object: &mut Object| object.set(&["spec", "rollout", "candidate", "promptPackRef"], reference);
+            let change = |object: &mut Object| match as_edit.contains(agent) {
+                true => object.set(&["spec", "promptPackRef"], reference),
+                false => object.set(&["spec", "rollout", "candidate", "promptPackRef"], reference),
+            };
             files.change(&ObjectKey::agent(agent), change)?;
         }
         Ok(())
@@ -158,25 +162,10 @@ impl ManifestFiles<'_> {
             (None, Some((stem, extension @ "json"))) => TreePath::new(format!("{stem}-{version}.{extension}")),
             (None, _) => path,
         };
-        let existing = self.text(&new_path);
-        let blocked = |why| Blocked { file: new_path.clone(), line: None, why };
-        let old = decode(existing.as_deref().unwrap_or_default()).map_err(|error| blocked(error.to_string()))?;
-        // A JSON file can have several values, without anything in between.
-        let separator = if new_path.as_str().ends_with(".json") { "" } else { "---" };
-        // A new file has the encoding of the one that it is a copy of.
-        let encoding = Encoding::of(existing.as_ref().unwrap_or(&text));
-        self.edited.insert(new_path, encoding.encode(&append(&old, separator, &copy)));
+        let added = add_document(&new_path, self.text(&new_path).as_deref(), Encoding::of(&text), &copy)?;
+        self.edited.insert(new_path, added);
         Ok(())
     }
-}
-
-/// A file with one more document, after the line `separator` unless that is empty.
-fn append(file: &str, separator: &str, document: &str) -> String {
-    let newline = if document.contains("\r\n") { "\r\n" } else { "\n" };
-    let document = document.strip_prefix("---").and_then(|rest| rest.strip_prefix(newline)).unwrap_or(document);
-    let file = file.trim_ascii_end();
-    let parts = [file, if file.is_empty() { "" } else { separator }, document.trim_end()];
-    parts.into_iter().filter(|part| !part.is_empty()).flat_map(|part| [part, newline]).collect()
 }
 
 /// Replaces labels or annotations whose value is the old version.

@@ -301,7 +301,7 @@ fn annotations_without_effect_are_reported() {
     let on_edit = |value: &str| {
         problems(&AGENT.replace("spec:\n", &format!("  annotations: {{ serin.dev/on-edit: {value} }}\nspec:\n")))
     };
-    assert!(on_edit("rolout").contains("invalid value \"rolout\": must be rollout or apply"));
+    assert!(on_edit("rolout").contains("invalid value \"rolout\": must be rollout-all or rollout or apply"));
     assert!(on_edit("rollout").contains("no effect without `spec.rollout.steps`"));
     assert_eq!(on_edit("apply"), "");
     let valid = "  annotations: { serin.dev/resume: 20260131-120000-8@1 }\n";

@@ -3,10 +3,11 @@
 use std::sync::Arc;
 
 use jiff::Timestamp;
+use serde_json::Value;
 
 use crate::cluster::ClusterError;
 use crate::ids::AgentKey;
-use crate::object::{Kind, Object, ObjectKey, Part};
+use crate::object::{Kind, MergePatch, Object, ObjectKey, Part};
 use crate::reconcile::agent::refused_writes::{RefusableWrite, WriteKind};
 use crate::reconcile::leader::Leading;
 use crate::reconcile::news::News;
@@ -140,7 +141,7 @@ impl Controller {
         let answer = match write {
             Write::Apply(apply) => cluster.apply(apply).await.map(drop),
             Write::Delete(key, uid) => cluster.delete(key, uid).await,
-            Write::Patch(patch) => cluster.patch(patch).await.map(drop),
+            Write::Patch(patch) => cluster.patch(patch).await.and_then(|stored| check_recorded(patch, &stored)),
         };
         let Some(write) = refusable(write) else { return Ok(answer.map(|()| false)?) };
         match answer {
@@ -165,6 +166,16 @@ impl Controller {
             Err(error) => Err(error.into()),
         }
     }
+}
+
+/// Fails if the API server has silently dropped a part of the state, as with an earlier CRD.
+fn check_recorded(patch: &MergePatch, stored: &Object) -> Result<(), ClusterError> {
+    let fields = patch.patch["status"].as_object().filter(|_| patch.key.kind == Kind::AGENT_ROLLOUT);
+    let is_dropped =
+        |(name, value): &(&String, &Value)| !value.is_null() && stored.at(&format!("/status/{name}")).is_none();
+    let Some((name, _)) = fields.into_iter().flatten().find(is_dropped) else { return Ok(()) };
+    let why = format!("the installed CRD has no status.{name}; update it with `serin crds | kubectl apply -f -`");
+    Err(ClusterError::Invalid { key: patch.key.clone(), why })
 }
 
 /// The write, if the engine can continue after a refusal. After a refused decision about an agent

@@ -108,7 +108,7 @@ impl Measurements {
         let mut agents = self.agents.lock();
         let entries = agents.entry(agent.clone()).or_default();
         for request in requests {
-            let known = entries.iter().position(|entry| entry.request.target.metric == request.target.metric);
+            let known = entries.iter().position(|entry| entry.request.target.is_replaced_by(&request.target));
             if let Some(known) = known {
                 let Entry { request: before, result, .. } = &entries[known];
                 let is_unseen = result.as_ref().is_none_or(|result| Some(result.at) != request.repeats);

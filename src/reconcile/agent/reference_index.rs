@@ -112,7 +112,9 @@ impl AgentReferences {
         let registries = ["/spec/toolRegistryRef", "/spec/rollout/candidate/toolRegistryRef"];
         let registries = registries.iter().filter_map(|field| agent.at(field));
         let steps = agent.at("/spec/rollout/steps").and_then(Value::as_array).into_iter().flatten();
-        let templates = steps.filter_map(|step| step.pointer("/analysis/templateName")?.as_str());
+        let background = agent.at("/spec/rollout/backgroundAnalysis").and_then(Value::as_array).into_iter().flatten();
+        let analyses = steps.map(|step| &step["analysis"]).chain(background);
+        let templates = analyses.filter_map(|analysis| analysis["templateName"].as_str());
         let of_spec = agent.at("/spec/rollout/trafficRouting/istio").map(IstioRouting::read);
         let routings = of_spec.into_iter().chain(state.external_routes().into_iter().cloned());
         let istio = routings.flat_map(|routing| {

@@ -61,7 +61,9 @@ impl Controller {
     ) -> Result<(), PassError> {
         let key = ObjectKey::agent(agent);
         let manifest = loaded.desired.objects.get(&key);
-        let Some(manifest) = manifest.filter(|manifest| remembered::are_needed(state, manifest)) else { return Ok(()) };
+        let Some(manifest) = manifest.filter(|manifest| remembered::are_needed(state, &manifest.object())) else {
+            return Ok(());
+        };
         let live = self.cluster.list(&Kind::PROMPT_PACK, Some(&agent.namespace)).await?;
         remembered::forget_deleted(state, &agent.namespace, &loaded.desired, &live);
         let repository = &source.repository;
@@ -72,7 +74,9 @@ impl Controller {
             let versions = versions.remove(&file).unwrap_or_default();
             // The newest first. One at a time, because a file can be large and have many versions.
             for version in &versions {
-                earlier.extend(read_manifest(source, &key, &file, &version.blob).await?);
+                let Some(manifest) = read_manifest(source, &key, &file, &version.blob).await? else { continue };
+                state.restore_proven_pods(&manifest);
+                earlier.push(manifest);
                 if remembered::were_all_in_git(state, &earlier) {
                     return Ok(());
                 }

@@ -1,22 +1,23 @@
 //! Pushes the decisions of a source to its config branch: one commit for each decision, and one
 //! push for as many as the git server accepts.
 
+mod edits;
 pub(super) mod outbox;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 use std::slice::from_ref;
 use std::sync::Arc;
 
 use jiff::{SignedDuration, Timestamp};
 
-use crate::decision::{Decision, Outcome, Planned, annotate, commit_message, needs_history, plan, with_history};
+use crate::decision::{Blocked, Decision, Outcome, Planned, annotate, commit_message};
 use crate::git::{NewCommit, Publication, PublishOutcome, RepositoryError};
 use crate::ids::{AgentKey, BranchName, TreePath};
 use crate::object::{Kind, ObjectKey};
+use crate::reconcile::decisions::edits::{EditedFiles, FileEdits};
 use crate::reconcile::decisions::outbox::QueueState;
 use crate::reconcile::leader::Leading;
 use crate::reconcile::news::News;
-use crate::reconcile::source::manifest_history::recent_manifests;
 use crate::reconcile::source::{FetchGuard, LoadedCommit, Source, SourceOptions};
 use crate::reconcile::{Controller, NextTasks, PassError, Task};
 use crate::rollout::WATCH_RETRY;
@@ -44,6 +45,17 @@ struct PublishPass<'a> {
     source: &'a Source,
     branch: &'a BranchName,
     next: NextTasks,
+}
+
+/// What becomes of one decision before the push.
+enum Made {
+    Commit(NewCommit),
+    /// It has to wait, for this reason.
+    Held(String),
+    /// See [`Planned`].
+    Unchanged,
+    Void(String),
+    Blocked(Blocked),
 }
 
 /// The result of a push.
@@ -145,7 +157,7 @@ impl PublishPass<'_> {
     ) -> Result<(Vec<NewCommit>, Vec<Decision>), PassError> {
         let (controller, source) = (self.controller, self.source);
         let outbox = &source.outbox;
-        let mut files: BTreeMap<TreePath, Vec<u8>> = BTreeMap::new();
+        let mut files = EditedFiles::new(controller, source, loaded);
         let (mut commits, mut decisions) = (Vec::new(), Vec::new());
         // From here on, the engine cannot retract these decisions.
         let mut taken = VecDeque::from(outbox.begin_push(batch));
@@ -156,38 +168,30 @@ impl PublishPass<'_> {
                 outbox.set_state(&[decision], &void(why));
                 continue;
             };
-            let planned = match self.plan(loaded, &decision, &file, &mut files).await {
-                Ok(planned) => planned,
+            let commit = match self.make_commit(&mut files, &decision, &file).await {
+                Ok(commit) => commit,
                 Err(error) => {
                     decisions.push(decision);
                     decisions.extend(taken);
                     outbox.set_state(&decisions, &QueueState::Pending(error.to_string()));
-                    return Err(error.into());
+                    return Err(error);
                 }
             };
-            match planned {
-                Planned::Edit { path, contents } => {
-                    if let Some(why) = self.why_held(&decision) {
-                        outbox.set_state(&[decision], &QueueState::Pending(why));
-                        self.retry_in(WATCH_RETRY);
-                        continue;
-                    }
-                    let contents = self.annotated(&decision, &path, contents);
-                    files.insert(path.clone(), contents.clone());
-                    commits.push(NewCommit {
-                        message: commit_message(&decision, &controller.options.cluster_name),
-                        author: source.options.author.clone(),
-                        at: controller.clock.now(),
-                        edits: BTreeMap::from([(path, Some(contents))]),
-                    });
+            match commit {
+                Made::Commit(commit) => {
+                    commits.push(commit);
                     decisions.push(decision);
                 }
-                Planned::Unchanged => outbox.remove(&decision),
-                Planned::Void { why } => {
+                Made::Held(why) => {
+                    outbox.set_state(&[decision], &QueueState::Pending(why));
+                    self.retry_in(WATCH_RETRY);
+                }
+                Made::Unchanged => outbox.remove(&decision),
+                Made::Void(why) => {
                     event::decision::dropped(&decision, &why);
                     outbox.set_state(from_ref(&decision), &void(why));
                 }
-                Planned::Blocked(blocked) => {
+                Made::Blocked(blocked) => {
                     let why = blocked.to_string();
                     event::decision::blocked(&decision, &why);
                     outbox.set_state(from_ref(&decision), &QueueState::Blocked { at: loaded.commit.clone(), why });
@@ -195,6 +199,36 @@ impl PublishPass<'_> {
             }
         }
         Ok((commits, decisions))
+    }
+
+    /// Makes the commit for a decision whose agent is in `file`.
+    async fn make_commit(
+        &self,
+        files: &mut EditedFiles<'_>,
+        decision: &Decision,
+        file: &TreePath,
+    ) -> Result<Made, PassError> {
+        let mut edits = match files.plan(decision, file).await? {
+            Planned::Edit { path, contents } => FileEdits::from([(path, self.annotated(decision, file, contents))]),
+            Planned::Unchanged => return Ok(Made::Unchanged),
+            Planned::Void { why } => return Ok(Made::Void(why)),
+            Planned::Blocked(blocked) => return Ok(Made::Blocked(blocked)),
+        };
+        if let Some(why) = self.why_held(decision) {
+            return Ok(Made::Held(why));
+        }
+        let mut decision = decision.clone();
+        match files.restore_pack(&decision, file, &mut edits).await? {
+            Ok(restored) => decision.step_log.extend(restored),
+            Err(blocked) => return Ok(Made::Blocked(blocked)),
+        }
+        files.add(&edits);
+        Ok(Made::Commit(NewCommit {
+            message: commit_message(&decision, &self.controller.options.cluster_name),
+            author: self.source.options.author.clone(),
+            at: self.controller.clock.now(),
+            edits: edits.into_iter().map(|(path, contents)| (path, Some(contents))).collect(),
+        }))
     }
 
     /// The manifest with an annotation about the decision, if the settings ask for it.
@@ -278,28 +312,6 @@ impl PublishPass<'_> {
                 Ok(Pushed::Refused(why))
             }
         }
-    }
-
-    /// Edits the manifest for a decision. `files` has the contents of those that this pass has
-    /// read or edited.
-    async fn plan(
-        &self,
-        loaded: &LoadedCommit,
-        decision: &Decision,
-        file: &TreePath,
-        files: &mut BTreeMap<TreePath, Vec<u8>>,
-    ) -> Result<Planned, RepositoryError> {
-        let source = self.source;
-        if !files.contains_key(file) {
-            let blob = loaded.snapshot.files.get(file);
-            let contents = source.repository.read(blob.map(from_ref).unwrap_or_default(), u64::MAX).await?;
-            files.insert(file.clone(), contents.into_iter().flatten().next().unwrap_or_default().to_vec());
-        }
-        let planned = plan(decision, file, &files[file], &source.options.rules.default_namespace);
-        if !needs_history(decision, &planned) {
-            return Ok(planned);
-        }
-        Ok(with_history(decision, planned, &recent_manifests(source, &decision.agent, &loaded.commit).await?))
     }
 
     /// Queues the agents whose decisions are not in git yet, so that their status says why.

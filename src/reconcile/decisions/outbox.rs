@@ -59,7 +59,8 @@ impl Outbox {
     pub(crate) fn add(&self, decision: &Decision, tip: &CommitSha) -> bool {
         let mut all = self.0.lock();
         if let Some(queued) = all.get_mut(&decision.agent) {
-            let is_same = queued.decision == *decision;
+            // A background analysis adds measurements while its promotion waits.
+            let is_same = queued.decision == Decision { metrics: queued.decision.metrics.clone(), ..decision.clone() };
             match &queued.state {
                 QueueState::Pushing(_) => return false,
                 QueueState::Void { at, why } if is_same && tip == at => {

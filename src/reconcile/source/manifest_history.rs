@@ -43,9 +43,9 @@ pub(crate) async fn removal_since(
 ) -> Result<Removal, RepositoryError> {
     let Some(current) = loaded.manifest(agent).filter(|_| *since != loaded.commit) else { return Ok(Removal::None) };
     let candidate = current.at(CANDIDATE);
-    let has_candidate = |manifest: &Arc<Object>| match candidate {
-        Some(_) => manifest.at(CANDIDATE).is_some(),
-        None => ClusterManifest::new(Arc::clone(manifest), state).object.at(CANDIDATE).is_some(),
+    let has_candidate = |manifest: &Object| {
+        let as_applied = || ClusterManifest::new(Arc::new(source.options.rules.translate(manifest.clone())), state);
+        if candidate.is_some() { manifest.at(CANDIDATE).is_some() } else { as_applied().on_trial().is_some() }
     };
     let is_promoted = |manifest: &Object| {
         manifest.at("/spec").zip(candidate).is_some_and(|(spec, candidate)| spec_has(spec, candidate, &agent.namespace))
@@ -57,7 +57,7 @@ pub(crate) async fn removal_since(
     (history.since, history.left) = (Some(since), MAX_CHANGES);
     while let Some(ManifestVersion { commit, manifest }) = history.next().await? {
         // A deleted or invalid manifest says nothing about the candidate.
-        if let Some(manifest) = manifest.map(Arc::new).filter(|manifest| !has_candidate(manifest)) {
+        if let Some(manifest) = manifest.filter(|manifest| !has_candidate(manifest)) {
             let is_reverted_promotion = is_promoted(&manifest) && !is_promoted(&current);
             return Ok(Removal::Found(CandidateRemoval { commit, is_reverted_promotion }));
         }
@@ -76,6 +76,23 @@ pub(crate) async fn recent_manifests(
         found.extend(version.manifest);
     }
     Ok(found)
+}
+
+/// Gives the last proven version the fields of its pods, of which the status branch has only a
+/// digest. Returns whether they are known now.
+pub(crate) async fn restore_proven_pods(
+    source: &Source,
+    agent: &AgentKey,
+    tip: &CommitSha,
+    state: &mut RolloutState,
+) -> Result<bool, RepositoryError> {
+    let mut history = ManifestHistory::new(source, agent, tip);
+    history.left = MAX_CHANGES;
+    while state.lacks_proven_pods() {
+        let Some(version) = history.next().await? else { return Ok(false) };
+        version.manifest.iter().for_each(|manifest| state.restore_proven_pods(manifest));
+    }
+    Ok(true)
 }
 
 /// The versions of an agent's manifest, newest first.

@@ -6,8 +6,9 @@ mod file_loader;
 mod files;
 mod history;
 mod loaded;
-pub(super) mod manifest_history;
+pub(crate) mod manifest_history;
 mod own_commits;
+mod pack_history;
 mod remote;
 mod status;
 

@@ -9,7 +9,7 @@ use futures::stream::FuturesUnordered;
 
 use crate::apply::{
     Prune, RolloutFields, SyncPlan, plan_sync, remove_additions, take_earlier_fields, with_omitted_fields,
-    without_refused_fields,
+    without_dropped_fields, without_refused_fields, write_of_edited_pods,
 };
 use crate::cluster::{Cluster, ClusterError};
 use crate::object::{Apply, Expect, Kind, MergePatch, Object, ObjectKey, Part};
@@ -29,6 +29,13 @@ pub(super) struct Applied {
     pub(crate) is_complete: bool,
     /// An error after which the same write may succeed soon.
     pub(crate) failure: Option<PassError>,
+}
+
+/// Whether a manifest is stored, or only checked.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Sending {
+    Write,
+    DryRun,
 }
 
 impl Controller {
@@ -69,6 +76,11 @@ impl Controller {
     ) -> Result<Option<Arc<Object>>, PassError> {
         let plan = self.plan_one(source, loaded, Arc::clone(manifest), live.as_slice(), &[]);
         for apply in &plan.applies {
+            if let Some(pods) = write_of_edited_pods(apply, live.as_deref())
+                && self.send_manifest(leading, source, loaded, &pods, Sending::DryRun).await?.is_none()
+            {
+                return Ok(None);
+            }
             live = self.apply_manifest(leading, source, loaded, apply).await?;
         }
         if !plan.applies.is_empty() && live.is_some() {
@@ -254,6 +266,17 @@ impl Controller {
         loaded: &LoadedCommit,
         apply: &Apply,
     ) -> Result<Option<Arc<Object>>, PassError> {
+        self.send_manifest(leading, source, loaded, apply, Sending::Write).await
+    }
+
+    async fn send_manifest(
+        &self,
+        leading: &Leading,
+        source: &Source,
+        loaded: &LoadedCommit,
+        apply: &Apply,
+        sending: Sending,
+    ) -> Result<Option<Arc<Object>>, PassError> {
         let key = apply.object.key();
         let verb = if apply.expect == Expect::Absent { SyncVerb::Create } else { SyncVerb::Update };
         let writer = source.options.writer(&key.namespace);
@@ -261,6 +284,7 @@ impl Controller {
         let mut apply = Cow::Borrowed(apply);
         let answer = loop {
             let answer = match self.policy_denial(&*cluster, source, loaded, &apply).await {
+                Ok(None) if sending == Sending::DryRun => cluster.preview(&apply).await,
                 Ok(None) => take_over_and_apply(&*cluster, &apply).await,
                 Ok(Some(why)) => Err(ClusterError::Invalid { key: key.clone(), why }),
                 Err(error) => Err(error),
@@ -270,8 +294,10 @@ impl Controller {
                 None => break answer,
             }
         };
-        if answer.is_ok() {
-            source.unapplied.set_refusal(&key, None);
+        match &answer {
+            Ok(_) if sending == Sending::DryRun => return Ok(answer.ok()),
+            Ok(_) => _ = source.unapplied.set_refusal(&key, None),
+            Err(_) => {}
         }
         self.handle_answer(source, loaded, &key, verb, answer)
     }
@@ -369,8 +395,11 @@ pub(crate) fn why_refused(key: &ObjectKey, error: &ClusterError) -> String {
 /// The write to try after this answer, if the installed CRD lacks fields that Serin can take from
 /// git.
 pub(crate) fn next_attempt(apply: &Apply, answer: &Result<Arc<Object>, ClusterError>) -> Option<Apply> {
-    let Err(ClusterError::Invalid { why, .. }) = answer else { return None };
-    without_refused_fields(apply, why)
+    match answer {
+        Ok(stored) => without_dropped_fields(apply, stored),
+        Err(ClusterError::Invalid { why, .. }) => without_refused_fields(apply, why),
+        Err(_) => None,
+    }
 }
 
 /// Whether the same write may succeed soon. After other errors a person has to change something.

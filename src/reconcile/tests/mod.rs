@@ -3,12 +3,15 @@
 
 mod analysis;
 mod as_saved;
+mod background;
 mod decisions;
 mod earlier_tools;
+mod edits_of_pods;
 mod failures;
 mod fetch;
 mod history;
 mod lost_cluster;
+mod lost_pack;
 mod manifests;
 mod missing_pods;
 mod pack_edits;

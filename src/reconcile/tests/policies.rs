@@ -2,10 +2,10 @@
 
 use super::*;
 
-const POLICY: &str = ".serin/policies.yaml";
+pub(super) const POLICY: &str = ".serin/policies.yaml";
 
 /// A policy for agents with this validation.
-fn policy(validation: &str) -> String {
+pub(super) fn policy(validation: &str) -> String {
     format!(
         "apiVersion: admissionregistration.k8s.io/v1\n\
          kind: ValidatingAdmissionPolicy\n\

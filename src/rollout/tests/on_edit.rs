@@ -74,6 +74,21 @@ fn a_candidate_in_the_manifest_comes_first() {
 }
 
 #[test]
+fn a_version_whose_pods_were_not_recorded_lets_no_new_image_skip_the_steps() {
+    let with_image = |pack: &str, image: &str| {
+        let mut agent = manifest(&versions(pack));
+        agent.set(&["metadata", "annotations", "serin.dev/on-edit"], "rollout-all");
+        agent.set(&["spec", "framework", "image"], image);
+        agent
+    };
+    // Serin 0.1.0 has recorded the first one.
+    let proven = [versions("1.0.0"), crate::api::Version::of(&with_image("2.0.0", "bot:1")).to_value()];
+    assert_eq!(translate(with_image("1.0.0", "bot:1"), &proven).1, None);
+    let found = translate(with_image("1.0.0", "bot:2"), &proven).1;
+    assert_eq!(found, edit("pack 1.0.0 with image bot:2 (was 1)", EditStage::Candidate));
+}
+
+#[test]
 fn other_manifests_stay_as_they_are() {
     let edited = manifest(&versions("2.0.0"));
     let is_unchanged = |manifest: &Object, state: &RolloutState| {

@@ -14,10 +14,11 @@ fn a_candidate_inherits_what_it_does_not_override() {
     let base = || Fixture::new().with(&["spec", "toolRegistryRef"], json!({"name": "tools-v1"}));
     let effective = |fixture: Fixture| {
         let agent = Object::from_value(fixture.agent).unwrap();
-        let effective = EffectiveReferences::of(&agent, AgentSide::Candidate);
-        let provider = effective.providers[0].pointer("/providerRef/name").unwrap().as_str().unwrap().to_owned();
-        let version = effective.prompt_pack_ref["version"].as_str().unwrap_or("none").to_owned();
-        (version, provider, effective.tool_registry().unwrap().to_owned())
+        let stable = crate::api::Version::of(&agent);
+        let effective = stable.on_trial_in(&agent).unwrap_or(stable);
+        let provider = effective.providers()[0].pointer("/providerRef/name").unwrap().as_str().unwrap().to_owned();
+        let version = effective.pack_ref().version.unwrap_or("none".to_owned());
+        (version, provider, effective.registry_ref().unwrap().name)
     };
     let spec = ("1.0.0".to_owned(), "claude".to_owned(), "tools-v1".to_owned());
     assert_eq!(effective(base()), spec);

@@ -7,7 +7,7 @@ fn the_hash_is_the_same_in_all_versions_of_serin() {
     // With another value, an upgrade of Serin would replace all pods.
     assert_eq!(Fixture::new().hash(AgentSide::Stable), "803a62b20e7e2ace");
     let agent = Object::from_value(json!({"apiVersion": "a/v1", "kind": "A", "metadata": {"name": "a"}})).unwrap();
-    let nothing = config_hash("shop", None, &EffectiveReferences::of(&agent, AgentSide::Stable), None, &[]);
+    let nothing = config_hash("shop", None, &crate::api::Version::of(&agent), None, &[]);
     assert_eq!(nothing, None);
 }
 

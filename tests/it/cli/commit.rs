@@ -489,3 +489,19 @@ fn kubectl_finds_the_commands_as_a_plugin() {
     let output = run(Command::new(&plugin).args(["abort", "--help"]).env_clear());
     assert!(output.stdout.contains("Usage: kubectl serin abort [OPTIONS] <AGENT>"), "{}", output.stdout);
 }
+
+#[test]
+fn an_abort_restores_the_pack_that_was_deleted() {
+    const PACK: &str = "prod/packs/1.0.0.yaml";
+    let (team, pack) =
+        (Team::new(), format!("# The first prompt.\n{}", crate::support::manifests::pack("shop", "1.0.0")));
+    team.clone.write(FILE, &manifest().render("shop"));
+    team.clone.push_file(PACK, &pack, "add the pack");
+    fs::remove_file(team.clone.path(PACK)).unwrap();
+    team.clone.push_file(FILE, &with_candidate(), "replace the pack");
+    let repository = format!("file://{}", team.server.display());
+    let output = serin_in(&process::scratch("elsewhere"), &["abort", "assistant", "--yes", "--repo", &repository]);
+    assert!(output.code == 0 && output.stderr.contains("also restores pack 1.0.0"), "{}", output.stderr);
+    assert_eq!(team.pushed(), manifest().render("shop"));
+    assert_eq!(team.on_server(&["show", &format!("main:{PACK}")]), pack.trim_end());
+}

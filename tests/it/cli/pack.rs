@@ -22,7 +22,8 @@ struct Team {
 
 fn example(name: &str) -> String {
     let path = format!("{}/examples/quickstart/{name}", env!("CARGO_MANIFEST_DIR"));
-    fs::read_to_string(path).unwrap()
+    // Most tests are about candidates.
+    fs::read_to_string(path).unwrap().replace("on-edit: rollout-all", "on-edit: rollout")
 }
 
 /// The example with another prompt.
@@ -509,4 +510,24 @@ fn files_in_utf16_stay_in_utf16() {
     team.publish(&["support-pack", "--path", "prod"]);
     let next = pack_json("1.0.0", "You answer.").replacen("1.0.0", "1.2.0", 1);
     assert_eq!(read("support-pack/pack.json"), saved(&next));
+}
+
+#[test]
+fn an_agent_whose_edits_are_rolled_out_can_get_the_version_in_its_spec() {
+    for (on_edit, flags, is_edited, note) in [
+        ("serin.dev/on-edit: rollout-all", &[][..], true, ""),
+        ("serin.dev/on-edit: rollout", &["--as-edit"], true, ""),
+        ("team: support", &["--on-edit", "rollout-all"], true, ""),
+        ("serin.dev/on-edit: rollout", &[], false, ""),
+        ("serin.dev/on-edit: apply", &["--as-edit"], false, "gets a candidate: an edit would skip its steps"),
+    ] {
+        let agent = example("agent.yaml").replace("serin.dev/on-edit: rollout", on_edit);
+        let team = Team::with(&example("support-pack-1.0.0.yaml"), &agent);
+        team.clone.write(PACK, &edited());
+        let output = serin_in(team.clone.directory(), &[&["pack", "publish", "prod", "--yes"], flags].concat());
+        assert!(output.code == 0 && output.stderr.contains(note), "{}", output.stderr);
+        let now = team.clone.read(AGENT);
+        assert_eq!(now == agent.replace("version: 1.0.0", "version: 1.1.0"), is_edited, "{on_edit}: {now}");
+        assert_eq!(now.contains("candidate:"), !is_edited, "{on_edit}: {now}");
+    }
 }

@@ -446,6 +446,7 @@ async fn the_crd_has_all_fields_of_a_rollout_state() {
             "startedRollouts": 2,
             "stable": {"digest": "b", "version": "1.0.0"},
             "active": active,
+            "background": {"since": at, "problem": {"since": at, "message": "no data"}},
             "rejected": [{
                 "rollout": "r-1", "candidate": candidate, "reason": "podUnhealthy", "detail": "why", "at": at,
                 "commit": "abb", "removedBy": "abc", "metrics": [metric],

@@ -287,6 +287,22 @@ fn an_upgrade_changes_no_pods_and_no_state() {
 }
 
 #[test]
+fn the_first_commit_after_an_upgrade_can_add_rollout_all_and_an_image() {
+    for release in releases_with("cluster.yaml") {
+        let mut simulation = restore(&release);
+        let text = String::from_utf8(manifest("rejected", "[{setWeight: 50}, {pause: {}}]", false)).unwrap();
+        let text = text.replace("2m}", "2m, serin.dev/on-edit: rollout-all}")
+            + "  framework: {type: custom, image: 'bot:2'}\n";
+        simulation.push("Use an image of our own", [(file("rejected"), Some(text.into_bytes()))].into());
+        simulation.restart();
+        run(&mut simulation, 1);
+        let pods = deployments(&simulation);
+        let has_image = |name: &str| pods[name].to_string().contains("bot:2");
+        assert_eq!((has_image("rejected"), has_image("rejected-canary")), (false, true), "{}", release.display());
+    }
+}
+
+#[test]
 fn each_rollout_continues_after_an_upgrade() {
     for release in releases_with("cluster.yaml") {
         let mut simulation = restore(&release);

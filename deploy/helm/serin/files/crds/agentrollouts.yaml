@@ -101,7 +101,7 @@ spec:
                         pinnedVersion: { type: string }
                     stable: { type: string, description: The digest of the stable version. }
                     baseline:
-                      description: The fields of the spec that a candidate can change, at the start of the rollout.
+                      description: The fields of the spec that a candidate can change, at the start of the rollout, and the version on trial.
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
                     steps:
@@ -125,7 +125,7 @@ spec:
                         type: object
                         required: [step, name, condition, passed, failed, last]
                         properties:
-                          step: { type: integer, description: "The number of the step, from 1." }
+                          step: { type: integer, description: "The number of the step, from 1. The background analysis has 0." }
                           name: { type: string }
                           condition: { type: string }
                           passed: { type: integer }
@@ -200,6 +200,10 @@ spec:
                         since: { type: string, format: date-time }
                         message: { type: string }
                     reason: { type: string, description: The reason of the rollback. }
+                background:
+                  description: The measurements of the background analysis of the rollout in progress.
+                  type: object
+                  x-kubernetes-preserve-unknown-fields: true
                 routes:
                   description: The routes that split the traffic.
                   type: object

@@ -159,7 +159,7 @@ spec:
                     namespace: { type: string, description: "Must be the namespace of the agent, if set." }
                 rollout:
                   description: >-
-                    How a candidate is rolled out. Other changes are applied at once. With the annotation serin.dev/on-edit, changes of the versions are rolled out too.
+                    How a candidate is rolled out. Other changes are applied at once. With the annotation serin.dev/on-edit: rollout-all, edits of the pods are rolled out too.
                   type: object
                   required: [steps]
                   properties:
@@ -284,6 +284,31 @@ spec:
                                   properties:
                                     name: { type: string, minLength: 1, description: Name of the argument. }
                                     value: { type: string, description: Value of the argument. }
+                    backgroundAnalysis:
+                      description: >-
+                        Analyses that measure the candidate from its first traffic until its promotion, also during pauses. One fails if
+                        more than failureLimit of the last count measurements of a metric fail.
+                      type: array
+                      maxItems: 10
+                      x-kubernetes-list-type: atomic
+                      items:
+                        type: object
+                        required: [templateName]
+                        properties:
+                          templateName:
+                            description: Name of a RolloutAnalysis in the agent's namespace.
+                            type: string
+                            minLength: 1
+                          args:
+                            description: Arguments for the template. They override its defaults.
+                            type: array
+                            x-kubernetes-list-type: atomic
+                            items:
+                              type: object
+                              required: [name, value]
+                              properties:
+                                name: { type: string, minLength: 1, description: Name of the argument. }
+                                value: { type: string, description: Value of the argument. }
                     rollback:
                       description: When to roll back. Without this block, the mode is manual.
                       type: object

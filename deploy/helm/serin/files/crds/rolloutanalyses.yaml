@@ -73,7 +73,19 @@ spec:
                         x-kubernetes-validations:
                           - rule: self.matches(r'^\+?((([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+|0)$')
                             message: must be a duration that is not negative, such as 30s, 5m or 1h30m
-                      count: { type: integer, format: int32, minimum: 1, description: The number of measurements. }
+                      initialDelay:
+                        description: The time before the first measurement, such as 5m. In the background, it counts from the first traffic.
+                        type: string
+                        maxLength: 64
+                        x-kubernetes-validations:
+                          - rule: self.matches(r'^\+?((([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+|0)$')
+                            message: must be a duration that is not negative, such as 30s, 5m or 1h30m
+                      dryRun: { type: boolean, description: "Whether the metric is only reported. It never fails or holds a rollout." }
+                      count:
+                        description: The number of measurements. In the background, the number of the last measurements that count.
+                        type: integer
+                        format: int32
+                        minimum: 1
                       failureLimit:
                         description: The number of measurements that may fail.
                         type: integer

@@ -1,0 +1,119 @@
+//! The edits of files for the decisions of one push.
+
+use std::collections::BTreeMap;
+
+use crate::api::PromptPackRef;
+use crate::api::prompt_pack::{PromptPack, resolve_pack};
+use crate::apply::{is_same_version, tracked_by};
+use crate::decision::lost_pack::{LostObject, NeededPack};
+use crate::decision::{Blocked, Decision, Outcome, Planned, needs_history, plan, with_history};
+use crate::git::RepositoryError;
+use crate::ids::TreePath;
+use crate::object::{Kind, Object};
+use crate::reconcile::agent::observe::PACK_NAME;
+use crate::reconcile::source::manifest_history::recent_manifests;
+use crate::reconcile::source::{LoadedCommit, Source};
+use crate::reconcile::{Controller, PassError};
+
+/// The new contents of files.
+pub(super) type FileEdits = BTreeMap<TreePath, Vec<u8>>;
+
+/// The files of a commit, with the edits of the decisions so far.
+pub(super) struct EditedFiles<'a> {
+    controller: &'a Controller,
+    source: &'a Source,
+    loaded: &'a LoadedCommit,
+    /// The files that were read or edited.
+    contents: FileEdits,
+    /// The results of searches for packs, by namespace and reference. Many agents can share a pack.
+    lost: BTreeMap<(String, String), Vec<LostObject>>,
+}
+
+impl<'a> EditedFiles<'a> {
+    pub(super) fn new(controller: &'a Controller, source: &'a Source, loaded: &'a LoadedCommit) -> Self {
+        Self { controller, source, loaded, contents: BTreeMap::new(), lost: BTreeMap::new() }
+    }
+
+    /// The next decision builds on these edits.
+    pub(super) fn add(&mut self, edits: &FileEdits) {
+        self.contents.extend(edits.clone());
+    }
+
+    /// Plans what a decision changes in `file`, which has the manifest of its agent.
+    pub(super) async fn plan(&mut self, decision: &Decision, file: &TreePath) -> Result<Planned, RepositoryError> {
+        let (source, loaded) = (self.source, self.loaded);
+        let text = self.read(file).await?.unwrap_or_default();
+        let planned = plan(decision, file, text, &source.options.rules.default_namespace);
+        if !needs_history(decision, &planned) {
+            return Ok(planned);
+        }
+        Ok(with_history(decision, planned, &recent_manifests(source, &decision.agent, &loaded.commit).await?))
+    }
+
+    /// Adds the pack that a rollback returns to, if git has lost it. Returns a line about it for
+    /// the commit message.
+    pub(super) async fn restore_pack(
+        &mut self,
+        decision: &Decision,
+        file: &TreePath,
+        edits: &mut FileEdits,
+    ) -> Result<Result<Option<String>, Blocked>, PassError> {
+        let is_rollback = matches!(decision.outcome, Outcome::RolledBack(_) | Outcome::Reverted(_));
+        let reference = PromptPackRef::read(&decision.baseline["promptPackRef"]).filter(|_| is_rollback);
+        let Some(reference) = reference else { return Ok(Ok(None)) };
+        let pack = NeededPack { namespace: decision.agent.namespace.clone(), reference };
+        let key = (pack.namespace.clone(), pack.reference.to_string());
+        if !self.lost.contains_key(&key) && self.is_kept_by_cluster(&pack).await? {
+            self.lost.insert(key.clone(), self.source.lost_objects(self.loaded, file, &pack).await?);
+        }
+        let (namespace, mut note) = (&self.source.options.rules.default_namespace, None);
+        for lost in self.lost.get(&key).cloned().unwrap_or_default() {
+            let unedited = self.read(&lost.file).await?;
+            let before = edits.get(&lost.file).map(Vec::as_slice).or(unedited);
+            match lost.restore(before, namespace) {
+                // An earlier rollback has restored it.
+                Ok(after) if Some(after.as_slice()) == before => {}
+                Ok(after) => {
+                    edits.insert(lost.file, after);
+                    note = Some(pack.restored());
+                }
+                Err(blocked) => return Ok(Err(blocked)),
+            }
+        }
+        Ok(Ok(note))
+    }
+
+    /// Whether a part of the pack is in the cluster only because an agent uses it: this source has
+    /// applied it, and no longer has it. Other packs need no search in the history.
+    async fn is_kept_by_cluster(&self, pack: &NeededPack) -> Result<bool, PassError> {
+        let NeededPack { namespace, reference } = pack;
+        let versions =
+            self.controller.cluster.list_where(&Kind::PROMPT_PACK, namespace, PACK_NAME, &reference.name).await?;
+        let Ok(pack) = resolve_pack(&versions, namespace, reference) else { return Ok(false) };
+        let is_kept = |live: &Object| {
+            let manifest = self.loaded.desired.objects.get(&live.key());
+            tracked_by(live) == Some(self.source.options.name.as_str())
+                && manifest.is_none_or(|manifest| !is_same_version(live, &manifest.object()))
+        };
+        let content = match PromptPack::content_of(pack) {
+            Some(key) => self.controller.get(&key).await?,
+            None => None,
+        };
+        Ok(is_kept(pack) || content.is_some_and(|content| is_kept(&content)))
+    }
+
+    /// `None`: file not found.
+    async fn read(&mut self, path: &TreePath) -> Result<Option<&[u8]>, RepositoryError> {
+        if !self.contents.contains_key(path) {
+            let repository = &self.source.repository;
+            let blob = match self.loaded.snapshot.files.get(path) {
+                Some(blob) => Some(blob.clone()),
+                // The source may ignore it.
+                None => repository.blob_at(&self.loaded.commit, path).await?,
+            };
+            let found = repository.read(blob.as_slice(), u64::MAX).await?;
+            self.contents.extend(found.into_iter().flatten().map(|text| (path.clone(), text.to_vec())));
+        }
+        Ok(self.contents.get(path).map(Vec::as_slice))
+    }
+}

@@ -1,0 +1,121 @@
+//! `backgroundAnalysis`, `initialDelay` and `dryRun`.
+
+use parking_lot::Mutex;
+
+use super::*;
+use crate::ids::MetricValue;
+use crate::rollout::MeasuredValue;
+
+const PAUSED: &str = "[{setWeight: 50}, {pause: {}}]";
+
+/// When something was measured: the seconds since the push, the step, and the metric.
+type Log = Arc<Mutex<Vec<(i64, usize, String)>>>;
+
+/// A rollout with the template `quality`. A metric has the value that `value` returns for its name
+/// and the number of the measurement; 1 passes.
+fn rollout(metrics: &[&str], steps: &str, background: &str, value: fn(&str, u32) -> Option<f64>) -> (AgentTest, Log) {
+    let mut test = AgentTest::alone(steps);
+    let metric = |fields: &&str| {
+        format!(
+            "{{{fields}, successCondition: 'result[0] == 1', provider: {{web: {{url: 'http://a/{{{{args.part}}}}'}}}}}}"
+        )
+    };
+    let template = format!(
+        "apiVersion: omnia.altairalabs.ai/v1alpha1\nkind: RolloutAnalysis\nmetadata: {{name: quality, namespace: prod}}\n\
+         spec: {{args: [{{name: part, value: all}}], metrics: [{}]}}\n",
+        metrics.iter().map(metric).collect::<Vec<_>>().join(", ")
+    );
+    test.write("prod/quality.yaml", &template);
+    test.run_for(60);
+    let (log, clock, start) = (Log::default(), Arc::clone(&test.clock), test.clock.now());
+    let taken = Arc::clone(&log);
+    test.metrics.set_script(Box::new(move |request| {
+        let (run, metric) = (request.target.run.as_ref().unwrap(), &request.target.metric);
+        taken.lock().push((clock.now().duration_since(start).as_secs(), run.step, metric.clone()));
+        let value = value(metric, run.taken + 1).and_then(MetricValue::new).ok_or("no data")?;
+        Ok(MeasuredValue { value, warnings: Vec::new() })
+    }));
+    let rest = format!(
+        "    trafficRouting: {{}}\n    rollback: {{mode: automatic}}\n    backgroundAnalysis: [{background}]\n"
+    );
+    test.edit(&(agent("2.0.0", steps) + &rest));
+    (test, log)
+}
+
+const QUALITY: &str = "{templateName: quality}";
+
+fn last_message(test: &AgentTest) -> String {
+    test.repository.log(&test.branch).remove(0).message
+}
+
+#[test]
+fn only_failures_among_the_last_measurements_count_and_the_state_stays_small() {
+    let metric = "name: errors, interval: 10s, count: 4, failureLimit: 1";
+    // Each fourth measurement fails, until two fail in a row.
+    let (mut test, log) =
+        rollout(&[metric], PAUSED, QUALITY, |_, number| Some(f64::from(number % 4 != 0 && number != 101)));
+    let size =
+        |test: &AgentTest| test.live(Kind::AGENT_ROLLOUT, "agent").unwrap().at("/status").unwrap().to_string().len();
+    let early = size(&test);
+    test.restart();
+    test.run_for(900);
+    assert_eq!(test.commits("roll back"), 0);
+    assert!(size(&test) < early + 20, "{early} bytes became {}", size(&test));
+    test.run_for(120);
+    assert_eq!(log.lock().len(), 101);
+    let message = last_message(&test).replace("\n  ", " ");
+    assert!(message.contains("errors does not meet result[0] == 1 in the background, in 2 of its last 4"), "{message}");
+    assert!(message.lines().any(|line| line.starts_with("background") && line.contains("errors")), "{message}");
+    assert_eq!(test.live(Kind::AGENT_ROLLOUT, "agent").unwrap().at("/status/background"), None);
+}
+
+#[test]
+fn a_step_and_two_analyses_in_the_background_can_use_one_template() {
+    let background = format!("{QUALITY}, {{templateName: quality, args: [{{name: part, value: tools}}]}}");
+    let steps = "[{setWeight: 50}, {analysis: {templateName: quality}}, {pause: {}}]";
+    let (test, log) = rollout(&["name: errors, interval: 25s, count: 2"], steps, &background, |_, _| Some(1.0));
+    let count = |step| log.lock().iter().filter(|taken| taken.1 == step).count();
+    assert_eq!((count(0), count(2)), (6, 2));
+    assert!(test.message().starts_with("step 3"), "{}", test.message());
+}
+
+#[test]
+fn no_candidate_is_promoted_before_each_metric_has_a_measurement() {
+    let metric = "name: errors, interval: 10s, count: 1, initialDelay: 5m";
+    let (mut test, log) = rollout(&[metric], STEPS, QUALITY, |_, _| Some(1.0));
+    assert_eq!(test.message(), "all steps completed: waiting for the first measurement of errors");
+    test.run_for(300);
+    assert_eq!(test.promoted(), (1, "2.0.0".to_owned()));
+    assert!(matches!(log.lock()[..], [(300..320, 0, _)]), "{log:?}");
+}
+
+#[test]
+fn nothing_is_measured_before_the_first_traffic() {
+    let steps = "[{setWeight: 0}, {pause: {duration: 2m}}, {setWeight: 50}, {pause: {}}]";
+    let (mut test, log) = rollout(&["name: errors, interval: 10s, count: 1"], steps, QUALITY, |_, _| Some(1.0));
+    test.run_for(120);
+    assert!(matches!(log.lock()[0], (120.., 0, _)), "{log:?}");
+}
+
+#[test]
+fn a_step_waits_for_initial_delay_and_only_reports_a_dry_run() {
+    let metrics = [
+        "name: errors, interval: 10s, count: 1, initialDelay: 2m",
+        "name: tone, interval: 10s, count: 3, dryRun: true",
+        "name: missing, interval: 10s, count: 3, dryRun: true",
+    ];
+    let value = |metric: &str, _| (metric != "missing").then_some(f64::from(metric == "errors"));
+    let (mut test, log) = rollout(&metrics, "[{setWeight: 50}, {analysis: {templateName: quality}}]", "", value);
+    assert_eq!(test.message(), "step 2: analysis quality");
+    test.run_for(120);
+    assert_eq!(test.promoted(), (1, "2.0.0".to_owned()));
+    assert!(log.lock().iter().all(|(seconds, _, metric)| metric != "errors" || *seconds >= 120), "{log:?}");
+    assert!(last_message(&test).contains("tone: failed, and ignored because of dryRun"), "{}", last_message(&test));
+}
+
+#[test]
+fn a_missing_template_holds_the_rollout() {
+    let (test, _) = rollout(&["name: errors, interval: 10s, count: 1"], STEPS, "{templateName: other}", |_, _| None);
+    assert!(test.message().contains("RolloutAnalysis \"other\" not found"), "{}", test.message());
+    assert_eq!(test.promoted(), (0, "1.0.0".to_owned()));
+}

@@ -1,0 +1,230 @@
+//! `spec.rollout.backgroundAnalysis`: measures from the candidate's first traffic until its
+//! promotion is in git, whatever the steps wait for.
+//!
+//! | The metrics | The rollout |
+//! |---|---|
+//! | more than `failureLimit` of the last `count` measurements of one have failed | is rolled back; without `rollback.mode: automatic`, it waits until that is over |
+//! | one has an error | does not go on to the next step while the candidate has traffic |
+//! | one has no measurement yet | is not promoted |
+
+use std::mem;
+
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+use crate::api::duration::after;
+use crate::api::rollout_analysis::check_background;
+use crate::api::{AnalysisStep, Metric};
+use crate::decision::{BACKGROUND_STEP, RollbackReason};
+use crate::ids::Weight;
+use crate::object::{Object, short_hash};
+use crate::rollout::context::AgentContext;
+use crate::rollout::fact::Fact;
+use crate::rollout::measurement::{AnalysisRun, MetricRecord, TemplateVersion};
+use crate::rollout::measuring::{MIN_INTERVAL, Measuring, NextMeasurement, RETRY, Reading, find_template, new_record};
+use crate::rollout::state::{ActiveRollout, AnalysisProblem, Phase, RolloutState};
+use crate::rollout::steps::CandidateFailure;
+use crate::rollout::transition::{PhaseOutcome, Transition};
+use crate::rollout::waiting::{Wait, WaitReason};
+
+/// The measurements of the background analysis of a rollout.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BackgroundProgress {
+    /// When the candidate got its first traffic.
+    since: Timestamp,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    metrics: Vec<WatchedMetric>,
+    /// Why a metric cannot be measured.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    problem: Option<AnalysisProblem>,
+}
+
+/// One metric. Its size does not depend on the number of measurements.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct WatchedMetric {
+    /// Its template with the arguments. After a change, the measurements start again.
+    template: TemplateVersion,
+    record: MetricRecord,
+    /// The numbers of the failed measurements among the last `count`, as far as they matter.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    failures: Vec<u32>,
+}
+
+impl BackgroundProgress {
+    /// The metrics that have measurements.
+    pub(crate) fn records(&self) -> impl Iterator<Item = &MetricRecord> {
+        self.metrics.iter().map(|metric| &metric.record)
+    }
+}
+
+impl WatchedMetric {
+    fn count(&mut self, metric: &Metric, has_passed: bool) {
+        let number = self.record.taken();
+        self.failures.extend((!has_passed).then_some(number));
+        self.failures.retain(|failed| number.saturating_sub(*failed) < metric.count);
+        if self.failures.len() > metric.failure_limit as usize + 1 {
+            self.failures.remove(0);
+        }
+    }
+
+    fn is_failing(&self, metric: &Metric) -> bool {
+        !metric.is_dry_run && self.failures.len() > metric.failure_limit as usize
+    }
+}
+
+/// Whether the measurements of the state `before` still count in the state `next`.
+pub(super) fn goes_on(before: &RolloutState, next: &RolloutState) -> bool {
+    before.rollout() == next.rollout() && next.active.as_ref().is_some_and(is_on_trial)
+}
+
+fn is_on_trial(rollout: &ActiveRollout) -> bool {
+    match rollout.phase {
+        Phase::Stepping(_) | Phase::AwaitingPromotion { .. } => true,
+        Phase::Promoting | Phase::RollingBack { .. } => false,
+    }
+}
+
+/// Measures what is due. Returns what becomes of the `outcome` of the phase, and what the
+/// measurements wait for.
+pub(super) fn watch(
+    agent: &AgentContext<'_>,
+    rollout: &ActiveRollout,
+    outcome: PhaseOutcome,
+    next: &mut Transition,
+) -> (PhaseOutcome, Wait) {
+    let is_promotion = match outcome {
+        PhaseOutcome::Stay(_) | PhaseOutcome::StartStep(_) | PhaseOutcome::Restart => false,
+        PhaseOutcome::CommitPromotion | PhaseOutcome::ProveEdit => true,
+        PhaseOutcome::Promote | PhaseOutcome::RollBack(_) | PhaseOutcome::Fail(_) | PhaseOutcome::Finish => {
+            return (outcome, Wait::default());
+        }
+    };
+    let analyses = agent.rollout_spec().map(|spec| spec.background_analysis.as_slice()).unwrap_or_default();
+    let has_traffic = agent.delivered_weight(rollout) > Weight::ZERO;
+    let recorded = &mut next.state.background;
+    if analyses.is_empty() && agent.is_synced() {
+        *recorded = None;
+    }
+    if analyses.is_empty() || !is_on_trial(rollout) || recorded.is_none() && !has_traffic {
+        return (outcome, Wait::default());
+    }
+    let progress = recorded.get_or_insert(BackgroundProgress { since: agent.now, metrics: Vec::new(), problem: None });
+    progress.since = progress.since.min(agent.now);
+    let (findings, wait) = progress.measure(agent, rollout, analyses, &mut next.facts);
+
+    let is_final = matches!(rollout.phase, Phase::AwaitingPromotion { .. }) && agent.may_be_promoted(rollout);
+    let hold = match findings.failure {
+        Some(message) => {
+            let is_in_git = agent.is_in_git();
+            let waiting = WaitReason::AnalysisFailed { message: message.clone(), is_stopped: false, is_in_git };
+            if agent.rolls_back_automatically() && !is_final {
+                let failure = CandidateFailure { reason: RollbackReason::AnalysisFailed, detail: message, waiting };
+                return (PhaseOutcome::Fail(failure), Wait::default());
+            }
+            Some(waiting)
+        }
+        None => {
+            let unmeasured = findings.unmeasured.filter(|_| is_promotion).map(WaitReason::FirstMeasurement);
+            wait.reason.clone().or(unmeasured).filter(|_| has_traffic)
+        }
+    };
+    let outcome = match (outcome, hold) {
+        (outcome @ PhaseOutcome::Restart, _) | (outcome, None) => outcome,
+        // What the step waits for comes first, until the agent is degraded.
+        (PhaseOutcome::Stay(step), Some(hold)) => {
+            let reason = if hold.problem().is_some() { Some(hold) } else { step.reason.or(Some(hold)) };
+            PhaseOutcome::Stay(Wait { reason, ..step })
+        }
+        (_, Some(hold)) => PhaseOutcome::Stay(hold.into()),
+    };
+    (outcome, wait)
+}
+
+/// What the metrics say about the candidate.
+#[derive(Default)]
+struct Findings {
+    /// The first metric that fails, and its condition.
+    failure: Option<String>,
+    /// The name of the first metric that decides and has no measurement.
+    unmeasured: Option<String>,
+}
+
+impl BackgroundProgress {
+    fn measure(
+        &mut self,
+        agent: &AgentContext<'_>,
+        rollout: &ActiveRollout,
+        analyses: &[AnalysisStep],
+        facts: &mut Vec<Fact>,
+    ) -> (Findings, Wait) {
+        let mut measuring = Measuring::new(agent, &rollout.id, facts);
+        let (mut findings, mut known, mut are_all_found) = (Findings::default(), mem::take(&mut self.metrics), true);
+        for analysis in analyses {
+            let found = find_template(agent, analysis)
+                .and_then(|(template, metrics)| check_background(&metrics).map(|()| (template, metrics)));
+            let Ok((template, metrics)) = found.map_err(|why| measuring.note_problem(why)) else {
+                measuring.wake_at(after(agent.now, RETRY));
+                are_all_found = false;
+                continue;
+            };
+            let version = with_arguments(template, analysis);
+            for metric in &metrics {
+                let index = known.iter().position(|it| it.template == version && it.record.name == metric.name);
+                let mut watched = index.map(|index| known.remove(index)).unwrap_or_else(|| WatchedMetric {
+                    template: version.clone(),
+                    record: new_record(metric),
+                    failures: Vec::new(),
+                });
+                let was_failing = watched.is_failing(metric);
+                self.read(&mut measuring, template, metric, &mut watched);
+                if watched.is_failing(metric) {
+                    let message = failure(metric);
+                    findings.failure.get_or_insert_with(|| message.clone());
+                    let (rollout, template) = (rollout.id.clone(), analysis.template.clone());
+                    // A rollback has an Event of its own.
+                    let is_event = !agent.rolls_back_automatically();
+                    let fact = Fact::AnalysisFailed { rollout, template, message, is_event };
+                    measuring.facts.extend(Some(fact).filter(|_| !was_failing));
+                }
+                if watched.record.taken() > 0 {
+                    self.metrics.push(watched);
+                } else if !metric.is_dry_run {
+                    findings.unmeasured.get_or_insert_with(|| metric.name.clone());
+                }
+            }
+        }
+        // A template that is missing for a moment does not lose its failures.
+        self.metrics.extend(known.into_iter().filter(|_| !are_all_found).take(MAX_KEPT));
+        (findings, measuring.finish(&mut self.problem))
+    }
+
+    fn read(&self, measuring: &mut Measuring<'_>, template: &Object, metric: &Metric, watched: &mut WatchedMetric) {
+        let taken = watched.record.taken();
+        let run = AnalysisRun { step: BACKGROUND_STEP, template: watched.template.clone(), failed_runs: 0, taken };
+        let (first_at, retry) = (after(self.since, metric.initial_delay), metric.interval.clamp(MIN_INTERVAL, RETRY));
+        let next = NextMeasurement { template, metric, run, first_at, retry };
+        if let Reading::Taken(taken) = measuring.read(next, &mut watched.record) {
+            watched.count(metric, taken.passed);
+        }
+    }
+}
+
+/// How many metrics of missing templates stay in the state.
+const MAX_KEPT: usize = 100;
+
+/// Two analyses can use one template with other arguments.
+fn with_arguments(template: &Object, analysis: &AnalysisStep) -> TemplateVersion {
+    let version = TemplateVersion::of(template);
+    let digest = short_hash(json!([version.digest, analysis.arguments]).to_string().as_bytes());
+    TemplateVersion { digest, ..version }
+}
+
+/// Without the value, so that equal failures have equal messages.
+fn failure(Metric { name, condition, count, failure_limit, .. }: &Metric) -> String {
+    let how_often = match failure_limit {
+        0 => String::new(),
+        limit => format!(", in {} of its last {count} measurements", limit.saturating_add(1)),
+    };
+    format!("{name} does not meet {condition} in the background{how_often}")
+}
