@@ -77,3 +77,56 @@ async fn a_standalone_agent_runs_from_git_although_the_crd_lacks_its_field() {
     .await;
     assert_eq!(generation().await, before);
 }
+
+/// A CRD of Serin without some fields, as 0.1.0 has it.
+fn earlier_crd(file: &str, parent: &str, fields: &[&str]) -> Value {
+    let (_, text) = serin::api::crds::all().into_iter().find(|(name, _)| *name == file).unwrap();
+    let mut crd: Value = serde_saphyr::from_str(text).unwrap();
+    let schema = format!("/spec/versions/0/schema/openAPIV3Schema/properties/{parent}/properties");
+    let properties = crd.pointer_mut(&schema).unwrap().as_object_mut().unwrap();
+    fields.iter().for_each(|field| drop(properties.remove(*field).unwrap()));
+    crd
+}
+
+#[tokio::test]
+#[ignore = "needs a control plane"]
+async fn a_background_analysis_runs_from_git_although_the_crds_lack_its_fields() {
+    let plane = ControlPlane::start_private();
+    // The API server drops the unknown field of the first, and refuses those of the second.
+    plane.install_crd(&earlier_crd("agentruntimes.yaml", "spec/properties/rollout", &["backgroundAnalysis"])).await;
+    let fields = ["initialDelay", "dryRun"];
+    plane.install_crd(&earlier_crd("rolloutanalyses.yaml", "spec/properties/metrics/items", &fields)).await;
+    let site = Site::owning(plane).await;
+    let manifest = Manifest::new(&["50", "100"]);
+    site.start_with(&manifest).await;
+    let metric = |fields: &str| {
+        format!(
+            "{{{fields}, interval: 1s, count: 1, successCondition: 'result[0] < 1', provider: {{web: {{url: 'http://127.0.0.1:1/'}}}}}}"
+        )
+    };
+    let (dry_run, late) = (metric("name: tone, dryRun: true"), metric("name: errors, initialDelay: 1h"));
+    let template = format!(
+        "apiVersion: omnia.altairalabs.ai/v1alpha1\nkind: RolloutAnalysis\nmetadata: {{name: quality, namespace: {}}}\n\
+         spec: {{metrics: [{dry_run}, {late}]}}\n",
+        site.namespace
+    );
+    site.push_file("agents/quality.yaml", &template, "an analysis");
+    let watched =
+        manifest.candidate("2.0.0").render(&site.namespace) + "    backgroundAnalysis: [{templateName: quality}]\n";
+    site.push_file(AGENT_FILE, &watched, "try 2.0.0");
+    let waits =
+        |rollout: &Value| rollout["message"] == "all steps completed: waiting for the first measurement of errors";
+    site.until_rollout("the promotion waits for the delay", waits).await;
+    assert_eq!(
+        site.agent().await["metadata"]["annotations"]["serin.dev/omitted-fields"].as_str().map(|it| &it[..31]),
+        Some("spec.rollout.backgroundAnalysis")
+    );
+
+    // The state cannot come from git.
+    site.plane.install_crd(&earlier_crd("agentrollouts.yaml", "status", &["background"])).await;
+    site.push_file(AGENT_FILE, &watched.replace("2.0.0", "3.0.0"), "try 3.0.0");
+    let is_told = |rollout: &Value| {
+        rollout["message"].as_str().is_some_and(|it| it.contains("the installed CRD has no status.background"))
+    };
+    site.until_rollout("the status names the CRD", is_told).await;
+}

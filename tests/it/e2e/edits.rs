@@ -1,6 +1,8 @@
 //! Agents whose edits are rolled out, on a real API server with real git.
 
+use crate::cli::program::serin_in;
 use crate::e2e::commands::command;
+use crate::support::control_plane::User;
 use crate::support::kubelet::Behaviour;
 use crate::support::manifests::Manifest;
 use crate::support::site::{AGENT, AGENT_FILE, CANDIDATE, Site};
@@ -90,5 +92,67 @@ async fn commands_control_the_rollout_of_an_edit() {
     assert!(said.contains("pack 2.0.0 gets all traffic instead of 50%"), "{said}");
     site.until_stable("2.0.0", 2).await;
     // People made all commits.
+    assert_eq!(site.decisions(), [""; 0]);
+}
+
+#[tokio::test]
+#[ignore = "needs a control plane"]
+async fn commands_control_the_rollout_of_an_image() {
+    let manifest = manifest(&["50", "forever", "100"]);
+    let site = Site::running(&manifest).await;
+    let with_image = |on_edit: &str, tag: &str| {
+        let text = manifest.render(&site.namespace).replace("on-edit: rollout", &format!("on-edit: {on_edit}"));
+        format!("{text}  framework:\n    type: custom\n    image: bot:{tag} # renovate\n")
+    };
+    let kubeconfig = site.plane.kubeconfig(User::Admin).display().to_string();
+    let show = |command: &str| {
+        let output = serin_in(
+            site.clone.directory(),
+            &[command, "--kubeconfig", &kubeconfig, "--allow-namespace", &site.namespace],
+        );
+        output.stdout + &output.stderr
+    };
+    let until_image = async |image: &str| {
+        let has_it = |pod: &serde_json::Value| pod["spec"]["containers"][1]["image"] == image;
+        site.until("all pods have the image", || async { site.list("pods").await.iter().all(has_it) }).await;
+        site.until_stable("1.0.0", 2).await;
+    };
+    site.clone.write(AGENT_FILE, &with_image("rollout", "1.3"));
+    for said in [show("diff"), show("preview")] {
+        assert!(said.contains("skips the steps") && said.contains("image bot:1.3 (was the default)"), "{said}");
+    }
+    site.push_file(AGENT_FILE, &with_image("rollout", "1.3"), "an image of our own");
+    until_image("bot:1.3").await;
+
+    site.clone.write(AGENT_FILE, &with_image("rollout-all", "1.4"));
+    let said = show("diff");
+    assert!(
+        said.contains("+    image: bot:1.4") && said.contains("starts a rollout of image bot:1.4 (was 1.3)"),
+        "{said}"
+    );
+    site.push_file(AGENT_FILE, &with_image("rollout-all", "1.4"), "new code");
+    site.until_resumable().await;
+    assert_eq!(site.rollout().await["candidateVersion"], "1.0.0 (bot:1.4)");
+    assert!(show("diff").starts_with("no differences"));
+    site.clone.write(AGENT_FILE, &with_image("rollout-all", "1.5"));
+    let said = show("preview");
+    assert!(said.contains("rolling back") && said.contains("bot:1.5"), "{said}");
+    site.clone.write(AGENT_FILE, &with_image("rollout-all", "1.4"));
+
+    // The shallow clone of `--repo` lacks the commit with the last good image.
+    let repository = site.clone.git(&["remote", "get-url", "origin"]);
+    let arguments =
+        ["abort", AGENT, "-n", &site.namespace, "--kubeconfig", &kubeconfig, "--yes", "--repo", repository.trim()];
+    let aborted = serin_in(&crate::support::process::scratch("elsewhere"), &arguments);
+    assert_eq!(aborted.code, 0, "{}", aborted.stderr);
+    site.announce();
+    until_image("bot:1.3").await;
+    assert_eq!(site.server_file(AGENT_FILE), with_image("rollout-all", "1.3"));
+
+    let said = command(&site, "retry").await;
+    assert!(said.contains("a new rollout of image bot:1.4 (was 1.3) starts"), "{said}");
+    site.until_resumable().await;
+    command(&site, "promote").await;
+    until_image("bot:1.4").await;
     assert_eq!(site.decisions(), [""; 0]);
 }

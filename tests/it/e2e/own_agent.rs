@@ -11,6 +11,7 @@ use crate::support::metrics::Prometheus;
 use crate::support::model::{BROKEN_MODEL, Model, Question, read_answer};
 use crate::support::node::{Image, Node};
 use crate::support::own_network::in_own_network;
+use crate::support::process::scratch;
 use crate::support::service_client::{Exchange, ServiceClient};
 use crate::support::site::{AGENT, AGENT_FILE, CANDIDATE, Site};
 
@@ -82,6 +83,61 @@ fn no_request_fails_during_rollouts_and_reverts_and_a_broken_model_is_rolled_bac
     });
 }
 
+#[test]
+#[ignore = "needs a control plane"]
+fn a_bad_image_is_rolled_back_in_a_pause_and_a_good_one_is_promoted_without_a_failed_request() {
+    in_own_network(async {
+        let shop = Shop::open().await;
+        let site = &shop.site;
+        let old = Question { prompt: prompt("1.0.0"), model: "gpt-4o-mini".into(), key: "small".into(), tools: vec![] };
+        shop.until_all_answers_are("1.0.0", &old).await;
+        let manifest =
+            site.clone.read(AGENT_FILE).replace("own-agent:1.0.0", "own-agent:1.0.0 # renovate: datasource=docker");
+        let (head, _) = manifest.split_once("    steps:").unwrap();
+        let rollout = "    backgroundAnalysis: [{ templateName: assistant-error-rate }]\n    \
+                       steps: [{ setWeight: 25 }, { pause: {} }, { setWeight: 100 }]\n    rollback: { mode: automatic }\n";
+        let good = format!("{head}{rollout}");
+        site.push_file(AGENT_FILE, &good, "watch all rollouts");
+
+        // 1. One commit has a bad image and a good prompt. Without requests, the analysis has no data.
+        let bad = good.replace("own-agent:1.0.0", "own-agent:1.0.1").replace("version: 1.0.0", "version: 1.1.0");
+        site.push_file(AGENT_FILE, &bad, "new code and a new prompt");
+        site.until_step(1).await;
+        let stable = site.get("deployments", AGENT).await.unwrap();
+        assert_eq!(
+            stable["spec"]["template"]["spec"]["containers"][0]["image"],
+            "registry.example.com/own-agent:1.0.0"
+        );
+        assert_eq!(site.replicas(CANDIDATE).await, Some((1, 1)));
+        let traffic = shop.client.keep_posting(CHAT, &[chat("hello"), streamed("hello")]);
+        let rollback = site.until_decisions(1).await;
+        let message = site.server_git(&["log", "-1", "--format=%B", &rollback]);
+        assert!(
+            message.contains("Rollout-Candidate: assistant 1.1.0 with image own-agent:1.0.1 (was 1.0.0)"),
+            "{message}"
+        );
+        assert!(message.contains("Step 2 of 3: pause until resumed: error-rate does not meet"), "{message}");
+        assert_eq!(site.server_file(AGENT_FILE), good);
+        shop.until_all_answers_are("1.0.0", &old).await;
+        let exchanges = traffic.finish().await;
+        assert!(exchanges.iter().all(|it| answer(it).is_none() == it.pod.starts_with(CANDIDATE)), "{exchanges:#?}");
+
+        // 2. A good image follows, when the window of the query has none of these errors any more.
+        let errors = format!("sum(rate(omnia_agent_requests_total{{status='error'}}{WINDOW})) > 0");
+        site.until("Prometheus has no errors", || async { !shop.prometheus.returns_data(&errors).await }).await;
+        let traffic = shop.client.keep_posting(CHAT, &[chat("hello"), streamed("wait 8")]);
+        site.push_file(AGENT_FILE, &good.replace("own-agent:1.0.0", "own-agent:1.0.2"), "better code");
+        assert_eq!(shop.answers_at(25).await, [(Some(old.clone()), 75), (Some(old.clone()), 25)]);
+        assert!(command(site, "resume").await.contains("image own-agent:1.0.2 (was 1.0.0) gets 100%"));
+        shop.until_all_answers_are("1.0.0", &old).await;
+        let pods = site.list("pods").await;
+        assert!(pods.iter().all(|pod| pod["spec"]["containers"][0]["image"] == "registry.example.com/own-agent:1.0.2"));
+        let exchanges = traffic.finish().await;
+        assert_eq!(Vec::from_iter(exchanges.iter().filter(|it| answer(it).is_none())).len(), 0, "{exchanges:#?}");
+        assert_eq!(site.decisions().len(), 1);
+    });
+}
+
 /// The example in a cluster.
 struct Shop {
     site: Site,
@@ -94,8 +150,18 @@ struct Shop {
 impl Shop {
     /// Does what the README of the example says.
     async fn open() -> Self {
-        let image = Image::new(&["python3", "/app/agent.py"]).copy(example("agent.py"), "/app/agent.py");
-        let (site, _node) = Site::with_node(&[("registry.example.com/own-agent:1.0.0", image)]).await;
+        let image = |program: PathBuf| Image::new(&["python3", "/app/agent.py"]).copy(program, "/app/agent.py");
+        // It starts and is ready, and asks for a model that fails.
+        let broken = scratch("image").join("agent.py");
+        let program = std::fs::read_to_string(example("agent.py")).unwrap();
+        std::fs::write(&broken, program.replace(r#""model": MODEL"#, &format!(r#""model": "{BROKEN_MODEL}""#)))
+            .unwrap();
+        let (site, _node) = Site::with_node(&[
+            ("registry.example.com/own-agent:1.0.0", image(example("agent.py"))),
+            ("registry.example.com/own-agent:1.0.1", image(broken)),
+            ("registry.example.com/own-agent:1.0.2", image(example("agent.py"))),
+        ])
+        .await;
         let (model, prometheus) = (Model::start(), Prometheus::start_for_pods(&site));
         let replacements = [
             ("namespace: shop", format!("namespace: {}", site.namespace)),
