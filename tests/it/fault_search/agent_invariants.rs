@@ -10,7 +10,7 @@ use serin::object::{Kind, Object, ObjectKey};
 use serin::rollout::on_edit::rolls_out_edits;
 use serin::rollout::{ActiveRollout, Phase, RejectedCandidate, RolloutState, RoutingMode};
 
-use super::invariants::{had_version, routed_weight, state, total_replicas, version};
+use super::invariants::{had_version, has_crashing_image, routed_weight, state, total_replicas, version};
 use super::people::{People, is_good};
 
 /// The minimum number of recent observations.
@@ -43,6 +43,8 @@ pub(super) struct AgentInvariants {
     proven_before: Vec<String>,
     /// The version of the first deployment. Nothing was known to run instead.
     untried: Option<String>,
+    /// The image in the spec when it was last seen.
+    image: Option<String>,
     /// The rollouts that have started, by id.
     rollouts: BTreeMap<String, SeenRollout>,
     /// The newest commit that Serin knew when it rejected a candidate, by digest.
@@ -98,6 +100,7 @@ impl AgentInvariants {
             proven: Vec::new(),
             proven_before: Vec::new(),
             untried: None,
+            image: None,
             rollouts: BTreeMap::new(),
             rejected: BTreeMap::new(),
         }
@@ -294,6 +297,11 @@ impl AgentInvariants {
             } else {
                 Err(format!("the live spec has {now}, which was not in git"))
             };
+        }
+        let image = live.text("/spec/framework/image").map(str::to_owned);
+        let is_new = std::mem::replace(&mut self.image, image.clone()) != image;
+        if is_new && has_crashing_image(live) && !state.proven.is_empty() && self.was_complete {
+            return Err("an image whose pods never become ready is that of stable".to_owned());
         }
         let is_first = !self.was_complete && !self.proven.contains(&now);
         let is_proven_known = || self.proven.iter().any(|proven| had_version(proven));

@@ -3,12 +3,15 @@
 use serde_json::Value;
 use serin::api::{AgentRuntime, Pause, RollbackMode, Step};
 use serin::cluster::simulated::SimulatedCluster;
+use serin::ids::BranchName;
 use serin::object::{Kind, Object, ObjectKey};
 use serin::rollout::ClusterManifest;
 use serin::simulation::Simulation;
 
-use super::desired::NAMES;
-use super::invariants::{agent, has_own_istio_objects, manifest, published_state, state, total_replicas};
+use super::desired::{CRASHING, NAMES, SECRET, WRONG};
+use super::invariants::{
+    agent, has_crashing_image, has_own_istio_objects, manifest, published_state, state, total_replicas,
+};
 use super::metrics::answers_well;
 use super::people::{is_good, newest_version};
 
@@ -43,11 +46,18 @@ pub(super) fn check(simulation: &Simulation) -> Result<(), String> {
     let recorded = state(cluster, &key);
     let wanted = ClusterManifest::new(manifest, &recorded).object;
     let live = cluster.live(&ObjectKey::agent(&key)).ok_or("the agent does not exist")?;
-    for field in ["promptPackRef", "rollout", "runtime"] {
+    for field in ["promptPackRef", "rollout", "runtime", "podOverrides"] {
         let of = |object: &Object| object.at("/spec").and_then(|spec| spec.get(field)).cloned();
         if of(&wanted) != of(&live) {
             return Err(format!("git says {field} {:?}, the cluster has {:?}", of(&wanted), of(&live)));
         }
+    }
+    if wanted.at("/spec/framework/image") != live.at("/spec/framework/image") {
+        return Err(format!("the cluster has the image {:?}", live.at("/spec/framework/image")));
+    }
+    let status = repository.tip(&BranchName::new("serin/status/simulation")).map(|tip| repository.files(&tip));
+    if status.iter().flatten().any(|(_, text)| String::from_utf8_lossy(text).contains(SECRET)) {
+        return Err("the status branch has the value of a variable".into());
     }
     let conditions = live.at("/status/conditions").and_then(Value::as_array).into_iter().flatten();
     if let Some(synced) = conditions.filter(|it| it["type"] == "Synced").find(|it| it["reason"] != "NotPromoted") {
@@ -58,7 +68,7 @@ pub(super) fn check(simulation: &Simulation) -> Result<(), String> {
     }
     let spec = AgentRuntime::read(&wanted).unwrap();
     let version = spec.prompt_pack_ref.version.as_deref().unwrap_or_default();
-    if recorded.stable.is_none() && !is_good(version) {
+    if recorded.stable.is_none() && (!is_good(version) || has_crashing_image(&wanted)) {
         // The first deployment has this version, and waits for people.
         return Ok(());
     }
@@ -72,6 +82,10 @@ pub(super) fn check(simulation: &Simulation) -> Result<(), String> {
     let rollout = spec.rollout.as_ref().unwrap();
     let candidate = rollout.candidate.as_ref().and_then(|candidate| candidate.prompt_pack_ref.clone());
     let candidate = candidate.and_then(|reference| reference.version).filter(|candidate| candidate != version);
+    // An edit of the image alone is tried with the version of stable.
+    let edit = wanted.annotation("serin.dev/edit").filter(|edit| !edit.contains("waits"));
+    let candidate = candidate.or(edit.map(|_| version.to_owned()));
+    let has_image = |tag: &str| edit.is_some_and(|edit| edit.contains(tag));
     let Some(candidate) = candidate else {
         let newest = newest_version(repository, branch);
         let current = version.split('.').next().and_then(|number| number.parse().ok());
@@ -93,13 +107,14 @@ pub(super) fn check(simulation: &Simulation) -> Result<(), String> {
         };
     };
     let is_automatic = rollout.rollback.mode == RollbackMode::Automatic;
+    let starts = is_good(&candidate) && !has_image(CRASHING);
     let waits_for_people = rollout.steps.contains(&Step::Pause(Pause::Indefinite))
         || message.contains("the candidate has no pods")
         || message.contains("the spec has changed since the rollout started")
-        || (!is_good(&candidate) && !is_automatic)
-        || (!answers_well(&candidate) && !is_automatic && message.contains("analysis failed"))
+        || (!starts && !is_automatic)
+        || ((!answers_well(&candidate) || has_image(WRONG)) && !is_automatic && message.contains("analysis failed"))
         // A bad candidate without pods cannot fail.
-        || (!is_good(&candidate) && message.contains("setWeight 0"));
+        || (!starts && message.contains("setWeight 0"));
     if waits_for_people {
         return Ok(());
     }

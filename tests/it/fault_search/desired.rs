@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use serin::git::simulated::SimulatedRepository;
 use serin::ids::{BranchName, TreePath};
 
-use super::people::pick;
+use super::people::{is_good, pick};
 use crate::support::random::SeededRandom;
 
 /// The names that people give to the agent.
@@ -26,11 +26,25 @@ pub(super) const ROUTINGS: [&str; 3] = [
 
 /// What the pods run: Omnia's images, the same with a sign-in, or a container of the user. A change
 /// replaces the pods of both versions.
-pub(super) const PODS: [&str; 3] = [
+const PODS: [&str; 3] = [
     "  facades: [{type: websocket}]\n",
     "  facades: [{type: websocket}]\n  externalAuth: {edgeTrust: {}}\n",
     "  facades: [{type: custom}]\n  framework: {type: custom, image: own, standalone: {healthPath: /up}}\n",
 ];
+
+/// The tags of the images that people try.
+const IMAGES: [&str; 5] = ["1", "2", "3", CRASHING, WRONG];
+
+/// Pods with this image never become ready.
+pub(super) const CRASHING: &str = "crashing";
+
+/// Pods with this image answer badly.
+pub(super) const WRONG: &str = "wrong";
+
+/// The value of a variable, which must stay out of commit messages and the status branch.
+pub(super) const SECRET: &str = "hunter2";
+
+const BACKGROUND: &str = "    backgroundAnalysis: [{templateName: quality}]\n";
 
 /// With all defaults of the CRD, so that the live object has the same fields.
 const AUTOSCALING: &str = "    autoscaling: {enabled: true, type: hpa, minReplicas: 1, maxReplicas: 8, \
@@ -55,12 +69,18 @@ pub(super) struct DesiredAgent {
     pub(super) note: u64,
     /// Whether an edit of the version is rolled out.
     pub(super) rolls_out_edits: bool,
+    /// The tag of its image, if edits of that are rolled out too.
+    pub(super) image: Option<&'static str>,
+    /// Whether it has a background analysis.
+    pub(super) is_watched: bool,
     /// The rollout and the step whose pause they have ended.
     pub(super) resumed: Option<String>,
 }
 
 impl DesiredAgent {
     pub(super) fn first(random: &mut SeededRandom) -> Self {
+        let rolls_out_edits = random.is_in_percent(60);
+        let image = (rolls_out_edits && random.is_in_percent(60)).then_some(IMAGES[0]);
         Self {
             file: FILES[0],
             name: NAMES[0],
@@ -70,12 +90,14 @@ impl DesiredAgent {
             is_autoscaled: random.is_in_percent(20),
             steps: steps(random),
             routing: ROUTINGS[[0, 1, 1, 1, 2][pick(random, 5)]],
-            pods: PODS[pick(random, PODS.len())],
+            pods: pods(random, image),
             is_automatic: random.is_in_percent(60),
             cooldown: ["0s", "30s", "5m"][pick(random, 3)],
             has_trigger: random.is_in_percent(30),
             note: 0,
-            rolls_out_edits: random.is_in_percent(50),
+            rolls_out_edits,
+            image,
+            is_watched: random.is_in_percent(30),
             resumed: None,
         }
     }
@@ -105,6 +127,8 @@ impl DesiredAgent {
             has_trigger: self.has_trigger,
             note: self.note,
             rolls_out_edits: text.contains("serin.dev/on-edit: rollout"),
+            image: IMAGES.into_iter().find(|tag| text.contains(&format!("image: bot:{tag} "))),
+            is_watched: text.contains(BACKGROUND),
             resumed: text
                 .split_once("serin.dev/resume: ")
                 .map(|(_, rest)| rest.split([',', '}']).next().unwrap().into()),
@@ -114,12 +138,23 @@ impl DesiredAgent {
     /// Sets the version to roll out: as the candidate, or as an edit of the spec. Returns a
     /// description.
     pub(super) fn try_version(&mut self, version: String, random: &mut SeededRandom) -> String {
+        if self.image.is_some() && random.is_in_percent(50) {
+            self.image = Some(IMAGES[pick(random, IMAGES.len())]);
+            if random.is_in_percent(60) {
+                return format!("image {:?}", self.image);
+            }
+        }
         if self.rolls_out_edits && random.is_in_percent(70) {
             self.version = version;
-            return format!("edit to {}", self.version);
+            return format!("edit to {}, image {:?}", self.version, self.image);
         }
         self.candidate = Some(version);
-        format!("candidate {:?}", self.candidate)
+        format!("candidate {:?}, image {:?}", self.candidate, self.image)
+    }
+
+    /// Whether a first deployment of it gets its pods.
+    pub(super) fn starts(&self) -> bool {
+        is_good(&self.version) && self.image != Some(CRASHING)
     }
 
     pub(super) fn manifest(&self) -> String {
@@ -129,14 +164,22 @@ impl DesiredAgent {
         });
         let (routing, pods) = (self.routing, self.pods);
         let autoscaling = if self.is_autoscaled { AUTOSCALING } else { "" };
-        let on_edit = if self.rolls_out_edits { ", serin.dev/on-edit: rollout" } else { "" };
+        let on_edit = match (self.rolls_out_edits, self.image) {
+            (false, _) => "",
+            (true, None) => ", serin.dev/on-edit: rollout",
+            (true, Some(_)) => ", serin.dev/on-edit: rollout-all",
+        };
+        let image = self.image.map_or_else(String::new, |tag| {
+            format!("  framework:\n    type: promptkit\n    image: bot:{tag} # renovate\n  podOverrides: {{extraEnv: [{{name: A, value: {SECRET}}}]}}\n")
+        });
+        let background = if self.is_watched { BACKGROUND } else { "" };
         let resumed = self.resumed.as_ref().map_or_else(String::new, |value| format!(", serin.dev/resume: {value}"));
         let mode = if self.is_automatic { "automatic" } else { "manual" };
         let trigger = if self.has_trigger { "    trigger: {promptPackChannel: stable}\n" } else { "" };
         format!(
             "# note {}\napiVersion: omnia.altairalabs.ai/v1alpha1\nkind: AgentRuntime\nmetadata:\n  name: {}\n  namespace: prod\n  \
-             annotations: {{serin.dev/progress-deadline: 2m{on_edit}{resumed}}}\nspec:\n{pods}  promptPackRef:\n    \
-             name: pack\n    version: {}\n  runtime:\n    replicas: {}\n{autoscaling}  rollout:\n{candidate}{routing}{trigger}    rollback:\n      \
+             annotations: {{serin.dev/progress-deadline: 2m{on_edit}{resumed}}}\nspec:\n{pods}{image}  promptPackRef:\n    \
+             name: pack\n    version: {}\n  runtime:\n    replicas: {}\n{autoscaling}  rollout:\n{candidate}{routing}{trigger}{background}    rollback:\n      \
              mode: {mode}\n      cooldown: {}\n    steps:\n{steps}",
             self.note, self.name, self.version, self.replicas, self.cooldown,
         )
@@ -174,6 +217,11 @@ spec:
 /// The file with the manifest of the agent.
 pub(super) fn manifest_file(files: &BTreeMap<TreePath, Arc<[u8]>>) -> Option<(&'static str, &Arc<[u8]>)> {
     FILES.into_iter().find_map(|file| Some((file, files.get(&TreePath::new(file))?)))
+}
+
+/// An agent with an `image` keeps Omnia's containers.
+pub(super) fn pods(random: &mut SeededRandom, image: Option<&str>) -> &'static str {
+    PODS[pick(random, PODS.len() - usize::from(image.is_some()))]
 }
 
 pub(super) fn steps(random: &mut SeededRandom) -> Vec<Value> {

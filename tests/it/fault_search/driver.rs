@@ -14,7 +14,7 @@ use serin::simulation::{Simulation, source};
 
 use super::agent_invariants::MOST_LAG;
 use super::at_rest::{self, candidate_deployment, stable_deployment};
-use super::desired::{DesiredAgent, NAMES};
+use super::desired::{CRASHING, DesiredAgent, NAMES};
 use super::faults::{self, Faults, SharedFaults};
 use super::invariants::{Invariants, agent, state, version};
 use super::lasting;
@@ -28,6 +28,9 @@ const LONGEST_RECOVERY: SignedDuration = SignedDuration::from_hours(6);
 /// The system is at rest after this time without a write: longer than every pause, cooldown and
 /// deadline in a run.
 const REST: SignedDuration = SignedDuration::from_mins(40);
+
+/// How long a background analysis goes on after the faults.
+const WATCHED: SignedDuration = SignedDuration::from_mins(10);
 
 /// What happened in all runs.
 #[derive(Clone, Debug, Default)]
@@ -255,6 +258,16 @@ impl Driver {
         // One resync makes up for lost notifications. More would hide a reconcile that Serin misses.
         self.simulation.resync_interval = LONGEST_RECOVERY.unsigned_abs();
         self.simulation.resync();
+        let end = self.simulation.clock.now() + WATCHED;
+        let is_watched =
+            self.desired.read(&self.simulation.repository, &self.simulation.branch).is_some_and(|it| it.is_watched);
+        while is_watched && self.error.is_none() && self.simulation.clock.now() < end {
+            self.run_ready();
+            self.simulation.advance_to_next_event(end);
+            self.invariants.observe(&self.simulation.cluster);
+        }
+        self.people.stop_watching(&self.simulation.repository, &mut self.desired);
+        self.simulation.fetch();
         self.come_to_rest();
     }
 
@@ -332,7 +345,8 @@ impl Driver {
             return None;
         }
         let live = agents.iter().filter_map(|agent| cluster.live(&ObjectKey::agent(agent)));
-        Some((repository.tip(branch), live.map(|live| version(&live)).collect(), self.invariants.started()))
+        let versions = live.map(|live| format!("{} {:?}", version(&live), live.text("/spec/framework/image")));
+        Some((repository.tip(branch), versions.collect(), self.invariants.started()))
     }
 
     /// Deletes everything in the cluster, and starts Serin in a new one.
@@ -542,5 +556,5 @@ fn start() -> Timestamp {
 
 fn is_good_template(template: &serde_json::Value) -> bool {
     let text = template.to_string();
-    !text.contains("content-3-")
+    !text.contains("content-3-") && !text.contains(CRASHING)
 }

@@ -17,7 +17,7 @@ use serin::status_branch::{parse, status_path};
 
 use super::agent_invariants::AgentInvariants;
 use super::at_rest::stable_deployment;
-use super::desired::{NAMES, manifest_file};
+use super::desired::{CRASHING, NAMES, SECRET, manifest_file};
 use super::metrics::MeasurementLog;
 use super::people::People;
 
@@ -42,6 +42,10 @@ pub(super) struct Invariants {
 pub(super) fn version(object: &Object) -> String {
     let field = |name: &str| object.at("/spec").and_then(|spec| spec.get(name)).cloned().unwrap_or(Value::Null);
     Value::from(vec![field("promptPackRef"), field("providers"), field("toolRegistryRef")]).to_string()
+}
+
+pub(super) fn has_crashing_image(agent: &Object) -> bool {
+    agent.text("/spec/framework/image").is_some_and(|image| image.contains(CRASHING))
 }
 
 /// The versions that the spec may have after a commit. If an edit waits, the spec gets the version of
@@ -172,6 +176,9 @@ impl Invariants {
             return Ok(());
         }
         let subject = commit.subject();
+        if commit.message.contains(SECRET) {
+            return Err(format!("{subject:?} has the value of a variable"));
+        }
         if note(repository, &commit.sha) != note(repository, parent) {
             return Err(format!("{subject:?} undoes a change of a person"));
         }

@@ -11,7 +11,7 @@ use serin::measure::SimulatedMetrics;
 use serin::object::Object;
 use serin::rollout::MeasuredValue;
 
-use super::desired::NAMES;
+use super::desired::{NAMES, WRONG};
 use super::faults::SharedFaults;
 use super::invariants::{agent, state};
 
@@ -36,9 +36,9 @@ spec:
       provider: {prometheus: {address: 'http://prometheus:9090', query: errors}}
 ";
 
-/// Whether the metrics of this version pass. All its pods are healthy.
+/// Whether the metrics of a candidate pass, such as `1.0.0 (bot:2)`. All its pods are healthy.
 pub(super) fn answers_well(version: &str) -> bool {
-    version != "2.1.0"
+    !version.starts_with("2.1.0") && !version.contains(WRONG)
 }
 
 /// All measurements with a value, by rollout.
@@ -47,7 +47,7 @@ pub(super) struct MeasurementLog(Arc<Mutex<BTreeMap<String, Vec<Taken>>>>);
 
 #[derive(PartialEq, Eq)]
 struct Taken {
-    /// The number of the step, from 1.
+    /// The number of the step, from 1, or 0 in the background.
     step: usize,
     metric: String,
     passed: bool,
@@ -90,6 +90,10 @@ impl MeasurementLog {
         }
         if trailer("Rollout-Outcome: ") != Some("promoted") {
             return Ok(());
+        }
+        let is_watched = manifest.at("/spec/rollout/backgroundAnalysis").is_some();
+        if is_watched && measured.iter().any(|taken| taken.step == 0 && !taken.passed) {
+            return Err(format!("{rollout} was promoted, although its background analysis has failed"));
         }
         let steps = AgentRuntime::read(manifest).ok().and_then(|agent| agent.rollout).map(|rollout| rollout.steps);
         for (index, _) in steps.iter().flatten().enumerate().filter(|(_, step)| matches!(step, Step::Analysis(_))) {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::desired::{DesiredAgent, FILES, NAMES, PODS, ROUTINGS, steps};
+use super::desired::{DesiredAgent, FILES, NAMES, ROUTINGS, pods, steps};
 use super::metrics::TEMPLATE;
 use crate::support::random::SeededRandom;
 use jiff::SignedDuration;
@@ -172,7 +172,7 @@ impl People {
             }
             (None, None) => self.add_manifest(desired),
             // The next deployment starts with this version.
-            (None, Some(now)) if is_good(&now.version) && random.is_in_percent(5) => {
+            (None, Some(now)) if now.starts() && random.is_in_percent(5) => {
                 self.candidate_changes += 1;
                 self.commit(BTreeMap::from([(TreePath::new(now.file), None)]), "delete the manifest");
                 *desired = now;
@@ -191,7 +191,7 @@ impl People {
 
     /// Changes the manifest. Returns a description.
     fn change(&mut self, random: &mut SeededRandom, now: &mut DesiredAgent) -> String {
-        match random.below(14) {
+        match random.below(15) {
             0..5 => {
                 self.candidate_changes += 1;
                 now.try_version(VERSIONS[pick(random, VERSIONS.len())].to_owned(), random)
@@ -225,16 +225,27 @@ impl People {
                 now.file = FILES[pick(random, FILES.len())];
                 format!("move the manifest to {}", now.file)
             }
-            11 if is_good(&now.version) => {
+            11 if now.starts() => {
                 now.name = NAMES[pick(random, NAMES.len())];
                 self.candidate_changes += 1;
                 format!("rename the agent to {}", now.name)
             }
             12 => {
-                now.pods = PODS[pick(random, PODS.len())];
+                now.pods = pods(random, now.image);
                 format!("pods {:?}", now.pods.trim())
             }
+            13 => {
+                now.is_watched = !now.is_watched;
+                format!("background analysis: {}", now.is_watched)
+            }
             _ => "a comment".to_owned(),
+        }
+    }
+
+    /// Removes the background analysis, which measures for as long as a rollout waits for people.
+    pub(super) fn stop_watching(&mut self, repository: &SimulatedRepository, desired: &mut DesiredAgent) {
+        if let Some(now) = desired.read(repository, &self.branch).filter(|now| now.is_watched) {
+            self.write(DesiredAgent { is_watched: false, ..now }, desired, "no background analysis");
         }
     }
 
