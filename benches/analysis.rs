@@ -1,4 +1,5 @@
-//! Measures analyses: many agents at an `analysis` step with three metrics every ten seconds.
+//! Measures analyses: many agents with three metrics every ten seconds. Half of them are at an
+//! `analysis` step, and the others pause with a background analysis.
 //!
 //! The daemon runs with the simulated cluster, whose work counts as that of the daemon. The HTTP
 //! server of the metrics is in this process. The floor is a loop that sends the same requests.
@@ -151,10 +152,15 @@ fn template(port: u16) -> String {
 fn agent(i: u64, candidate: Option<&str>) -> String {
     let candidate =
         candidate.map(|version| format!("candidate: {{promptPackRef: {{name: pack, version: {version}}}}}, "));
+    let analysis = format!("{{templateName: quality, args: [{{name: agent, value: '{i}'}}]}}");
+    let rollout = match i % 2 {
+        0 => format!("steps: [{{analysis: {analysis}}}]"),
+        _ => format!("steps: [{{pause: {{}}}}], backgroundAnalysis: [{analysis}]"),
+    };
     format!(
         "apiVersion: omnia.altairalabs.ai/v1alpha1\nkind: AgentRuntime\nmetadata: {{name: agent-{i}, namespace: shop}}\nspec:\n  \
          facades: [{{type: websocket}}]\n  promptPackRef: {{name: pack, version: 1.0.0}}\n  runtime: {{replicas: 1}}\n  \
-         rollout: {{{}steps: [{{analysis: {{templateName: quality, args: [{{name: agent, value: '{i}'}}]}}}}]}}\n",
+         rollout: {{{}{rollout}}}\n",
         candidate.unwrap_or_default()
     )
 }
