@@ -7,7 +7,7 @@ metadata:
   namespace: quickstart
   annotations:
     owner: support-team
-    serin.dev/on-edit: rollout
+    serin.dev/on-edit: rollout-all
 spec:
   facades:
     - type: websocket

@@ -6,7 +6,7 @@ metadata:
   namespace: quickstart
   annotations:
     # Another version in the spec is rolled out step by step. If it fails, Serin reverts it.
-    serin.dev/on-edit: rollout
+    serin.dev/on-edit: rollout-all
     # A fixed answer instead of a model, so that you need no key. For a model, see ../analysis.
     omnia.altairalabs.ai/mock-provider: "true"
 spec:

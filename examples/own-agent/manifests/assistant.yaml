@@ -1,5 +1,5 @@
-# To roll out another prompt, change the version to 1.1.0 and push. To roll out another model, add a
-# Provider and name it below.
+# To roll out another prompt, change the version to 1.1.0 and push. To roll out other code, change the
+# image. To roll out another model, add a Provider and name it below.
 apiVersion: omnia.altairalabs.ai/v1alpha1
 kind: AgentRuntime
 metadata:
@@ -7,7 +7,7 @@ metadata:
   namespace: shop
   annotations:
     owner: team-shop
-    serin.dev/on-edit: rollout
+    serin.dev/on-edit: rollout-all
 spec:
   facades:
     - type: custom
