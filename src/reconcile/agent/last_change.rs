@@ -19,8 +19,8 @@ impl Controller {
         has_news: bool,
     ) -> CommitSha {
         let agent = live.agent_key();
-        match self.status.cache.generation(&agent) {
-            Some((generation, Some(commit))) if generation == live.generation() => commit,
+        match self.status.cache.last_spec(live) {
+            Some((true, Some(commit))) => commit,
             // After a restart, the status branch still has the commit.
             None if !has_news => tip.clone(),
             known => {

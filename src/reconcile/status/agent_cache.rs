@@ -9,9 +9,10 @@ use jiff::Timestamp;
 use parking_lot::Mutex;
 
 use crate::api::ConditionType;
+use crate::api::names::EDIT_ANNOTATION;
 use crate::decision::Decision;
 use crate::ids::{AgentKey, CommitSha, RolloutId, SourceName, TreePath};
-use crate::object::{Object, ObjectKey};
+use crate::object::{Object, ObjectKey, short_hash};
 use crate::reconcile::source::LoadedCommit;
 use crate::report::{AgentStatus, RolloutHistory, RolloutOutcome};
 use crate::rollout::plan::MAX_DELAY;
@@ -43,8 +44,7 @@ struct CachedAgent {
     /// When the first of its delayed writes was planned.
     deferred_since: Option<Timestamp>,
     source: Option<SourceName>,
-    /// `metadata.generation`, which changes with the spec.
-    generation: Option<i64>,
+    spec: Option<SpecStamp>,
     /// The commit of a decision, until a pass has seen the new spec.
     unseen_decision: Option<CommitSha>,
     report: Option<RolloutReport>,
@@ -53,6 +53,17 @@ struct CachedAgent {
     histories: Vec<CachedHistory>,
     /// Whether something is not on the status branch yet.
     is_unpublished: bool,
+}
+
+/// Changes with the spec of an agent in git. A second edit of the pods during a rollout changes
+/// only an annotation, and so not `metadata.generation`.
+#[derive(Clone, PartialEq, Eq)]
+struct SpecStamp(i64, Option<String>);
+
+impl SpecStamp {
+    fn of(live: &Object) -> Self {
+        Self(live.generation(), live.annotation(EDIT_ANNOTATION).map(|edit| short_hash(edit.as_bytes())))
+    }
 }
 
 struct CachedHistory {
@@ -102,12 +113,13 @@ impl AgentCache {
         self.0.lock().live.get(agent)?.source.clone()
     }
 
-    /// `metadata.generation` in the last pass, and the commit that had last changed the agent.
-    /// `None`: it had no pass since the start.
-    pub(crate) fn generation(&self, agent: &AgentKey) -> Option<(i64, Option<CommitSha>)> {
+    /// Whether the spec is that of the last pass, and the commit that had last changed the agent
+    /// then. `None`: it had no pass since the start.
+    pub(crate) fn last_spec(&self, live: &Object) -> Option<(bool, Option<CommitSha>)> {
         let agents = self.0.lock();
-        let known = agents.live.get(agent)?;
-        Some((known.generation?, known.status.as_ref().and_then(|status| status.config_commit.clone())))
+        let known = agents.live.get(&live.agent_key())?;
+        let is_same = *known.spec.as_ref()? == SpecStamp::of(live);
+        Some((is_same, known.status.as_ref().and_then(|status| status.config_commit.clone())))
     }
 
     /// The commit of a decision whose new spec no pass has seen yet.
@@ -171,8 +183,7 @@ impl AgentCache {
         known.has_decision = evaluation.decision.is_some();
         let mut status = AgentStatus::new(live, &evaluation.report);
         known.add_decision_commit(&mut status);
-        let generation = live.generation();
-        let is_same_spec = known.generation.replace(generation) == Some(generation);
+        let is_same_spec = known.spec.replace(SpecStamp::of(live)) == known.spec;
         if !is_same_spec {
             known.unseen_decision = None;
         }

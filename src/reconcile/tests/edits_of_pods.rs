@@ -186,3 +186,12 @@ fn with_the_setting_of_a_source_a_failed_edit_stays_rejected_after_another_commi
     assert_eq!(test.images(), "bot:1");
     assert!(test.message().contains("git still has image bot:2 (was 1), which was rolled back"), "{}", test.message());
 }
+
+#[test]
+fn the_status_names_the_commit_of_a_second_image() {
+    let mut test = running(&with_image("1"));
+    test.edit(&with_image("2"));
+    test.edit(&with_image("3"));
+    let status: AgentStatus = parse(test.published("prod/agent/status.yaml").as_bytes()).unwrap();
+    assert_eq!(status.config_commit, test.repository.tip(&test.branch));
+}
