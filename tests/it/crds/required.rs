@@ -126,7 +126,7 @@ fn the_binary_prints_the_files() {
 #[test]
 #[ignore = "needs a control plane"]
 fn the_crds_have_the_pattern_of_the_duration_parser() {
-    for (file, places) in [("agentruntimes.yaml", 2), ("rolloutanalyses.yaml", 1)] {
+    for (file, places) in [("agentruntimes.yaml", 2), ("rolloutanalyses.yaml", 2)] {
         let (_, text) = crds::all().into_iter().find(|(name, _)| *name == file).unwrap();
         let rule = format!("self.matches(r'{}')", duration::PATTERN);
         assert_eq!(text.matches(&rule).count(), places, "{file}");

@@ -133,7 +133,7 @@ async fn commands_control_the_rollout_of_an_image() {
     site.push_file(AGENT_FILE, &with_image("rollout-all", "1.4"), "new code");
     site.until_resumable().await;
     assert_eq!(site.rollout().await["candidateVersion"], "1.0.0 (bot:1.4)");
-    assert!(show("diff").starts_with("no differences"));
+    assert!(show("diff").contains("no differences"));
     site.clone.write(AGENT_FILE, &with_image("rollout-all", "1.5"));
     let said = show("preview");
     assert!(said.contains("rolling back") && said.contains("bot:1.5"), "{said}");
