@@ -26,6 +26,16 @@ pub(super) struct Editor<'a> {
     path: Vec<String>,
     splices: Vec<Splice>,
     anchor_checks: Vec<AnchorCheck>,
+    /// The anchors that get a new value.
+    new_anchors: Vec<(String, Value)>,
+    new_aliases: Vec<NewAlias>,
+}
+
+/// An alias that needs a new value. It stays as it is, if its anchor gets the same one.
+struct NewAlias {
+    anchor: (String, Value),
+    within: Range<usize>,
+    otherwise: EditError,
 }
 
 /// An anchor that the edit changes or removes. The edit is only possible without aliases elsewhere.
@@ -50,7 +60,8 @@ enum Parent<'n> {
 impl<'a> Editor<'a> {
     pub(super) fn new(text: &'a str, document: &'a SyntaxTree) -> Self {
         let style = Style::of(text, &document.root);
-        Self { text, document, style, path: Vec::new(), splices: Vec::new(), anchor_checks: Vec::new() }
+        let (anchor_checks, new_anchors, new_aliases) = Default::default();
+        Self { text, document, style, path: Vec::new(), splices: Vec::new(), anchor_checks, new_anchors, new_aliases }
     }
 
     /// The splices, sorted.
@@ -61,6 +72,9 @@ impl<'a> Editor<'a> {
     /// Changes the object at `node` from `old` to `new`.
     pub(super) fn change_object(&mut self, node: &SyntaxNode, old: &Value, new: &Value) -> Result<(), EditError> {
         self.change(Parent::Other, node, old, new)?;
+        if let Some(alone) = self.new_aliases.iter().position(|alias| !self.new_anchors.contains(&alias.anchor)) {
+            return Err(self.new_aliases.swap_remove(alone).otherwise);
+        }
         lines::sort(&mut self.splices);
         let overlap = self.splices.windows(2).find(|pair| pair[0].end > pair[1].start);
         if let Some(pair) = overlap {
@@ -80,7 +94,8 @@ impl<'a> Editor<'a> {
     /// The error if an alias of the anchor remains.
     fn broken_alias(&self, check: &AnchorCheck) -> Option<EditError> {
         let is_removed = |at: &usize| self.splices.iter().any(|splice| (splice.start..splice.end).contains(at));
-        let mut aliases = self.document.aliases.iter();
+        let follows = |at: &usize| self.new_aliases.iter().any(|alias| alias.within.contains(at));
+        let mut aliases = self.document.aliases.iter().filter(|(_, at)| !follows(at));
         let (_, at) =
             aliases.find(|(name, at)| *name == check.anchor && !check.within.contains(at) && !is_removed(at))?;
         let (before, after) = &check.why;
@@ -92,11 +107,16 @@ impl<'a> Editor<'a> {
             return Ok(());
         }
         self.check_aliases_of(node);
+        self.new_anchors.extend(node.anchor.iter().map(|anchor| (anchor.name.clone(), new.clone())));
         match (&node.kind, old, new) {
-            (SyntaxKind::Alias, _, _) => Err(EditError::new(
-                node.start,
-                format!("{} is the alias {}; replace it with its value", self.here(), self.slice(node)),
-            )),
+            (SyntaxKind::Alias, _, _) => {
+                let alias = self.slice(node);
+                let why = format!("{} is the alias {alias}; replace it with its value", self.here());
+                let anchor = (alias.trim_start_matches('*').to_owned(), new.clone());
+                let (within, otherwise) = (node.start..node.start + alias.len(), EditError::new(node.start, why));
+                self.new_aliases.push(NewAlias { anchor, within, otherwise });
+                Ok(())
+            }
             (SyntaxKind::Map { entries, .. }, Value::Object(old_map), Value::Object(new_map))
                 if !entries.is_empty() && !new_map.is_empty() =>
             {

@@ -7,6 +7,8 @@ use serde_json::Value;
 pub(super) enum Quotes {
     /// No quotes, if that is safe.
     Plain,
+    /// The same where a value with a colon had none, such as an image.
+    PlainWithColon,
     /// `'...'`, if that allows all characters of the string.
     Single,
     /// `"..."`.
@@ -19,6 +21,7 @@ impl Quotes {
         match text.as_bytes().first() {
             Some(b'\'') => Self::Single,
             Some(b'"') => Self::Double,
+            Some(first) if first.is_ascii_alphabetic() && text.contains(':') => Self::PlainWithColon,
             _ => Self::Plain,
         }
     }
@@ -29,9 +32,10 @@ pub(super) fn render_scalar(value: &Value, quotes: Quotes) -> String {
     let Value::String(text) = value else { return value.to_string() };
     let can_be_single = text.chars().all(|c| c >= ' ' && c != '\u{7f}' && is_printable(c));
     match quotes {
-        Quotes::Plain if is_safe_plain(text) => text.clone(),
+        Quotes::Plain | Quotes::PlainWithColon if is_safe_plain(text) => text.clone(),
+        Quotes::PlainWithColon if is_image(text) => text.clone(),
         Quotes::Single if can_be_single => format!("'{}'", text.replace('\'', "''")),
-        Quotes::Plain | Quotes::Single | Quotes::Double => render_double_quoted(text),
+        Quotes::Plain | Quotes::PlainWithColon | Quotes::Single | Quotes::Double => render_double_quoted(text),
     }
 }
 
@@ -74,6 +78,13 @@ fn is_safe_plain(text: &str) -> bool {
         return text.chars().all(is_version) && numbers.matches('.').count() >= 2 && !text.contains("..");
     }
     first.is_ascii_alphabetic() || (first == '_' && text.len() > 1)
+}
+
+/// Whether only colons within words keep `text` from being safe without quotes.
+fn is_image(text: &str) -> bool {
+    text.starts_with(|c: char| c.is_ascii_alphabetic())
+        && !text.ends_with(':')
+        && is_safe_plain(&text.replace(':', "-"))
 }
 
 /// Whether YAML allows the character without an escape. Parsers disagree on line separators.
