@@ -26,7 +26,7 @@ impl Source {
         let mut next = pack.is_missing(&loaded.desired).then(|| loaded.commit.clone());
         for _ in 0..MAX_CHANGES {
             let Some(from) = next else { break };
-            let Some(LastChange { commit, parent }) = self.repository.last_change(&from, file).await? else { break };
+            let Some(LastChange { commit, parent }) = self.last_change_of(&from, file).await? else { break };
             for commit in [commit].iter().chain(&parent) {
                 let files = self.files_with_packs(loaded, commit).await?;
                 let load =
@@ -39,6 +39,15 @@ impl Source {
             next = parent;
         }
         Ok(Vec::new())
+    }
+
+    /// A new mirror is shallow, and only the search for all versions of a file fetches its history.
+    async fn last_change_of(&self, from: &CommitSha, file: &TreePath) -> Result<Option<LastChange>, RepositoryError> {
+        if let Some(change) = self.repository.last_change(from, file).await? {
+            return Ok(Some(change));
+        }
+        self.repository.earlier_versions(from, std::slice::from_ref(file)).await?;
+        self.repository.last_change(from, file).await
     }
 
     /// The files of an earlier commit that differ from `loaded`, and may have a part of a pack.
@@ -64,5 +73,50 @@ impl Source {
             .zip(contents)
             .filter_map(|(path, text)| Some((path, text.filter(may_have_pack)?)))
             .collect())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::process::Command;
+
+    use super::*;
+    use crate::api::PromptPackRef;
+    use crate::git::mirror::{Mirror, MirrorSettings};
+    use crate::git::{Access, NetworkLimits, RepoAddress, Repository as _, Revision};
+    use crate::ids::BranchName;
+    use crate::simulation::{SCHEMAS, source};
+
+    #[tokio::test]
+    async fn a_new_mirror_finds_the_pack_that_was_replaced() {
+        let dir = tempfile::tempdir().unwrap();
+        let git = |arguments: &[&str]| {
+            let who = ["-c", "user.name=Ann", "-c", "user.email=ann@example.com", "-c", "commit.gpgsign=false"];
+            assert!(Command::new("git").current_dir(&dir).args(who).args(arguments).status().unwrap().success());
+        };
+        git(&["init", "--quiet", "--initial-branch=main"]);
+        for version in ["1.0.0", "2.0.0"] {
+            let pack = format!(
+                "apiVersion: omnia.altairalabs.ai/v1alpha1\nkind: PromptPack\nmetadata: {{name: p-{version}}}\n\
+                 spec: {{packName: p, version: {version}, source: {{type: configmap, configMapRef: {{name: c}}}}}}\n"
+            );
+            std::fs::write(dir.path().join("all.yaml"), pack).unwrap();
+            git(&["add", "all.yaml"]);
+            git(&["commit", "--quiet", "-m", version]);
+        }
+        let mirror = Mirror::open(MirrorSettings {
+            address: RepoAddress::parse(".", dir.path()).unwrap(),
+            revision: Revision::Branch(BranchName::new("main")),
+            directory: dir.path().join("mirror"),
+            access: Access::default(),
+            limits: NetworkLimits::default(),
+        });
+        let mirror = Arc::new(mirror.unwrap());
+        let tip = mirror.fetch().await.unwrap();
+        let source = Source::new(source("main", ""), mirror, Arc::clone(&SCHEMAS));
+        let loaded = source.load(&tip).await.unwrap();
+        let reference = PromptPackRef { name: "p".to_owned(), version: Some("1.0.0".to_owned()), track: None };
+        let pack = NeededPack { namespace: "default".to_owned(), reference };
+        assert_eq!(source.lost_objects(&loaded, &TreePath::new("all.yaml"), &pack).await.unwrap().len(), 1);
     }
 }
