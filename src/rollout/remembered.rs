@@ -5,6 +5,8 @@
 
 use std::sync::Arc;
 
+use serde_json::json;
+
 use crate::api::prompt_pack::resolve_pack;
 use crate::api::version::PACK;
 use crate::api::{PromptPackRef, Version};
@@ -19,13 +21,19 @@ pub(crate) fn are_needed(state: &RolloutState, manifest: &Object) -> bool {
     rolls_out_edits(manifest) && state.last_proven().is_some() && is_new()
 }
 
-/// Forgets the versions whose PromptPack was deleted in git, and is not among the `live` ones.
-pub(crate) fn forget_deleted(state: &mut RolloutState, namespace: &str, desired: &Desired, live: &[Arc<Object>]) {
+/// Forgets the versions whose PromptPack was deleted in git, and is not among the `live` ones. With
+/// `rollout-all`, their pods stay proven, with the pack of the manifest.
+pub(crate) fn forget_deleted(state: &mut RolloutState, manifest: &Object, desired: &Desired, live: &[Arc<Object>]) {
+    let namespace = manifest.namespace();
     let is_pack = |key: &ObjectKey| key.kind == Kind::PROMPT_PACK && key.namespace == namespace;
     let in_git = desired.objects.iter().filter(|(key, _)| is_pack(key)).map(|(_, manifest)| manifest.object());
     let in_git: Vec<Arc<Object>> = in_git.collect();
     let all = [&in_git, live].concat();
-    state.change_proven(|proven| Some(proven).filter(|proven| !is_deleted(proven, namespace, &in_git, &all)));
+    let pack = json!({PACK.path: manifest.spec()[PACK.path]});
+    state.change_proven(|proven| match is_deleted(&proven, namespace, &in_git, &all) {
+        true => proven.has_pods().then(|| proven.with_candidate(&pack)),
+        false => Some(proven),
+    });
 }
 
 /// Whether these earlier manifests of the agent have all proven versions, so that no more have to

@@ -65,7 +65,7 @@ impl Controller {
             return Ok(());
         };
         let live = self.cluster.list(&Kind::PROMPT_PACK, Some(&agent.namespace)).await?;
-        remembered::forget_deleted(state, &agent.namespace, &loaded.desired, &live);
+        remembered::forget_deleted(state, &manifest.object(), &loaded.desired, &live);
         let repository = &source.repository;
         let mut earlier: Vec<Object> = Vec::new();
         let mut next = Some((loaded.commit.clone(), manifest.file.clone()));

@@ -195,3 +195,29 @@ fn the_status_names_the_commit_of_a_second_image() {
     let status: AgentStatus = parse(test.published("prod/agent/status.yaml").as_bytes()).unwrap();
     assert_eq!(status.config_commit, test.repository.tip(&test.branch));
 }
+
+#[test]
+fn a_rollback_reverts_an_anchor_with_its_alias_and_adds_no_quotes() {
+    let with_alias = |tag: &str| {
+        with(&format!(
+            "  framework:\n    type: custom\n    image: &image bot:{tag}\n  \
+             podOverrides: {{extraEnv: [{{name: IMAGE, value: *image }}]}}\n"
+        ))
+    };
+    let mut test = running(&with_alias("1"));
+    test.fail_image("bot:2");
+    test.edit(&with_alias("2"));
+    test.run_for(900);
+    assert_eq!(String::from_utf8_lossy(&test.files()[&TreePath::new(AGENT)]), with_alias("1"));
+}
+
+#[test]
+fn a_new_cluster_keeps_the_last_good_image_although_its_pack_was_deleted() {
+    let mut test = running(&with_image("1"));
+    test.remove(&["prod/pack-1.0.0.yaml"]);
+    test.edit(&with_image("2").replace("version: 1.0.0", "version: 2.0.0"));
+    test.cluster.lose_everything();
+    test.restart();
+    test.run_for(60);
+    assert_eq!(test.images(), "bot:1 and bot:2");
+}
