@@ -9,7 +9,8 @@ use crate::cli::preview::manifests::PreviewedManifests;
 use crate::cli::preview::report::Change;
 use crate::ids::{AgentKey, TreePath};
 use crate::manifest::{
-    Diagnostic, add_positions, check_edits, check_edits_of_pods, check_images, check_references, rejected_before,
+    Diagnostic, OnEdit, add_positions, check_edits, check_edits_of_pods, check_images, check_references,
+    rejected_before,
 };
 use crate::object::{Kind, ObjectKey};
 use crate::policy::check_policies;
@@ -52,7 +53,14 @@ pub(super) fn warnings(
     found.extend(check_references(desired, is_concerned, read));
     found.extend(check_images(desired, is_concerned, read));
     found.extend(check_edits(desired, &before.loaded.desired, read));
-    found.extend(check_edits_of_pods(desired, &before.loaded.desired, read));
+    // A setting of the source may roll it out. A note says so.
+    let skips_steps = |problem: &Diagnostic| {
+        let status = problem.object.as_ref().and_then(|key| statuses.get(&key.as_agent()?));
+        let manifest = problem.object.as_ref().and_then(|key| before.loaded.desired.objects.get(key));
+        status.is_none_or(|status| status.on_edit() != OnEdit::RolloutAll)
+            || manifest.is_some_and(|manifest| OnEdit::of(&manifest.object()) == OnEdit::RolloutAll)
+    };
+    found.extend(check_edits_of_pods(desired, &before.loaded.desired, read).into_iter().filter(skips_steps));
     let rejected = agents.iter().filter_map(|agent| {
         let key = ObjectKey::agent(agent);
         let (manifest, state) = (desired.objects.get(&key)?, statuses.get(agent)?.state.as_ref()?);

@@ -175,6 +175,7 @@ impl AgentPreview {
                     let _ = writeln!(text, "{time}  {}", paint.green(&format!("◆ commit by Serin: {subject}")));
                     text.push_str(&indented(diff));
                 }
+                PreviewEvent::Edit { title } => _ = writeln!(text, "{time}  rolls out {}", one_line(title)),
                 PreviewEvent::Measurements(metric) => _ = writeln!(text, "{time}  {}", metric.in_step()),
                 PreviewEvent::Background(metric) => _ = writeln!(text, "{time}  {}", metric.in_background()),
                 PreviewEvent::Resume { step } => {

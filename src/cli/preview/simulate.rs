@@ -23,6 +23,7 @@ use crate::manifest::{KindRule, Rules};
 use crate::object::{Kind, Object, ObjectKey};
 use crate::reconcile::source::SourceOptions;
 use crate::report::AgentStatus;
+use crate::rollout::RolloutState;
 use crate::rollout::{ClusterManifest, progress_deadline};
 use crate::simulation::scenario::Scenario;
 use crate::simulation::{FileTexts, ScenarioError, Simulation, commit_diff, find_manifest, passing_value, source};
@@ -95,6 +96,8 @@ pub(super) enum PreviewEvent {
     /// Serin commits a decision.
     #[serde(rename_all = "camelCase")]
     Commit { subject: String, diff: String },
+    /// A rollout of other pods begins. The rows only have the versions of the pack.
+    Edit { title: String },
     /// An analysis begins.
     Measurements(PreviewedMetric),
     /// A metric of the background analysis is measured from now on.
@@ -274,7 +277,7 @@ impl<'a> Run<'a> {
         let mut last_commit = self.simulation.repository.tip(&self.simulation.branch);
         let mut outcome = SimulatedOutcome::default();
         let (mut last, mut changed_at) = (None, started);
-        let (mut measured, mut watched) = (None, None);
+        let (mut measured, mut watched, mut titled) = (None, None, None);
         for _ in 0..MAX_EVENTS {
             self.simulation.settle();
             let now = self.simulation.clock.now();
@@ -293,6 +296,11 @@ impl<'a> Run<'a> {
                 view.as_ref().map(|view| (RolloutRow::new(&self.simulation.cluster, view), view.metrics.clone()));
             if current != last {
                 let is_same_row = current.as_ref().map(|(row, _)| row) == last.as_ref().map(|(row, _)| row);
+                let title = self.edit_of_pods();
+                if title != titled {
+                    title.iter().for_each(|title| add(PreviewEvent::Edit { title: title.clone() }));
+                    titled = title;
+                }
                 current.iter().filter(|_| !is_same_row).for_each(|(row, _)| add(PreviewEvent::Rollout(row.clone())));
                 if reached != measured {
                     for metric in self.measurements(reached) {
@@ -337,6 +345,15 @@ impl<'a> Run<'a> {
         }
         outcome.message = format!("the preview stops after {MAX_EVENTS} events");
         outcome
+    }
+
+    /// The title of the version on trial, if it has other pods than stable.
+    fn edit_of_pods(&self) -> Option<String> {
+        let (cluster, agent) = (&self.simulation.cluster, self.push.agent);
+        let recorded = cluster.live(&ObjectKey::agent_rollout(agent));
+        let rollout = RolloutState::read(&*cluster.live(&ObjectKey::agent(agent))?, recorded.as_deref()).active?;
+        let version = rollout.version().filter(|version| version.has_pods() && rollout.steps_done().is_some())?;
+        Some(rollout.candidate.title).filter(|title| *title != version.pack_ref().to_string())
     }
 
     /// The commits of Serin on the config branch after `last`, which becomes the newest one.
