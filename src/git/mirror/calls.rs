@@ -28,7 +28,8 @@ where
     let changing = Arc::clone(&store);
     let run = move || {
         let done = work(&changing).map_err(|failure| changing.error(failure));
-        drop(writer);
+        // The caller may close the mirror as soon as it has the result.
+        drop((writer, changing));
         // The caller may be gone.
         let _sent = sender.send(done);
     };

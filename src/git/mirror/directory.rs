@@ -20,7 +20,7 @@ use crate::git::remote::delete_unfinished_packs;
 #[derive(Debug)]
 pub(super) struct MirrorDirectory {
     path: PathBuf,
-    _lock: File,
+    lock: File,
 }
 
 /// Marks a directory as a mirror, and contains the address of the remote.
@@ -31,6 +31,13 @@ const SHALLOW: &str = "shallow";
 
 /// The size of an empty mirror in bytes: one block for each of its files.
 const EMPTY_MIRROR_SIZE: usize = 64 << 10;
+
+impl Drop for MirrorDirectory {
+    /// A child that another thread starts has a copy of the file for a moment, and so of its lock.
+    fn drop(&mut self) {
+        let _unlocked = self.lock.unlock();
+    }
+}
 
 impl MirrorDirectory {
     /// Locks the file `<path>.lock`. The directory itself may not exist yet.
@@ -49,7 +56,7 @@ impl MirrorDirectory {
             Ok(()) => {
                 // Only for the message below.
                 let _written = file.set_len(0).and_then(|()| writeln!(file, "{}", std::process::id()));
-                Ok(Self { path, _lock: file })
+                Ok(Self { path, lock: file })
             }
             Err(TryLockError::WouldBlock) => {
                 let pid = fs::read_to_string(&lock).unwrap_or_default();
