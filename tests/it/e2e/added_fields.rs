@@ -123,7 +123,11 @@ async fn a_background_analysis_runs_from_git_although_the_crds_lack_its_fields()
     );
 
     // The state cannot come from git.
-    site.plane.install_crd(&earlier_crd("agentrollouts.yaml", "status", &["background"])).await;
+    site.plane.change_crd(&earlier_crd("agentrollouts.yaml", "status", &["background"])).await;
+    site.until("the API server drops the field", || async {
+        site.get("agentrollouts", AGENT).await.unwrap()["status"].get("background").is_none()
+    })
+    .await;
     site.push_file(AGENT_FILE, &watched.replace("2.0.0", "3.0.0"), "try 3.0.0");
     let is_told = |rollout: &Value| {
         rollout["message"].as_str().is_some_and(|it| it.contains("the installed CRD has no status.background"))

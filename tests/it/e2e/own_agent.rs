@@ -102,13 +102,14 @@ fn a_bad_image_is_rolled_back_in_a_pause_and_a_good_one_is_promoted_without_a_fa
         // 1. One commit has a bad image and a good prompt. Without requests, the analysis has no data.
         let bad = good.replace("own-agent:1.0.0", "own-agent:1.0.1").replace("version: 1.0.0", "version: 1.1.0");
         site.push_file(AGENT_FILE, &bad, "new code and a new prompt");
-        site.until_step(1).await;
+        let has_no_data = |rollout: &serde_json::Value| rollout["message"].to_string().contains("cannot measure");
+        site.until_rollout("the analysis has no data", has_no_data).await;
+        site.until("the candidate has a pod", || async { site.replicas(CANDIDATE).await == Some((1, 1)) }).await;
         let stable = site.get("deployments", AGENT).await.unwrap();
         assert_eq!(
             stable["spec"]["template"]["spec"]["containers"][0]["image"],
             "registry.example.com/own-agent:1.0.0"
         );
-        assert_eq!(site.replicas(CANDIDATE).await, Some((1, 1)));
         let traffic = shop.client.keep_posting(CHAT, &[chat("hello"), streamed("hello")]);
         let rollback = site.until_decisions(1).await;
         let message = site.server_git(&["log", "-1", "--format=%B", &rollback]);
@@ -126,6 +127,7 @@ fn a_bad_image_is_rolled_back_in_a_pause_and_a_good_one_is_promoted_without_a_fa
         let errors = format!("sum(rate(omnia_agent_requests_total{{status='error'}}{WINDOW})) > 0");
         site.until("Prometheus has no errors", || async { !shop.prometheus.returns_data(&errors).await }).await;
         let traffic = shop.client.keep_posting(CHAT, &[chat("hello"), streamed("wait 8")]);
+        site.clone.pull();
         site.push_file(AGENT_FILE, &good.replace("own-agent:1.0.0", "own-agent:1.0.2"), "better code");
         assert_eq!(shop.answers_at(25).await, [(Some(old.clone()), 75), (Some(old.clone()), 25)]);
         assert!(command(site, "resume").await.contains("image own-agent:1.0.2 (was 1.0.0) gets 100%"));

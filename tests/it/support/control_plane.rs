@@ -319,6 +319,14 @@ impl ControlPlane {
         .await;
     }
 
+    /// Gives an installed CRD the versions of `crd`.
+    pub(crate) async fn change_crd(&self, crd: &Value) {
+        let all = kube::core::Request::new("/apis/apiextensions.k8s.io/v1/customresourcedefinitions");
+        let patch = kube::api::Patch::Merge(json!({"spec": {"versions": crd["spec"]["versions"]}}));
+        let request = all.patch(crd["metadata"]["name"].as_str().unwrap(), &Default::default(), &patch).unwrap();
+        self.client(User::Admin).await.request::<Value>(request).await.unwrap();
+    }
+
     /// Installs Serin's own CRDs.
     pub(crate) async fn install_serin_crds(&self) {
         for (file, text) in serin::api::crds::all() {
