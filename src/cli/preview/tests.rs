@@ -74,6 +74,7 @@ fn simulate_from(
         }
         PreviewEvent::Background(metric) => format!("{}s {}", moment.seconds, metric.in_background()),
         PreviewEvent::Resume { step } => format!("{}s resume {step}", moment.seconds),
+        PreviewEvent::Edit { title } => format!("{}s {title}", moment.seconds),
     });
     lines.map(|line| line.split_whitespace().collect::<Vec<_>>().join(" ")).collect()
 }
