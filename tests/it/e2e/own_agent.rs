@@ -132,8 +132,8 @@ fn a_bad_image_is_rolled_back_in_a_pause_and_a_good_one_is_promoted_without_a_fa
         assert_eq!(shop.answers_at(25).await, [(Some(old.clone()), 75), (Some(old.clone()), 25)]);
         assert!(command(site, "resume").await.contains("image own-agent:1.0.2 (was 1.0.0) gets 100%"));
         shop.until_all_answers_are("1.0.0", &old).await;
-        let pods = site.list("pods").await;
-        assert!(pods.iter().all(|pod| pod["spec"]["containers"][0]["image"] == "registry.example.com/own-agent:1.0.2"));
+        let is_new = |pod: &Value| pod["spec"]["containers"][0]["image"] == "registry.example.com/own-agent:1.0.2";
+        site.until("the old pods have drained", || async { site.list("pods").await.iter().all(is_new) }).await;
         let exchanges = traffic.finish().await;
         assert_eq!(Vec::from_iter(exchanges.iter().filter(|it| answer(it).is_none())).len(), 0, "{exchanges:#?}");
         assert_eq!(site.decisions().len(), 1);
