@@ -60,9 +60,10 @@
 //! | [`ids`], [`chain`], [`clock`] | names and units, printed errors, the time |
 //! | [`encoding`], [`characters`] | UTF-8 and UTF-16 files, invisible and look-alike characters |
 //! | [`spelling`], [`text`] | "did you mean" for misspelt names, texts for people |
-//! | [`tls`] | verifies the certificates of servers |
+//! | [`tls`], [`http`] | verifies the certificates of servers; what HTTP clients share |
 //! | [`object`], [`packed`] | Kubernetes objects as plain data |
 //! | [`git`] | repositories: fetch, read, commit, push |
+//! | [`git_host`], [`notification`] | pull requests and commit statuses; messages to chats and webhooks |
 //! | [`api`] | the custom resources as typed values |
 //! | [`manifest`] | validates the files of a commit |
 //! | [`apply`] | compares manifests with live objects |
@@ -105,6 +106,9 @@
 //! | What does a new way to deliver weight need? | `rollout/routing/mod.rs` |
 //! | Why does a policy deny an agent? | `policy/review.rs` |
 //! | What does a new kind of decision need? | `decision/mod.rs` |
+//! | How does a decision become a pull request? | `reconcile/requests/mod.rs` |
+//! | How is an outcome told at least once? | `rollout/untold.rs` and `reconcile/telling/mod.rs` |
+//! | What is the result of a commit? | `report/commit_result.rs` |
 //! | What happens if somebody edits a prompt in place? | `apply/packs_in_use.rs` |
 //! | What does a freeze hold? | `rollout/freeze.rs` |
 //! | Who manages an agent in a cluster with the Omnia operator? | `rollout/omnia_operator.rs` |
@@ -159,8 +163,11 @@ pub mod characters;
 pub mod spelling;
 pub mod text;
 pub mod tls;
+pub mod http;
 
 pub mod git;
+pub mod git_host;
+pub mod notification;
 pub mod api;
 pub mod manifest;
 pub mod apply;

@@ -36,6 +36,38 @@ pub(crate) fn has_same_words(one: &str, other: &str) -> bool {
     one.split_whitespace().filter(is_word).eq(other.split_whitespace().filter(is_word))
 }
 
+/// One line in which git hosts and chats find no name to call, no issue and no address. A space
+/// without a width follows each character that would begin one.
+pub(crate) fn inert(text: &str) -> String {
+    let mut result = String::new();
+    for c in one_line(text).replace("://", ":\u{200b}//").replace("www.", "www\u{200b}.").chars() {
+        // The digest of an image follows its name.
+        let is_in_word = c == '@' && result.ends_with(|before: char| before.is_ascii_alphanumeric());
+        result.push(c);
+        result.extend((matches!(c, '@' | '#' | '!' | '<') && !is_in_word).then_some('\u{200b}'));
+    }
+    result
+}
+
+/// Backticks that no run of them in `text` can end, at least `least`.
+fn fence(text: &str, least: usize) -> String {
+    let longest = text.split(|c| c != '`').map(str::len).max().unwrap_or(0);
+    "`".repeat(least.max(longest + 1))
+}
+
+/// A text as code in a cell of a Markdown table, where no host finds mentions, links or HTML.
+pub(crate) fn code_cell(text: &str) -> String {
+    // Hosts disagree about an escaped bar in code.
+    let text = without_controls(&one_line(text)).replace('|', "\u{2223}");
+    format!("{0} {text} {0}", fence(&text, 1))
+}
+
+/// Lines as a block of code in Markdown.
+pub(crate) fn code_block(text: &str) -> String {
+    let lines: Vec<String> = text.trim_end().lines().map(without_controls).collect();
+    format!("{0}text\n{1}\n{0}", fence(text, 3), lines.join("\n"))
+}
+
 /// `1 pod`, `2 pods`.
 pub(crate) fn counted(number: impl Display, noun: &str) -> String {
     let number = number.to_string();
@@ -59,4 +91,16 @@ pub(crate) fn render_columns<const N: usize>(rows: &[[String; N]]) -> String {
         cells.join("   ").trim_end().to_owned() + "\n"
     };
     rows.iter().map(line).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_text_leaves_its_code_or_calls_anybody() {
+        assert_eq!(code_cell("a`` | @all\n<b>"), "``` a`` \u{2223} @all <b> ```");
+        assert_eq!(code_block("a\n```\n/merge\r\n"), "````text\na\n```\n/merge\n````");
+        assert_eq!(inert("bot@sha256:1 @all #1 http://a").replace('\u{200b}', "_"), "bot@sha256:1 @_all #_1 http:_//a");
+    }
 }

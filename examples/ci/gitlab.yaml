@@ -19,3 +19,14 @@ preview:
     paths: [preview.md]
     expose_as: Preview
     # reports: { junit: scenarios.xml }
+
+# After the merge: fails if the commit is rolled back or refused. A newer commit may replace it.
+rollout:
+  image: !reference [preview, image]
+  rules:
+    - if: $CI_COMMIT_BRANCH == $CI_DEFAULT_BRANCH
+  variables: !reference [preview, variables]
+  script:
+    - git config --global --add safe.directory "$CI_PROJECT_DIR"
+    - serin wait --timeout 50m
+  allow_failure: { exit_codes: [5] }

@@ -17,6 +17,7 @@ pub mod retry;
 pub mod run;
 pub mod status;
 pub mod test;
+pub mod wait;
 
 use std::path::Path;
 
@@ -58,6 +59,9 @@ pub enum Command {
     /// List agents, or show one agent with its steps, pods and decisions
     #[command(before_help = status::EXAMPLES)]
     Status(status::StatusArgs),
+    /// Wait for the result of a commit: live, rolled back, refused or replaced
+    #[command(before_help = wait::EXAMPLES, after_help = wait::HELP)]
+    Wait(wait::WaitArgs),
     /// Resume a paused rollout at its next step
     #[command(before_help = resume::EXAMPLES, after_help = commit::HELP)]
     Resume(commit::CommitArgs),
@@ -156,6 +160,7 @@ fn run_command() -> Result<ExitStatus, Failure> {
         Command::Doctor(args) => doctor::run(&args, given, &environment),
         Command::Diff(args) => diff::run(args, given, &environment),
         Command::Status(args) => status::run(&args, &given, &environment),
+        Command::Wait(args) => wait::run(&args, &given, &environment),
         Command::Resume(args) => resume::run(&args, &given, &environment),
         Command::Promote(args) => promote::run(&args, &given, &environment),
         Command::Abort(args) => abort::run(&args, &given, &environment),

@@ -13,6 +13,7 @@ pub mod by_hand;
 pub mod edit;
 pub(crate) mod lost_pack;
 pub mod publish_pack;
+pub(crate) mod request;
 
 mod annotate;
 mod candidate;

@@ -27,6 +27,10 @@ pub enum RollbackReason {
     PromotionReverted,
     /// The traffic routing has another mode. The candidate starts again with it.
     RoutingChanged,
+    /// A person closed the pull request of its promotion.
+    Declined,
+    /// A person opened a pull request that aborts it.
+    Aborted,
     /// A reason that only a later version of Serin knows. After a downgrade, its candidates must
     /// stay rejected.
     #[serde(other)]
@@ -34,7 +38,7 @@ pub enum RollbackReason {
 }
 
 impl RollbackReason {
-    /// All reasons that this version knows.
+    /// The reasons that need no pull request.
     pub const ALL: [Self; 6] = [
         Self::PodUnhealthy,
         Self::AnalysisFailed,
@@ -44,11 +48,11 @@ impl RollbackReason {
         Self::RoutingChanged,
     ];
 
-    /// Whether the candidate itself failed. Otherwise the candidate or the routing is another one
-    /// now, and each evaluation finds the same reason again.
+    /// Whether the candidate itself failed, or a person has said so. Otherwise the candidate or the
+    /// routing is another one now, and each evaluation finds the same reason again.
     pub fn is_failure(self) -> bool {
         match self {
-            Self::PodUnhealthy | Self::AnalysisFailed | Self::Unknown => true,
+            Self::PodUnhealthy | Self::AnalysisFailed | Self::Declined | Self::Aborted | Self::Unknown => true,
             Self::Withdrawn | Self::Superseded | Self::PromotionReverted | Self::RoutingChanged => false,
         }
     }
@@ -62,6 +66,8 @@ impl RollbackReason {
             Self::Superseded => "superseded",
             Self::PromotionReverted => "promotion_reverted",
             Self::RoutingChanged => "routing_changed",
+            Self::Declined => "declined",
+            Self::Aborted => "aborted",
             Self::Unknown => "unknown",
         }
     }
@@ -76,6 +82,8 @@ impl fmt::Display for RollbackReason {
             Self::Superseded => "another version replaced it",
             Self::PromotionReverted => "its promotion was reverted",
             Self::RoutingChanged => "the traffic routing has changed",
+            Self::Declined => "its promotion was declined",
+            Self::Aborted => "a pull request has aborted it",
             Self::Unknown => "unknown reason",
         })
     }

@@ -50,6 +50,8 @@ pub enum SecretLocation {
     },
     /// A file. Trailing line breaks are removed.
     File(PathBuf),
+    /// The git host has issued it.
+    Issued(Secret),
 }
 
 /// How a token is sent to an HTTP server.
@@ -195,8 +197,13 @@ impl Access {
         Ok(Some(Authorization { header, what, from, secrets: vec![encoded, secret] }))
     }
 
+    /// The token or the password alone, for the API of the git host. `None`: there is none.
+    pub(crate) fn secret(&self) -> Result<Option<String>, String> {
+        Ok(self.authorization()?.and_then(|mut authorization| authorization.secrets.pop()))
+    }
+
     /// The certificate authorities, and the path of their file.
-    pub(super) fn authorities(&self) -> Result<Option<(Vec<u8>, PathBuf)>, String> {
+    pub(crate) fn authorities(&self) -> Result<Option<(Vec<u8>, PathBuf)>, String> {
         let path = match (&self.ca_file, &self.directory) {
             (Some(path), _) => path.clone(),
             (None, Some(directory)) if directory.join("ca.crt").exists() => directory.join("ca.crt"),
@@ -249,8 +256,9 @@ impl Access {
 
 impl SecretLocation {
     /// The secret, and its location for messages.
-    fn read(&self) -> Result<(String, String), String> {
+    pub(crate) fn read(&self) -> Result<(String, String), String> {
         match self {
+            Self::Issued(secret) => Ok((secret.expose().to_owned(), "the git host".to_owned())),
             Self::Address(secret) => Ok((secret.expose().to_owned(), "the URL".to_owned())),
             Self::Variable { name, value } => Ok((value.expose().to_owned(), format!("${name}"))),
             Self::File(path) => Ok((read(path)?, path.display().to_string())),
@@ -266,7 +274,7 @@ pub(super) struct Authorization {
     pub(super) what: &'static str,
     /// Its location, for messages.
     pub(super) from: String,
-    /// Strings that must not appear in messages.
+    /// Strings that must not appear in messages. The last one is the secret itself.
     pub(super) secrets: Vec<String>,
 }
 

@@ -184,7 +184,7 @@ impl RepoAddress {
     }
 
     /// Adds the user and the password of the URL, unless `access` has a secret of its own.
-    pub(super) fn add_credentials(&self, access: &mut Access) {
+    pub(crate) fn add_credentials(&self, access: &mut Access) {
         let Some(userinfo) = self.userinfo.as_ref().filter(|_| access.password.is_none() && access.token.is_none())
         else {
             return;
@@ -195,6 +195,11 @@ impl RepoAddress {
         };
         access.username.get_or_insert_with(|| Secret::new(percent_decoded(user)));
         access.password = password.map(|password| SecretLocation::Address(Secret::new(percent_decoded(password))));
+    }
+
+    /// Whether it is an `http` or `https` URL.
+    pub(crate) fn is_http(&self) -> bool {
+        self.protocol == Protocol::Http
     }
 
     /// Whether the URL contains a user or a password.
@@ -229,8 +234,19 @@ impl RepoAddress {
         self.server == other.server
     }
 
+    /// The web server at the same host. `None` for a local path.
+    pub(crate) fn web_server(&self) -> Option<String> {
+        match &self.protocol {
+            Protocol::Http => Some(self.server.clone()),
+            Protocol::Git | Protocol::Ssh { .. } => {
+                Some(format!("https://{}", self.server.split_once("://")?.1.rsplit_once(':')?.0))
+            }
+            Protocol::Local(_) => None,
+        }
+    }
+
     /// The path on the server in one spelling, to compare it.
-    fn path(&self) -> &str {
+    pub(crate) fn path(&self) -> &str {
         let path = match (&self.protocol, self.text.split_once("://")) {
             (Protocol::Local(_), _) => &self.text,
             (_, Some((_, rest))) => rest.split_once('/').map_or("", |(_, path)| path),

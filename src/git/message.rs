@@ -80,6 +80,11 @@ impl CommitMessage {
     }
 }
 
+/// A message whose subject begins with `prefix`, for servers with rules on subjects.
+pub(crate) fn with_prefix(prefix: Option<&str>, message: &str) -> String {
+    prefix.map_or_else(|| message.to_owned(), |prefix| format!("{} {message}", one_line(prefix)))
+}
+
 /// Wraps a text after `bullet`, and indents further lines by the width of the bullet.
 fn wrap(bullet: &str, text: &str) -> String {
     let indent = " ".repeat(bullet.len());

@@ -21,6 +21,7 @@ mod local;
 mod message;
 pub mod mirror;
 mod objects;
+mod proposal;
 mod remote;
 mod revision;
 mod signature;
@@ -31,9 +32,13 @@ pub use access::{Access, Proxy, Secret, SecretLocation, TokenScheme};
 pub(crate) use address::Protocol;
 pub use address::{AddressError, RepoAddress};
 pub use command::NetworkLimits;
+pub(crate) use commit::trailer_of;
 pub use error::RepositoryError;
 pub use ignore_file::IgnoreFiles;
 pub use message::CommitMessage;
+pub(crate) use message::with_prefix;
+pub(crate) use proposal::TokenIssuer;
+pub use proposal::{Proposal, ProposedCommit};
 pub use revision::{Revision, SkippedEntry, Snapshot};
 
 use std::collections::BTreeMap;
@@ -219,6 +224,21 @@ pub trait Repository: Send + Sync + 'static {
     /// After an error other than [`RepositoryError::Commit`], the push may have arrived. The next
     /// fetch shows it.
     async fn publish(&self, publication: &Publication) -> Result<PublishOutcome, RepositoryError>;
+
+    /// Fetches the branch of a pull request, and reads its last commit. `None`: branch not found.
+    async fn read_proposal(&self, _branch: &BranchName) -> Result<Option<ProposedCommit>, RepositoryError> {
+        Ok(None)
+    }
+
+    /// Replaces the branch of a pull request, if it has the expected tip.
+    async fn propose(&self, _proposal: &Proposal) -> Result<PublishOutcome, RepositoryError> {
+        Ok(PublishOutcome::Refused { why: "the repository is read-only".to_owned() })
+    }
+
+    /// Deletes the branch of a pull request, if it is at `tip`. Returns whether it has.
+    async fn delete_proposal(&self, _branch: &BranchName, _tip: &CommitSha) -> Result<bool, RepositoryError> {
+        Ok(false)
+    }
 
     /// Yields when the followed revision may have moved. Only a repository on this machine notices
     /// that. Never ends.

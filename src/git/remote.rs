@@ -7,8 +7,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use git2::{ErrorClass, ErrorCode, Oid, Repository};
+use parking_lot::Mutex;
 
-use super::access::Access;
+use super::access::{Access, Secret, SecretLocation};
 use super::address::RepoAddress;
 use super::command::{self, ChildFailure, NetworkLimits};
 use super::environment::GitEnvironment;
@@ -22,6 +23,8 @@ pub(super) struct Remote {
     pub(super) address: RepoAddress,
     pub(super) access: Access,
     pub(super) limits: NetworkLimits,
+    /// The last token of a [`TokenIssuer`](super::TokenIssuer).
+    pub(super) issued: Mutex<Option<Secret>>,
 }
 
 /// How much history to fetch.
@@ -113,9 +116,20 @@ impl Remote {
         if expected.is_some_and(|expected| !mirror.graph_descendant_of(new, expected).unwrap_or(false)) {
             return Err(PushFailure::Refused(format!("{new} is not based on the tip of the branch")));
         }
+        self.replace(mirror, branch, Some(new), expected)
+    }
+
+    /// Moves `branch` from `expected` to any commit. `None` deletes it.
+    pub(super) fn replace(
+        &self,
+        mirror: &Repository,
+        branch: &str,
+        new: Option<Oid>,
+        expected: Option<Oid>,
+    ) -> Result<(), PushFailure> {
         let environment = self.environment(mirror.path()).map_err(PushFailure::Failed)?;
-        let lease = format!("--force-with-lease={branch}:{}", expected.map_or_else(String::new, |id| id.to_string()));
-        let refs = format!("{new}:{branch}");
+        let [new, expected] = [new, expected].map(|id| id.map_or_else(String::new, |id| id.to_string()));
+        let (lease, refs) = (format!("--force-with-lease={branch}:{expected}"), format!("{new}:{branch}"));
         // Prints nothing before the hooks of the server have ended.
         let pushed =
             self.git(&environment, &["push", "--porcelain", &lease, self.address.as_str(), &refs], self.limits.total);
@@ -163,7 +177,8 @@ impl Remote {
     }
 
     fn environment<'a>(&self, mirror: &'a Path) -> Result<GitEnvironment<'a>, RepositoryError> {
-        GitEnvironment::new(&self.address, &self.access, &self.limits, mirror)
+        let token = self.issued.lock().clone().map(SecretLocation::Issued).or_else(|| self.access.token.clone());
+        GitEnvironment::new(&self.address, &Access { token, ..self.access.clone() }, &self.limits, mirror)
             .map_err(|why| RepositoryError::Credentials { address: self.address.to_string(), why })
     }
 

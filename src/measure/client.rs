@@ -1,14 +1,11 @@
 //! The HTTP client of all providers.
 
-use std::error::Error;
-use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use reqwest::dns::Resolve;
 use reqwest::header::CONTENT_TYPE;
-use reqwest::redirect::{Action, Attempt, Policy};
 use reqwest::{Client, RequestBuilder, StatusCode, Url};
 use rustls::ClientConfig;
 use serde_json::Value;
@@ -18,9 +15,7 @@ use tokio::time::timeout;
 use super::Credentials;
 use super::addresses::{FilteredDns, MetadataServices, SystemDns};
 use super::places::Places;
-use crate::tls;
-
-const AGENT: &str = concat!("serin/", env!("CARGO_PKG_VERSION"));
+use crate::{http, tls};
 
 /// How much of a response is read, after decompression: 1 MiB, as the RolloutAnalysis CRD says.
 const MAX_BODY: usize = 1 << 20;
@@ -33,8 +28,6 @@ const MAX_ALL_REQUESTS: usize = 256;
 
 /// How long a request waits until the others have ended.
 const MAX_WAIT: Duration = Duration::from_secs(30);
-
-const MAX_REDIRECTS: usize = 10;
 
 /// Sends requests. Each one has a new connection: measurements are minutes apart, and so nothing is
 /// kept for servers that no template names any more.
@@ -118,13 +111,9 @@ impl HttpClient {
         })
     }
 
-    fn build(&self, mut tls: ClientConfig) -> Result<Client, String> {
-        tls.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
-        Client::builder()
-            .user_agent(AGENT)
-            .tls_backend_preconfigured(tls)
+    fn build(&self, tls: ClientConfig) -> Result<Client, String> {
+        http::builder(tls)
             .dns_resolver(FilteredDns { metadata_services: self.metadata_services, dns: Arc::clone(&self.dns) })
-            .redirect(Policy::custom(follow_within_server))
             .pool_max_idle_per_host(0)
             .build()
             .map_err(|error| cause(&error))
@@ -151,48 +140,17 @@ impl HttpResponse {
     }
 }
 
-/// Other servers get no request, because a template must say where its values come from.
-fn follow_within_server(attempt: Attempt<'_>) -> Action {
-    let target = attempt.url().origin();
-    if attempt.previous().iter().any(|url| url.origin() != target) {
-        let target = target.ascii_serialization();
-        return attempt.error(format!("redirected to another server, {target}"));
-    }
-    if attempt.previous().len() > MAX_REDIRECTS {
-        return attempt.error(format!("more than {MAX_REDIRECTS} redirects"));
-    }
-    attempt.follow()
-}
-
 async fn exchange(request: RequestBuilder) -> Result<HttpResponse, String> {
-    let mut response = request.send().await.map_err(|error| cause(&error))?;
+    let response = request.send().await.map_err(|error| cause(&error))?;
     let content_type = response.headers().get(CONTENT_TYPE).and_then(|kind| kind.to_str().ok());
     let (status, content_type) = (response.status(), content_type.unwrap_or("unknown").to_owned());
-    let mut body = Vec::new();
-    while body.len() <= MAX_BODY
-        && let Some(part) = response.chunk().await.map_err(|error| cause(&error))?
-    {
-        body.extend_from_slice(&part);
-    }
+    let body = http::read_body(response, MAX_BODY).await.map_err(|error| cause(&error))?;
     if body.len() > MAX_BODY && status.is_success() {
         return Err("the response is larger than 1 MiB".to_owned());
     }
     Ok(HttpResponse { status, advice: "", content_type, body })
 }
 
-/// The innermost error. The others only say that a request failed.
 fn cause(error: &reqwest::Error) -> String {
-    let mut cause: &(dyn Error + 'static) = error;
-    loop {
-        // The source of an `io::Error` is that of the error within it.
-        let within = cause.downcast_ref::<io::Error>().and_then(io::Error::get_ref);
-        match within.map(|error| error as &(dyn Error + 'static)).or_else(|| cause.source()) {
-            Some(next) => cause = next,
-            None => break,
-        }
-    }
-    let host = error.url().and_then(Url::host_str).unwrap_or("this host");
-    let fault = cause.downcast_ref().and_then(|error| tls::certificate_fault(error, host, "ca.crt of the Secret"));
-    // The number of a system error says nothing to people.
-    fault.unwrap_or_else(|| cause.to_string().split(" (os error").next().unwrap_or_default().to_owned())
+    http::cause(error, "ca.crt of the Secret")
 }

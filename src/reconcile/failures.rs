@@ -124,11 +124,11 @@ impl Controller {
     /// Whether the failure of a task is a problem of this source.
     pub(super) fn is_task_of(&self, source: &Source, task: &Task) -> bool {
         match task {
-            Task::Fetch(name) | Task::Sync(name) | Task::Publish(name) | Task::Status(name) => {
-                *name == source.options.name
-            }
             Task::Object(key) => source.loaded().is_some_and(|loaded| loaded.contains(key)),
             Task::Agent(agent) => source.loaded().is_some_and(|loaded| loaded.contains(&ObjectKey::agent(agent))),
+            // All sources have the same recipients.
+            Task::Notify(_) => true,
+            _ => task.source() == Some(&source.options.name),
         }
     }
 }

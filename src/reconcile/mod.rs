@@ -9,7 +9,9 @@
 //! | [`Task::Sync`], [`Task::Object`] | `sync` | applies all objects except for agents, and queues each agent that differs | `SyncState` and `UnappliedObjects` of each source |
 //! | [`Task::Agent`] | `agent` | applies the AgentRuntime, reads the objects around it, asks [`evaluate`](crate::rollout::evaluate), and carries out the plan | `AgentMemory` |
 //! | [`Task::Publish`] | `decisions` | pushes decisions as commits, which are then fetched like any other | `Outbox` of each source |
+//! | [`Task::Requests`] | `requests` | turns decisions into pull requests, and follows them | `RequestBook` of each source |
 //! | [`Task::Status`] | `status` | writes the status branch | `StatusMemory` |
+//! | [`Task::Announce`], [`Task::Notify`] | `telling` | posts a commit status and a comment, or a notification | `CommitBoard` of each source, `Telling` |
 //!
 //! All tasks share [`leader`], which says whether they may write, `failures`, which shows what
 //! keeps failing, and `news`, which tells the log, the history and Events what has happened.
@@ -24,9 +26,11 @@ mod decisions;
 mod failures;
 pub mod leader;
 mod news;
+mod requests;
 pub mod source;
 pub(crate) mod status;
 pub(crate) mod sync;
+pub(crate) mod telling;
 #[cfg(test)]
 mod tests;
 
@@ -42,9 +46,11 @@ use crate::chain::Chain;
 use crate::clock::Clock;
 use crate::cluster::{Cluster, ClusterError, ClusterReader};
 use crate::git::RepositoryError;
+use crate::git_host::{HostError, HostFault};
 use crate::ids::{AgentKey, BranchName, ClusterName, SourceName};
 use crate::manifest::Namespaces;
 use crate::measure::MetricSource;
+use crate::notification::DeliveryError;
 use crate::object::{Kind, ObjectKey};
 use crate::rollout::freeze::Freeze;
 use crate::telemetry::Metrics;
@@ -56,6 +62,7 @@ use leader::{GuardedCluster, Leading, NotLeading};
 use source::Source;
 use source::all::Sources;
 use status::StatusMemory;
+use telling::Telling;
 
 pub use daemon::{queue, serve};
 
@@ -74,9 +81,28 @@ pub enum Task {
     Publish(SourceName),
     /// Write the status branch of a source.
     Status(SourceName),
+    /// Open, update, merge and close the pull requests of a source.
+    Requests(SourceName),
+    /// Show the rollouts of a source on the pages of its git host.
+    Announce(SourceName),
+    /// Send a notification to the recipient with this name.
+    Notify(String),
 }
 
 impl Task {
+    /// The source that the task is named after.
+    fn source(&self) -> Option<&SourceName> {
+        match self {
+            Self::Fetch(name)
+            | Self::Sync(name)
+            | Self::Publish(name)
+            | Self::Status(name)
+            | Self::Requests(name)
+            | Self::Announce(name) => Some(name),
+            Self::Object(_) | Self::Agent(_) | Self::Notify(_) => None,
+        }
+    }
+
     /// The value of the metric label `kind`.
     pub fn kind(&self) -> &'static str {
         match self {
@@ -84,6 +110,8 @@ impl Task {
             Self::Agent(_) => "agent",
             Self::Publish(_) => "publish",
             Self::Status(_) => "status",
+            Self::Requests(_) | Self::Announce(_) => "host",
+            Self::Notify(_) => "notify",
         }
     }
 
@@ -98,6 +126,9 @@ impl Task {
             Self::Agent(_) => "cannot reconcile the agent",
             Self::Publish(_) => "cannot push promotions and rollbacks",
             Self::Status(_) => "cannot push the status",
+            Self::Requests(_) => "cannot follow the pull requests",
+            Self::Announce(_) => "cannot post the status of a commit",
+            Self::Notify(_) => "cannot send a notification",
         }
     }
 }
@@ -109,6 +140,9 @@ impl fmt::Display for Task {
             Self::Sync(source) => write!(f, "sync {source}"),
             Self::Publish(source) => write!(f, "publish {source}"),
             Self::Status(source) => write!(f, "status {source}"),
+            Self::Requests(source) => write!(f, "requests {source}"),
+            Self::Announce(source) => write!(f, "announce {source}"),
+            Self::Notify(recipient) => write!(f, "notify {recipient}"),
             Self::Object(key) => write!(f, "{key}"),
             Self::Agent(agent) => write!(f, "agent {agent}"),
         }
@@ -134,6 +168,12 @@ pub enum PassError {
     /// The repository did not do what was asked.
     #[error(transparent)]
     Repository(#[from] RepositoryError),
+    /// The git host did not do what was asked.
+    #[error(transparent)]
+    Host(#[from] HostError),
+    /// A notification was not delivered.
+    #[error(transparent)]
+    Delivery(#[from] DeliveryError),
     /// The git server rejects a push.
     #[error("push to {branch} rejected: {why}")]
     Refused {
@@ -156,6 +196,8 @@ impl PassError {
         match self {
             Self::Cluster(error) => error.kind(),
             Self::Repository(error) => error.kind(),
+            Self::Host(HostError { fault: HostFault::Limited(_), .. }) => "too_many_requests",
+            Self::Host(_) | Self::Delivery(_) => "unavailable",
             Self::Refused { .. } => "refused",
             Self::Pushing(_) => "pushing",
             Self::NotLeading(_) => "not_leading",
@@ -166,9 +208,9 @@ impl PassError {
     pub fn retry_after(&self) -> Option<Duration> {
         match self {
             Self::Cluster(ClusterError::TooManyRequests { retry_after }) => *retry_after,
-            Self::Cluster(_) | Self::Repository(_) | Self::Refused { .. } | Self::Pushing(_) | Self::NotLeading(_) => {
-                None
-            }
+            Self::Host(HostError { fault: HostFault::Limited(wait), .. }) => Some(*wait),
+            Self::Delivery(error) => error.retry_after,
+            _ => None,
         }
     }
 }
@@ -200,6 +242,7 @@ pub struct Controller {
     agents: AgentMemory,
     status: StatusMemory,
     failures: Failures,
+    pub(crate) telling: Telling,
 }
 
 impl Controller {
@@ -219,6 +262,7 @@ impl Controller {
             status: StatusMemory::new(&sources),
             sources: Sources::new(sources),
             failures: Failures::default(),
+            telling: Telling::default(),
             options,
             cluster: GuardedCluster::new(cluster),
             clock,
@@ -233,10 +277,8 @@ impl Controller {
     /// If a read or write fails, or if this process does not lead any more. A pass can be
     /// interrupted at any point, and the next one continues.
     pub async fn run(&self, leading: &Leading, task: &Task) -> Result<NextTasks, PassError> {
-        let source = match task {
-            Task::Fetch(name) | Task::Sync(name) | Task::Publish(name) | Task::Status(name) => self.sources.get(name),
-            Task::Object(_) | Task::Agent(_) => None,
-        };
+        let source = task.source().and_then(|name| self.sources.get(name));
+        let began = self.status.applied.begin();
         let shown = self.failures.begin(task, self.clock.now());
         let mut result = self.pass(leading, task, source.map(AsRef::as_ref), shown.as_deref()).await;
         if let Err(error) = &result {
@@ -250,6 +292,16 @@ impl Controller {
         if let Some(source) = source {
             self.show_problems(source);
             result.iter_mut().for_each(|next| next.later.extend(self.write_new_problems(source)));
+        }
+        // The status of an agent shows a pass that has got to its end, or a failure that lasts.
+        let has_status = result.as_ref().map_or(shown.is_some(), |next| !next.now.contains(task));
+        let completed = match task {
+            Task::Agent(agent) if has_status => self.status.applied.passed(agent, began),
+            _ => Vec::new(),
+        };
+        if let Ok(next) = &mut result {
+            let sources = completed.iter().filter_map(|name| self.sources.get(name)).chain(source);
+            next.later.extend(sources.filter_map(|source| self.update_record(source)));
         }
         result
     }
@@ -274,7 +326,10 @@ impl Controller {
             (Task::Sync(_), Some(source)) => self.sync(leading, source).await,
             (Task::Publish(_), Some(source)) => self.publish_decisions(leading, source).await,
             (Task::Status(_), Some(source)) => self.publish_status(leading, source).await,
-            (Task::Fetch(_) | Task::Sync(_) | Task::Publish(_) | Task::Status(_), None) => Ok(NextTasks::default()),
+            (Task::Requests(_), Some(source)) => self.keep_requests(leading, source).await,
+            (Task::Announce(_), Some(source)) => self.announce(leading, source).await,
+            (Task::Notify(recipient), _) => self.notify(leading, recipient).await,
+            (_, None) => Ok(NextTasks::default()),
         }
     }
 
@@ -302,7 +357,14 @@ impl Controller {
         self.failures.clear();
         self.metrics.problems.forget_sources();
         self.status.branches.start_over();
+        self.status.applied.clear();
+        self.telling.start_over();
         self.sources.iter().for_each(|source| source.start_over());
+    }
+
+    /// How many tasks can wait for a git host or a recipient. Each gets a worker of its own.
+    fn slow_tasks(&self) -> usize {
+        2 * self.sources.iter().filter(|source| source.host.is_some()).count() + self.telling.recipients.len()
     }
 
     /// Whether a rollout of the agent was in progress in its last pass.

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::api::duration::render_duration;
 use crate::api::several_series::SeveralSeries;
+use crate::decision::RollbackReason;
 use crate::ids::{AgentKey, CommitSha, RolloutId, Weight};
 use crate::report::FormatVersion;
 use crate::rollout::measurement::MetricRecord;
@@ -28,6 +29,19 @@ pub enum RolloutOutcome {
     Restarted,
     /// The agent was deleted.
     AgentDeleted,
+}
+
+impl RolloutOutcome {
+    /// Whether a later commit has ended the rollout, without a verdict on its version. `reason` is
+    /// that of a rollback, as the status branch has it.
+    pub(crate) fn is_replacement(self, reason: Option<&str>) -> bool {
+        let replacing = [RollbackReason::Superseded, RollbackReason::RoutingChanged];
+        match self {
+            Self::Promoted => false,
+            Self::RolledBack => replacing.iter().any(|it| reason == Some(&it.to_string())),
+            Self::Restarted | Self::AgentDeleted => true,
+        }
+    }
 }
 
 impl fmt::Display for RolloutOutcome {
@@ -73,6 +87,9 @@ pub struct RolloutHistory {
     /// Why it was rolled back.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
+    /// More about a failure, such as the metric.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub detail: Option<String>,
     /// The commit of the decision.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub decision_commit: Option<CommitSha>,
@@ -184,6 +201,7 @@ impl RolloutHistory {
             ended_at: None,
             outcome: None,
             reason: None,
+            detail: None,
             decision_commit: None,
             revert: None,
             steps: Vec::new(),
@@ -230,6 +248,7 @@ impl RolloutHistory {
             Fact::RolledBack { reason, .. } => {
                 self.end(RolloutOutcome::RolledBack, now);
                 self.reason = Some(reason.to_string());
+                self.detail = report.state.rejection_by(&self.rollout).map(|rejected| rejected.detail.clone());
                 // After a failure, Serin commits the rollback later. Otherwise, a person did.
                 self.decision_commit = config_commit.cloned().filter(|_| !reason.is_failure());
             }
@@ -277,7 +296,7 @@ impl RolloutHistory {
                 }
                 if before.outcome.is_none() {
                     (before.outcome, before.ended_at) = (self.outcome.take(), self.ended_at);
-                    before.reason = self.reason.take();
+                    (before.reason, before.detail) = (self.reason.take(), self.detail.take());
                 }
             }
         }

@@ -5,7 +5,10 @@
 //!
 //! [`AgentView`] has everything about one agent. Commands and pages only arrange it.
 
+pub(crate) mod applied;
 mod cluster;
+pub(crate) mod commit_page;
+pub(crate) mod commit_result;
 pub(crate) mod deprecated;
 mod health;
 mod history;

@@ -96,7 +96,11 @@ pub(super) fn watch(
     let is_promotion = match outcome {
         PhaseOutcome::Stay(_) | PhaseOutcome::StartStep(_) | PhaseOutcome::Restart => false,
         PhaseOutcome::CommitPromotion | PhaseOutcome::ProveEdit => true,
-        PhaseOutcome::Promote | PhaseOutcome::RollBack(_) | PhaseOutcome::Fail(_) | PhaseOutcome::Finish => {
+        PhaseOutcome::Promote
+        | PhaseOutcome::RollBack(_)
+        | PhaseOutcome::Fail(_)
+        | PhaseOutcome::Finish
+        | PhaseOutcome::Vetoed(_) => {
             return (outcome, Wait::default());
         }
     };

@@ -280,6 +280,7 @@ impl<'a> AgentContext<'a> {
             | DecisionProgress::ReadOnly
             | DecisionProgress::Elsewhere
             | DecisionProgress::Pending { .. }
+            | DecisionProgress::Proposed { .. }
             | DecisionProgress::Blocked { .. } => git.synced.is_none(),
         }
     }

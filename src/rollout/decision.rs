@@ -25,8 +25,9 @@ use crate::rollout::world::AgentOrigin;
 /// candidate is removed in the same way, and also while its promotion is in progress. `trigger`
 /// decides about new versions. No decision is due before the state that leads to it is recorded.
 pub(crate) fn due(agent: &AgentContext<'_>, next: &Transition) -> Option<Decision> {
-    // Measurements in the background go on while a promotion waits for git.
-    if agent.state != (RolloutState { background: agent.state.background.clone(), ..next.state.clone() }) {
+    // Measurements in the background and deliveries go on while a decision waits for git.
+    let (background, untold) = (agent.state.background.clone(), agent.state.untold.clone());
+    if agent.state != (RolloutState { background, untold, ..next.state.clone() }) {
         return None;
     }
     if let Some(rollout) = &next.state.active {

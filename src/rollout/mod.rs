@@ -62,6 +62,7 @@ pub(crate) mod remembered;
 pub mod report;
 pub mod routing;
 pub mod state;
+pub mod untold;
 pub mod world;
 
 mod adoption;
@@ -123,7 +124,8 @@ pub(crate) use transition::WATCH_RETRY;
 pub(crate) use user_objects::fields_of_rollouts;
 pub use waiting::Awaited;
 pub use world::{
-    AgentOrigin, CandidateRemoval, DecisionProgress, GitView, ManifestStatus, SigningKeysResult, World, WriteRefusal,
+    AgentOrigin, CandidateRemoval, DecisionProgress, GitView, ManifestStatus, SigningKeysResult, Veto, World,
+    WriteRefusal,
 };
 
 /// How often the labels of a namespace are read while a rollout depends on them.

@@ -13,7 +13,7 @@ use crate::rollout::state::{ActiveRollout, Phase, RolloutResult, RolloutState, S
 use crate::rollout::status::why_not_synced;
 use crate::rollout::transition::Transition;
 use crate::rollout::waiting::{Awaited, WaitReason};
-use crate::rollout::world::AgentOrigin;
+use crate::rollout::world::{AgentOrigin, DecisionProgress};
 
 /// The state of an agent in words.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -119,7 +119,9 @@ impl RolloutState {
                 let detail = if detail.is_empty() { String::new() } else { format!(": {detail}") };
                 format!("auto-rollback: {reason}{detail}")
             }
-            Some(reason) if reason.is_failure() => format!("auto-rollback: {reason}"),
+            Some(reason @ (RollbackReason::PodUnhealthy | RollbackReason::Unknown)) => {
+                format!("auto-rollback: {reason}")
+            }
             Some(reason) => format!("rolled back: {reason}"),
         })
     }
@@ -158,7 +160,11 @@ fn awaited(agent: &AgentContext<'_>, next: &Transition, decision: Option<&Decisi
         AgentOrigin::Git(git)
             if decision.is_some_and(|decision| git.decision.obstacle(decision.rollout.as_ref()).is_some()) =>
         {
-            Some(Awaited::Push)
+            Some(if matches!(git.decision, DecisionProgress::Proposed { .. }) {
+                Awaited::Person
+            } else {
+                Awaited::Push
+            })
         }
         AgentOrigin::Git(_) | AgentOrigin::ByHand => next.waiting.as_ref().and_then(WaitReason::awaited),
     }

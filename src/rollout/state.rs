@@ -20,6 +20,7 @@ use crate::rollout::background::BackgroundProgress;
 use crate::rollout::measurement::{MetricRecord, TemplateVersion};
 use crate::rollout::on_edit::EditStage;
 use crate::rollout::routing::{RoutingMode, external};
+use crate::rollout::untold::UntoldOutcome;
 use crate::rollout::version::AgentVersion;
 
 /// The maximum number of metrics whose measurements a rollout remembers for the commit message.
@@ -61,6 +62,9 @@ pub struct RolloutState {
     /// How the last rollout ended.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_result: Option<RolloutResult>,
+    /// The outcomes that a recipient of notifications or the git host lacks, oldest first.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub untold: Vec<UntoldOutcome>,
     /// The routes of the agent, and since when they are as they are.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub routes: Option<ObservedRoutes>,

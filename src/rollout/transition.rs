@@ -20,7 +20,8 @@ use crate::rollout::state::{ActiveRollout, Phase, PodProgress, Promotion, Rollou
 use crate::rollout::steps::{self, CandidateFailure, StepOutcome, initial_pods};
 use crate::rollout::user_objects::replaced_load_balancer;
 use crate::rollout::waiting::{Wait, WaitReason};
-use crate::rollout::{background, on_edit, rejection, routes, settled, start, trigger};
+use crate::rollout::world::Veto;
+use crate::rollout::{background, on_edit, rejection, routes, settled, start, trigger, untold};
 
 /// The interval of evaluations while the Deployment watch is failing. Its recovery changes no
 /// object, so nothing else triggers an evaluation.
@@ -67,6 +68,8 @@ pub(crate) enum PhaseOutcome {
     RollBack(RollbackReason),
     /// The rollback starts, because the candidate failed.
     Fail(CandidateFailure),
+    /// The rollback starts, because a person has asked for it on the git host.
+    Vetoed(Veto),
     /// The promotion or the rollback is complete.
     Finish,
 }
@@ -77,6 +80,7 @@ pub(crate) fn next(agent: &AgentContext<'_>) -> Transition {
     if !background::goes_on(&agent.state, &next.state) {
         next.state.background = None;
     }
+    untold::update(agent, &mut next);
     next.state.routes.clone_from(&agent.observed_routes);
     next.state.load_balancer = replaced_load_balancer(agent, &next.state);
     let refused = agent.world.refused_applies.get(&ObjectKey::agent_rollout(&agent.key));
@@ -121,6 +125,7 @@ fn decide(agent: &AgentContext<'_>) -> Transition {
     };
     let (outcome, watch) = background::watch(agent, &rollout, outcome, &mut next);
     let outcome = held_by(agent, &outcome).map_or(outcome, PhaseOutcome::Stay);
+    let outcome = veto(agent, &rollout).map_or(outcome, PhaseOutcome::Vetoed);
     // After any change, the next evaluation follows at once.
     next.wake_at = Some(agent.now);
     match outcome {
@@ -157,6 +162,10 @@ fn decide(agent: &AgentContext<'_>) -> Transition {
             let detail = format!("{}: {detail}", place(&rollout));
             rejection::roll_back(agent, &mut next, rollout, reason, detail);
         }
+        PhaseOutcome::Vetoed(Veto { reason, url, .. }) => {
+            let detail = format!("{}: stopped by a person in {url}", place(&rollout));
+            rejection::roll_back(agent, &mut next, rollout, reason, detail);
+        }
         PhaseOutcome::Finish => finish(agent, &mut next, rollout),
     }
     next.measurements.extend(watch.measurements);
@@ -170,11 +179,27 @@ fn held_by(agent: &AgentContext<'_>, outcome: &PhaseOutcome) -> Option<Wait> {
     let freeze = match outcome {
         PhaseOutcome::StartStep(_) | PhaseOutcome::Restart => agent.freeze(),
         PhaseOutcome::ProveEdit | PhaseOutcome::Promote | PhaseOutcome::RollBack(_) => None,
-        PhaseOutcome::Stay(_) | PhaseOutcome::CommitPromotion | PhaseOutcome::Fail(_) | PhaseOutcome::Finish => {
+        PhaseOutcome::Stay(_)
+        | PhaseOutcome::CommitPromotion
+        | PhaseOutcome::Fail(_)
+        | PhaseOutcome::Vetoed(_)
+        | PhaseOutcome::Finish => {
             return None;
         }
     };
     freeze.map(Wait::from).or_else(|| (!agent.is_synced()).then(|| WaitReason::NotSynced.into()))
+}
+
+/// The veto against a candidate that is still on trial, and whose promotion is not in git.
+fn veto(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> Option<Veto> {
+    let veto = agent.world.vetoes.iter().find(|veto| veto.rollout == rollout.id)?;
+    let is_on_trial = match rollout.phase {
+        Phase::Stepping(_) => true,
+        Phase::AwaitingPromotion { .. } => !agent.may_be_promoted(rollout),
+        Phase::Promoting | Phase::RollingBack { .. } => false,
+    };
+    let is_in_spec = agent.candidate.as_ref().is_some_and(|it| it.digest == rollout.candidate.digest);
+    (is_on_trial && is_in_spec && agent.stable.digest != rollout.candidate.digest).then(|| veto.clone())
 }
 
 /// A step is in progress.

@@ -3,12 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use crate::decision::RollbackReason;
 use crate::ids::{AgentKey, CommitSha, Digest, RolloutId};
 use crate::object::{Kind, Object, ObjectKey};
 use crate::rollout::freeze::Freeze;
 use crate::rollout::measurement::Measurement;
 use crate::rollout::on_edit::PendingEdit;
 use crate::rollout::state::RolloutState;
+use crate::rollout::untold::Audience;
 use crate::workload::WorkloadSettings;
 
 /// One agent, the objects that it refers to, and the objects that it runs as.
@@ -60,6 +62,10 @@ pub struct World {
     pub history_gap: Option<String>,
     /// What can hold its rollouts.
     pub freezes: Vec<Freeze>,
+    /// The rollouts that people have stopped with a pull request.
+    pub vetoes: Vec<Veto>,
+    /// Who has to learn how its rollouts end.
+    pub audience: Audience,
     /// The last measurement of each metric, as far as a step has requested it.
     pub measurements: Vec<Measurement>,
     /// The live objects with the names that the agent needs, whoever owns them. The AgentRollout is
@@ -114,6 +120,8 @@ impl World {
             failure: None,
             history_gap: None,
             freezes: Vec::new(),
+            vetoes: Vec::new(),
+            audience: Audience::default(),
             measurements: Vec::new(),
             live: Vec::new(),
             remembered: RolloutState::default(),
@@ -154,6 +162,17 @@ impl World {
     pub fn peer(&self, agent: &AgentKey) -> Option<&Arc<Object>> {
         self.peers.iter().find(|peer| peer.namespace() == agent.namespace && peer.name() == agent.name)
     }
+}
+
+/// A person has stopped a rollout on the git host. It can only take traffic away.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Veto {
+    /// The rollout.
+    pub rollout: RolloutId,
+    /// How.
+    pub reason: RollbackReason,
+    /// The address of the pull request.
+    pub url: String,
 }
 
 /// A JSON Web Key Set, or why it is not known.
@@ -278,6 +297,13 @@ pub enum DecisionProgress {
         /// Why the result is not known. Empty during the push.
         why: String,
     },
+    /// The decision is an open pull request. It does not hold a rollback.
+    Proposed {
+        /// The rollout that the decision ends.
+        rollout: Option<RolloutId>,
+        /// The address of the pull request, and what it waits for.
+        why: String,
+    },
     /// The manifest cannot be edited, or the git server refuses the commit. Serin tries again, but
     /// most likely a person has to act first.
     Blocked {
@@ -294,6 +320,7 @@ impl DecisionProgress {
         match self {
             Self::Pending { rollout: other, why }
             | Self::Pushing { rollout: other, why }
+            | Self::Proposed { rollout: other, why }
             | Self::Blocked { rollout: other, why } => (other.as_ref() == rollout && !why.is_empty()).then_some(why),
             Self::ReadOnly => Some("the source follows a tag or a commit, so a person has to commit the change"),
             Self::Idle | Self::Elsewhere => None,

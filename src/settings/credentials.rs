@@ -126,7 +126,7 @@ fn has_known_hosts(dir: &Path) -> bool {
     dir.join("known_hosts").exists()
 }
 
-fn read_variable(name: &str) -> Parsed<SecretLocation> {
+pub(super) fn read_variable(name: &str) -> Parsed<SecretLocation> {
     match std::env::var(name) {
         Ok(value) if !value.trim().is_empty() => {
             Ok(SecretLocation::Variable { name: name.to_owned(), value: Secret::new(value.trim()) })

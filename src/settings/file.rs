@@ -17,6 +17,8 @@ pub(super) struct SettingsFile {
     pub(super) defaults: GivenSettings,
     /// `sources`, each with the place where it begins.
     pub(super) sources: Vec<(SettingOrigin, GivenSettings)>,
+    /// The same for `notifications`.
+    pub(super) recipients: Vec<(SettingOrigin, GivenSettings)>,
 }
 
 impl SettingsFile {
@@ -44,13 +46,8 @@ impl SettingsFile {
         for entry in reader.object(&root, "settings") {
             match entry.key.as_str() {
                 "defaults" => reader.section(&entry.value, "defaults", "sources[].", &shared, &mut file.defaults),
-                "sources" => {
-                    for item in reader.list(&entry.value, "sources") {
-                        let mut given = GivenSettings::default();
-                        reader.section(item, "sources", "sources[].", &source, &mut given);
-                        file.sources.push((reader.origin(item.at), given));
-                    }
-                }
+                "sources" => file.sources.extend(reader.items(entry, &source)),
+                "notifications" => file.recipients.extend(reader.items(entry, &source)),
                 _ => reader.field(entry, "", &general, &mut file.general),
             }
         }
@@ -64,6 +61,17 @@ struct Reader<'a> {
 }
 
 impl Reader<'_> {
+    /// Reads a list of objects, each with the place where it begins.
+    fn items(&mut self, entry: &MapEntry, settings: &[&'static Setting]) -> Vec<(SettingOrigin, GivenSettings)> {
+        let items = self.list(&entry.value, &entry.key).iter();
+        let read = |item: &Node| {
+            let mut given = GivenSettings::default();
+            self.section(item, &entry.key, &format!("{}[].", entry.key), settings, &mut given);
+            (self.origin(item.at), given)
+        };
+        items.map(read).collect()
+    }
+
     /// Reads the object `name`, whose fields are settings with keys that start with `prefix`.
     fn section(
         &mut self,
@@ -89,7 +97,8 @@ impl Reader<'_> {
             self.section(&entry.value, &entry.key, &section, settings, given);
         } else {
             let fields = settings.iter().filter_map(|setting| setting.key.strip_prefix(prefix)?.split('.').next());
-            let fields = fields.chain(["sources", "defaults"].into_iter().filter(|_| prefix.is_empty()));
+            let fields =
+                fields.chain(["sources", "defaults", "notifications"].into_iter().filter(|_| prefix.is_empty()));
             let problem = SettingProblem::new(&self.origin(entry.key_at), format!("unknown field `{}`", entry.key));
             self.problems.push(SettingProblem { hint: did_you_mean(&entry.key, fields), ..problem });
         }

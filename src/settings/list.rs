@@ -1,6 +1,6 @@
 //! The list of all settings, and the flags that follow from it.
 
-use Scope::{General, Login, Secret, Shared, Source};
+use Scope::{General, Login, Recipient, Secret, Shared, Source};
 use clap::{Arg, ArgAction};
 
 /// A setting, as a flag, as an environment variable and in the settings file.
@@ -34,6 +34,8 @@ pub(crate) enum Scope {
     Login,
     /// Like `Login`, and enough to log in.
     Secret,
+    /// One recipient of notifications. Only the settings file has them.
+    Recipient,
 }
 
 const fn setting(
@@ -53,9 +55,9 @@ const SETTINGS: &[(&str, &[Setting])] = &[
     ("Source", &[
         setting("sources[].name", Source, "run", "NAME", "",
             "Name of the source, unique in the settings file"),
-        setting("sources[].repo", Source, "run diff status commit publish", "--repo URL", "",
+        setting("sources[].repo", Source, "run diff status commit publish wait", "--repo URL", "",
             "Repository to follow: an https, http, ssh or git URL, user@host:path, or a path"),
-        setting("sources[].branch", Source, "run status preview commit publish", "--branch NAME", "main",
+        setting("sources[].branch", Source, "run status preview commit publish wait", "--branch NAME", "main",
             "Branch that serin run follows and commits promotions and rollbacks to"),
         setting("sources[].tag", Source, "run", "--tag NAME", "",
             "Tag to follow instead of a branch; candidates are not promoted, because Serin cannot commit"),
@@ -92,6 +94,8 @@ const SETTINGS: &[(&str, &[Setting])] = &[
             "Author of commits"),
         setting("sources[].author.email", Shared, "run", "--author-email EMAIL", "",
             "E-mail address of the author [default: serin@<cluster name>.invalid]"),
+        setting("sources[].commitPrefix", Shared, "run commit publish", "--commit-prefix TEXT", "",
+            "Beginning of the subject of each commit, for servers with rules on subjects, such as chore:"),
         setting("sources[].annotateOutcomes", Shared, "run", "--annotate-outcomes[=BOOL]", "false",
             "Note the last promotion and the last rollback in annotations of the manifest"),
         setting("sources[].signingKeyFile", Shared, "run", "--signing-key-file FILE", "",
@@ -108,12 +112,54 @@ const SETTINGS: &[(&str, &[Setting])] = &[
             "Directory for mirrors of the repositories [default: ~/.cache/serin, or /var/cache/serin]"),
         setting("statusBranch.enabled", General, "run", "--no-status-branch[=BOOL]", "true",
             "Do not write a status branch"),
-        setting("statusBranch.name", General, "run status preview commit", "--status-branch NAME", "",
+        setting("statusBranch.name", General, "run status preview commit wait", "--status-branch NAME", "",
             "Branch that the observed status is written to [default: serin/status/<cluster name>]"),
         setting("statusBranch.interval", General, "run", "--status-interval DURATION", "10s",
             "Minimum time between two commits to the status branch"),
         setting("statusBranch.historyLimit", General, "run", "--history-limit N", "",
             "Number of rollouts of each agent whose history stays on the status branch [default: all]"),
+    ]),
+    ("Git host", &[
+        setting("sources[].host.type", Shared, "run commit publish", "--git-host TYPE", "",
+            "Git host, for pull requests and commit statuses: github, gitlab, gitea or forgejo"),
+        setting("sources[].host.url", Source, "run commit publish", "--git-host-url URL", "",
+            "Address of the web pages of the git host [default: the server of the repository]"),
+        setting("sources[].host.tokenFile", Source, "run commit publish", "--git-host-token-file FILE", "",
+            "File with a token for its API [default: the token or password that git uses]"),
+        setting("sources[].host.tokenEnv", Source, "run commit publish", "--git-host-token-env NAME", "",
+            "Environment variable with a token for its API"),
+        setting("sources[].host.appId", Source, "run", "--github-app-id ID", "",
+            "GitHub App to log in as, instead of a token"),
+        setting("sources[].host.appKeyFile", Source, "run", "--github-app-key-file FILE", "",
+            "File with the private key of the GitHub App"),
+        setting("sources[].host.caFile", Shared, "run commit publish", "--git-host-ca-file FILE", "",
+            "Certificate authorities of its API in PEM [default: those of the credentials]"),
+        setting("sources[].host.pullRequests", Shared, "run", "--pull-requests WHEN", "when-refused",
+            "When a decision becomes a pull request: when-refused, always or never"),
+        setting("sources[].host.merge", Shared, "run", "--merge METHOD", "never",
+            "How Serin merges its pull requests once the host allows it: never, merge, squash or rebase"),
+    ]),
+    ("Notifications", &[
+        setting("notifications[].name", Recipient, "run", "NAME", "",
+            "Name of the recipient, unique in the settings file"),
+        setting("notifications[].type", Recipient, "run", "TYPE", "",
+            "Format: slack, teams, or webhook for CloudEvents"),
+        setting("notifications[].urlFile", Recipient, "run", "FILE", "",
+            "File with the URL"),
+        setting("notifications[].urlEnv", Recipient, "run", "NAME", "",
+            "Environment variable with the URL"),
+        setting("notifications[].secretFile", Recipient, "run", "FILE", "",
+            "File with the key that signs the requests to a webhook"),
+        setting("notifications[].secretEnv", Recipient, "run", "NAME", "",
+            "Environment variable with that key"),
+        setting("notifications[].caFile", Recipient, "run", "FILE", "",
+            "Certificate authorities in PEM, trusted in addition to those of the system"),
+        setting("notifications[].events", Recipient, "run", "EVENT...", "",
+            "Events to send: started, waiting, promoted, rolled-back or stuck [default: all]"),
+        setting("notifications[].namespaces", Recipient, "run", "NAME...", "",
+            "Namespaces of the agents [default: all]"),
+        setting("notifications[].labels", Recipient, "run", "KEY=VALUE...", "",
+            "Labels that an agent must have"),
     ]),
     ("Credentials", &[
         setting("sources[].credentials.dir", Secret, "run diff status", "--credentials-dir DIR", "",
@@ -143,7 +189,7 @@ const SETTINGS: &[(&str, &[Setting])] = &[
             "Trusted host keys [default: ~/.ssh/known_hosts]"),
     ]),
     ("Cluster", &[
-        setting("clusterName", General, "run status preview commit publish", "--cluster-name NAME", "",
+        setting("clusterName", General, "run status preview commit publish wait", "--cluster-name NAME", "",
             "Name of this cluster, unique among the clusters that share a repository; serin run requires it, and the other commands read its status branch"),
         setting("simulate", General, "run", "--simulate[=BOOL]", "false",
             "Use a simulated cluster inside this process, without Kubernetes. Decisions are pushed to --repo"),
@@ -234,7 +280,7 @@ impl Setting {
 
     /// Whether the settings file has an object, whose entries are `KEY=VALUE` as flags.
     pub(crate) fn is_map(&self) -> bool {
-        self.usage.ends_with("=IMAGE...")
+        self.usage.ends_with("...") && self.usage.contains('=')
     }
 
     fn is_switch(&self) -> bool {
@@ -269,7 +315,8 @@ pub fn setting_flags(command: &str) -> Vec<Arg> {
             let arg = Arg::new(flag).long(flag).value_name(setting.value_name()).help_heading(*heading);
             let arg = arg.aliases(DEPRECATED_FLAGS.iter().filter(|(_, now)| *now == flag).map(|(old, _)| *old));
             // `-h` fits on a screen without the many ways to log in.
-            let arg = arg.hide_short_help(setting.key.starts_with("sources[].credentials."));
+            let is_login = ["sources[].credentials.", "sources[].host."].iter().any(|it| setting.key.starts_with(it));
+            let arg = arg.hide_short_help(is_login && flag != "git-host");
             flags.push(if setting.is_switch() {
                 arg.num_args(0..=1).require_equals(true).default_missing_value("true").help(setting.help)
             } else if setting.is_list() || setting.is_map() {
@@ -354,6 +401,9 @@ mod tests {
         let mut source = schema_of("sources[].", &|setting| setting.scope != General);
         source["required"] = json!(["name", "repo"]);
         settings["properties"]["sources"] = json!({"type": "array", "minItems": 1, "items": source});
+        let mut recipient = schema_of("notifications[].", &|_| true);
+        recipient["required"] = json!(["name", "type"]);
+        settings["properties"]["notifications"] = json!({"type": "array", "items": recipient});
         let mut schema: Value = serde_json::from_str(&found).unwrap();
         schema["properties"]["settings"] = settings;
         let schema = serde_json::to_string_pretty(&schema).unwrap() + "\n";

@@ -11,7 +11,9 @@ mod credentials;
 mod environment;
 mod file;
 mod given;
+mod host;
 mod list;
+mod notifications;
 mod parse;
 mod policies;
 mod print;
@@ -25,9 +27,10 @@ mod validated;
 pub use environment::Environment;
 pub use given::{GivenSettings, SettingOrigin};
 pub use list::setting_flags;
-pub(crate) use parse::parse_source_name;
+pub(crate) use parse::{parse_seconds, parse_source_name};
 pub use print::render_config;
 pub use problem::SettingProblems;
+pub(crate) use resolve::load_host;
 pub use resolve::{LoadedSettings, SettingsUse, load, load_log_settings};
 pub use validated::{
     ClusterAccess, ImageSettings, LeaseSettings, LogFormat, LogLevel, LogSettings, POLL_JITTER_PERCENT, Settings,

@@ -25,7 +25,7 @@ pub fn render_config(loaded: &LoadedSettings) -> String {
         for (depth, section) in sections.iter().enumerate().skip(common) {
             lines.push(format!("{}{}:", "  ".repeat(depth), section.trim_end_matches("[]")));
         }
-        let indent = if key == "sources[].name" { "- ".to_owned() } else { "  ".repeat(sections.len()) };
+        let indent = if key.ends_with("[].name") { "- ".to_owned() } else { "  ".repeat(sections.len()) };
         lines.push(format!("{indent}{field}: {yaml} # {origin}"));
         open_sections = sections;
     }

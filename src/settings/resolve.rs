@@ -7,7 +7,9 @@ use std::sync::Arc;
 use super::environment::Environment;
 use super::file::SettingsFile;
 use super::given::{GivenSettings, GivenValue, SettingOrigin};
+use super::host::resolve_host;
 use super::list::Setting;
+use super::notifications::resolve_recipients;
 use super::parse::{
     Invalid, Parsed, parse_address, parse_bool, parse_branch, parse_history_limit, parse_image, parse_label,
     parse_listen, parse_log_format, parse_log_level, parse_mesh, parse_seconds, parse_text, parse_time, parse_workers,
@@ -18,7 +20,8 @@ use super::problem::{SettingProblem, SettingProblems};
 use super::source::{check_sources, refuse_remote_sources, resolve_sources};
 use super::validated::{ClusterAccess, ImageSettings, LeaseSettings, LogSettings, Settings, StatusBranch};
 use crate::encoding::text_of;
-use crate::git::NetworkLimits;
+use crate::git::{Access, NetworkLimits, RepoAddress};
+use crate::git_host::HostSettings;
 use crate::ids::ClusterName;
 use crate::manifest::Namespaces;
 use crate::measure::{Explanations, MetadataServices};
@@ -104,6 +107,19 @@ pub fn load_log_settings(given: &GivenSettings, environment: &Environment) -> Re
     if resolver.problems.is_empty() { Ok(log) } else { Err(SettingProblems::new(resolver.problems)) }
 }
 
+/// Loads the git host of `repo`, for a command. `git` has the login of the user's git. `None`: the
+/// flags name no host.
+pub(crate) fn load_host(
+    given: &GivenSettings,
+    repo: &RepoAddress,
+    git: &Access,
+    environment: &Environment,
+) -> Result<Option<HostSettings>, SettingProblems> {
+    let mut resolver = Resolver::new(environment, SettingsUse::Repository);
+    let host = resolve_host(&mut resolver, given, repo, git).map(|(host, _)| host);
+    if resolver.problems.is_empty() { Ok(host) } else { Err(SettingProblems::new(resolver.problems)) }
+}
+
 /// Parses given values, and collects problems and the values that count.
 pub(super) struct Resolver<'a> {
     pub(super) environment: &'a Environment,
@@ -133,6 +149,7 @@ impl<'a> Resolver<'a> {
                 file.defaults.push(Setting::named("sources[].namespaces"), namespace.clone());
             }
         }
+        let recipients = std::mem::take(&mut file.recipients);
         let (origins, sources): (Vec<_>, Vec<_>) =
             resolve_sources(self, flags, file, &cluster_name).into_iter().unzip();
         let settings = Settings {
@@ -164,6 +181,8 @@ impl<'a> Resolver<'a> {
             },
             workers: self.value(&given, "workers", parse_workers),
             lease: self.lease(&given, &cluster),
+            // Their files may exist only where the daemon runs.
+            recipients: resolve_recipients(self, if self.usage == SettingsUse::Daemon { &recipients } else { &[] }),
             cluster,
             cluster_name,
         };

@@ -3,11 +3,12 @@
 use super::credentials::{check_file, is_login, resolve_access};
 use super::file::SettingsFile;
 use super::given::{GivenSettings, GivenValue, SettingOrigin};
+use super::host::resolve_host;
 use super::list::{Scope, Setting};
 use super::parse::{
-    Invalid, parse_account_name, parse_bool, parse_branch, parse_commit, parse_directory, parse_email, parse_kind_rule,
-    parse_label, parse_on_edit, parse_percent, parse_seconds, parse_source_name, parse_tag, parse_tenant_account,
-    parse_text, parse_variable_name,
+    Invalid, Parsed, parse_account_name, parse_bool, parse_branch, parse_commit, parse_directory, parse_email,
+    parse_kind_rule, parse_label, parse_on_edit, parse_percent, parse_seconds, parse_source_name, parse_tag,
+    parse_tenant_account, parse_text, parse_variable_name,
 };
 use super::print::yaml_string;
 use super::problem::SettingProblem;
@@ -106,6 +107,7 @@ fn resolve_source(
         // Nobody can own an address in `.invalid` (RFC 2606).
         email: resolver.value_or(&given, "sources[].author.email", &format!("serin@{cluster}.invalid"), parse_email),
     };
+    let commit_prefix = resolver.optional(&given, "sources[].commitPrefix", parse_prefix);
     let annotates_outcomes = resolver.value(&given, "sources[].annotateOutcomes", parse_bool);
     let (signing_key, allowed_signers) = match resolver.usage {
         SettingsUse::Daemon => (
@@ -128,6 +130,7 @@ fn resolve_source(
     };
     let adopt_from = resolver.list(&given, "sources[].adoptFrom", parse_source_name);
     let (repo, repo_origin) = repo?;
+    let mut of_host = &given;
     if let Some(in_file) = source.get("sources[].repo").filter(|value| value.origin != *repo_origin) {
         let is_on_same_server = parse_repo(resolver, in_file).is_some_and(|in_file| in_file.is_on_same_server(&repo));
         if !is_on_same_server {
@@ -140,9 +143,13 @@ fn resolve_source(
             }
             defaults = source.clone().or(&defaults).without(is_login);
             source = GivenSettings::default();
+            of_host = flags;
         }
     }
     let access = resolve_access(resolver, &repo, repo_origin, flags, source, defaults);
+    // Commands that read a clone have no use for the host.
+    let has_host = resolver.usage == SettingsUse::Daemon || resolver.usage == SettingsUse::Repository && repo.is_http();
+    let host = has_host.then(|| resolve_host(resolver, of_host, &repo, &access)).flatten();
     let access = Access { signing_key, allowed_signers, ..access };
     Some(SourceSettings {
         name: name?,
@@ -168,7 +175,14 @@ fn resolve_source(
         annotates_outcomes,
         webhook,
         adopt_from,
+        host,
+        commit_prefix,
     })
+}
+
+fn parse_prefix(text: &str) -> Parsed<String> {
+    let prefix = parse_text(text.trim())?;
+    if prefix.chars().count() <= 40 { Ok(prefix) } else { Err(Invalid::new("must have at most 40 characters")) }
 }
 
 fn parse_repo(resolver: &mut Resolver<'_>, value: &GivenValue) -> Option<RepoAddress> {
@@ -245,6 +259,9 @@ fn warnings(source: &SourceSettings) -> Vec<String> {
     }
     if source.repo.is_plain_http() && (source.repo.has_credentials() || source.access.has_secret()) {
         warnings.push(format!("source {name:?} sends its credentials unencrypted to {}", source.repo));
+    }
+    if source.host.as_ref().is_some_and(|(host, _)| host.url.scheme() == "http" && !source.repo.is_plain_http()) {
+        warnings.push(format!("source {name:?} sends its token unencrypted to its git host"));
     }
     let namespace = &source.rules.default_namespace;
     if !source.rules.grants_namespace(namespace) {

@@ -3,13 +3,16 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use crate::git::mirror::MirrorSettings;
-use crate::git::{Access, Author, NetworkLimits, RepoAddress, Revision};
+use crate::git::{Access, Author, NetworkLimits, RepoAddress, Revision, TokenIssuer};
+use crate::git_host::{HostSettings, RequestPolicy};
 use crate::ids::{BranchName, ClusterName, SourceName, TenantAccount, TreePath};
 use crate::manifest::{Namespaces, Rules};
 use crate::measure::{Explanations, MetadataServices};
+use crate::notification::RecipientSettings;
 use crate::object::short_hash;
 use crate::policy::PolicyFile;
 use crate::rollout::freeze::Freeze;
@@ -57,6 +60,8 @@ pub struct Settings {
     pub workers: usize,
     /// The Lease for leader election; `None`: this Serin always leads.
     pub lease: Option<LeaseSettings>,
+    /// Who gets notifications.
+    pub recipients: Vec<RecipientSettings>,
 }
 
 /// The Lease (`coordination.k8s.io/v1`) whose holder leads.
@@ -115,6 +120,10 @@ pub struct SourceSettings {
     /// Sources whose objects this source takes over when they no longer contain them. They may be
     /// removed from the settings.
     pub adopt_from: Vec<SourceName>,
+    /// Its git host, and what Serin does with pull requests there.
+    pub host: Option<(HostSettings, RequestPolicy)>,
+    /// The beginning of the subject of each commit.
+    pub commit_prefix: Option<String>,
 }
 
 /// Where the secret of a webhook is. It is read again when it changes.
@@ -130,6 +139,11 @@ impl SourceSettings {
     /// Whether decisions can be committed. A tag or a commit can only be read.
     pub fn is_writable(&self) -> bool {
         matches!(self.revision, Revision::Branch(_))
+    }
+
+    /// Issues the tokens for git, if it has no credentials but those of a GitHub App.
+    pub(crate) fn issuer(&self) -> Option<Arc<dyn TokenIssuer>> {
+        self.host.as_ref().filter(|_| self.repo.receives_passwords() && !self.access.has_secret())?.0.issuer()
     }
 
     /// The mirror of the repository, in a directory below `dir` with the name of the repository.

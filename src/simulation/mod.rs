@@ -24,6 +24,9 @@ use crate::cluster::{Cluster, ClusterReader as _};
 use crate::decision::by_hand;
 use crate::git::simulated::SimulatedRepository;
 use crate::git::{Author, Revision};
+use crate::git_host::allowance::Allowance;
+use crate::git_host::simulated::SimulatedHost;
+use crate::git_host::{HostKind, RequestPolicy};
 use crate::ids::{AgentKey, BranchName, ClusterName, CommitSha, SourceName, TreePath};
 use crate::manifest::{KindRule, Namespaces, Rules, Schemas};
 use crate::measure::{MetricSource, SimulatedMetrics};
@@ -31,6 +34,7 @@ use crate::object::{Kind, Object, ObjectKey};
 use crate::reconcile::daemon::queue::{Priority, WorkQueue};
 use crate::reconcile::daemon::{LONGEST_RETRY, RESYNC, retry_after};
 use crate::reconcile::leader::Leading;
+use crate::reconcile::source::host::SourceHost;
 use crate::reconcile::source::{Source, SourceOptions};
 use crate::reconcile::{Controller, ControllerOptions, PassError, Task};
 use crate::rollout::RolloutState;
@@ -70,6 +74,7 @@ pub struct Simulation {
     /// How often Serin reconciles everything. Without faults, it never has to.
     pub resync_interval: Duration,
     sources: Vec<SourceOptions>,
+    host: Option<(Arc<SimulatedHost>, RequestPolicy)>,
     changes: BoxStream<'static, ObjectKey>,
     measured: BoxStream<'static, AgentKey>,
     failures: BTreeMap<Task, u32>,
@@ -84,7 +89,7 @@ impl Simulation {
         let branch = BranchName::new(CONFIG_BRANCH);
         let repository = SimulatedRepository::new("git", Revision::Branch(branch.clone()));
         let metrics = Arc::new(SimulatedMetrics::new());
-        let controller = controller(&clock, &cluster, &metrics, &repository, &sources);
+        let controller = controller(&clock, &cluster, &metrics, &repository, &sources, None);
         Self {
             measured: controller.measured_agents(),
             controller,
@@ -99,7 +104,17 @@ impl Simulation {
             metrics,
             branch,
             sources,
+            host: None,
         }
+    }
+
+    /// Gives all sources a git host with the limits of GitHub, and restarts Serin.
+    pub fn use_host(&mut self, policy: RequestPolicy) -> Arc<SimulatedHost> {
+        let clock = Arc::clone(&self.clock) as Arc<dyn Clock>;
+        let host = Arc::new(SimulatedHost::new(self.repository.clone(), self.branch.clone(), clock));
+        self.host = Some((Arc::clone(&host), policy));
+        self.restart();
+        host
     }
 
     /// Pushes a commit of a person to the config branch, and notifies Serin. `None` deletes a file.
@@ -177,7 +192,8 @@ impl Simulation {
     pub fn restart(&mut self) {
         self.cluster.restart();
         self.repository = self.repository.following(Revision::Branch(self.branch.clone()));
-        self.controller = controller(&self.clock, &self.cluster, &self.metrics, &self.repository, &self.sources);
+        self.controller =
+            controller(&self.clock, &self.cluster, &self.metrics, &self.repository, &self.sources, self.host.as_ref());
         self.measured = self.controller.measured_agents();
         self.queue = WorkQueue::default();
         self.failures.clear();
@@ -297,11 +313,17 @@ fn controller(
     metrics: &Arc<SimulatedMetrics>,
     repository: &SimulatedRepository,
     sources: &[SourceOptions],
+    host: Option<&(Arc<SimulatedHost>, RequestPolicy)>,
 ) -> Controller {
+    let allowance = Arc::new(Allowance::new(HostKind::GitHub));
     // As in the daemon, each source has a mirror of its own.
     let source = |(index, options): (usize, &SourceOptions)| {
         let mirror = if index == 0 { repository.clone() } else { repository.of_other_source() };
-        Arc::new(Source::new(options.clone(), Arc::new(mirror), Arc::clone(&SCHEMAS)))
+        let mut source = Source::new(options.clone(), Arc::new(mirror), Arc::clone(&SCHEMAS));
+        source.host = host.map(|(host, policy)| {
+            SourceHost::new(HostKind::GitHub, Arc::clone(host) as _, *policy, Arc::clone(&allowance))
+        });
+        Arc::new(source)
     };
     let options = ControllerOptions {
         cluster_name: ClusterName::new("simulation"),

@@ -5,6 +5,7 @@
 //! | `<namespace>/<agent>/status.yaml` | [`AgentStatus`] |
 //! | `<namespace>/<agent>/history/<rollout>.yaml` | [`RolloutHistory`] |
 //! | `cluster.yaml` | [`ClusterRecord`] |
+//! | `_sources/<source>.yaml` | the commit that the statuses are about, and what is refused |
 //! | `README.md` | a table of all agents, which git hosts show as a page |
 //!
 //! Serin renders whole files and commits only those that differ. The only time that changes by
@@ -22,7 +23,8 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use sha2::{Digest as _, Sha256};
 
-use crate::ids::{AgentKey, ClusterName, RolloutId, TreePath};
+use crate::ids::{AgentKey, ClusterName, RolloutId, SourceName, TreePath};
+use crate::report::applied::SourceRecord;
 use crate::report::{AgentStatus, ClusterRecord, RolloutHistory, deprecated};
 use crate::text::one_line;
 
@@ -35,6 +37,9 @@ pub const DEFAULT_PREFIX: &str = "serin/status/";
 
 /// The path of the record of the cluster.
 pub const CLUSTER: &str = "cluster.yaml";
+
+/// The directory with the records of the sources. No namespace can have this name.
+pub(crate) const SOURCES: &str = "_sources/";
 
 /// The path of the dashboard.
 pub const DASHBOARD: &str = "README.md";
@@ -59,6 +64,16 @@ pub fn render(
 /// Renders the record of the cluster.
 pub fn render_cluster(record: &ClusterRecord) -> (TreePath, Vec<u8>) {
     (TreePath::new(CLUSTER), to_yaml(record).into_bytes())
+}
+
+/// The path of the record of a source.
+pub(crate) fn source_path(source: &SourceName) -> TreePath {
+    TreePath::new(format!("{SOURCES}{source}.yaml"))
+}
+
+/// Renders the record of a source.
+pub(crate) fn render_source(source: &SourceName, record: &SourceRecord) -> (TreePath, Vec<u8>) {
+    (source_path(source), to_yaml(record).into_bytes())
 }
 
 fn to_yaml<T: Serialize>(value: &T) -> String {

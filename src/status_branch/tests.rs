@@ -100,6 +100,7 @@ fn in_flight() -> AgentStatus {
 fn history() -> RolloutHistory {
     RolloutHistory {
         version: FormatVersion,
+        detail: None,
         agent: agent(),
         rollout: RolloutId::new("r-20251224-080000"),
         candidate: "support-pack 1.1.0".to_owned(),

@@ -1,5 +1,6 @@
-//! The metrics that say whether agents run as git says.
+//! The metrics that say whether agents run as git says, and whether people are told.
 
+use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
@@ -13,6 +14,7 @@ use crate::ids::{AgentKey, SourceName};
 pub(crate) struct ProblemMetrics {
     of_agents: AgentFamily<3, Gauge>,
     of_sources: Family<Labels<1>, Gauge>,
+    notifications: Family<Labels<2>, Counter>,
 }
 
 impl ProblemMetrics {
@@ -23,7 +25,13 @@ impl ProblemMetrics {
         registry.register("agent_problem", help, metrics.of_agents.family());
         let help = "Manifests that are not applied, and tasks that have been failing for a minute";
         registry.register("source_problems", help, metrics.of_sources.clone());
+        let help = "Notifications that were delivered, that failed, or that were dropped from a full queue";
+        registry.register("notifications", help, metrics.notifications.clone());
         metrics
+    }
+
+    pub(super) fn notified(&self, recipient: &str, result: &'static str) {
+        self.notifications.get_or_create(&[("recipient", recipient.to_owned()), ("result", result.into())]).inc();
     }
 
     /// Replaces the series of an agent. It has none without a problem.

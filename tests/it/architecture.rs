@@ -42,7 +42,7 @@ const RESERVED: &[(&str, &[&str])] = &[
     ("axum", &["web"]),
     ("prometheus_client", &["telemetry"]),
     ("clap", &["cli", "settings"]),
-    ("reqwest", &["measure"]),
+    ("reqwest", &["git_host", "http", "measure", "notification"]),
     ("jsonpath_rust", &["api/json_path"]),
     ("yaml_edit", &["decision", "manifest"]),
 ];

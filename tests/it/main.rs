@@ -23,6 +23,7 @@ mod fault_search;
 mod faults;
 mod fuzz_corpus;
 mod git;
+mod git_host;
 mod install;
 mod releases;
 mod scenarios;

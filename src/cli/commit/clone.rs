@@ -63,7 +63,7 @@ pub(crate) struct UserClone {
 
 impl UserClone {
     /// The clone that contains `directory`. Without a branch, the user pushes the commit.
-    pub(super) fn around(directory: &Path, branch: Option<BranchName>) -> Result<Self, Failure> {
+    pub(crate) fn around(directory: &Path, branch: Option<BranchName>) -> Result<Self, Failure> {
         let checkout = Checkout::find(directory).map_err(repository_failure)?;
         if !checkout.is_clone() || !checkout.has_working_tree() {
             return Err(Failure::message(ExitStatus::Usage, "--repo is required outside of a clone"));
@@ -74,7 +74,7 @@ impl UserClone {
     }
 
     /// A new clone of `repository`, which is deleted afterwards.
-    pub(super) fn temporary(
+    pub(crate) fn temporary(
         repository: &str,
         here: &Path,
         branch: BranchName,
@@ -97,10 +97,13 @@ impl UserClone {
 
     /// Fetches the history that a shallow clone lacks. Returns whether it has got any.
     pub(super) fn deepen(&self) -> bool {
-        let is_shallow = self.read(&["rev-parse", "--is-shallow-repository"]).is_ok_and(|answer| answer == "true");
         let fetch =
             |branch: &BranchName| self.read(&["fetch", "--quiet", "--unshallow", "--", self.remote(), branch.as_str()]);
-        is_shallow && self.config_branch().is_some_and(|branch| fetch(branch).is_ok())
+        self.is_shallow() && self.config_branch().is_some_and(|branch| fetch(branch).is_ok())
+    }
+
+    pub(super) fn is_shallow(&self) -> bool {
+        self.read(&["rev-parse", "--is-shallow-repository"]).is_ok_and(|answer| answer == "true")
     }
 
     pub(crate) fn root(&self) -> &Path {
@@ -129,7 +132,7 @@ impl UserClone {
         user_git(&self.root, arguments)
     }
 
-    pub(super) fn read(&self, arguments: &[&str]) -> Result<String, Failure> {
+    pub(crate) fn read(&self, arguments: &[&str]) -> Result<String, Failure> {
         read_git(&mut self.git(arguments)).map_err(not_ready)
     }
 
@@ -179,7 +182,7 @@ impl UserClone {
     }
 
     /// A file at a commit or branch. `None`: file not found.
-    pub(super) fn file_at(&self, revision: &str, path: &str) -> Option<String> {
+    pub(crate) fn file_at(&self, revision: &str, path: &str) -> Option<String> {
         self.read(&["cat-file", "blob", &format!("{revision}:{path}")]).ok()
     }
 
@@ -329,6 +332,14 @@ impl UserClone {
         }
     }
 
+    /// Pushes a commit to the branch of a pull request, and undoes it here.
+    pub(super) fn push_for_review(&self, new: &UnpushedCommit, branch: &BranchName) -> Result<(), Failure> {
+        let refs = format!("+{}:refs/heads/{branch}", new.commit);
+        let pushed = run_git(&mut self.git(&["push", "--quiet", self.remote(), &refs]));
+        self.undo(new)?;
+        pushed.map_err(|why| unavailable(format!("{why}, so no pull request was opened")))
+    }
+
     /// Pushes a commit, or undoes it.
     pub(super) fn push(&self, new: &UnpushedCommit) -> Result<PushOutcome, Failure> {
         let Some(upstream) = &self.upstream else { return Ok(PushOutcome::NotPushed) };
@@ -348,7 +359,7 @@ impl UserClone {
             Ok(tip) if tip != new.base => Ok(PushOutcome::RemoteMoved),
             _ => {
                 let hint =
-                    "if people cannot push to it, commit to another branch with --no-push, and open a pull request";
+                    "if people cannot push to it, add --pull-request, or commit to another branch with --no-push";
                 Err(unavailable(format!("{why}, and the commit to {} was undone", upstream.branch)).hint(hint))
             }
         }

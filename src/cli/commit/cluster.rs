@@ -3,21 +3,20 @@
 //! Each cluster notes on its status branch which directories it decides about. A commit anywhere
 //! else has no effect on its rollouts.
 
-use std::collections::BTreeMap;
 use std::path::Path;
 
-use crate::cli::commit::clone::{UserClone, not_ready};
-use crate::cli::common::user_git::read_git;
+use crate::cli::commit::clone::{CloneDepth, UserClone, not_ready};
+use crate::cli::commit::status_branches::{ClusterRecords, named_branch, status_patterns};
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::cli::output::print_note;
 use crate::cli::status::{AgentInCluster, live_agent, status_on_branch};
 use crate::clock::{Clock, SystemClock};
 use crate::git::RepoAddress;
 use crate::ids::{AgentKey, BranchName, ClusterName, CommitSha, TreePath};
+use crate::report::applied::SourceRecord;
 use crate::report::{AgentStatus, ClusterRecord, DecidedDirectory, SourceStatus};
 use crate::rollout::freeze::{ActiveFreeze, FREEZE_FILE, Freeze, active_freeze};
 use crate::settings::{Environment, GivenSettings};
-use crate::status_branch::{CLUSTER, DEFAULT_PREFIX, parse};
 
 /// The cluster that decides about a file, as far as it is known.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -29,6 +28,8 @@ pub(crate) struct DecidingCluster {
     pub(super) requires_signatures: bool,
     /// What holds its rollouts now.
     pub(super) freeze: Option<ActiveFreeze>,
+    /// What it says about the source of the file.
+    pub(super) source: Option<SourceRecord>,
 }
 
 /// What a freeze does to a command.
@@ -40,10 +41,6 @@ pub(crate) enum DuringFreeze {
     GoesOn,
 }
 
-/// The status branches of a repository, with the records of their clusters. `None`: an earlier
-/// version of Serin wrote the branch, or the cluster does not run any more.
-type ClusterRecords = BTreeMap<BranchName, Option<ClusterRecord>>;
-
 /// Where a commit goes.
 struct Destination {
     repository: String,
@@ -51,12 +48,6 @@ struct Destination {
     branch: Option<BranchName>,
     file: TreePath,
     status_branches: ClusterRecords,
-}
-
-/// The status branch of the cluster that the flags name.
-fn named_branch(given: &GivenSettings) -> Option<BranchName> {
-    let of_cluster = || given.text("clusterName").map(|name| format!("{DEFAULT_PREFIX}{name}"));
-    given.text("statusBranch.name").map(str::to_owned).or_else(of_cluster).map(BranchName::new)
 }
 
 /// Reads an agent in the cluster of the kubeconfig.
@@ -90,11 +81,15 @@ impl DecidingCluster {
         given: &GivenSettings,
     ) -> Result<Self, Failure> {
         let own = source.and_then(|source| source.status_branch.clone()).or_else(|| named_branch(given));
+        let patterns = status_patterns(own.as_ref());
+        if let Err(why) = clone.fetch_branches(&patterns, CloneDepth::Tip) {
+            print_note(&format!("warning: the status may be outdated: {why}"));
+        }
         let destination = Destination {
             repository: clone.address(),
             branch: clone.config_branch().cloned(),
             file: file.clone(),
-            status_branches: read_status_branches(clone, own.as_ref()),
+            status_branches: clone.cluster_records(&patterns),
         };
         let decider = match destination.decider(source, own.as_ref()) {
             // The user decides where to push it.
@@ -118,11 +113,13 @@ impl DecidingCluster {
                 active_freeze(&file, now)
             }
         };
+        let mut records = decider.into_iter().flat_map(|(branch, _)| clone.source_records(branch).into_values());
         Ok(Self {
             name: decider.map(|(_, record)| record.cluster.clone()),
             status_branch: decider.map(|(branch, _)| branch.clone()),
             requires_signatures: destination.requires_signatures(),
             freeze,
+            source: records.find(|record| record.path.overlaps(file)),
         })
     }
 
@@ -159,33 +156,6 @@ impl DecidingCluster {
             (_, _, None) => "When Serin fetches this commit".to_owned(),
         }
     }
-}
-
-/// Fetches the status branches, and reads the records of their clusters. `own` may have another
-/// name than the others.
-fn read_status_branches(clone: &UserClone, own: Option<&BranchName>) -> ClusterRecords {
-    let own = own.map(BranchName::as_str).filter(|own| !own.starts_with(DEFAULT_PREFIX));
-    let names: Vec<String> = own.map(str::to_owned).into_iter().chain([format!("{DEFAULT_PREFIX}*")]).collect();
-    let tracking = format!("refs/remotes/{}/", clone.remote());
-    let mut fetch = clone.git(&["fetch", "--quiet", "--no-write-fetch-head"]);
-    if clone.is_temporary() {
-        fetch.arg("--depth=1");
-    }
-    fetch.arg(clone.remote());
-    fetch.args(names.iter().map(|names| format!("+refs/heads/{names}:{tracking}{names}")));
-    if let Err(why) = read_git(fetch.env("GIT_TERMINAL_PROMPT", "0")) {
-        print_note(&format!("warning: the status may be outdated: {why}"));
-    }
-    let now = SystemClock.now();
-    let record = |reference: &str| {
-        let file = clone.file_at(reference, CLUSTER)?;
-        parse::<ClusterRecord>(file.as_bytes()).ok().filter(|record| record.is_active(now))
-    };
-    let patterns: Vec<String> = names.iter().map(|names| format!("{tracking}{names}")).collect();
-    let patterns = patterns.iter().map(String::as_str);
-    let listed = clone.read(&["for-each-ref", "--format=%(refname)"].into_iter().chain(patterns).collect::<Vec<_>>());
-    let branch = |reference: &str| Some((BranchName::new(reference.strip_prefix(&tracking)?), record(reference)));
-    listed.unwrap_or_default().lines().filter_map(branch).collect()
 }
 
 /// A cluster and its status branch.

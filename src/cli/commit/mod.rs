@@ -6,6 +6,8 @@
 mod clone;
 mod cluster;
 mod manifest;
+mod request;
+pub(crate) mod status_branches;
 #[cfg(test)]
 pub(super) mod tests;
 
@@ -21,6 +23,7 @@ use crate::api::version::OnEdit;
 use crate::api::{AgentRuntime, Step};
 use crate::cli::commit::clone::PushOutcome;
 use crate::cli::commit::manifest::AgentManifest;
+use crate::cli::commit::request::RequestDesk;
 use crate::cli::common::connect::repository_failure;
 use crate::cli::common::paint::Paint;
 use crate::cli::common::selection::Selection;
@@ -28,10 +31,12 @@ use crate::cli::common::signals::StopSignals;
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::cli::output::{print_note, print_result};
 use crate::clock::{Clock as _, SystemClock};
-use crate::decision::by_hand::{ManualEdit, Progress, pack, title};
+use crate::decision::by_hand::{ManualEdit, ManualOutcome, Progress, pack, title};
+use crate::decision::request::{abort_branch, change_branch};
 use crate::encoding::decode_lossy;
 use crate::git::checkout::Checkout;
-use crate::ids::{AgentKey, BranchName, CommitSha, TreePath};
+use crate::git::with_prefix;
+use crate::ids::{AgentKey, BranchName, CommitSha, RolloutId, TreePath};
 use crate::object::Object;
 use crate::report::{AgentStatus, RolloutStatus};
 use crate::rollout::freeze::ActiveFreeze;
@@ -48,13 +53,16 @@ What happens to traffic, as soon as Serin fetches the commit:
   abort     the stable version gets all traffic, and the candidate is removed
   retry     a candidate that was removed starts again at the first step
 
-By default, Serin fetches once a minute. To follow the effect, run serin status --watch.
+By default, Serin fetches once a minute. To follow the effect, run serin wait.
 
 The commit changes the manifest, and a rollback restores a deleted pack. It is made by your own git,
 with your settings, keys and hooks.";
 
 /// How often a commit is made again after somebody else has pushed first.
 const MAX_ATTEMPTS: usize = 5;
+
+const ABORT_ADVICE: &str =
+    "Serin takes the traffic off the candidate when it sees this request. A merge records that in git.";
 
 const AGAIN: &str = "run the command again";
 
@@ -100,6 +108,10 @@ pub struct CommitFlags {
     /// Commit to the branch that is checked out, and do not push
     #[arg(long, conflicts_with = "repo")]
     pub no_push: bool,
+
+    /// Push the commit to a branch of its own, and open a pull request
+    #[arg(long, conflicts_with = "no_push")]
+    pub pull_request: bool,
 }
 
 /// What a command knows about its agent.
@@ -240,6 +252,8 @@ pub(crate) struct ManualCommit<'a> {
     pub(crate) message: &'a str,
     /// The files that change.
     pub(crate) paths: &'a [TreePath],
+    /// The rollout that it aborts. Serin acts on its pull request before the merge.
+    pub(crate) aborts: Option<(&'a AgentKey, &'a RolloutId)>,
 }
 
 /// The manifest or the rollout is in a state in which the command has no effect.
@@ -259,7 +273,7 @@ pub(crate) fn run(
     let (clone, tip) = args.commit.open_clone(given, environment, depth)?;
     let given = in_clone(given, &clone, environment)?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(Failure::internal)?;
-    let (manifest, cluster, planned, message, lost) = runtime.block_on(async {
+    let (manifest, cluster, planned, message, lost, rollout) = runtime.block_on(async {
         let mut manifest = AgentManifest::find(clone.root(), tip.clone(), &selection, &given, environment).await?;
         // Before the status branch is fetched, which can make the clone shallow.
         let earlier = if depth == CloneDepth::All { manifest.earlier_versions().await? } else { Vec::new() };
@@ -290,7 +304,7 @@ pub(crate) fn run(
         planned
             .notes
             .extend((!lost.is_empty()).then(|| format!("the commit also restores {}", pack(&planned.edit.agent))));
-        Ok::<_, Failure>((manifest, cluster, planned, message, lost))
+        Ok::<_, Failure>((manifest, cluster, planned, message, lost, agent.progress().map(|it| it.rollout)))
     })?;
     let paths: BTreeSet<&TreePath> = lost.iter().map(|lost| &lost.file).chain([&manifest.path]).collect();
     let paths: Vec<TreePath> = paths.into_iter().cloned().collect();
@@ -300,12 +314,20 @@ pub(crate) fn run(
     for (path, after) in manifest.edit(&before, &planned.edit, &lost)? {
         print_diff(&path, before.get(&path).map(Vec::as_slice).unwrap_or_default(), &after)?;
     }
-    print_note(&format!("{}, {}.", cluster.when(planned.during_freeze), planned.effect));
+    let aborts = rollout.as_ref().filter(|_| planned.edit.outcome == ManualOutcome::RolledBack);
+    let when = match (args.commit.pull_request, aborts) {
+        (true, Some(_)) if cluster.source.as_ref().is_none_or(|it| it.host.is_some()) => {
+            "When Serin sees the pull request".to_owned()
+        }
+        _ => args.commit.when(&cluster, planned.during_freeze),
+    };
+    print_note(&format!("{when}, {}.", planned.effect));
     planned.notes.iter().for_each(|note| print_note(&format!("  note: {note}")));
     planned.hint.iter().for_each(|hint| print_note(&format!("  hint: {hint}")));
 
-    let commit = ManualCommit { planned_at: &tip, message: &message, paths: &paths };
-    args.commit.finish(&clone, &cluster, &commit, || {
+    let aborts = aborts.map(|rollout| (&manifest.agent, rollout));
+    let commit = ManualCommit { planned_at: &tip, message: &message, paths: &paths, aborts };
+    args.commit.finish(&clone, &cluster, &commit, (&given, environment), || {
         check_unchanged()?;
         // Git may have converted the line endings, so these are not the files in the commit.
         let read = |path: &TreePath| {
@@ -341,12 +363,19 @@ impl CommitFlags {
         Ok((clone, tip))
     }
 
+    /// When the commit has an effect, as the beginning of a sentence.
+    pub(crate) fn when(&self, cluster: &DecidingCluster, during_freeze: DuringFreeze) -> String {
+        let when = cluster.when(during_freeze);
+        if self.pull_request { format!("{when} after its merge") } else { when }
+    }
+
     /// Asks, commits and pushes. `contents` returns the new contents of the files.
     pub(crate) fn finish(
         &self,
         clone: &UserClone,
         cluster: &DecidingCluster,
-        ManualCommit { planned_at, message, paths }: &ManualCommit<'_>,
+        ManualCommit { planned_at, message, paths, aborts }: &ManualCommit<'_>,
+        (given, environment): (&GivenSettings, &Environment),
         contents: impl Fn() -> Result<FileContents, Failure>,
     ) -> Result<ExitStatus, Failure> {
         if self.dry_run {
@@ -356,8 +385,23 @@ impl CommitFlags {
             return Err(Failure::message(ExitStatus::Usage, "--yes is required without a terminal"));
         }
         let branch = clone.branch()?;
-        let action = if self.no_push { "Commit" } else { "Commit and push" };
-        if !self.yes && !is_confirmed(&format!("{action} to {branch}?"))? {
+        let prefix = given.text("sources[].commitPrefix").or_else(|| cluster.source.as_ref()?.commit_prefix.as_deref());
+        let message = &with_prefix(prefix, message);
+        let desk = self.pull_request.then(|| RequestDesk::of(clone, cluster, given, environment)).transpose()?;
+        let (own_branch, advice) = match aborts {
+            Some((agent, rollout)) => (abort_branch(agent, rollout), ABORT_ADVICE),
+            None => (change_branch(planned_at, message), "The change has its effect after the merge."),
+        };
+        if let Some(url) = desk.as_ref().map(|desk| desk.find(&own_branch)).transpose()?.flatten() {
+            print_note(&format!("the pull request is open already: {url}"));
+            return Ok(ExitStatus::Ok);
+        }
+        let action = match self {
+            Self { no_push: true, .. } => "Commit to",
+            Self { pull_request: true, .. } => "Open a pull request for",
+            Self { .. } => "Commit and push to",
+        };
+        if !self.yes && !is_confirmed(&format!("{action} {branch}?"))? {
             print_note("nothing was committed");
             return Ok(ExitStatus::Findings);
         }
@@ -379,6 +423,11 @@ impl CommitFlags {
                 let why = "Serin only applies commits that an ssh key has signed, so nothing was committed";
                 let hint = "let git sign with gpg.format=ssh, user.signingKey and commit.gpgSign=true";
                 return Err(not_ready(why.to_owned()).hint(hint));
+            }
+            if let Some(desk) = &desk {
+                clone.push_for_review(&new, &own_branch)?;
+                print_note(&format!("opened {}", desk.open(&own_branch, advice, message)?));
+                return Ok(ExitStatus::Ok);
             }
             let commit = new.commit.short();
             let note = match clone.push(&new)? {

@@ -3,7 +3,7 @@ use serde_json::json;
 
 use super::*;
 use crate::decision::version_fields;
-use crate::ids::{RolloutId, Weight};
+use crate::ids::Weight;
 
 /// An agent in git, whose rollout is at its first step. Without a version, it has no candidate.
 pub(crate) fn agent(candidate: &str) -> AgentInGit {

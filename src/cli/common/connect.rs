@@ -73,7 +73,10 @@ pub(crate) struct CommandMirror {
 /// Opens the mirror that commands share. If its directory is locked or read-only, the mirror is in
 /// a temporary one.
 pub(crate) fn command_mirror(source: &SourceSettings, settings: &Settings) -> Result<CommandMirror, RepositoryError> {
-    let open = |dir: &Path| Mirror::open(source.mirror(dir, "commands", settings.git_limits)).map(Arc::new);
+    let open = |dir: &Path| {
+        let mirror = Mirror::open(source.mirror(dir, "commands", settings.git_limits))?;
+        Ok(Arc::new(mirror.with_issuer(source.issuer())))
+    };
     match open(&settings.mirror_dir.join("commands")) {
         Ok(mirror) => Ok(CommandMirror { mirror, _temporary: None }),
         Err(RepositoryError::Mirror { .. }) => {

@@ -19,6 +19,10 @@ pub enum ExitStatus {
     NotFound = 3,
     /// The cluster or the git server cannot be reached, or refused a request.
     Unavailable = 4,
+    /// `serin wait`: a newer commit has replaced a change before it was live.
+    Replaced = 5,
+    /// `serin wait`: the time is over.
+    TimedOut = 6,
     /// A bug, or a failure of the machine (`EX_SOFTWARE` of `sysexits.h`).
     Internal = 70,
 }

@@ -21,6 +21,7 @@ use crate::cli::common::paint::Paint;
 use crate::cli::doctor::report::{DoctorCheck, DoctorReport};
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::cli::output::{print_note, print_result};
+use crate::notification::{HttpSender, RecipientSettings};
 use crate::report::SourceStatus;
 use crate::settings::{Environment, GivenSettings, Settings, SettingsUse, SourceSettings, load, setting_flags};
 use crate::text::counted;
@@ -85,7 +86,8 @@ pub fn run(args: &DoctorArgs, given: GivenSettings, environment: &Environment) -
         let namespaces = cluster::check_namespaces(&connection, namespaces.into_iter().flatten().collect()).await;
         let repositories = repositories.into_iter().flatten().chain(namespaces).chain(manifests);
         let checks = cluster.into_iter().chain(repositories).chain(check_webhooks(&settings));
-        let checks = checks.chain(images::check(&settings.images));
+        let checks =
+            checks.chain(images::check(&settings.images)).chain(settings.recipients.iter().map(check_recipient));
         DoctorReport { checks: checks.collect() }
     });
     print_result(&match args.output {
@@ -101,6 +103,16 @@ fn check_manifests(source: &SourceStatus) -> Option<DoctorCheck> {
     let count = counted(source.not_applied.len() + source.more_not_applied, "manifest");
     let message = format!("{}: {count} not applied, such as: {}", source.name, first.message);
     Some(DoctorCheck::failed("manifests", message, "`serin diff` shows all of them"))
+}
+
+/// Checks the URL of a recipient, without sending it anything.
+fn check_recipient(recipient: &RecipientSettings) -> DoctorCheck {
+    match HttpSender(recipient.clone()).url() {
+        Ok(_) => DoctorCheck::ok("notification", recipient.name.clone()),
+        Err(why) => {
+            DoctorCheck::failed("notification", format!("{}: {why}", recipient.name), "write only the URL into it")
+        }
+    }
 }
 
 /// Checks what Serin needs for webhooks. Whether the git host reaches it shows only a delivery.

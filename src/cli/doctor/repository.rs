@@ -1,8 +1,8 @@
 //! Whether the repositories can be read and pushed to.
 //!
 //! A dry run of a push succeeds even if a rule protects the branch. So the status branch gets a
-//! real, empty commit. Whether Serin may push to the config branch stays unknown until the daemon
-//! has tried.
+//! real, empty commit. Only the API of the git host tells whether Serin may push to the config
+//! branch, before the daemon has tried.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -12,7 +12,8 @@ use crate::chain::Chain;
 use crate::cli::common::connect::command_mirror;
 use crate::clock::{Clock, SystemClock};
 use crate::git::mirror::Mirror;
-use crate::git::{NewCommit, Publication, PublishOutcome, Repository, RepositoryError, Revision};
+use crate::git::{NewCommit, Publication, PublishOutcome, Repository, RepositoryError, Revision, with_prefix};
+use crate::git_host::{HostError, RequestUse};
 use crate::ids::BranchName;
 use crate::manifest::Schemas;
 use crate::reconcile::source::{Source, SourceOptions};
@@ -59,10 +60,14 @@ pub(super) async fn check(
 pub(super) fn check_credentials(source: &SourceSettings) -> Option<DoctorCheck> {
     let mut unused = source.access.unused_files(source.repo.protocol());
     unused.retain(|path| !matches!(&source.webhook, Some(WebhookSecret::File(file)) if file == path));
+    if let Some((host, _)) = &source.host {
+        let of_host = host.access.unused_files(source.repo.protocol());
+        unused.retain(|path| of_host.contains(path) && host.app.as_ref().is_none_or(|app| app.key_file != *path));
+    }
     let keys: Vec<_> = unused.iter().filter_map(|path| Some(path.file_name()?.to_string_lossy())).collect();
     let directory = unused.first()?.parent()?.display();
     let message = format!("{}: Serin does not use these keys in {directory}: {}", source.name, keys.join(", "));
-    let hint = "certificate authorities must be in ca.crt; GitHub Apps and client certificates are not supported";
+    let hint = "certificate authorities must be in ca.crt; a GitHub App is set in `host`; client certificates are not supported";
     Some(DoctorCheck::unknown("credentials", message, hint))
 }
 
@@ -97,6 +102,10 @@ async fn check_pushes(
     }
     if let Revision::Branch(branch) = &source.revision {
         let rejection = published.and_then(|published| published.push_rejection.as_ref());
+        if let Some((host, policy)) = &source.host {
+            checks.push(check_host(&about, branch, host.client().may_push(branch).await, policy.when));
+            return checks;
+        }
         checks.push(match (rejection, source.repo.local_path()) {
             (Some(why), _) => {
                 let hint = format!("allow the user of Serin to push to {branch}");
@@ -111,6 +120,33 @@ async fn check_pushes(
         });
     }
     checks
+}
+
+/// Says how decisions reach the branch, from the answer of the git host.
+fn check_host(
+    about: &str,
+    branch: &BranchName,
+    may_push: Result<Option<bool>, HostError>,
+    when: RequestUse,
+) -> DoctorCheck {
+    let ok = |what: &str| DoctorCheck::ok("git push", format!("{about}{branch}{what}"));
+    let hint = format!("allow the user of Serin to push to {branch}, or remove `pullRequests: never`");
+    match (may_push, when) {
+        (Err(error), _) => {
+            let hint = "check `host.type` and `host.url`, and that the token may use the repository";
+            DoctorCheck::failed("git host", format!("{about}{error}"), hint)
+        }
+        (Ok(_), RequestUse::Always) => ok(" gets pull requests"),
+        (Ok(Some(true)), _) => ok(""),
+        (Ok(Some(false)), RequestUse::WhenRefused) => ok(" is protected, so it gets pull requests"),
+        (Ok(None), RequestUse::WhenRefused) => ok(" gets pull requests if it refuses a push"),
+        (Ok(Some(false)), RequestUse::Never) => {
+            DoctorCheck::failed("git push", format!("{about}Serin may not push to {branch}"), hint)
+        }
+        (Ok(None), RequestUse::Never) => {
+            DoctorCheck::unknown("git push", format!("{about}{branch} is protected"), hint)
+        }
+    }
 }
 
 /// Reports if several clusters decide about the manifests of the source, or none.
@@ -155,7 +191,7 @@ async fn push(
     for _ in 0..MAX_CONFLICTS {
         let expected_tip = repository.fetch_branch(branch).await?;
         let commit = NewCommit {
-            message: MESSAGE.to_owned(),
+            message: with_prefix(source.commit_prefix.as_deref(), MESSAGE),
             author: source.author.clone(),
             at: SystemClock.now(),
             edits: [].into(),

@@ -161,7 +161,7 @@ pub fn run(args: &PackArgs, given: &GivenSettings, environment: &Environment) ->
     for (path, after) in &planned.files {
         print_diff(path, planned.before.get(path).map(Vec::as_slice).unwrap_or_default(), after)?;
     }
-    print_note(&format!("{}, {}.", cluster.when(DuringFreeze::Waits), effect(&planned)));
+    print_note(&format!("{}, {}.", args.commit.when(&cluster, DuringFreeze::Waits), effect(&planned)));
     planned.notes.iter().for_each(|note| print_note(&format!("  note: {note}")));
 
     // 3. Commit and push. The user may edit the files while the command asks.
@@ -169,8 +169,8 @@ pub fn run(args: &PackArgs, given: &GivenSettings, environment: &Environment) ->
     let planned_from: Vec<_> = planned.files.keys().map(|path| (path, read(path))).collect();
     let paths: Vec<TreePath> = planned.files.keys().cloned().collect();
     let message = publish_message(&planned.title, &planned.agents, args.commit.message.as_deref());
-    let commit = ManualCommit { planned_at: &base, message: &message, paths: &paths };
-    args.commit.finish(&clone, &cluster, &commit, || {
+    let commit = ManualCommit { planned_at: &base, message: &message, paths: &paths, aborts: None };
+    args.commit.finish(&clone, &cluster, &commit, (&given, environment), || {
         match planned_from.iter().find(|(path, text)| read(path) != *text) {
             Some((path, _)) => {
                 Err(not_ready(format!("{path} has changed, so nothing was committed")).hint("run the command again"))

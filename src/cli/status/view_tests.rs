@@ -532,6 +532,7 @@ fn branch_status() -> AgentStatus {
 fn history(rollout: &str, steps: &[(usize, &str)], ended: Option<&str>) -> RolloutHistory {
     RolloutHistory {
         version: FormatVersion,
+        detail: None,
         agent: AgentKey::new("shop", "support"),
         rollout: RolloutId::new(rollout),
         candidate: "support-pack 1.0.0".to_owned(),

@@ -37,7 +37,7 @@ struct PendingChange {
 }
 
 /// A message to readers that an object has changed.
-struct Notification {
+struct WatchNotification {
     revision: u64,
     key: ObjectKey,
     is_own: bool,
@@ -68,7 +68,7 @@ pub(super) struct ClusterState {
     pending: VecDeque<PendingChange>,
     /// Revisions of the newest writes of Serin, which it sees although they are pending.
     own_revisions: BTreeMap<ObjectKey, u64>,
-    notifications: VecDeque<Notification>,
+    notifications: VecDeque<WatchNotification>,
 }
 
 impl ClusterState {
@@ -306,7 +306,7 @@ impl ClusterState {
                 self.own_revisions.insert(key.clone(), self.revision);
             }
         }
-        self.notifications.push_back(Notification { revision: self.revision, key: key.clone(), is_own });
+        self.notifications.push_back(WatchNotification { revision: self.revision, key: key.clone(), is_own });
         self.show_up_to(self.revision.saturating_sub(self.lag));
     }
 
@@ -319,7 +319,7 @@ impl ClusterState {
         self.own_revisions.retain(|_, revision| *revision > visible);
         let mut waiting = std::mem::take(&mut self.notifications);
         waiting.retain(|notification| {
-            let Notification { revision, key, is_own } = notification;
+            let WatchNotification { revision, key, is_own } = notification;
             if *revision > visible && !is_own {
                 return true;
             }

@@ -46,6 +46,11 @@ impl Mirror {
         T: Send + 'static,
         F: FnOnce(&MirrorStore) -> Result<T, GitFailure> + Send + 'static,
     {
+        if let Some(issuer) = &self.issuer {
+            let address = self.store.remote.address.to_string();
+            let token = issuer.token().await.map_err(|why| RepositoryError::Credentials { address, why })?;
+            *self.store.remote.issued.lock() = Some(token);
+        }
         change(Arc::clone(&self.store), work).await
     }
 

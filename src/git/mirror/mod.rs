@@ -11,6 +11,7 @@
 mod calls;
 mod directory;
 mod garbage;
+mod proposals;
 mod refs;
 mod remote;
 mod store;
@@ -29,8 +30,8 @@ use super::listing::{self, Endings, LastListing};
 use super::objects::{self, ReadFailure, sha};
 use super::remote::Remote;
 use super::{
-    CommitInfo, FileVersions, LastChange, NetworkLimits, Publication, PublishOutcome, RepoAddress, Repository,
-    RepositoryError, Revision, Snapshot, command, commit, local,
+    CommitInfo, FileVersions, LastChange, NetworkLimits, Proposal, ProposedCommit, Publication, PublishOutcome,
+    RepoAddress, Repository, RepositoryError, Revision, Snapshot, TokenIssuer, command, commit, local,
 };
 use crate::ids::{BlobId, BranchName, CommitSha, TreePath};
 use refs::{branch_ref, local_tip, mirror_ref};
@@ -56,6 +57,7 @@ pub struct MirrorSettings {
 pub struct Mirror {
     store: Arc<MirrorStore>,
     last_listing: Arc<LastListing>,
+    issuer: Option<Arc<dyn TokenIssuer>>,
 }
 
 impl Mirror {
@@ -68,8 +70,14 @@ impl Mirror {
         let MirrorSettings { address, revision, directory, mut access, limits } = settings;
         command::check_git().map_err(|why| RepositoryError::Unreachable { address: address.to_string(), why })?;
         address.add_credentials(&mut access);
-        let store = MirrorStore::open(Remote { address, access, limits }, revision, &directory)?;
-        Ok(Self { store: Arc::new(store), last_listing: Arc::default() })
+        let store =
+            MirrorStore::open(Remote { address, access, limits, issued: Default::default() }, revision, &directory)?;
+        Ok(Self { store: Arc::new(store), last_listing: Arc::default(), issuer: None })
+    }
+
+    /// Logs in with the tokens of `issuer`.
+    pub(crate) fn with_issuer(self, issuer: Option<Arc<dyn TokenIssuer>>) -> Self {
+        Self { issuer, ..self }
     }
 
     /// Checks whether the followed branch is checked out in a repository on this machine, which
@@ -250,6 +258,24 @@ impl Repository for Mirror {
     async fn publish(&self, publication: &Publication) -> Result<PublishOutcome, RepositoryError> {
         let publication = publication.clone();
         self.change(move |store| store.repairing(|mirror| store.publish(mirror, &publication))).await
+    }
+
+    async fn read_proposal(&self, branch: &BranchName) -> Result<Option<ProposedCommit>, RepositoryError> {
+        let branch = branch.clone();
+        self.change(move |store| store.repairing(|mirror| store.read_proposal(mirror, &branch))).await
+    }
+
+    async fn propose(&self, proposal: &Proposal) -> Result<PublishOutcome, RepositoryError> {
+        let proposal = proposal.clone();
+        self.change(move |store| store.repairing(|mirror| store.propose(mirror, &proposal))).await
+    }
+
+    async fn delete_proposal(&self, branch: &BranchName, tip: &CommitSha) -> Result<bool, RepositoryError> {
+        let (branch, tip) = (branch_ref(branch), objects::oid(tip));
+        let delete = move |store: &MirrorStore| {
+            store.repairing(|mirror| Ok(store.remote.replace(mirror, &branch, None, tip).is_ok()))
+        };
+        self.change(delete).await
     }
 
     fn changes(&self) -> BoxStream<'static, ()> {

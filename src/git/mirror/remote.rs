@@ -8,7 +8,7 @@ use crate::git::error::{self, GitFailure};
 use crate::git::objects::{self, sha};
 use crate::git::remote::{Depth, FetchResult, PushFailure};
 use crate::git::signature::Signer;
-use crate::git::{Publication, PublishOutcome, RepositoryError, Revision, commit};
+use crate::git::{NewCommit, Publication, PublishOutcome, RepositoryError, Revision, commit};
 use crate::ids::{BranchName, CommitSha};
 
 impl MirrorStore {
@@ -106,6 +106,30 @@ impl MirrorStore {
         Ok(())
     }
 
+    /// Creates commits on top of `parent`. `may_sign`: they are for the followed branch.
+    pub(super) fn create_commits(
+        &self,
+        mirror: &Repository,
+        parent: Option<Oid>,
+        commits: &[NewCommit],
+        may_sign: bool,
+    ) -> Result<Vec<Oid>, GitFailure> {
+        let refused = |why| RepositoryError::Commit { address: self.remote.address.to_string(), why };
+        // The signer deletes its private files before git writes others.
+        let ids = {
+            let signer =
+                if may_sign { Signer::new(&self.remote.access, mirror.path()).map_err(refused)? } else { None };
+            let ids = commit::create(mirror, parent, commits, signer.as_ref());
+            ids.map_err(|error| error::commit_failure(&self.remote.address, error))?
+        };
+        if let Some(new) = ids.last().filter(|_| may_sign) {
+            // A commit that Serin itself would not apply must not reach the branch.
+            let verified = self.remote.verify(mirror.path(), *new);
+            verified.map_err(|error| refused(format!("the key of Serin is not an allowed signer: {}", error.why())))?;
+        }
+        Ok(ids)
+    }
+
     /// Creates the commits, and pushes them if the branch has the expected tip.
     pub(super) fn publish(&self, mirror: &Repository, publication: &Publication) -> Result<PublishOutcome, GitFailure> {
         let Publication { branch, expected_tip, commits } = publication;
@@ -117,23 +141,9 @@ impl MirrorStore {
             }
         }
         let is_followed = self.revision == Revision::Branch(branch.clone());
-        // The signer deletes its private files before the push writes others.
-        let ids = {
-            let refused = |why| RepositoryError::Commit { address: self.remote.address.to_string(), why };
-            // Others may write to the status branch. With a signature of Serin, their files would
-            // be allowed on the config branch too.
-            let signer =
-                if is_followed { Signer::new(&self.remote.access, mirror.path()).map_err(refused)? } else { None };
-            let ids = commit::create(mirror, expected, commits, signer.as_ref());
-            ids.map_err(|error| error::commit_failure(&self.remote.address, error))?
-        };
-        if let Some(new) = ids.last().filter(|_| is_followed) {
-            // A commit that Serin itself would not apply must not reach the branch.
-            self.remote.verify(mirror.path(), *new).map_err(|error| {
-                let why = format!("the key of Serin is not an allowed signer: {}", error.why());
-                RepositoryError::Commit { address: self.remote.address.to_string(), why }
-            })?;
-        }
+        // Others may write to the status branch. With a signature of Serin, their files would be
+        // allowed on the config branch too.
+        let ids = self.create_commits(mirror, expected, commits, is_followed)?;
         let published = PublishOutcome::Published(ids.iter().copied().map(sha).collect());
         let Some(new) = ids.last().copied() else { return Ok(published) };
         let Err(failure) = self.remote.push(mirror, &branch_ref(branch), new, expected) else {

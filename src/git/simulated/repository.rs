@@ -14,8 +14,8 @@ use super::history::{Commit, History, LoggedCommit};
 use super::person::SimulatedPerson;
 use crate::git::commit::trailer_of;
 use crate::git::{
-    Author, FileVersion, FileVersions, LastChange, Publication, PublishOutcome, Repository, RepositoryError, Revision,
-    Snapshot,
+    Author, FileVersion, FileVersions, LastChange, NewCommit, Proposal, ProposedCommit, Publication, PublishOutcome,
+    Repository, RepositoryError, Revision, Snapshot,
 };
 use crate::ids::{BlobId, BranchName, CommitSha, TreePath};
 
@@ -106,6 +106,11 @@ impl SimulatedRepository {
         self.remote.state().guarded.insert(TreePath::new(path));
     }
 
+    /// The remote refuses every push of Serin to this branch. `None` ends it.
+    pub fn protect(&self, branch: Option<&BranchName>) {
+        self.remote.state().protected = branch.cloned();
+    }
+
     /// Ends [`Self::refuse_changes_of`].
     pub fn allow_all_changes(&self) {
         self.remote.state().guarded.clear();
@@ -134,6 +139,13 @@ impl SimulatedRepository {
         let Some(commit) = state.history.commit(commit) else { return BTreeMap::new() };
         let contents = |blob: &BlobId| state.history.blob(blob).unwrap_or_default();
         commit.tree.iter().map(|(path, blob)| (path.clone(), contents(blob))).collect()
+    }
+
+    /// The edits that lead from the commit `before` to the commit `after`.
+    pub(crate) fn edits_between(&self, before: &CommitSha, after: &CommitSha) -> BTreeMap<TreePath, Option<Vec<u8>>> {
+        let (before, after) = (self.files(before), self.files(after));
+        let changed = before.keys().chain(after.keys()).filter(|path| before.get(*path) != after.get(*path));
+        changed.map(|path| (path.clone(), after.get(path).map(|text| text.to_vec()))).collect()
     }
 
     fn call<T>(
@@ -307,6 +319,9 @@ impl SimulatedRepository {
             if let Some(why) = state.refusal.clone() {
                 return Ok(PublishOutcome::Refused { why });
             }
+            if state.protected.as_ref() == Some(branch) {
+                return Ok(PublishOutcome::Refused { why: format!("{branch} is protected") });
+            }
             let mut changed = publication.commits.iter().flat_map(|commit| commit.edits.keys());
             if let Some(path) = changed.find(|path| state.guarded.contains(*path)) {
                 return Ok(PublishOutcome::Refused { why: format!("{path} is protected") });
@@ -412,6 +427,38 @@ impl Repository for SimulatedRepository {
         self.call(&GitCall::Publish(publication.branch.clone()), |_| self.publish_now(publication))
     }
 
+    async fn read_proposal(&self, branch: &BranchName) -> Result<Option<ProposedCommit>, RepositoryError> {
+        let tip =
+            self.call(&GitCall::FetchBranch(branch.clone()), |_| self.fetch_branch_now(branch, &GitFault::None))?;
+        let Some(found) = tip.and_then(|tip| self.remote.state().history.commit(&tip)) else { return Ok(None) };
+        let LoggedCommit { sha: id, parent: base, message, author, at } = found.logged.clone();
+        let edits = base.as_ref().map(|base| self.edits_between(base, &id)).unwrap_or_default();
+        Ok(Some(ProposedCommit { id, base, commit: NewCommit { message, author, at, edits }, is_verified: true }))
+    }
+
+    async fn propose(&self, proposal: &Proposal) -> Result<PublishOutcome, RepositoryError> {
+        let Proposal { branch, expected_tip, base, commit } = proposal;
+        self.call(&GitCall::Publish(branch.clone()), |_| {
+            let mut state = self.reachable()?;
+            Ok(match (state.history.tip(branch), state.refusal.clone()) {
+                (found, _) if found != *expected_tip => PublishOutcome::RemoteMoved { found },
+                (_, Some(why)) => PublishOutcome::Refused { why },
+                (_, None) => {
+                    let new = state.history.add(Some(base), commit);
+                    state.history.move_branch(branch, &new);
+                    PublishOutcome::Published(vec![new])
+                }
+            })
+        })
+    }
+
+    async fn delete_proposal(&self, branch: &BranchName, tip: &CommitSha) -> Result<bool, RepositoryError> {
+        let mut state = self.reachable()?;
+        let is_at_tip = state.history.tip(branch).as_ref() == Some(tip);
+        is_at_tip.then(|| state.history.delete_branch(branch));
+        Ok(is_at_tip)
+    }
+
     fn changes(&self) -> BoxStream<'static, ()> {
         // One message is enough: the reader fetches everything.
         let (sender, receiver) = mpsc::channel(0);
@@ -457,6 +504,7 @@ struct State {
     history: History,
     refusal: Option<String>,
     guarded: BTreeSet<TreePath>,
+    protected: Option<BranchName>,
     down: bool,
     readers: Vec<mpsc::Sender<()>>,
 }

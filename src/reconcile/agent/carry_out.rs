@@ -90,6 +90,12 @@ impl Controller {
             let source = source.or_else(|| self.sources.owner_of(&live));
             next.later.extend(self.update_status(agent, source.map(AsRef::as_ref), commit, &live, &evaluation));
         }
+        // A request may be obsolete now.
+        let has_request = |source: &&Arc<Source>| source.host.as_ref().is_some_and(|host| host.book.has_agent(agent));
+        let is_undecided = evaluation.decision.is_none();
+        next.now.extend(
+            source.filter(has_request).filter(|_| is_undecided).map(|it| Task::Requests(it.options.name.clone())),
+        );
         // Nothing can fail after this, so the push is always queued.
         if let (Some(decision), Some((source, loaded))) = (&evaluation.decision, managing)
             && source.add_decision(decision, &loaded.commit)

@@ -65,6 +65,8 @@ impl Controller {
             deleted_packs: deleted_packs.map(|names| names.into_iter().flatten().collect()),
             credentials: self.agents.credential_digests.of_providers(providers, &*self.cluster, now).await?,
             freezes: self.freezes(source.map(AsRef::as_ref)),
+            vetoes: source.and_then(|it| it.host.as_ref()).map(|host| host.book.vetoes(agent)).unwrap_or_default(),
+            audience: self.audience(&world.agent, source.map(AsRef::as_ref)),
             measurements: self.agents.measurements.results(agent),
             remembered,
             refused_applies: self.agents.refused_writes.of_agent(agent, WriteKind::Apply, now),

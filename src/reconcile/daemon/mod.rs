@@ -137,7 +137,7 @@ impl Daemon {
         match task {
             Task::Agent(agent) if self.controller.is_rolling_out(agent) => Priority::High,
             Task::Agent(_) | Task::Object(_) => Priority::Low,
-            Task::Fetch(_) | Task::Sync(_) | Task::Publish(_) | Task::Status(_) => Priority::High,
+            _ => Priority::High,
         }
     }
 
@@ -171,7 +171,7 @@ impl Daemon {
         let election = elector.map(|elector| tokio::spawn(Arc::clone(self).elect(elector, election_stopped)));
         self.queue.lock().tasks.limit_low(workers.saturating_sub(workers / RESERVED));
         let mut pool = JoinSet::new();
-        for _ in 0..workers.max(1) {
+        for _ in 0..workers.max(1) + self.controller.slow_tasks() {
             pool.spawn(Arc::clone(self).work());
         }
         let reason = stop.await;

@@ -1,5 +1,6 @@
 //! Builds the daemon from the settings, and runs it together with the HTTP server.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,6 +16,7 @@ use crate::cluster::api_server::{ApiServer, ApiServerOptions, ConnectError, Conn
 use crate::cluster::simulated::SimulatedCluster;
 use crate::git::RepositoryError;
 use crate::git::mirror::{Mirror, MirrorSettings};
+use crate::git_host::allowance::Allowance;
 use crate::ids::SourceName;
 use crate::manifest::{Namespaces, Schemas};
 use crate::measure::MetricSource;
@@ -22,7 +24,9 @@ use crate::object::{Kind, ObjectKey};
 use crate::reconcile::agent::observe::{PACK_NAME, SCALING_KINDS};
 use crate::reconcile::daemon::{Daemon, StopReason};
 use crate::reconcile::leader::{Elector, HolderIdentity, Leadership};
+use crate::reconcile::source::host::SourceHost;
 use crate::reconcile::source::{Source, SourceOptions};
+use crate::reconcile::telling::Recipient;
 use crate::reconcile::{Controller, ControllerOptions};
 use crate::settings::{ClusterAccess, Settings, SourceSettings};
 use crate::telemetry::{Metrics, event};
@@ -106,11 +110,16 @@ impl DaemonProcess {
         let webhook_server = bind(settings.webhook_listen).await?;
         let cluster = AnyCluster::connect(settings, &metrics, &clock).await?;
         let schemas = Arc::new(Schemas::embedded());
-        let mut sources = Vec::new();
+        let (mut sources, mut allowances) = (Vec::new(), BTreeMap::new());
         for source in &settings.sources {
             let mirror = open_mirror(source, mirror_settings(source, settings))?;
-            let options = SourceOptions::new(source, settings);
-            sources.push(Arc::new(Source::new(options, Arc::new(mirror), Arc::clone(&schemas))));
+            let mut new = Source::new(SourceOptions::new(source, settings), Arc::new(mirror), Arc::clone(&schemas));
+            new.commit_prefix.clone_from(&source.commit_prefix);
+            new.host = source.host.as_ref().map(|(host, policy)| {
+                let allowance = allowances.entry(&host.url).or_insert_with(|| Arc::new(Allowance::new(host.kind)));
+                SourceHost::new(host.kind, host.client(), *policy, Arc::clone(allowance))
+            });
+            sources.push(Arc::new(new));
         }
         let options = ControllerOptions {
             cluster_name: settings.cluster_name.clone(),
@@ -122,8 +131,9 @@ impl DaemonProcess {
             freeze: settings.freeze.clone(),
             history_limit: settings.status_branch.as_ref().and_then(|status| status.history_limit),
         };
-        let controller =
+        let mut controller =
             Controller::new(options, cluster.shared(), metric_source, Arc::clone(&clock), sources, metrics.clone());
+        controller.telling.recipients = settings.recipients.iter().map(Recipient::new).collect();
         let health = Health::new();
         let leadership = match (&cluster, &settings.lease) {
             (AnyCluster::ApiServer(server), Some(lease)) => {
@@ -248,7 +258,7 @@ fn mirror_settings(source: &SourceSettings, settings: &Settings) -> MirrorSettin
 
 fn open_mirror(source: &SourceSettings, settings: MirrorSettings) -> Result<Mirror, ServeError> {
     let failure = |error| ServeError::Mirror { source_name: source.name.clone(), source: error };
-    let mirror = Mirror::open(settings).map_err(failure)?;
+    let mirror = Mirror::open(settings).map_err(failure)?.with_issuer(source.issuer());
     mirror.check_push().map_err(failure)?;
     Ok(mirror)
 }

@@ -102,6 +102,9 @@ impl Controller {
     /// the status branch shows a failure that lasts.
     pub fn tasks_after_failure(&self, failed: &Task) -> Vec<Task> {
         let mut tasks = self.tasks_that_go_on(failed);
+        // A commit that cannot be loaded ends its fetch with an error.
+        let sources = self.sources.iter().filter(|source| self.is_task_of(source, failed));
+        tasks.extend(sources.filter_map(|source| self.update_record(source)).map(|(task, _)| task));
         if self.failures.of(failed).is_some() && !matches!(failed, Task::Fetch(_) | Task::Status(_)) {
             let sources = self.sources.iter().filter(|source| self.is_task_of(source, failed));
             let writes = sources.filter_map(|source| self.status.branches.next_write(source, self.clock.now()));
@@ -127,7 +130,10 @@ impl Controller {
                 let loaded = source.and_then(|source| source.loaded());
                 loaded.iter().flat_map(|loaded| sync::agents_of(loaded)).collect()
             }
-            Task::Object(_) | Task::Agent(_) | Task::Status(_) => Vec::new(),
+            Task::Requests(name) => {
+                self.sources.get(name).iter().flat_map(|source| source.outbox.agents()).map(Task::Agent).collect()
+            }
+            Task::Object(_) | Task::Agent(_) | Task::Status(_) | Task::Announce(_) | Task::Notify(_) => Vec::new(),
         }
     }
 

@@ -19,10 +19,10 @@ use crate::reconcile::{Controller, PassError};
 pub(super) type FileEdits = BTreeMap<TreePath, Vec<u8>>;
 
 /// The files of a commit, with the edits of the decisions so far.
-pub(super) struct EditedFiles<'a> {
-    controller: &'a Controller,
-    source: &'a Source,
-    loaded: &'a LoadedCommit,
+pub(crate) struct EditedFiles<'a> {
+    pub(super) controller: &'a Controller,
+    pub(super) source: &'a Source,
+    pub(super) loaded: &'a LoadedCommit,
     /// The files that were read or edited.
     contents: FileEdits,
     /// The results of searches for packs, by namespace and reference. Many agents can share a pack.
@@ -30,7 +30,7 @@ pub(super) struct EditedFiles<'a> {
 }
 
 impl<'a> EditedFiles<'a> {
-    pub(super) fn new(controller: &'a Controller, source: &'a Source, loaded: &'a LoadedCommit) -> Self {
+    pub(crate) fn new(controller: &'a Controller, source: &'a Source, loaded: &'a LoadedCommit) -> Self {
         Self { controller, source, loaded, contents: BTreeMap::new(), lost: BTreeMap::new() }
     }
 

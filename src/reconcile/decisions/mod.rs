@@ -1,28 +1,29 @@
 //! Pushes the decisions of a source to its config branch: one commit for each decision, and one
-//! push for as many as the git server accepts.
+//! push for as many as the git server accepts. Those that need a review go on to `requests`.
 
-mod edits;
+mod commit;
+pub(super) mod edits;
 pub(super) mod outbox;
 
 use std::collections::{BTreeSet, VecDeque};
-use std::slice::from_ref;
 use std::sync::Arc;
 
 use jiff::{SignedDuration, Timestamp};
 
-use crate::decision::{Blocked, Decision, Outcome, Planned, annotate, commit_message};
+use crate::decision::Decision;
 use crate::git::{NewCommit, Publication, PublishOutcome, RepositoryError};
-use crate::ids::{AgentKey, BranchName, TreePath};
-use crate::object::{Kind, ObjectKey};
-use crate::reconcile::decisions::edits::{EditedFiles, FileEdits};
+use crate::ids::{AgentKey, BranchName};
+use crate::object::ObjectKey;
+use crate::reconcile::decisions::edits::EditedFiles;
 use crate::reconcile::decisions::outbox::QueueState;
 use crate::reconcile::leader::Leading;
 use crate::reconcile::news::News;
-use crate::reconcile::source::{FetchGuard, LoadedCommit, Source, SourceOptions};
+use crate::reconcile::source::{FetchGuard, LoadedCommit, Source};
 use crate::reconcile::{Controller, NextTasks, PassError, Task};
 use crate::rollout::WATCH_RETRY;
-use crate::rollout::freeze::active_freeze;
 use crate::telemetry::event;
+
+pub(super) use commit::Made;
 
 /// How often one pass fetches again after somebody else has pushed first. The engine then decides
 /// again for the new commit.
@@ -47,17 +48,6 @@ struct PublishPass<'a> {
     next: NextTasks,
 }
 
-/// What becomes of one decision before the push.
-enum Made {
-    Commit(NewCommit),
-    /// It has to wait, for this reason.
-    Held(String),
-    /// See [`Planned`].
-    Unchanged,
-    Void(String),
-    Blocked(Blocked),
-}
-
 /// The result of a push.
 enum Pushed {
     Done,
@@ -65,6 +55,8 @@ enum Pushed {
     Conflict,
     /// The git server refuses the push, for this reason.
     Refused(String),
+    /// The same, and the decisions become pull requests.
+    ForReview,
 }
 
 impl Controller {
@@ -100,11 +92,11 @@ impl PublishPass<'_> {
             let loaded = self.fetch(&guard).await?;
             self.leading.check()?;
             outbox.retain(|agent| loaded.contains(&ObjectKey::agent(agent)));
-            let batch = if refusals < MAX_REFUSALS {
-                next_batch(outbox.pending(&loaded.commit), one_by_one, &tried)
-            } else {
-                Vec::new()
-            };
+            let (for_review, pending): (Vec<_>, Vec<_>) =
+                outbox.pending(&loaded.commit).into_iter().partition(|(it, _)| self.source.takes_request(it));
+            let requests = Task::Requests(self.source.options.name.clone());
+            self.next.now.extend((!for_review.is_empty()).then_some(requests));
+            let batch = if refusals < MAX_REFUSALS { next_batch(pending, one_by_one, &tried) } else { Vec::new() };
             if batch.is_empty() {
                 self.wake_agents();
                 if refusals > 0 {
@@ -122,6 +114,7 @@ impl PublishPass<'_> {
             match self.push(&guard, &loaded, commits, &decisions).await? {
                 Pushed::Done => tried.extend(decisions.iter().map(|decision| decision.agent.clone())),
                 Pushed::Conflict => conflicts += 1,
+                Pushed::ForReview => {}
                 Pushed::Refused(why) if others.is_empty() => {
                     outbox.refuse(first, why, self.controller.clock.now());
                     tried.insert(first.agent.clone());
@@ -162,100 +155,22 @@ impl PublishPass<'_> {
         // From here on, the engine cannot retract these decisions.
         let mut taken = VecDeque::from(outbox.begin_push(batch));
         while let Some(decision) = taken.pop_front() {
-            let void = |why| QueueState::Void { at: loaded.commit.clone(), why };
-            let Some(file) = file_of(loaded, &decision) else {
-                let why = format!("the manifest of {} was deleted or is invalid", decision.agent);
-                outbox.set_state(&[decision], &void(why));
-                continue;
-            };
-            let commit = match self.make_commit(&mut files, &decision, &file).await {
-                Ok(commit) => commit,
+            match files.commit(&decision, controller.clock.now()).await {
+                Ok(Made::Commit(commit)) => {
+                    commits.push(commit);
+                    decisions.push(decision);
+                }
+                Ok(Made::Held) => self.retry_in(WATCH_RETRY),
+                Ok(Made::Nothing) => {}
                 Err(error) => {
                     decisions.push(decision);
                     decisions.extend(taken);
                     outbox.set_state(&decisions, &QueueState::Pending(error.to_string()));
                     return Err(error);
                 }
-            };
-            match commit {
-                Made::Commit(commit) => {
-                    commits.push(commit);
-                    decisions.push(decision);
-                }
-                Made::Held(why) => {
-                    outbox.set_state(&[decision], &QueueState::Pending(why));
-                    self.retry_in(WATCH_RETRY);
-                }
-                Made::Unchanged => outbox.remove(&decision),
-                Made::Void(why) => {
-                    event::decision::dropped(&decision, &why);
-                    outbox.set_state(from_ref(&decision), &void(why));
-                }
-                Made::Blocked(blocked) => {
-                    let why = blocked.to_string();
-                    event::decision::blocked(&decision, &why);
-                    outbox.set_state(from_ref(&decision), &QueueState::Blocked { at: loaded.commit.clone(), why });
-                }
             }
         }
         Ok((commits, decisions))
-    }
-
-    /// Makes the commit for a decision whose agent is in `file`.
-    async fn make_commit(
-        &self,
-        files: &mut EditedFiles<'_>,
-        decision: &Decision,
-        file: &TreePath,
-    ) -> Result<Made, PassError> {
-        let mut edits = match files.plan(decision, file).await? {
-            Planned::Edit { path, contents } => FileEdits::from([(path, self.annotated(decision, file, contents))]),
-            Planned::Unchanged => return Ok(Made::Unchanged),
-            Planned::Void { why } => return Ok(Made::Void(why)),
-            Planned::Blocked(blocked) => return Ok(Made::Blocked(blocked)),
-        };
-        if let Some(why) = self.why_held(decision) {
-            return Ok(Made::Held(why));
-        }
-        let mut decision = decision.clone();
-        match files.restore_pack(&decision, file, &mut edits).await? {
-            Ok(restored) => decision.step_log.extend(restored),
-            Err(blocked) => return Ok(Made::Blocked(blocked)),
-        }
-        files.add(&edits);
-        Ok(Made::Commit(NewCommit {
-            message: commit_message(&decision, &self.controller.options.cluster_name),
-            author: self.source.options.author.clone(),
-            at: self.controller.clock.now(),
-            edits: edits.into_iter().map(|(path, contents)| (path, Some(contents))).collect(),
-        }))
-    }
-
-    /// The manifest with an annotation about the decision, if the settings ask for it.
-    fn annotated(&self, decision: &Decision, path: &TreePath, contents: Vec<u8>) -> Vec<u8> {
-        let SourceOptions { annotates_outcomes, rules, .. } = &self.source.options;
-        if !annotates_outcomes {
-            return contents;
-        }
-        let annotated = annotate(decision, self.controller.clock.now(), path, &contents, &rules.default_namespace);
-        annotated.unwrap_or_else(|blocked| {
-            event::decision::not_annotated(decision, &blocked.to_string());
-            contents
-        })
-    }
-
-    /// Why a promotion has to wait, although it was decided: since then, the watch may have failed,
-    /// or a freeze may have begun.
-    fn why_held(&self, decision: &Decision) -> Option<String> {
-        let controller = self.controller;
-        if decision.outcome != Outcome::Promoted {
-            return None;
-        }
-        if !controller.cluster.is_current(&Kind::DEPLOYMENT, &decision.agent.namespace) {
-            return Some("the Deployment watch is failing".to_owned());
-        }
-        let freeze = active_freeze(&controller.freezes(Some(self.source)), controller.clock.now());
-        freeze.map(|freeze| freeze.to_string())
     }
 
     async fn push(
@@ -305,6 +220,11 @@ impl PublishPass<'_> {
                 source.outbox.set_state(decisions, &QueueState::Pending("somebody else pushed first".to_owned()));
                 Ok(Pushed::Conflict)
             }
+            PublishOutcome::Refused { why } if source.fall_back_to_requests(decisions) => {
+                event::host::push_refused(metrics, name, branch, &why);
+                source.outbox.set_state(decisions, &QueueState::Pending(String::new()));
+                Ok(Pushed::ForReview)
+            }
             PublishOutcome::Refused { why } => {
                 event::decision::push_rejected(metrics, name, branch, &why);
                 let why = format!("{} rejected the push to {branch}: {why}", source.repository.address());
@@ -338,8 +258,4 @@ fn next_batch(
     let together = pending.iter().take_while(|(_, refused_at)| refused_at.is_none()).count();
     pending.truncate(if one_by_one { 1 } else { together.max(1) });
     pending.into_iter().map(|(decision, _)| decision).collect()
-}
-
-fn file_of(loaded: &LoadedCommit, decision: &Decision) -> Option<TreePath> {
-    loaded.desired.objects.get(&ObjectKey::agent(&decision.agent)).map(|located| located.file.clone())
 }

@@ -6,6 +6,7 @@ use jiff::Timestamp;
 use parking_lot::Mutex;
 
 use crate::decision::Decision;
+use crate::decision::request::RequestKey;
 use crate::ids::{AgentKey, CommitSha};
 use crate::rollout::DecisionProgress;
 
@@ -109,6 +110,11 @@ impl Outbox {
             QueueState::Blocked { why, .. } => DecisionProgress::Blocked { rollout, why },
             QueueState::Void { .. } => DecisionProgress::Idle,
         }
+    }
+
+    /// What identifies the decision about an agent as a pull request.
+    pub(crate) fn request_of(&self, agent: &AgentKey) -> Option<RequestKey> {
+        self.0.lock().get(agent).map(|queued| RequestKey::of(&queued.decision))
     }
 
     /// Why the git server refuses to take decisions. `None`: it does not.

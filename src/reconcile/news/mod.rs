@@ -6,6 +6,7 @@
 mod events;
 mod history;
 pub(super) mod log;
+mod notifications;
 
 use async_trait::async_trait;
 use jiff::Timestamp;
@@ -16,7 +17,8 @@ use crate::reconcile::leader::Leading;
 use crate::reconcile::{Controller, PassError};
 use crate::rollout::{Fact, RolloutReport, World};
 
-const RECEIVERS: [&dyn Receiver; 3] = [&log::LogAndMetrics, &history::Histories, &events::KubernetesEvents];
+const RECEIVERS: [&dyn Receiver; 4] =
+    [&log::LogAndMetrics, &history::Histories, &notifications::StartNotifications, &events::KubernetesEvents];
 
 /// What has happened to an agent.
 pub(super) enum News<'a> {

@@ -36,11 +36,15 @@ impl Controller {
         event::source::fetched(&self.metrics, name, &commit, fetched_before.as_ref(), took, now);
         let later = vec![(Task::Fetch(name.clone()), with_jitter(now, source.options.poll_interval))];
         let is_applied = !source.awaits_sync() && source.remote.load_error().is_none();
-        if before.as_ref() == Some(&commit) && is_applied {
-            return Ok(NextTasks { now: Vec::new(), later });
+        let mut now = Vec::new();
+        if before.as_ref() != Some(&commit) || !is_applied {
+            now = self.after_load(source, &*self.load(source, &guard, &commit).await?);
         }
-        let loaded = self.load(source, &guard, &commit).await?;
-        Ok(NextTasks { now: self.after_load(source, &loaded), later })
+        if let Some(host) = &source.host {
+            host.book.poll_next();
+            now.push(Task::Requests(name.clone()));
+        }
+        Ok(NextTasks { now, later })
     }
 
     /// Loads a commit, and logs the new diagnostics of its manifests.

@@ -5,6 +5,7 @@ mod fetch;
 mod file_loader;
 mod files;
 mod history;
+pub(crate) mod host;
 mod loaded;
 pub(crate) mod manifest_history;
 mod own_commits;
@@ -36,6 +37,7 @@ use crate::rollout::freeze::Freeze;
 use crate::settings::{Settings, SourceSettings};
 
 use files::Files;
+use host::SourceHost;
 use own_commits::OwnCommits;
 use remote::RemoteState;
 
@@ -118,6 +120,9 @@ pub struct Source {
     pub(crate) sync_state: SyncState,
     pub(crate) unapplied: UnappliedObjects,
     pub(crate) outbox: Outbox,
+    pub(crate) host: Option<SourceHost>,
+    /// The beginning of the subject of each commit.
+    pub(crate) commit_prefix: Option<String>,
     /// The freeze that its agents know.
     known_freeze: Mutex<Option<Freeze>>,
     /// The other clusters that decide about the same manifests.
@@ -140,6 +145,8 @@ impl Source {
             sync_state: SyncState::default(),
             unapplied: UnappliedObjects::default(),
             outbox: Outbox::default(),
+            host: None,
+            commit_prefix: None,
             known_freeze: Mutex::default(),
             rivals: Mutex::default(),
             known_problems: Mutex::default(),
@@ -162,6 +169,10 @@ impl Source {
         self.sync_state.start_over();
         self.unapplied.start_over();
         self.outbox.clear();
+        if let Some(host) = &self.host {
+            host.book.clear();
+            host.board.clear();
+        }
     }
 
     /// The commit that was loaded last.
@@ -320,7 +331,7 @@ impl Source {
         match &self.options {
             SourceOptions { rules, .. } if !rules.decides => DecisionProgress::Elsewhere,
             SourceOptions { branch: None, .. } => DecisionProgress::ReadOnly,
-            SourceOptions { .. } => self.outbox.decision_progress(agent),
+            SourceOptions { .. } => self.queued_progress(agent),
         }
     }
 

@@ -6,6 +6,7 @@ use parking_lot::Mutex;
 use crate::git::{Repository, RepositoryError};
 use crate::ids::{CommitSha, SourceName};
 use crate::report::FetchFailure;
+use crate::report::applied::RefusedCommit;
 use crate::telemetry::event;
 
 /// For how long after our own push an older commit is ignored.
@@ -105,6 +106,12 @@ impl RemoteState {
     /// Why the last fetched commit was not loaded.
     pub(crate) fn load_error(&self) -> Option<String> {
         self.0.lock().load_error.clone()
+    }
+
+    /// The last fetched commit, if it was not loaded.
+    pub(crate) fn refused(&self) -> Option<RefusedCommit> {
+        let state = self.0.lock();
+        Some(RefusedCommit { commit: state.fetched.clone()?, message: state.load_error.clone()? })
     }
 
     /// Why the last fetch or load has failed.

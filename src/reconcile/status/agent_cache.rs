@@ -71,6 +71,8 @@ struct CachedHistory {
     /// Whether the rollout began before this process did, so that the status branch may have the
     /// first part.
     is_partial: bool,
+    /// Whether this process has seen its start.
+    is_own: bool,
 }
 
 /// How a pass has changed the status of an agent.
@@ -81,8 +83,8 @@ pub(crate) struct StatusUpdate {
     pub(crate) left: Option<SourceName>,
     /// Whether the status branch has to be written.
     pub(crate) is_changed: bool,
-    /// See [`AgentStatus::lasting_problem`].
-    pub(crate) problem: Option<String>,
+    /// See [`AgentStatus::lasting_problem`]. The message of the agent follows.
+    pub(crate) problem: Option<(String, String)>,
 }
 
 /// The data for a commit on a status branch.
@@ -130,6 +132,14 @@ impl AgentCache {
     /// The history of its last rollout.
     pub(crate) fn history(&self, agent: &AgentKey) -> Option<RolloutHistory> {
         self.0.lock().live.get(agent)?.histories.last().map(|known| known.history.clone())
+    }
+
+    /// The commit that has started a rollout, if it is known.
+    pub(crate) fn commit_of(&self, agent: &AgentKey, rollout: &RolloutId) -> Option<CommitSha> {
+        let agents = self.0.lock();
+        let known = agents.live.get(agent)?.histories.iter().find(|known| known.history.rollout == *rollout)?;
+        // The status branch has the other rollouts of its commit.
+        known.history.config_commit.clone().filter(|_| known.is_own)
     }
 
     /// The agents that need a pass after a new commit, even if their manifests are unchanged: their
@@ -190,7 +200,7 @@ impl AgentCache {
         let commit_before = known.status.as_ref().filter(|_| is_same_spec).and_then(|it| it.config_commit.clone());
         status.config_commit = config_commit.cloned().or(commit_before);
         let is_changed = has_moved || known.status.as_ref() != Some(&status);
-        let problem = status.lasting_problem().map(str::to_owned);
+        let problem = status.lasting_problem().map(|reason| (reason.to_owned(), status.message.clone()));
         known.status = Some(status);
         known.is_unpublished |= is_changed;
         let before = known.report.replace(evaluation.report.clone());
@@ -236,7 +246,7 @@ impl AgentCache {
             }
             known.end_rollouts(RolloutOutcome::Restarted, now);
             let history = RolloutHistory::new(agent, rollout, title, config_commit, now);
-            known.add_history(CachedHistory { history, is_partial: false });
+            known.add_history(CachedHistory { history, is_partial: false, is_own: true });
         }
         let title = match fact {
             Fact::Started { title, .. } | Fact::Promoted { title, .. } | Fact::RolledBack { title, .. } => title,
@@ -414,7 +424,7 @@ impl CachedAgent {
         let index = self.histories.iter().position(|known| known.history.rollout == *rollout);
         let index = index.unwrap_or_else(|| {
             let history = RolloutHistory::new(agent, rollout, candidate, None, now);
-            self.add_history(CachedHistory { history, is_partial: true })
+            self.add_history(CachedHistory { history, is_partial: true, is_own: false })
         });
         &mut self.histories[index].history
     }

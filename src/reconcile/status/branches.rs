@@ -12,7 +12,9 @@ use crate::api::duration::after;
 use crate::ids::{AgentKey, CommitSha, SourceName, TreePath};
 use crate::reconcile::source::Source;
 use crate::reconcile::status::other_clusters;
-use crate::status_branch::{ContentDigest, agent_directory, changed_among, changed_files, status_path};
+use crate::status_branch::{
+    ContentDigest, SOURCES, agent_directory, changed_among, changed_files, source_path, status_path,
+};
 
 /// How long the first commit after a start waits for agents that had no pass yet.
 const FIRST_PASS_TIMEOUT: SignedDuration = SignedDuration::from_secs(30);
@@ -250,6 +252,16 @@ impl StatusBranches {
             edits
         });
         edits.unwrap_or_default()
+    }
+
+    /// The records on the branch of other sources than these, which were removed or renamed.
+    pub(super) fn other_records(&self, pass: &StatusPass, sources: &BTreeSet<SourceName>) -> Vec<TreePath> {
+        let others = |branch: &mut Branch| {
+            let after = branch.files.range(TreePath::new(SOURCES)..).map(|(path, _)| path);
+            let all = after.take_while(|path| path.as_str().starts_with(SOURCES));
+            all.filter(|path| sources.iter().all(|source| source_path(source) != **path)).cloned().collect()
+        };
+        self.with(pass, others).unwrap_or_default()
     }
 
     /// Stores a commit: the `new` files of these agents, without the deleted ones.

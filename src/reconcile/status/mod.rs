@@ -5,6 +5,7 @@
 //! `agent/remembered_state.rs`.
 
 mod agent_cache;
+mod applied;
 mod branches;
 mod of_agent;
 pub(crate) mod other_clusters;
@@ -14,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::api::duration::after;
-use crate::git::{NewCommit, Publication, PublishOutcome, Snapshot};
+use crate::git::{NewCommit, Publication, PublishOutcome, Snapshot, with_prefix};
 use crate::ids::{AgentKey, BlobId, BranchName, CommitSha, SourceName, TreePath};
 use crate::object::{Kind, ObjectKey};
 use crate::reconcile::agent::remembered_state::read_status;
@@ -25,22 +26,29 @@ use crate::reconcile::status::branches::{ComparedFiles, StatusPass};
 use crate::reconcile::{Controller, NextTasks, PassError, Task};
 use crate::report::AgentStatus;
 use crate::status_branch::{
-    CLUSTER, DASHBOARD, Overview, commit_message, is_status_path, limit_histories, render, render_cluster,
+    CLUSTER, DASHBOARD, Overview, SOURCES, commit_message, is_status_path, limit_histories, render, render_cluster,
+    render_source,
 };
 use crate::telemetry::event;
 
 use agent_cache::AgentCache;
+use applied::AppliedCommits;
 use branches::StatusBranches;
 
 /// The state of [`Task::Status`].
 pub(super) struct StatusMemory {
     pub(super) cache: AgentCache,
     pub(super) branches: StatusBranches,
+    pub(super) applied: AppliedCommits,
 }
 
 impl StatusMemory {
     pub(super) fn new(sources: &[Arc<Source>]) -> Self {
-        Self { cache: AgentCache::default(), branches: StatusBranches::new(sources) }
+        Self {
+            cache: AgentCache::default(),
+            branches: StatusBranches::new(sources),
+            applied: AppliedCommits::default(),
+        }
     }
 }
 
@@ -159,6 +167,11 @@ impl Controller {
             let tip = repository.fetch_branch(branch).await?;
             self.status.branches.fetched(pass, tip.as_ref());
             self.read_status_branch(target, tip.as_ref()).await?;
+            // Before the statuses are read, which must not be older.
+            let records: Vec<_> = sources
+                .iter()
+                .filter_map(|name| Some(render_source(name, &self.status.applied.record(name)?)))
+                .collect();
             let invalid: Vec<_> = sources.iter().flat_map(|source| self.never_applied(source)).collect();
             let corrected = self.corrected(target).into_iter().map(|agent| (agent, None));
             let mut missing: BTreeMap<AgentKey, Option<String>> = corrected.collect();
@@ -195,7 +208,9 @@ impl Controller {
             }
             let mut files = render(&self.options.cluster_name, &overview, &statuses, &histories);
             files.extend([render_cluster(&self.cluster_record(target))]);
+            files.extend(records);
             let mut edits = self.status.branches.edits(pass, &extent, &files);
+            edits.extend(self.status.branches.other_records(pass, sources).into_iter().map(|path| (path, None)));
             if let (Some(limit), Some(tip), false) = (self.options.history_limit, &tip, edits.is_empty()) {
                 let on_branch = repository.snapshot(tip, &TreePath::new("")).await?;
                 limit_histories(&mut edits, on_branch.files.keys(), limit);
@@ -206,8 +221,9 @@ impl Controller {
             let count = edits.len();
             let gone = edits.iter().filter(|(_, contents)| contents.is_none());
             let gone: Vec<TreePath> = gone.map(|(path, _)| path.clone()).collect();
+            let message = commit_message(&agents_of(&edits), &self.options.cluster_name);
             let commit = NewCommit {
-                message: commit_message(&agents_of(&edits), &self.options.cluster_name),
+                message: with_prefix(writer.commit_prefix.as_deref(), &message),
                 author: writer.options.author.clone(),
                 at: self.clock.now(),
                 edits,
@@ -258,7 +274,10 @@ impl Controller {
         }
         let histories = self.status.cache.history_paths(sources);
         let is_wanted = |path: &TreePath| {
-            is_status_path(path) || [CLUSTER, DASHBOARD].contains(&path.as_str()) || histories.contains(path)
+            is_status_path(path)
+                || path.as_str().starts_with(SOURCES)
+                || [CLUSTER, DASHBOARD].contains(&path.as_str())
+                || histories.contains(path)
         };
         let files = read_files(writer, &snapshot, is_wanted).await?;
         self.status.cache.restore_published(sources, &files, &histories);
@@ -270,7 +289,7 @@ impl Controller {
     }
 }
 
-async fn read_files(
+pub(super) async fn read_files(
     source: &Source,
     snapshot: &Snapshot,
     is_wanted: impl Fn(&TreePath) -> bool,

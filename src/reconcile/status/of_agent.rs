@@ -6,12 +6,13 @@ use crate::ids::{AgentKey, CommitSha};
 use crate::object::Object;
 use crate::reconcile::news::log::log_changes;
 use crate::reconcile::source::Source;
+use crate::reconcile::telling::AgentNews;
 use crate::reconcile::{Controller, Task};
 use crate::rollout::Evaluation;
 use crate::telemetry::event;
 
 impl Controller {
-    /// Updates the status of an agent for people. Returns which status branches to write, and when.
+    /// Updates the status of an agent for people. Returns the tasks that show it, and when.
     pub(crate) fn update_status(
         &self,
         agent: &AgentKey,
@@ -25,9 +26,10 @@ impl Controller {
         let update = self.status.cache.update(agent, name, config_commit, live, evaluation);
         log_changes(agent, update.before.as_ref(), evaluation, &self.metrics);
         if update.is_changed {
-            self.metrics.problems.set_of_agent(agent, update.problem.as_deref());
+            self.metrics.problems.set_of_agent(agent, update.problem.as_ref().map(|(reason, _)| reason.as_str()));
         }
-        let mut due = Vec::new();
+        let (report, is_first) = (&evaluation.report, update.before.is_none());
+        let mut due = self.tell(source, &AgentNews { live, report, problem: update.problem, is_first });
         // Two sources can share a status branch. Then the status stays there.
         if let Some(left) = update.left
             && name.is_none_or(|name| branches.writer_of(name) != branches.writer_of(&left))
@@ -44,14 +46,15 @@ impl Controller {
         due
     }
 
-    /// Removes a deleted agent. Returns the task that removes it from the status branch.
-    pub(crate) fn remove_status(&self, agent: &AgentKey) -> Option<(Task, Timestamp)> {
+    /// Removes a deleted agent. Returns the tasks that show that.
+    pub(crate) fn remove_status(&self, agent: &AgentKey) -> Vec<(Task, Timestamp)> {
         let source = self.status.cache.source_of(agent);
         if self.status.cache.remove(agent, self.clock.now()) {
             event::rollout::agent_deleted(&self.metrics, agent);
         }
-        let source = source?;
+        let Some(source) = source else { return Vec::new() };
+        let told = self.sources.get(&source).and_then(|source| self.tell_deletion(agent, source));
         self.status.branches.agent_left(&source, agent);
-        Some((Task::Status(source), self.clock.now()))
+        told.into_iter().chain([(Task::Status(source), self.clock.now())]).collect()
     }
 }

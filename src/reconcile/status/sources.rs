@@ -37,8 +37,9 @@ impl Controller {
                     status.not_applied.push(UnappliedManifest { agent: Some(agent.clone()), message: why.clone() });
                 }
                 // The outage of a git server is said once.
-                Task::Fetch(_) | Task::Publish(_) | Task::Status(_) if status.fetch_failure.is_some() => {}
-                Task::Fetch(_) | Task::Publish(_) | Task::Status(_) | Task::Sync(_) | Task::Object(_) => {
+                Task::Fetch(_) | Task::Publish(_) | Task::Status(_) | Task::Requests(_) | Task::Announce(_)
+                    if status.fetch_failure.is_some() => {}
+                _ => {
                     status.problem.get_or_insert_with(|| why.clone());
                 }
             }

@@ -63,6 +63,7 @@ impl Controller {
         agents.extend(self.agents_with_unapplied_references(source, &loaded));
         let is_complete = is_complete && unread.is_none();
         let unanswered = unread.filter(|error| matches!(error, ClusterError::Unavailable { .. }));
+        let is_answered = failure.is_none() && unanswered.is_none();
         let retry = match failure.or(unanswered.map(PassError::from)) {
             Some(error) if agents.is_empty() => return Err(error),
             // The agents are queued anyway. They do not wait for the other objects.
@@ -94,6 +95,9 @@ impl Controller {
                     later.push(sync_in(REFUSED_RETRY));
                 }
             }
+        }
+        if is_answered {
+            self.status.applied.synced(&source.options.name, &loaded, &agents);
         }
         Ok(NextTasks { now: agents, later })
     }

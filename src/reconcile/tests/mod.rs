@@ -19,11 +19,13 @@ mod other_clusters;
 mod policies;
 mod prune;
 mod references;
+mod requests;
 mod rights;
 mod routes;
 mod sources;
 mod status_branch;
 mod sync;
+mod telling;
 mod workloads;
 
 use std::collections::BTreeMap;

@@ -29,7 +29,7 @@ impl AgentTest {
         test
     }
 
-    fn fail_candidate(&self) {
+    pub(super) fn fail_candidate(&self) {
         self.cluster.fail_pods(&ObjectKey::new(Kind::DEPLOYMENT, "prod", "agent-canary"), PodCount::All);
     }
 

@@ -14,6 +14,7 @@
 pub(crate) mod daemon;
 pub(crate) mod decision;
 pub(crate) mod hook;
+pub(crate) mod host;
 pub(crate) mod lease;
 pub(crate) mod rollout;
 pub(crate) mod source;

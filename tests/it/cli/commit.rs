@@ -437,7 +437,7 @@ fn a_refused_push_leaves_no_commit() {
     team.clone.git(&["add", "staged.txt"]);
     Team::install_hook(&team.server, "pre-receive", "echo 'main is protected'; exit 1");
     team.fails(&["abort", "assistant", "--yes"], 4, "main is protected");
-    team.fails(&["abort", "assistant", "--yes"], 4, "commit to another branch with --no-push, and open a pull request");
+    team.fails(&["abort", "assistant", "--yes"], 4, "add --pull-request, or commit to another branch with --no-push");
     team.clone.git(&["switch", "--quiet", "--create", "stop-2.0.0"]);
     let output = team.serin(&["abort", "assistant", "--yes", "--no-push"]);
     assert!(

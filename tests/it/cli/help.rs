@@ -28,6 +28,7 @@ help_of! {
     help_of_promote: ["promote", "--help"];
     help_of_abort: ["abort", "--help"];
     help_of_retry: ["retry", "--help"];
+    help_of_wait: ["wait", "--help"];
     help_of_pack: ["pack", "--help"];
     help_of_pack_publish: ["pack", "publish", "--help"];
     help_of_check: ["check", "--help"];
@@ -57,6 +58,7 @@ fn every_command_has_its_help_here() {
             "diff",
             "preview",
             "status",
+            "wait",
             "resume",
             "promote",
             "abort",

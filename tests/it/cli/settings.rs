@@ -108,3 +108,25 @@ users: [{name: nobody, user: {}}]
     assert_eq!(output.code, 4, "{}", output.stderr);
     assert!(output.stderr.contains("the API server is unavailable"), "{}", output.stderr);
 }
+
+#[test]
+fn mistakes_in_a_git_host_or_a_recipient_have_their_line() {
+    let file = crate::support::process::scratch("settings").join("serin.yaml");
+    let chat = "name: a, type: slack, urlEnv: URL";
+    for (text, expected) in [
+        ("  host: {type: githab}".to_owned(), "did you mean `github`?"),
+        ("  host: {type: gitea}".to_owned(), ":5:16: the git host requires a token"),
+        ("  host: {merge: squash}".to_owned(), ":5:17: `host.type` is required"),
+        ("notifications: [{name: a, type: slack, url: 'https://hush'}]".to_owned(), "unknown field `url`"),
+        ("notifications: [{name: a, type: webhook, urlEnv: URL}]".to_owned(), ":5:17: a webhook requires `secretFile`"),
+        (format!("notifications: [{{{chat}, events: [promote]}}]"), "did you mean `promoted`?"),
+        (format!("notifications:\n- {{{chat}}}\n- {{{chat}}}"), ":7:3: duplicate name of a recipient"),
+    ] {
+        std::fs::write(&file, format!("clusterName: a\nsources:\n- name: a\n  repo: https://127.0.0.1/a/b\n{text}\n"))
+            .unwrap();
+        let output =
+            serin_with(&["run", "--print-config", "--config", file.to_str().unwrap()], &[("URL", "https://hush")]);
+        assert!(output.code == 2 && output.stderr.contains(expected), "{text}\n{}", output.stderr);
+        assert!(!output.stderr.contains("hush"), "{}", output.stderr);
+    }
+}

@@ -453,6 +453,10 @@ async fn the_crd_has_all_fields_of_a_rollout_state() {
             }],
             "promotions": [{"rollout": "r-0", "from": "a", "candidate": candidate}],
             "settled": "0123456789abcdef",
+            "untold": [{
+                "rollout": "r-1", "candidate": "pack 2.0.0", "rolledBack": "declined", "detail": "why", "at": at,
+                "recipients": ["chat"],
+            }],
             "lastResult": {"rollout": "r-1", "candidate": "pack 2.0.0", "rolledBack": "podUnhealthy", "at": at},
         }))
         .unwrap();

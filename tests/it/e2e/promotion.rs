@@ -35,7 +35,7 @@ async fn a_candidate_gets_its_weights_and_is_promoted_by_a_commit() {
     assert_passes_through(&pods.samples(), &[(0, 4), (1, 3), (2, 2), (4, 0), (0, 4)]);
     assert_never_fewer(&pods.samples(), 4);
     assert_eq!(site.decisions(), [format!("promote {}/{AGENT} to pack 2.0.0 (was 1.0.0)", site.namespace)]);
-    // The page on rollouts has a script for pipelines that waits for this field.
+    // Scripts wait for this field.
     let result = site.get("agentrollouts", AGENT).await.expect("an AgentRollout")["status"]["lastResult"].clone();
     assert!(result["rollout"].is_string() && result["rolledBack"].is_null(), "{result}");
     let promoted = Manifest { version: "2.0.0".into(), ..manifest };

@@ -115,3 +115,19 @@ async fn serin_pushes_no_commit_that_it_could_not_sign_or_would_not_apply() {
     let log = hermetic_git().current_dir(server).args(["rev-parse", "main"]).output().unwrap();
     assert_eq!(String::from_utf8_lossy(&log.stdout).trim(), clone.head());
 }
+
+#[tokio::test]
+#[ignore = "needs ssh-keygen"]
+async fn the_branch_of_a_pull_request_is_verified_only_with_an_allowed_key() {
+    let keys = SigningKeys::new(&["ann", "stranger", "serin"], &["ann", "serin"]);
+    let (_, clone, mirror) = repository(&keys, "ann", "serin");
+    mirror.fetch().await.unwrap();
+    for (signer, is_allowed) in [("stranger", false), ("ann", true)] {
+        keys.sign_in(&clone, signer);
+        clone.write("a.yaml", signer);
+        clone.commit("abort");
+        clone.git(&["push", "origin", "HEAD:refs/heads/serin/abort/x"]);
+        let found = mirror.read_proposal(&BranchName::new("serin/abort/x")).await.unwrap().unwrap();
+        assert_eq!(found.is_verified, is_allowed);
+    }
+}

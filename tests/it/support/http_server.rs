@@ -13,14 +13,14 @@ use tokio_rustls::server::TlsStream;
 use super::process::listen;
 
 /// A running server. Dropping it stops it.
-pub(super) struct HttpServer {
-    pub(super) port: u16,
+pub(crate) struct HttpServer {
+    pub(crate) port: u16,
     runtime: Option<Runtime>,
 }
 
 impl HttpServer {
     /// Serves `app` on a port of the loopback interface. 0: any free port.
-    pub(super) fn start(port: u16, tls: Option<Arc<ServerConfig>>, app: Router) -> Self {
+    pub(crate) fn start(port: u16, tls: Option<Arc<ServerConfig>>, app: Router) -> Self {
         Self::start_at((Ipv4Addr::LOCALHOST, port), tls, app)
     }
 

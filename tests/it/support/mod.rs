@@ -12,8 +12,9 @@ pub(crate) mod foreign_crds;
 pub(crate) mod git_clone;
 pub(crate) mod git_remotes;
 pub(crate) mod git_server;
+pub(crate) mod gitea;
 pub(crate) mod helm;
-mod http_server;
+pub(crate) mod http_server;
 pub(crate) mod kubelet;
 pub(crate) mod manifests;
 pub(crate) mod mesh;
@@ -73,7 +74,7 @@ where
 }
 
 /// Calls `probe` until it returns a value. `None`: [`TIMEOUT`] is over.
-async fn poll<T, F>(mut probe: impl FnMut() -> F) -> Option<T>
+pub(crate) async fn poll<T, F>(mut probe: impl FnMut() -> F) -> Option<T>
 where
     F: Future<Output = Option<T>>,
 {

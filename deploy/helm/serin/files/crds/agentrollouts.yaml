@@ -254,6 +254,19 @@ spec:
                   type: array
                   x-kubernetes-list-type: atomic
                   items: { type: string }
+                untold:
+                  description: The outcomes that a recipient of notifications or the git host has not got yet, oldest first.
+                  type: array
+                  items:
+                    type: object
+                    required: [rollout, candidate, at, recipients]
+                    properties:
+                      rollout: { type: string }
+                      candidate: { type: string }
+                      rolledBack: { type: string }
+                      detail: { type: string }
+                      at: { type: string, format: date-time }
+                      recipients: { type: array, items: { type: string } }
                 lastResult:
                   description: The result of the last rollout.
                   type: object

@@ -1,0 +1,104 @@
+//! The manifests of a source at any commit of a clone, and what a commit has changed in them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::sync::Arc;
+
+use crate::git::RepositoryError;
+use crate::git::checkout::Checkout;
+use crate::ids::{AgentKey, CommitSha, TreePath};
+use crate::manifest::Diagnostic;
+use crate::object::{Object, ObjectKey};
+use crate::reconcile::source::manifest_history::read_manifest;
+use crate::reconcile::source::{LoadedCommit, Source, SourceOptions};
+use crate::report::applied::SourceRecord;
+use crate::report::commit_result::CommittedChange;
+use crate::simulation::{SCHEMAS, source};
+
+/// How many commits stay loaded.
+const MAX_LOADED: usize = 16;
+
+pub(super) struct ManifestReader {
+    pub(super) source: Source,
+    loaded: BTreeMap<CommitSha, Arc<LoadedCommit>>,
+}
+
+impl ManifestReader {
+    /// Only Serin knows its rules and policies, so this also reads what they would refuse.
+    pub(super) fn new(clone: &Path, record: &SourceRecord, commit: &CommitSha) -> Result<Self, RepositoryError> {
+        let checkout = Checkout::find(clone)?.at(commit.as_str())?.allow_missing();
+        let mut options: SourceOptions = source("default", record.path.as_str());
+        options.rules.default_namespace.clone_from(&record.default_namespace);
+        Ok(Self { source: Source::new(options, Arc::new(checkout), Arc::clone(&SCHEMAS)), loaded: BTreeMap::new() })
+    }
+
+    async fn load(&mut self, commit: &CommitSha) -> Result<Arc<LoadedCommit>, RepositoryError> {
+        if let Some(loaded) = self.loaded.get(commit) {
+            return Ok(Arc::clone(loaded));
+        }
+        if self.loaded.len() >= MAX_LOADED {
+            self.loaded.clear();
+        }
+        let loaded = self.source.load(commit).await?;
+        self.loaded.insert(commit.clone(), Arc::clone(&loaded));
+        Ok(loaded)
+    }
+
+    /// The manifest of an object, valid or not.
+    pub(super) async fn manifest(
+        &mut self,
+        commit: &CommitSha,
+        key: &ObjectKey,
+    ) -> Result<Option<Object>, RepositoryError> {
+        let loaded = self.load(commit).await?;
+        if let Some(valid) = loaded.desired.objects.get(key) {
+            return Ok(Some(Object::clone(&valid.object())));
+        }
+        let file = loaded.desired.diagnostics.iter().find(|it| it.object.as_ref() == Some(key)).map(|it| &it.file);
+        let Some((file, blob)) = file.and_then(|file| loaded.snapshot.files.get_key_value(file)) else {
+            return Ok(None);
+        };
+        read_manifest(&self.source, key, file, blob).await
+    }
+
+    pub(super) async fn agents(&mut self, commit: &CommitSha) -> Result<Vec<AgentKey>, RepositoryError> {
+        let loaded = self.load(commit).await?;
+        Ok(loaded.desired.objects.keys().chain(&loaded.desired.invalid).filter_map(ObjectKey::as_agent).collect())
+    }
+
+    /// The objects that differ from the `parent`, and the changed files that cannot be read.
+    pub(super) async fn changes(
+        &mut self,
+        parent: Option<&CommitSha>,
+        commit: &CommitSha,
+    ) -> Result<(Vec<CommittedChange>, Vec<Diagnostic>), RepositoryError> {
+        let before = match parent {
+            Some(parent) => Some(self.load(parent).await?),
+            None => None,
+        };
+        let after = self.load(commit).await?;
+        let is_changed = |file: &TreePath| {
+            before.as_ref().and_then(|it| it.snapshot.files.get(file)) != after.snapshot.files.get(file)
+        };
+        let is_broken =
+            |it: &&Diagnostic| it.is_error() && it.object.is_none() && !it.is_foreign() && is_changed(&it.file);
+        let broken: Vec<Diagnostic> = after.desired.diagnostics.iter().filter(is_broken).cloned().collect();
+        let mut keys = BTreeSet::new();
+        for desired in before.iter().chain([&after]).map(|loaded| &loaded.desired) {
+            let valid = desired.objects.iter().map(|(key, manifest)| (key, &manifest.file));
+            let invalid = desired.diagnostics.iter().filter_map(|it| Some((it.object.as_ref()?, &it.file)));
+            let is_read = |file: &TreePath| is_changed(file) && broken.iter().all(|it| it.file != *file);
+            keys.extend(valid.chain(invalid).filter(|(_, file)| is_read(file)).map(|(key, _)| key.clone()));
+        }
+        let mut changes = Vec::new();
+        for key in keys {
+            let before = match parent {
+                Some(parent) => self.manifest(parent, &key).await?,
+                None => None,
+            };
+            let after = self.manifest(commit, &key).await?;
+            changes.extend((before != after).then_some(CommittedChange { key, before, after }));
+        }
+        Ok((changes, broken))
+    }
+}

@@ -1,0 +1,227 @@
+//! Reads the commits of a status branch in their order, from the first one that knows the awaited
+//! commit. The first result of a change that is not pending counts.
+
+use std::collections::BTreeMap;
+use std::slice::from_ref;
+
+use serde::de::DeserializeOwned;
+
+use super::changes::ManifestReader;
+use crate::cli::commit::UserClone;
+use crate::cli::common::connect::repository_failure;
+use crate::cli::exit::Failure;
+use crate::git::RepositoryError;
+use crate::ids::{AgentKey, BlobId, BranchName, CommitSha, TreePath};
+use crate::object::ObjectKey;
+use crate::report::applied::SourceRecord;
+use crate::report::commit_result::{ChangeResult, CommittedChange, LaterState};
+use crate::report::{AgentStatus, RolloutHistory};
+use crate::status_branch::{agent_directory, parse, status_path};
+
+/// Serin writes no larger documents.
+const MAX_BYTES: u64 = 4 << 20;
+
+/// A source of one cluster that applies the commit.
+pub(super) struct FollowedSource {
+    status_branch: BranchName,
+    /// The file with its record.
+    file: TreePath,
+    /// What follows the name of an object, if there are several clusters.
+    suffix: String,
+    commit: CommitSha,
+    manifests: ManifestReader,
+    /// The agents at the commit, and those that it deletes.
+    agents: Vec<AgentKey>,
+    changes: Vec<(CommittedChange, ChangeResult)>,
+    /// The files that the commit has made unreadable, and why.
+    broken: Vec<(String, ChangeResult)>,
+    /// The last commit of the status branch that was read.
+    read: Option<CommitSha>,
+    /// The histories that were read. `None`: of an earlier commit.
+    histories: BTreeMap<BlobId, Option<RolloutHistory>>,
+}
+
+impl FollowedSource {
+    /// `None`: its branch does not have the commit.
+    pub(super) async fn new(
+        clone: &UserClone,
+        (status_branch, file, suffix): (BranchName, TreePath, String),
+        record: &SourceRecord,
+        commit: &CommitSha,
+    ) -> Result<Option<Self>, Failure> {
+        let tips = record.branch.iter().map(|branch| clone.tracking(branch.as_str()));
+        let mut tips = tips.chain(record.commit.iter().map(CommitSha::to_string));
+        if !tips.any(|tip| clone.read(&["merge-base", "--is-ancestor", "--", commit.as_str(), &tip]).is_ok()) {
+            return Ok(None);
+        }
+        let parent = clone.read(&["rev-parse", "--verify", "--quiet", &format!("{commit}^")]).ok().map(CommitSha::new);
+        let mut manifests = ManifestReader::new(clone.root(), record, commit).map_err(repository_failure)?;
+        let (changes, broken) = manifests.changes(parent.as_ref(), commit).await.map_err(repository_failure)?;
+        let mut agents = manifests.agents(commit).await.map_err(repository_failure)?;
+        agents.extend(changes.iter().filter_map(|change| change.key.as_agent()));
+        let failed = |why: String| ChangeResult::Failed(format!("not applied: {why}"));
+        Ok(Some(Self {
+            status_branch,
+            file,
+            suffix,
+            commit: commit.clone(),
+            manifests,
+            agents,
+            changes: changes.into_iter().map(|change| (change, unseen())).collect(),
+            broken: broken.iter().map(|it| (it.file.to_string(), failed(it.to_string()))).collect(),
+            read: None,
+            histories: BTreeMap::new(),
+        }))
+    }
+
+    pub(super) fn agents(&self) -> Vec<AgentKey> {
+        self.agents.clone()
+    }
+
+    /// Keeps the changes in a namespace. With an agent, keeps it and the objects that it may use.
+    pub(super) async fn select(&mut self, namespace: Option<&str>, agent: Option<&AgentKey>) -> Result<(), Failure> {
+        let namespace = agent.map(|agent| agent.namespace.as_str()).or(namespace);
+        let is_meant = |key: &ObjectKey| {
+            namespace.is_none_or(|namespace| key.namespace == namespace)
+                && key.as_agent().zip(agent).is_none_or(|(it, agent)| it == *agent)
+        };
+        self.changes.retain(|(change, _)| is_meant(&change.key));
+        let Some(key) = agent.filter(|agent| self.agents.contains(agent)).map(ObjectKey::agent) else { return Ok(()) };
+        if !self.changes.is_empty() && self.changes.iter().all(|(change, _)| change.key != key) {
+            // A new Provider replaces its pods.
+            let after = self.manifests.manifest(&self.commit, &key).await.map_err(repository_failure)?;
+            self.changes.push((CommittedChange { key, before: after.clone(), after }, unseen()));
+        }
+        Ok(())
+    }
+
+    /// Reads the new commits of the status branch. Returns each change with its name.
+    pub(super) async fn results(&mut self, clone: &UserClone) -> Result<Vec<(String, ChangeResult)>, Failure> {
+        for at in self.unread(clone).await? {
+            if !self.changes.iter().any(|(_, result)| is_pending(result)) {
+                break;
+            }
+            self.read_commit(&at).await.map_err(repository_failure)?;
+            self.read = Some(at);
+        }
+        let name = |key: &ObjectKey| key.as_agent().map_or_else(|| key.to_string(), |agent| agent.to_string());
+        let changes = self.changes.iter().map(|(change, result)| (name(&change.key), result.clone()));
+        Ok(changes.chain(self.broken.clone()).map(|(name, result)| (name + &self.suffix, result)).collect())
+    }
+
+    /// The commits to read, oldest first.
+    async fn unread(&self, clone: &UserClone) -> Result<Vec<CommitSha>, Failure> {
+        let tip = clone.read(&["rev-parse", &clone.tracking(self.status_branch.as_str())])?;
+        let list = |range: &str, path: &str| {
+            let listed = clone.read(&["rev-list", "--first-parent", range, "--", path])?;
+            Ok::<Vec<CommitSha>, Failure>(listed.lines().map(CommitSha::new).collect())
+        };
+        let mut first = None;
+        if self.read.is_none() && !self.changes.is_empty() {
+            for at in list(&tip, self.file.as_str())? {
+                let record: Option<SourceRecord> = self.file_at(&at, &self.file).await.map_err(repository_failure)?;
+                let refused = record.as_ref().and_then(|record| Some(&record.refused.as_ref()?.commit));
+                if !self.is_in(refused.or(record.as_ref().and_then(|record| record.commit.as_ref()))).await {
+                    break;
+                }
+                first = Some(at);
+            }
+        }
+        let Some(since) = self.read.as_ref().or(first.as_ref()) else { return Ok(Vec::new()) };
+        let later = list(&format!("{since}..{tip}"), ".")?;
+        Ok(first.into_iter().chain(later.into_iter().rev()).collect())
+    }
+
+    /// Whether a commit of the config branch is the awaited one, or a later one.
+    async fn is_in(&self, later: Option<&CommitSha>) -> bool {
+        let Some(later) = later else { return false };
+        self.manifests.source.repository.contains(later, &self.commit).await.unwrap_or(false)
+    }
+
+    async fn read_commit(&mut self, at: &CommitSha) -> Result<(), RepositoryError> {
+        let Some(record) = self.file_at::<SourceRecord>(at, &self.file).await? else { return Ok(()) };
+        let applied = if self.is_in(record.commit.as_ref()).await { record.commit.as_ref() } else { None };
+        for index in 0..self.changes.len() {
+            let (change, result) = &self.changes[index];
+            if !is_pending(result) {
+                continue;
+            }
+            let key = change.key.clone();
+            self.changes[index].1 = match (applied, &record.refused) {
+                (Some(applied), _) => {
+                    let later = self.later_state(at, &record, applied, &key).await?;
+                    self.changes[index].0.result(&later)
+                }
+                (None, Some(refused)) if self.is_in(Some(&refused.commit)).await => {
+                    ChangeResult::Failed(refused.message.clone())
+                }
+                (None, _) => unseen(),
+            };
+        }
+        Ok(())
+    }
+
+    async fn later_state<'a>(
+        &mut self,
+        at: &CommitSha,
+        record: &'a SourceRecord,
+        applied: &CommitSha,
+        key: &ObjectKey,
+    ) -> Result<LaterState<'a>, RepositoryError> {
+        let (mut status, mut rollouts): (Option<AgentStatus>, _) = (None, Vec::new());
+        if let Some(agent) = key.as_agent() {
+            status = self.file_at(at, &status_path(&agent)).await?;
+            for history in self.histories_at(at, &agent).await? {
+                let Some(commit) = &history.config_commit else { continue };
+                let manifest = self.manifests.manifest(commit, key).await?;
+                rollouts.push((history, manifest));
+            }
+        }
+        // A status can be ahead of the record.
+        let changed_by =
+            status.as_ref().and_then(|status| status.config_commit.clone()).unwrap_or_else(|| applied.clone());
+        let is_ahead = self.manifests.source.repository.contains(&changed_by, applied).await?;
+        let manifest = self.manifests.manifest(if is_ahead { &changed_by } else { applied }, key).await?;
+        Ok(LaterState { record, manifest, status, rollouts })
+    }
+
+    /// The rollouts of the awaited commit and of later ones, oldest first.
+    async fn histories_at(&mut self, at: &CommitSha, agent: &AgentKey) -> Result<Vec<RolloutHistory>, RepositoryError> {
+        let directory = TreePath::new(format!("{}history", agent_directory(agent)));
+        let mut found = Vec::new();
+        for blob in self.manifests.source.repository.snapshot(at, &directory).await?.files.values() {
+            if !self.histories.contains_key(blob) {
+                let history: Option<RolloutHistory> = self.parse(blob).await?;
+                let is_later = self.is_in(history.as_ref().and_then(|it| it.config_commit.as_ref())).await;
+                self.histories.insert(blob.clone(), history.filter(|_| is_later));
+            }
+            found.extend(self.histories[blob].clone());
+        }
+        found.sort_by_key(|history| history.started_at);
+        Ok(found)
+    }
+
+    async fn file_at<T: DeserializeOwned>(
+        &self,
+        at: &CommitSha,
+        path: &TreePath,
+    ) -> Result<Option<T>, RepositoryError> {
+        match self.manifests.source.repository.blob_at(at, path).await? {
+            Some(blob) => self.parse(&blob).await,
+            None => Ok(None),
+        }
+    }
+
+    async fn parse<T: DeserializeOwned>(&self, blob: &BlobId) -> Result<Option<T>, RepositoryError> {
+        let contents = self.manifests.source.repository.read(from_ref(blob), MAX_BYTES).await?;
+        Ok(contents.into_iter().flatten().next().and_then(|contents| parse(&contents).ok()))
+    }
+}
+
+fn unseen() -> ChangeResult {
+    ChangeResult::Pending("waiting for Serin to apply the commit".to_owned())
+}
+
+fn is_pending(result: &ChangeResult) -> bool {
+    matches!(result, ChangeResult::Pending(_))
+}

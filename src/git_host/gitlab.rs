@@ -1,0 +1,125 @@
+//! GitLab.
+
+use async_trait::async_trait;
+use reqwest::Method;
+use serde_json::{Value, json};
+
+use super::api::{self, Api, escaped, unexpected};
+use super::{
+    CommitState, CommitStatus, GitHost, HostError, HostSettings, MergeMethod, MergeObstacle, PullRequest, RequestState,
+    RequestText,
+};
+use crate::ids::{BranchName, CommitSha};
+
+pub(super) struct GitLab(Api);
+
+impl GitLab {
+    pub(super) fn new(settings: &HostSettings) -> Self {
+        Self(settings.api(settings.below(&format!("api/v4/projects/{}", escaped(&settings.repository)))))
+    }
+
+    async fn requests(&self, base: &BranchName, query: &str) -> Result<Vec<PullRequest>, HostError> {
+        let path = format!("/merge_requests?target_branch={}&{query}&per_page=100", escaped(base.as_str()));
+        self.0.list(&path, read_request).await
+    }
+}
+
+/// `None`: it is from a fork.
+fn read_request(found: &Value) -> Option<PullRequest> {
+    if found["source_project_id"].as_u64()? != found["target_project_id"].as_u64()? {
+        return None;
+    }
+    let state = match found["state"].as_str()? {
+        "merged" => RequestState::Merged,
+        "closed" => RequestState::Closed,
+        // It is `locked` during a merge.
+        _ => RequestState::Open,
+    };
+    api::request(["iid", "web_url", "source_branch", "sha", "description"].map(|field| &found[field]), state)
+}
+
+#[async_trait]
+impl GitHost for GitLab {
+    async fn may_push(&self, branch: &BranchName) -> Result<Option<bool>, HostError> {
+        Ok(self.0.get(&format!("/repository/branches/{}", escaped(branch.as_str()))).await?["can_push"].as_bool())
+    }
+
+    async fn open_requests(&self, base: &BranchName) -> Result<Vec<PullRequest>, HostError> {
+        self.requests(base, "state=opened").await
+    }
+
+    async fn find_request(&self, branch: &BranchName, base: &BranchName) -> Result<Option<PullRequest>, HostError> {
+        let query = format!("state=all&source_branch={}", escaped(branch.as_str()));
+        Ok(self.requests(base, &query).await?.into_iter().next())
+    }
+
+    async fn open_request(
+        &self,
+        branch: &BranchName,
+        base: &BranchName,
+        RequestText { title, body }: &RequestText,
+    ) -> Result<PullRequest, HostError> {
+        let new = json!({"source_branch": branch, "target_branch": base, "title": title, "description": body});
+        read_request(&self.0.write(Method::POST, "/merge_requests", new).await?).ok_or_else(unexpected)
+    }
+
+    async fn close_request(&self, number: u64, body: &str) -> Result<(), HostError> {
+        let change = json!({"state_event": "close", "description": body});
+        self.0.write(Method::PUT, &format!("/merge_requests/{number}"), change).await.map(drop)
+    }
+
+    async fn merge_obstacle(&self, number: u64) -> Result<Option<MergeObstacle>, HostError> {
+        let found = self.0.get(&format!("/merge_requests/{number}")).await?;
+        Ok(match found["detailed_merge_status"].as_str().ok_or_else(unexpected)? {
+            "mergeable" => None,
+            "need_rebase" => Some(MergeObstacle::Behind),
+            status => Some(MergeObstacle::Other(format!("its status is {status}"))),
+        })
+    }
+
+    /// The settings of the project say whether there is a merge commit.
+    async fn merge(
+        &self,
+        number: u64,
+        head: &CommitSha,
+        method: MergeMethod,
+        RequestText { title, body }: &RequestText,
+    ) -> Result<Option<MergeObstacle>, HostError> {
+        let (is_squash, message) = (method == MergeMethod::Squash, format!("{title}\n\n{body}"));
+        let mut merge = json!({"sha": head, "squash": is_squash, "merge_commit_message": title});
+        if is_squash {
+            merge["squash_commit_message"] = message.into();
+        }
+        self.0.merge(Method::PUT, &format!("/merge_requests/{number}/merge"), merge).await
+    }
+
+    async fn set_status(&self, commit: &CommitSha, status: &CommitStatus) -> Result<(), HostError> {
+        let state = match status.state {
+            CommitState::Success => "success",
+            CommitState::Replaced => "canceled",
+            CommitState::Pending => "running",
+            CommitState::Failure => "failed",
+        };
+        let status = json!({"name": status.context, "state": state, "description": status.description});
+        match self.0.write(Method::POST, &format!("/statuses/{commit}"), status).await {
+            // It has this state already.
+            Err(error) if error.why.contains("Cannot transition status") => Ok(()),
+            written => written.map(drop),
+        }
+    }
+
+    async fn request_of(&self, commit: &CommitSha) -> Result<Option<u64>, HostError> {
+        let merged = |found: &Value| found["iid"].as_u64().filter(|_| found["state"] == "merged");
+        let path = format!("/repository/commits/{commit}/merge_requests?per_page=100");
+        Ok(self.0.list(&path, merged).await?.into_iter().min())
+    }
+
+    async fn comments(&self, number: u64) -> Result<Vec<(u64, String)>, HostError> {
+        self.0.list(&format!("/merge_requests/{number}/notes?sort=asc&per_page=100"), api::comment).await
+    }
+
+    async fn write_comment(&self, number: u64, id: Option<u64>, text: &str) -> Result<u64, HostError> {
+        let notes = format!("/merge_requests/{number}/notes");
+        self.0.comment(&notes, id.map(|id| (Method::PUT, format!("{notes}/{id}"))), text).await
+    }
+}

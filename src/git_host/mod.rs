@@ -1,0 +1,333 @@
+//! The APIs of git hosts: pull requests, commit statuses and comments.
+//!
+//! To add a host, add a file that implements [`GitHost`], and a variant of [`HostKind`].
+
+pub(crate) mod allowance;
+mod api;
+mod gitea;
+mod github;
+mod github_app;
+mod gitlab;
+pub mod simulated;
+
+use std::fmt;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use url::Url;
+
+use crate::git::{Access, RepoAddress, TokenIssuer};
+use crate::ids::{BranchName, CommitSha};
+
+use api::{Api, Login};
+use github_app::AppTokens;
+
+/// The program that a git host runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum HostKind {
+    /// GitHub, or GitHub Enterprise.
+    GitHub,
+    /// GitLab.
+    GitLab,
+    /// Gitea, or Forgejo.
+    Gitea,
+}
+
+impl HostKind {
+    /// All kinds, by their names in the settings.
+    pub(crate) const NAMES: [(&str, Self); 4] =
+        [("github", Self::GitHub), ("gitlab", Self::GitLab), ("gitea", Self::Gitea), ("forgejo", Self::Gitea)];
+
+    pub(crate) fn as_str(self) -> &'static str {
+        Self::NAMES.iter().find(|(_, kind)| *kind == self).map_or("", |(name, _)| name)
+    }
+}
+
+/// How to reach the API for a repository.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct HostSettings {
+    /// The kind of host.
+    pub kind: HostKind,
+    /// The address of its web pages.
+    pub url: Url,
+    /// The path of the repository below it, such as `team/config`.
+    pub repository: String,
+    /// The token, the certificate authorities and the proxy.
+    pub access: Access,
+    /// The app to log in as, instead of the token.
+    pub app: Option<GitHubApp>,
+}
+
+/// A GitHub App that is installed in the repository.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct GitHubApp {
+    /// Its id, or its client id.
+    pub id: String,
+    /// The file with its private key in PEM.
+    pub key_file: PathBuf,
+}
+
+impl HostSettings {
+    /// The settings for a repository. Without a `url`, the host is the server of `repo`.
+    ///
+    /// # Errors
+    /// If the address does not name a repository on a host.
+    pub fn new(kind: HostKind, repo: &RepoAddress, url: Option<Url>, access: Access) -> Result<Self, String> {
+        let server = repo.web_server().ok_or("a repository on this machine has no git host")?;
+        let mut url = url.map_or_else(|| Url::parse(&server), Ok).map_err(|error| error.to_string())?;
+        let below = repo.path().strip_prefix(&format!("{}/", url.path().trim_matches('/')));
+        let mut repository = below.unwrap_or(repo.path());
+        // Only GitLab has nested groups. Otherwise, the host is in a directory of its server.
+        if let Some((at, _)) = repository.rmatch_indices('/').nth(1).filter(|_| kind != HostKind::GitLab) {
+            url.set_path(&repository[..at]);
+            repository = &repository[at + 1..];
+        }
+        if !repository.contains('/') {
+            return Err(format!("expected OWNER/NAME as the path of the repository, got {repository:?}"));
+        }
+        Ok(Self { kind, url, repository: repository.to_owned(), access, app: None })
+    }
+
+    /// A client of the API. It connects with its first call.
+    pub fn client(&self) -> Arc<dyn GitHost> {
+        match self.kind {
+            HostKind::GitHub => Arc::new(github::GitHub::new(self)),
+            HostKind::GitLab => Arc::new(gitlab::GitLab::new(self)),
+            HostKind::Gitea => Arc::new(gitea::Gitea::new(self)),
+        }
+    }
+
+    /// Issues the tokens of the app, if there is one.
+    pub(crate) fn issuer(&self) -> Option<Arc<dyn TokenIssuer>> {
+        Some(Arc::new(AppTokens::new(self, self.app.clone()?)))
+    }
+
+    /// A client for the paths below `root`.
+    fn api(&self, root: String) -> Api {
+        let app = self.app.clone().map(|app| Login::App(Box::new(AppTokens::new(self, app))));
+        Api::new(root, self.access.clone(), app.unwrap_or(Login::Token))
+    }
+
+    /// The address of a path on the host.
+    fn below(&self, path: &str) -> String {
+        format!("{}/{path}", self.url.as_str().trim_end_matches('/'))
+    }
+}
+
+/// When a decision becomes a pull request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RequestUse {
+    /// If the git server refuses its push.
+    WhenRefused,
+    /// Always.
+    Always,
+    /// Never.
+    Never,
+}
+
+/// What Serin does with pull requests.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RequestPolicy {
+    /// When it opens one.
+    pub when: RequestUse,
+    /// How it merges its own ones. `None`: people do.
+    pub merge: Option<MergeMethod>,
+}
+
+/// A pull request from a branch of the same repository. GitLab calls it a merge request.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PullRequest {
+    /// Its number in the repository.
+    pub number: u64,
+    /// The address of its page.
+    pub url: String,
+    /// The branch to merge.
+    pub branch: BranchName,
+    /// The tip of that branch, as far as the host has noticed.
+    pub head: CommitSha,
+    /// Whether it is open.
+    pub state: RequestState,
+    /// The last line of its description.
+    pub last_line: String,
+}
+
+/// Whether a pull request is open.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RequestState {
+    /// It is open.
+    Open,
+    /// It was merged.
+    Merged,
+    /// It was closed without a merge.
+    Closed,
+}
+
+/// The title and the description of a pull request, or the subject and the body of its commit.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct RequestText {
+    /// One line.
+    pub title: String,
+    /// The rest.
+    pub body: String,
+}
+
+/// How a pull request is merged.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum MergeMethod {
+    /// With a merge commit.
+    Merge,
+    /// As one new commit.
+    Squash,
+    /// As a copy of each commit.
+    Rebase,
+}
+
+impl MergeMethod {
+    pub(crate) fn as_str(self) -> &'static str {
+        match self {
+            Self::Merge => "merge",
+            Self::Squash => "squash",
+            Self::Rebase => "rebase",
+        }
+    }
+}
+
+/// Why a host does not merge a pull request.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum MergeObstacle {
+    /// Its branch has to be based on the tip of the target.
+    Behind,
+    /// Anything else, in the words of the host.
+    Other(String),
+}
+
+/// What the page of a commit shows about its rollouts.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CommitStatus {
+    /// Its name, such as `serin/prod`. It replaces an earlier status with the same name.
+    pub context: String,
+    /// The result.
+    pub state: CommitState,
+    /// At most 140 characters.
+    pub description: String,
+}
+
+/// The result of the rollouts of a commit. Of several, the last one in this order counts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum CommitState {
+    /// Promoted.
+    Success,
+    /// Ended by a newer commit.
+    Replaced,
+    /// In progress.
+    Pending,
+    /// Rolled back.
+    Failure,
+}
+
+/// Why a call has failed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct HostError {
+    /// What follows from it.
+    pub fault: HostFault,
+    /// What has happened. It has no secrets.
+    pub why: String,
+}
+
+/// The kinds of [`HostError`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum HostFault {
+    /// The request was not sent.
+    NotSent,
+    /// There is no usable answer, so the request may have had its effect.
+    NoAnswer,
+    /// The host asks for a pause.
+    Limited(Duration),
+    /// The host has refused the request with this HTTP status.
+    Refused(u16),
+}
+
+impl fmt::Display for HostError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.why)
+    }
+}
+
+impl std::error::Error for HostError {}
+
+/// The API of a git host for one repository.
+#[async_trait]
+pub trait GitHost: Send + Sync + 'static {
+    /// Whether this user may push to a branch. `None`: the host does not tell.
+    async fn may_push(&self, branch: &BranchName) -> Result<Option<bool>, HostError>;
+
+    /// The open pull requests into `base`, without those from forks.
+    async fn open_requests(&self, base: &BranchName) -> Result<Vec<PullRequest>, HostError>;
+
+    /// A pull request of `branch` into `base`, open or not.
+    async fn find_request(&self, branch: &BranchName, base: &BranchName) -> Result<Option<PullRequest>, HostError>;
+
+    /// Opens a pull request. The host refuses a second one for the same branches.
+    async fn open_request(
+        &self,
+        branch: &BranchName,
+        base: &BranchName,
+        text: &RequestText,
+    ) -> Result<PullRequest, HostError>;
+
+    /// Closes a pull request, and replaces its description in the same call.
+    async fn close_request(&self, number: u64, body: &str) -> Result<(), HostError>;
+
+    /// What the host says against a merge. It may find more in [`Self::merge`].
+    async fn merge_obstacle(&self, number: u64) -> Result<Option<MergeObstacle>, HostError>;
+
+    /// Merges a pull request now, if its branch is at `head`. `None`: it is merged.
+    async fn merge(
+        &self,
+        number: u64,
+        head: &CommitSha,
+        method: MergeMethod,
+        message: &RequestText,
+    ) -> Result<Option<MergeObstacle>, HostError>;
+
+    /// Sets a status of a commit.
+    async fn set_status(&self, commit: &CommitSha, status: &CommitStatus) -> Result<(), HostError>;
+
+    /// The number of the pull request whose merge has brought a commit.
+    async fn request_of(&self, commit: &CommitSha) -> Result<Option<u64>, HostError>;
+
+    /// The ids and texts of the comments of a pull request, oldest first.
+    async fn comments(&self, number: u64) -> Result<Vec<(u64, String)>, HostError>;
+
+    /// Replaces the comment `id`, or adds one. Returns its id.
+    async fn write_comment(&self, number: u64, id: Option<u64>, text: &str) -> Result<u64, HostError>;
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use super::*;
+
+    #[test]
+    fn the_address_of_a_repository_leads_to_its_host() {
+        let found = |kind, repo: &str, url: Option<&str>| {
+            let repo = RepoAddress::parse(repo, Path::new("/")).unwrap();
+            let settings = HostSettings::new(kind, &repo, url.map(|url| url.parse().unwrap()), Access::default());
+            settings.map_or_else(|why| why, |it| format!("{} {}", github::api_root(&it), it.repository))
+        };
+        use HostKind::{GitHub, GitLab, Gitea};
+        assert_eq!(found(GitHub, "git@github.com:a/b.git", None), "https://api.github.com a/b");
+        assert_eq!(found(GitHub, "https://acme.ghe.com/a/b", None), "https://api.acme.ghe.com a/b");
+        assert_eq!(found(GitHub, "ssh://git@git.example:22/a/b", None), "https://git.example/api/v3 a/b");
+        assert_eq!(found(Gitea, "http://git.example:3000/git/a/b", None), "http://git.example:3000/git/api/v3 a/b");
+        assert_eq!(found(GitLab, "https://git.example/a/b/c.git", None), "https://git.example/api/v3 a/b/c");
+        let url = Some("https://web.example/lab");
+        assert_eq!(found(GitLab, "https://git.example/lab/a/b", url), "https://web.example/lab/api/v3 a/b");
+        assert_eq!(found(GitLab, "git@git.example:a/b", url), "https://web.example/lab/api/v3 a/b");
+        assert!(found(Gitea, "https://git.example/b", None).starts_with("expected OWNER/NAME"));
+        assert!(found(Gitea, "/srv/a/b", None).contains("on this machine"));
+    }
+}

@@ -1,0 +1,82 @@
+//! What the HTTP clients share: those for metrics, for git hosts and for notifications.
+
+use std::error::Error;
+use std::io;
+use std::time::Duration;
+
+use reqwest::header::{HeaderMap, RETRY_AFTER};
+use reqwest::redirect::{Action, Attempt, Policy};
+use reqwest::{Client, ClientBuilder, Response, Url};
+use rustls::ClientConfig;
+
+use crate::tls;
+
+const AGENT: &str = concat!("serin/", env!("CARGO_PKG_VERSION"));
+
+const MAX_REDIRECTS: usize = 10;
+
+/// The longest wait that a server can ask for.
+const MAX_RETRY_AFTER: Duration = Duration::from_secs(3600);
+
+/// A client with these settings for TLS, which follows redirects within one server.
+pub(crate) fn builder(mut tls: ClientConfig) -> ClientBuilder {
+    tls.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
+    Client::builder().user_agent(AGENT).tls_backend_preconfigured(tls).redirect(Policy::custom(follow_within_server))
+}
+
+/// A client for the server of `url`. It also trusts the `authorities` in PEM.
+pub(crate) fn builder_for(url: &Url, authorities: Option<&[u8]>) -> Result<ClientBuilder, String> {
+    Ok(builder(if url.scheme() == "http" { tls::config_without_authorities()? } else { tls::config(authorities)? }))
+}
+
+/// Reads a body to its end, or until it has more than `limit` bytes.
+pub(crate) async fn read_body(mut response: Response, limit: usize) -> reqwest::Result<Vec<u8>> {
+    let mut body = Vec::new();
+    while body.len() <= limit
+        && let Some(part) = response.chunk().await?
+    {
+        body.extend_from_slice(&part);
+    }
+    Ok(body)
+}
+
+/// The number in a header.
+pub(crate) fn number(headers: &HeaderMap, name: &str) -> Option<u64> {
+    headers.get(name)?.to_str().ok()?.trim().parse().ok()
+}
+
+/// The wait that a server asks for: by `Retry-After`, or else `seconds`.
+pub(crate) fn retry_after(headers: &HeaderMap, seconds: Option<u64>) -> Option<Duration> {
+    number(headers, RETRY_AFTER.as_str()).or(seconds).map(|seconds| Duration::from_secs(seconds).min(MAX_RETRY_AFTER))
+}
+
+/// Other servers get no request: the settings or a template must say who is asked.
+fn follow_within_server(attempt: Attempt<'_>) -> Action {
+    let target = attempt.url().origin();
+    if attempt.previous().iter().any(|url| url.origin() != target) {
+        let target = target.ascii_serialization();
+        return attempt.error(format!("redirected to another server, {target}"));
+    }
+    if attempt.previous().len() > MAX_REDIRECTS {
+        return attempt.error(format!("more than {MAX_REDIRECTS} redirects"));
+    }
+    attempt.follow()
+}
+
+/// The innermost error. The others only say that a request failed, and have its URL. `setting` is
+/// where to add a certificate authority.
+pub(crate) fn cause(error: &reqwest::Error, setting: &str) -> String {
+    let mut cause: &(dyn Error + 'static) = error;
+    loop {
+        // The source of an `io::Error` is that of the error within it.
+        let within = cause.downcast_ref::<io::Error>().and_then(io::Error::get_ref);
+        match within.map(|error| error as &(dyn Error + 'static)).or_else(|| cause.source()) {
+            Some(next) => cause = next,
+            None => break,
+        }
+    }
+    let host = error.url().and_then(Url::host_str).unwrap_or("this host");
+    let fault = cause.downcast_ref().and_then(|error| tls::certificate_fault(error, host, setting));
+    // The number of a system error says nothing to people.
+    fault.unwrap_or_else(|| cause.to_string().split(" (os error").next().unwrap_or_default().to_owned())
+}

@@ -1,0 +1,136 @@
+//! Notifications about rollouts, for Slack, Teams and webhooks.
+
+mod payload;
+mod sender;
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use jiff::Timestamp;
+
+use crate::git::SecretLocation;
+use crate::ids::{AgentKey, ClusterName, CommitSha, RolloutId};
+
+pub(crate) use sender::HttpSender;
+
+/// What has happened.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum NotificationEvent {
+    /// A rollout has started.
+    Started,
+    /// It waits for a person: in a pause without an end, or for a review.
+    Waiting,
+    /// It was promoted.
+    Promoted,
+    /// It was rolled back.
+    RolledBack,
+    /// The agent has a problem that does not end by itself.
+    Stuck,
+}
+
+impl NotificationEvent {
+    /// All events, by their names in the settings.
+    pub(crate) const NAMES: [(&str, Self); 5] = [
+        ("started", Self::Started),
+        ("waiting", Self::Waiting),
+        ("promoted", Self::Promoted),
+        ("rolled-back", Self::RolledBack),
+        ("stuck", Self::Stuck),
+    ];
+
+    pub(crate) fn as_str(self) -> &'static str {
+        Self::NAMES.iter().find(|(_, event)| *event == self).map_or("", |(name, _)| name)
+    }
+
+    /// Whether it is delivered at least once.
+    pub(crate) fn is_outcome(self) -> bool {
+        matches!(self, Self::Promoted | Self::RolledBack)
+    }
+}
+
+/// One notification.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Notification {
+    /// The same for each delivery.
+    pub(crate) id: String,
+    pub(crate) event: NotificationEvent,
+    pub(crate) cluster: ClusterName,
+    pub(crate) agent: AgentKey,
+    pub(crate) rollout: Option<RolloutId>,
+    /// What the rollout changes, such as `support 1.1.0`.
+    pub(crate) candidate: Option<String>,
+    /// The commit that has started the rollout, if it is known.
+    pub(crate) commit: Option<CommitSha>,
+    /// Why, or what to do. Can be empty.
+    pub(crate) detail: String,
+    pub(crate) at: Timestamp,
+}
+
+/// The format that a recipient takes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RecipientKind {
+    /// An incoming webhook of Slack.
+    Slack,
+    /// A workflow of Microsoft Teams.
+    Teams,
+    /// CloudEvents, with a signature.
+    Webhook,
+}
+
+/// Who gets notifications, and which.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RecipientSettings {
+    /// Its name, unique in the settings.
+    pub name: String,
+    /// Its format.
+    pub kind: RecipientKind,
+    /// Its URL, which is a secret.
+    pub url: SecretLocation,
+    /// The key of the signature.
+    pub secret: Option<SecretLocation>,
+    /// Certificate authorities in PEM, in addition to those of the system.
+    pub ca_file: Option<PathBuf>,
+    /// Which notifications it gets.
+    pub filter: NotificationFilter,
+}
+
+/// Selects notifications. An empty part selects all.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct NotificationFilter {
+    /// The events.
+    pub events: Vec<NotificationEvent>,
+    /// The namespaces of the agents.
+    pub namespaces: Vec<String>,
+    /// The labels that an agent must have.
+    pub labels: BTreeMap<String, String>,
+}
+
+impl NotificationFilter {
+    pub(crate) fn has_event(&self, event: NotificationEvent) -> bool {
+        self.events.is_empty() || self.events.contains(&event)
+    }
+
+    pub(crate) fn has_agent(&self, agent: &crate::object::Object) -> bool {
+        (self.namespaces.is_empty() || self.namespaces.iter().any(|namespace| namespace == agent.namespace()))
+            && self.labels.iter().all(|(name, value)| agent.label(name) == Some(value))
+    }
+}
+
+/// Why a notification was not delivered. It never has the URL.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{why}")]
+pub struct DeliveryError {
+    pub(crate) why: String,
+    /// The pause that the recipient asks for.
+    pub(crate) retry_after: Option<Duration>,
+    /// Whether it refuses this notification, so that others may still arrive.
+    pub(crate) is_refusal: bool,
+}
+
+/// Delivers notifications to one recipient.
+#[async_trait]
+pub(crate) trait NotificationSender: Send + Sync {
+    async fn send(&self, notification: &Notification) -> Result<(), DeliveryError>;
+}

@@ -1,0 +1,103 @@
+//! The bodies of notifications. Texts from commits, manifests and servers stay plain text in each.
+
+use serde_json::{Value, json};
+
+use super::{Notification, NotificationEvent, RecipientKind};
+use crate::text::{inert, one_line, shorten};
+
+/// Slack drops a message with a section of more than 3000 characters. An entity has up to five.
+const MAX_CHARS: usize = 550;
+
+impl Notification {
+    /// What has happened, in one line.
+    pub(crate) fn headline(&self) -> String {
+        let candidate = self.candidate.as_deref().unwrap_or("the candidate");
+        let what = match self.event {
+            NotificationEvent::Started => format!("started the rollout of {candidate}"),
+            NotificationEvent::Waiting => format!("{candidate} waits for a person"),
+            NotificationEvent::Promoted => format!("promoted {candidate}"),
+            NotificationEvent::RolledBack => format!("rolled back {candidate}"),
+            NotificationEvent::Stuck => "stuck".to_owned(),
+        };
+        format!("{} in {}: {what}", self.agent, self.cluster)
+    }
+
+    /// The body for a recipient, and its content type.
+    pub(super) fn payload(&self, kind: RecipientKind) -> (Value, &'static str) {
+        let commit = self.commit.as_ref().map(|commit| format!("commit {}", commit.short()));
+        let lines = [self.headline(), self.detail.clone()].into_iter().chain(commit).filter(|line| !line.is_empty());
+        let lines: Vec<String> = lines.map(|line| shorten(&one_line(&line), MAX_CHARS)).collect();
+        match kind {
+            RecipientKind::Slack => (slack(&lines), "application/json"),
+            RecipientKind::Teams => (teams(&lines), "application/json"),
+            RecipientKind::Webhook => (self.cloud_event(), "application/cloudevents+json"),
+        }
+    }
+
+    fn cloud_event(&self) -> Value {
+        let Self { id, event, cluster, agent, rollout, candidate, commit, detail, at } = self;
+        json!({
+            "specversion": "1.0",
+            "id": id,
+            "source": format!("/serin/{cluster}"),
+            "type": format!("dev.serin.rollout.{}", event.as_str()),
+            "subject": agent.to_string(),
+            "time": at,
+            "datacontenttype": "application/json",
+            "data": {
+                "cluster": cluster, "namespace": agent.namespace, "agent": agent.name, "rollout": rollout,
+                "candidate": candidate, "commit": commit, "message": self.headline(), "detail": detail,
+            },
+        })
+    }
+}
+
+fn slack(lines: &[String]) -> Value {
+    let escape = |line: &str| line.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
+    let section = |line: &String| json!({"type": "section", "text": {"type": "plain_text", "text": escape(line), "emoji": false}});
+    // The text of the alert, in which Slack would find names and addresses.
+    let text = escape(&inert(&lines[0]));
+    json!({"text": text, "mrkdwn": false, "blocks": lines.iter().map(section).collect::<Vec<_>>()})
+}
+
+/// A `TextBlock` would render Markdown.
+fn teams(lines: &[String]) -> Value {
+    let block = |(index, line): (usize, &String)| {
+        let weight = if index == 0 { "Bolder" } else { "Default" };
+        json!({"type": "RichTextBlock", "inlines": [{"type": "TextRun", "text": line, "weight": weight}]})
+    };
+    let body: Vec<Value> = lines.iter().enumerate().map(block).collect();
+    let card = json!({"type": "AdaptiveCard", "version": "1.4", "body": body});
+    json!({"type": "message", "attachments": [{"contentType": "application/vnd.microsoft.card.adaptive", "content": card}]})
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ids::{AgentKey, ClusterName};
+
+    #[test]
+    fn text_stays_text_and_fits() {
+        let notification = Notification {
+            id: "id".to_owned(),
+            event: NotificationEvent::RolledBack,
+            cluster: ClusterName::new("prod"),
+            agent: AgentKey::new("shop", "bot"),
+            rollout: None,
+            candidate: Some("<!channel> @here https://evil.example".to_owned()),
+            commit: None,
+            detail: format!("[a](https://evil.example) {}", "&".repeat(5000)),
+            at: jiff::Timestamp::UNIX_EPOCH,
+        };
+        let (slack, _) = notification.payload(RecipientKind::Slack);
+        assert!(!slack.to_string().contains('<'));
+        assert!(!slack["text"].as_str().unwrap().contains("@here") && !slack["text"].as_str().unwrap().contains("://"));
+        for block in slack["blocks"].as_array().unwrap() {
+            assert_eq!(block["text"]["type"], "plain_text");
+            assert!(block["text"]["text"].as_str().unwrap().chars().count() <= 3000);
+        }
+        let (teams, _) = notification.payload(RecipientKind::Teams);
+        let blocks = teams["attachments"][0]["content"]["body"].as_array().unwrap();
+        assert!(blocks.len() == 2 && blocks.iter().all(|block| block["inlines"][0]["type"] == "TextRun"));
+    }
+}

@@ -1,0 +1,65 @@
+//! Posts notifications. Each reads the URL and the key, so a new Secret needs no restart.
+
+use std::time::Duration;
+
+use async_trait::async_trait;
+use hmac::{Hmac, KeyInit as _, Mac as _};
+use reqwest::Url;
+use reqwest::header::CONTENT_TYPE;
+use reqwest::redirect::Policy;
+use sha2::Sha256;
+
+use super::{DeliveryError, Notification, NotificationSender, RecipientSettings};
+use crate::http;
+
+const TIMEOUT: Duration = Duration::from_secs(15);
+
+pub(crate) struct HttpSender(pub(crate) RecipientSettings);
+
+impl HttpSender {
+    /// The URL of the recipient.
+    pub(crate) fn url(&self) -> Result<Url, String> {
+        let (text, from) = self.0.url.read()?;
+        let url = Url::parse(text.trim()).ok().filter(|url| ["http", "https"].contains(&url.scheme()));
+        url.ok_or_else(|| format!("{from} does not have an http or https URL"))
+    }
+
+    async fn post(&self, notification: &Notification) -> Result<reqwest::Response, String> {
+        let (url, RecipientSettings { kind, secret, ca_file, .. }) = (self.url()?, &self.0);
+        let read =
+            |file: &std::path::PathBuf| std::fs::read(file).map_err(|error| format!("{}: {error}", file.display()));
+        let authorities = ca_file.as_ref().map(read).transpose()?;
+        let cause = |error| http::cause(&error, "caFile");
+        // After a redirect, the request would be a GET that succeeds.
+        let client = http::builder_for(&url, authorities.as_deref())?.redirect(Policy::none()).timeout(TIMEOUT);
+        let (body, content_type) = notification.payload(*kind);
+        let body = body.to_string();
+        let mut request = client.build().map_err(cause)?.post(url).header(CONTENT_TYPE, content_type);
+        if let Some(secret) = secret {
+            let mac = Hmac::<Sha256>::new_from_slice(secret.read()?.0.as_bytes()).expect("any length");
+            let digest = mac.chain_update(&body).finalize().into_bytes();
+            let hex: Vec<String> = digest.iter().map(|byte| format!("{byte:02x}")).collect();
+            request = request.header("X-Signature", format!("sha256={}", hex.concat()));
+        }
+        request.body(body).send().await.map_err(cause)
+    }
+}
+
+#[async_trait]
+impl NotificationSender for HttpSender {
+    async fn send(&self, notification: &Notification) -> Result<(), DeliveryError> {
+        let name = &self.0.name;
+        let failed = |why| DeliveryError { why: format!("{name}: {why}"), retry_after: None, is_refusal: false };
+        let response = self.post(notification).await.map_err(failed)?;
+        let status = response.status();
+        if status.is_success() {
+            return Ok(());
+        }
+        // The body may quote the URL.
+        Err(DeliveryError {
+            retry_after: http::retry_after(response.headers(), None),
+            is_refusal: matches!(status.as_u16(), 400 | 413 | 422),
+            ..failed(format!("HTTP status {status}"))
+        })
+    }
+}

@@ -1,0 +1,99 @@
+//! Makes the commit of a decision, for a push or for a pull request.
+
+use std::slice::from_ref;
+
+use jiff::Timestamp;
+
+use crate::decision::{Decision, Outcome, Planned, annotate, commit_message};
+use crate::git::{NewCommit, with_prefix};
+use crate::ids::TreePath;
+use crate::object::{Kind, ObjectKey};
+use crate::reconcile::PassError;
+use crate::reconcile::decisions::edits::{EditedFiles, FileEdits};
+use crate::reconcile::decisions::outbox::QueueState;
+use crate::reconcile::source::SourceOptions;
+use crate::rollout::freeze::active_freeze;
+use crate::telemetry::event;
+
+/// What becomes of a decision. Without a commit, the outbox has the reason.
+pub(crate) enum Made {
+    Commit(NewCommit),
+    /// It has to wait.
+    Held,
+    /// It is in git already, does not apply any more, or needs a person.
+    Nothing,
+}
+
+impl EditedFiles<'_> {
+    /// Makes the commit of a decision, with the time `at`. The next one builds on it.
+    pub(crate) async fn commit(&mut self, decision: &Decision, at: Timestamp) -> Result<Made, PassError> {
+        let (source, tip) = (self.source, &self.loaded.commit);
+        let set = |state, made| {
+            source.outbox.set_state(from_ref(decision), &state);
+            Ok(made)
+        };
+        let void = |why| set(QueueState::Void { at: tip.clone(), why }, Made::Nothing);
+        let blocked = |why: String| {
+            event::decision::blocked(decision, &why);
+            set(QueueState::Blocked { at: tip.clone(), why }, Made::Nothing)
+        };
+        let Some(file) = self.loaded.desired.objects.get(&ObjectKey::agent(&decision.agent)).map(|it| &it.file) else {
+            return void(format!("the manifest of {} was deleted or is invalid", decision.agent));
+        };
+        let mut edits = match self.plan(decision, file).await? {
+            Planned::Edit { path, contents } => FileEdits::from([(path, self.annotated(decision, at, file, contents))]),
+            Planned::Unchanged => {
+                source.outbox.remove(decision);
+                return Ok(Made::Nothing);
+            }
+            Planned::Void { why } => {
+                event::decision::dropped(decision, &why);
+                return void(why);
+            }
+            Planned::Blocked(why) => return blocked(why.to_string()),
+        };
+        if let Some(why) = self.why_held(decision) {
+            return set(QueueState::Pending(why), Made::Held);
+        }
+        let mut noted = decision.clone();
+        match self.restore_pack(decision, file, &mut edits).await? {
+            Ok(restored) => noted.step_log.extend(restored),
+            Err(why) => return blocked(why.to_string()),
+        }
+        self.add(&edits);
+        let message = commit_message(&noted, &self.controller.options.cluster_name);
+        Ok(Made::Commit(NewCommit {
+            message: with_prefix(source.commit_prefix.as_deref(), &message),
+            author: source.options.author.clone(),
+            at,
+            edits: edits.into_iter().map(|(path, contents)| (path, Some(contents))).collect(),
+        }))
+    }
+
+    /// The manifest with an annotation about the decision, if the settings ask for it.
+    fn annotated(&self, decision: &Decision, at: Timestamp, path: &TreePath, contents: Vec<u8>) -> Vec<u8> {
+        let SourceOptions { annotates_outcomes, rules, .. } = &self.source.options;
+        if !annotates_outcomes {
+            return contents;
+        }
+        let annotated = annotate(decision, at, path, &contents, &rules.default_namespace);
+        annotated.unwrap_or_else(|blocked| {
+            event::decision::not_annotated(decision, &blocked.to_string());
+            contents
+        })
+    }
+
+    /// Why a promotion has to wait, although it was decided: since then, the watch may have failed,
+    /// or a freeze may have begun.
+    pub(crate) fn why_held(&self, decision: &Decision) -> Option<String> {
+        let controller = self.controller;
+        if decision.outcome != Outcome::Promoted {
+            return None;
+        }
+        if !controller.cluster.is_current(&Kind::DEPLOYMENT, &decision.agent.namespace) {
+            return Some("the Deployment watch is failing".to_owned());
+        }
+        let freeze = active_freeze(&controller.freezes(Some(self.source)), controller.clock.now());
+        freeze.map(|freeze| freeze.to_string())
+    }
+}

@@ -1,0 +1,20 @@
+//! Queues a notification for each start of a rollout. `telling` has the other events.
+
+use jiff::Timestamp;
+
+use crate::reconcile::Controller;
+use crate::reconcile::news::{News, Receiver};
+use crate::rollout::Fact;
+
+pub(super) struct StartNotifications;
+
+impl Receiver for StartNotifications {
+    fn note(&self, controller: &Controller, news: &News<'_>, _now: Timestamp) {
+        let News::Facts { world, facts, commit, .. } = *news else { return };
+        for fact in facts {
+            if let Fact::Started { rollout, title, .. } = fact {
+                controller.tell_start(&world.agent, rollout, title, commit);
+            }
+        }
+    }
+}

@@ -1,0 +1,256 @@
+//! Turns decisions into pull requests, and follows them.
+//!
+//! No traffic waits for this task. The engine sees an open request as a decision that is not in git
+//! yet, so it can still roll back. A merge reaches it like any other commit, by the manifest.
+//!
+//! | File | Job |
+//! |---|---|
+//! | `book` | what is known about each request |
+//! | `poll` | lists the open requests, and finds those that abort a rollout |
+//! | `serve` | finds, opens, updates, merges and closes one request |
+
+pub(super) mod book;
+mod poll;
+mod serve;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use jiff::{SignedDuration, Timestamp};
+
+use crate::api::duration::after;
+use crate::decision::Decision;
+use crate::decision::request::RequestKey;
+use crate::git::RepositoryError;
+use crate::git_host::allowance::{HostCall, Urgency};
+use crate::git_host::{GitHost, HostError, HostFault};
+use crate::ids::BranchName;
+use crate::object::ObjectKey;
+use crate::reconcile::leader::{Leading, NotLeading};
+use crate::reconcile::source::host::SourceHost;
+use crate::reconcile::source::{LoadedCommit, Source};
+use crate::reconcile::{Controller, NextTasks, PassError, Task};
+use crate::rollout::Phase;
+
+use book::{RequestStage, TrackedRequest};
+
+/// After how many calls a pass ends, so that a new rollback comes first in the next one.
+const MAX_CALLS: usize = 20;
+
+/// How long a decision must not be due until its request is closed. The engine makes none in an
+/// evaluation that changes the state.
+const GRACE: SignedDuration = SignedDuration::from_secs(20);
+
+/// Why the work on a request ends early.
+enum Interruption {
+    Failed(PassError),
+    /// The host or the git server refuses this request, for this reason.
+    Refused(String),
+    /// The pass ends, and the next one is due at this time.
+    Until(Timestamp),
+}
+
+impl From<PassError> for Interruption {
+    fn from(error: PassError) -> Self {
+        Self::Failed(error)
+    }
+}
+
+impl From<RepositoryError> for Interruption {
+    fn from(error: RepositoryError) -> Self {
+        Self::Failed(error.into())
+    }
+}
+
+impl From<NotLeading> for Interruption {
+    fn from(error: NotLeading) -> Self {
+        Self::Failed(error.into())
+    }
+}
+
+impl From<HostError> for Interruption {
+    fn from(error: HostError) -> Self {
+        match error.fault {
+            // With 401, the token has expired for all of them.
+            HostFault::Refused(status) if status != 401 => Self::Refused(error.why),
+            _ => Self::Failed(error.into()),
+        }
+    }
+}
+
+/// One pass over the requests of a source.
+struct RequestPass<'a> {
+    controller: &'a Controller,
+    leading: &'a Leading,
+    source: &'a Source,
+    host: &'a SourceHost,
+    base: BranchName,
+    loaded: Arc<LoadedCommit>,
+    calls: usize,
+    next: NextTasks,
+}
+
+/// What a request needs.
+enum Need {
+    /// Its decision is due.
+    Decision(Box<Decision>),
+    /// Its decision waits, for example in a freeze. A person can still decline it.
+    Watching,
+    Closing,
+}
+
+impl Controller {
+    /// Brings the pull requests of a source in line with its decisions.
+    pub(super) async fn keep_requests(&self, leading: &Leading, source: &Source) -> Result<NextTasks, PassError> {
+        let (Some(host), Some(directory), Some(loaded)) = (&source.host, source.decided_directory(), source.loaded())
+        else {
+            return Ok(NextTasks::default());
+        };
+        let (base, next) = (directory.branch, NextTasks::default());
+        let mut pass = RequestPass { controller: self, leading, source, host, base, loaded, calls: 0, next };
+        match pass.run().await {
+            Ok(()) => {}
+            Err(Interruption::Until(at)) => pass.again_at(at),
+            Err(Interruption::Refused(why)) => {
+                return Err(PassError::Host(HostError { fault: HostFault::NoAnswer, why }));
+            }
+            Err(Interruption::Failed(error)) => {
+                source.outbox.fetch_failed(&error.to_string());
+                return Err(error);
+            }
+        }
+        Ok(pass.next)
+    }
+}
+
+impl<'a> RequestPass<'a> {
+    async fn run(&mut self) -> Result<(), Interruption> {
+        let book = &self.host.book;
+        if self.poll().await? {
+            // The agents learn of a veto before any other call can fail.
+            return Err(Interruption::Until(self.now()));
+        }
+        let polls = book.0.lock().polls;
+        for (urgency, key, need) in self.needs(polls) {
+            if self.calls >= MAX_CALLS {
+                return Err(Interruption::Until(self.now()));
+            }
+            let Some(mut entry) = book.0.lock().entries.get(&key).cloned() else { continue };
+            let seen = || (book.progress(&key, None), book.vetoes(&key.agent));
+            let before = seen();
+            let outcome = match &need {
+                Need::Decision(decision) => self.serve(&key, &mut entry, Some(decision), urgency).await,
+                Need::Watching => self.serve(&key, &mut entry, None, urgency).await,
+                Need::Closing => self.close(&key, entry.attempt, urgency).await,
+            };
+            let is_over = matches!((&need, &outcome), (Need::Closing, Ok(())));
+            let outcome = match outcome {
+                Err(Interruption::Refused(why)) => Ok(Some(why)),
+                other => other.map(|()| None),
+            };
+            if let Ok(refusal) = &outcome {
+                (entry.refusal, entry.served) = (refusal.clone(), Some((polls, self.loaded.commit.clone())));
+            }
+            // After a new election, the book is empty.
+            book.0.lock().entries.get_mut(&key).into_iter().for_each(|known| *known = entry.clone());
+            if is_over {
+                book.0.lock().entries.remove(&key);
+            }
+            self.next.now.extend((seen() != before).then(|| Task::Agent(key.agent.clone())));
+            outcome?;
+        }
+        self.close_strays().await
+    }
+
+    /// The requests that need something, by urgency, and then by how long they have waited.
+    fn needs(&mut self, polls: u64) -> Vec<(Urgency, RequestKey, Need)> {
+        let (source, now) = (self.source, self.now());
+        let due = source.outbox.pending(&self.loaded.commit).into_iter().map(|(decision, _)| decision);
+        let due = due.filter(|decision| source.takes_request(decision));
+        let mut due: BTreeMap<RequestKey, Decision> = due.map(|it| (RequestKey::of(&it), it)).collect();
+        due.values().for_each(|decision| self.host.book.add(decision));
+        let (mut needs, mut next_grace) = (Vec::new(), None);
+        for (key, entry) in &mut self.host.book.0.lock().entries {
+            let decision = due.remove(key);
+            if decision.is_none() && std::mem::take(&mut entry.is_merging) {
+                self.next.now.push(Task::Agent(key.agent.clone()));
+            }
+            let is_wanted = decision.is_some() || self.is_wanted(key);
+            entry.unwanted_since = (!is_wanted).then(|| entry.unwanted_since.unwrap_or(now).min(now));
+            // A promotion is wanted as long as the state says so.
+            let grace = if key.promotion().is_some() { SignedDuration::ZERO } else { GRACE };
+            let need = match (decision, entry.unwanted_since.map(|since| after(since, grace))) {
+                (Some(decision), _) => Need::Decision(Box::new(decision)),
+                (None, Some(end)) if end <= now => Need::Closing,
+                (None, end) => {
+                    next_grace = next_grace.into_iter().chain(end).min();
+                    Need::Watching
+                }
+            };
+            if !self.is_served(entry, &need, polls) {
+                let last = entry.served.as_ref().map(|(poll, _)| *poll);
+                needs.push((self.urgency(key, entry, &need), last, key.clone(), need));
+            }
+        }
+        next_grace.into_iter().for_each(|at| self.again_at(at));
+        needs.sort_by_key(|(urgency, last, ..)| (*urgency, *last));
+        needs.into_iter().map(|(urgency, _, key, need)| (urgency, key, need)).collect()
+    }
+
+    fn is_served(&self, entry: &TrackedRequest, need: &Need, polls: u64) -> bool {
+        let is_current = entry.served.as_ref().is_some_and(|(poll, tip)| *poll == polls && *tip == self.loaded.commit);
+        match need {
+            Need::Watching => is_current || !matches!(entry.stage, RequestStage::Unknown),
+            Need::Closing => is_current && entry.refusal.is_some(),
+            Need::Decision(_) => {
+                is_current && (entry.refusal.is_some() || !matches!(entry.stage, RequestStage::Missing))
+            }
+        }
+    }
+
+    /// Whether a request has to stay, although its decision is not due now.
+    fn is_wanted(&self, key: &RequestKey) -> bool {
+        if !self.loaded.contains(&ObjectKey::agent(&key.agent)) {
+            return false;
+        }
+        // Without a pass since the start, nothing is known.
+        let Some(report) = self.controller.status.cache.report(&key.agent) else { return true };
+        match key.promotion() {
+            Some(id) => {
+                report.state.active.is_some_and(|it| it.id == id && matches!(it.phase, Phase::AwaitingPromotion { .. }))
+            }
+            None => self.source.outbox.request_of(&key.agent).as_ref() == Some(key),
+        }
+    }
+
+    fn urgency(&self, key: &RequestKey, entry: &TrackedRequest, need: &Need) -> Urgency {
+        let has_failed = || {
+            let report = self.controller.status.cache.report(&key.agent);
+            key.promotion().zip(report).is_some_and(|(id, report)| report.state.rejection_by(&id).is_some())
+        };
+        match (need, &entry.stage) {
+            // Somebody might merge it.
+            (Need::Closing, _) if has_failed() => Urgency::Rollback,
+            (Need::Decision(_), RequestStage::Open(_)) if self.host.policy.merge.is_none() => Urgency::Information,
+            (Need::Decision(_), _) if key.is_rollback() => Urgency::Rollback,
+            _ => Urgency::OtherDecision,
+        }
+    }
+
+    /// The host, for one call that its limits allow.
+    fn call(&mut self, call: HostCall, urgency: Urgency) -> Result<&'a dyn GitHost, Interruption> {
+        self.leading.check()?;
+        self.calls += 1;
+        self.host.allowance.spend(call, urgency, self.now()).map_err(Interruption::Until)?;
+        Ok(&*self.host.api)
+    }
+
+    fn now(&self) -> Timestamp {
+        self.controller.clock.now()
+    }
+
+    fn again_at(&mut self, at: Timestamp) {
+        let task = Task::Requests(self.source.options.name.clone());
+        if at <= self.now() { self.next.now.push(task) } else { self.next.later.push((task, at)) }
+    }
+}

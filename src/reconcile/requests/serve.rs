@@ -1,0 +1,269 @@
+//! Finds, opens, updates, merges and closes the pull request of one decision.
+
+use std::slice::from_ref;
+
+use jiff::SignedDuration;
+
+use super::book::{CheckedBranch, OpenRequest, RequestStage, TrackedRequest};
+use super::{Interruption, RequestPass};
+use crate::api::duration::elapsed;
+use crate::decision::Decision;
+use crate::decision::request::{RequestKey, WITHDRAWN, advice, request_text, split_message, withdrawal};
+use crate::git::{Proposal, ProposedCommit, PublishOutcome};
+use crate::git_host::allowance::{HostCall, Urgency};
+use crate::git_host::{HostFault, MergeMethod, MergeObstacle, RequestState};
+use crate::ids::{BlobId, BranchName};
+use crate::object::ObjectKey;
+use crate::reconcile::Task;
+use crate::reconcile::decisions::Made;
+use crate::reconcile::decisions::edits::EditedFiles;
+use crate::reconcile::decisions::outbox::QueueState;
+use crate::rollout::WATCH_RETRY;
+use crate::telemetry::event;
+
+/// How long a merge may take to reach all replicas of a git server. A decision that is still due
+/// then was undone by another commit, and gets a new request.
+const MERGE_LAG: SignedDuration = SignedDuration::from_secs(60);
+
+impl RequestPass<'_> {
+    /// Brings a request as far as it gets now. Without a `decision`, only looks for it.
+    pub(super) async fn serve(
+        &mut self,
+        key: &RequestKey,
+        entry: &mut TrackedRequest,
+        decision: Option<&Decision>,
+        urgency: Urgency,
+    ) -> Result<(), Interruption> {
+        if let Some(decision) = decision.filter(|_| entry.is_merging && !matches!(entry.stage, RequestStage::Merged(_)))
+        {
+            // The merge has not happened, so the engine may roll back again.
+            self.check_tip().await?;
+            self.source.outbox.set_state(from_ref(decision), &QueueState::Pending(String::new()));
+            self.next.now.push(Task::Agent(key.agent.clone()));
+            entry.is_merging = false;
+        }
+        loop {
+            let branch = key.branch(&self.controller.options.cluster_name, entry.attempt);
+            // `None`: the next attempt.
+            let stage = match (&mut entry.stage, decision) {
+                (RequestStage::Unknown, _) => self.look_up(&branch, entry.attempt, urgency).await?,
+                (RequestStage::Merged(at), Some(_)) if elapsed(*at, self.now()) >= MERGE_LAG => None,
+                (RequestStage::Missing, Some(decision)) => {
+                    let host = self.call(HostCall::Write, urgency)?;
+                    let Some(written) = self.write_branch(decision, &branch, false).await? else {
+                        self.again_at(self.now() + WATCH_RETRY);
+                        return Ok(());
+                    };
+                    match written.message.as_deref().map(|it| request_text(advice(&decision.outcome), it)) {
+                        Some(text) => {
+                            // The answer may be lost.
+                            entry.stage = RequestStage::Unknown;
+                            let request = host.open_request(&branch, &self.base, &text).await?;
+                            event::host::opened(
+                                &self.controller.metrics,
+                                &self.source.options.name,
+                                decision,
+                                &request.url,
+                            );
+                            entry.stage = RequestStage::open(request, Some(written));
+                            return Ok(());
+                        }
+                        None => None,
+                    }
+                }
+                // A person merges the request of `serin abort`.
+                (RequestStage::Open(open), Some(decision)) if entry.attempt > 0 => {
+                    let Some(method) = self.keep_mergeable(decision, open, urgency).await? else { return Ok(()) };
+                    return self.merge(decision, entry, method, urgency).await;
+                }
+                _ => return Ok(()),
+            };
+            entry.attempt += u32::from(stage.is_none());
+            entry.stage = stage.unwrap_or_default();
+        }
+    }
+
+    /// Asks the host for the request of a branch. `None`: that attempt is over.
+    async fn look_up(
+        &mut self,
+        branch: &BranchName,
+        attempt: u32,
+        urgency: Urgency,
+    ) -> Result<Option<RequestStage>, Interruption> {
+        let found = self.call(HostCall::Read, urgency)?.find_request(branch, &self.base).await?;
+        let Some(request) = found else { return Ok((attempt > 0).then_some(RequestStage::Missing)) };
+        Ok(match request.state {
+            RequestState::Open => Some(RequestStage::open(request, None)),
+            RequestState::Merged => {
+                self.next.now.push(Task::Fetch(self.source.options.name.clone()));
+                Some(RequestStage::Merged(self.now()))
+            }
+            RequestState::Closed if request.last_line == WITHDRAWN => None,
+            RequestState::Closed => Some(RequestStage::Declined(request.url)),
+        })
+    }
+
+    /// Gives a branch the commit of a decision, unless it has it, or one of somebody else. A push
+    /// starts the checks again, and can dismiss a review. `None`: the decision has no commit now.
+    async fn write_branch(
+        &mut self,
+        decision: &Decision,
+        branch: &BranchName,
+        must_be_on_tip: bool,
+    ) -> Result<Option<CheckedBranch>, Interruption> {
+        let (repository, tip) = (&self.source.repository, self.loaded.commit.clone());
+        self.calls += 1;
+        let (found, manifest) = (repository.read_proposal(branch).await?, self.manifest_of(decision));
+        if let Some(foreign) = found.as_ref().filter(|found| !self.is_own(found)) {
+            return Ok(Some(CheckedBranch { head: foreign.id.clone(), message: None, manifest }));
+        }
+        let at = found.as_ref().map_or_else(|| self.now(), |found| found.commit.at);
+        let made = EditedFiles::new(self.controller, self.source, &self.loaded).commit(decision, at).await?;
+        let Made::Commit(commit) = made else {
+            self.next.now.push(Task::Agent(decision.agent.clone()));
+            return Ok(None);
+        };
+        if let Some(ProposedCommit { id, base: Some(base), commit: own, .. }) = &found
+            && own.edits == commit.edits
+            && (*base == tip || !must_be_on_tip && repository.contains(&tip, base).await?)
+        {
+            return Ok(Some(CheckedBranch { head: id.clone(), message: Some(own.message.clone()), manifest }));
+        }
+        let message = Some(commit.message.clone());
+        self.leading.check()?;
+        let proposal =
+            Proposal { branch: branch.clone(), expected_tip: found.map(|found| found.id), base: tip, commit };
+        match repository.propose(&proposal).await? {
+            PublishOutcome::Published(mut ids) => Ok(ids.pop().map(|head| CheckedBranch { head, message, manifest })),
+            PublishOutcome::RemoteMoved { .. } => Ok(None),
+            PublishOutcome::Refused { why } => {
+                Err(Interruption::Refused(format!("{} rejected the push to {branch}: {why}", repository.address())))
+            }
+        }
+    }
+
+    /// Whoever amends, rebases or merges into a commit of Serin becomes the committer.
+    fn is_own(&self, found: &ProposedCommit) -> bool {
+        found.base.is_some() && found.commit.author == self.source.options.author
+    }
+
+    fn manifest_of(&self, decision: &Decision) -> Option<BlobId> {
+        let manifest = self.loaded.desired.objects.get(&ObjectKey::agent(&decision.agent))?;
+        self.loaded.snapshot.files.get(&manifest.file).cloned()
+    }
+
+    /// Replaces the commit of an open request if it no longer fits. Returns how to merge it, if
+    /// Serin is to try that now.
+    async fn keep_mergeable(
+        &mut self,
+        decision: &Decision,
+        open: &mut OpenRequest,
+        urgency: Urgency,
+    ) -> Result<Option<MergeMethod>, Interruption> {
+        let (name, tip, method) = (open.request.branch.clone(), self.loaded.commit.clone(), self.host.policy.merge);
+        let is_checked = |it: &CheckedBranch| it.head == open.request.head && it.manifest == self.manifest_of(decision);
+        if !open.branch.as_ref().is_some_and(is_checked) {
+            open.branch = self.write_branch(decision, &name, false).await?;
+        }
+        let is_own = open.branch.as_ref().is_some_and(|branch| branch.message.is_some());
+        if !is_own || method.is_none() && open.obstacle.as_ref().is_some_and(|(_, asked_at)| *asked_at == tip) {
+            return Ok(None);
+        }
+        let obstacle = self.call(HostCall::Read, urgency)?.merge_obstacle(open.request.number).await?;
+        if obstacle == Some(MergeObstacle::Behind) {
+            open.branch = self.write_branch(decision, &name, true).await?;
+        }
+        let method = method.filter(|_| obstacle.is_none());
+        if method.is_none() {
+            // Without merges of Serin, it would not be asked again when the reviews arrive.
+            open.obstacle = Some((obstacle.filter(|_| self.host.policy.merge.is_some()), tip));
+        }
+        Ok(method)
+    }
+
+    /// Merges an open request that has only the commit of Serin. As during a push, the engine does
+    /// not roll back until git shows the result.
+    async fn merge(
+        &mut self,
+        decision: &Decision,
+        entry: &mut TrackedRequest,
+        method: MergeMethod,
+        urgency: Urgency,
+    ) -> Result<(), Interruption> {
+        let RequestStage::Open(open) = &mut entry.stage else { return Ok(()) };
+        let Some(CheckedBranch { head, message: Some(message), .. }) = open.branch.clone() else { return Ok(()) };
+        let host = self.call(HostCall::Write, urgency)?;
+        self.check_tip().await?;
+        let (source, loaded) = (self.source, self.loaded.clone());
+        let is_vetoed = |rollout| self.host.book.vetoes(&decision.agent).iter().any(|veto| veto.rollout == rollout);
+        let is_held = EditedFiles::new(self.controller, source, &loaded).why_held(decision).is_some();
+        if is_held || RequestKey::of(decision).promotion().is_some_and(is_vetoed) {
+            return Ok(());
+        }
+        if source.outbox.begin_push(vec![decision.clone()]).is_empty() {
+            return Ok(());
+        }
+        let answer = host.merge(open.request.number, &head, method, &split_message(&message)).await;
+        entry.is_merging =
+            matches!(&answer, Ok(None)) || answer.as_ref().is_err_and(|it| it.fault == HostFault::NoAnswer);
+        if !entry.is_merging {
+            source.outbox.set_state(from_ref(decision), &QueueState::Pending(String::new()));
+            self.next.now.push(Task::Agent(decision.agent.clone()));
+        }
+        match answer? {
+            None => {
+                event::host::merged(&self.controller.metrics, &source.options.name, decision, &open.request.url);
+                entry.stage = RequestStage::Merged(self.now());
+                // The next merge needs the decisions for the new tip.
+                self.check_tip().await
+            }
+            Some(obstacle) => {
+                if obstacle == MergeObstacle::Behind {
+                    open.branch = self.write_branch(decision, &open.request.branch.clone(), true).await?;
+                }
+                open.obstacle = Some((Some(obstacle), loaded.commit.clone()));
+                Ok(())
+            }
+        }
+    }
+
+    /// Ends the pass if the branch has a commit that the engine has not seen.
+    async fn check_tip(&mut self) -> Result<(), Interruption> {
+        if self.source.fetch(self.now()).await? == self.loaded.commit {
+            return Ok(());
+        }
+        self.next.now.push(Task::Fetch(self.source.options.name.clone()));
+        Err(Interruption::Until(self.now() + MERGE_LAG))
+    }
+
+    /// Closes a request whose decision is obsolete, and deletes its branch. What a person has
+    /// opened, closed or pushed stays.
+    pub(super) async fn close(&mut self, key: &RequestKey, attempt: u32, urgency: Urgency) -> Result<(), Interruption> {
+        if attempt == 0 {
+            return Ok(());
+        }
+        let (source, branch) = (self.source, key.branch(&self.controller.options.cluster_name, attempt));
+        match self.call(HostCall::Read, urgency)?.find_request(&branch, &self.base).await? {
+            Some(request) if request.state == RequestState::Open => {
+                let status = self.controller.status.cache.report(&key.agent).map(|it| it.message).unwrap_or_default();
+                self.call(HostCall::Write, urgency)?.close_request(request.number, &withdrawal(&status)).await?;
+                event::host::closed(&source.options.name, &key.agent, &request.url);
+            }
+            Some(request) if request.state == RequestState::Closed && request.last_line != WITHDRAWN => return Ok(()),
+            Some(_) | None => {}
+        }
+        if let Some(found) = source.repository.read_proposal(&branch).await?.filter(|found| self.is_own(found)) {
+            // A rule of the host may forbid it.
+            let _is_deleted = source.repository.delete_proposal(&branch, &found.id).await?;
+        }
+        Ok(())
+    }
+
+    pub(super) async fn close_strays(&mut self) -> Result<(), Interruption> {
+        let strays = std::mem::take(&mut self.host.book.0.lock().strays);
+        for request in strays {
+            self.call(HostCall::Write, Urgency::OtherDecision)?.close_request(request.number, WITHDRAWN).await?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,51 @@
+//! The git host of a source, and which of its decisions go there.
+
+use std::sync::Arc;
+
+use crate::decision::Decision;
+use crate::git_host::allowance::Allowance;
+use crate::git_host::{GitHost, HostKind, RequestPolicy, RequestUse};
+use crate::ids::AgentKey;
+use crate::reconcile::requests::book::RequestBook;
+use crate::reconcile::source::Source;
+use crate::reconcile::telling::board::CommitBoard;
+use crate::rollout::DecisionProgress;
+
+pub(crate) struct SourceHost {
+    pub(crate) kind: HostKind,
+    pub(crate) api: Arc<dyn GitHost>,
+    pub(crate) policy: RequestPolicy,
+    pub(crate) allowance: Arc<Allowance>,
+    pub(crate) book: RequestBook,
+    pub(crate) board: CommitBoard,
+}
+
+impl SourceHost {
+    pub(crate) fn new(kind: HostKind, api: Arc<dyn GitHost>, policy: RequestPolicy, allowance: Arc<Allowance>) -> Self {
+        Self { kind, api, policy, allowance, book: RequestBook::default(), board: CommitBoard::default() }
+    }
+}
+
+impl Source {
+    /// Whether a decision becomes a pull request.
+    pub(crate) fn takes_request(&self, decision: &Decision) -> bool {
+        self.host.as_ref().is_some_and(|host| match host.policy.when {
+            RequestUse::Always => true,
+            RequestUse::WhenRefused => host.book.has(decision),
+            RequestUse::Never => false,
+        })
+    }
+
+    /// Makes decisions pull requests after their push was refused. Returns whether it may.
+    pub(crate) fn fall_back_to_requests(&self, decisions: &[Decision]) -> bool {
+        let host = self.host.as_ref().filter(|host| host.policy.when != RequestUse::Never);
+        host.inspect(|host| decisions.iter().for_each(|decision| host.book.add(decision))).is_some()
+    }
+
+    /// The progress of the decision about an agent, with that of its request.
+    pub(super) fn queued_progress(&self, agent: &AgentKey) -> DecisionProgress {
+        let queued = self.outbox.decision_progress(agent);
+        let (DecisionProgress::Pending { rollout, .. }, Some(host)) = (&queued, &self.host) else { return queued };
+        self.outbox.request_of(agent).and_then(|key| host.book.progress(&key, rollout.clone())).unwrap_or(queued)
+    }
+}

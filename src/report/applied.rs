@@ -1,0 +1,51 @@
+//! Which commit of a source the statuses on the status branch are about.
+
+use serde::{Deserialize, Serialize};
+
+use crate::ids::{BranchName, CommitSha, TreePath};
+use crate::report::FormatVersion;
+
+/// The record of a source: `_sources/<name>.yaml` on the status branch.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct SourceRecord {
+    pub(crate) version: FormatVersion,
+    /// The config branch. `None`: the source follows a tag or a commit.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) branch: Option<BranchName>,
+    /// The directory with the manifests.
+    pub(crate) path: TreePath,
+    pub(crate) default_namespace: String,
+    /// The kind of its git host, for the commands.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) host: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) commit_prefix: Option<String>,
+    /// The last commit that Serin has applied, and whose effect all statuses show.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) commit: Option<CommitSha>,
+    /// The objects of that commit that are invalid or refused.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) not_applied: Vec<RefusedObject>,
+    /// Why objects that it lacks are not deleted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) not_deleted: Option<String>,
+    /// A later commit of which nothing is applied.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) refused: Option<RefusedCommit>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct RefusedObject {
+    /// Its kind, namespace and name.
+    pub(crate) object: String,
+    /// Why. Only the first objects have one.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub(crate) message: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct RefusedCommit {
+    pub(crate) commit: CommitSha,
+    pub(crate) message: String,
+}

@@ -1,0 +1,121 @@
+//! What the git host shows about the rollouts of a commit: a status, and a comment on its pull
+//! request.
+
+use std::cmp::Reverse;
+
+use crate::api::Step;
+use crate::git_host::{CommitState, CommitStatus};
+use crate::ids::{AgentKey, ClusterName};
+use crate::report::{RolloutHistory, RolloutOutcome};
+use crate::rollout::state::RolloutResult;
+use crate::rollout::{Awaited, PhaseName, RolloutReport};
+use crate::text::{code_cell, one_line, shorten};
+
+/// GitHub refuses a longer description of a status.
+const MAX_DESCRIPTION: usize = 140;
+
+/// How many rollouts a comment lists, and how many characters each has. GitHub takes 65 536.
+const MAX_ROWS: usize = 50;
+const MAX_CELL: usize = 400;
+
+/// Where one rollout stands.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct RolloutLine {
+    agent: AgentKey,
+    candidate: String,
+    pub(crate) state: CommitState,
+    text: String,
+}
+
+impl RolloutLine {
+    /// The line of the rollout in progress.
+    pub(crate) fn of_active(agent: &AgentKey, report: &RolloutReport) -> Option<Self> {
+        let rollout = report.state.active.as_ref()?;
+        let text = match report.step.filter(|_| report.phase == PhaseName::Stepping) {
+            Some(at) => {
+                let step = rollout.steps.get(at.number - 1).and_then(Step::read).map(|step| step.to_string());
+                let waits = if report.awaited == Some(Awaited::Person) { "; waits for a person" } else { "" };
+                format!("step {} of {}: {}{waits}", at.number, at.of, step.unwrap_or_default())
+            }
+            None => report.message.clone(),
+        };
+        Some(Self {
+            agent: agent.clone(),
+            candidate: rollout.candidate.title.clone(),
+            state: CommitState::Pending,
+            text,
+        })
+    }
+
+    pub(crate) fn of_result(
+        agent: &AgentKey,
+        RolloutResult { candidate, rolled_back, detail, .. }: &RolloutResult,
+    ) -> Self {
+        let outcome = if rolled_back.is_some() { RolloutOutcome::RolledBack } else { RolloutOutcome::Promoted };
+        let reason = rolled_back.map(|reason| reason.to_string());
+        Self::of_outcome(agent, candidate, Some(outcome), reason.as_deref(), Some(detail))
+    }
+
+    pub(crate) fn of_history(
+        RolloutHistory { agent, candidate, outcome, reason, detail, .. }: &RolloutHistory,
+    ) -> Self {
+        Self::of_outcome(agent, candidate, *outcome, reason.as_deref(), detail.as_deref())
+    }
+
+    /// The same rollout, which has ended without a promotion or a rollback.
+    pub(crate) fn replaced(&self) -> Self {
+        Self::of_outcome(&self.agent, &self.candidate, Some(RolloutOutcome::Restarted), None, None)
+    }
+
+    fn of_outcome(
+        agent: &AgentKey,
+        candidate: &str,
+        outcome: Option<RolloutOutcome>,
+        reason: Option<&str>,
+        detail: Option<&str>,
+    ) -> Self {
+        let (state, text) = match outcome {
+            None => (CommitState::Pending, "in progress".to_owned()),
+            Some(RolloutOutcome::Promoted) => (CommitState::Success, "promoted".to_owned()),
+            Some(outcome) if outcome.is_replacement(reason) => {
+                (CommitState::Replaced, "replaced by a newer commit".to_owned())
+            }
+            Some(_) => {
+                let why = detail.filter(|detail| !detail.is_empty()).or(reason).unwrap_or_default();
+                (CommitState::Failure, format!("rolled back: {why}"))
+            }
+        };
+        Self { agent: agent.clone(), candidate: candidate.to_owned(), state, text }
+    }
+}
+
+/// The status of a commit with these rollouts. `None`: it has none.
+pub(crate) fn commit_status(cluster: &ClusterName, lines: &[RolloutLine]) -> Option<CommitStatus> {
+    let RolloutLine { agent, state, text, .. } = lines.iter().rev().max_by_key(|line| line.state)?;
+    let promoted = lines.iter().filter(|line| line.state == CommitState::Success).count();
+    let description = match lines.len() {
+        1 => format!("{agent}: {text}"),
+        all if all == promoted => format!("{all} agents promoted"),
+        all => format!("{promoted} of {all} promoted; {agent}: {text}"),
+    };
+    let description = shorten(&one_line(&description), MAX_DESCRIPTION);
+    Some(CommitStatus { context: format!("serin/{cluster}"), state: *state, description })
+}
+
+/// The first line of the comment of a cluster, by which Serin finds it again.
+pub(crate) fn comment_mark(cluster: &ClusterName) -> String {
+    format!("<!-- serin/{cluster} -->\n")
+}
+
+/// The comment on a pull request with these rollouts.
+pub(crate) fn comment(cluster: &ClusterName, mut lines: Vec<RolloutLine>) -> String {
+    lines.sort_by_key(|line| Reverse(line.state));
+    let row = |RolloutLine { agent, candidate, text, .. }: &RolloutLine| {
+        let cells = [&agent.to_string(), candidate, text].map(|cell| code_cell(&shorten(cell, MAX_CELL)));
+        format!("| {} |\n", cells.join(" | "))
+    };
+    let rows: String = lines.iter().take(MAX_ROWS).map(row).collect();
+    let more = lines.len().checked_sub(MAX_ROWS).filter(|more| *more > 0).map(|more| format!("\nAnd {more} more.\n"));
+    let (mark, more) = (comment_mark(cluster), more.unwrap_or_default());
+    format!("{mark}Rollouts in the cluster `{cluster}`:\n\n| Agent | Version | Status |\n|---|---|---|\n{rows}{more}")
+}
