@@ -20,6 +20,7 @@ use super::invariants::{Invariants, agent, state, version};
 use super::lasting;
 use super::metrics::MeasurementLog;
 use super::people::{People, pick, startup};
+use super::reviews::Reviews;
 use crate::support::random::SeededRandom;
 
 /// The maximum time without faults until no more writes follow.
@@ -43,12 +44,22 @@ pub(super) struct Totals {
     pub(super) promoted: u64,
     pub(super) rolled_back: u64,
     pub(super) triggered: u64,
+    pub(super) pull_requests: u64,
 }
 
 impl Totals {
     pub(super) fn add(&mut self, other: &Self) {
-        let Self { reconciles, crashes, lost_clusters, lasting_faults, started, promoted, rolled_back, triggered } =
-            other;
+        let Self {
+            reconciles,
+            crashes,
+            lost_clusters,
+            lasting_faults,
+            started,
+            promoted,
+            rolled_back,
+            triggered,
+            pull_requests,
+        } = other;
         self.reconciles += reconciles;
         self.crashes += crashes;
         self.lost_clusters += lost_clusters;
@@ -57,6 +68,7 @@ impl Totals {
         self.promoted += promoted;
         self.rolled_back += rolled_back;
         self.triggered += triggered;
+        self.pull_requests += pull_requests;
     }
 }
 
@@ -69,6 +81,8 @@ pub(super) struct Driver {
     has_neighbour: bool,
     faults: SharedFaults,
     people: People,
+    /// `None`: Serin may push.
+    reviews: Option<Reviews>,
     desired: DesiredAgent,
     invariants: Invariants,
     trace: Vec<String>,
@@ -131,7 +145,7 @@ impl Driver {
         let mut random = SeededRandom::new(seed);
         let has_neighbour = seed.is_multiple_of(3);
         let sources = has_neighbour.then(|| source("base", "base")).into_iter().chain([source("main", "prod")]);
-        let simulation = Simulation::new(start(), sources.collect());
+        let mut simulation = Simulation::new(start(), sources.collect());
         if has_neighbour {
             lasting::push_neighbour(&simulation, 1);
         }
@@ -146,6 +160,7 @@ impl Driver {
         let faults =
             Faults { random: SeededRandom::new(random.next_number()), percent: 0, crash: false, log: Vec::new() };
         let faults = Arc::new(Mutex::new(faults));
+        let reviews = (seed % 4 == 1).then(|| Reviews::begin(&mut simulation, &faults));
         faults::inject_into_cluster(&faults, &simulation.cluster);
         faults::inject_into_repository(&faults, &simulation.repository);
         let measurements = MeasurementLog::default();
@@ -158,6 +173,7 @@ impl Driver {
             has_neighbour,
             faults,
             people,
+            reviews,
             desired,
             invariants: Invariants::new(measurements),
             trace: Vec::new(),
@@ -229,6 +245,7 @@ impl Driver {
                     self.people.set_freeze(false);
                     self.after_push("freeze: false");
                 }
+                50..70 if self.reviews.is_some() => self.people_review(15),
                 19..35 => {
                     let seconds = [1, 2, 5, 10, 30, 60, 120][pick(&mut self.random, 7)];
                     self.pass_time(SignedDuration::from_secs(seconds));
@@ -276,6 +293,7 @@ impl Driver {
         let end = self.simulation.clock.now() + LONGEST_RECOVERY;
         let (mut writes, mut since) = (self.writes(), self.simulation.clock.now());
         loop {
+            self.people_review(0);
             self.run_ready();
             if self.error.is_some() {
                 return;
@@ -317,6 +335,7 @@ impl Driver {
         if self.error.is_some() {
             return;
         }
+        self.simulation.repository.protect(None);
         let (fault, refusals) = lasting::begin(&self.simulation, &mut self.random, self.desired.name);
         self.log(format!("for ever: {fault}"));
         let repository = &self.simulation.repository;
@@ -368,7 +387,19 @@ impl Driver {
         if self.writes() != writes {
             return Some("a resync at rest wrote something".into());
         }
+        match self.reviews.as_ref().map_or(Ok(0), Reviews::check_at_rest) {
+            Ok(count) => self.totals.pull_requests = count,
+            Err(error) => return Some(error),
+        }
         at_rest::check(&self.simulation).err()
+    }
+
+    fn people_review(&mut self, decline_percent: u64) {
+        let done = self.reviews.as_ref().map(|reviews| reviews.review(&mut self.random, decline_percent));
+        for what in done.unwrap_or_default() {
+            self.log(format!("person: {what}"));
+            self.simulation.fetch();
+        }
     }
 
     fn writes(&self) -> (usize, Option<CommitSha>) {

@@ -16,6 +16,7 @@ mod invariants;
 mod lasting;
 mod metrics;
 mod people;
+mod reviews;
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -68,6 +69,7 @@ fn no_fault_breaks_an_invariant() {
             && totals.promoted > seeds / 4
             && totals.rolled_back > seeds / 4
             && totals.triggered > seeds / 20
+            && totals.pull_requests > seeds / 4
             && totals.crashes > seeds / 2
             && totals.lost_clusters > seeds / 5
             && totals.lasting_faults > seeds / 10,
