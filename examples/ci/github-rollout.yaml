@@ -1,4 +1,4 @@
-# .github/workflows/rollout.yaml: follows each commit on main, and fails if it is rolled back or refused.
+# .github/workflows/rollout.yaml: follows each push to main, and fails if it is rolled back or refused.
 name: Rollout
 on:
   push: { branches: [main] }
@@ -14,4 +14,4 @@ jobs:
       - uses: actions/checkout@v5
         with: { fetch-depth: 0 }
       - run: git config --global --add safe.directory "$PWD"
-      - run: serin wait --timeout 2h || [ $? -eq 5 ] # 5: a newer commit has replaced it
+      - run: serin wait --since ${{ github.event.before }} --timeout 2h || [ $? -eq 5 ] # 5: a newer commit has replaced it

@@ -24,9 +24,9 @@ preview:
 rollout:
   image: !reference [preview, image]
   rules:
-    - if: $CI_COMMIT_BRANCH == $CI_DEFAULT_BRANCH
+    - if: $CI_COMMIT_BRANCH == $CI_DEFAULT_BRANCH && $CI_PIPELINE_SOURCE == "push"
   variables: !reference [preview, variables]
   script:
     - git config --global --add safe.directory "$CI_PROJECT_DIR"
-    - serin wait --timeout 50m
+    - serin wait --since "$CI_COMMIT_BEFORE_SHA" --timeout 50m
   allow_failure: { exit_codes: [5] }

@@ -27,7 +27,7 @@ pub(crate) const EXAMPLES: &str = "\
 Examples:
   git push && serin wait                      follow the commit that is checked out
   serin wait support-agent --commit 4f2a1c9   follow one agent, also after the fact
-  serin wait --timeout 2h                     in a pipeline";
+  serin wait --since HEAD~3 --timeout 2h      follow three commits, in a pipeline";
 
 pub(crate) const HELP: &str = "\
 It reads the status branches with your own git, and needs no access to a cluster.
@@ -58,6 +58,10 @@ pub struct WaitArgs {
     /// Commit to follow. A merge counts with all that it brings to the branch
     #[arg(long, value_name = "REV", default_value = "HEAD")]
     pub commit: String,
+
+    /// Follow all changes after this commit [default: the parent of --commit]
+    #[arg(long, value_name = "REV")]
+    pub since: Option<String>,
 
     /// How long to wait, such as 30m [default: without an end]
     #[arg(long, value_name = "DURATION", value_parser = parse_timeout)]
@@ -140,15 +144,26 @@ async fn find_sources(
     }
     patterns.extend(records().filter_map(|record| Some(record.branch.as_ref()?.to_string())));
     fetch(&patterns)?;
-    let commit =
-        clone.read(&["rev-parse", "--verify", "--quiet", "--end-of-options", &format!("{}^{{commit}}", args.commit)]);
-    let commit = commit.map_err(|_| not_found(format!("revision {:?} not found", args.commit), "push it first"))?;
-    let (commit, mut sources) = (CommitSha::new(commit), Vec::new());
+    let find = |revision: &str| {
+        let found =
+            clone.read(&["rev-parse", "--verify", "--quiet", "--end-of-options", &format!("{revision}^{{commit}}")]);
+        found.map(CommitSha::new).map_err(|_| not_found(format!("revision {revision:?} not found"), "push it first"))
+    };
+    let (commit, mut sources) = (find(&args.commit)?, Vec::new());
+    let base = args.since.as_deref().map(find).transpose()?.or_else(|| find(&format!("{commit}^")).ok());
+    if let Some(base) = &base
+        && clone.read(&["merge-base", "--is-ancestor", base.as_str(), commit.as_str()]).is_err()
+    {
+        return Err(Failure::message(
+            ExitStatus::Usage,
+            format!("--since must name a commit before {}", commit.short()),
+        ));
+    }
     for (records, branch, cluster) in &clusters {
         let name = cluster.as_ref().filter(|_| clusters.len() > 1).map(|it| format!(" in {}", it.cluster));
         for (file, record) in records {
             let place = (branch.clone(), file.clone(), name.clone().unwrap_or_default());
-            sources.extend(FollowedSource::new(clone, place, record, &commit).await?);
+            sources.extend(FollowedSource::new(clone, place, record, (base.as_ref(), &commit)).await?);
         }
     }
     if sources.is_empty() {
@@ -185,6 +200,13 @@ fn verdict<'a>(
     } else if has(|result| *result == ChangeResult::Replaced) {
         Some((ExitStatus::Replaced, "was replaced by a newer commit"))
     } else {
-        Some((ExitStatus::Ok, if results.next().is_some() { "is live" } else { "changes no manifests" }))
+        Some((
+            ExitStatus::Ok,
+            if results.next().is_some() {
+                "is live"
+            } else {
+                "changes no manifests; for earlier commits of a push, add --since"
+            },
+        ))
     }
 }

@@ -29,6 +29,8 @@ pub(super) struct FollowedSource {
     /// What follows the name of an object, if there are several clusters.
     suffix: String,
     commit: CommitSha,
+    /// The commit before the awaited changes.
+    base: Option<CommitSha>,
     manifests: ManifestReader,
     /// The agents at the commit, and those that it deletes.
     agents: Vec<AgentKey>,
@@ -47,16 +49,15 @@ impl FollowedSource {
         clone: &UserClone,
         (status_branch, file, suffix): (BranchName, TreePath, String),
         record: &SourceRecord,
-        commit: &CommitSha,
+        (base, commit): (Option<&CommitSha>, &CommitSha),
     ) -> Result<Option<Self>, Failure> {
         let tips = record.branch.iter().map(|branch| clone.tracking(branch.as_str()));
         let mut tips = tips.chain(record.commit.iter().map(CommitSha::to_string));
         if !tips.any(|tip| clone.read(&["merge-base", "--is-ancestor", "--", commit.as_str(), &tip]).is_ok()) {
             return Ok(None);
         }
-        let parent = clone.read(&["rev-parse", "--verify", "--quiet", &format!("{commit}^")]).ok().map(CommitSha::new);
         let mut manifests = ManifestReader::new(clone.root(), record, commit).map_err(repository_failure)?;
-        let (changes, broken) = manifests.changes(parent.as_ref(), commit).await.map_err(repository_failure)?;
+        let (changes, broken) = manifests.changes(base, commit).await.map_err(repository_failure)?;
         let mut agents = manifests.agents(commit).await.map_err(repository_failure)?;
         agents.extend(changes.iter().filter_map(|change| change.key.as_agent()));
         let failed = |why: String| ChangeResult::Failed(format!("not applied: {why}"));
@@ -65,6 +66,7 @@ impl FollowedSource {
             file,
             suffix,
             commit: commit.clone(),
+            base: base.cloned(),
             manifests,
             agents,
             changes: changes.into_iter().map(|change| (change, unseen())).collect(),
@@ -138,6 +140,15 @@ impl FollowedSource {
         self.manifests.source.repository.contains(later, &self.commit).await.unwrap_or(false)
     }
 
+    /// Whether a commit has brought one of the awaited changes, or is a later one.
+    async fn is_after_base(&self, other: Option<&CommitSha>) -> bool {
+        let (Some(base), Some(found)) = (&self.base, other) else { return self.is_in(other).await };
+        let repository = &self.manifests.source.repository;
+        let is_awaited = repository.contains(&self.commit, found).await == Ok(true)
+            && repository.contains(base, found).await == Ok(false);
+        is_awaited || self.is_in(other).await
+    }
+
     async fn read_commit(&mut self, at: &CommitSha) -> Result<(), RepositoryError> {
         let Some(record) = self.file_at::<SourceRecord>(at, &self.file).await? else { return Ok(()) };
         let applied = if self.is_in(record.commit.as_ref()).await { record.commit.as_ref() } else { None };
@@ -192,7 +203,7 @@ impl FollowedSource {
         for blob in self.manifests.source.repository.snapshot(at, &directory).await?.files.values() {
             if !self.histories.contains_key(blob) {
                 let history: Option<RolloutHistory> = self.parse(blob).await?;
-                let is_later = self.is_in(history.as_ref().and_then(|it| it.config_commit.as_ref())).await;
+                let is_later = self.is_after_base(history.as_ref().and_then(|it| it.config_commit.as_ref())).await;
                 self.histories.insert(blob.clone(), history.filter(|_| is_later));
             }
             found.extend(self.histories[blob].clone());

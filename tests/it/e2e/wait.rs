@@ -82,11 +82,15 @@ async fn commits_without_a_rollout_have_a_result_and_a_lost_login_is_none() {
         assert_result(&wait(&site, &commit, &[]).await, code, words);
     }
 
-    site.push(&manifest.candidate("2.0.0"), "try 2.0.0");
+    // The last commit of this push changes no manifests.
+    site.clone.write("agents/assistant.yaml", &manifest.candidate("2.0.0").render(&site.namespace));
+    site.clone.commit("try 2.0.0");
+    site.push_file("README.md", "more text", "describe it");
     let log = site.directory.join("wait.log");
     let file = std::fs::File::create(&log).unwrap();
     let mut command = Command::new(env!("CARGO_BIN_EXE_serin"));
-    let command = in_clone(command.args(["wait", "--timeout=3m"]), site.clone.directory()).stdin(Stdio::null());
+    let command =
+        in_clone(command.args(["wait", "--since=HEAD~2", "--timeout=3m"]), site.clone.directory()).stdin(Stdio::null());
     let mut waiting = command.stdout(file.try_clone().unwrap()).stderr(file).spawn().unwrap();
     let says = async |words: &str| std::fs::read_to_string(&log).unwrap().contains(words);
     site.until("the pause is shown", || says("pause until resumed")).await;
