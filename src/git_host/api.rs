@@ -87,7 +87,8 @@ impl Api {
         Err(HostError { fault: HostFault::NoAnswer, why: format!("a list has more than {MAX_PAGES} pages") })
     }
 
-    /// Sends a request to merge. A refusal for the state of the pull request is no error.
+    /// Sends a request to merge. A refusal for the state of the pull request is no error. Gitea
+    /// does not find a closed one.
     pub(super) async fn merge(
         &self,
         method: Method,
@@ -96,7 +97,7 @@ impl Api {
     ) -> Result<Option<MergeObstacle>, HostError> {
         match self.write(method, path, body).await {
             Ok(_) => Ok(None),
-            Err(HostError { fault: HostFault::Refused(405 | 406 | 409 | 422), why }) => {
+            Err(HostError { fault: HostFault::Refused(404..=406 | 409 | 422), why }) => {
                 let words = why.split_once(": ").map_or(why.as_str(), |(_, words)| words);
                 let is_behind = words.contains("is behind");
                 Ok(Some(if is_behind { MergeObstacle::Behind } else { MergeObstacle::Other(words.to_owned()) }))

@@ -54,6 +54,8 @@ async fn contract(host: &dyn GitHost, push: impl Fn(&str) -> String, tip: impl F
 
     let merge = async |head: &CommitSha| host.merge(first.number, head, MergeMethod::Squash, &text).await.unwrap();
     assert!(merge(&first.head).await.is_some(), "the check is missing");
+    let closed = host.merge(second.number, &second.head, MergeMethod::Squash, &text).await;
+    assert!(matches!(closed, Ok(Some(_))), "{closed:?}");
     for state in [CommitState::Pending, CommitState::Pending, CommitState::Replaced, CommitState::Success] {
         let status = CommitStatus { context: "ci".to_owned(), state, description: "a check".to_owned() };
         host.set_status(&first.head, &status).await.unwrap();
