@@ -67,3 +67,27 @@ impl Allowance {
         self.0.iter().for_each(|all| all.lock()[HostCall::Read as usize].extend(vec![now; items / 100]));
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_thousand_promotions_stay_within_the_limits_and_delay_no_rollback() {
+        let (allowance, mut now, mut writes) = (Allowance::new(HostKind::GitHub), Timestamp::UNIX_EPOCH, Vec::new());
+        for number in 1..=1000 {
+            while let Err(at) = allowance.spend(HostCall::Write, Urgency::OtherDecision, now) {
+                now = at;
+            }
+            writes.push(now);
+            if number % 10 == 0 {
+                assert_eq!(allowance.spend(HostCall::Write, Urgency::Rollback, now), Ok(()));
+                writes.push(now);
+            }
+        }
+        for (most, time) in [(80, MINUTE), (500, HOUR)] {
+            assert!(writes.windows(most + 1).all(|calls| calls[most].duration_since(calls[0]) >= time));
+        }
+        assert!(now < Timestamp::UNIX_EPOCH + 3 * HOUR);
+    }
+}

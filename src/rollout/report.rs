@@ -191,6 +191,10 @@ fn waiting_for(agent: &AgentContext<'_>, next: &Transition, decision: Option<&De
                 Outcome::Triggered(_) => push("candidate", None),
                 Outcome::Promoted | Outcome::Settled => None,
             });
+            // Its advice would lead to a second pull request.
+            let is_proposed = matches!(&agent.world.origin, AgentOrigin::Git(git) if matches!(git.decision, DecisionProgress::Proposed { .. }));
+            let is_advice = matches!(next.waiting, Some(WaitReason::EditRejected { .. }));
+            let waiting = waiting.filter(|_| !(is_proposed && is_advice && not_pushed.is_some()));
             let reasons: Vec<String> = waiting.into_iter().chain(not_pushed).collect();
             (!reasons.is_empty()).then(|| reasons.join("; "))
         }

@@ -48,6 +48,8 @@ enum Interruption {
     Refused(String),
     /// The pass ends, and the next one is due at this time.
     Until(Timestamp),
+    /// The limits of the host allow this call only at this time.
+    Limited(Timestamp),
 }
 
 impl From<PassError> for Interruption {
@@ -110,7 +112,7 @@ impl Controller {
         let mut pass = RequestPass { controller: self, leading, source, host, base, loaded, calls: 0, next };
         match pass.run().await {
             Ok(()) => {}
-            Err(Interruption::Until(at)) => pass.again_at(at),
+            Err(Interruption::Until(at) | Interruption::Limited(at)) => pass.again_at(at),
             Err(Interruption::Refused(why)) => {
                 return Err(PassError::Host(HostError { fault: HostFault::NoAnswer, why }));
             }
@@ -130,12 +132,17 @@ impl<'a> RequestPass<'a> {
             // The agents learn of a veto before any other call can fail.
             return Err(Interruption::Until(self.now()));
         }
-        let polls = book.0.lock().polls;
+        let (polls, mut limit) = (book.0.lock().polls, None);
         for (urgency, key, need) in self.needs(polls) {
             if self.calls >= MAX_CALLS {
                 return Err(Interruption::Until(self.now()));
             }
             let Some(mut entry) = book.0.lock().entries.get(&key).cloned() else { continue };
+            // A lookup can find a declined promotion, so it does not wait for the limit on writes.
+            let is_lookup = matches!(entry.stage, RequestStage::Unknown) && !matches!(need, Need::Closing);
+            if limit.is_some() && !is_lookup {
+                continue;
+            }
             let seen = || (book.progress(&key, None), book.vetoes(&key.agent));
             let before = seen();
             let outcome = match &need {
@@ -157,8 +164,12 @@ impl<'a> RequestPass<'a> {
                 book.0.lock().entries.remove(&key);
             }
             self.next.now.extend((seen() != before).then(|| Task::Agent(key.agent.clone())));
-            outcome?;
+            match outcome {
+                Err(Interruption::Limited(at)) => limit = limit.or(Some(at)),
+                other => drop(other?),
+            }
         }
+        limit.map_or(Ok(()), |at| Err(Interruption::Limited(at)))?;
         self.close_strays().await
     }
 
@@ -240,8 +251,8 @@ impl<'a> RequestPass<'a> {
     /// The host, for one call that its limits allow.
     fn call(&mut self, call: HostCall, urgency: Urgency) -> Result<&'a dyn GitHost, Interruption> {
         self.leading.check()?;
+        self.host.allowance.spend(call, urgency, self.now()).map_err(Interruption::Limited)?;
         self.calls += 1;
-        self.host.allowance.spend(call, urgency, self.now()).map_err(Interruption::Until)?;
         Ok(&*self.host.api)
     }
 

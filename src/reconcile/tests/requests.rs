@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::*;
 use crate::decision::request::{WITHDRAWN, abort_branch};
 use crate::git_host::simulated::{SimulatedHost, SimulatedRequest};
-use crate::git_host::{HostFault, MergeMethod, RequestPolicy, RequestState, RequestText, RequestUse};
+use crate::git_host::{HostFault, MergeMethod, RequestPolicy, RequestText, RequestUse};
 use crate::ids::RolloutId;
 
 const AUTOMATIC: &str = "[{setWeight: 50}]\n    rollback: {mode: automatic, cooldown: 1s}";
@@ -55,13 +55,6 @@ impl HostTest {
 
     fn has_candidate_pods(&self) -> bool {
         self.test.live(Kind::DEPLOYMENT, "agent-canary").is_some_and(|it| it.integer("/spec/replicas") > Some(0))
-    }
-
-    /// The candidate fails, and its deadline passes.
-    fn fail(&mut self, name: &str) {
-        let candidate = ObjectKey::new(Kind::DEPLOYMENT, "prod", format!("{name}-canary"));
-        assert!(self.test.cluster.fail_pods(&candidate, PodCount::All) > 0);
-        self.test.run_for(700);
     }
 
     fn rollout(&self) -> RolloutId {
@@ -130,13 +123,28 @@ fn a_declined_promotion_is_a_rollback_and_a_declined_rollback_keeps_the_version_
 #[test]
 fn a_candidate_that_fails_in_its_review_is_rolled_back_and_its_request_is_closed() {
     let mut it = HostTest::proposing(None);
-    it.fail("agent");
+    it.test.miss_deadline();
     assert_eq!((it.requests(), it.has_candidate_pods()), (vec!["Closed promote".into(), "Open roll".into()], false));
     assert_eq!(it.host.requests()[0].request.last_line, WITHDRAWN);
     assert_ne!(it.test.health().0, AgentHealth::Degraded);
     it.host.squash(2, "A Reviewer", None).unwrap();
     it.look();
     assert_eq!((it.test.promoted().1.as_str(), it.test.health().0), ("1.0.0", AgentHealth::Healthy));
+}
+
+#[test]
+fn the_revert_of_an_edit_is_a_request_and_the_status_advises_no_second_one() {
+    let mut it = HostTest::new(None);
+    let manifest = agent("", &format!("{PAUSED}\n    rollback: {{mode: automatic}}"))
+        .replace("metadata:\n", "metadata:\n  annotations: {serin.dev/on-edit: rollout}\n");
+    for version in ["1.0.0", "2.0.0"] {
+        it.test.write(AGENT, &manifest.replace("1.0.0", version));
+        it.look();
+    }
+    it.test.miss_deadline();
+    let message = it.test.message();
+    assert!(message.contains("/pulls/1") && !message.contains("serin abort"), "{message}");
+    assert_eq!((it.requests().len(), it.has_candidate_pods()), (1, false));
 }
 
 #[test]
@@ -252,30 +260,23 @@ fn a_trigger_takes_the_same_way() {
 
 #[test]
 #[ignore = "slow"]
-fn a_thousand_promotions_stay_within_the_limits_of_github_and_delay_no_rollback() {
+fn a_rollback_goes_before_the_promotions_that_wait_for_the_limits_of_github() {
     let mut it = HostTest::new(None);
     for candidate in ["", "2.0.0"] {
         let file =
             |name: String| (TreePath::new(format!("prod/{name}.yaml")), agent_named(&name, candidate, AUTOMATIC));
-        let files = (0..1000).map(|i| file(format!("agent-{i}")));
+        let files = (0..130).map(|i| file(format!("agent-{i}")));
         it.test.commit(files.map(|(path, text)| (path, Some(text.into_bytes()))).collect());
         it.test.fetch();
-        it.test.run_for(120);
+        it.test.run_for(40);
     }
-    it.fail("agent-999");
-    let requests = it.host.requests();
-    assert!(requests.len() < 500 && requests.iter().any(|it| it.text.title.starts_with("roll back prod/agent-999")));
-    it.test.resync_interval = Duration::from_secs(3600);
-    it.test.run_for(3 * 3600);
-    let open = it.host.requests().iter().filter(|it| it.request.state == RequestState::Open).count();
-    assert_eq!(open, 1000);
-    let calls = it.host.calls();
-    let most = |seconds: i64, only_writes: bool| {
-        let times: Vec<_> = calls.iter().filter(|(_, is_write)| *is_write || !only_writes).map(|(at, _)| *at).collect();
-        let within = |at: &jiff::Timestamp| {
-            times.iter().filter(|it| (0..seconds).contains(&it.duration_since(*at).as_secs())).count()
-        };
-        times.iter().map(within).max().unwrap()
-    };
-    assert!(most(60, true) <= 80 && most(3600, true) <= 500 && most(3600, false) <= 5000);
+    it.host.close(1);
+    it.test.fetch();
+    it.test.run_for(15);
+    let requests = it.requests();
+    assert!(requests.len() <= 80 && requests.last().unwrap() == "Open roll", "{requests:?}");
+    it.test.run_for(180);
+    assert_eq!(it.requests().len(), 131);
+    let writes: Vec<_> = it.host.calls().into_iter().filter(|(_, is_write)| *is_write).map(|(at, _)| at).collect();
+    assert!(writes.windows(81).all(|calls| calls[80].duration_since(calls[0]).as_secs() >= 60));
 }

@@ -209,9 +209,11 @@ fn two_sources_share_a_status_branch() {
     assert_eq!(test.statuses(), both);
     test.write("copies/other.yaml", &agent_named("other", "2.0.0", PAUSING));
     test.fetch_source("copies");
-    test.fetch();
     test.run_for(120);
     assert_eq!(test.statuses(), both);
+    // Each source notes the commits of the other one.
+    test.resync();
+    test.run_for(30);
     let tip = test.status_tip();
     test.restart();
     test.run_for(60);

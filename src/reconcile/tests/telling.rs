@@ -38,7 +38,7 @@ impl AgentTest {
         self.controller.telling.recipients.push(Recipient::with_sender(name, filter, Arc::clone(inbox) as _));
     }
 
-    fn miss_deadline(&mut self) {
+    pub(super) fn miss_deadline(&mut self) {
         self.fail_candidate();
         self.run_for(700);
     }
