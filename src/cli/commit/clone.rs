@@ -156,8 +156,8 @@ impl UserClone {
         if checked_out != branch.as_str() {
             let why = format!("branch {checked_out} is checked out, and not {branch}");
             let hint = format!(
-                "run git switch {branch}; if Serin follows {checked_out}, add --branch {checked_out}; for a pull \
-                 request, add --no-push"
+                "run git switch {branch}; if Serin follows {checked_out}, add --branch {checked_out}; to commit \
+                 to {checked_out} only, add --no-push"
             );
             return Err(not_ready(why).hint(&hint));
         }

@@ -427,6 +427,9 @@ impl CommitFlags {
             if let Some(desk) = &desk {
                 clone.push_for_review(&new, &own_branch)?;
                 print_note(&format!("opened {}", desk.open(&own_branch, advice, message)?));
+                print_note(
+                    "  note: your branch and your files are unchanged; after the merge, pull and run serin wait",
+                );
                 return Ok(ExitStatus::Ok);
             }
             let commit = new.commit.short();
