@@ -13,7 +13,7 @@ use crate::rollout::state::{ActiveRollout, Phase, RolloutResult, RolloutState, S
 use crate::rollout::status::why_not_synced;
 use crate::rollout::transition::Transition;
 use crate::rollout::waiting::{Awaited, WaitReason};
-use crate::rollout::world::{AgentOrigin, DecisionProgress};
+use crate::rollout::world::{AgentOrigin, DecisionProgress, GitView};
 
 /// The state of an agent in words.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -160,14 +160,14 @@ fn awaited(agent: &AgentContext<'_>, next: &Transition, decision: Option<&Decisi
         AgentOrigin::Git(git)
             if decision.is_some_and(|decision| git.decision.obstacle(decision.rollout.as_ref()).is_some()) =>
         {
-            Some(if matches!(git.decision, DecisionProgress::Proposed { .. }) {
-                Awaited::Person
-            } else {
-                Awaited::Push
-            })
+            Some(if is_in_review(agent) { Awaited::Person } else { Awaited::Push })
         }
         AgentOrigin::Git(_) | AgentOrigin::ByHand => next.waiting.as_ref().and_then(WaitReason::awaited),
     }
+}
+
+fn is_in_review(agent: &AgentContext<'_>) -> bool {
+    matches!(&agent.world.origin, AgentOrigin::Git(GitView { decision: DecisionProgress::Proposed { .. }, .. }))
 }
 
 fn waiting_for(agent: &AgentContext<'_>, next: &Transition, decision: Option<&Decision>) -> Option<String> {
@@ -192,9 +192,8 @@ fn waiting_for(agent: &AgentContext<'_>, next: &Transition, decision: Option<&De
                 Outcome::Promoted | Outcome::Settled => None,
             });
             // Its advice would lead to a second pull request.
-            let is_proposed = matches!(&agent.world.origin, AgentOrigin::Git(git) if matches!(git.decision, DecisionProgress::Proposed { .. }));
             let is_advice = matches!(next.waiting, Some(WaitReason::EditRejected { .. }));
-            let waiting = waiting.filter(|_| !(is_proposed && is_advice && not_pushed.is_some()));
+            let waiting = waiting.filter(|_| !(is_advice && not_pushed.is_some() && is_in_review(agent)));
             let reasons: Vec<String> = waiting.into_iter().chain(not_pushed).collect();
             (!reasons.is_empty()).then(|| reasons.join("; "))
         }

@@ -212,6 +212,25 @@ fn serin_does_not_merge_in_a_freeze() {
 }
 
 #[test]
+fn a_merge_by_a_person_counts_also_in_a_freeze_and_after_a_failure() {
+    for has_failed in [false, true] {
+        let mut it = HostTest::proposing(None);
+        if has_failed {
+            it.host.inject_faults(Some(Box::new(|| Some((HostFault::NotSent, false)))));
+            it.test.miss_deadline();
+        } else {
+            it.test.write(".serin/freeze", "reason: holidays\n");
+            it.look();
+        }
+        it.host.squash(1, "A Reviewer", None).unwrap();
+        it.host.inject_faults(None);
+        it.look();
+        assert_eq!(it.test.live_agent().unwrap().text("/status/activeVersion"), Some("2.0.0"), "{has_failed}");
+        assert_eq!(it.requests(), ["Merged promote"]);
+    }
+}
+
+#[test]
 fn a_commit_of_somebody_else_is_neither_replaced_nor_merged() {
     let mut it = HostTest::proposing(Some(MergeMethod::Squash));
     let branch = it.host.requests()[0].request.branch.clone();
