@@ -2,7 +2,6 @@
 //!
 //! The name follows from the decision, so Serin finds the request again after a restart.
 
-use crate::git_host::RequestText;
 use crate::ids::{AgentKey, BranchName, ClusterName, CommitSha, RolloutId};
 use crate::object::short_hash;
 use crate::text::{code_block, inert};
@@ -14,6 +13,15 @@ const ABORTS: &str = "serin/abort";
 
 /// The last line of a request that Serin has closed. If a person closes one, it is declined.
 pub(crate) const WITHDRAWN: &str = "Serin has closed this request, because it is obsolete.";
+
+/// The title and the description of a pull request, or the subject and the body of its commit.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct RequestText {
+    /// One line.
+    pub title: String,
+    /// The rest.
+    pub body: String,
+}
 
 /// Identifies a decision among those of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

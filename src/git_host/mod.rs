@@ -24,6 +24,8 @@ use crate::ids::{BranchName, CommitSha};
 use api::{Api, Login};
 use github_app::AppTokens;
 
+pub use crate::decision::request::RequestText;
+
 /// The program that a git host runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum HostKind {
@@ -162,15 +164,6 @@ pub enum RequestState {
     Merged,
     /// It was closed without a merge.
     Closed,
-}
-
-/// The title and the description of a pull request, or the subject and the body of its commit.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct RequestText {
-    /// One line.
-    pub title: String,
-    /// The rest.
-    pub body: String,
 }
 
 /// How a pull request is merged.
