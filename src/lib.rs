@@ -63,7 +63,6 @@
 //! | [`tls`], [`http`] | verifies the certificates of servers; what HTTP clients share |
 //! | [`object`], [`packed`] | Kubernetes objects as plain data |
 //! | [`git`] | repositories: fetch, read, commit, push |
-//! | [`git_host`], [`notification`] | pull requests and commit statuses; messages to chats and webhooks |
 //! | [`api`] | the custom resources as typed values |
 //! | [`manifest`] | validates the files of a commit |
 //! | [`apply`] | compares manifests with live objects |
@@ -71,6 +70,7 @@
 //! | [`decision`] | edits the manifest for a promotion, a rollback or a new candidate, and writes the commit message |
 //! | [`rollout`] | the engine: decides what happens next in a rollout |
 //! | [`report`], [`status_branch`] | what people read about agents, and its files in git |
+//! | [`git_host`], [`notification`] | pull requests and commit statuses; messages to chats and webhooks |
 //! | [`measure`] | takes the measurements of RolloutAnalysis templates |
 //! | [`cluster`] | the API server, and a simulated one |
 //! | [`policy`] | evaluates ValidatingAdmissionPolicies as the API server does |
@@ -166,8 +166,6 @@ pub mod tls;
 pub mod http;
 
 pub mod git;
-pub mod git_host;
-pub mod notification;
 pub mod api;
 pub mod manifest;
 pub mod apply;
@@ -176,6 +174,8 @@ pub mod decision;
 pub mod rollout;
 pub mod report;
 pub mod status_branch;
+pub mod git_host;
+pub mod notification;
 pub mod measure;
 
 pub mod cluster;
