@@ -69,8 +69,8 @@
 //! | [`workload`] | renders the Deployment, the Service and the other objects of an agent |
 //! | [`decision`] | edits the manifest for a promotion, a rollback or a new candidate, and writes the commit message |
 //! | [`rollout`] | the engine: decides what happens next in a rollout |
-//! | [`report`], [`status_branch`] | what people read about agents, and its files in git |
 //! | [`git_host`], [`notification`] | pull requests and commit statuses; messages to chats and webhooks |
+//! | [`report`], [`status_branch`] | what people read about agents, and its files in git |
 //! | [`measure`] | takes the measurements of RolloutAnalysis templates |
 //! | [`cluster`] | the API server, and a simulated one |
 //! | [`policy`] | evaluates ValidatingAdmissionPolicies as the API server does |
@@ -172,10 +172,10 @@ pub mod apply;
 pub mod workload;
 pub mod decision;
 pub mod rollout;
-pub mod report;
-pub mod status_branch;
 pub mod git_host;
 pub mod notification;
+pub mod report;
+pub mod status_branch;
 pub mod measure;
 
 pub mod cluster;
