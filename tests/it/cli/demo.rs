@@ -117,7 +117,14 @@ fn the_demo_shows_four_rollouts_and_leaves_them_in_git() {
     assert!(!manifest.contains("\n    candidate:"), "{manifest}");
     let tree = git(&repository, &["ls-tree", "-r", "--name-only", "serin/status/demo"]);
     let names: Vec<&str> = tree.lines().collect();
-    let ["README.md", "cluster.yaml", histories @ .., "quickstart/support-agent/status.yaml"] = &names[..] else {
+    let [
+        "README.md",
+        "_sources/quickstart.yaml",
+        "cluster.yaml",
+        histories @ ..,
+        "quickstart/support-agent/status.yaml",
+    ] = &names[..]
+    else {
         panic!("{tree}")
     };
     assert_eq!(histories.len(), 4, "{tree}");
