@@ -62,7 +62,8 @@ pub(super) fn read(repo: &Repository, id: Oid, is_verified: bool) -> Result<Prop
     Ok(ProposedCommit { id: sha(id), base: base.map(sha), commit, is_verified })
 }
 
-/// `None`: they are too large, or more than new contents of files.
+/// The files that `tree` adds or changes. `None`: they are too large, or the commit also deletes a
+/// file or changes a mode.
 #[expect(clippy::disallowed_methods, reason = "the size is checked")]
 fn edits(repo: &Repository, base: Oid, tree: Oid) -> Option<BTreeMap<TreePath, Option<Vec<u8>>>> {
     let before = read_tree(repo, read_commit(repo, base).ok()?.tree_id()).ok()?;

@@ -40,8 +40,8 @@ pub(super) fn resolve_host(
     let ca_file = resolver.checked_path(given, "sources[].host.caFile", check_file);
     let uses =
         [("when-refused", RequestUse::WhenRefused), ("always", RequestUse::Always), ("never", RequestUse::Never)];
-    let methods = [MergeMethod::Merge, MergeMethod::Squash, MergeMethod::Rebase].map(|it| (it.as_str(), Some(it)));
-    let methods = [("never", None), methods[0], methods[1], methods[2]];
+    let methods = [None, Some(MergeMethod::Merge), Some(MergeMethod::Squash), Some(MergeMethod::Rebase)];
+    let methods = methods.map(|method| (method.map_or("never", MergeMethod::as_str), method));
     let policy = RequestPolicy {
         when: resolver.value(given, "sources[].host.pullRequests", |text| parse_choice(text, uses)),
         merge: resolver.value(given, "sources[].host.merge", |text| parse_choice(text, methods)),

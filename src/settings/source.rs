@@ -130,7 +130,7 @@ fn resolve_source(
     };
     let adopt_from = resolver.list(&given, "sources[].adoptFrom", parse_source_name);
     let (repo, repo_origin) = repo?;
-    let mut of_host = &given;
+    let mut given_for_host = &given;
     if let Some(in_file) = source.get("sources[].repo").filter(|value| value.origin != *repo_origin) {
         let is_on_same_server = parse_repo(resolver, in_file).is_some_and(|in_file| in_file.is_on_same_server(&repo));
         if !is_on_same_server {
@@ -143,13 +143,13 @@ fn resolve_source(
             }
             defaults = source.clone().or(&defaults).without(is_login);
             source = GivenSettings::default();
-            of_host = flags;
+            given_for_host = flags;
         }
     }
     let access = resolve_access(resolver, &repo, repo_origin, flags, source, defaults);
     // Commands that read a clone have no use for the host.
     let has_host = resolver.usage == SettingsUse::Daemon || resolver.usage == SettingsUse::Repository && repo.is_http();
-    let host = has_host.then(|| resolve_host(resolver, of_host, &repo, &access)).flatten();
+    let host = has_host.then(|| resolve_host(resolver, given_for_host, &repo, &access)).flatten();
     let access = Access { signing_key, allowed_signers, ..access };
     Some(SourceSettings {
         name: name?,

@@ -28,7 +28,7 @@ pub(crate) struct DecidingCluster {
     pub(super) requires_signatures: bool,
     /// What holds its rollouts now.
     pub(super) freeze: Option<ActiveFreeze>,
-    /// What it says about the source of the file.
+    /// The record of the source that has the file, from the status branch.
     pub(super) source: Option<SourceRecord>,
 }
 

@@ -87,7 +87,7 @@ impl AgentManifest {
         &self.source.options.rules.default_namespace
     }
 
-    /// Those of the files that the commit has.
+    /// Reads these files from the commit. Missing files are left out.
     pub(super) async fn contents_of(&self, paths: &[TreePath]) -> Result<FileContents, Failure> {
         let mut found = FileContents::new();
         for path in paths {

@@ -23,7 +23,7 @@ use crate::api::version::OnEdit;
 use crate::api::{AgentRuntime, Step};
 use crate::cli::commit::clone::PushOutcome;
 use crate::cli::commit::manifest::AgentManifest;
-use crate::cli::commit::request::RequestDesk;
+use crate::cli::commit::request::HostOfClone;
 use crate::cli::common::connect::repository_failure;
 use crate::cli::common::paint::Paint;
 use crate::cli::common::selection::Selection;
@@ -387,12 +387,12 @@ impl CommitFlags {
         let branch = clone.branch()?;
         let prefix = given.text("sources[].commitPrefix").or_else(|| cluster.source.as_ref()?.commit_prefix.as_deref());
         let message = &with_prefix(prefix, message);
-        let desk = self.pull_request.then(|| RequestDesk::of(clone, cluster, given, environment)).transpose()?;
+        let host = self.pull_request.then(|| HostOfClone::of(clone, cluster, given, environment)).transpose()?;
         let (own_branch, advice) = match aborts {
             Some((agent, rollout)) => (abort_branch(agent, rollout), ABORT_ADVICE),
             None => (change_branch(planned_at, message), "The change has its effect after the merge."),
         };
-        if let Some(url) = desk.as_ref().map(|desk| desk.find(&own_branch)).transpose()?.flatten() {
+        if let Some(url) = host.as_ref().map(|host| host.find(&own_branch)).transpose()?.flatten() {
             print_note(&format!("the pull request is open already: {url}"));
             return Ok(ExitStatus::Ok);
         }
@@ -424,9 +424,9 @@ impl CommitFlags {
                 let hint = "let git sign with gpg.format=ssh, user.signingKey and commit.gpgSign=true";
                 return Err(not_ready(why.to_owned()).hint(hint));
             }
-            if let Some(desk) = &desk {
+            if let Some(host) = &host {
                 clone.push_for_review(&new, &own_branch)?;
-                print_note(&format!("opened {}", desk.open(&own_branch, advice, message)?));
+                print_note(&format!("opened {}", host.open(&own_branch, advice, message)?));
                 print_note(
                     "  note: your branch and your files are unchanged; after the merge, pull and run serin wait",
                 );

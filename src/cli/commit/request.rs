@@ -16,13 +16,13 @@ use crate::settings::{Environment, GivenSettings, load_host};
 const TYPE: &str = "sources[].host.type";
 
 /// The git host of a clone.
-pub(super) struct RequestDesk {
-    host: Arc<dyn GitHost>,
+pub(super) struct HostOfClone {
+    api: Arc<dyn GitHost>,
     base: BranchName,
     runtime: tokio::runtime::Runtime,
 }
 
-impl RequestDesk {
+impl HostOfClone {
     /// The status branch may name the kind of host. Its address never comes from there, because it
     /// gets the token of the user.
     pub(super) fn of(
@@ -44,7 +44,7 @@ impl RequestDesk {
         let settings =
             load_host(&given.clone().with(TYPE, kind), &repo, &login, environment).map_err(Failure::usage)?;
         Ok(Self {
-            host: settings.ok_or_else(unknown)?.client(),
+            api: settings.ok_or_else(unknown)?.client(),
             base: BranchName::new(clone.branch()?),
             runtime: tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(Failure::internal)?,
         })
@@ -52,13 +52,13 @@ impl RequestDesk {
 
     /// The address of the open request of a branch.
     pub(super) fn find(&self, branch: &BranchName) -> Result<Option<String>, Failure> {
-        let open = self.runtime.block_on(self.host.open_requests(&self.base)).map_err(Failure::unavailable)?;
+        let open = self.runtime.block_on(self.api.open_requests(&self.base)).map_err(Failure::unavailable)?;
         Ok(open.into_iter().find(|request| request.branch == *branch).map(|request| request.url))
     }
 
     /// Opens the request for a commit. Returns its address.
     pub(super) fn open(&self, branch: &BranchName, advice: &str, message: &str) -> Result<String, Failure> {
-        let opened = self.runtime.block_on(self.host.open_request(branch, &self.base, &request_text(advice, message)));
+        let opened = self.runtime.block_on(self.api.open_request(branch, &self.base, &request_text(advice, message)));
         let hint = format!("the commit is on the branch {branch}; open its pull request on the git host");
         Ok(opened.map_err(|error| Failure::unavailable(error).hint(&hint))?.url)
     }

@@ -110,7 +110,7 @@ fn check_recipient(recipient: &RecipientSettings) -> DoctorCheck {
     match HttpSender(recipient.clone()).url() {
         Ok(_) => DoctorCheck::ok("notification", recipient.name.clone()),
         Err(why) => {
-            DoctorCheck::failed("notification", format!("{}: {why}", recipient.name), "write only the URL into it")
+            DoctorCheck::failed("notification", format!("{}: {why}", recipient.name), "it must contain only the URL")
         }
     }
 }
