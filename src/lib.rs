@@ -42,6 +42,8 @@
 //! | settled | a candidate that equals the spec, or did before the spec changed. Serin removes it with a commit |
 //! | proven | versions that stable ran with all its pods, or that passed a rollout. An edit of the spec to others can be a rollout |
 //! | trigger | makes a new version on a release channel the candidate |
+//! | measurement, verdict | one value of one metric, and what follows from the measurements or their samples |
+//! | case | one test conversation with its assertions |
 //! | decision | a change that Serin commits to the config branch: a promotion, a rollback, a new candidate, or the removal of a settled one |
 //! | desired, delivered weight | the candidate's share of traffic: what the steps ask for, and what reaches available pods |
 //! | config branch, status branch | what people write, and what Serin observed |
@@ -94,6 +96,9 @@
 //! | Where does Serin continue after a crash? | `rollout/state.rs`: the state in the status of the AgentRollout |
 //! | What protects a live agent if its manifest has a typo? | `manifest/assemble.rs` |
 //! | When does an analysis pass? | `rollout/steps/analysis.rs`, and `rollout/background.rs` for the whole rollout |
+//! | When do samples decide a verdict? | `api/verdict` |
+//! | What does a test conversation check, and when is it an error? | `api/conversation`, and `measure/conversation/runner.rs` |
+//! | Why does no user reach a candidate during its tests? | `rollout/isolation.rs` |
 //! | What if a rollback returns to a pack that was deleted? | `decision/lost_pack.rs` |
 //! | When is an answer of Prometheus partial? | `measure/prometheus.rs` |
 //! | How does Istio split the traffic? | `rollout/routing/mesh.rs` and `rollout/routes.rs` |

@@ -144,6 +144,10 @@ rules:
   - apiGroups: [policy]
     resources: [poddisruptionbudgets]
     verbs: [get, list, watch, create, patch, delete]
+  # The addresses of pods. Serin holds test conversations with them, and reads the number of their open connections.
+  - apiGroups: [""]
+    resources: [pods]
+    verbs: [list]
   # Credentials of Providers and of metric servers. Serin allows the pods of each agent to get its own.
   - apiGroups: [""]
     resources: [secrets]
@@ -169,10 +173,6 @@ rules:
   - apiGroups: [networking.istio.io]
     resources: [virtualservices, destinationrules]
     verbs: [get, list, watch, create, patch, delete]
-  # The addresses of pods. Before a promotion removes a pod, Serin reads the number of its open connections.
-  - apiGroups: [""]
-    resources: [pods]
-    verbs: [list]
 ---
 # Source: serin/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1

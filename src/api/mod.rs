@@ -7,6 +7,7 @@ pub mod agent_runtime;
 pub mod autoscaling;
 pub mod candidate;
 pub mod condition;
+pub(crate) mod conversation;
 pub mod crds;
 pub mod duration;
 pub(crate) mod facade;
@@ -21,6 +22,7 @@ pub mod rollout_analysis;
 pub(crate) mod several_series;
 pub(crate) mod standalone;
 pub mod success_condition;
+pub(crate) mod verdict;
 pub(crate) mod version;
 
 pub use agent_runtime::{
@@ -30,8 +32,10 @@ pub use agent_runtime::{
 pub use autoscaling::{AutoscalerKind, Autoscaling};
 pub use candidate::Candidate;
 pub use condition::{ConditionType, Reason};
+pub use conversation::ConversationQuery;
 pub use istio::IstioRouting;
 pub use rollout_analysis::{Metric, MetricQuery, RolloutAnalysis, WebMethod, WebQuery};
 pub(crate) use standalone::Standalone;
 pub use success_condition::SuccessCondition;
+pub use verdict::{Evidence, Standing, VerdictRule};
 pub(crate) use version::Version;

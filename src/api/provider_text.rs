@@ -43,3 +43,38 @@ pub(crate) fn parse_url(text: &str) -> Result<Url, String> {
         _ => Err("invalid URL: must start with http:// or https://".to_owned()),
     }
 }
+
+/// Parts of the names of URL parameters that are usually secret.
+const SECRET_NAMES: [&str; 11] =
+    ["auth", "bearer", "cred", "jwt", "key", "pass", "pwd", "secret", "session", "sig", "token"];
+
+/// A URL without user and password, and with `***` for the parameters that may be secret. `None`:
+/// the URL is invalid, and any part of it could be the password.
+pub(super) fn without_secrets(url: &str) -> Option<String> {
+    // Clients ignore control characters, and do not send what follows a `#`.
+    let url: String = url.chars().filter(|c| !c.is_control()).collect();
+    let (scheme, rest) = url.trim().split('#').next()?.split_once(':')?;
+    let scheme = Some(scheme.to_ascii_lowercase()).filter(|scheme| matches!(scheme.as_str(), "http" | "https"))?;
+    // Clients accept any number of slashes.
+    let rest = rest.trim_start_matches(['/', '\\']);
+    let (server, rest) = rest.split_at(rest.find(['/', '\\', '?']).unwrap_or(rest.len()));
+    let server = server.rsplit('@').next()?;
+    let port = server.rsplit(':').next().filter(|port| *port != server && !port.ends_with(']'));
+    if port.is_some_and(|port| port.contains(|c: char| !c.is_ascii_digit())) {
+        return None;
+    }
+    let (path, parameters) = rest.split_at(rest.find('?').unwrap_or(rest.len()));
+    let mut shown = format!("{scheme}://{server}{path}");
+    for parameter in parameters.split_inclusive(['&', ';']) {
+        let (name, value) = parameter.split_once('=').unwrap_or((parameter, ""));
+        let lower = name.to_ascii_lowercase();
+        // A name with `%` could be any name.
+        if !value.is_empty() && (name.contains('%') || SECRET_NAMES.iter().any(|part| lower.contains(part))) {
+            let end = &value[value.trim_end_matches(['&', ';']).len()..];
+            shown.extend([name, "=***", end]);
+        } else {
+            shown.push_str(parameter);
+        }
+    }
+    Some(shown)
+}

@@ -7,9 +7,11 @@ use jiff::SignedDuration;
 use serde_json::Value;
 
 use crate::api::agent_runtime::{AnalysisStep, FieldError, SpecReader};
+use crate::api::conversation::ConversationQuery;
 use crate::api::placeholders::{BuiltInArguments, MAX_FILLED, argument_names, check_filled, fill};
-use crate::api::provider_text::ProviderText;
+use crate::api::provider_text::{ProviderText, without_secrets};
 use crate::api::success_condition::SuccessCondition;
+use crate::api::verdict::VerdictRule;
 use crate::object::{Object, non_null};
 use crate::text::one_line;
 
@@ -41,6 +43,8 @@ pub struct Metric {
     pub condition: SuccessCondition,
     /// Where the value comes from.
     pub query: MetricQuery,
+    /// If set, the samples decide. `count` is then 1, and `failure_limit` is 0.
+    pub verdict: Option<VerdictRule>,
 }
 
 /// `provider` of a metric: where its value comes from.
@@ -60,7 +64,25 @@ pub enum MetricQuery {
         /// The id of the evaluation definition.
         evaluation: String,
     },
+    /// The share of events since the start of the analysis, from two instant queries.
+    PrometheusShare {
+        /// The address of the server.
+        address: String,
+        /// The query that counts the events.
+        events: String,
+        /// The query that counts all samples.
+        total: String,
+    },
+    /// The share of test conversations that the candidate passes.
+    Conversation(Box<ConversationQuery>),
 }
+
+/// The fields of `provider`. If several are set, the first in this order is used.
+pub(crate) const PROVIDERS: [&str; 4] = ["prometheus", "web", "arenaEval", "conversation"];
+
+/// Stands for the time since the start of the analysis, in the queries of a share. Grafana has the
+/// same name for the time range of a dashboard.
+pub(crate) const RANGE_VARIABLE: &str = "$__range";
 
 /// `provider.web`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -100,6 +122,9 @@ const MAX_IN_BACKGROUND: usize = 20;
 /// The maximum `failureLimit` in the background. The state has a number for each failure.
 const MAX_BACKGROUND_FAILURES: u32 = 100;
 
+/// The maximum number of metrics with test conversations. The state has failed cases of each.
+const MAX_CONVERSATION_METRICS: usize = 5;
+
 /// The maximum length of a metric's name, as for names of objects.
 const MAX_NAME: usize = 253;
 
@@ -129,6 +154,10 @@ impl RolloutAnalysis {
                 reader.error(format!("{path}.name"), format!("duplicate name {name:?}"));
             }
             read.extend(reader.metric(&path, metric));
+        }
+        if read.iter().filter_map(|metric| metric.query.conversation()).count() > MAX_CONVERSATION_METRICS {
+            let why = format!("must have at most {MAX_CONVERSATION_METRICS} metrics with the provider `conversation`");
+            reader.error("spec.metrics", why);
         }
         if reader.errors.is_empty() { Ok(Self { arguments, metrics: read }) } else { Err(reader.errors) }
     }
@@ -202,7 +231,31 @@ impl MetricQuery {
             Self::Prometheus { query, .. } => one_line(query),
             Self::Web(WebQuery { url, .. }) => without_secrets(url).unwrap_or_else(|| "invalid URL".to_owned()),
             Self::ArenaEval { evaluation } => one_line(evaluation),
+            Self::PrometheusShare { events, total, .. } => one_line(&format!("({events}) / ({total})")),
+            Self::Conversation(conversation) => one_line(&conversation.describe()),
         }
+    }
+
+    /// `provider.conversation`, if that is the provider.
+    pub(crate) fn conversation(&self) -> Option<&ConversationQuery> {
+        if let Self::Conversation(conversation) = self { Some(conversation) } else { None }
+    }
+
+    /// `query` of the provider `prometheus`.
+    pub(crate) fn promql(&self) -> Option<&str> {
+        match self {
+            Self::Prometheus { query, .. } | Self::PrometheusShare { events: query, .. } => Some(query),
+            Self::Web(_) | Self::ArenaEval { .. } | Self::Conversation(_) => None,
+        }
+    }
+
+    /// The query for a measurement after `elapsed`. The range is rounded down, so that it never has
+    /// earlier samples.
+    pub(crate) fn after(&self, elapsed: SignedDuration) -> Self {
+        let Self::PrometheusShare { address, events, total } = self else { return self.clone() };
+        let range = format!("{}s", elapsed.as_secs().max(1));
+        let [events, total] = [events, total].map(|query| query.replace(RANGE_VARIABLE, &range));
+        Self::PrometheusShare { address: address.clone(), events, total }
     }
 
     /// The texts that can have placeholders.
@@ -215,6 +268,10 @@ impl MetricQuery {
                 headers.chain([(ProviderText::Url, url)]).chain(path).collect()
             }
             Self::ArenaEval { evaluation } => vec![(ProviderText::Name, evaluation)],
+            Self::PrometheusShare { address, events, total } => {
+                vec![(ProviderText::Url, address), (ProviderText::Query, events), (ProviderText::Query, total)]
+            }
+            Self::Conversation(query) => query.texts().into_iter().map(|text| (ProviderText::Name, text)).collect(),
         }
     }
 
@@ -225,6 +282,8 @@ impl MetricQuery {
                 headers.values_mut().chain([url]).chain(json_path).collect()
             }
             Self::ArenaEval { evaluation } => vec![evaluation],
+            Self::PrometheusShare { address, events, total } => vec![address, events, total],
+            Self::Conversation(query) => query.texts_mut(),
         }
     }
 }
@@ -236,41 +295,6 @@ impl fmt::Display for WebMethod {
             Self::Post => "POST",
         })
     }
-}
-
-/// Parts of the names of URL parameters that are usually secret.
-const SECRET_NAMES: [&str; 11] =
-    ["auth", "bearer", "cred", "jwt", "key", "pass", "pwd", "secret", "session", "sig", "token"];
-
-/// A URL without user and password, and with `***` for the parameters that may be secret. `None`:
-/// the URL is invalid, and any part of it could be the password.
-fn without_secrets(url: &str) -> Option<String> {
-    // Clients ignore control characters, and do not send what follows a `#`.
-    let url: String = url.chars().filter(|c| !c.is_control()).collect();
-    let (scheme, rest) = url.trim().split('#').next()?.split_once(':')?;
-    let scheme = Some(scheme.to_ascii_lowercase()).filter(|scheme| matches!(scheme.as_str(), "http" | "https"))?;
-    // Clients accept any number of slashes.
-    let rest = rest.trim_start_matches(['/', '\\']);
-    let (server, rest) = rest.split_at(rest.find(['/', '\\', '?']).unwrap_or(rest.len()));
-    let server = server.rsplit('@').next()?;
-    let port = server.rsplit(':').next().filter(|port| *port != server && !port.ends_with(']'));
-    if port.is_some_and(|port| port.contains(|c: char| !c.is_ascii_digit())) {
-        return None;
-    }
-    let (path, parameters) = rest.split_at(rest.find('?').unwrap_or(rest.len()));
-    let mut shown = format!("{scheme}://{server}{path}");
-    for parameter in parameters.split_inclusive(['&', ';']) {
-        let (name, value) = parameter.split_once('=').unwrap_or((parameter, ""));
-        let lower = name.to_ascii_lowercase();
-        // A name with `%` could be any name.
-        if !value.is_empty() && (name.contains('%') || SECRET_NAMES.iter().any(|part| lower.contains(part))) {
-            let end = &value[value.trim_end_matches(['&', ';']).len()..];
-            shown.extend([name, "=***", end]);
-        } else {
-            shown.push_str(parameter);
-        }
-    }
-    Some(shown)
 }
 
 impl SpecReader {
@@ -322,8 +346,9 @@ impl SpecReader {
             Some(delay) => self.duration(format!("{path}.initialDelay"), delay),
             None => Some(SignedDuration::ZERO),
         };
-        let count = self.count(format!("{path}.count"), value.get("count"), 1);
-        let failure_limit = match non_null(value, "/failureLimit") {
+        let verdict = non_null(value, "/verdict");
+        let count = verdict.map_or_else(|| self.count(format!("{path}.count"), value.get("count"), 1), |_| Some(1));
+        let failure_limit = match non_null(value, "/failureLimit").filter(|_| verdict.is_none()) {
             None => Some(0),
             limit => self.count(format!("{path}.failureLimit"), limit, 0),
         };
@@ -332,6 +357,8 @@ impl SpecReader {
             self.error(format!("{path}.successCondition"), format!("invalid value {condition:?}: {why}"));
         });
         let query = self.query(&format!("{path}.provider"), value.get("provider").unwrap_or(&Value::Null));
+        let (condition, query) = (condition.ok()?, query?);
+        let verdict = self.verdict(path, value, &condition, &query);
         Some(Metric {
             name,
             interval: interval?,
@@ -339,8 +366,9 @@ impl SpecReader {
             is_dry_run: value["dryRun"] == true,
             count: count?,
             failure_limit: failure_limit?,
-            condition: condition.ok()?,
-            query: query?,
+            condition,
+            query,
+            verdict,
         })
     }
 
@@ -353,12 +381,19 @@ impl SpecReader {
         count
     }
 
-    /// If several providers are set, the first of `prometheus`, `web` and `arenaEval` counts.
+    /// An optional integer from 1 to `most`.
+    pub(super) fn bounded(&mut self, path: String, value: Option<&Value>, default: u32, most: u32) -> Option<u32> {
+        let number = value.map_or(Some(default), |_| self.count(path.clone(), value, 1))?;
+        if number > most {
+            self.error(path, format!("must be at most {most}, got {number}"));
+        }
+        Some(number)
+    }
+
+    /// The first of [`PROVIDERS`] that is set.
     fn query(&mut self, path: &str, value: &Value) -> Option<MetricQuery> {
         if let Some(prometheus) = non_null(value, "/prometheus") {
-            let path = format!("{path}.prometheus");
-            let (address, query) = (self.url(&path, prometheus, "/address"), self.name(&path, prometheus, "/query"));
-            return Some(MetricQuery::Prometheus { address, query });
+            return Some(self.prometheus(&format!("{path}.prometheus"), prometheus));
         }
         if let Some(web) = non_null(value, "/web") {
             return Some(MetricQuery::Web(self.web(&format!("{path}.web"), web)));
@@ -368,8 +403,29 @@ impl SpecReader {
                 evaluation: self.name(&format!("{path}.arenaEval"), evaluation, "/evalDef"),
             });
         }
-        self.error(path, "must set one of prometheus, web, arenaEval");
+        if let Some(conversation) = non_null(value, "/conversation") {
+            let query = self.conversation(&format!("{path}.conversation"), conversation)?;
+            return Some(MetricQuery::Conversation(Box::new(query)));
+        }
+        self.error(path, format!("must set one of {}", PROVIDERS.join(", ")));
         None
+    }
+
+    fn prometheus(&mut self, path: &str, value: &Value) -> MetricQuery {
+        let (address, query) = (self.url(path, value, "/address"), self.name(path, value, "/query"));
+        if non_null(value, "/totalQuery").is_none() {
+            return MetricQuery::Prometheus { address, query };
+        }
+        let total = self.name(path, value, "/totalQuery");
+        for (field, _) in [("query", &query), ("totalQuery", &total)].iter().filter(|it| !it.1.contains(RANGE_VARIABLE))
+        {
+            let example = format!("sum(increase(requests_total[{RANGE_VARIABLE}]))");
+            self.error(
+                format!("{path}.{field}"),
+                format!("must count since the start of the analysis, as in {example}"),
+            );
+        }
+        MetricQuery::PrometheusShare { address, events: query, total }
     }
 
     /// A URL, which can start with a placeholder.

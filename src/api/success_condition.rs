@@ -86,6 +86,15 @@ impl SuccessCondition {
         MetricValue::new(value).unwrap_or(self.threshold)
     }
 
+    /// Whether greater values are better. `None` for `==` and `!=`.
+    pub(crate) fn is_lower_limit(&self) -> Option<bool> {
+        match self.operator {
+            Operator::AtLeast | Operator::Above => Some(true),
+            Operator::AtMost | Operator::Below => Some(false),
+            Operator::Equal | Operator::NotEqual => None,
+        }
+    }
+
     /// The number that values are compared with.
     pub fn threshold(&self) -> MetricValue {
         self.threshold

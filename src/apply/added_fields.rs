@@ -24,7 +24,7 @@ struct AddedField {
     complete: fn(&mut Object),
 }
 
-static ADDED_FIELDS: [AddedField; 4] = [
+static ADDED_FIELDS: [AddedField; 7] = [
     AddedField {
         kind: Kind::AGENT_RUNTIME,
         path: "spec.framework.standalone",
@@ -34,6 +34,9 @@ static ADDED_FIELDS: [AddedField; 4] = [
     AddedField::new(Kind::AGENT_RUNTIME, "spec.rollout.backgroundAnalysis"),
     AddedField::new(Kind::ROLLOUT_ANALYSIS, "spec.metrics.initialDelay"),
     AddedField::new(Kind::ROLLOUT_ANALYSIS, "spec.metrics.dryRun"),
+    AddedField { kind: Kind::ROLLOUT_ANALYSIS, path: "spec.metrics.verdict", refusal: None, complete: complete_counts },
+    AddedField::new(Kind::ROLLOUT_ANALYSIS, "spec.metrics.provider.conversation"),
+    AddedField::new(Kind::ROLLOUT_ANALYSIS, "spec.metrics.provider.prometheus.totalQuery"),
 ];
 
 impl AddedField {
@@ -50,24 +53,39 @@ impl AddedField {
     }
 
     fn is_in(&self, object: &Object) -> bool {
-        let Some((parent, name)) = self.path.rsplit_once('.') else { return false };
-        match object.at(&pointer(parent)) {
-            Some(Value::Array(items)) => items.iter().any(|item| item.get(name).is_some()),
-            parent => parent.is_some_and(|parent| parent.get(name).is_some()),
-        }
+        self.path.strip_prefix("spec.").is_some_and(|path| has(object.spec(), path))
     }
 
     /// Removes the field from an object, and returns its value: a list, if it is in one.
     fn take(&self, object: &mut Object) -> Option<Value> {
-        let (parent, name) = self.path.strip_prefix("spec")?.rsplit_once('.')?;
-        let take = |parent: &mut Value| parent.as_object_mut()?.remove(name);
-        match object.fields_mut().get_mut("spec")?.pointer_mut(&parent.replace('.', "/"))? {
-            Value::Array(items) => {
-                let values: Vec<Option<Value>> = items.iter_mut().map(take).collect();
-                values.iter().any(Option::is_some).then(|| values.into())
-            }
-            parent => take(parent),
+        take(object.fields_mut().get_mut("spec")?, self.path.strip_prefix("spec.")?)
+    }
+}
+
+fn has(parent: &Value, path: &str) -> bool {
+    match (parent, path.split_once('.')) {
+        (Value::Array(items), _) => items.iter().any(|item| has(item, path)),
+        (_, Some((name, rest))) => has(&parent[name], rest),
+        (_, None) => parent.get(path).is_some(),
+    }
+}
+
+fn take(parent: &mut Value, path: &str) -> Option<Value> {
+    match (parent, path.split_once('.')) {
+        (Value::Array(items), _) => {
+            let values: Vec<Option<Value>> = items.iter_mut().map(|item| take(item, path)).collect();
+            values.iter().any(Option::is_some).then(|| values.into())
         }
+        (parent, Some((name, rest))) => take(parent.get_mut(name)?, rest),
+        (parent, None) => parent.as_object_mut()?.remove(path),
+    }
+}
+
+/// Omnia's CRD requires `count`.
+fn complete_counts(template: &mut Object) {
+    let metrics = template.fields_mut().get_mut("spec").and_then(|spec| spec.get_mut("metrics")?.as_array_mut());
+    for metric in metrics.into_iter().flatten().filter_map(Value::as_object_mut) {
+        metric.entry("count").or_insert(1.into());
     }
 }
 

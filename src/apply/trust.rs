@@ -7,27 +7,28 @@ use crate::ids::SourceName;
 use crate::object::Object;
 
 impl<'a> SourceViews<'a> {
-    /// A RolloutAnalysis with the spec and the annotations that it has in git, if a source contains
-    /// it. An edit of the live object could let a candidate pass.
-    pub(crate) fn trusted_template(&self, live: Arc<Object>) -> Result<Arc<Object>, String> {
+    /// A RolloutAnalysis, its tests or its judge with the content that it has in git, if a source
+    /// contains it. An edit of the live object could let a candidate pass.
+    pub(crate) fn trusted(&self, live: Arc<Object>) -> Result<Arc<Object>, String> {
         let (key, name) = (live.key(), live.name());
+        let kind = &key.kind.kind;
         let loaded = self.0.iter().filter_map(|view| Some((view.source, view.desired?)));
         let containing = loaded.filter(|(_, all)| all.objects.contains_key(&key) || all.invalid.contains(&key));
         // Among several sources, the tracking annotation chooses.
         let found = containing.min_by_key(|(source, _)| (Some(source.as_str()) != tracked_by(&live), *source));
         let Some((_, desired)) = found else {
             return match self.unloaded_owner(&live) {
-                Some(owner) => Err(format!("RolloutAnalysis {name:?}: source {} is not loaded yet", owner.source)),
+                Some(owner) => Err(format!("{kind} {name:?}: source {} is not loaded yet", owner.source)),
                 None => Ok(live),
             };
         };
         let manifest = desired.objects.get(&key).map(|manifest| manifest.object());
-        let manifest = manifest.ok_or_else(|| format!("RolloutAnalysis {name:?}: the manifest in git is invalid"))?;
-        let mut template = Object::clone(&live);
-        for path in [["spec"].as_slice(), &["metadata", "annotations"]] {
-            template.set(path, manifest.at(&format!("/{}", path.join("/"))).cloned().unwrap_or_default());
+        let manifest = manifest.ok_or_else(|| format!("{kind} {name:?}: the manifest in git is invalid"))?;
+        let mut trusted = Object::clone(&live);
+        for path in [["spec"].as_slice(), &["data"], &["metadata", "annotations"]] {
+            trusted.set(path, manifest.at(&format!("/{}", path.join("/"))).cloned().unwrap_or_default());
         }
-        Ok(Arc::new(template))
+        Ok(Arc::new(trusted))
     }
 
     /// The other ServiceAccounts that an agent may run as. `managing` has its manifest.

@@ -1,4 +1,4 @@
-//! `serin resume`: ends a pause.
+//! `serin resume`: ends a pause, or an analysis whose verdict is undecided.
 
 use crate::api::Step;
 use crate::cli::commit::{self, AgentInGit, CloneDepth, CommitArgs, DuringFreeze, PlannedCommit, nothing_to_do};
@@ -35,6 +35,8 @@ fn plan(agent: &AgentInGit) -> Result<PlannedCommit, Failure> {
     let step = number.checked_sub(1).and_then(|index| steps.get(index));
     match step {
         Some(Step::Pause(_)) => {}
+        // Its verdict is undecided.
+        Some(Step::Analysis(_)) if rollout.is_paused => {}
         Some(step) => {
             let message = format!("{key} is not paused: step {number} of {} is {step}", steps.len());
             return Err(nothing_to_do(&message).hint(PROMOTE_HINT));

@@ -5,23 +5,23 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::api::placeholders::{BuiltInArguments, argument_names, check_filled, fill, fill_with_any};
 use crate::api::promql::{returns_range, selectors};
 use crate::api::provider_text::{ProviderText, is_header_name, parse_url};
+use crate::api::rollout_analysis::PROVIDERS;
 use crate::api::{AnalysisStep, FieldError, Metric, RolloutAnalysis};
 use crate::ids::AgentKey;
 use crate::object::{Object, ObjectKey};
 use crate::spelling::did_you_mean;
 
+use super::conversation_tests;
 use super::diagnostic::{CheckRule, Diagnostic, MAX_DIAGNOSTICS};
 use super::node::{Content, Node, quote};
 
 const CONDITION_HINT: &str = "write a condition such as `result[0] <= 0.05`; operators: >= <= > < == !=";
 
-/// The metric providers. If several are set, the first in this order is used.
-const PROVIDERS: [&str; 3] = ["prometheus", "web", "arenaEval"];
-
 /// The texts of the providers, without the headers.
-const TEXTS: [(&str, &str, ProviderText); 5] = [
+const TEXTS: [(&str, &str, ProviderText); 6] = [
     ("prometheus", "address", ProviderText::Url),
     ("prometheus", "query", ProviderText::Query),
+    ("prometheus", "totalQuery", ProviderText::Query),
     ("web", "url", ProviderText::Url),
     ("web", "jsonPath", ProviderText::JsonPath),
     ("arenaEval", "evalDef", ProviderText::Name),
@@ -31,7 +31,10 @@ const PLACEHOLDER_HINT: &str = "only `{{args.<name>}}` is replaced";
 
 /// Checks the RolloutAnalysis `object`, whose document is `root`.
 pub(super) fn check(object: &Object, root: &Node) -> Vec<Diagnostic> {
-    let errors = RolloutAnalysis::read(object).err().into_iter().flatten();
+    let (metrics, errors) = match RolloutAnalysis::read(object) {
+        Ok(template) => (template.metrics, Vec::new().into_iter()),
+        Err(errors) => (Vec::new(), errors.into_iter()),
+    };
     let error = |error: FieldError| {
         let diagnostic = root.diagnostic(CheckRule::InvalidField, &error.path, error.why);
         if error.path.ends_with("successCondition") { diagnostic.hint(CONDITION_HINT) } else { diagnostic }
@@ -42,6 +45,9 @@ pub(super) fn check(object: &Object, root: &Node) -> Vec<Diagnostic> {
     let mut check = Check { root, arguments: arguments.collect(), agent, found: errors.map(error).collect() };
     for (i, metric) in spec.items("metrics").iter().enumerate() {
         check.metric(&format!("spec.metrics[{i}]"), metric);
+    }
+    for (i, metric) in metrics.iter().enumerate() {
+        check.valid_metric(&format!("spec.metrics[{i}]"), metric);
     }
     check.found
 }
@@ -83,6 +89,22 @@ impl Check<'_> {
         self.found.push(self.root.diagnostic(CheckRule::Suspicious, field, message).hint(hint));
     }
 
+    /// Checks the tests and the verdict of a metric.
+    fn valid_metric(&mut self, path: &str, metric: &Metric) {
+        if let Some(query) = metric.query.conversation() {
+            let path = format!("{path}.provider.conversation");
+            self.found.extend(conversation_tests::check_inline(query, &path, self.root));
+        }
+        let Some(rule) = &metric.verdict else { return };
+        let needed = rule.samples_needed(rule.perfect_mean());
+        if needed > rule.max_samples {
+            let message = format!("even a candidate without a fault needs {needed} samples to pass");
+            let hint =
+                format!("set `maxSamples` to {} or more", rule.samples_needed(rule.good_mean()).saturating_mul(3));
+            self.warn(&format!("{path}.verdict.maxSamples"), message, &hint);
+        }
+    }
+
     fn metric(&mut self, path: &str, metric: &Node) {
         if let Some(condition) = metric.text("successCondition")
             && let Some((index, _)) = condition.trim().strip_prefix("result[").and_then(|rest| rest.split_once(']'))
@@ -91,8 +113,15 @@ impl Check<'_> {
             let message = format!("result[{index}] is the same as result[0]: a metric has one value");
             self.warn(&format!("{path}.successCondition"), message, "write a query that returns this value alone");
         }
+        let has_verdict = metric.is_set("verdict");
+        if !has_verdict && !metric.is_set("count") {
+            // The schema cannot require it only without a verdict.
+            let field = format!("{path}.count");
+            self.found.retain(|found| found.field != field);
+            self.found.push(self.root.diagnostic(CheckRule::MissingField, &field, "this field is required"));
+        }
         let number = |field: &str| {
-            metric.get(field).and_then(|node| match &node.content {
+            metric.get(field).filter(|_| !has_verdict).and_then(|node| match &node.content {
                 Content::Number(number) => number.as_i64(),
                 _ => None,
             })
@@ -103,7 +132,9 @@ impl Check<'_> {
             let message = "this metric never fails: all its measurements may fail".to_owned();
             self.warn(&format!("{path}.failureLimit"), message, "use a number below `count`");
         }
-        if number("count").is_some() && !metric.is_set("failureLimit") {
+        // One measurement of conversations has many cases.
+        let has_cases = metric.get("provider").is_some_and(|provider| provider.is_set("conversation"));
+        if number("count").is_some() && !metric.is_set("failureLimit") && !has_cases {
             let message = "the analysis fails if one measurement does not meet the condition";
             let hint = "set `failureLimit` to the number of measurements that may fail; 0 if none";
             self.found.push(self.root.diagnostic(CheckRule::SingleFailure, path, message).hint(hint));

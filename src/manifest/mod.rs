@@ -16,15 +16,18 @@
 //!    what a schema cannot express.
 //! 6. `look_alikes` names the invisible characters behind a problem.
 //!
-//! [`check_references`] checks what depends on several manifests, such as the content of a `pack`.
+//! [`check_references`] checks what depends on several manifests, such as the content of a `pack`
+//! and `conversation_tests`.
 
 mod agent;
 mod analysis_template;
 mod annotations;
 mod assemble;
 mod changes;
+mod conversation_tests;
 mod diagnostic;
 mod documents;
+mod embedded_file;
 mod file;
 mod file_words;
 mod foreign;
@@ -59,6 +62,7 @@ mod tests;
 pub use assemble::{Assembly, Desired, assemble};
 pub(crate) use changes::check_edits_of_pods;
 pub use changes::{check_edits, restart_note};
+pub(crate) use conversation_tests::read_cases;
 pub use diagnostic::{CheckRule, Diagnostic, DiagnosticSeverity};
 pub(crate) use documents::{Document, documents, only_documents_at};
 pub use file::{LoadedFile, MANIFEST_EXTENSIONS, Manifest, POLICY_FILE, is_manifest};

@@ -17,7 +17,7 @@ pub(super) type AgentNamespaces<'a> = BTreeMap<&'a str, BTreeSet<&'a str>>;
 /// Says how a metric, with its arguments, measures another candidate than that of `agent`.
 pub(super) fn find(metric: &Metric, agent: &ObjectKey, known: &AgentNamespaces<'_>) -> Option<String> {
     let other = match &metric.query {
-        MetricQuery::Prometheus { query, .. } => {
+        MetricQuery::Prometheus { query, .. } | MetricQuery::PrometheusShare { events: query, .. } => {
             selectors(query).iter().find_map(|selector| in_selector(selector, agent, known))
         }
         MetricQuery::Web(web) => {
@@ -25,7 +25,7 @@ pub(super) fn find(metric: &Metric, agent: &ObjectKey, known: &AgentNamespaces<'
             let other = other_canary(url.as_str(), &agent.name).filter(|other| known.contains_key(other));
             other.map(|other| format!("the candidate of agent {other:?}"))
         }
-        MetricQuery::ArenaEval { .. } => None,
+        MetricQuery::ArenaEval { .. } | MetricQuery::Conversation(_) => None,
     };
     Some(format!("metric {:?} measures {}", metric.name, other?))
 }

@@ -102,6 +102,24 @@ pub(crate) fn parse_document(document: Document<'_>, budget: &mut ParseBudget) -
 /// # Errors
 /// If it is not valid YAML, or has several documents or duplicate keys.
 pub(crate) fn parse_strings(file: &str) -> Result<Node, Vec<Diagnostic>> {
+    parse_file(file, |_, _| true)
+}
+
+/// Reads a file of a tool with YAML 1.2, where `yes` and `007` are not what kubectl makes of them.
+///
+/// # Errors
+/// As [`parse_strings`].
+pub(super) fn parse_yaml_1_2(file: &str) -> Result<Node, Vec<Diagnostic>> {
+    parse_file(file, |content, word| match content {
+        Content::Bool(_) => ["y", "n", "yes", "no", "on", "off"].contains(&word.to_lowercase().as_str()),
+        _ => word.starts_with('0') && word.bytes().all(|byte| byte.is_ascii_digit()) && word != "0",
+    })
+}
+
+/// Whether a boolean or a number, which is written as this word, is a string.
+type IsString = fn(&Content, &str) -> bool;
+
+fn parse_file(file: &str, is_string: IsString) -> Result<Node, Vec<Diagnostic>> {
     let document = match documents(&TreePath::new(""), file).map_err(|error| vec![error])?[..] {
         [] => return Ok(Node { at: Position::START, content: Content::Map(Vec::new()) }),
         [document] => document,
@@ -117,15 +135,22 @@ pub(crate) fn parse_strings(file: &str) -> Result<Node, Vec<Diagnostic>> {
     if !errors.is_empty() {
         return Err(errors);
     }
-    restore_strings(&mut node, &Lines::new(file.strip_prefix('\u{feff}').unwrap_or(file)));
+    restore_strings(&mut node, &Lines::new(file.strip_prefix('\u{feff}').unwrap_or(file)), is_string);
     Ok(node)
 }
 
-fn restore_strings(node: &mut Node, lines: &Lines<'_>) {
+fn restore_strings(node: &mut Node, lines: &Lines<'_>, is_string: IsString) {
     match &mut node.content {
-        Content::List(items) => items.iter_mut().for_each(|item| restore_strings(item, lines)),
-        Content::Map(entries) => entries.iter_mut().for_each(|entry| restore_strings(&mut entry.value, lines)),
-        Content::Bool(_) | Content::Number(_) => node.content = Content::String(word_at(lines, node.at).to_owned()),
+        Content::List(items) => items.iter_mut().for_each(|item| restore_strings(item, lines, is_string)),
+        Content::Map(entries) => {
+            entries.iter_mut().for_each(|entry| restore_strings(&mut entry.value, lines, is_string));
+        }
+        Content::Bool(_) | Content::Number(_) => {
+            let word = word_at(lines, node.at);
+            if is_string(&node.content, word) {
+                node.content = Content::String(word.to_owned());
+            }
+        }
         Content::Null | Content::String(_) => {}
     }
 }

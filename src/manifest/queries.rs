@@ -10,7 +10,7 @@ use crate::api::duration::{parse_duration, render_duration};
 use crate::api::placeholders::fill_with_any;
 use crate::api::promql::selectors;
 use crate::api::rollout_analysis::check_background;
-use crate::api::{AgentRuntime, AnalysisStep, Metric, MetricQuery, Pause, Rollout, RolloutAnalysis, Standalone, Step};
+use crate::api::{AgentRuntime, AnalysisStep, Metric, Pause, Rollout, RolloutAnalysis, Standalone, Step};
 use crate::object::{Kind, Object, ObjectKey};
 
 use super::analysis_template::metrics_of_step;
@@ -19,6 +19,7 @@ use super::diagnostic::{CheckRule, Diagnostic};
 use super::omnia_images::{has_facade, lacks_agent_metrics};
 use super::other_agents::{self, AgentNamespaces};
 use super::references::{about_field, of_kind};
+use super::rollout::{NO_PODS, analyses_at_weight_zero};
 
 /// Labels that series of Omnia do not have, although others do.
 const MISSING_LABELS: [(&str, &str); 3] = [
@@ -70,6 +71,13 @@ pub(super) fn check(desired: &Desired, is_checked: impl Fn(&ObjectKey) -> bool) 
             let warning = |(rule, message, hint)| about_field(key, manifest, rule, &field, message).hint(hint);
             found.extend(background_problem(&metrics_of(analysis)).map(warning));
         }
+        // Test conversations get a pod of their own.
+        for (i, step) in analyses_at_weight_zero(&manifest.object()) {
+            if metrics_of(&step).iter().all(|metric| metric.query.conversation().is_none()) {
+                let (rule, field) = (CheckRule::NothingToMeasure, format!("spec.rollout.steps[{i}].analysis"));
+                found.push(about_field(key, manifest, rule, &field, NO_PODS.0.to_owned()).hint(NO_PODS.1));
+            }
+        }
         for analysis in analyses(steps, metrics_of) {
             let field = format!("spec.rollout.steps[{}].analysis", analysis.step);
             let problems = analysis.long_window().into_iter().chain(analysis.missed_requests(&manifest.object()));
@@ -95,7 +103,7 @@ fn measures_only_standalone(desired: &Desired, template: &ObjectKey) -> bool {
 /// The queries that select a label which their series does not have: the index of the metric, the
 /// series and the label.
 fn missing_labels(template: &RolloutAnalysis) -> Vec<(usize, &'static str, &'static str)> {
-    let queries = template.metrics.iter().enumerate().filter_map(|(i, metric)| Some((i, prometheus_query(metric)?)));
+    let queries = template.metrics.iter().enumerate().filter_map(|(i, metric)| Some((i, metric.query.promql()?)));
     let missing = queries.filter_map(|(i, query)| {
         let (series, label) = MISSING_LABELS.into_iter().find(|(series, label)| selects(query, series, label))?;
         Some((i, series, label))
@@ -127,7 +135,7 @@ impl Analysis {
     }
 
     fn reads(&self, series: &str) -> bool {
-        self.metrics.iter().filter_map(prometheus_query).any(|query| query.contains(series))
+        self.metrics.iter().filter_map(|metric| metric.query.promql()).any(|query| query.contains(series))
     }
 
     /// A query looks further back than the candidate has had traffic.
@@ -193,7 +201,7 @@ fn analyses(steps: &[Step], metrics_of: impl Fn(&AnalysisStep) -> Vec<Metric>) -
 
 /// The longest time range in the query of a metric, such as `[5m]`.
 fn longest_window(metric: &Metric) -> SignedDuration {
-    let ranges = prometheus_query(metric).into_iter().flat_map(|query| query.split('[').skip(1));
+    let ranges = metric.query.promql().into_iter().flat_map(|query| query.split('[').skip(1));
     ranges.filter_map(|rest| time_range(rest.split([']', ':']).next()?.trim())).max().unwrap_or_default()
 }
 
@@ -204,13 +212,6 @@ fn time_range(text: &str) -> Option<SignedDuration> {
         (Some(days), _) => hours(days, 24),
         (_, Some(weeks)) => hours(weeks, 7 * 24),
         _ => parse_duration(text).ok(),
-    }
-}
-
-fn prometheus_query(metric: &Metric) -> Option<&str> {
-    match &metric.query {
-        MetricQuery::Prometheus { query, .. } => Some(query),
-        MetricQuery::Web(_) | MetricQuery::ArenaEval { .. } => None,
     }
 }
 

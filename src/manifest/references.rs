@@ -15,6 +15,7 @@ use crate::spelling::did_you_mean;
 use super::analysis_template::check_arguments;
 use super::annotations;
 use super::assemble::Desired;
+use super::conversation_tests;
 use super::diagnostic::{CheckRule, Diagnostic};
 use super::documents::{documents, only_documents_at};
 use super::file::Manifest;
@@ -135,6 +136,7 @@ pub fn check_references(
     found.extend(queries::check(desired, &is_checked));
     found.retain(|warning| !ignores(desired, warning));
     add_positions(&mut found, &mut read);
+    found.extend(conversation_tests::check_references(desired, &is_checked, &mut read));
     found.extend(check_packs(desired, &packs, is_checked, read));
     found
 }
@@ -196,7 +198,7 @@ pub fn rejected_before(key: &ObjectKey, manifest: &Manifest, message: String) ->
 }
 
 /// The hint for an object without a manifest.
-const ELSEWHERE: &str = "ignore this if the object is in another repository";
+pub(super) const ELSEWHERE: &str = "ignore this if the object is in another repository";
 
 /// The Providers and ToolRegistries that an agent in `namespace` refers to, with the field.
 pub(super) fn object_references(agent: &AgentRuntime, namespace: &str) -> Vec<(String, ObjectKey)> {
@@ -221,7 +223,7 @@ pub(super) fn object_references(agent: &AgentRuntime, namespace: &str) -> Vec<(S
 }
 
 /// The names of all manifests, valid or not, with the kind and the namespace of `key`.
-fn names_beside<'a>(desired: &'a Desired, key: &ObjectKey) -> Vec<&'a str> {
+pub(super) fn names_beside<'a>(desired: &'a Desired, key: &ObjectKey) -> Vec<&'a str> {
     let first = ObjectKey::new(key.kind.clone(), &key.namespace, "");
     let is_beside = |other: &&ObjectKey| other.kind == key.kind && other.namespace == key.namespace;
     let valid = desired.objects.range(first.clone()..).map(|(key, _)| key).take_while(is_beside);

@@ -4,7 +4,7 @@
 
 use crate::api::candidate::equals_spec;
 use crate::api::names::is_service_of;
-use crate::api::{AgentRuntime, Pause, Rollout, Step, TrafficMode, TrafficRouting};
+use crate::api::{AgentRuntime, AnalysisStep, Pause, Rollout, Step, TrafficMode, TrafficRouting};
 use crate::ids::{AgentKey, Weight};
 use crate::object::Object;
 use crate::text::counted;
@@ -12,6 +12,10 @@ use crate::text::counted;
 use super::diagnostic::{CheckRule, Diagnostic};
 use super::names::{MAX_LABEL, check_label};
 use super::node::{Node, quote};
+
+/// The message and the hint for an analysis without pods.
+pub(super) const NO_PODS: (&str, &str) =
+    ("the candidate has no pods at this step, so there is nothing to measure", "increase the weight before this step");
 
 /// Checks the rollout of `agent`, which is `object` in the document `root`.
 pub(super) fn check(agent: &AgentRuntime, object: &Object, root: &Node) -> Vec<Diagnostic> {
@@ -22,11 +26,6 @@ pub(super) fn check(agent: &AgentRuntime, object: &Object, root: &Node) -> Vec<D
         check.warn("candidate", message, "remove it, or set the version to try");
     }
     let external = rollout.external_routing();
-    let is_by_replicas = external.is_none()
-        && rollout
-            .traffic_routing
-            .as_ref()
-            .is_none_or(|routing| matches!(routing.mode, None | Some(TrafficMode::ReplicaWeighted)));
     if rollout.sticky_session.is_some() && external.is_none() {
         let message = "this field has no effect without `trafficRouting.mode: external`";
         check.warn_of(CheckRule::StickySession, "stickySession", message, "remove it");
@@ -40,10 +39,33 @@ pub(super) fn check(agent: &AgentRuntime, object: &Object, root: &Node) -> Vec<D
     if let Some(routing) = &rollout.traffic_routing {
         check.istio(routing, &object.agent_key());
     }
-    if rollout.traffic_routing.is_some() && is_by_replicas && agent.autoscaling.is_none() {
+    if let Some(rollout) = split_by_fixed_pods(agent) {
         check.pods(rollout, agent.total_replicas().max(1));
     }
     check.found
+}
+
+/// The rollout of an agent whose weights become a known number of pods.
+fn split_by_fixed_pods(agent: &AgentRuntime) -> Option<&Rollout> {
+    let rollout = agent.rollout.as_ref().filter(|rollout| rollout.external_routing().is_none())?;
+    let is_by_replicas = matches!(rollout.traffic_routing.as_ref()?.mode, None | Some(TrafficMode::ReplicaWeighted));
+    (is_by_replicas && agent.autoscaling.is_none()).then_some(rollout)
+}
+
+/// The analysis steps after `setWeight: 0` of such an agent, with their index. Whether the
+/// candidate has a pod there depends on the template.
+pub(super) fn analyses_at_weight_zero(agent: &Object) -> Vec<(usize, AnalysisStep)> {
+    let agent = AgentRuntime::read(agent).ok();
+    let steps = agent.as_ref().and_then(split_by_fixed_pods).into_iter().flat_map(|rollout| &rollout.steps);
+    let (mut found, mut is_zero) = (Vec::new(), false);
+    for (i, step) in steps.enumerate() {
+        match step {
+            Step::SetWeight(weight) => is_zero = *weight == Weight::ZERO,
+            Step::Analysis(analysis) if is_zero => found.push((i, analysis.clone())),
+            Step::Analysis(_) | Step::Pause(_) => {}
+        }
+    }
+    found
 }
 
 struct Check<'a> {
@@ -90,7 +112,11 @@ impl Check<'_> {
                 self.warn_of(rule, &field, message, "set `duration`, or use an analysis");
             }
         }
-        if let (None, Some((i, _))) = (&rollout.traffic_routing, weights.first()) {
+        // Test conversations keep the weight 0 without it.
+        let is_for_tests =
+            |i: usize, weight| weight == Weight::ZERO && matches!(steps.get(i + 1), Some(Step::Analysis(_)));
+        let first = weights.iter().find(|(i, weight)| !is_for_tests(*i, *weight));
+        if let (None, Some((i, _))) = (&rollout.traffic_routing, first) {
             let message = "weights have no effect without `trafficRouting`";
             self.warn(&format!("steps[{i}].setWeight"), message, "add `trafficRouting: {}`");
         }
@@ -138,11 +164,10 @@ impl Check<'_> {
         let mut has_pods = true;
         for (i, step) in rollout.steps.iter().enumerate() {
             match step {
-                Step::SetWeight(weight) => has_pods = weight.nearest_pods(total) > 0,
+                // See `analyses_at_weight_zero`.
+                Step::SetWeight(weight) => has_pods = *weight == Weight::ZERO || weight.nearest_pods(total) > 0,
                 Step::Analysis(_) if !has_pods => {
-                    let message = "the candidate has no pods at this step, so there is nothing to measure";
-                    let (rule, field) = (CheckRule::NothingToMeasure, format!("steps[{i}].analysis"));
-                    self.warn_of(rule, &field, message, "increase the weight before this step");
+                    self.warn_of(CheckRule::NothingToMeasure, &format!("steps[{i}].analysis"), NO_PODS.0, NO_PODS.1);
                 }
                 Step::Analysis(_) | Step::Pause(_) => {}
             }

@@ -12,9 +12,10 @@ use reqwest::Url;
 use serde_json::Value;
 
 use super::client::HttpClient;
-use super::{Explanations, SessionApi, parse_value};
+use super::{Explanations, Observation, SessionApi, parse_value};
 use crate::api::provider_text::parse_url;
-use crate::rollout::MeasuredValue;
+use crate::api::verdict::Samples;
+use crate::rollout::measurement::{MeasuredDetails, MeasuredValue};
 use crate::text::{counted, one_line, without_controls};
 
 /// How long one request may take.
@@ -29,13 +30,14 @@ const MAX_OFFSET: usize = 10_000;
 /// How many failed sessions are named.
 const MAX_NAMED: usize = 5;
 
-/// The average score that the sessions of the candidate have.
+/// The average score that the sessions of the candidate have. The results of one session depend on
+/// each other, so they are one sample.
 pub(super) async fn measure(
     client: &HttpClient,
     evaluation: &str,
     api: &SessionApi,
     explanations: Explanations,
-) -> Result<MeasuredValue, String> {
+) -> Result<Observation, String> {
     let from = api.since.strftime("%FT%TZ").to_string();
     let of_agent = [("namespace", api.namespace.as_str()), ("agent", &api.agent), ("from", &from)];
     let mut candidates = BTreeSet::new();
@@ -46,14 +48,16 @@ pub(super) async fn measure(
         true
     })
     .await?;
-    let (mut scores, mut failed) = (Vec::new(), BTreeMap::new());
+    let (mut by_session, mut failed) = (BTreeMap::<String, Vec<f64>>::new(), BTreeMap::new());
     let of_evaluation = [("namespace", api.namespace.as_str()), ("agentName", &api.agent), ("evalId", evaluation)];
     // The newest come first.
     let results = list(client, api, "eval-results", "results", &of_evaluation, |result| {
         let is_new = result["createdAt"].as_str().and_then(|time| time.parse().ok()).is_none_or(|at| api.since <= at);
         let session = result["sessionId"].as_str().unwrap_or_default();
         if is_new && candidates.contains(session) {
-            scores.extend(result["score"].as_f64());
+            if let Some(score) = result["score"].as_f64() {
+                by_session.entry(session.to_owned()).or_default().push(score);
+            }
             if result["passed"] == false {
                 let explanation = result["details"]["explanation"].as_str().unwrap_or_default();
                 failed.insert(session.to_owned(), explanation.to_owned());
@@ -62,15 +66,21 @@ pub(super) async fn measure(
         is_new
     })
     .await?;
+    let scores: Vec<f64> = by_session.values().flatten().copied().collect();
     if scores.is_empty() {
         return Err(format!("evaluation {evaluation:?} has no score for the candidate yet"));
     }
-    #[expect(clippy::cast_precision_loss, reason = "there are at most 10000 scores")]
-    let average = scores.iter().sum::<f64>() / scores.len() as f64;
     let is_cut = [sessions, results].contains(&Listed::UpToLimit);
     let cut = is_cut.then(|| format!("only the newest {} sessions and results count", MAX_OFFSET + PAGE));
     let warnings = cut.into_iter().chain(name_failed(&failed, explanations)).collect();
-    Ok(MeasuredValue { value: parse_value(&average.to_string())?, warnings })
+    let measured = MeasuredValue { value: parse_value(&average(&scores).to_string())?, warnings };
+    let samples = Samples::of_scores(by_session.values().map(|scores| average(scores)));
+    Ok(Observation { measured, details: MeasuredDetails { samples, cases: None } })
+}
+
+#[expect(clippy::cast_precision_loss, reason = "there are at most 10000 scores")]
+fn average(scores: &[f64]) -> f64 {
+    scores.iter().sum::<f64>() / scores.len() as f64
 }
 
 /// Requests the first page of sessions.

@@ -140,7 +140,8 @@ impl HttpResponse {
     }
 }
 
-async fn exchange(request: RequestBuilder) -> Result<HttpResponse, String> {
+/// Sends a request, and reads the response.
+pub(super) async fn exchange(request: RequestBuilder) -> Result<HttpResponse, String> {
     let response = request.send().await.map_err(|error| cause(&error))?;
     let content_type = response.headers().get(CONTENT_TYPE).and_then(|kind| kind.to_str().ok());
     let (status, content_type) = (response.status(), content_type.unwrap_or("unknown").to_owned());
@@ -151,6 +152,6 @@ async fn exchange(request: RequestBuilder) -> Result<HttpResponse, String> {
     Ok(HttpResponse { status, advice: "", content_type, body })
 }
 
-fn cause(error: &reqwest::Error) -> String {
+pub(super) fn cause(error: &reqwest::Error) -> String {
     http::cause(error, "ca.crt of the Secret")
 }

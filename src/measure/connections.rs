@@ -1,12 +1,17 @@
 //! Counts the open connections of pods, from the metrics of their facades.
 
+use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
 use reqwest::Url;
 
+use super::access::pod_address;
 use super::client::HttpClient;
+use crate::api::names::{METRICS_PATH_ANNOTATION, METRICS_PORT_ANNOTATION, STANDALONE_LABEL};
 use crate::ids::MetricValue;
+use crate::object::Object;
 use crate::rollout::MeasuredValue;
 
 /// The metric of a facade: its open connections.
@@ -14,6 +19,27 @@ const METRIC: &str = "omnia_agent_connections_active";
 
 /// How long a pod may take to answer.
 const TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Where these pods have their metrics.
+pub(super) fn addresses(pods: &[Arc<Object>]) -> Vec<String> {
+    pods.iter().filter_map(|pod| metrics_address(pod)).collect()
+}
+
+/// The address of the metrics with the open connections of a pod. `None` if the pod is not running,
+/// or has no metrics.
+fn metrics_address(pod: &Object) -> Option<String> {
+    let address = pod_address(pod)?;
+    if pod.label(STANDALONE_LABEL.0).is_some() {
+        let port = pod.annotation(METRICS_PORT_ANNOTATION)?.parse().ok()?;
+        // Any other start could change the host.
+        let path = pod.annotation(METRICS_PATH_ANNOTATION).filter(|path| path.starts_with('/'))?;
+        return Some(format!("{}{path}", SocketAddr::new(address, port)));
+    }
+    let containers = pod.at("/spec/containers")?.as_array()?;
+    let facade = containers.iter().find(|container| container["name"] == "facade")?;
+    let port = facade["ports"].as_array()?.iter().find(|port| port["name"] == "metrics")?;
+    Some(SocketAddr::new(address, port["containerPort"].as_u64()?.try_into().ok()?).to_string())
+}
 
 /// The sum for all pods. `pods` has the address of each metrics port, such as `10.0.0.7:8081`.
 /// A path may follow; the default is `/metrics`.
@@ -46,6 +72,21 @@ pub(crate) fn open_connections(metrics: &str) -> f64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::object::{Kind, ObjectKey};
+
+    #[test]
+    fn the_metrics_of_a_standalone_pod_are_where_its_annotations_say() {
+        let address = |path: &str| {
+            let mut pod = Object::bare(&ObjectKey::new(Kind::POD, "prod", "support-1"));
+            pod.set(&["status"], serde_json::json!({"phase": "Running", "podIP": "127.0.0.7"}));
+            pod.set(&["metadata", "labels", STANDALONE_LABEL.0], STANDALONE_LABEL.1);
+            pod.set(&["metadata", "annotations", METRICS_PORT_ANNOTATION], "9090");
+            pod.set(&["metadata", "annotations", METRICS_PATH_ANNOTATION], path);
+            metrics_address(&pod)
+        };
+        assert_eq!(address("/stats").as_deref(), Some("127.0.0.7:9090/stats"));
+        assert_eq!(address("@example.com/"), None);
+    }
 
     #[test]
     fn all_samples_of_the_metric_count() {

@@ -20,10 +20,10 @@ const SHORTEST_SECRET: usize = 4;
 
 /// The credentials for a server. `Debug` shows none of them.
 ///
-/// The Secret names the server. Otherwise, a template could send any Secret of its namespace to any
-/// server.
+/// The Secret names the server or the agent. Otherwise, a template could send any Secret of its
+/// namespace to any server.
 pub struct Credentials {
-    /// Scheme, host and port of the only server that gets them.
+    /// Scheme, host and port of the only server that gets them. Empty for an agent.
     pub(super) server: String,
     pub(super) headers: HeaderMap,
     /// Trusts the certificate authorities in the Secret. `None`: there are none.
@@ -39,19 +39,42 @@ impl Credentials {
     /// # Errors
     /// The invalid field, without its value.
     pub fn read(secret: &Object) -> Result<Self, String> {
-        Self::read_fields(secret).map_err(|why| format!("invalid Secret {:?}: {why}", secret.name()))
+        Self::server_of(secret).and_then(|server| Self::read_login(secret, server)).map_err(|why| invalid(secret, &why))
     }
 
-    fn read_fields(secret: &Object) -> Result<Self, String> {
+    /// Reads a Secret for test conversations with `agent`. It has `agent` instead of `address`.
+    pub(super) fn read_for_agent(secret: &Object, agent: &str) -> Result<Self, String> {
+        let read = || match field(secret, "agent")? {
+            Some(name) if name == agent => Self::read_login(secret, String::new()),
+            _ => Err(format!("its key `agent` must be {agent:?}, the only agent that gets the credential")),
+        };
+        read().map_err(|why| invalid(secret, &why))
+    }
+
+    /// Credentials that are these headers, for the caller's own server.
+    pub(crate) fn of_headers<'a>(headers: impl IntoIterator<Item = (&'a str, &'a str)>) -> Result<Self, String> {
+        let mut credentials = Self { server: String::new(), headers: HeaderMap::new(), tls: None, secrets: Vec::new() };
+        for (name, value) in headers {
+            let header = HeaderName::try_from(name).map_err(|_| "a header has an invalid name")?;
+            let token = value.strip_prefix("Bearer ").filter(|token| token.len() >= SHORTEST_SECRET);
+            credentials.secrets.extend(token.map(str::to_owned));
+            credentials.add(&format!("the header {name}"), header, value)?;
+        }
+        Ok(credentials)
+    }
+
+    fn server_of(secret: &Object) -> Result<String, String> {
         let server = field(secret, "address")?.and_then(|address| {
             let url = parse_url(&address).ok()?;
             let server = url.origin().ascii_serialization();
             (url.as_str().trim_end_matches('/') == server).then_some(server)
         });
-        let server = server.ok_or(
-            "address is required: scheme, host and port of the only server that gets the credentials, \
-             such as https://prometheus.example:9090",
-        )?;
+        let why = "address is required: scheme, host and port of the only server that gets the credentials, \
+             such as https://prometheus.example:9090";
+        server.ok_or_else(|| why.to_owned())
+    }
+
+    fn read_login(secret: &Object, server: String) -> Result<Self, String> {
         let mut credentials = Self { server, headers: HeaderMap::new(), tls: None, secrets: Vec::new() };
         match (field(secret, "token")?, field(secret, "username")?, field(secret, "password")?) {
             (None, None, None) => {}
@@ -103,8 +126,12 @@ impl fmt::Debug for Credentials {
     }
 }
 
+fn invalid(secret: &Object, why: &str) -> String {
+    format!("invalid Secret {:?}: {why}", secret.name())
+}
+
 /// A field of the Secret, without line breaks at its end.
-fn field(secret: &Object, name: &str) -> Result<Option<String>, String> {
+pub(super) fn field(secret: &Object, name: &str) -> Result<Option<String>, String> {
     let Some(value) = secret.at("/data").and_then(|data| data.get(name)) else { return Ok(None) };
     let bytes = value.as_str().and_then(|value| STANDARD.decode(value).ok());
     let text = bytes.and_then(|bytes| String::from_utf8(bytes).ok());

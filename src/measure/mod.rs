@@ -2,17 +2,20 @@
 //!
 //! | File | Contents |
 //! |---|---|
-//! | `prometheus`, `web`, `arena_eval` | the providers |
+//! | `prometheus`, `web`, `arena_eval`, `conversation` | the providers |
+//! | `access` | what a measurement gets from the cluster |
 //! | `oidc` | the signing keys of an OIDC issuer |
 //! | `connections` | the open connections of pods |
 //! | `client` | sends a request, with limits on time, size and number |
 //! | `addresses` | which addresses a template may name |
 //! | `credentials` | the Secret for a server |
 
+mod access;
 mod addresses;
 mod arena_eval;
 mod client;
 mod connections;
+pub(crate) mod conversation;
 mod credentials;
 mod oidc;
 mod places;
@@ -27,11 +30,13 @@ use jiff::Timestamp;
 
 use crate::api::MetricQuery;
 use crate::ids::MetricValue;
-use crate::rollout::{MeasuredValue, MeasurementRequest};
+use crate::rollout::measurement::{MeasuredDetails, MeasuredQuantity, MeasuredValue, MeasurementRequest};
 use crate::text::{one_line, shorten};
 
+pub use access::MeasurementAccess;
 pub use addresses::MetadataServices;
 pub(crate) use connections::open_connections;
+pub use conversation::{FailedAnswers, FinishedConversations};
 pub use credentials::Credentials;
 pub(crate) use places::Places;
 pub use simulated::{MetricScript, SimulatedMetrics};
@@ -59,9 +64,37 @@ pub struct SessionApi {
     pub since: Timestamp,
 }
 
+/// A value, and what is behind it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Observation {
+    /// The value.
+    pub measured: MeasuredValue,
+    /// Its samples or cases.
+    pub details: MeasuredDetails,
+}
+
+impl From<MeasuredValue> for Observation {
+    fn from(measured: MeasuredValue) -> Self {
+        Self { measured, details: MeasuredDetails::default() }
+    }
+}
+
 /// Takes measurements.
 #[async_trait]
 pub trait MetricSource: Send + Sync {
+    /// Takes one measurement of any kind. The daemon takes all of them with this method. The
+    /// default asks the three methods below, which know no samples and no cases.
+    ///
+    /// # Errors
+    /// Why there is no value, for people.
+    async fn observe(
+        &self,
+        request: &MeasurementRequest,
+        access: &dyn MeasurementAccess,
+    ) -> Result<Observation, String> {
+        access::value_alone(self, request, access).await.map(Observation::from)
+    }
+
     /// The current value of a metric. The credentials are only sent to their own server.
     ///
     /// # Errors
@@ -102,6 +135,9 @@ pub trait MetricSource: Send + Sync {
 pub struct HttpMetricSource {
     client: HttpClient,
     explanations: Explanations,
+    answers: FailedAnswers,
+    /// The free places for test conversations, by namespace.
+    conversations: Places,
 }
 
 /// Whether the explanations of failed evaluations are quoted. They can contain personal data.
@@ -117,7 +153,18 @@ pub enum Explanations {
 impl HttpMetricSource {
     /// A source without open connections.
     pub fn new(metadata_services: MetadataServices) -> Self {
-        Self { client: HttpClient::new(metadata_services), explanations: Explanations::default() }
+        Self {
+            client: HttpClient::new(metadata_services),
+            explanations: Explanations::default(),
+            answers: FailedAnswers::default(),
+            conversations: Places::new(conversation::MAX_OF_NAMESPACE),
+        }
+    }
+
+    /// The same source, with or without the answers to failed test cases.
+    #[must_use]
+    pub fn with_answers(self, answers: FailedAnswers) -> Self {
+        Self { answers, ..self }
     }
 
     /// The same source, with or without the explanations of failed evaluations.
@@ -134,35 +181,67 @@ impl HttpMetricSource {
         arena_eval::check(&self.client, api).await.map_err(|why| shorten(&one_line(&api.mask(&why)), MAX_TEXT))
     }
 
-    async fn value_of(&self, query: &MetricQuery, credentials: Option<&Credentials>) -> Result<MeasuredValue, String> {
-        let measured = match query {
+    /// Asks the server that a query names.
+    async fn ask(&self, query: &MetricQuery, credentials: Option<&Credentials>) -> Result<Observation, String> {
+        let observed = match query {
             MetricQuery::Prometheus { address, query } => {
-                prometheus::measure(&self.client, address, query, credentials).await
+                prometheus::measure(&self.client, address, query, credentials).await.map(Observation::from)
             }
-            MetricQuery::Web(query) => web::measure(&self.client, query, credentials).await,
-            MetricQuery::ArenaEval { .. } => Err("its score needs session-api".to_owned()),
+            MetricQuery::PrometheusShare { address, events, total } => {
+                prometheus::measure_share(&self.client, address, [events, total], credentials).await
+            }
+            MetricQuery::Web(query) => web::measure(&self.client, query, credentials).await.map(Observation::from),
+            MetricQuery::ArenaEval { .. } | MetricQuery::Conversation(_) => Err("it needs the cluster".to_owned()),
         };
-        clean(measured, |text| match credentials {
-            Some(credentials) => credentials.mask(text),
-            None => text.to_owned(),
-        })
+        clean(observed, |text| mask(credentials, text))
     }
+
+    async fn value_of(&self, query: &MetricQuery, credentials: Option<&Credentials>) -> Result<MeasuredValue, String> {
+        Ok(self.ask(query, credentials).await?.measured)
+    }
+
+    async fn scores(&self, evaluation: &str, api: &SessionApi) -> Result<Observation, String> {
+        clean(arena_eval::measure(&self.client, evaluation, api, self.explanations).await, |text| api.mask(text))
+    }
+}
+
+/// `text` without the secrets of `credentials`.
+fn mask(credentials: Option<&Credentials>, text: &str) -> String {
+    credentials.map_or_else(|| text.to_owned(), |credentials| credentials.mask(text))
 }
 
 /// Makes the texts of a server fit for a line. It may quote the credentials, which `mask` hides.
 /// They are masked first, because a part would not be found.
-fn clean(measured: Result<MeasuredValue, String>, mask: impl Fn(&str) -> String) -> Result<MeasuredValue, String> {
+fn clean(observed: Result<Observation, String>, mask: impl Fn(&str) -> String) -> Result<Observation, String> {
     let clean = |text: String| shorten(&one_line(&mask(&text)), MAX_TEXT);
-    match measured {
-        Ok(MeasuredValue { value, warnings }) => {
-            Ok(MeasuredValue { value, warnings: warnings.into_iter().take(MAX_WARNINGS).map(clean).collect() })
-        }
-        Err(why) => Err(clean(why)),
-    }
+    let mut observed = observed.map_err(clean)?;
+    observed.measured.warnings = observed.measured.warnings.into_iter().take(MAX_WARNINGS).map(clean).collect();
+    Ok(observed)
 }
 
 #[async_trait]
 impl MetricSource for HttpMetricSource {
+    async fn observe(
+        &self,
+        request: &MeasurementRequest,
+        access: &dyn MeasurementAccess,
+    ) -> Result<Observation, String> {
+        match &request.quantity {
+            MeasuredQuantity::Metric { query: MetricQuery::ArenaEval { evaluation }, .. } => {
+                self.scores(evaluation, &access.session_api().await?).await
+            }
+            MeasuredQuantity::Metric { query, credentials } => {
+                self.ask(query, access::credentials(access, credentials.as_deref()).await?.as_ref()).await
+            }
+            MeasuredQuantity::Conversations(conversations) => {
+                clean(conversation::measure(self, &request.target, conversations, access).await, str::to_owned)
+            }
+            MeasuredQuantity::Connections(side) => {
+                Ok(self.count_connections(&connections::addresses(&access.pods(*side).await?)).await?.into())
+            }
+        }
+    }
+
     async fn measure(
         &self,
         _request: &MeasurementRequest,
@@ -178,9 +257,7 @@ impl MetricSource for HttpMetricSource {
         evaluation: &str,
         session_api: Result<SessionApi, String>,
     ) -> Result<MeasuredValue, String> {
-        let api = session_api?;
-        let score = arena_eval::measure(&self.client, evaluation, &api, self.explanations).await;
-        clean(score, |text| api.mask(text))
+        Ok(self.scores(evaluation, &session_api?).await?.measured)
     }
 
     async fn count_connections(&self, pods: &[String]) -> Result<MeasuredValue, String> {

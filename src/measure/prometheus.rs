@@ -6,14 +6,18 @@ use reqwest::{Client, Method, StatusCode, Url};
 use serde_json::Value;
 
 use super::client::{HttpClient, HttpResponse};
-use super::{Credentials, parse_value};
+use super::{Credentials, Observation, parse_value};
 use crate::api::provider_text::parse_url;
 use crate::api::several_series::SeveralSeries;
+use crate::api::verdict::Samples;
 use crate::ids::MetricValue;
-use crate::rollout::MeasuredValue;
+use crate::rollout::measurement::{MeasuredDetails, MeasuredValue};
 
 /// The default of web metrics.
 const TIMEOUT: Duration = Duration::from_secs(30);
+
+/// `increase` extrapolates, so two queries can count the same events a little differently.
+const MAX_EXTRAPOLATION: f64 = 1.25;
 
 /// The errors of the Prometheus API. VictoriaMetrics has the HTTP status instead.
 const ERROR_TYPES: [&str; 8] =
@@ -55,6 +59,31 @@ pub(super) async fn measure(
     let several = several_series(&answer).map(|several| several.to_string());
     let warnings = several.into_iter().chain(texts("warnings").chain(texts("infos")).map(str::to_owned));
     Ok(MeasuredValue { value, warnings: warnings.collect() })
+}
+
+/// The ratio of two counts: the events, and all samples.
+pub(super) async fn measure_share(
+    client: &HttpClient,
+    address: &str,
+    [events, total]: [&str; 2],
+    credentials: Option<&Credentials>,
+) -> Result<Observation, String> {
+    let events = measure(client, address, events, credentials).await?;
+    let total = measure(client, address, total, credentials).await.map_err(|why| format!("totalQuery: {why}"))?;
+    let (of_events, of_all) = (events.value.get(), total.value.get());
+    if of_all == 0.0 {
+        return Err("totalQuery is 0; there may be no traffic yet".to_owned());
+    }
+    let share = Some(of_events / of_all).filter(|_| of_events <= of_all * MAX_EXTRAPOLATION).map(|it| it.min(1.0));
+    let (samples, value) = (share.and_then(|share| Samples::of_share(share, of_all)), share.and_then(MetricValue::new));
+    let value = value.filter(|_| samples.is_some()).ok_or_else(|| {
+        format!(
+            "query counts {} and totalQuery {}; the events must be a part of all samples",
+            events.value, total.value
+        )
+    })?;
+    let measured = MeasuredValue { value, warnings: [events.warnings, total.warnings].concat() };
+    Ok(Observation { measured, details: MeasuredDetails { samples, cases: None } })
 }
 
 /// The successful response to a query. A server that refuses the form of the request gets another.

@@ -1,28 +1,62 @@
 //! Measurements without a server, for simulations and the demo.
 
+use std::sync::Arc;
+use std::time::Duration;
+
 use async_trait::async_trait;
 use parking_lot::Mutex;
 
 use crate::api::MetricQuery;
+use crate::api::conversation::{Answer, TestTurn};
+use crate::api::verdict::Samples;
 use crate::ids::MetricValue;
-use crate::measure::{Credentials, MetricSource, SessionApi};
-use crate::rollout::measurement::{MeasuredValue, MeasurementRequest};
+use crate::measure::access::value_alone;
+use crate::measure::conversation::{CaseRunner, Comparison, Respondent, hold};
+use crate::measure::{Credentials, FailedAnswers, MeasurementAccess, MetricSource, Observation, Places, SessionApi};
+use crate::rollout::measurement::{MeasuredDetails, MeasuredQuantity, MeasuredValue, MeasurementRequest};
+use crate::workload::AgentSide;
 
 /// Decides the result of each measurement.
 pub type MetricScript = Box<dyn FnMut(&MeasurementRequest) -> Result<MeasuredValue, String> + Send>;
 
-/// A source whose values come from a script.
-pub struct SimulatedMetrics(Mutex<MetricScript>);
+/// The answer of one version to a message.
+pub(crate) type AnswerScript = Arc<dyn Fn(AgentSide, &str) -> String + Send + Sync>;
+
+/// How many samples each measurement of a share or of scores adds.
+const NEW_SAMPLES: u32 = 20;
+
+/// A source whose values come from a script. The samples of a verdict have that value as their
+/// mean.
+pub struct SimulatedMetrics {
+    script: Mutex<MetricScript>,
+    /// If set, test conversations are held with it, and their cases decide.
+    answers: Mutex<Option<AnswerScript>>,
+}
+
+struct ScriptedAgent(AnswerScript, AgentSide);
+
+#[async_trait]
+impl Respondent for ScriptedAgent {
+    async fn converse(&self, _id: &str, turns: &[TestTurn]) -> Result<Vec<Answer>, String> {
+        let answer = |turn: &TestTurn| Answer { text: (self.0)(self.1, &turn.message), latency: Duration::ZERO };
+        Ok(turns.iter().map(answer).collect())
+    }
+}
 
 impl SimulatedMetrics {
     /// A source without any values.
     pub fn new() -> Self {
-        Self(Mutex::new(Box::new(|request| Err(format!("no value for metric {:?}", request.target.metric)))))
+        let script: MetricScript = Box::new(|request| Err(format!("no value for metric {:?}", request.target.metric)));
+        Self { script: Mutex::new(script), answers: Mutex::default() }
     }
 
     /// Replaces the script.
     pub fn set_script(&self, script: MetricScript) {
-        *self.0.lock() = script;
+        *self.script.lock() = script;
+    }
+
+    pub(crate) fn set_answers(&self, answers: AnswerScript) {
+        *self.answers.lock() = Some(answers);
     }
 }
 
@@ -34,13 +68,40 @@ impl Default for SimulatedMetrics {
 
 #[async_trait]
 impl MetricSource for SimulatedMetrics {
+    async fn observe(
+        &self,
+        request: &MeasurementRequest,
+        access: &dyn MeasurementAccess,
+    ) -> Result<Observation, String> {
+        let answers = self.answers.lock().clone();
+        let count = match (&request.quantity, answers) {
+            (MeasuredQuantity::Conversations(cases), Some(answers)) => {
+                let [candidate, stable] =
+                    [AgentSide::Candidate, AgentSide::Stable].map(|side| ScriptedAgent(answers.clone(), side));
+                let runner = CaseRunner {
+                    candidate: &candidate,
+                    stable: Some(&stable),
+                    judge: None,
+                    comparison: Comparison::OfFailures,
+                };
+                let limits = (&Places::new(1), FailedAnswers::Quoted);
+                return hold(&runner, &request.target, cases, access.finished(), limits).await;
+            }
+            (MeasuredQuantity::Conversations(cases), None) => cases.draws,
+            _ => request.target.run.as_ref().map(|run| NEW_SAMPLES.saturating_mul(run.taken.saturating_add(1))),
+        };
+        let measured = value_alone(self, request, access).await?;
+        let samples = count.and_then(|count| Samples::of_share(measured.value.get(), count.into()));
+        Ok(Observation { measured, details: MeasuredDetails { samples, cases: None } })
+    }
+
     async fn measure(
         &self,
         request: &MeasurementRequest,
         _query: &MetricQuery,
         _credentials: Option<&Credentials>,
     ) -> Result<MeasuredValue, String> {
-        (self.0.lock())(request)
+        (self.script.lock())(request)
     }
 
     async fn score(
@@ -49,7 +110,7 @@ impl MetricSource for SimulatedMetrics {
         _evaluation: &str,
         _session_api: Result<SessionApi, String>,
     ) -> Result<MeasuredValue, String> {
-        (self.0.lock())(request)
+        (self.script.lock())(request)
     }
 
     /// Simulated pods have no clients.

@@ -313,8 +313,12 @@ impl RolloutHistory {
         };
         let remarks = self.metrics.iter().filter_map(|metric| {
             // The decision has its own warning about several series, from all measurements.
-            let mut warnings = metric.record.last.last()?.warnings.clone();
+            let last = metric.record.last.last()?;
+            let mut warnings = last.warnings.clone();
             warnings.retain(|warning| SeveralSeries::read(warning).is_none());
+            // The reason of a rollback has the findings of its metric.
+            let findings = metric.record.findings().filter(|_| last.passed || !warnings.is_empty());
+            warnings.splice(..0, findings);
             let remark = format!("{}: {}.", metric.record.name, warnings.join("; ").trim_end_matches('.'));
             (!warnings.is_empty()).then_some(remark)
         });

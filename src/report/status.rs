@@ -103,8 +103,8 @@ impl RolloutStatus {
     fn new(rollout: &ActiveRollout, report: &RolloutReport) -> Self {
         let steps: Vec<Option<Step>> = rollout.steps.iter().map(Step::read).collect();
         let (step_started_at, is_paused) = match &rollout.phase {
-            Phase::Stepping(StepProgress { steps_done, step_started_at, pods, .. }) => {
-                let is_pause = matches!(steps.get(*steps_done), Some(Some(Step::Pause(_))));
+            Phase::Stepping(progress @ StepProgress { steps_done, step_started_at, pods, .. }) => {
+                let is_pause = matches!(steps.get(*steps_done), Some(Some(Step::Pause(_)))) || progress.is_held();
                 (Some(*step_started_at), is_pause && *pods == PodProgress::Available)
             }
             Phase::AwaitingPromotion { since, .. } => (Some(*since), false),

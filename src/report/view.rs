@@ -21,7 +21,8 @@ use crate::report::{
 };
 use crate::rollout::background::BackgroundProgress;
 use crate::rollout::{
-    ActiveRollout, Deployment, LiveRoutes, Phase, PhaseName, RolloutReport, RolloutState, own_deployments,
+    ActiveRollout, Deployment, LiveRoutes, Phase, PhaseName, RolloutReport, RolloutState, hides_candidate,
+    own_deployments, reaching_users,
 };
 
 /// The status of one agent. Scripts read it with `-o json`.
@@ -135,6 +136,7 @@ impl AgentView {
             Some(_) | None => String::new(),
         };
         let routes = LiveRoutes::read(agent, &state.external_routes(), objects.iter());
+        let routes = reaching_users(routes, hides_candidate(agent, objects));
         let status = AgentStatus::new(agent, &RolloutReport::new(state, deployments, routes, message));
         let mut view = Self { next, metrics, ..Self::of_branch(&status) };
         view.add_deployments(stable, candidate);

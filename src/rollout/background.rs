@@ -5,24 +5,26 @@
 //! |---|---|
 //! | more than `failureLimit` of the last `count` measurements of one have failed | is rolled back; without `rollback.mode: automatic`, it waits until that is over |
 //! | one has an error | does not go on to the next step while the candidate has traffic |
-//! | one has no measurement yet | is not promoted |
+//! | one has no measurement or no verdict yet | is not promoted |
 
 use std::mem;
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
-use serde_json::json;
 
 use crate::api::duration::after;
 use crate::api::rollout_analysis::check_background;
-use crate::api::{AnalysisStep, Metric};
+use crate::api::{AnalysisStep, Metric, Standing};
 use crate::decision::{BACKGROUND_STEP, RollbackReason};
 use crate::ids::Weight;
-use crate::object::{Object, short_hash};
+use crate::object::Object;
 use crate::rollout::context::AgentContext;
 use crate::rollout::fact::Fact;
 use crate::rollout::measurement::{AnalysisRun, MetricRecord, TemplateVersion};
-use crate::rollout::measuring::{MIN_INTERVAL, Measuring, NextMeasurement, RETRY, Reading, find_template, new_record};
+use crate::rollout::measuring::{
+    self, FoundTemplate, MIN_INTERVAL, Measuring, NextMeasurement, RETRY, Reading, find_template, new_record,
+    with_findings,
+};
 use crate::rollout::state::{ActiveRollout, AnalysisProblem, Phase, RolloutState};
 use crate::rollout::steps::CandidateFailure;
 use crate::rollout::transition::{PhaseOutcome, Transition};
@@ -70,6 +72,24 @@ impl WatchedMetric {
 
     fn is_failing(&self, metric: &Metric) -> bool {
         !metric.is_dry_run && self.failures.len() > metric.failure_limit as usize
+    }
+
+    /// Whether no measurement follows. Samples that cost nothing are watched until the promotion.
+    fn has_ended(&self, metric: &Metric) -> bool {
+        metric.query.conversation().is_some() && self.record.evidence().is_some_and(|it| !it.standing.is_open())
+    }
+
+    /// Why the metric does not allow a promotion yet.
+    fn open_question(&self, agent: &AgentContext<'_>, metric: &Metric) -> Option<WaitReason> {
+        if self.record.taken() == 0 {
+            return Some(WaitReason::FirstMeasurement(metric.name.clone()));
+        }
+        let (rule, evidence) = (metric.verdict.as_ref()?, self.record.evidence()?);
+        let message = measuring::progress(metric, rule, evidence);
+        if evidence.standing == Standing::Held {
+            return Some(WaitReason::Undecided { message, resume: None, is_in_git: agent.is_in_git() });
+        }
+        evidence.standing.is_open().then_some(WaitReason::Samples(message))
     }
 }
 
@@ -119,19 +139,16 @@ pub(super) fn watch(
 
     let is_final = matches!(rollout.phase, Phase::AwaitingPromotion { .. }) && agent.may_be_promoted(rollout);
     let hold = match findings.failure {
-        Some(message) => {
+        Some((message, is_stopped)) => {
             let is_in_git = agent.is_in_git();
-            let waiting = WaitReason::AnalysisFailed { message: message.clone(), is_stopped: false, is_in_git };
+            let waiting = WaitReason::AnalysisFailed { message: message.clone(), is_stopped, is_in_git };
             if agent.rolls_back_automatically() && !is_final {
                 let failure = CandidateFailure { reason: RollbackReason::AnalysisFailed, detail: message, waiting };
                 return (PhaseOutcome::Fail(failure), Wait::default());
             }
             Some(waiting)
         }
-        None => {
-            let unmeasured = findings.unmeasured.filter(|_| is_promotion).map(WaitReason::FirstMeasurement);
-            wait.reason.clone().or(unmeasured).filter(|_| has_traffic)
-        }
+        None => wait.reason.clone().or(findings.open.filter(|_| is_promotion)).filter(|_| has_traffic),
     };
     let outcome = match (outcome, hold) {
         (outcome @ PhaseOutcome::Restart, _) | (outcome, None) => outcome,
@@ -148,10 +165,10 @@ pub(super) fn watch(
 /// What the metrics say about the candidate.
 #[derive(Default)]
 struct Findings {
-    /// The first metric that fails, and its condition.
-    failure: Option<String>,
-    /// The name of the first metric that decides and has no measurement.
-    unmeasured: Option<String>,
+    /// The first metric that fails with its condition, and whether its measurements have ended.
+    failure: Option<(String, bool)>,
+    /// What the first metric that decides still needs.
+    open: Option<WaitReason>,
 }
 
 impl BackgroundProgress {
@@ -162,17 +179,20 @@ impl BackgroundProgress {
         analyses: &[AnalysisStep],
         facts: &mut Vec<Fact>,
     ) -> (Findings, Wait) {
-        let mut measuring = Measuring::new(agent, &rollout.id, facts);
+        let mut measuring = Measuring::new(agent, &rollout.id, self.problem.as_ref(), facts);
         let (mut findings, mut known, mut are_all_found) = (Findings::default(), mem::take(&mut self.metrics), true);
         for analysis in analyses {
-            let found = find_template(agent, analysis)
-                .and_then(|(template, metrics)| check_background(&metrics).map(|()| (template, metrics)));
-            let Ok((template, metrics)) = found.map_err(|why| measuring.note_problem(why)) else {
+            let found =
+                find_template(agent, analysis).and_then(|found| check_background(&found.metrics).map(|()| found));
+            let Ok(FoundTemplate { object: template, version, metrics }) =
+                found.map_err(|why| measuring.note_problem(why))
+            else {
                 measuring.wake_at(after(agent.now, RETRY));
                 are_all_found = false;
                 continue;
             };
-            let version = with_arguments(template, analysis);
+            // Two analyses can use one template with other arguments.
+            let version = version.with(&analysis.arguments);
             for metric in &metrics {
                 let index = known.iter().position(|it| it.template == version && it.record.name == metric.name);
                 let mut watched = index.map(|index| known.remove(index)).unwrap_or_else(|| WatchedMetric {
@@ -183,19 +203,18 @@ impl BackgroundProgress {
                 let was_failing = watched.is_failing(metric);
                 self.read(&mut measuring, template, metric, &mut watched);
                 if watched.is_failing(metric) {
-                    let message = failure(metric);
-                    findings.failure.get_or_insert_with(|| message.clone());
+                    let message = with_findings(&failure(metric), Some(&watched.record));
+                    findings.failure.get_or_insert_with(|| (message.clone(), watched.has_ended(metric)));
                     let (rollout, template) = (rollout.id.clone(), analysis.template.clone());
                     // A rollback has an Event of its own.
                     let is_event = !agent.rolls_back_automatically();
                     let fact = Fact::AnalysisFailed { rollout, template, message, is_event };
                     measuring.facts.extend(Some(fact).filter(|_| !was_failing));
                 }
-                if watched.record.taken() > 0 {
-                    self.metrics.push(watched);
-                } else if !metric.is_dry_run {
-                    findings.unmeasured.get_or_insert_with(|| metric.name.clone());
+                if findings.open.is_none() && !metric.is_dry_run {
+                    findings.open = watched.open_question(agent, metric);
                 }
+                self.metrics.extend(Some(watched).filter(|watched| watched.record.taken() > 0));
             }
         }
         // A template that is missing for a moment does not lose its failures.
@@ -204,10 +223,13 @@ impl BackgroundProgress {
     }
 
     fn read(&self, measuring: &mut Measuring<'_>, template: &Object, metric: &Metric, watched: &mut WatchedMetric) {
+        if watched.has_ended(metric) {
+            return;
+        }
         let taken = watched.record.taken();
         let run = AnalysisRun { step: BACKGROUND_STEP, template: watched.template.clone(), failed_runs: 0, taken };
-        let (first_at, retry) = (after(self.since, metric.initial_delay), metric.interval.clamp(MIN_INTERVAL, RETRY));
-        let next = NextMeasurement { template, metric, run, first_at, retry };
+        let (delay, retry) = (metric.initial_delay, metric.interval.clamp(MIN_INTERVAL, RETRY));
+        let next = NextMeasurement { template, metric, run, since: self.since, delay, retry };
         if let Reading::Taken(taken) = measuring.read(next, &mut watched.record) {
             watched.count(metric, taken.passed);
         }
@@ -216,13 +238,6 @@ impl BackgroundProgress {
 
 /// How many metrics of missing templates stay in the state.
 const MAX_KEPT: usize = 100;
-
-/// Two analyses can use one template with other arguments.
-fn with_arguments(template: &Object, analysis: &AnalysisStep) -> TemplateVersion {
-    let version = TemplateVersion::of(template);
-    let digest = short_hash(json!([version.digest, analysis.arguments]).to_string().as_bytes());
-    TemplateVersion { digest, ..version }
-}
 
 /// Without the value, so that equal failures have equal messages.
 fn failure(Metric { name, condition, count, failure_limit, .. }: &Metric) -> String {

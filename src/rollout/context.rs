@@ -11,10 +11,10 @@ use crate::ids::{AgentKey, Digest, Uid, Weight};
 use crate::object::{Kind, Object, ObjectKey, short_hash};
 use crate::rollout::freeze::{ActiveFreeze, active_freeze};
 use crate::rollout::routing::{LiveRoutes, Replicas, RoutingMode, external};
-use crate::rollout::scaling;
 use crate::rollout::state::{ActiveRollout, ObservedRoutes, RolloutState, belongs_to};
 use crate::rollout::version::{AgentVersion, read_versions};
 use crate::rollout::world::{AgentOrigin, DecisionProgress, GitView, World};
+use crate::rollout::{isolation, scaling};
 use crate::workload::AgentSide;
 
 /// The default of `progressDeadlineSeconds` in Kubernetes.
@@ -82,6 +82,8 @@ pub(crate) struct AgentContext<'a> {
     pub(crate) state: RolloutState,
     /// The routes that split the traffic. `None`: there are none.
     pub(crate) routes: Option<LiveRoutes>,
+    /// Whether the Service selects only the pods of stable.
+    pub(crate) is_candidate_hidden: bool,
     /// Since when the routes are as they are.
     pub(crate) observed_routes: Option<ObservedRoutes>,
 }
@@ -111,6 +113,7 @@ impl<'a> AgentContext<'a> {
             stable,
             stable_deployment,
             candidate_deployment,
+            is_candidate_hidden: isolation::hides_candidate(agent, &world.live),
             observed_routes,
             routes,
             state,
@@ -193,12 +196,18 @@ impl<'a> AgentContext<'a> {
     /// How many pods each version needs for the desired weight.
     pub(crate) fn replicas(&self, rollout: &ActiveRollout) -> Replicas {
         let total = self.total_replicas();
+        if isolation::is_due(self, rollout) {
+            return Replicas { candidate: 1, stable: total };
+        }
         rollout.routing.implementation().replicas(total, rollout.desired_weight(total))
     }
 
-    /// How many pods of the candidate's Deployment are available.
+    /// How many pods of the candidate's Deployment are available to users.
     pub(crate) fn candidate_available(&self) -> u32 {
-        self.candidate_deployment.as_ref().map_or(0, |deployment| deployment.available)
+        self.candidate_deployment
+            .as_ref()
+            .filter(|_| !self.is_candidate_hidden)
+            .map_or(0, |deployment| deployment.available)
     }
 
     /// Whether the candidate's Deployment is deleted. One without pods counts too, if the API
@@ -213,7 +222,7 @@ impl<'a> AgentContext<'a> {
 
     /// The share of traffic that reaches available pods with the version of `rollout`.
     pub(crate) fn delivered_weight(&self, rollout: &ActiveRollout) -> Weight {
-        let routed = self.routes.and_then(|routes| routes.weight);
+        let routed = isolation::reaching_users(self.routes, self.is_candidate_hidden).and_then(|routes| routes.weight);
         let (stable, candidate) = (self.stable_deployment.as_ref(), self.candidate_deployment.as_ref());
         delivered_weight(stable, candidate, &rollout.candidate.digest, routed)
     }
@@ -293,10 +302,12 @@ fn observed_routes(
     recorded: Option<&ObservedRoutes>,
     now: Timestamp,
 ) -> Option<ObservedRoutes> {
-    let routes: Vec<&Value> = LiveRoutes::content(&world.agent, external, world.objects()).collect();
+    let mut routes: Vec<&Value> = LiveRoutes::content(&world.agent, external, world.objects()).collect();
     if routes.is_empty() {
         return None;
     }
+    // Proxies also need time to learn which pods the Service selects.
+    routes.extend(isolation::hides_candidate(&world.agent, &world.live).then_some(&Value::Null));
     let revision = short_hash(&serde_json::to_vec(&routes).expect("maps with string keys"));
     // If the clock was set back, the recorded time says nothing.
     let recorded = recorded.filter(|recorded| recorded.revision == revision && recorded.since <= now);

@@ -120,6 +120,9 @@ impl Fact {
             Self::StepCompleted { position, step, .. } => {
                 format!("completed step {} of {}: {step}", position.number, position.of)
             }
+            Self::Measured { metric, measurement: TakenMeasurement { evidence: Some(evidence), .. }, .. } => {
+                format!("{metric}: {evidence}")
+            }
             Self::Measured { metric, condition, measurement: TakenMeasurement { value, passed, .. }, .. } => {
                 let not = if *passed { "" } else { " not" };
                 format!("{metric} is {value}: {condition} is{not} met")

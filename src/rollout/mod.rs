@@ -28,6 +28,7 @@
 //! | [`freeze`] | times in which no rollout starts or goes on |
 //! | [`measurement`] | requests for measurements, and their results |
 //! | `measuring` | when a metric is due, and what its result counts as |
+//! | [`conversations`] | what test conversations need, and their results |
 //! | [`background`] | analyses that watch the whole rollout |
 //! | `known_versions` | what is known about a version: proven, rejected, promoted, settled, used |
 //! | `rejection` | rollbacks, and how long a candidate stays rejected |
@@ -36,6 +37,7 @@
 //! | [`on_edit`] | agents whose edits are rolled out: what the cluster gets from their manifest |
 //! | `decision` | which change of the candidate is to be committed |
 //! | `replicas`, `routes`, [`routing`] | how many pods and how much traffic each version gets, one file for each routing mode |
+//! | `isolation` | a pod of the candidate that only test conversations reach |
 //! | `scaling` | how many pods both versions get together, if the agent is autoscaled |
 //! | `workloads`, `rendering` | the Deployments and the objects beside them |
 //! | `earlier_template` | Deployments that keep their pods after an upgrade of Serin |
@@ -52,6 +54,7 @@
 //! changes the pods for the new weight.
 
 pub mod background;
+pub mod conversations;
 pub mod fact;
 pub mod freeze;
 pub mod measurement;
@@ -70,6 +73,7 @@ mod context;
 mod decision;
 mod draining;
 mod earlier_template;
+mod isolation;
 mod known_versions;
 mod measuring;
 mod missing_pods;
@@ -108,6 +112,7 @@ use workloads::apply;
 pub(crate) use context::{Deployment, own_deployments, progress_deadline};
 pub(crate) use draining::uncounted_event;
 pub use fact::Fact;
+pub(crate) use isolation::{hides_candidate, reaching_users};
 pub use measurement::{MeasuredValue, Measurement, MeasurementRequest};
 pub(crate) use missing_pods::{PATIENCE, is_unready, why_failing};
 pub(crate) use omnia_operator::is_contested;
@@ -278,5 +283,6 @@ fn report_at_rest(world: &World, message: String) -> RolloutReport {
     let state = world.recorded_state();
     let deployments = own_deployments(&world.agent, &world.live);
     let routes = LiveRoutes::read(&world.agent, &state.external_routes(), world.objects());
+    let routes = reaching_users(routes, hides_candidate(&world.agent, &world.live));
     RolloutReport::new(state, deployments.each_ref().map(Option::as_ref), routes, message)
 }

@@ -5,9 +5,9 @@
 //! and gets it back at once if that pod fails.
 
 use crate::rollout::context::{AgentContext, Deployment};
-use crate::rollout::routes;
 use crate::rollout::routing::Replicas;
 use crate::rollout::state::{ActiveRollout, Phase};
+use crate::rollout::{isolation, routes};
 
 /// What happens to a Deployment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,7 +37,7 @@ pub(crate) fn targets(agent: &AgentContext<'_>, rollout: Option<&ActiveRollout>)
         Some(rollout) => targets_of_rollout(agent, rollout),
         None => targets_without_rollout(agent),
     };
-    routes::keep_routed_pods(agent, rollout, targets)
+    isolation::keep_hidden(agent, rollout, routes::keep_routed_pods(agent, rollout, targets))
 }
 
 /// Stable gets another version only from a spec that is known to be the one in git.

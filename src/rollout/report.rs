@@ -8,6 +8,7 @@ use crate::api::Reason;
 use crate::decision::{Decision, Outcome, RollbackReason};
 use crate::ids::{RolloutId, Weight};
 use crate::rollout::context::{AgentContext, Deployment, delivered_weight};
+use crate::rollout::isolation::reaching_users;
 use crate::rollout::routing::LiveRoutes;
 use crate::rollout::state::{ActiveRollout, Phase, RolloutResult, RolloutState, StepPosition};
 use crate::rollout::status::why_not_synced;
@@ -142,7 +143,8 @@ pub(crate) fn report(
     let deployments = [agent.stable_deployment.as_ref(), agent.candidate_deployment.as_ref()];
     let waiting_for = waiting_for(agent, next, decision);
     let message = message(agent, next, waiting_for.as_deref());
-    let mut report = RolloutReport::new(next.state.clone(), deployments, agent.routes, message);
+    let routes = reaching_users(agent.routes, agent.is_candidate_hidden);
+    let mut report = RolloutReport::new(next.state.clone(), deployments, routes, message);
     report.waiting_for = waiting_for;
     report.awaited = awaited(agent, next, decision);
     if let Some(why) = problem {

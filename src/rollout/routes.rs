@@ -9,11 +9,11 @@ use std::sync::Arc;
 use crate::ids::Weight;
 use crate::object::{Kind, Object};
 use crate::rollout::context::AgentContext;
-use crate::rollout::draining;
 use crate::rollout::missing_pods::why_failing;
 use crate::rollout::replicas::{DeploymentTarget, DeploymentTargets};
 use crate::rollout::state::{ActiveRollout, Phase};
 use crate::rollout::waiting::Wait;
+use crate::rollout::{draining, isolation};
 use crate::workload::AgentSide;
 
 /// The share that the routes have to give to the candidate. `None`: the agent needs no routes.
@@ -41,7 +41,8 @@ pub(crate) fn weight(agent: &AgentContext<'_>, rollout: Option<&ActiveRollout>) 
             rollout.desired_weight(total).unwrap_or_default()
         }
     };
-    let available = agent.candidate_available();
+    let is_unknown_to_proxies = live == Weight::ZERO && isolation::may_have_ended(agent);
+    let available = if is_unknown_to_proxies { 0 } else { agent.candidate_available() };
     if available >= rollout.routing.implementation().replicas(total, Some(desired)).candidate && is_current {
         return Some(desired);
     }

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::api::duration::after;
-use crate::api::{IstioRouting, PackTrack, PromptPackRef, Step, Version};
+use crate::api::{IstioRouting, PackTrack, PromptPackRef, Standing, Step, Version};
 use crate::decision::{BACKGROUND_STEP, MetricSummary, RollbackReason};
 use crate::ids::{CommitSha, Digest, RolloutId, Weight};
 use crate::object::Object;
@@ -305,6 +305,12 @@ impl StepProgress {
     /// A step that starts now.
     pub(crate) fn start(steps_done: usize, step_started_at: Timestamp, pods: PodProgress) -> Self {
         Self { steps_done, step_started_at, pods, analysis: None, problem: None }
+    }
+
+    /// Whether the step is an analysis with an undecided verdict, which a person can resume.
+    pub(crate) fn is_held(&self) -> bool {
+        let mut metrics = self.analysis.iter().flat_map(|analysis| &analysis.metrics);
+        metrics.any(|metric| metric.evidence().is_some_and(|evidence| evidence.standing == Standing::Held))
     }
 
     /// The number of the step in progress, from 1.

@@ -54,6 +54,8 @@ pub(crate) enum WaitReason {
     ScaleDown { version: &'static str, needed: u32 },
     /// Routes that split the traffic.
     Routes,
+    /// A Service that hides the candidate, or no longer does.
+    Service { hides: bool },
     /// The end of open connections to the old pods of this version.
     Connections(AgentSide),
     /// The Deployment watch, which is failing.
@@ -64,6 +66,11 @@ pub(crate) enum WaitReason {
     AnalysisFailed { message: String, is_stopped: bool, is_in_git: bool },
     /// A value of a metric.
     CannotMeasure { message: String, since: Timestamp, is_overdue: bool },
+    /// More samples for a verdict. Has the name of the metric and what its samples show.
+    Samples(String),
+    /// A person, because the samples have not decided. `resume` is the value of the annotation that
+    /// ends the step.
+    Undecided { message: String, resume: Option<String>, is_in_git: bool },
     /// The first measurement of this metric of the background analysis.
     FirstMeasurement(String),
     /// The result of the push of its promotion. The steps have changed since.
@@ -135,6 +142,7 @@ impl WaitReason {
             Self::CandidatePodsOverdue { .. }
             | Self::Resume { .. }
             | Self::AnalysisFailed { .. }
+            | Self::Undecided { .. }
             | Self::SpecChanged { .. }
             | Self::HistoryGap(_)
             | Self::Unsupported(_)
@@ -146,6 +154,8 @@ impl WaitReason {
             Self::CandidatePods { .. }
             | Self::ScaleDown { .. }
             | Self::Routes
+            | Self::Service { .. }
+            | Self::Samples(_)
             | Self::FirstMeasurement(_)
             | Self::Connections(_)
             | Self::DeploymentWatch
@@ -196,6 +206,10 @@ impl fmt::Display for WaitReason {
                 write!(f, "waiting for {version} to scale down to {}", counted(needed, "pod"))
             }
             Self::Routes => f.write_str("waiting for the routes in Istio to change"),
+            Self::Service { hides: true } => f.write_str("waiting for the Service to select only the pods of stable"),
+            Self::Service { hides: false } => {
+                f.write_str("waiting for the Service to select the pods of the candidate")
+            }
             Self::Connections(side) => {
                 write!(f, "waiting for open connections to the old pods of {} to end", side.omnia_variant())
             }
@@ -218,6 +232,17 @@ impl fmt::Display for WaitReason {
             ),
             Self::CannotMeasure { message, since, .. } => {
                 write!(f, "cannot measure since {}, retrying: {message}", since.strftime("%Y-%m-%dT%H:%M:%SZ"))
+            }
+            Self::Samples(progress) => f.write_str(progress),
+            Self::Undecided { message, resume, is_in_git } => {
+                let (is_in_git, promote) = (*is_in_git, how_to_promote(*is_in_git).to_owned());
+                let resume = resume.clone().map(|value| Self::Resume { value, other: None, is_in_git }.to_string());
+                write!(
+                    f,
+                    "{message}; to go on, {}; to roll back, {}",
+                    resume.unwrap_or(promote),
+                    how_to_abort(is_in_git)
+                )
             }
             Self::FirstMeasurement(metric) => write!(f, "waiting for the first measurement of {metric}"),
             Self::PromotionPushed => f.write_str(

@@ -11,7 +11,6 @@ use crate::ids::{Uid, Weight};
 use crate::object::{Apply, Expect, FieldManager, Kind, MergePatch, Object, ObjectKey, Part};
 use crate::rollout::context::{AgentContext, name_taken};
 use crate::rollout::earlier_template::kept_deployment;
-use crate::rollout::omnia_operator;
 use crate::rollout::plan::{Plan, PlannedWrite, Stage, Write};
 use crate::rollout::rendering::render;
 use crate::rollout::replicas::{DeploymentTarget, DeploymentTargets};
@@ -20,6 +19,7 @@ use crate::rollout::routing::{LiveRoutes, RoutingMode, mesh};
 use crate::rollout::scaling::{self, ScalingObjects};
 use crate::rollout::state::{ActiveRollout, Phase, RolloutState};
 use crate::rollout::user_objects;
+use crate::rollout::{isolation, omnia_operator};
 use crate::workload::{self, AgentSide};
 
 /// Why objects cannot be written.
@@ -166,6 +166,9 @@ impl Workloads<'_> {
                 if rollout.is_some_and(|rollout| routes::replaces_in_place(self.agent, rollout)) {
                     let deployments = objects.iter_mut().filter(|object| object.is_of(&Kind::DEPLOYMENT));
                     deployments.for_each(|it| it.set(&["spec", "strategy", "rollingUpdate", "maxSurge"], 0));
+                }
+                if isolation::must_hide(self.agent, rollout) {
+                    objects.iter_mut().filter(|it| it.is_of(&Kind::SERVICE)).for_each(isolation::hide_candidate);
                 }
                 let deployment = objects.iter().find(|object| object.is_of(&Kind::DEPLOYMENT) && !keeps_template);
                 let kept = deployment.and_then(|deployment| omnia_operator::with_kept_template(self.agent, deployment));

@@ -41,6 +41,9 @@ pub struct World {
     /// The RolloutAnalysis templates that the steps refer to, by name. An error says why a template
     /// cannot be used now. `None` if the CRD is not installed.
     pub analyses: Option<BTreeMap<String, Result<Arc<Object>, String>>>,
+    /// The ConfigMaps and Providers that the test conversations of a candidate name, if they exist.
+    /// An error says why one cannot be used now.
+    pub test_inputs: BTreeMap<ObjectKey, Result<Arc<Object>, String>>,
     /// Whether the CRDs of Istio's VirtualServices and DestinationRules are installed, and Serin
     /// may read them.
     pub serves_istio: bool,
@@ -111,6 +114,7 @@ impl World {
             peers: Vec::new(),
             tool_registries: Some(Vec::new()),
             analyses: Some(BTreeMap::new()),
+            test_inputs: BTreeMap::new(),
             serves_istio: true,
             serves_keda: true,
             namespace: None,

@@ -236,6 +236,8 @@ const SETTINGS: &[(&str, &[Setting])] = &[
             "Allow metrics from link-local addresses and metadata services, which give away the credentials of the node"),
         setting("quoteEvaluations", General, "run", "--quote-evaluations[=BOOL]", "false",
             "Quote in commits why evaluations of sessions have failed. That can contain personal data"),
+        setting("quoteAnswers", General, "run", "--quote-answers[=BOOL]", "true",
+            "Write the answers to failed test conversations to the status branch, shortened"),
     ]),
     ("Observability", &[
         setting("listen", General, "run", "--listen ADDRESS", "0.0.0.0:8080",

@@ -24,7 +24,7 @@ use crate::git::{Access, NetworkLimits, RepoAddress};
 use crate::git_host::HostSettings;
 use crate::ids::ClusterName;
 use crate::manifest::Namespaces;
-use crate::measure::{Explanations, MetadataServices};
+use crate::measure::{Explanations, FailedAnswers, MetadataServices};
 use crate::rollout::freeze::{Freeze, FreezeWindow};
 use crate::status_branch::DEFAULT_PREFIX;
 
@@ -178,6 +178,10 @@ impl<'a> Resolver<'a> {
             explanations: match self.value(&given, "quoteEvaluations", parse_bool) {
                 true => Explanations::Quoted,
                 false => Explanations::Omitted,
+            },
+            answers: match self.value(&given, "quoteAnswers", parse_bool) {
+                true => FailedAnswers::Quoted,
+                false => FailedAnswers::Omitted,
             },
             workers: self.value(&given, "workers", parse_workers),
             lease: self.lease(&given, &cluster),

@@ -87,6 +87,7 @@ fn two_flags_are_enough() {
     mesh: detect # default
     allowMetadataServices: false # default
     quoteEvaluations: false # default
+    quoteAnswers: true # default
     workers: 32 # default
     lease:
       enabled: true # default
@@ -164,6 +165,7 @@ fn every_flag_reaches_its_setting() {
         "--framework-image=langchain=reg/lc:2",
         "--framework-image=custom=reg/c@sha256:00",
         "--quote-evaluations",
+        "--quote-answers=false",
         "--workers=3",
         "--watch-namespace=shop,tools",
         "--watch-namespace=extra",

@@ -11,7 +11,7 @@ use crate::git::{Access, Author, NetworkLimits, RepoAddress, Revision, TokenIssu
 use crate::git_host::{HostSettings, RequestPolicy};
 use crate::ids::{BranchName, ClusterName, SourceName, TenantAccount, TreePath};
 use crate::manifest::{Namespaces, Rules};
-use crate::measure::{Explanations, MetadataServices};
+use crate::measure::{Explanations, FailedAnswers, MetadataServices};
 use crate::notification::RecipientSettings;
 use crate::object::short_hash;
 use crate::policy::PolicyFile;
@@ -42,6 +42,8 @@ pub struct Settings {
     pub metadata_services: MetadataServices,
     /// Whether commits quote why evaluations have failed.
     pub explanations: Explanations,
+    /// Whether the history has the answers to failed test conversations.
+    pub answers: FailedAnswers,
     /// Address of metrics, health checks and webhooks; `None`: no server.
     pub listen: Option<SocketAddr>,
     /// Address of webhooks; `None`: that of `listen`.

@@ -37,7 +37,7 @@ use crate::reconcile::leader::Leading;
 use crate::reconcile::source::host::SourceHost;
 use crate::reconcile::source::{Source, SourceOptions};
 use crate::reconcile::{Controller, ControllerOptions, PassError, Task};
-use crate::rollout::RolloutState;
+use crate::rollout::{Phase, RolloutState};
 use crate::telemetry::Metrics;
 use crate::workload::WorkloadSettings;
 
@@ -152,7 +152,8 @@ impl Simulation {
         let rollout = live.and_then(|live| RolloutState::read(&live, recorded.as_deref()).active);
         let paused = rollout.zip(steps).and_then(|(rollout, steps)| {
             let done = rollout.steps_done()?;
-            matches!(steps.get(done)?, Step::Pause(_)).then_some((rollout, done + 1))
+            let is_held = matches!(&rollout.phase, Phase::Stepping(progress) if progress.is_held());
+            (is_held || matches!(steps.get(done)?, Step::Pause(_))).then_some((rollout, done + 1))
         });
         let (rollout, step) = paused.ok_or_else(|| format!("{agent} is not paused"))?;
         let edit = by_hand::resume(agent, manifest.object(), &rollout.candidate.title, &rollout.id, step)

@@ -22,7 +22,7 @@ use crate::manifest::{Desired, assemble, is_manifest, load_file};
 use crate::object::{Kind, Object, ObjectKey};
 use crate::rollout::measurement::{MeasuredValue, MeasurementRequest};
 use crate::simulation::scenario::{Component, Event, Lost, MetricEvent, Move, Push, Resumed, Scenario, WrittenFile};
-use crate::simulation::timeline::{Timeline, images, pack_version, routed_weight};
+use crate::simulation::timeline::{Timeline, images, is_candidate_hidden, pack_version, routed_weight};
 use crate::simulation::{RESYNC, SCHEMAS, Simulation, source};
 use crate::spelling::did_you_mean;
 use crate::text::counted;
@@ -366,6 +366,9 @@ fn runs(template: &Value, version: &str) -> bool {
 
 /// The candidate's share of the traffic.
 fn candidate_weight(cluster: &SimulatedCluster, agent: &AgentKey) -> Weight {
+    if is_candidate_hidden(cluster, agent) {
+        return Weight::ZERO;
+    }
     if let Some(weight) = routed_weight(cluster, agent) {
         return weight;
     }
@@ -392,7 +395,10 @@ pub(crate) fn passing_value(cluster: &SimulatedCluster, request: &MeasurementReq
     let template = cluster.all_objects().into_iter().find(is_template);
     let metrics = template.and_then(|template| RolloutAnalysis::read(&template).ok()).map(|read| read.metrics);
     let metric = metrics.into_iter().flatten().find(|metric| metric.name == request.target.metric);
-    let value = metric.map(|metric| metric.condition.example()).ok_or("the metric was removed")?;
+    let metric = metric.ok_or("the metric was removed")?;
+    // The threshold itself would leave a verdict undecided.
+    let good = metric.verdict.and_then(|rule| MetricValue::new(rule.good_mean()));
+    let value = good.unwrap_or_else(|| metric.condition.example());
     Ok(MeasuredValue { value, warnings: Vec::new() })
 }
 

@@ -17,7 +17,7 @@ use crate::git::simulated::{LoggedCommit, SimulatedRepository};
 use crate::ids::{AgentKey, CommitSha, TreePath, Weight};
 use crate::object::{Kind, ObjectKey};
 use crate::rollout::routing::external;
-use crate::rollout::{LiveRoutes, RolloutState};
+use crate::rollout::{LiveRoutes, RolloutState, hides_candidate};
 use crate::simulation::Simulation;
 use crate::text::without_controls;
 use crate::workload::{DEFAULT_FACADE_IMAGE, DEFAULT_RUNTIME_IMAGE};
@@ -37,6 +37,7 @@ pub(super) struct Timeline {
     problem: String,
     pods: String,
     routed: Option<Weight>,
+    is_candidate_hidden: bool,
     /// The pack version by the digest in the annotation of the pods.
     versions: BTreeMap<String, String>,
 }
@@ -53,6 +54,7 @@ impl Timeline {
             problem: String::new(),
             pods,
             routed: None,
+            is_candidate_hidden: false,
             versions: BTreeMap::new(),
         }
     }
@@ -109,6 +111,11 @@ impl Timeline {
             };
             self.add(simulation.clock.now(), &line);
             self.routed = routed;
+        }
+        let is_hidden = is_candidate_hidden(&simulation.cluster, &self.agent);
+        if std::mem::replace(&mut self.is_candidate_hidden, is_hidden) != is_hidden {
+            let selected = if is_hidden { "only stable" } else { "all pods" };
+            self.add(simulation.clock.now(), &format!("the Service selects {selected}"));
         }
     }
 
@@ -167,6 +174,12 @@ impl Timeline {
         }
         if sides.is_empty() { NO_PODS.to_owned() } else { sides.join(", ") }
     }
+}
+
+/// Whether the Service of an agent selects only stable.
+pub(super) fn is_candidate_hidden(cluster: &SimulatedCluster, agent: &AgentKey) -> bool {
+    let service = cluster.live(&ObjectKey::new(Kind::SERVICE, &agent.namespace, &agent.name));
+    cluster.live(&ObjectKey::agent(agent)).is_some_and(|live| hides_candidate(&live, service.as_slice()))
 }
 
 /// The share that the routes of an agent give to its candidate.

@@ -14,6 +14,19 @@ pub fn credential_secret(provider: &Object) -> Option<ObjectKey> {
     Some(ObjectKey::new(Kind::SECRET, provider.namespace(), name))
 }
 
+/// The key of the credential in its Secret. The defaults are those of Omnia's runtime.
+pub(crate) fn secret_key(provider: &Object) -> &str {
+    let named = provider.text("/spec/credential/secretRef/key").filter(|key| !key.is_empty());
+    named.unwrap_or(match provider.text("/spec/type") {
+        Some("claude") => "ANTHROPIC_API_KEY",
+        Some("openai") => "OPENAI_API_KEY",
+        Some("gemini") => "GEMINI_API_KEY",
+        Some("voyageai") => "VOYAGE_API_KEY",
+        Some("huggingface") => "HF_TOKEN",
+        _ => "api-key",
+    })
+}
+
 /// All Secrets that pods read to use `provider`: its credential, or that of its cloud platform.
 pub fn provider_secrets(provider: &Object) -> impl Iterator<Item = ObjectKey> {
     let name = provider.text("/spec/auth/credentialsSecretRef/name").filter(|name| !name.is_empty());

@@ -11,7 +11,7 @@ use super::environment::{EnvVars, VARIANT};
 use super::json::{list, object};
 use super::pod::PORTS_OUTSIDE_MESH;
 use super::volumes::{PACK_MOUNT, TOOLS_FILE, TOOLS_MOUNT, Volumes};
-use super::{Facades, Inputs, RenderError, ResolvedProvider, credential_secret};
+use super::{Facades, Inputs, RenderError, ResolvedProvider, credential_secret, secret_key};
 use crate::api::Standalone;
 use crate::api::names::{METRICS_PATH_ANNOTATION, METRICS_PORT_ANNOTATION};
 use crate::object::Object;
@@ -118,19 +118,6 @@ fn add_provider(env: &mut EnvVars, agent: &Object, reference: &ResolvedProvider<
     }
     env.secret(&variable("API_KEY"), &secret.name, secret_key(provider));
     Ok(())
-}
-
-/// The key of the credential in its Secret. The defaults are those of Omnia's runtime.
-fn secret_key(provider: &Object) -> &str {
-    let named = provider.text("/spec/credential/secretRef/key").filter(|key| !key.is_empty());
-    named.unwrap_or(match provider.text("/spec/type") {
-        Some("claude") => "ANTHROPIC_API_KEY",
-        Some("openai") => "OPENAI_API_KEY",
-        Some("gemini") => "GEMINI_API_KEY",
-        Some("voyageai") => "VOYAGE_API_KEY",
-        Some("huggingface") => "HF_TOKEN",
-        _ => "api-key",
-    })
 }
 
 /// Adds a variable in which the kubelet replaces no `$(NAME)`. Otherwise, the address of one

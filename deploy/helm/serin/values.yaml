@@ -52,5 +52,6 @@ workspaces: []
 networkPolicy:
   # Accept only requests for metrics from the cluster, and webhooks.
   enabled: true
-  # Rules for requests that Serin sends. Empty: all are allowed. It needs the API server, DNS, git and the servers of metrics.
+  # Rules for requests that Serin sends. Empty: all are allowed. It needs the API server, DNS, git and the servers of metrics,
+  # and for test conversations the pods of agents and the judge.
   egress: []

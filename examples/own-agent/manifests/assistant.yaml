@@ -35,6 +35,9 @@ spec:
     trafficRouting:
       mode: replicaWeighted
     steps:
+      - setWeight: 0
+      - analysis:
+          templateName: assistant-smoke
       - setWeight: 25
       - pause: { duration: 5m } # so that the analysis is only about this candidate
       - analysis:

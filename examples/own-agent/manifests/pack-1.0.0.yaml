@@ -5,7 +5,7 @@ metadata:
   namespace: shop
 data:
   prompt.md: |
-    You answer questions about orders and refunds. Be brief, and say so when you do not know.
+    You answer questions about orders and refunds. Refunds take 5 days. Be brief, and say so when you do not know.
 ---
 apiVersion: omnia.altairalabs.ai/v1alpha1
 kind: PromptPack

@@ -5,7 +5,7 @@ metadata:
   namespace: shop
 data:
   prompt.md: |
-    You answer questions about orders and refunds. Ask for the order number first, and end with the next step.
+    You answer questions about orders and refunds. Refunds take 5 days. Ask for the order number first, and end with the next step.
 ---
 apiVersion: omnia.altairalabs.ai/v1alpha1
 kind: PromptPack

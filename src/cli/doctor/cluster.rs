@@ -8,7 +8,7 @@ use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
 
 use super::report::DoctorCheck;
-use super::{crds, rights, sessions};
+use super::{conversations, crds, rights, sessions};
 use crate::api;
 use crate::api::names::sources_config;
 use crate::clock::{Clock, SystemClock};
@@ -120,6 +120,7 @@ async fn examine(server: &ApiServer, settings: &Settings, checks: &mut Vec<Docto
     }
     if let ClusterAccess::Kubernetes { namespaces, .. } = &settings.cluster {
         checks.extend(sessions::check(server, namespaces).await);
+        checks.extend(conversations::check(server, namespaces).await);
     }
     Ok(())
 }

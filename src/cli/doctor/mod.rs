@@ -4,6 +4,7 @@
 //! nothing but an empty commit on the status branch.
 
 mod cluster;
+mod conversations;
 mod crds;
 mod images;
 mod report;

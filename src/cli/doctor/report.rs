@@ -22,8 +22,8 @@ pub(super) enum CheckResult {
 /// One check. Scripts read it with `-o json`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(super) struct DoctorCheck {
-    /// What is checked: `cluster`, `clock`, `crds`, `rights`, `sessions`, `credentials`,
-    /// `git read`, `git push`, `clusters`, `manifests`, `webhook` or `images`.
+    /// What is checked: `cluster`, `clock`, `crds`, `rights`, `sessions`, `conversations`,
+    /// `credentials`, `git read`, `git push`, `clusters`, `manifests`, `webhook` or `images`.
     pub(super) check: &'static str,
     pub(super) result: CheckResult,
     pub(super) message: String,

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use futures::FutureExt as _;
 
+use crate::api::placeholders::BuiltInArguments;
 use crate::apply::{CONFIRM_PRUNE, SyncPlan, stop_large_prune};
 use crate::cli::common::connect::repository_failure;
 use crate::cli::common::published_packs::PublishedPacks;
@@ -17,6 +18,7 @@ use crate::reconcile::agent::reference_index::{AgentReferences, Referent};
 use crate::reconcile::source::manifest_history::restore_proven_pods;
 use crate::reconcile::source::{LoadedCommit, Source, SourceOptions};
 use crate::rollout::RolloutState;
+use crate::rollout::conversations::inputs_of;
 use crate::simulation::{FileTexts, SCHEMAS};
 
 /// The manifests of a commit, of the working tree, or of a cluster.
@@ -65,9 +67,12 @@ impl PreviewedManifests {
 
     /// What the manifest of an agent refers to.
     pub(super) fn referents(&self, agent: &AgentKey) -> BTreeSet<Referent> {
-        let manifest = self.object(&ObjectKey::agent(agent));
-        let references = manifest.map(|manifest| AgentReferences::of(&manifest, &RolloutState::default()));
-        references.unwrap_or_default().referents(&agent.namespace)
+        let Some(manifest) = self.object(&ObjectKey::agent(agent)) else { return BTreeSet::new() };
+        let mut referents = AgentReferences::of(&manifest, &RolloutState::default()).referents(&agent.namespace);
+        let template = |name: &str| self.object(&ObjectKey::new(Kind::ROLLOUT_ANALYSIS, &agent.namespace, name));
+        let inputs = inputs_of(&manifest, template, BuiltInArguments::with_any_versions(agent));
+        referents.extend(inputs.into_iter().map(Referent::Object));
+        referents
     }
 
     /// The files with an agent and with everything that it refers to. Without other agents, a

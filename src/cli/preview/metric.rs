@@ -3,8 +3,10 @@
 use jiff::SignedDuration;
 use serde::Serialize;
 
-use crate::api::Metric;
 use crate::api::duration::render_duration;
+use crate::api::verdict::{OnUndecided, rounded};
+use crate::api::{Metric, VerdictRule};
+use crate::ids::MetricValue;
 use crate::text::{counted, one_line};
 
 /// What an analysis measures. Times are in seconds.
@@ -20,6 +22,53 @@ pub(super) struct PreviewedMetric {
     initial_delay: Option<i64>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     dry_run: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    verdict: Option<PreviewedVerdict>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(super) has_conversations: bool,
+}
+
+/// How long a verdict takes.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+#[serde(rename_all = "camelCase")]
+struct PreviewedVerdict {
+    confidence: MetricValue,
+    max_samples: u32,
+    on_undecided: OnUndecided,
+    good: SampleEstimate,
+    bad: SampleEstimate,
+}
+
+/// About how many samples decide about a candidate with this true mean.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+struct SampleEstimate {
+    mean: f64,
+    samples: u32,
+}
+
+impl PreviewedVerdict {
+    fn of(rule: &VerdictRule) -> Self {
+        let [good, bad] = [rule.good_mean(), rule.bad_mean()]
+            .map(|mean| SampleEstimate { mean: rounded(mean), samples: rule.samples_needed(mean) });
+        Self { confidence: rule.confidence, max_samples: rule.max_samples, on_undecided: rule.on_undecided, good, bad }
+    }
+
+    fn describe(&self, condition: &str) -> String {
+        let Self { max_samples, good, bad, .. } = self;
+        let then = match self.on_undecided {
+            OnUndecided::Hold => "waits for a person",
+            OnUndecided::Pass => "passes",
+            OnUndecided::Fail => "fails",
+        };
+        format!(
+            "the samples decide on {condition}: a mean of {} passes after about {}, and one of {} fails after about {}; \
+             undecided after {max_samples}, it {then}",
+            good.mean,
+            counted(good.samples, "sample"),
+            bad.mean,
+            bad.samples
+        )
+    }
 }
 
 impl PreviewedMetric {
@@ -32,6 +81,8 @@ impl PreviewedMetric {
             failure_limit: metric.failure_limit,
             initial_delay: Some(metric.initial_delay.as_secs()).filter(|delay| *delay > 0),
             dry_run: metric.is_dry_run,
+            has_conversations: metric.query.conversation().is_some(),
+            verdict: metric.verdict.as_ref().map(PreviewedVerdict::of),
         }
     }
 
@@ -43,6 +94,7 @@ impl PreviewedMetric {
     /// What an `analysis` step does with it.
     pub(super) fn in_step(&self) -> String {
         match self.count {
+            _ if self.verdict.is_some() => self.describe(&format!("every {}", seconds(self.interval)), ""),
             1 => self.describe("once", ""),
             count => self.describe(&format!("{count} times, every {}", seconds(self.interval)), ""),
         }
@@ -55,8 +107,13 @@ impl PreviewedMetric {
     }
 
     fn describe(&self, when: &str, window: &str) -> String {
-        let Self { metric, condition, .. } = self;
+        let condition = &self.condition;
+        let metric =
+            if self.has_conversations { format!("{} by test conversations", self.metric) } else { self.metric.clone() };
         let delay = self.initial_delay.map(|delay| format!(", starting in {}", seconds(delay))).unwrap_or_default();
+        if let Some(verdict) = self.verdict.as_ref().filter(|_| !self.dry_run) {
+            return format!("measures {metric} {when}{delay}; {}", verdict.describe(condition));
+        }
         let values = match self.failure_limit {
             _ if self.dry_run => "dry run: no value has".to_owned(),
             0 => "each value has".to_owned(),

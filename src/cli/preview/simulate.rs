@@ -301,6 +301,10 @@ impl<'a> Run<'a> {
                     title.iter().for_each(|title| add(PreviewEvent::Edit { title: title.clone() }));
                     titled = title;
                 }
+                // Test conversations take no simulated time, so their step has no row.
+                let passed = measured.unwrap_or(0) + 1..reached.unwrap_or(0);
+                let of_passed = passed.flat_map(|step| self.measurements(Some(step)));
+                of_passed.filter(|metric| metric.has_conversations).map(PreviewEvent::Measurements).for_each(&mut add);
                 current.iter().filter(|_| !is_same_row).for_each(|(row, _)| add(PreviewEvent::Rollout(row.clone())));
                 if reached != measured {
                     for metric in self.measurements(reached) {

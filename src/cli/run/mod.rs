@@ -59,7 +59,9 @@ fn run_daemon(
         // Installed first: without a handler, SIGHUP ends the process.
         let hangups = signal(SignalKind::hangup()).map_err(Failure::internal)?;
         let had_terminal = has_terminal();
-        let metric_source = HttpMetricSource::new(settings.metadata_services).with_explanations(settings.explanations);
+        let metric_source = HttpMetricSource::new(settings.metadata_services)
+            .with_explanations(settings.explanations)
+            .with_answers(settings.answers);
         let metric_source = Arc::new(metric_source);
         let metrics = Metrics::new();
         let process = DaemonProcess::new(settings, metric_source, metrics.clone(), Arc::new(SystemClock));

@@ -67,11 +67,13 @@ impl LiveAgents {
             listed => listed.map_err(cluster_failure)?,
         };
         objects.extend(cluster.list(&Kind::DEPLOYMENT, namespace).await.map_err(cluster_failure)?);
-        // Without routes, the pods tell the weight.
-        objects.extend(match cluster.list(&Kind::VIRTUAL_SERVICE, namespace).await {
-            Err(ClusterError::NotServed { .. } | ClusterError::Forbidden { .. }) => Vec::new(),
-            listed => listed.map_err(cluster_failure)?,
-        });
+        // Without them, the pods tell the weight.
+        for kind in [Kind::VIRTUAL_SERVICE, Kind::SERVICE] {
+            objects.extend(match cluster.list(&kind, namespace).await {
+                Err(ClusterError::NotServed { .. } | ClusterError::Forbidden { .. }) => Vec::new(),
+                listed => listed.map_err(cluster_failure)?,
+            });
+        }
         let keys: Vec<AgentKey> = agents.iter().map(|agent| agent.agent_key()).collect();
         let mut missing = serin.missing_agents(&keys);
         missing.retain(|status| selection.has_namespace_of(&status.agent));

@@ -7,6 +7,7 @@ use jiff::Timestamp;
 use crate::decision::step_label;
 use crate::report::times::{absolute, moment, span};
 use crate::report::{AgentView, DecisionView, MetricHistory, PodCounts, StepState, StepView};
+use crate::rollout::conversations::QuotedAnswers;
 use crate::rollout::measurement::{MetricRecord, TakenMeasurement};
 use crate::text::{counted, one_line, render_columns, without_controls};
 
@@ -35,6 +36,8 @@ pub(super) fn render_page(view: &AgentView, now: Timestamp) -> String {
     section("MEASUREMENTS", render_columns(&measurements));
     let warnings: Vec<_> = view.metrics.iter().flat_map(warning_rows).collect();
     section("WARNINGS OF MEASUREMENTS", render_columns(&warnings));
+    let cases: Vec<_> = view.metrics.iter().flat_map(case_rows).collect();
+    section("FAILED TEST CASES", render_columns(&cases));
     let decisions: Vec<_> =
         view.decisions.iter().take(MAX_ROWS).map(|decision| decision_cells(decision, now)).collect();
     let title = if view.has_history { "DECISIONS" } else { "LAST DECISION (--from-git shows the history)" };
@@ -148,9 +151,10 @@ fn measurement_rows(metric: &MetricHistory) -> Vec<[String; 6]> {
     let shown = &last[last.len().saturating_sub(MAX_ROWS)..];
     let row = |(i, taken): (usize, &TakenMeasurement)| {
         let verdict = if taken.passed { "passed" } else { "failed" };
+        let verdict = taken.evidence.map_or_else(|| verdict.to_owned(), |evidence| evidence.to_string());
         let query = if i == 0 { one_line(query) } else { String::new() };
         let (place, value) = (format!("  {} {name}", step_label(metric.step)), taken.value.to_string());
-        [place, absolute(taken.at), value, condition.clone(), verdict.to_owned(), query]
+        [place, absolute(taken.at), value, condition.clone(), verdict, query]
     };
     shown.iter().enumerate().map(row).collect()
 }
@@ -160,6 +164,23 @@ fn warning_rows(metric: &MetricHistory) -> Vec<[String; 3]> {
     let Some(taken) = metric.record.last.iter().rfind(|taken| !taken.warnings.is_empty()) else { return Vec::new() };
     let place = format!("  {} {}", step_label(metric.step), metric.record.name);
     taken.warnings.iter().map(|warning| [place.clone(), absolute(taken.at), without_controls(warning)]).collect()
+}
+
+/// The failed cases of a metric, each with the answers if the history is known.
+fn case_rows(metric: &MetricHistory) -> Vec<[String; 2]> {
+    let mut rows = Vec::new();
+    for case in metric.record.failed_cases().take(MAX_ROWS) {
+        rows.push([
+            format!("  {} {}", step_label(metric.step), metric.record.name),
+            without_controls(&case.to_string()),
+        ]);
+        let Some(QuotedAnswers { message, candidate, stable, judge }) = case.answers.clone() else { continue };
+        for (name, text) in [("message", Some(message)), ("candidate", candidate), ("stable", stable), ("judge", judge)]
+        {
+            rows.extend(text.map(|text| [format!("    {name}"), without_controls(&text)]));
+        }
+    }
+    rows
 }
 
 fn decision_cells(decision: &DecisionView, now: Timestamp) -> [String; 4] {

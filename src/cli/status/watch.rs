@@ -102,12 +102,13 @@ async fn watch_cluster(
     let deployments = WatchedKind::labelled(Kind::DEPLOYMENT, names::MANAGED_BY_LABEL);
     let [agents, rollouts] = [Kind::AGENT_RUNTIME, Kind::AGENT_ROLLOUT].map(WatchedKind::all);
     let routes = WatchedKind::all(Kind::VIRTUAL_SERVICE).optional();
+    let services = WatchedKind::labelled(Kind::SERVICE, names::MANAGED_BY_LABEL).optional();
     let connection = connection(given, environment);
     let connect = |options| ApiServer::connect(&connection, options);
     let unwatched = connect(ApiServerOptions::watching(Vec::new())).await.map_err(Failure::unavailable)?;
     let mut serin = with_cluster_timeout(async { Ok(SerinStates::read(&unwatched, selection).await) }).await?;
     let mut serin_read_at = SystemClock.now();
-    let mut options = ApiServerOptions::watching(vec![agents, rollouts, deployments, routes]);
+    let mut options = ApiServerOptions::watching(vec![agents, rollouts, deployments, routes, services]);
     options.namespaces = match &selection.namespace {
         Some(namespace) => Namespaces::Only(vec![namespace.clone()]),
         None => serin.namespaces(),

@@ -10,9 +10,9 @@ use crate::ids::TreePath;
 use crate::manifest::assemble::Desired;
 use crate::manifest::diagnostic::Diagnostic;
 use crate::manifest::documents::only_documents_at;
+use crate::manifest::embedded_file::place_in_config_map;
 use crate::manifest::file::Manifest;
 use crate::manifest::references::{FileFields, PacksByName, of_kind};
-use crate::manifest::source_text::{Lines, Position, Snippet, lines_of};
 use crate::object::{Kind, Object, ObjectKey};
 
 use super::{ACCEPT_INVALID_PACK, PackCheck, ignores, pack_file};
@@ -128,40 +128,5 @@ pub(crate) fn place_in_manifest(
 ) -> Vec<Diagnostic> {
     let config_map = manifest.object();
     let text = pack_file(&config_map);
-    let is_binary = text.is_some() && config_map.at("/data").and_then(|data| data.get(PACK_FILE)).is_none();
-    let map = if is_binary { "binaryData" } else { "data" };
-    let root = file.and_then(|file| file.object(manifest.line));
-    let key_at =
-        root.map(|root| root.get(map).and_then(|map| map.entry(PACK_FILE)).map_or(root.locate(map), |it| it.key_at));
-    let lines = file.map(FileFields::lines);
-    let indent = lines.zip(key_at).zip(text.as_deref()).and_then(|((lines, at), text)| indentation(lines, at, text));
-    let place = |mut found: Diagnostic| {
-        let Position { line, column } = found.position;
-        found.position = key_at.unwrap_or(Position { line: manifest.line, column: 1 });
-        match indent {
-            Some(indent) => found.position = Position { line: found.position.line + line, column: indent + column },
-            None if text.is_some() => {
-                found.message = format!("{} (line {line}, column {column} of {PACK_FILE})", found.message);
-            }
-            None => {}
-        }
-        let dot = if found.field.is_empty() || found.field.starts_with('[') { "" } else { "." };
-        let field = if text.is_some() { format!("{map}[{PACK_FILE}]{dot}{}", found.field) } else { map.to_owned() };
-        let snippet = lines.and_then(|lines| Snippet::of(lines, found.position));
-        Diagnostic { file: manifest.file.clone(), object: Some(config_map.key()), field, snippet, ..found }
-    };
-    found.into_iter().map(place).collect()
-}
-
-/// By how much `text` is indented, if the lines below the key are its lines. That is so in a block
-/// scalar, but not in a quoted or folded string.
-fn indentation(file: &Lines<'_>, key_at: Position, text: &str) -> Option<u32> {
-    let mut indent = None;
-    for (number, line) in (key_at.line + 1..).zip(lines_of(text)).filter(|(_, line)| !line.trim().is_empty()) {
-        let before = file.line(number)?.strip_suffix(line.trim_end_matches(['\r', '\n']))?;
-        if !before.trim().is_empty() || *indent.get_or_insert(before.len()) != before.len() {
-            return None;
-        }
-    }
-    u32::try_from(indent?).ok()
+    place_in_config_map(found, manifest, (PACK_FILE, text.as_deref()), file)
 }

@@ -84,7 +84,7 @@ fn all_errors_of_a_template_are_reported() {
       28 |           url: https://{{args.host}}/api/score
          |                ^^^^^^^^^^^^^^^^^^^
       hint: add it to `spec.args`, or set it in each step that uses this template
-    agent.yaml:36:7: spec.metrics[2].provider: must set one of prometheus, web, arenaEval
+    agent.yaml:36:7: spec.metrics[2].provider: must set one of prometheus, web, arenaEval, conversation
       36 |       provider:
          |       ^^^^^^^^
     "#);

@@ -126,3 +126,15 @@ async fn all_pages_are_read_until_the_results_are_too_old() {
     assert_eq!(score(&server, "secret").await, Ok((1.0, vec![failed])));
     assert_eq!(server.requests().len(), 6);
 }
+
+#[tokio::test]
+async fn each_session_is_one_sample_and_test_conversations_are_none() {
+    let sessions = vec![session("a", "candidate"), session("b", "candidate"), session("t", "test")];
+    let results = [("a", 1.0), ("a", 1.0), ("a", 0.25), ("b", 0.25), ("t", 0.0)];
+    let server = session_api(sessions, results.map(|(id, score)| result(id, json!(score), true)).into()).await;
+    let (namespace, agent, since) = ("prod".to_owned(), "support".to_owned(), "2026-01-01T12:00:00Z".parse().unwrap());
+    let api = SessionApi { url: server.url.clone(), token: "secret".to_owned(), namespace, agent, since };
+    let observed = source().scores("quality", &api).await.unwrap();
+    let samples = observed.details.samples.unwrap();
+    assert_eq!((observed.measured.value.get(), samples.count(), samples.mean()), (0.625, 2.0, 0.5));
+}

@@ -1,4 +1,5 @@
 mod arena_eval;
+mod conversation;
 mod prometheus_servers;
 mod server;
 

@@ -76,3 +76,24 @@ async fn an_error_is_quoted_only_if_it_is_one_of_the_api_and_then_not_repeated()
         assert_eq!((ask(&server).await, server.requests().len()), (Err(why.to_owned()), requests));
     }
 }
+
+#[tokio::test]
+async fn a_share_needs_samples_and_no_more_events_than_that() {
+    // Each query is its own value.
+    let server = TestServer::start(None, |request| {
+        let data = json!({"resultType": "scalar", "result": [0, request.rsplit("query=").next()]});
+        json_response("200 OK", &json!({"status": "success", "data": data}))
+    });
+    let address = server.await.url;
+    let share = async |events: &str, total: &str| {
+        let query =
+            MetricQuery::PrometheusShare { address: address.clone(), events: events.into(), total: total.into() };
+        source().ask(&query, None).await.map(|it| (it.measured.value.get(), it.details.samples.unwrap().count()))
+    };
+    assert_eq!(share("10", "40").await, Ok((0.25, 40.0)));
+    assert_eq!(share("41", "40").await, Ok((1.0, 40.0)));
+    assert!(share("0", "0").await.unwrap_err().contains("no traffic yet"));
+    for (events, total) in [("80", "40"), ("-1", "40"), ("-2", "-1")] {
+        assert!(share(events, total).await.unwrap_err().contains("must be a part of all samples"), "{events}");
+    }
+}

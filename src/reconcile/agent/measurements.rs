@@ -7,7 +7,6 @@
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
-use std::net::{IpAddr, SocketAddr};
 use std::panic::AssertUnwindSafe;
 use std::pin::pin;
 use std::sync::Arc;
@@ -20,18 +19,13 @@ use futures::{FutureExt, StreamExt, stream};
 use jiff::Timestamp;
 use parking_lot::Mutex;
 
-use crate::api::MetricQuery;
-use crate::api::names::{AGENT_LABEL, METRICS_PATH_ANNOTATION, METRICS_PORT_ANNOTATION, STANDALONE_LABEL, TRACK_LABEL};
-use crate::chain::Chain;
 use crate::clock::Clock;
 use crate::cluster::ClusterReader;
 use crate::ids::AgentKey;
-use crate::measure::{Credentials, MetricSource, Places};
-use crate::object::{Kind, Object, ObjectKey};
-use crate::reconcile::agent::session_api::session_api;
-use crate::rollout::measurement::{MeasuredQuantity, MeasuredValue, Measurement, MeasurementRequest};
+use crate::measure::{FinishedConversations, MetricSource, Observation, Places};
+use crate::reconcile::agent::access::AgentAccess;
+use crate::rollout::measurement::{MeasuredDetails, Measurement, MeasurementRequest};
 use crate::telemetry::{Metrics, event};
-use crate::workload::AgentSide;
 
 /// How many measurements of one namespace are taken at the same time. The others wait, so that a
 /// tenant whose servers do not answer leaves room for those of others.
@@ -55,6 +49,8 @@ struct Entry {
     request: MeasurementRequest,
     /// `None` while the measurement is in progress.
     result: Option<Measurement>,
+    /// Passed on to the attempt that follows an error.
+    finished: Arc<FinishedConversations>,
     /// Dropped with the entry, which ends the measurement.
     _wanted: oneshot::Sender<Infallible>,
 }
@@ -64,6 +60,7 @@ struct Job {
     agent: AgentKey,
     request: MeasurementRequest,
     requested_at: Timestamp,
+    finished: Arc<FinishedConversations>,
     /// Completes when nobody waits for the result any more.
     unwanted: oneshot::Receiver<Infallible>,
 }
@@ -109,18 +106,28 @@ impl Measurements {
         let entries = agents.entry(agent.clone()).or_default();
         for request in requests {
             let known = entries.iter().position(|entry| entry.request.target.is_replaced_by(&request.target));
+            let mut finished = Arc::default();
             if let Some(known) = known {
                 let Entry { request: before, result, .. } = &entries[known];
                 let is_unseen = result.as_ref().is_none_or(|result| Some(result.at) != request.repeats);
                 if before.target == request.target && is_unseen {
                     continue;
                 }
-                entries.remove(known);
+                let before = entries.remove(known);
+                if before.request.target == request.target {
+                    finished = before.finished;
+                }
             }
             let (wanted, unwanted) = oneshot::channel();
-            entries.push(Entry { request: request.clone(), result: None, _wanted: wanted });
+            entries.push(Entry {
+                request: request.clone(),
+                result: None,
+                finished: Arc::clone(&finished),
+                _wanted: wanted,
+            });
             // This fails only while the process stops.
-            let _ = self.requests.unbounded_send(Job { agent: agent.clone(), request, requested_at, unwanted });
+            let _ =
+                self.requests.unbounded_send(Job { agent: agent.clone(), request, requested_at, finished, unwanted });
         }
     }
 
@@ -138,11 +145,11 @@ impl Measurements {
     pub(crate) fn run(self: &Arc<Self>) -> BoxStream<'static, AgentKey> {
         let Some(requested) = self.requested.lock().take() else { return stream::empty().boxed() };
         let measurements = Arc::clone(self);
-        let measure = move |Job { agent, request, requested_at, unwanted }| {
+        let measure = move |Job { agent, request, requested_at, finished, unwanted }| {
             let measurements = Arc::clone(&measurements);
             async move {
                 {
-                    let measured = pin!(measurements.measure(&agent, request, requested_at));
+                    let measured = pin!(measurements.measure(&agent, request, requested_at, &finished));
                     select(measured, unwanted).await;
                 }
                 agent
@@ -152,11 +159,21 @@ impl Measurements {
         requested.map(measure).buffer_unordered(usize::MAX).boxed()
     }
 
-    async fn measure(&self, agent: &AgentKey, request: MeasurementRequest, at: Timestamp) {
+    async fn measure(
+        &self,
+        agent: &AgentKey,
+        request: MeasurementRequest,
+        at: Timestamp,
+        finished: &FinishedConversations,
+    ) {
         let _place = self.places.take(&agent.namespace).await;
+        let access = AgentAccess { cluster: &*self.cluster, agent, finished };
         // A panic must not end the other measurements.
-        let result = AssertUnwindSafe(self.value(agent, &request)).catch_unwind().await;
-        let result = result.unwrap_or_else(|_| Err("internal error".to_owned()));
+        let observed = AssertUnwindSafe(self.source.observe(&request, &access)).catch_unwind().await;
+        let (result, details) = match observed.unwrap_or_else(|_| Err("internal error".to_owned())) {
+            Ok(Observation { measured, details }) => (Ok(measured), details),
+            Err(why) => (Err(why), MeasuredDetails::default()),
+        };
         let mut agents = self.agents.lock();
         let entry = agents.get_mut(agent).and_then(|entries| entries.iter_mut().find(|entry| entry.request == request));
         if let Some(entry) = entry {
@@ -164,63 +181,9 @@ impl Measurements {
                 let is_repeated = request.repeats.is_some();
                 event::rollout::measurement_failed(&self.metrics, agent, &request.target.metric, why, is_repeated);
             }
-            entry.result = Some(Measurement { target: request.target, at, result });
+            entry.result = Some(Measurement { target: request.target, at, result, details });
         }
     }
-
-    async fn value(&self, agent: &AgentKey, request: &MeasurementRequest) -> Result<MeasuredValue, String> {
-        let (query, credentials) = match &request.quantity {
-            MeasuredQuantity::Metric { query, credentials } => (query, credentials),
-            MeasuredQuantity::Connections(side) => return self.connections(agent, *side).await,
-        };
-        if let MetricQuery::ArenaEval { evaluation } = query {
-            return self.source.score(request, evaluation, session_api(&*self.cluster, agent).await).await;
-        }
-        let credentials = match credentials {
-            Some(secret) => Some(self.credentials(&ObjectKey::new(Kind::SECRET, &agent.namespace, secret)).await?),
-            None => None,
-        };
-        self.source.measure(request, query, credentials.as_ref()).await
-    }
-
-    async fn connections(&self, agent: &AgentKey, side: AgentSide) -> Result<MeasuredValue, String> {
-        let pods = self.cluster.list_labelled(&Kind::POD, Some(&agent.namespace), (AGENT_LABEL, &agent.name)).await;
-        let pods = pods.map_err(|error| Chain(&error).to_string())?;
-        let of_side = pods.iter().filter(|pod| pod.label(TRACK_LABEL) == Some(side.label()));
-        let addresses: Vec<String> = of_side.filter_map(|pod| metrics_address(pod)).collect();
-        self.source.count_connections(&addresses).await
-    }
-
-    async fn credentials(&self, secret: &ObjectKey) -> Result<Credentials, String> {
-        let found = match self.cluster.get(secret).await {
-            Ok(Some(watched)) => Ok(Some(watched)),
-            // Only labelled Secrets are watched.
-            Ok(None) | Err(_) => self.cluster.get_unfiltered(secret).await,
-        };
-        match found {
-            Ok(Some(found)) => Credentials::read(&found),
-            Ok(None) => Err(format!("{secret} not found")),
-            Err(error) => Err(Chain(&error).to_string()),
-        }
-    }
-}
-
-/// The address of the metrics with the open connections of a pod. `None` if the pod is not running,
-/// or has no metrics.
-fn metrics_address(pod: &Object) -> Option<String> {
-    // An evicted pod keeps its address.
-    pod.text("/status/phase").filter(|phase| *phase == "Running")?;
-    let address: IpAddr = pod.text("/status/podIP")?.parse().ok()?;
-    if pod.label(STANDALONE_LABEL.0).is_some() {
-        let port = pod.annotation(METRICS_PORT_ANNOTATION)?.parse().ok()?;
-        // Any other start could change the host.
-        let path = pod.annotation(METRICS_PATH_ANNOTATION).filter(|path| path.starts_with('/'))?;
-        return Some(format!("{}{path}", SocketAddr::new(address, port)));
-    }
-    let containers = pod.at("/spec/containers")?.as_array()?;
-    let facade = containers.iter().find(|container| container["name"] == "facade")?;
-    let port = facade["ports"].as_array()?.iter().find(|port| port["name"] == "metrics")?;
-    Some(SocketAddr::new(address, port["containerPort"].as_u64()?.try_into().ok()?).to_string())
 }
 
 #[cfg(test)]
@@ -233,21 +196,8 @@ mod tests {
     use crate::cluster::simulated::SimulatedCluster;
     use crate::ids::RolloutId;
     use crate::measure::SimulatedMetrics;
-    use crate::rollout::measurement::MeasurementTarget;
-
-    #[test]
-    fn the_metrics_of_a_standalone_pod_are_where_its_annotations_say() {
-        let address = |path: &str| {
-            let mut pod = Object::bare(&ObjectKey::new(Kind::POD, "prod", "support-1"));
-            pod.set(&["status"], serde_json::json!({"phase": "Running", "podIP": "127.0.0.7"}));
-            pod.set(&["metadata", "labels", STANDALONE_LABEL.0], STANDALONE_LABEL.1);
-            pod.set(&["metadata", "annotations", METRICS_PORT_ANNOTATION], "9090");
-            pod.set(&["metadata", "annotations", METRICS_PATH_ANNOTATION], path);
-            metrics_address(&pod)
-        };
-        assert_eq!(address("/stats").as_deref(), Some("127.0.0.7:9090/stats"));
-        assert_eq!(address("@example.com/"), None);
-    }
+    use crate::rollout::measurement::{MeasuredQuantity, MeasurementTarget};
+    use crate::workload::AgentSide;
 
     #[test]
     fn metrics_that_are_requested_together_have_the_same_time() {

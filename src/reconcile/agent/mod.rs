@@ -1,6 +1,7 @@
 //! One pass over one agent: applies its manifest, reads the objects around it, lets the engine
 //! evaluate its rollout, and carries out the plan.
 
+pub(crate) mod access;
 mod carry_out;
 pub(crate) mod credential_digests;
 mod last_change;
@@ -12,7 +13,6 @@ mod origin;
 pub(crate) mod reference_index;
 mod refused_writes;
 pub(super) mod remembered_state;
-mod session_api;
 mod signing_keys;
 
 use std::sync::Arc;

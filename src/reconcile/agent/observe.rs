@@ -13,6 +13,7 @@ use crate::reconcile::agent::reference_index::{AgentReferences, Referent};
 use crate::reconcile::agent::refused_writes::WriteKind;
 use crate::reconcile::source::Source;
 use crate::reconcile::{Controller, PassError, Task};
+use crate::rollout::conversations::needed_inputs;
 use crate::rollout::{AgentOrigin, RolloutState, World, needed_pack_contents};
 use crate::workload::{self, AgentSide, MeshUse, WorkloadSettings};
 
@@ -54,8 +55,13 @@ impl Controller {
             note_unapplied_reference(source, &mut world);
         }
         for template in world.analyses.iter_mut().flat_map(BTreeMap::values_mut) {
-            *template =
-                template.clone().and_then(|live| self.sources.current_views().source_views().trusted_template(live));
+            *template = template.clone().and_then(|live| self.sources.current_views().source_views().trusted(live));
+        }
+        // The templates in git name them, and the live ones may lack that field.
+        let inputs = needed_inputs(&world);
+        self.agents.reference_index.add(agent, inputs.iter().cloned().map(Referent::Object));
+        for live in all_of(&*self.cluster, &inputs).await? {
+            world.test_inputs.insert(live.key(), self.sources.current_views().source_views().trusted(live));
         }
         let (providers, now) = (world.providers.as_deref().unwrap_or_default(), self.clock.now());
         let name_if_deleted =

@@ -62,6 +62,15 @@ impl ReferenceIndex {
         has_new
     }
 
+    /// Adds references of an agent, until the next [`Self::replace`].
+    pub(crate) fn add(&self, agent: &AgentKey, referents: impl Iterator<Item = Referent>) {
+        for new in referents.map(Arc::new) {
+            let mut tables = self.0.lock();
+            tables.by_referent.entry(Arc::clone(&new)).or_default().insert(agent.clone());
+            tables.by_agent.entry(agent.clone()).or_default().insert(new);
+        }
+    }
+
     /// Removes a deleted agent.
     pub(crate) fn remove(&self, agent: &AgentKey) {
         let _has_new = self.replace(agent, BTreeSet::new());

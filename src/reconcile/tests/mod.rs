@@ -4,6 +4,7 @@
 mod analysis;
 mod as_saved;
 mod background;
+mod conversations;
 mod decisions;
 mod earlier_tools;
 mod edits_of_pods;
@@ -26,6 +27,7 @@ mod sources;
 mod status_branch;
 mod sync;
 mod telling;
+mod verdicts;
 mod workloads;
 
 use std::collections::BTreeMap;

@@ -4,7 +4,8 @@ use super::*;
 
 const PAUSED: &str = "[{setWeight: 50}, {pause: {}}]";
 
-const EXTERNAL: &str = "{istio: {virtualService: {name: web, routes: [chat]}, destinationRule: {name: web}}}";
+pub(super) const EXTERNAL: &str =
+    "{istio: {virtualService: {name: web, routes: [chat]}, destinationRule: {name: web}}}";
 
 /// An agent in a mesh, paused at 50 %.
 fn paused(routing: &str, prepare: impl FnOnce(&mut AgentTest)) -> AgentTest {
@@ -22,7 +23,7 @@ fn virtual_service(namespace: &str, name: &str, spec: Value) -> Value {
 }
 
 /// The routes of the user in git, in an older version of the API.
-fn write_routes(test: &AgentTest, host: &str, [stable, candidate, other]: [u32; 3], before: &[Value]) {
+pub(super) fn write_routes(test: &AgentTest, host: &str, [stable, candidate, other]: [u32; 3], before: &[Value]) {
     let to = |subset: &str, weight| json!({"destination": {"host": host, "subset": subset}, "weight": weight});
     let route =
         json!([to("stable", stable), to("canary", candidate), {"destination": {"host": "spare"}, "weight": other}]);

@@ -27,6 +27,7 @@ use crate::api::Step;
 use crate::decision::RollbackReason;
 use crate::rollout::context::AgentContext;
 use crate::rollout::fact::Fact;
+use crate::rollout::isolation;
 use crate::rollout::state::{ActiveRollout, PodProgress, StepProgress};
 use crate::rollout::waiting::{Wait, WaitReason};
 
@@ -62,6 +63,10 @@ pub(crate) fn run(
 ) -> StepOutcome {
     if rollout.routing.implementation().has_routes() && agent.routes.is_none() {
         return StepOutcome::Waiting(WaitReason::Routes.into());
+    }
+    let hides = isolation::must_hide(agent, Some(rollout));
+    if hides != agent.is_candidate_hidden {
+        return StepOutcome::Waiting(WaitReason::Service { hides }.into());
     }
     let needed = agent.replicas(rollout);
     match pods::check(agent, rollout, needed.candidate, progress.step_started_at, &mut progress.pods) {

@@ -15,12 +15,7 @@ pub(super) fn run(
     pause: Pause,
 ) -> StepOutcome {
     let value = names::resume_value(&rollout.id, progress.number());
-    // Only the manifest in git can end the pause, because more people may edit the live object.
-    let (resumed, is_in_git) = match &agent.world.origin {
-        AgentOrigin::Git(git) => (git.manifest.as_ref().filter(|_| git.synced.is_some()), true),
-        AgentOrigin::ByHand => (Some(&agent.world.agent), false),
-    };
-    let found = resumed.and_then(|object| object.annotation(names::RESUME_ANNOTATION));
+    let (found, is_in_git) = (resumed(agent), agent.is_in_git());
     match pause {
         _ if found == Some(&value) => StepOutcome::Done,
         Pause::For(duration) if elapsed(progress.step_started_at, agent.now) >= duration => StepOutcome::Done,
@@ -33,4 +28,14 @@ pub(super) fn run(
             StepOutcome::Waiting(WaitReason::Resume { value, other, is_in_git }.into())
         }
     }
+}
+
+/// The value of the annotation that resumes a step. Only the manifest in git counts, because more
+/// people may edit the live object.
+pub(super) fn resumed<'a>(agent: &AgentContext<'a>) -> Option<&'a str> {
+    let object = match &agent.world.origin {
+        AgentOrigin::Git(git) => git.manifest.as_ref().filter(|_| git.synced.is_some())?,
+        AgentOrigin::ByHand => &agent.world.agent,
+    };
+    object.annotation(names::RESUME_ANNOTATION)
 }

@@ -44,7 +44,7 @@ impl AnalysisBench {
                     warnings: self.warnings.clone(),
                 };
                 let result = result.map(value).map_err(str::to_owned);
-                Some(Measurement { target: request.target, at: self.bench.now, result })
+                Some(Measurement { target: request.target, at: self.bench.now, result, details: Default::default() })
             });
             let answers: Vec<Measurement> = answers.collect();
             if is_idle && answers.is_empty() {
@@ -218,7 +218,7 @@ fn a_result_about_another_rollout_does_not_count() {
     for request in requests {
         let mut target = request.target;
         target.rollout = crate::ids::RolloutId::new("other");
-        let result = Measurement { target, at: test.bench.now, result: Ok(value.clone()) };
+        let result = Measurement { target, at: test.bench.now, result: Ok(value.clone()), details: Default::default() };
         test.bench.world.measurements.push(result);
     }
     let evaluation = test.bench.pass();

@@ -113,7 +113,12 @@ impl Bench {
             for request in &evaluation.measurements {
                 let value = |open| MeasuredValue { value: MetricValue::new(open).unwrap(), warnings: Vec::new() };
                 let result = open.map(value).map_err(str::to_owned);
-                self.world.measurements = vec![Measurement { target: request.target.clone(), at: self.now, result }];
+                self.world.measurements = vec![Measurement {
+                    target: request.target.clone(),
+                    at: self.now,
+                    result,
+                    details: Default::default(),
+                }];
             }
             if evaluation.plan.is_empty() && evaluation.measurements.is_empty() {
                 return;

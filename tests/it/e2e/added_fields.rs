@@ -134,3 +134,31 @@ async fn a_background_analysis_runs_from_git_although_the_crds_lack_its_fields()
     };
     site.until_rollout("the status names the CRD", is_told).await;
 }
+
+#[tokio::test]
+#[ignore = "needs a control plane"]
+async fn conversations_and_verdicts_run_from_git_although_the_crd_lacks_them() {
+    let plane = ControlPlane::start_private();
+    let mut crd = earlier_crd("rolloutanalyses.yaml", "spec/properties/metrics/items", &["verdict"]);
+    let metric = &mut crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"]["properties"]["metrics"]
+        ["items"];
+    metric["x-kubernetes-validations"] = json!([]);
+    metric["required"].as_array_mut().unwrap().push("count".into());
+    metric["properties"]["provider"]["properties"].as_object_mut().unwrap().remove("conversation");
+    plane.install_crd(&crd).await;
+    let site = Site::owning(plane).await;
+    let template = format!(
+        "apiVersion: omnia.altairalabs.ai/v1alpha1\nkind: RolloutAnalysis\nmetadata: {{name: smoke, namespace: {}}}\n\
+         spec: {{metrics: [{{name: smoke, interval: 1s, successCondition: 'result[0] > 0.8', verdict: {{}}, provider: \
+         {{conversation: {{secretRef: {{name: login}}, tests: [{{turns: [{{message: hi}}]}}]}}}}}}]}}\n",
+        site.namespace
+    );
+    site.clone.write("agents/smoke.yaml", &template);
+    let steps = ["setWeight: 0", "analysis: { templateName: smoke }"].map(str::to_owned).into();
+    let manifest = Manifest { steps, ..Manifest::new(&[]) };
+    site.start_with(&manifest).await;
+    site.push(&manifest.candidate("2.0.0"), "try 2.0.0");
+    let needs_secret = |rollout: &Value| rollout["message"].as_str().is_some_and(|it| it.ends_with("login not found"));
+    site.until_rollout("the conversations need their credential", needs_secret).await;
+    assert_eq!(site.get("rolloutanalyses", "smoke").await.unwrap()["spec"]["metrics"][0]["provider"], json!({}));
+}

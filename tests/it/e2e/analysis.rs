@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::support::manifests::Manifest;
 use crate::support::metrics::{Prometheus, Scores};
@@ -130,4 +130,42 @@ async fn a_daemon_killed_during_a_measurement_repeats_it_and_counts_it_once() {
     let promotion = site.until_decisions(1).await;
     let row = "2      answer-quality   result[0] >= 0.8   3        0        0.85";
     assert_eq!(measurements(&site, &promotion), [row]);
+}
+
+#[tokio::test]
+#[ignore = "needs a control plane"]
+async fn a_verdict_counts_the_requests_since_the_start_of_its_step() {
+    let site = Site::empty().await;
+    let prometheus = Prometheus::start(&site);
+    let metric = json!({
+        "name": "errors", "interval": "1s", "successCondition": "result[0] <= 0.05", "verdict": {"maxSamples": 100_000},
+        "provider": {"prometheus": {
+            "address": prometheus.url(),
+            "query": "sum(increase(omnia_agent_requests_total{status='error'}[$__range])) or vector(0)",
+            "totalQuery": "sum(increase(omnia_agent_requests_total[$__range]))",
+        }},
+    });
+    let template = json!({
+        "apiVersion": "omnia.altairalabs.ai/v1alpha1", "kind": "RolloutAnalysis",
+        "metadata": {"name": "errors", "namespace": site.namespace}, "spec": {"metrics": [metric]},
+    });
+    site.clone.write("errors.json", &template.to_string());
+    let steps = ["setWeight: 50", "analysis: { templateName: errors }", "setWeight: 100"].map(str::to_owned).into();
+    let manifest = Manifest { steps, ..Manifest::new(&[]) };
+    site.start_with(&manifest).await;
+    let ending = |commit: &str| site.server_git(&["log", "-1", "--format=%B", commit]).replace("\n  ", " ");
+
+    prometheus.fail(30);
+    site.push(&manifest.candidate("2.0.0"), "try 2.0.0");
+    let message = ending(&site.until_decisions(1).await);
+    assert!(message.starts_with("roll back") && message.contains(", failed"), "{message}");
+
+    // The errors of the first candidate do not count for the second.
+    prometheus.fail(0);
+    let recent = "sum(increase(omnia_agent_requests_total{status='error'}[1s])) == 0";
+    site.until("no request fails", || prometheus.returns_data(recent)).await;
+    site.clone.pull();
+    site.push(&manifest.candidate("3.0.0"), "try 3.0.0");
+    let message = ending(&site.until_decisions(2).await);
+    assert!(message.starts_with("promote") && message.contains(" samples, mean 0, passed."), "{message}");
 }

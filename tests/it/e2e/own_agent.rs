@@ -6,7 +6,9 @@ use std::path::{Path, PathBuf};
 use serde_json::{Value, json};
 use serin::clock::{Clock as _, SystemClock};
 
+use crate::cli::doctor::{doctor, results};
 use crate::e2e::commands::command;
+use crate::support::control_plane::User;
 use crate::support::metrics::Prometheus;
 use crate::support::model::{BROKEN_MODEL, Model, Question, read_answer};
 use crate::support::node::{Image, Node};
@@ -140,6 +142,42 @@ fn a_bad_image_is_rolled_back_in_a_pause_and_a_good_one_is_promoted_without_a_fa
     });
 }
 
+#[test]
+#[ignore = "needs a control plane"]
+fn a_prompt_that_forgets_the_refund_rule_is_rolled_back_before_a_user_gets_its_answer() {
+    in_own_network(async {
+        let shop = Shop::open_without("").await;
+        let site = &shop.site;
+        let old = Question { prompt: prompt("1.0.0"), model: "gpt-4o-mini".into(), key: "small".into(), tools: vec![] };
+        shop.until_all_answers_are("1.0.0", &old).await;
+        let traffic = shop.client.keep_posting(CHAT, &[chat("hello"), chat("hello"), streamed("hello")]);
+
+        // 1. The model answers with its prompt, which lacks the rule.
+        let forgetful = site.clone.read("agents/pack-1.1.0.yaml").replace(" Refunds take 5 days.", "");
+        site.clone.write("agents/pack-1.2.0.yaml", &forgetful.replace("1.1.0", "1.2.0").replace("1-1-0", "1-2-0"));
+        shop.edit("version: 1.0.0", "version: 1.2.0");
+        let rollback = site.until_decisions(1).await;
+        let message = site.server_git(&["log", "-1", "--format=%B", &rollback]).replace("\n  ", " ");
+        assert!(message.contains("1 of 2 cases passed; case \"refund time\" failed: icontains-any"), "{message}");
+        shop.until_all_answers_are("1.0.0", &old).await;
+        let exchanges = traffic.finish().await;
+        let others = Vec::from_iter(exchanges.iter().filter(|it| answer(it).as_ref() != Some(&old)));
+        assert!(others.is_empty() && exchanges.len() > 30, "of {} requests: {others:#?}", exchanges.len());
+        assert!(shop.model.questions().iter().any(|it| !it.prompt.contains("5 days")), "the candidate was asked");
+        println!("{} requests", exchanges.len());
+
+        // 2. A prompt with the rule gets traffic.
+        site.clone.pull();
+        shop.edit("version: 1.0.0", "version: 1.1.0");
+        site.until_step(3).await;
+        let new = Question { prompt: prompt("1.1.0"), ..old.clone() };
+        assert_eq!(shop.sample().await, [(Some(old), 75), (Some(new), 25)]);
+
+        let message = format!("{}/assistant: the tests are valid, and a pod responds", site.namespace);
+        assert_eq!(results(&doctor(site, User::Serin, &["-o", "json"]), "conversations"), [("ok".to_owned(), message)]);
+    });
+}
+
 /// The example in a cluster.
 struct Shop {
     site: Site,
@@ -150,8 +188,13 @@ struct Shop {
 }
 
 impl Shop {
-    /// Does what the README of the example says.
+    /// Does what the README of the example says, but without the steps that test conversations. They
+    /// would stop a broken version before its requests can fail.
     async fn open() -> Self {
+        Self::open_without("      - setWeight: 0\n      - analysis:\n          templateName: assistant-smoke\n").await
+    }
+
+    async fn open_without(lines: &str) -> Self {
         let image = |program: PathBuf| Image::new(&["python3", "/app/agent.py"]).copy(program, "/app/agent.py");
         // It starts and is ready, and asks for a model that fails.
         let broken = scratch("image").join("agent.py");
@@ -171,6 +214,7 @@ impl Shop {
             ("http://prometheus.monitoring:9090", prometheus.url()),
             ("interval: 1m", "interval: 1s".to_owned()),
             ("[5m]", WINDOW.to_owned()),
+            (lines, String::new()),
         ];
         for file in std::fs::read_dir(example("manifests")).unwrap().flatten() {
             let text = std::fs::read_to_string(file.path()).unwrap();

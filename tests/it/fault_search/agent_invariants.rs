@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use serin::api::Step;
+use serin::api::names::TRACK_LABEL;
 use serin::cluster::simulated::SimulatedCluster;
 use serin::git::simulated::SimulatedRepository;
 use serin::ids::{AgentKey, CommitSha, Uid, Weight};
@@ -33,6 +34,8 @@ pub(super) struct AgentInvariants {
     before_scaling: Vec<(u64, u64)>,
     /// The candidate's share in the routes of Serin.
     weight: Option<i64>,
+    /// Whether the Service selects only stable.
+    is_hidden: bool,
     recent: VecDeque<Observation>,
     /// Whether all pods of stable were available since the agent was created.
     was_complete: bool,
@@ -95,6 +98,7 @@ impl AgentInvariants {
             candidate: PodCount::default(),
             before_scaling: Vec::new(),
             weight: None,
+            is_hidden: false,
             recent: VecDeque::new(),
             was_complete: false,
             proven: Vec::new(),
@@ -206,8 +210,33 @@ impl AgentInvariants {
         let had_version = |version: &str| had_version(repository, people, live.name(), version);
         self.check_version(&live, &state, in_git, &had_version)?;
         self.check_rollout(&live, &state, repository, people)?;
+        self.check_service(cluster, &state)?;
         self.check_pods(cluster, &state)?;
         self.check_routes(cluster, &state)
+    }
+
+    /// A candidate whose steps begin with test conversations gets its pod behind a Service that hides
+    /// it. The Service selects it only once it has a weight.
+    fn check_service(&mut self, cluster: &SimulatedCluster, state: &RolloutState) -> Result<(), String> {
+        let Some(service) = cluster.live(&ObjectKey::new(Kind::SERVICE, "prod", &self.agent.name)) else {
+            self.is_hidden = false;
+            return Ok(());
+        };
+        let is_hidden = service.at("/spec/selector").is_some_and(|selector| selector.get(TRACK_LABEL).is_some());
+        let was_hidden = std::mem::replace(&mut self.is_hidden, is_hidden);
+        let candidate = self.deployment(cluster, "-canary");
+        let is_tested = state.active.as_ref().is_some_and(|it| {
+            it.steps_done().is_some_and(|done| done < 2)
+                && it.steps.get(1).is_some_and(|step| step["analysis"]["templateName"] == "smoke")
+        });
+        let has_ended = state.active.as_ref().is_none_or(|it| matches!(it.phase, Phase::RollingBack { .. }));
+        let is_new = candidate.is_some() && !self.candidate.exists;
+        if !is_hidden
+            && (is_tested && is_new || was_hidden && (is_tested || has_ended) && available(candidate.as_deref()) > 0)
+        {
+            return Err("the Service selects a candidate that has not passed its test conversations".to_owned());
+        }
+        Ok(())
     }
 
     /// A version loses pods only after others have replaced them, and the candidate gets no more than
@@ -249,7 +278,7 @@ impl AgentInvariants {
             && let Some(weight) = allowed_weight(rollout)
         {
             let allowed = weight.nearest_pods(u32::try_from(most(|observation| observation.total)).unwrap().max(1));
-            if candidate.desired > u64::from(allowed) {
+            if candidate.desired > u64::from(allowed.max(self.is_hidden.into())) {
                 return Err(format!("the candidate got {} pods, and its step allows {allowed}", candidate.desired));
             }
         }

@@ -1,6 +1,7 @@
 //! What must be true when nothing happens any more.
 
 use serde_json::Value;
+use serin::api::names::TRACK_LABEL;
 use serin::api::{AgentRuntime, Pause, RollbackMode, Step};
 use serin::cluster::simulated::SimulatedCluster;
 use serin::ids::BranchName;
@@ -87,6 +88,7 @@ pub(super) fn check(simulation: &Simulation) -> Result<(), String> {
     let candidate = candidate.or(edit.map(|_| version.to_owned()));
     let has_image = |tag: &str| edit.is_some_and(|edit| edit.contains(tag));
     let Some(candidate) = candidate else {
+        let service = ObjectKey::new(Kind::SERVICE, "prod", &key.name);
         let newest = newest_version(repository, branch);
         let current = version.split('.').next().and_then(|number| number.parse().ok());
         let is_missed = rollout.trigger.is_some() && current < newest;
@@ -98,6 +100,8 @@ pub(super) fn check(simulation: &Simulation) -> Result<(), String> {
             Err(format!("a rollout without a candidate is in progress: {message}"))
         } else if cluster.live(&candidate_deployment(&key.name)).is_some() {
             Err("pods of a candidate are left".into())
+        } else if cluster.live(&service).is_some_and(|it| it.at("/spec/selector").unwrap().get(TRACK_LABEL).is_some()) {
+            Err("the Service still selects one track".into())
         } else if !has_own_istio_objects(cluster) {
             Err("the Istio objects of the user are not as before".into())
         } else if pods.iter().any(|pod| !pod.is_available) {

@@ -225,7 +225,8 @@ pub(super) fn pods(random: &mut SeededRandom, image: Option<&str>) -> &'static s
 }
 
 pub(super) fn steps(random: &mut SeededRandom) -> Vec<Value> {
-    let mut steps = Vec::new();
+    let tests = [json!({"setWeight": 0}), json!({"analysis": {"templateName": "smoke"}})];
+    let mut steps = if random.is_in_percent(25) { tests.to_vec() } else { Vec::new() };
     for _ in 0..=random.below(3) {
         let weight = [0, 10, 25, 50, 75, 100][pick(random, 6)];
         steps.push(json!({"setWeight": weight}));
@@ -234,6 +235,7 @@ pub(super) fn steps(random: &mut SeededRandom) -> Vec<Value> {
             0..3 => steps.push(json!({"pause": {"duration": duration}})),
             3 => steps.push(json!({"analysis": {"templateName": "quality"}})),
             4 => steps.push(json!({"pause": {}})),
+            5 if weight == 0 => steps.push(tests[1].clone()),
             _ => {}
         }
     }

@@ -18,7 +18,7 @@ use super::invariants::{agent, state};
 /// How often each metric is measured.
 const COUNT: usize = 2;
 
-/// The template of all analysis steps.
+/// The templates of the analysis steps. A good candidate passes `smoke` with its third measurement.
 pub(super) const TEMPLATE: &str = "apiVersion: omnia.altairalabs.ai/v1alpha1
 kind: RolloutAnalysis
 metadata: {name: quality, namespace: prod}
@@ -34,6 +34,17 @@ spec:
       count: 2
       successCondition: result[0] == 0
       provider: {prometheus: {address: 'http://prometheus:9090', query: errors}}
+---
+apiVersion: omnia.altairalabs.ai/v1alpha1
+kind: RolloutAnalysis
+metadata: {name: smoke, namespace: prod}
+spec:
+  metrics:
+    - name: smoke
+      interval: 15s
+      successCondition: result[0] >= 0.9
+      verdict: {}
+      provider: {conversation: {tests: [{turns: [{message: hi}]}]}}
 ";
 
 /// Whether the metrics of a candidate pass, such as `1.0.0 (bot:2)`. All its pods are healthy.
@@ -71,7 +82,7 @@ impl MeasurementLog {
                 return Err("timeout".to_owned());
             }
             let passes = answers_well(&active.candidate.version);
-            let value = f64::from(u8::from(passes == (target.metric == "score")));
+            let value = f64::from(u8::from(passes == (target.metric != "errors")));
             let step = target.run.as_ref().unwrap().step;
             let entry = Taken { step, metric: target.metric.clone(), passed: passes };
             log.0.lock().unwrap().entry(target.rollout.to_string()).or_default().push(entry);
@@ -96,8 +107,9 @@ impl MeasurementLog {
             return Err(format!("{rollout} was promoted, although its background analysis has failed"));
         }
         let steps = AgentRuntime::read(manifest).ok().and_then(|agent| agent.rollout).map(|rollout| rollout.steps);
-        for (index, _) in steps.iter().flatten().enumerate().filter(|(_, step)| matches!(step, Step::Analysis(_))) {
-            for metric in ["score", "errors"] {
+        for (index, step) in steps.iter().flatten().enumerate() {
+            let Step::Analysis(analysis) = step else { continue };
+            for &metric in if analysis.template == "smoke" { &["smoke"][..] } else { &["score", "errors"] } {
                 let passed = Taken { step: index + 1, metric: metric.to_owned(), passed: true };
                 if measured.iter().filter(|taken| **taken == passed).count() < COUNT {
                     return Err(format!(

@@ -45,6 +45,10 @@
 - apiGroups: [policy]
   resources: [poddisruptionbudgets]
   verbs: [get, list, watch, create, patch, delete]
+# The addresses of pods. Serin holds test conversations with them, and reads the number of their open connections.
+- apiGroups: [""]
+  resources: [pods]
+  verbs: [list]
 # Credentials of Providers and of metric servers. Serin allows the pods of each agent to get its own.
 - apiGroups: [""]
   resources: [secrets]
@@ -70,10 +74,6 @@
 - apiGroups: [networking.istio.io]
   resources: [virtualservices, destinationrules]
   verbs: [get, list, watch, create, patch, delete]
-# The addresses of pods. Before a promotion removes a pod, Serin reads the number of its open connections.
-- apiGroups: [""]
-  resources: [pods]
-  verbs: [list]
 {{- end }}
 
 {{- define "serin.rules.workspaces" -}}

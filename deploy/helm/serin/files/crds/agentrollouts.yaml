@@ -182,6 +182,8 @@ spec:
                                     value: { type: number }
                                     passed: { type: boolean }
                                     warnings: { type: array, x-kubernetes-list-type: atomic, items: { type: string } }
+                                    evidence: { type: object, x-kubernetes-preserve-unknown-fields: true, description: What all samples of a verdict show. }
+                                    cases: { type: object, x-kubernetes-preserve-unknown-fields: true, description: The results of test conversations. }
                         earlier: *metrics
                         failures:
                           description: Why earlier runs have failed.

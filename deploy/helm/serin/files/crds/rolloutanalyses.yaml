@@ -59,7 +59,10 @@ spec:
                   x-kubernetes-list-type: atomic
                   items:
                     type: object
-                    required: [name, interval, count, successCondition, provider]
+                    required: [name, interval, successCondition, provider]
+                    x-kubernetes-validations:
+                      - rule: has(self.count) || has(self.verdict)
+                        message: count is required without a verdict
                     properties:
                       name:
                         description: The name of the metric in messages.
@@ -99,8 +102,15 @@ spec:
                         x-kubernetes-validations:
                           - rule: self.matches(r'^\s*result\[[0-9]+\]\s*(>=|<=|==|!=|>|<)\s*-?[0-9]+(\.[0-9]*)?\s*$')
                             message: must be result[0], an operator and a number, such as result[0] <= 0.05
+                      verdict:
+                        description: Measures until the samples show whether their true mean meets successCondition. count and failureLimit have no effect then.
+                        type: object
+                        properties:
+                          confidence: { type: number, description: "How sure a verdict has to be, from 0.5 to less than 1. The default is 0.95." }
+                          maxSamples: { type: integer, format: int32, minimum: 1, description: "After so many samples, the metric is undecided. The default is 300." }
+                          onUndecided: { type: string, enum: [hold, pass, fail], description: "What an undecided metric does. The default is hold: the rollout waits for a person." }
                       provider:
-                        description: The source of the measurement. If several are set, the first of prometheus, web and arenaEval is used.
+                        description: The source of the measurement. If several are set, the first of prometheus, web, arenaEval and conversation is used.
                         type: object
                         properties:
                           prometheus:
@@ -110,6 +120,7 @@ spec:
                             properties:
                               address: { type: string, minLength: 1, description: "The address of the server, such as http://prometheus:9090." }
                               query: { type: string, minLength: 1, description: "The query. {{args.<name>}} is replaced." }
+                              totalQuery: { type: string, minLength: 1, description: "If set, query counts events and this one all samples, and the value is their ratio. Both need $__range, the time since the start of the analysis." }
                           web:
                             description: A request to an HTTP endpoint that returns a number.
                             type: object
@@ -130,6 +141,72 @@ spec:
                             properties:
                               evalDef: { type: string, minLength: 1, description: ID of the evaluation definition. }
                               workspace: { type: string, description: Not used. Some versions of Omnia require it. }
+                          conversation:
+                            description: Test conversations that Serin holds with the candidate. The value is the share of the cases that pass.
+                            type: object
+                            properties:
+                              tests:
+                                description: The cases. Each is one conversation with a new session.
+                                type: array
+                                x-kubernetes-list-type: atomic
+                                items:
+                                  type: object
+                                  required: [turns]
+                                  properties:
+                                    description: { type: string, description: The name of the case. The default is its first message. }
+                                    turns:
+                                      description: The messages, in order.
+                                      type: array
+                                      x-kubernetes-list-type: atomic
+                                      items:
+                                        type: object
+                                        required: [message]
+                                        properties:
+                                          message: { x-kubernetes-preserve-unknown-fields: true, description: "What the user says. For a function, its input as an object." }
+                                          threshold: { type: number, description: "If set, the turn passes if the mean of the scores of its assertions, by weight, is at least this." }
+                                          assert:
+                                            description: What the answer has to meet.
+                                            type: array
+                                            x-kubernetes-list-type: atomic
+                                            items:
+                                              type: object
+                                              required: [type]
+                                              properties:
+                                                type: { type: string, description: "contains, icontains, both also with -any or -all, equals, regex, is-json, latency or llm-rubric. not- before it inverts it." }
+                                                value: { x-kubernetes-preserve-unknown-fields: true, description: "The text, the list of texts, the pattern or the rubric." }
+                                                threshold: { type: number, description: "For latency, the milliseconds. For llm-rubric, the lowest score." }
+                                                weight: { type: number, description: "The weight in the mean. The default is 1. With 0, the assertion always passes." }
+                                                transform: { type: string, description: "output.trim() removes white space around the answer." }
+                                                metric: { type: string, description: Not used. Tests of promptfoo can have it. }
+                              testsFrom:
+                                description: A file in a ConfigMap with a list of tests, or with a configuration of promptfoo.
+                                type: object
+                                required: [configMap, key]
+                                properties:
+                                  configMap: { type: string, minLength: 1, description: "The name of the ConfigMap. {{args.<name>}} is replaced." }
+                                  key: { type: string, minLength: 1, description: The key of the file. }
+                              judge:
+                                description: The model that grades llm-rubric.
+                                type: object
+                                required: [providerRef]
+                                properties:
+                                  providerRef:
+                                    description: A Provider in the same namespace, of the type openai, ollama, vllm or claude.
+                                    type: object
+                                    required: [name]
+                                    properties:
+                                      name: { type: string, minLength: 1, description: The name of the Provider. }
+                              secretRef:
+                                description: The Secret with the credential for the agent. Its key agent must have the name of the agent.
+                                type: object
+                                required: [name]
+                                properties:
+                                  name: { type: string, minLength: 1, description: "The name of the Secret. {{args.<name>}} is replaced." }
+                              protocol: { type: string, enum: [websocket, rest, openai], description: "The default is the type of the agent's facade, and openai for a custom one." }
+                              path: { type: string, description: "The path of the URL. The default is /ws, /functions/<agent> or /v1/chat/completions." }
+                              model: { type: string, description: The field model in requests with the protocol openai. The default is the name of the agent. }
+                              concurrency: { type: integer, format: int32, minimum: 1, maximum: 16, description: How many conversations run at the same time. The default is 4. }
+                              timeout: { type: string, maxLength: 64, description: "How long one conversation may take, at most 10m. The default is 2m." }
             status:
               description: Not used. The progress is in the status of the AgentRuntime.
               type: object

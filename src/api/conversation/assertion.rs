@@ -1,0 +1,250 @@
+//! What an answer has to meet. Names and meanings are those of promptfoo.
+
+use std::fmt;
+use std::time::Duration;
+
+use serde_json::Value;
+
+use super::field::{MAX_QUOTED, TestField, TestsError};
+use super::pattern;
+use super::variables::{TestVariables, within_limit};
+use crate::spelling::did_you_mean;
+use crate::text::{one_line, shorten};
+
+/// All types. Each can have `not-` before it.
+const TYPES: [&str; 11] = [
+    "contains",
+    "contains-any",
+    "contains-all",
+    "icontains",
+    "icontains-any",
+    "icontains-all",
+    "equals",
+    "regex",
+    "is-json",
+    "latency",
+    "llm-rubric",
+];
+
+/// `metric` only names a column of promptfoo, and the template names the judge instead of
+/// `provider`.
+const FIELDS: [&str; 7] = ["type", "value", "threshold", "weight", "transform", "metric", "provider"];
+
+/// The maximum number of values of `contains-any` and `contains-all`.
+const MAX_VALUES: usize = 100;
+
+/// The greatest weight, and the longest latency in milliseconds.
+const MAX_NUMBER: f64 = 1_000_000.0;
+
+/// The reply of an agent to one message.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Answer {
+    pub(crate) text: String,
+    /// The time from the message to the end of the answer.
+    pub(crate) latency: Duration,
+}
+
+/// An entry of `assert`.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Assertion {
+    /// `type`, as it is written.
+    name: String,
+    expectation: Expectation,
+    is_negated: bool,
+    /// Whether white space around the answer is removed first.
+    trims: bool,
+    pub(super) weight: f64,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+enum Expectation {
+    Contains { values: Vec<String>, needs_all: bool, ignores_case: bool },
+    Equals(String),
+    EqualsJson(Value),
+    Matches(String),
+    IsJson,
+    Latency(Duration),
+    Rubric { text: String, threshold: Option<f64> },
+}
+
+/// What the judge says about an answer.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Judgement {
+    pub(crate) passed: bool,
+    /// From 0 to 1.
+    pub(crate) score: f64,
+    pub(crate) reason: String,
+}
+
+/// The result of one assertion.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Grade {
+    pub(crate) passed: bool,
+    /// From 0 to 1.
+    pub(super) score: f64,
+    /// That of the judge. It can quote the answer.
+    pub(crate) reason: Option<String>,
+}
+
+impl Assertion {
+    /// Reads an assertion. `trims` is the default of its test.
+    pub(super) fn read(field: &TestField<'_>, variables: &TestVariables, trims: bool) -> Result<Self, TestsError> {
+        field.keys()?;
+        let (written, value, threshold) = (field.get("type")?, field.get("value")?, field.get("threshold")?);
+        let name = written.text()?;
+        let kind = name.strip_prefix("not-").unwrap_or(&name);
+        let not_empty = |field: &TestField<'_>| {
+            Some(variables.fill(field)?).filter(|text| !text.is_empty()).ok_or_else(|| field.error("must not be empty"))
+        };
+        let expectation = match kind {
+            "contains" | "icontains" => Expectation::contains(kind, vec![not_empty(&value)?]),
+            "contains-any" | "contains-all" | "icontains-any" | "icontains-all" => {
+                Expectation::contains(kind, read_values(&value, not_empty)?)
+            }
+            "equals" if value.value.is_object() || value.value.is_array() => {
+                within_limit(&value, value.value.to_string())?;
+                Expectation::EqualsJson(value.value.clone())
+            }
+            "equals" => Expectation::Equals(variables.fill(&value)?),
+            "regex" => {
+                let text = not_empty(&value)?;
+                pattern::compile(&text).map_err(|why| value.error(why))?;
+                Expectation::Matches(text)
+            }
+            "is-json" if value.is_set() => return Err(value.error("schemas are not supported").hint("remove `value`")),
+            "is-json" => Expectation::IsJson,
+            "latency" => {
+                let limit = threshold.number(MAX_NUMBER)?;
+                let limit = limit.ok_or_else(|| threshold.error("this field is required, in milliseconds"))?;
+                Expectation::Latency(Duration::from_secs_f64(limit / 1000.0))
+            }
+            "llm-rubric" => Expectation::Rubric { text: not_empty(&value)?, threshold: threshold.number(1.0)? },
+            _ => return Err(unknown_type(&written, kind)),
+        };
+        field.only(&FIELDS)?;
+        let (is_negated, weight) = (kind != name, field.get("weight")?.number(MAX_NUMBER)?.unwrap_or(1.0));
+        Ok(Self { expectation, is_negated, trims: read_transform(field)? || trims, weight, name })
+    }
+
+    /// What the judge has to check. `None`: no judge is needed.
+    pub(crate) fn rubric(&self) -> Option<&str> {
+        match &self.expectation {
+            Expectation::Rubric { text, .. } => Some(text),
+            _ => None,
+        }
+    }
+
+    /// The size of its value, for the limit on all tests.
+    pub(super) fn bytes(&self) -> usize {
+        self.value().len()
+    }
+
+    /// Grades an answer. `judgement` is the reply to [`Self::rubric`].
+    ///
+    /// # Errors
+    /// If the answer cannot be graded.
+    pub(crate) fn grade(&self, answer: &Answer, judgement: Option<Judgement>) -> Result<Grade, String> {
+        let text = if self.trims { answer.text.trim() } else { &answer.text };
+        let is_met = match &self.expectation {
+            Expectation::Contains { values, needs_all, ignores_case } => {
+                let fold = |text: &str| if *ignores_case { text.to_lowercase() } else { text.to_owned() };
+                let text = fold(text);
+                let is_in = |value: &String| text.contains(&fold(value));
+                if *needs_all { values.iter().all(is_in) } else { values.iter().any(is_in) }
+            }
+            Expectation::Equals(value) => text == value,
+            Expectation::EqualsJson(value) => serde_json::from_str(text).is_ok_and(|json| is_same_json(&json, value)),
+            Expectation::Matches(pattern) => {
+                let found = pattern::compile(pattern)?.is_match(text);
+                found.map_err(|_| format!("{self} takes too long; simplify it"))?
+            }
+            Expectation::IsJson => serde_json::from_str::<Value>(text).is_ok(),
+            Expectation::Latency(limit) => answer.latency <= *limit,
+            Expectation::Rubric { threshold, .. } => judgement
+                .as_ref()
+                .ok_or("llm-rubric needs a judge")
+                .map(|judgement| judgement.passed && threshold.is_none_or(|threshold| judgement.score >= threshold))?,
+        };
+        let score = judgement.as_ref().map_or(f64::from(is_met), |judgement| judgement.score);
+        Ok(Grade {
+            passed: is_met != self.is_negated || self.weight == 0.0,
+            score: if self.is_negated { 1.0 - score } else { score },
+            reason: judgement.map(|judgement| judgement.reason),
+        })
+    }
+
+    fn value(&self) -> String {
+        let quoted = |text: &String| format!("\"{text}\"");
+        match &self.expectation {
+            Expectation::Contains { values, .. } => values.iter().map(quoted).collect::<Vec<_>>().join(", "),
+            Expectation::Equals(text) | Expectation::Matches(text) | Expectation::Rubric { text, .. } => quoted(text),
+            Expectation::EqualsJson(value) => value.to_string(),
+            Expectation::IsJson => String::new(),
+            Expectation::Latency(limit) => format!("{}ms", limit.as_millis()),
+        }
+    }
+}
+
+impl fmt::Display for Assertion {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&shorten(&one_line(&format!("{} {}", self.name, self.value())), 2 * MAX_QUOTED))
+    }
+}
+
+impl Expectation {
+    fn contains(kind: &str, values: Vec<String>) -> Self {
+        Self::Contains { values, needs_all: kind.ends_with("-all"), ignores_case: kind.starts_with('i') }
+    }
+}
+
+/// Whether the answer is trimmed, by `transform` of an assertion or of `options`.
+pub(super) fn read_transform(parent: &TestField<'_>) -> Result<bool, TestsError> {
+    let transform = parent.get("transform")?;
+    match transform.value.as_str().map(|code| code.trim().trim_end_matches(';')) {
+        Some("output.trim()") => Ok(true),
+        None if !transform.is_set() => Ok(false),
+        _ => Err(transform.error("Serin runs no scripts").hint("only `output.trim()` is supported")),
+    }
+}
+
+/// A list, or one string with commas.
+fn read_values(
+    field: &TestField<'_>,
+    read: impl Fn(&TestField<'_>) -> Result<String, TestsError>,
+) -> Result<Vec<String>, TestsError> {
+    let values: Vec<String> = match field.value {
+        Value::Array(items) if items.len() > MAX_VALUES => Vec::new(),
+        Value::Array(_) => field.items()?.iter().map(read).collect::<Result<_, _>>()?,
+        Value::String(text) if text.contains('"') => {
+            return Err(field.error("quotes are not supported in one string of values").hint("write a list"));
+        }
+        _ => read(field)?.split(',').map(str::trim).filter(|value| !value.is_empty()).map(str::to_owned).collect(),
+    };
+    if !(1..=MAX_VALUES).contains(&values.len()) {
+        return Err(field.error(format!("must have from 1 to {MAX_VALUES} values")));
+    }
+    Ok(values)
+}
+
+fn unknown_type(field: &TestField<'_>, kind: &str) -> TestsError {
+    let is_script = ["javascript", "python", "ruby"].contains(&kind);
+    let why = if is_script { ": Serin runs no scripts" } else { "" };
+    let hint =
+        did_you_mean(kind, TYPES).unwrap_or_else(|| format!("supported, also with `not-`: {}", TYPES.join(", ")));
+    field.error(format!("unsupported assertion {:?}{why}", shorten(kind, MAX_QUOTED))).hint(hint)
+}
+
+/// As in JavaScript, 1 equals 1.0.
+fn is_same_json(one: &Value, other: &Value) -> bool {
+    match (one, other) {
+        (Value::Number(one), Value::Number(other)) => one.as_f64() == other.as_f64(),
+        (Value::Array(one), Value::Array(other)) => {
+            one.len() == other.len() && one.iter().zip(other).all(|(one, other)| is_same_json(one, other))
+        }
+        (Value::Object(one), Value::Object(other)) => {
+            one.len() == other.len()
+                && one.iter().all(|(key, one)| other.get(key).is_some_and(|it| is_same_json(one, it)))
+        }
+        _ => one == other,
+    }
+}

@@ -1,0 +1,170 @@
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use serde_json::json;
+
+use super::*;
+
+fn file(text: &str) -> Result<Vec<TestCase>, String> {
+    let more = json!([{"description": "included", "vars": {"q": "more"}}]);
+    let files =
+        BTreeMap::from([("main".to_owned(), serde_saphyr::from_str(text).unwrap()), ("more.yaml".into(), more)]);
+    read_file("main", &files).map_err(|errors| errors.iter().map(|it| format!("{}: {}\n", it.path, it.why)).collect())
+}
+
+fn messages(cases: &[TestCase]) -> Vec<String> {
+    let line = |case: &TestCase| {
+        format!("{}: {}", case.name, case.turns.iter().map(|it| it.message.as_str()).collect::<Vec<_>>().join(" | "))
+    };
+    cases.iter().map(line).collect()
+}
+
+/// The assertion that makes a turn with these fields fail. The judge gives `score`.
+fn failure(fields: &str, answer: &str, score: f64) -> Option<String> {
+    let turn = &file(&format!("[{{turns: [{{message: hi, {fields}}}]}}]")).unwrap()[0].turns[0];
+    let answer = Answer { text: answer.to_owned(), latency: Duration::from_millis(500) };
+    let judgement = Judgement { passed: score >= 0.5, score, reason: String::new() };
+    let grades = turn.assertions.iter().map(|it| it.grade(&answer, it.rubric().map(|_| judgement.clone())).unwrap());
+    turn.failed_assertion(&grades.collect::<Vec<_>>()).map(|index| turn.assertions[index].to_string())
+}
+
+#[test]
+fn each_assertion_and_its_negation_mean_what_they_do_in_promptfoo() {
+    for (kind, fields, met, not_met) in [
+        ("contains", "value: 5 Days", "in 5 Days", "in 5 days"),
+        ("contains", "value: 5", "15", "4"),
+        ("icontains", "value: ÄRGER", "kein ärger", "arger"),
+        ("contains-any", "value: [a, b]", "b", "B"),
+        ("contains-all", "value: 'a, b'", "ba", "a"),
+        ("icontains-any", "value: 'x,Y'", "y", "z"),
+        ("icontains-all", "value: [X, 1]", "1x", "x"),
+        ("equals", "value: ok", "ok", "ok\n"),
+        ("equals", "value: ok, transform: output.trim()", " ok\n", "OK"),
+        ("equals", "value: {a: [1]}", r#"{ "a": [1.0] }"#, r#"{"a": [1], "b": 2}"#),
+        ("is-json", "weight: 2", "[1]", "```json\n[1]\n```"),
+        ("regex", r"value: '^(?!sorry)\d+ days$'", "5 days", "5 days\n"),
+        ("regex", r"value: '\d'", "1", "٣"),
+        ("regex", r"value: '\bcaf\b'", "café", "cafe"),
+        ("regex", r"value: '(\w)\1[[&]\/\<[^]'", "aa[/<\n", "ab[/<\n"),
+    ] {
+        for (prefix, passing, failing) in [("", met, not_met), ("not-", not_met, met)] {
+            let fields = format!("assert: [{{type: {prefix}{kind}, {fields}}}]");
+            assert_eq!(failure(&fields, passing, 1.0), None, "{fields}");
+            assert!(
+                failure(&fields, failing, 1.0).is_some_and(|it| it.starts_with(&format!("{prefix}{kind}"))),
+                "{fields}"
+            );
+        }
+    }
+    assert_eq!(failure("assert: [{type: latency, threshold: 500}]", "a", 1.0), None);
+    assert_eq!(failure("assert: [{type: latency, threshold: 499}]", "a", 1.0).unwrap(), "latency 499ms");
+}
+
+#[test]
+fn thresholds_and_weights_decide_instead_of_single_assertions() {
+    let rubric = "assert: [{type: llm-rubric, value: kind, threshold: 0.8}]";
+    assert_eq!([0.8, 0.7].map(|score| failure(rubric, "a", score)), [None, Some("llm-rubric \"kind\"".to_owned())]);
+    assert_eq!(failure("assert: [{type: not-llm-rubric, value: rude}]", "a", 0.1), None);
+    let both = "assert: [{type: contains, value: a, weight: 3}, {type: contains, value: b}]";
+    assert_eq!(failure(both, "a", 1.0).unwrap(), "contains \"b\"");
+    assert_eq!(failure(&format!("threshold: 0.75, {both}"), "a", 1.0), None);
+    assert_eq!(failure(&format!("threshold: 0.75, {both}"), "b", 1.0).unwrap(), "contains \"a\"");
+    assert!(failure("threshold: 0.9, assert: [{type: llm-rubric, value: kind}]", "a", 0.8).is_some());
+    assert_eq!(failure("assert: [{type: contains, value: b, weight: 0}]", "a", 1.0), None);
+}
+
+#[test]
+fn a_file_of_promptfoo_makes_cases_of_prompts_variables_and_conversations() {
+    let cases = file(
+        r##"
+prompts: ['{{ q }}']
+providers: [{id: http, config: {headers: {Authorization: secret}}}]
+assertionTemplates: {polite: {type: not-icontains, value: stupid}}
+defaultTest: {assert: [{$ref: '#/assertionTemplates/polite'}], vars: {days: 5}}
+tests:
+  - {description: refund, vars: {q: [When, How long]}, assert: [{type: contains, value: '{{days}} days'}]}
+  - {vars: {q: I am Ann}, metadata: {conversationId: 1}}
+  - {vars: {q: [a, b]}, options: {disableVarExpansion: true}}
+  - {vars: {q: Who am I}, metadata: {conversationId: 1}}
+  - {turns: [{message: '{{q}}'}, {message: {a: 1}}]}
+  - file://tests/more.yaml
+  - {description: included, vars: {q: again}}
+"##,
+    );
+    let cases = cases.unwrap();
+    assert_eq!(
+        messages(&cases),
+        [
+            "refund (When): When",
+            "refund (How long): How long",
+            "I am Ann: I am Ann | Who am I",
+            r#"["a","b"]: ["a","b"]"#,
+            r#"{{q}}: {{q}} | {"a":1}"#,
+            "included: more",
+            "included (2): again",
+        ]
+    );
+    let assertions: Vec<String> = cases[0].turns[0].assertions.iter().map(ToString::to_string).collect();
+    assert_eq!(assertions, ["not-icontains \"stupid\"", "contains \"5 days\""]);
+}
+
+#[test]
+fn what_serin_cannot_do_is_refused_and_never_skipped() {
+    let assert = |assertion: &str| format!("[{{vars: {{q: a}}, assert: [{assertion}]}}]");
+    for (text, error) in [
+        (
+            assert("{type: javascript, value: 'true'}"),
+            "[0].assert[0].type: unsupported assertion \"javascript\": Serin runs",
+        ),
+        (assert("{type: assert-set, assert: []}"), "[0].assert[0].type: unsupported assertion"),
+        (assert("{type: contains, value: 'file://check.py'}"), "[0].assert[0].value: files and scripts"),
+        (
+            assert("{type: contains, value: a, transform: 'JSON.parse(output)'}"),
+            "[0].assert[0].transform: Serin runs no",
+        ),
+        (assert("{type: contains, value: '{{env.KEY}}'}"), "[0].assert[0].value: unsupported template"),
+        (assert("{type: contains, value: '{{other}}'}"), "[0].assert[0].value: a test has no variable \"other\""),
+        (assert("{type: contains-all, value: []}"), "[0].assert[0].value: must have from 1"),
+        (assert("{type: not-contains, value: ''}"), "[0].assert[0].value: must not be empty"),
+        (assert("{type: is-json, value: {type: object}}"), "[0].assert[0].value: schemas are not supported"),
+        (assert("{type: regex, value: '('}"), "[0].assert[0].value: invalid regular expression"),
+        (assert("{type: latency}"), "[0].assert[0].threshold: this field is required"),
+        (assert("{$ref: '#/0/assert/0'}"), "[0].assert[0]: the references form a circle"),
+        (assert("{$ref: 'other.yaml#/a'}"), "[0].assert[0].$ref: reference not found"),
+        ("[{vars: {q: a}, asserts: []}]".into(), "[0].asserts: unsupported field"),
+        ("[{vars: {q: a, r: b}}]".into(), "[0]: the test has no message"),
+        ("{defaultTests: {}, tests: []}".into(), "defaultTests: unsupported field"),
+        ("{tests: 'file://tests/*.csv'}".into(), "tests: file not found"),
+        ("{prompts: ['[{\"role\": \"user\"}]'], tests: [{}]}".into(), "prompts[0]: a history of messages"),
+        ("{tests: []}".into(), "tests: must have at least one test"),
+    ] {
+        let found = file(&text).unwrap_err();
+        assert!(found.starts_with(error), "{text}: {found}");
+    }
+}
+
+#[test]
+fn tests_beyond_a_limit_are_refused() {
+    let many = |item: &str, count: usize| format!("[{}]", vec![item; count].join(", "));
+    let (list, long) = (many("a", 30), "x".repeat(9000));
+    for (text, error) in [
+        (many("{vars: {q: a}}", 501), "at most 500 cases"),
+        (many(&format!("{{turns: {}}}", many("{message: a}", 20)), 101), "at most 2000 messages"),
+        (format!("[{{turns: {}}}]", many("{message: a}", 21)), "from 1 to 20 turns"),
+        (many("{vars: {q: a}, metadata: {conversationId: a}}", 21), "at most 20 turns"),
+        (format!("[{{vars: {{q: a}}, assert: {}}}]", many("{type: is-json}", 21)), "at most 20 assertions"),
+        (format!("[{{vars: {{a: {list}, b: {list}, c: {list}}}}}]"), "more than 500 cases"),
+        (format!("{{prompts: '{{{{q}}}}{{{{q}}}}', tests: [{{vars: {{q: {long}}}}}]}}"), "at most 16 KiB"),
+        (format!("{{prompts: {long}, tests: {}}}", many("{}", 400)), "at most 2097152 bytes"),
+    ] {
+        let found = file(&text).unwrap_err();
+        assert!(found.contains(error), "{error}: {found}");
+    }
+}
+
+#[test]
+fn a_pattern_that_backtracks_without_end_is_an_error_and_no_result() {
+    let cases = file(r"[{vars: {q: a}, assert: [{type: regex, value: '^((?=a)a|a?)+\1b'}]}]").unwrap();
+    let answer = Answer { text: "a".repeat(60) + "cb", latency: Duration::ZERO };
+    assert!(cases[0].turns[0].assertions[0].grade(&answer, None).unwrap_err().ends_with("takes too long; simplify it"));
+}

@@ -1,0 +1,89 @@
+//! Whether Serin can hold the test conversations of the agents in the cluster. It holds none.
+
+use std::sync::Arc;
+
+use futures::{StreamExt as _, stream};
+
+use super::report::DoctorCheck;
+use crate::api::ConversationQuery;
+use crate::api::placeholders::BuiltInArguments;
+use crate::chain::Chain;
+use crate::cluster::ClusterReader;
+use crate::manifest::Namespaces;
+use crate::measure::{FinishedConversations, HttpMetricSource, MetadataServices, conversation};
+use crate::object::{Kind, Object, ObjectKey};
+use crate::reconcile::agent::access::AgentAccess;
+use crate::rollout::conversations::{ConversationRequest, queries_of};
+use crate::settings::Environment;
+
+const CHECK: &str = "conversations";
+
+/// How many agents are checked at the same time. A pod behind a NetworkPolicy takes ten seconds.
+const CONCURRENT_AGENTS: usize = 32;
+
+const NETWORK_HINT: &str = "NetworkPolicies must let Serin reach the facade port of the pods; with strict mTLS and \
+    sidecars, make that port PERMISSIVE";
+
+/// One check for each metric with conversations of each agent. Other checks report what cannot be
+/// listed.
+pub(super) async fn check(cluster: &dyn ClusterReader, watched: &Namespaces) -> Vec<DoctorCheck> {
+    let namespaces = match watched {
+        Namespaces::Only(names) => names.iter().map(|name| Some(name.as_str())).collect(),
+        Namespaces::Any => vec![None],
+    };
+    let mut found = Vec::new();
+    for namespace in namespaces {
+        let mut templates = cluster.list(&Kind::ROLLOUT_ANALYSIS, namespace).await.unwrap_or_default();
+        templates.retain(|template| ConversationQuery::is_in(template));
+        if templates.is_empty() {
+            continue;
+        }
+        for agent in cluster.list(&Kind::AGENT_RUNTIME, namespace).await.unwrap_or_default() {
+            let template = |name: &str| {
+                templates.iter().find(|it| it.namespace() == agent.namespace() && it.name() == name).cloned()
+            };
+            let queries = queries_of(&agent, template, BuiltInArguments::with_any_versions(&agent.agent_key()));
+            found.extend(queries.into_iter().map(|query| (Arc::clone(&agent), query)));
+        }
+    }
+    let checks = stream::iter(found).map(|(agent, query)| async move {
+        let name = agent.agent_key();
+        match examine(cluster, &agent, query).await {
+            Ok(Ok(())) => DoctorCheck::ok(CHECK, format!("{name}: the tests are valid, and a pod responds")),
+            Ok(Err(why)) if Environment::of_process().pod_namespace.is_none() => {
+                DoctorCheck::unknown(CHECK, format!("{name}: {why}"), "run `serin doctor` in the pod of Serin")
+            }
+            Ok(Err(why)) => DoctorCheck::failed(CHECK, format!("{name}: {why}"), NETWORK_HINT),
+            Err(why) => {
+                DoctorCheck::failed(CHECK, format!("{name}: {why}"), "its rollouts would wait at this analysis")
+            }
+        }
+    });
+    let mut checks: Vec<DoctorCheck> = checks.buffered(CONCURRENT_AGENTS).collect().await;
+    checks.dedup();
+    checks
+}
+
+/// See [`conversation::check`].
+async fn examine(
+    cluster: &dyn ClusterReader,
+    live: &Object,
+    query: ConversationQuery,
+) -> Result<Result<(), String>, String> {
+    let agent = live.agent_key();
+    let get = async |key: Option<ObjectKey>| {
+        let Some(key) = key else { return Ok::<_, String>(None) };
+        let found = cluster.get(&key).await.map_err(|error| Chain(&error).to_string())?;
+        found.map(Some).ok_or_else(|| format!("{key} not found"))
+    };
+    let request = ConversationRequest {
+        protocol: query.protocol_of(live)?,
+        config_map: get(query.config_map(&agent.namespace)).await?,
+        judge: get(query.judge_provider(&agent.namespace)).await?,
+        draws: None,
+        agent: agent.clone(),
+        query,
+    };
+    let access = AgentAccess { cluster, agent: &agent, finished: &FinishedConversations::default() };
+    conversation::check(&HttpMetricSource::new(MetadataServices::Refused), &request, &access).await
+}

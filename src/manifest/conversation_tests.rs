@@ -1,0 +1,182 @@
+//! Reads test conversations from the files of a ConfigMap, and checks them with their lines.
+
+use std::collections::BTreeMap;
+
+use crate::api::conversation::{JudgeModel, TestCase, TestSource, TestsError, included_files, read_file, read_inline};
+use crate::api::{AgentRuntime, ConversationQuery, Rollout, RolloutAnalysis};
+use crate::ids::TreePath;
+use crate::object::{Kind, Object, ObjectKey};
+use crate::spelling::did_you_mean;
+
+use super::analysis_template::metrics_of_step;
+use super::assemble::Desired;
+use super::diagnostic::{CheckRule, Diagnostic};
+use super::embedded_file::place_in_config_map;
+use super::node::Node;
+use super::parse::parse_yaml_1_2;
+use super::references::{ELSEWHERE, FileFields, about_field, add_positions, ignores, names_beside, of_kind};
+use super::source_text::Position;
+
+const NO_JUDGE: &str = "`llm-rubric` needs a judge";
+
+const JUDGE_HINT: &str = "add `judge: {providerRef: {name: NAME}}` with a Provider in this namespace";
+
+/// The cases of a metric. `config_map` is the one that it names.
+///
+/// # Errors
+/// The first problem, for a status.
+pub(crate) fn read_cases(query: &ConversationQuery, config_map: Option<&Object>) -> Result<Vec<TestCase>, String> {
+    let cases = match (&query.tests, config_map) {
+        (TestSource::Inline(tests), _) => {
+            read_inline("tests", tests).map_err(|errors| format!("invalid {}: {}", errors[0].path, errors[0].why))?
+        }
+        (TestSource::ConfigMap { name, .. }, None) => return Err(format!("ConfigMap {name:?} not found")),
+        (TestSource::ConfigMap { name, key }, Some(config_map)) => read_config_map(config_map, key)
+            .map_err(|found| format!("invalid tests in ConfigMap {name:?}: {}", found[0]))?,
+    };
+    if lacks_judge(query, &cases) { Err(format!("{NO_JUDGE}; {JUDGE_HINT}")) } else { Ok(cases) }
+}
+
+fn lacks_judge(query: &ConversationQuery, cases: &[TestCase]) -> bool {
+    query.judge.is_none() && cases.iter().any(TestCase::needs_judge)
+}
+
+fn file_text<'a>(config_map: &'a Object, key: &str) -> Option<&'a str> {
+    config_map.at("/data")?.get(key)?.as_str()
+}
+
+/// Reads the file `key`. Each diagnostic has the key of its file, and its position in that file.
+fn read_config_map(config_map: &Object, key: &str) -> Result<Vec<TestCase>, Vec<Diagnostic>> {
+    let parse = |key: &str| {
+        let in_file = |found: Diagnostic| Diagnostic { file: TreePath::new(key), ..found };
+        let error = |message| vec![in_file(Diagnostic::new(Position::START, CheckRule::InvalidField, "", message))];
+        let text = file_text(config_map, key).ok_or_else(|| error("the ConfigMap has no such key in `data`"))?;
+        if [".csv", ".jsonl", ".js", ".ts", ".py"].iter().any(|ending| key.ends_with(ending)) {
+            return Err(error("only YAML and JSON are supported"));
+        }
+        parse_yaml_1_2(text).map_err(|found| found.into_iter().map(in_file).collect())
+    };
+    let mut nodes = BTreeMap::from([(key.to_owned(), parse(key)?)]);
+    let main = nodes[key].clone().into_value();
+    for other in included_files(&main).into_iter().filter(|other| file_text(config_map, other).is_some()) {
+        nodes.insert(other.to_owned(), parse(other)?);
+    }
+    let files = nodes.iter().map(|(key, node)| (key.clone(), node.clone().into_value())).collect();
+    let located =
+        |error: TestsError| Diagnostic { file: TreePath::new(&error.file), ..diagnostic(&nodes[&error.file], error) };
+    read_file(key, &files).map_err(|errors| errors.into_iter().map(located).collect())
+}
+
+fn diagnostic(root: &Node, TestsError { path, why, hint, .. }: TestsError) -> Diagnostic {
+    Diagnostic { hint, ..root.diagnostic(CheckRule::InvalidField, &path, why) }
+}
+
+/// Checks the tests in a template. `path` is that of `query` in the document `root`.
+pub(super) fn check_inline(query: &ConversationQuery, path: &str, root: &Node) -> Vec<Diagnostic> {
+    let TestSource::Inline(tests) = &query.tests else { return Vec::new() };
+    match read_inline(&format!("{path}.tests"), tests) {
+        Ok(cases) if lacks_judge(query, &cases) => {
+            vec![root.diagnostic(CheckRule::MissingField, path, NO_JUDGE).hint(JUDGE_HINT)]
+        }
+        Ok(_) => Vec::new(),
+        Err(errors) => errors.into_iter().map(|error| diagnostic(root, error)).collect(),
+    }
+}
+
+/// Checks the ConfigMaps and the judges that templates name, if the manifests have them.
+pub(super) fn check_references(
+    desired: &Desired,
+    is_checked: impl Fn(&ObjectKey) -> bool,
+    mut read: impl FnMut(&TreePath) -> Option<Vec<u8>>,
+) -> Vec<Diagnostic> {
+    let (mut of_templates, mut of_files) = (Vec::new(), Vec::new());
+    for (key, manifest) in of_kind(desired, &Kind::ROLLOUT_ANALYSIS) {
+        for (index, query) in queries_of(desired, key, &manifest.object()) {
+            if !is_checked(key) && !query.references(&key.namespace).any(|other| is_checked(&other)) {
+                continue;
+            }
+            let mut report = |rule, field: &str, message: String, hint: Option<&str>| {
+                let field = format!("spec.metrics[{index}].provider.conversation{field}");
+                let hint = hint.map(str::to_owned);
+                of_templates.push(Diagnostic { hint, ..about_field(key, manifest, rule, &field, message) });
+            };
+            if let Some(wanted) = query.config_map(&key.namespace) {
+                of_files.extend(check_config_map(desired, &query, &wanted, &mut report, &mut read));
+            }
+            for wanted in query.references(&key.namespace) {
+                let is_judge = wanted.kind == Kind::PROVIDER;
+                let field = if is_judge { ".judge.providerRef.name" } else { ".testsFrom.configMap" };
+                let (beside, name) = (names_beside(desired, &wanted), wanted.name.as_str());
+                if !beside.is_empty() && !beside.contains(&name) {
+                    let message = format!("{} {name:?} not found in namespace {:?}", wanted.kind.kind, key.namespace);
+                    let hint = did_you_mean(name, beside);
+                    report(CheckRule::UnresolvedReference, field, message, Some(hint.as_deref().unwrap_or(ELSEWHERE)));
+                }
+                let judge = desired.objects.get(&wanted).filter(|_| is_judge);
+                if let Some(Err(why)) = judge.map(|judge| JudgeModel::read(&judge.object())) {
+                    report(CheckRule::InvalidField, field, why, None);
+                }
+            }
+        }
+    }
+    of_templates.retain(|warning| !ignores(desired, warning));
+    add_positions(&mut of_templates, read);
+    of_templates.append(&mut of_files);
+    of_templates.sort();
+    of_templates.dedup();
+    of_templates
+}
+
+/// The problems in the files of the ConfigMap `key`. Those of the template go to `report`.
+fn check_config_map(
+    desired: &Desired,
+    query: &ConversationQuery,
+    key: &ObjectKey,
+    mut report: impl FnMut(CheckRule, &str, String, Option<&str>),
+    mut read: impl FnMut(&TreePath) -> Option<Vec<u8>>,
+) -> Vec<Diagnostic> {
+    let (Some(manifest), TestSource::ConfigMap { key: file, .. }) = (desired.objects.get(key), &query.tests) else {
+        return Vec::new();
+    };
+    let config_map = manifest.object();
+    if file_text(&config_map, file).is_none() {
+        let keys = config_map.at("/data").and_then(|data| data.as_object()).into_iter().flat_map(|data| data.keys());
+        let (message, hint) = (format!("{key} has no key {file:?}"), did_you_mean(file, keys.map(String::as_str)));
+        report(CheckRule::InvalidField, ".testsFrom.key", message, hint.as_deref());
+        return Vec::new();
+    }
+    let found = match read_config_map(&config_map, file) {
+        Ok(cases) if lacks_judge(query, &cases) => {
+            report(CheckRule::MissingField, "", NO_JUDGE.to_owned(), Some(JUDGE_HINT));
+            return Vec::new();
+        }
+        Ok(_) => return Vec::new(),
+        Err(found) => found,
+    };
+    let contents = read(&manifest.file);
+    let fields = contents.as_deref().and_then(|contents| FileFields::read(&manifest.file, contents));
+    let place = |found: Diagnostic| {
+        let file = found.file.as_str().to_owned();
+        place_in_config_map(vec![found], manifest, (&file, file_text(&config_map, &file)), fields.as_ref())
+    };
+    found.into_iter().flat_map(place).collect()
+}
+
+/// The conversations of a template with the index of their metric: with its own arguments, and with
+/// those of each agent that uses it.
+fn queries_of(desired: &Desired, key: &ObjectKey, template: &Object) -> Vec<(usize, ConversationQuery)> {
+    let template = Some(template).filter(|template| ConversationQuery::is_in(template));
+    let Some(template) = template.and_then(|template| RolloutAnalysis::read(template).ok()) else { return Vec::new() };
+    let mut resolved = Vec::from_iter(template.resolve(&BTreeMap::new()).ok());
+    for (agent, manifest) in of_kind(desired, &Kind::AGENT_RUNTIME).filter(|(it, _)| it.namespace == key.namespace) {
+        let rollout = AgentRuntime::read(&manifest.object()).ok().and_then(|agent| agent.rollout);
+        let steps = rollout.iter().flat_map(Rollout::analyses).filter(|(_, step)| step.template == key.name);
+        resolved.extend(steps.filter_map(|(_, step)| metrics_of_step(&template, step, agent).ok()));
+    }
+    let mut found = Vec::new();
+    for (index, metric) in resolved.iter().flat_map(|metrics| metrics.iter().enumerate()) {
+        let entry = metric.query.conversation().map(|query| (index, query.clone()));
+        found.extend(entry.filter(|entry| !found.contains(entry)));
+    }
+    found
+}

@@ -1,0 +1,200 @@
+//! The addresses of an agent, and what all protocols share.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use async_trait::async_trait;
+use reqwest::{Client, ClientBuilder, Method, RequestBuilder, StatusCode, Url};
+use rustls::ClientConfig;
+use serde_json::Value;
+use tokio::time::{Instant, timeout};
+
+use super::{openai, rest, websocket};
+use crate::api::ConversationQuery;
+use crate::api::conversation::{Answer, ChatProtocol, TestTurn};
+use crate::measure::Credentials;
+use crate::measure::client::{cause, exchange};
+use crate::{http, tls};
+
+/// Has the id of a test conversation, so that an agent can keep it from its real tools.
+const TEST_HEADER: &str = "x-serin-test";
+
+/// Omnia records this as the variant of the session, and `arenaEval` only counts `candidate`.
+const VARIANT_HEADER: (&str, &str) = ("x-omnia-variant", "test");
+
+/// The size of one answer. A judge gets all answers of its conversation.
+const MAX_ANSWER_BYTES: usize = 64 * 1024;
+
+/// A NetworkPolicy drops packets, which would otherwise look like a slow agent.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// An agent that answers messages.
+#[async_trait]
+pub(crate) trait Respondent: Send + Sync {
+    /// Sends the messages of a case in a new session, and returns one answer for each.
+    async fn converse(&self, id: &str, turns: &[TestTurn]) -> Result<Vec<Answer>, String>;
+
+    /// `text` without the credential, which an agent may repeat.
+    fn mask(&self, text: &str) -> String {
+        text.to_owned()
+    }
+}
+
+/// How to talk to an agent.
+#[derive(Clone)]
+pub(crate) struct EndpointSettings {
+    protocol: ChatProtocol,
+    /// `model` in OpenAI-compatible requests.
+    model: String,
+    /// For one conversation.
+    timeout: Duration,
+    credentials: Arc<Credentials>,
+}
+
+impl EndpointSettings {
+    pub(crate) fn new(
+        query: &ConversationQuery,
+        protocol: ChatProtocol,
+        agent: &str,
+        credentials: Arc<Credentials>,
+    ) -> Self {
+        let model = query.model.as_deref().unwrap_or(agent).to_owned();
+        Self { protocol, model, timeout: query.timeout.unsigned_abs(), credentials }
+    }
+}
+
+/// One version of an agent.
+pub(crate) struct AgentEndpoint {
+    /// They take turns.
+    urls: Vec<Url>,
+    next: AtomicUsize,
+    client: Client,
+    settings: EndpointSettings,
+}
+
+/// The requests of one conversation.
+pub(super) struct Line<'a> {
+    endpoint: &'a AgentEndpoint,
+    url: &'a Url,
+    id: &'a str,
+}
+
+/// The state of one conversation.
+enum Session {
+    WebSocket(Box<websocket::FacadeSession>),
+    Rest,
+    OpenAi(openai::ChatHistory),
+}
+
+impl AgentEndpoint {
+    /// Pods, which no proxy of the process can reach.
+    pub(super) fn of_pods(urls: Vec<Url>, settings: EndpointSettings) -> Result<Self, String> {
+        Self::new(urls, builder(tls::config_without_authorities()?).no_proxy(), settings)
+    }
+
+    /// The agent at a URL with `http` or `https`.
+    pub(crate) fn at(url: Url, settings: EndpointSettings) -> Result<Self, String> {
+        let tls = if url.scheme() == "http" { tls::config_without_authorities()? } else { tls::config(None)? };
+        Self::new(vec![url], builder(tls), settings)
+    }
+
+    fn new(urls: Vec<Url>, builder: ClientBuilder, settings: EndpointSettings) -> Result<Self, String> {
+        Ok(Self { urls, next: AtomicUsize::new(0), client: builder.build().map_err(|error| cause(&error))?, settings })
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.urls.is_empty()
+    }
+
+    fn next_url(&self) -> Result<&Url, String> {
+        let index = self.next.fetch_add(1, Ordering::Relaxed).checked_rem(self.urls.len());
+        index.map(|index| &self.urls[index]).ok_or_else(|| "it has no ready pod".to_owned())
+    }
+
+    /// Checks that the server responds at all, with a request that starts no conversation.
+    pub(super) async fn knock(&self) -> Result<(), String> {
+        let mut url = self.next_url()?.clone();
+        url.set_path("/");
+        let request = self.client.head(url.clone()).timeout(CONNECT_TIMEOUT);
+        request.send().await.map(drop).map_err(|error| format!("{}: {}", url.authority(), cause(&error)))
+    }
+
+    async fn talk(&self, id: &str, turns: &[TestTurn]) -> Result<Vec<Answer>, String> {
+        let line = Line { endpoint: self, url: self.next_url()?, id };
+        let mut session = match self.settings.protocol {
+            ChatProtocol::WebSocket => Session::WebSocket(Box::new(websocket::FacadeSession::open(&line).await?)),
+            ChatProtocol::Rest => Session::Rest,
+            ChatProtocol::OpenAi => Session::OpenAi(openai::ChatHistory::new(&self.settings.model)),
+        };
+        let mut answers = Vec::new();
+        for TestTurn { message, .. } in turns {
+            let start = Instant::now();
+            let text = match &mut session {
+                Session::WebSocket(session) => session.say(message).await?,
+                Session::Rest => rest::call(&line, message).await?,
+                Session::OpenAi(history) => history.say(&line, message).await?,
+            };
+            answers.push(Answer { text: within_limit(text)?, latency: start.elapsed() });
+        }
+        if let Session::WebSocket(session) = session {
+            session.close().await;
+        }
+        Ok(answers)
+    }
+}
+
+#[async_trait]
+impl Respondent for AgentEndpoint {
+    async fn converse(&self, id: &str, turns: &[TestTurn]) -> Result<Vec<Answer>, String> {
+        let limit = self.settings.timeout;
+        let answers = timeout(limit, self.talk(id, turns)).await;
+        answers.unwrap_or_else(|_| Err(format!("timed out after {limit:?}"))).map_err(|why| self.mask(&why))
+    }
+
+    fn mask(&self, text: &str) -> String {
+        self.settings.credentials.mask(text)
+    }
+}
+
+impl Line<'_> {
+    /// A request with the credential, which is marked as a test.
+    pub(super) fn request(&self, method: Method) -> RequestBuilder {
+        let request = self.endpoint.client.request(method, self.url.clone());
+        let mut headers = self.endpoint.settings.credentials.headers.clone();
+        headers.remove(VARIANT_HEADER.0);
+        request.headers(headers).header(VARIANT_HEADER.0, VARIANT_HEADER.1).header(TEST_HEADER, self.id)
+    }
+
+    /// Posts JSON, and returns that of the response. The body of an error is not quoted: statuses
+    /// and commits would have it.
+    pub(super) async fn post(&self, body: String) -> Result<Value, String> {
+        let response =
+            exchange(self.request(Method::POST).header("content-type", "application/json").body(body)).await?;
+        if response.status.is_success() { response.json() } else { Err(refusal(response.status)) }
+    }
+}
+
+/// The error for an unexpected status.
+pub(super) fn refusal(status: StatusCode) -> String {
+    let advice = match status.as_u16() {
+        401 | 403 => "; check the credential",
+        200 | 404 | 405 => "; check the protocol and the path",
+        _ => "",
+    };
+    format!("HTTP status {status}{advice}")
+}
+
+pub(super) fn within_limit(answer: String) -> Result<String, String> {
+    if answer.len() > MAX_ANSWER_BYTES {
+        return Err(format!("the answer is larger than {} KiB", MAX_ANSWER_BYTES / 1024));
+    }
+    Ok(answer)
+}
+
+/// A WebSocket needs HTTP/1.1. A connection that is kept could be closed just as it is used again,
+/// which would fail a case.
+fn builder(tls: ClientConfig) -> ClientBuilder {
+    let builder = http::builder(tls.clone()).tls_backend_preconfigured(tls).http1_only();
+    builder.pool_max_idle_per_host(0).connect_timeout(CONNECT_TIMEOUT)
+}

@@ -1,0 +1,208 @@
+//! Puts one case to the candidate, grades its answers, and compares it with stable.
+
+use std::collections::BTreeMap;
+
+use parking_lot::Mutex;
+
+use super::{FailedAnswers, Judge, Respondent};
+use crate::api::conversation::{Answer, Grade, TestCase};
+use crate::rollout::conversations::{FailedCase, QuotedAnswers, StableResult};
+use crate::text::{one_line, shorten, without_controls};
+use crate::workload::AgentSide;
+
+/// How many characters of a message, an answer and a reason the history has.
+const MAX_QUOTED: usize = 500;
+
+/// How many characters of an error the name of a failure has.
+const MAX_FAILURE: usize = 160;
+
+/// The agents and the judge of some cases.
+pub(crate) struct CaseRunner<'a> {
+    pub(crate) candidate: &'a dyn Respondent,
+    pub(crate) stable: Option<&'a dyn Respondent>,
+    pub(crate) judge: Option<Judge<'a>>,
+    pub(crate) comparison: Comparison,
+}
+
+/// Which cases stable gets.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Comparison {
+    OfFailures,
+    OfAll,
+}
+
+/// What one agent has made of a case.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct CaseAttempt {
+    /// One for each turn. Empty after an error of the agent.
+    pub(crate) answers: Vec<Answer>,
+    /// `None`: it has passed.
+    pub(crate) failure: Option<TurnFailure>,
+}
+
+/// The first turn that has failed.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct TurnFailure {
+    /// Its index.
+    pub(crate) turn: usize,
+    /// The assertion, or why there is no answer.
+    pub(crate) what: String,
+    /// That of the judge.
+    pub(crate) reason: Option<String>,
+}
+
+/// A case that has passed or failed.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct CaseResult {
+    pub(crate) candidate: CaseAttempt,
+    /// `None`: stable was not asked.
+    pub(crate) stable: Option<Result<CaseAttempt, String>>,
+}
+
+/// The answers and grades of cases that have had an error of the judge, by the id of the
+/// conversation. The next attempt then calls no tool again.
+#[derive(Default)]
+pub(crate) struct UnfinishedCases(Mutex<BTreeMap<String, Transcript>>);
+
+struct Transcript {
+    answers: Vec<Answer>,
+    /// Of the first assertions, in the order of the turns.
+    grades: Vec<Grade>,
+}
+
+enum AttemptError {
+    Agent(String),
+    Grading(String),
+}
+
+impl CaseRunner<'_> {
+    /// Runs a case. `id` names the conversation.
+    ///
+    /// # Errors
+    /// If the result says nothing about the candidate.
+    pub(crate) async fn run(
+        &self,
+        id: &str,
+        case: &TestCase,
+        unfinished: &UnfinishedCases,
+    ) -> Result<CaseResult, String> {
+        let candidate = match self.attempt(self.candidate, id, case, unfinished).await {
+            Err(AttemptError::Grading(why)) => return Err(why),
+            Err(AttemptError::Agent(why)) => Err(why),
+            Ok(attempt) => Ok(attempt),
+        };
+        let has_passed = candidate.as_ref().is_ok_and(|attempt| attempt.failure.is_none());
+        let stable = match self.stable.filter(|_| !has_passed || self.comparison == Comparison::OfAll) {
+            Some(stable) => {
+                let id = format!("{id}-{}", AgentSide::Stable.label());
+                Some(self.attempt(stable, &id, case, &UnfinishedCases::default()).await)
+            }
+            None => None,
+        };
+        let candidate = match (candidate, &stable) {
+            (Ok(attempt), _) => attempt,
+            (Err(why), None) => return Err(why),
+            // The vendor of the model may be down, or the credential may be wrong.
+            (Err(why), Some(Err(AttemptError::Agent(other)))) if why == *other => {
+                return Err(format!("neither version answers: {why}"));
+            }
+            (Err(why), Some(Err(AttemptError::Agent(other)))) => {
+                return Err(format!("neither version answers: {why}; stable: {other}"));
+            }
+            (Err(why), Some(_)) => {
+                let what = shorten(&without_controls(&one_line(&format!("no answer: {why}"))), MAX_FAILURE);
+                CaseAttempt { answers: Vec::new(), failure: Some(TurnFailure { turn: 0, what, reason: None }) }
+            }
+        };
+        let stable = stable.map(|it| it.map_err(|(AttemptError::Agent(why) | AttemptError::Grading(why))| why));
+        Ok(CaseResult { candidate, stable })
+    }
+
+    async fn attempt(
+        &self,
+        agent: &dyn Respondent,
+        id: &str,
+        case: &TestCase,
+        unfinished: &UnfinishedCases,
+    ) -> Result<CaseAttempt, AttemptError> {
+        let known = unfinished.0.lock().remove(id);
+        let mut transcript = match known {
+            Some(transcript) => transcript,
+            None => {
+                let answers = agent.converse(id, &case.turns).await.map_err(AttemptError::Agent)?;
+                Transcript { answers, grades: Vec::new() }
+            }
+        };
+        match self.grade(agent, case, &mut transcript).await {
+            Ok(failure) => Ok(CaseAttempt { answers: masked(agent, &transcript.answers), failure }),
+            Err(why) => {
+                unfinished.0.lock().insert(id.to_owned(), transcript);
+                Err(AttemptError::Grading(why))
+            }
+        }
+    }
+
+    /// Grades the turns up to the first one that fails.
+    async fn grade(
+        &self,
+        agent: &dyn Respondent,
+        case: &TestCase,
+        Transcript { answers, grades }: &mut Transcript,
+    ) -> Result<Option<TurnFailure>, String> {
+        let mut first = 0;
+        for (index, (turn, answer)) in case.turns.iter().zip(answers.iter()).enumerate() {
+            let failure = |what: String, reason| {
+                let place = if case.turns.len() > 1 { format!(" in turn {}", index + 1) } else { String::new() };
+                Ok(Some(TurnFailure { turn: index, what: what + &place, reason }))
+            };
+            // It would pass each `not-contains`.
+            if answer.text.trim().is_empty() {
+                return failure("empty answer".to_owned(), None);
+            }
+            for assertion in turn.assertions.iter().skip(grades.len() - first) {
+                let judgement = match assertion.rubric().zip(self.judge.as_ref()) {
+                    Some((rubric, judge)) => {
+                        Some(judge.ask(rubric, &case.turns, &masked(agent, &answers[..=index])).await?)
+                    }
+                    None => None,
+                };
+                grades.push(assertion.grade(answer, judgement)?);
+            }
+            let of_turn = &grades[first..first + turn.assertions.len()];
+            if let Some(failed) = turn.failed_assertion(of_turn) {
+                return failure(turn.assertions[failed].to_string(), of_turn[failed].reason.clone());
+            }
+            first += turn.assertions.len();
+        }
+        Ok(None)
+    }
+}
+
+fn masked(agent: &dyn Respondent, answers: &[Answer]) -> Vec<Answer> {
+    answers.iter().map(|answer| Answer { text: agent.mask(&answer.text), ..*answer }).collect()
+}
+
+impl CaseResult {
+    /// What the state and the history say about a failure. `None`: the candidate has passed.
+    pub(super) fn failed_case(&self, case: &TestCase, answers: FailedAnswers) -> Option<FailedCase> {
+        let TurnFailure { turn, what, reason } = self.candidate.failure.as_ref()?;
+        let stable = self.stable.as_ref().and_then(|stable| stable.as_ref().ok());
+        let quote = |text: &str| shorten(&without_controls(&one_line(text)), MAX_QUOTED);
+        let answer = |attempt: &CaseAttempt| attempt.answers.get(*turn).map(|answer| quote(&answer.text));
+        Some(FailedCase {
+            case: without_controls(&case.name),
+            assertion: without_controls(what),
+            stable: match stable {
+                Some(CaseAttempt { failure: None, .. }) => StableResult::Passed,
+                Some(_) => StableResult::Failed,
+                None => StableResult::Unknown,
+            },
+            answers: (answers == FailedAnswers::Quoted).then(|| QuotedAnswers {
+                message: quote(&case.turns[*turn].message),
+                candidate: answer(&self.candidate),
+                stable: stable.and_then(answer),
+                judge: reason.as_deref().map(quote),
+            }),
+        })
+    }
+}

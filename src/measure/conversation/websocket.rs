@@ -1,0 +1,106 @@
+//! The WebSocket facade of Omnia. The pod keeps the history of a session.
+
+use futures::{SinkExt as _, StreamExt as _};
+use reqwest::{Method, StatusCode, Upgraded};
+use serde_json::{Value, json};
+use tokio_tungstenite::WebSocketStream;
+use tokio_tungstenite::tungstenite::Message;
+use tokio_tungstenite::tungstenite::handshake::client::generate_key;
+use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
+
+use super::endpoint::{Line, refusal, within_limit};
+use super::openai::joined;
+use crate::measure::client::cause;
+use crate::text::shorten;
+
+/// The size of one frame, as that of a response. It can have media besides the text.
+const MAX_FRAME_BYTES: usize = 1 << 20;
+
+/// What a facade answers if it has not reached its runtime. It is ready all the same.
+const NO_RUNTIME: &str = "Handler not configured";
+
+/// The length of the code of an error, such as `INTERNAL_ERROR`.
+const MAX_CODE: usize = 40;
+
+/// An open connection.
+pub(super) struct FacadeSession {
+    socket: WebSocketStream<Upgraded>,
+    /// A message without it starts a new session.
+    id: Value,
+}
+
+impl FacadeSession {
+    /// Connects with the HTTP client, so that TLS, proxies and errors are those of other requests.
+    pub(super) async fn open(line: &Line<'_>) -> Result<Self, String> {
+        let upgrade = [("connection", "Upgrade"), ("upgrade", "websocket"), ("sec-websocket-version", "13")];
+        let request = line.request(Method::GET).header("sec-websocket-key", generate_key());
+        let request = upgrade.into_iter().fold(request, |request, (name, value)| request.header(name, value));
+        let response = request.send().await.map_err(|error| cause(&error))?;
+        if response.status() != StatusCode::SWITCHING_PROTOCOLS {
+            return Err(refusal(response.status()));
+        }
+        let stream = response.upgrade().await.map_err(|error| cause(&error))?;
+        let limits =
+            WebSocketConfig::default().max_message_size(Some(MAX_FRAME_BYTES)).max_frame_size(Some(MAX_FRAME_BYTES));
+        let socket = WebSocketStream::from_raw_socket(stream, Role::Client, Some(limits)).await;
+        let mut session = Self { socket, id: Value::Null };
+        while session.receive().await?["type"] != "connected" {}
+        Ok(session)
+    }
+
+    pub(super) async fn say(&mut self, message: &str) -> Result<String, String> {
+        self.send(json!({"type": "message", "session_id": self.id, "content": message})).await?;
+        let mut chunks = String::new();
+        loop {
+            let frame = self.receive().await?;
+            let content = frame["content"].as_str().unwrap_or_default();
+            match frame["type"].as_str() {
+                Some("chunk") => chunks = within_limit(chunks + content)?,
+                // Only tools of the client appear here. Without a result, the turn would wait.
+                Some("tool_call") => {
+                    let result = json!({"call_id": frame["tool_call"]["id"], "error": "not available in a test"});
+                    self.send(json!({"type": "tool_result", "session_id": self.id, "tool_result": result})).await?;
+                }
+                Some("done") if content == NO_RUNTIME => {
+                    return Err("the facade has not reached its runtime".to_owned());
+                }
+                Some("done") => {
+                    let forms = [content.to_owned(), joined(&frame["parts"]), chunks];
+                    return Ok(forms.into_iter().find(|text| !text.is_empty()).unwrap_or_default());
+                }
+                _ => {}
+            }
+        }
+    }
+
+    pub(super) async fn close(mut self) {
+        // The answers are complete, also if the server has gone.
+        let _ = self.socket.close(None).await;
+    }
+
+    async fn send(&mut self, frame: Value) -> Result<(), String> {
+        self.socket.send(Message::text(frame.to_string())).await.map_err(|error| error.to_string())
+    }
+
+    /// The next frame with JSON. One of the type `error` ends the conversation.
+    async fn receive(&mut self) -> Result<Value, String> {
+        let text = loop {
+            match self.socket.next().await.transpose().map_err(|error| error.to_string())? {
+                Some(Message::Text(text)) => break text,
+                Some(Message::Close(_)) | None => return Err("the agent has closed the connection".to_owned()),
+                Some(_) => {}
+            }
+        };
+        let frame: Value = serde_json::from_str(&text).map_err(|_| "a frame is not valid JSON; check the protocol")?;
+        if frame["type"] == "connected" {
+            self.id = frame["session_id"].clone();
+        }
+        if frame["type"] == "error" {
+            return Err(format!(
+                "error {}",
+                shorten(frame["error"]["code"].as_str().unwrap_or("without a code"), MAX_CODE)
+            ));
+        }
+        Ok(frame)
+    }
+}

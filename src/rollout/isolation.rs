@@ -1,0 +1,96 @@
+//! Keeps users from a candidate that has test conversations at the weight 0.
+//!
+//! The Service selects only the pods of stable before the candidate gets its pod, and until the
+//! candidate gets weight or has no pod any more. That works in each routing mode, and also for
+//! callers that follow no routes. The pod stays, so the one that was tested gets the first traffic.
+
+use std::sync::Arc;
+
+use crate::api::names::TRACK_LABEL;
+use crate::api::{ConversationQuery, Step};
+use crate::ids::Weight;
+use crate::object::{Kind, Object, ObjectKey};
+use crate::rollout::context::AgentContext;
+use crate::rollout::replicas::{DeploymentTarget, DeploymentTargets};
+use crate::rollout::routing::{LiveRoutes, RoutingMode};
+use crate::rollout::state::{ActiveRollout, Phase};
+use crate::workload::AgentSide;
+
+/// Whether the Service of `agent`, which is among `live`, selects only stable.
+pub(crate) fn hides_candidate(agent: &Object, live: &[Arc<Object>]) -> bool {
+    let key = ObjectKey::new(Kind::SERVICE, agent.namespace(), agent.name());
+    let service = live.iter().find(|object| object.is_named_by(&key));
+    let service = service.filter(|service| agent.uid().is_some_and(|uid| service.is_controlled_by(&uid)));
+    service.and_then(|it| it.at("/spec/selector")).is_some_and(|it| it[TRACK_LABEL] == AgentSide::Stable.label())
+}
+
+/// Lets a Service select only stable.
+pub(super) fn hide_candidate(service: &mut Object) {
+    service.set(&["spec", "selector", TRACK_LABEL], AgentSide::Stable.label());
+}
+
+/// The routes that decide what users get. A hidden candidate gets nothing, whatever they say.
+pub(crate) fn reaching_users(routes: Option<LiveRoutes>, is_hidden: bool) -> Option<LiveRoutes> {
+    if is_hidden { Some(LiveRoutes { weight: Some(Weight::ZERO) }) } else { routes }
+}
+
+/// Whether the steps from the last `setWeight: 0` to the next weight have test conversations.
+pub(super) fn is_due(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> bool {
+    let Phase::Stepping(progress) = &rollout.phase else { return false };
+    let passed = rollout.steps.iter().take(progress.number()).enumerate();
+    let Some((start, step)) = passed.rev().find(|(_, step)| !step["setWeight"].is_null()) else { return false };
+    let steps = rollout.steps[start..].iter().filter_map(Step::read);
+    // A template that is missing may have conversations. Without routing, the pods would start at
+    // once and get traffic.
+    let if_missing =
+        agent.is_candidate_hidden || rollout.routing == RoutingMode::Unrouted && agent.candidate_deployment.is_none();
+    step["setWeight"] == 0
+        && steps
+            .take_while(|step| !matches!(step, Step::SetWeight(weight) if *weight > Weight::ZERO))
+            .any(|step| has_conversations(agent, &step).unwrap_or(if_missing))
+}
+
+/// Whether the candidate may have been hidden a moment ago. Proxies then do not know its pod yet.
+pub(super) fn may_have_ended(agent: &AgentContext<'_>) -> bool {
+    agent.routes_effective_at().is_some() && agent.steps().iter().any(|it| has_conversations(agent, it) == Some(true))
+}
+
+/// `None`: the template cannot be read.
+fn has_conversations(agent: &AgentContext<'_>, step: &Step) -> Option<bool> {
+    let Step::Analysis(analysis) = step else { return Some(false) };
+    let template = agent.world.analyses.as_ref()?.get(&analysis.template)?.as_ref().ok()?;
+    Some(ConversationQuery::is_in(template))
+}
+
+/// Whether the Service has to select only stable now.
+pub(super) fn must_hide(agent: &AgentContext<'_>, rollout: Option<&ActiveRollout>) -> bool {
+    let (is_due, total) = (rollout.is_some_and(|rollout| is_due(agent, rollout)), agent.total_replicas());
+    if agent.is_candidate_hidden {
+        let gets_traffic = |rollout: &ActiveRollout| {
+            !matches!(rollout.phase, Phase::RollingBack { .. }) && rollout.desired_weight(total) != Some(Weight::ZERO)
+        };
+        let may_have_pods = !agent.is_candidate_gone() || !agent.world.deployments_are_current;
+        return is_due || may_have_pods && !rollout.is_some_and(gets_traffic);
+    }
+    // After an earlier weight, the traffic returns to stable first.
+    let has_returned = agent.stable_deployment.as_ref().is_some_and(|stable| stable.available >= total)
+        && (agent.routes.is_none() || agent.effective_weight() == Some(Weight::ZERO));
+    is_due && (agent.candidate_deployment.is_none() || has_returned)
+}
+
+/// Creates no pod before the Service hides it, and removes a hidden pod before its Deployment.
+pub(super) fn keep_hidden(
+    agent: &AgentContext<'_>,
+    rollout: Option<&ActiveRollout>,
+    targets: DeploymentTargets,
+) -> DeploymentTargets {
+    let candidate = match (&agent.candidate_deployment, targets.candidate, agent.is_candidate_hidden) {
+        (None, _, false) if must_hide(agent, rollout) => DeploymentTarget::Delete,
+        // Pods are deleted after their Deployment, and by then the Service would select them.
+        (Some(live), DeploymentTarget::Delete, true) if live.desired > 0 || live.pods > 0 || !live.is_observed => {
+            DeploymentTarget::Scale { replicas: 0 }
+        }
+        (_, target, _) => target,
+    };
+    DeploymentTargets { candidate, ..targets }
+}
