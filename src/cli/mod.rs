@@ -9,6 +9,7 @@ pub mod crds;
 pub mod demo;
 pub mod diff;
 pub mod doctor;
+pub mod eval;
 pub mod pack;
 pub mod preview;
 pub mod promote;
@@ -48,7 +49,7 @@ pub enum Command {
     /// Check whether serin run can work: cluster, permissions, git and webhooks
     #[command(before_help = doctor::EXAMPLES, after_help = doctor::HELP)]
     Doctor(doctor::DoctorArgs),
-    /// Show four rollouts on this machine, without a cluster
+    /// Show five rollouts on this machine, without a cluster
     Demo(demo::DemoArgs),
     /// Show what a push would change in the cluster
     #[command(before_help = diff::EXAMPLES, after_help = diff::HELP)]
@@ -82,6 +83,9 @@ pub enum Command {
     /// Test rollout rules: run scenario files, without a cluster
     #[command(before_help = test::EXAMPLES)]
     Test(test::TestArgs),
+    /// Hold the test conversations of a RolloutAnalysis with a running agent
+    #[command(before_help = eval::EXAMPLES, after_help = eval::HELP)]
+    Eval(eval::EvalArgs),
     /// Print the CustomResourceDefinitions
     #[command(before_help = crds::EXAMPLES, arg(crds::all_flag()))]
     Crds,
@@ -167,6 +171,7 @@ fn run_command() -> Result<ExitStatus, Failure> {
         Command::Retry(args) => retry::run(&args, &given, &environment),
         Command::Pack(args) => pack::run(&args, &given, &environment),
         Command::Check(args) => check::run(&args, given, &environment),
+        Command::Eval(args) => eval::run(&args, &environment.current_dir, read_variable),
         Command::Crds if matches.get_flag(crds::ALL) => crds::run_all(),
         Command::Crds => crds::run(),
         Command::Completion(args) => completion::run(&args, self::command()),

@@ -1,6 +1,5 @@
 //! `serin test`: runs scenario files, and compares what happens with the timeline beside them.
 
-use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -12,13 +11,13 @@ use rayon::iter::{IntoParallelRefIterator as _, ParallelIterator as _};
 use regex::{Captures, Regex};
 use similar::TextDiff;
 
+use crate::cli::common::manifest_files::manifests_below;
 use crate::cli::common::paint::Paint;
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::cli::output::print_result;
 use crate::encoding::{decode_lossy, text_of};
-use crate::git::working_tree::{WorkingTree, WorkingTreeFiles};
+use crate::git::working_tree::WorkingTree;
 use crate::ids::TreePath;
-use crate::manifest::is_manifest;
 use crate::rollout::beyond_limit;
 use crate::settings::Environment;
 use crate::simulation::scenario::{Scenario, is_scenario};
@@ -105,17 +104,6 @@ pub fn run(args: &TestArgs, environment: &Environment) -> Result<ExitStatus, Fai
         TestFormat::Junit => render_junit(&tested)?,
     })?;
     Ok(if tested.iter().any(|test| test.result.is_err()) { ExitStatus::Findings } else { ExitStatus::Ok })
-}
-
-/// The manifests at or below a path, with their names.
-fn manifests_below(path: &Path) -> Result<BTreeMap<TreePath, PathBuf>, Failure> {
-    let unreadable = |error| Failure::new(ExitStatus::NotFound, error);
-    let mut found = WorkingTreeFiles::default();
-    WorkingTree::around(if path.is_dir() { path } else { path.parent().unwrap_or(path) })
-        .and_then(|tree| tree.list(path, &mut found))
-        .map_err(unreadable)?;
-    found.files.retain(|path, _| is_manifest(path));
-    Ok(found.files)
 }
 
 /// Runs a scenario and compares its timeline with the expected one. With `update`, writes it.

@@ -3,6 +3,7 @@
 pub(super) mod connect;
 pub mod exit;
 pub(super) mod live_objects;
+pub(crate) mod manifest_files;
 pub mod output;
 pub(super) mod paint;
 pub(super) mod published_packs;

@@ -33,6 +33,7 @@ help_of! {
     help_of_pack_publish: ["pack", "publish", "--help"];
     help_of_check: ["check", "--help"];
     help_of_test: ["test", "--help"];
+    help_of_eval: ["eval", "--help"];
     help_of_crds: ["crds", "--help"];
     help_of_completion: ["completion", "--help"];
     short_help_of_run: ["run", "-h"];
@@ -66,6 +67,7 @@ fn every_command_has_its_help_here() {
             "pack",
             "check",
             "test",
+            "eval",
             "crds",
             "completion",
             "help"

@@ -6,6 +6,7 @@ mod connect;
 mod demo;
 mod diff;
 pub(crate) mod doctor;
+mod eval;
 mod help;
 mod pack;
 mod preview;

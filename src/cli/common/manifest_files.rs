@@ -1,0 +1,20 @@
+//! The files of a working tree that can have manifests.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use crate::cli::exit::{ExitStatus, Failure};
+use crate::git::working_tree::{WorkingTree, WorkingTreeFiles};
+use crate::ids::TreePath;
+use crate::manifest::is_manifest;
+
+/// The manifests at or below a path, with their names.
+pub(crate) fn manifests_below(path: &Path) -> Result<BTreeMap<TreePath, PathBuf>, Failure> {
+    let unreadable = |error| Failure::new(ExitStatus::NotFound, error);
+    let mut found = WorkingTreeFiles::default();
+    WorkingTree::around(if path.is_dir() { path } else { path.parent().unwrap_or(path) })
+        .and_then(|tree| tree.list(path, &mut found))
+        .map_err(unreadable)?;
+    found.files.retain(|path, _| is_manifest(path));
+    Ok(found.files)
+}

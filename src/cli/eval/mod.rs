@@ -1,0 +1,153 @@
+//! `serin eval`: holds the test conversations of a RolloutAnalysis with an agent at a URL.
+//!
+//! It reads and grades the cases with the code of the daemon.
+
+mod agent;
+mod report;
+mod template;
+
+use std::path::Path;
+
+use clap::ValueEnum;
+use futures::{StreamExt as _, stream};
+use indicatif::{ProgressBar, ProgressStyle};
+
+use crate::api::conversation::JudgeModel;
+use crate::cli::common::paint::Paint;
+use crate::cli::exit::{ExitStatus, Failure};
+use crate::cli::output::{print_note, print_result, to_json};
+use crate::clock::{Clock as _, SystemClock};
+use crate::measure::conversation::{CaseRunner, Comparison, Judge, Respondent, UnfinishedCases};
+use crate::measure::{HttpMetricSource, MetadataServices};
+
+use report::{CaseReport, EvalReport, MetricReport};
+use template::{FoundTests, MetricTests};
+
+pub(crate) const EXAMPLES: &str = "\
+Examples:
+  serin eval smoke --url http://localhost:8080       the template smoke, from this directory or below
+  serin eval smoke.yaml --url ws://localhost:8080 -H 'x-user-id: me'
+  serin eval smoke --url http://localhost:8081 --baseline-url http://localhost:8080";
+
+pub(crate) const HELP: &str = "\
+Variables: SERIN_AGENT_TOKEN is a bearer token for the agents. SERIN_JUDGE_API_KEY is the key of
+the judge. No Secret is read.
+
+Exit codes: 0 all conditions are met, 1 one is not, 2 invalid flags or tests, 3 template not found,
+4 a case has no result, because the agent or the judge does not answer";
+
+/// Flags of `serin eval`.
+#[derive(Clone, Debug, clap::Args)]
+pub struct EvalArgs {
+    /// A RolloutAnalysis: its file, or NAME or NAMESPACE/NAME of one below the current directory
+    #[arg(value_name = "TEMPLATE")]
+    pub template: String,
+
+    /// The agent. With ws:// it is a WebSocket facade, with a path /functions/NAME a function, and
+    /// otherwise an OpenAI-compatible chat
+    #[arg(long, value_name = "URL")]
+    pub url: String,
+
+    /// Another agent to compare with, such as the stable version. It gets all cases too
+    #[arg(long, value_name = "URL")]
+    pub baseline_url: Option<String>,
+
+    /// A request header for the agents, as 'NAME: VALUE'. Can be repeated
+    #[arg(short = 'H', long = "header", value_name = "HEADER")]
+    pub headers: Vec<String>,
+
+    /// An argument of the template. Can be repeated
+    #[arg(long = "arg", value_name = "NAME=VALUE")]
+    pub arguments: Vec<String>,
+
+    /// Only this metric [default: all with the provider conversation]
+    #[arg(long, value_name = "NAME")]
+    pub metric: Option<String>,
+
+    /// Base URL of the judge, instead of that of its Provider
+    #[arg(long, value_name = "URL")]
+    pub judge_url: Option<String>,
+
+    /// Model of the judge. With --judge-url, an OpenAI-compatible judge needs no Provider
+    #[arg(long, value_name = "MODEL")]
+    pub judge_model: Option<String>,
+
+    /// Output format: text, json or junit
+    #[arg(short, long, value_enum, default_value_t = EvalFormat::Text, hide_possible_values = true, value_name = "FORMAT")]
+    pub output: EvalFormat,
+}
+
+/// `--output`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum EvalFormat {
+    /// For people.
+    Text,
+    /// One JSON object.
+    Json,
+    /// JUnit XML.
+    Junit,
+}
+
+/// Runs each case once, and prints the results. `variable` reads the environment.
+///
+/// # Errors
+/// If the flags or the tests are invalid. A case without an answer is no error.
+pub fn run(args: &EvalArgs, here: &Path, variable: impl Fn(&str) -> Option<String>) -> Result<ExitStatus, Failure> {
+    let secret = |name: &str| variable(name).map(|value| value.trim().to_owned()).filter(|value| !value.is_empty());
+    let credentials = agent::credentials(&args.headers, secret("SERIN_AGENT_TOKEN"))?;
+    let FoundTests { template, agent: name, metrics } = template::find(args, here)?;
+    let source = HttpMetricSource::new(MetadataServices::Refused);
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(Failure::internal)?;
+    let style = ProgressStyle::with_template("holding conversations {wide_bar} {pos}/{len}").expect("a valid template");
+    let progress = ProgressBar::new(metrics.iter().map(|it| it.cases.len() as u64).sum()).with_style(style);
+    let judge = |model: &JudgeModel| Judge::new(&source, model.clone(), secret("SERIN_JUDGE_API_KEY").as_deref());
+    let mut report = EvalReport { template, metrics: Vec::new() };
+    for tests in &metrics {
+        let endpoint = |flag, url: &str| {
+            agent::endpoint(url, &tests.query, &name, &credentials).map_err(|why| invalid(flag, &why))
+        };
+        let candidate = endpoint("--url", &args.url)?;
+        let baseline = args.baseline_url.as_deref().map(|url| endpoint("--baseline-url", url)).transpose()?;
+        let runner = CaseRunner {
+            candidate: &candidate,
+            stable: baseline.as_ref().map(|baseline| baseline as &dyn Respondent),
+            judge: tests
+                .judge
+                .as_ref()
+                .map(judge)
+                .transpose()
+                .map_err(|why| Failure::message(ExitStatus::Usage, why))?,
+            comparison: Comparison::OfAll,
+        };
+        report.metrics.push(runtime.block_on(run_cases(&runner, tests, &progress)));
+    }
+    progress.finish_and_clear();
+    print_result(&match args.output {
+        EvalFormat::Text => report.text(Paint::for_stdout()),
+        EvalFormat::Json => to_json(&report)?,
+        EvalFormat::Junit => report.junit()?,
+    })?;
+    Ok(report.status())
+}
+
+async fn run_cases(runner: &CaseRunner<'_>, tests: &MetricTests, progress: &ProgressBar) -> MetricReport {
+    let run = format!("eval-{}", SystemClock.now().as_millisecond());
+    let results = tests.cases.iter().enumerate().map(|(number, case)| {
+        let id = format!("{run}-{number}");
+        async move { (number, CaseReport::new(case, runner.run(&id, case, &UnfinishedCases::default()).await)) }
+    });
+    let results = stream::iter(results).buffer_unordered(tests.query.concurrency as usize).inspect(|(_, case)| {
+        progress.inc(1);
+        // The log of a pipeline has no bar.
+        if progress.is_hidden() {
+            print_note(&format!("{}/{} {}", progress.position(), progress.length().unwrap_or(0), case.headline()));
+        }
+    });
+    let mut results: Vec<(usize, CaseReport)> = results.collect().await;
+    results.sort_by_key(|(number, _)| *number);
+    MetricReport::new(&tests.metric, results.into_iter().map(|(_, case)| case).collect())
+}
+
+fn invalid(flag: &str, why: &str) -> Failure {
+    Failure::message(ExitStatus::Usage, format!("{flag}: {why}"))
+}

@@ -1,0 +1,250 @@
+//! The results of `serin eval`, as text, JSON and JUnit.
+
+use std::fmt::Write as _;
+use std::time::Duration;
+
+use quick_junit::{NonSuccessKind, Report, TestCaseStatus, TestSuite};
+use serde::Serialize;
+
+use crate::api::Metric;
+use crate::api::conversation::TestCase;
+use crate::api::verdict::rounded;
+use crate::cli::common::paint::Paint;
+use crate::cli::exit::{ExitStatus, Failure};
+use crate::ids::MetricValue;
+use crate::measure::conversation::{CaseAttempt, CaseResult};
+use crate::text::{counted, one_line, render_columns, shorten, without_controls};
+
+/// How many characters of a message or an answer the text has. JSON has all.
+const MAX_QUOTED: usize = 500;
+
+/// The results of a template. Scripts read it with `-o json`.
+#[derive(Serialize)]
+pub(super) struct EvalReport {
+    pub(super) template: String,
+    pub(super) metrics: Vec<MetricReport>,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct MetricReport {
+    name: String,
+    condition: String,
+    dry_run: bool,
+    result: EvalResult,
+    /// The share of the cases that pass. `None`: a case has no result.
+    value: Option<MetricValue>,
+    cases: Vec<CaseReport>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "camelCase")]
+enum EvalResult {
+    Passed,
+    Failed,
+    Error,
+}
+
+#[derive(Serialize)]
+pub(super) struct CaseReport {
+    name: String,
+    messages: Vec<String>,
+    #[serde(flatten)]
+    agent: AttemptReport,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    baseline: Option<AttemptReport>,
+}
+
+/// What one agent has made of a case.
+#[derive(Serialize)]
+struct AttemptReport {
+    result: EvalResult,
+    /// The assertion that has failed, or the error.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    failure: Option<String>,
+    /// The number of the turn that has failed, from 1.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    turn: Option<usize>,
+    /// What the judge says about it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    judge: Option<String>,
+    answers: Vec<String>,
+    seconds: f64,
+}
+
+impl AttemptReport {
+    fn new(attempt: Result<CaseAttempt, String>) -> Self {
+        let (CaseAttempt { answers, failure }, error) = match attempt {
+            Ok(attempt) => (attempt, None),
+            Err(why) => (CaseAttempt { answers: Vec::new(), failure: None }, Some(why)),
+        };
+        let result = if failure.is_some() { EvalResult::Failed } else { EvalResult::Passed };
+        Self {
+            result: if error.is_some() { EvalResult::Error } else { result },
+            turn: failure.as_ref().map(|failure| failure.turn + 1),
+            judge: failure.as_ref().and_then(|failure| failure.reason.clone()),
+            failure: error.or(failure.map(|failure| failure.what)),
+            seconds: answers.iter().map(|answer| answer.latency.as_millis() as f64).fold(0.0, |sum, it| sum + it)
+                / 1000.0,
+            answers: answers.into_iter().map(|answer| answer.text).collect(),
+        }
+    }
+
+    fn word(&self) -> &'static str {
+        match self.result {
+            EvalResult::Passed => "passed",
+            EvalResult::Failed => "failed",
+            EvalResult::Error => "error",
+        }
+    }
+
+    fn cell(&self) -> String {
+        if self.answers.is_empty() {
+            self.word().to_owned()
+        } else {
+            format!("{} in {:.1}s", self.word(), self.seconds)
+        }
+    }
+}
+
+impl CaseReport {
+    pub(super) fn new(case: &TestCase, result: Result<CaseResult, String>) -> Self {
+        let (agent, baseline) = match result {
+            Ok(CaseResult { candidate, stable }) => (Ok(candidate), stable),
+            Err(why) => (Err(why), None),
+        };
+        let messages = case.turns.iter().map(|turn| turn.message.clone()).collect();
+        Self {
+            name: case.name.clone(),
+            messages,
+            agent: AttemptReport::new(agent),
+            baseline: baseline.map(AttemptReport::new),
+        }
+    }
+
+    pub(super) fn headline(&self) -> String {
+        format!("{}: {}", self.agent.word(), self.name)
+    }
+
+    /// The turn that has failed, with both answers. Empty if both agents have passed.
+    fn details(&self) -> String {
+        let agents = [("agent", Some(&self.agent)), ("baseline", self.baseline.as_ref())];
+        let agents: Vec<_> = agents.into_iter().filter_map(|(name, attempt)| Some((name, attempt?))).collect();
+        let mut rows = Vec::new();
+        let mut add = |name: String, text: Option<&String>| {
+            rows.extend(
+                text.map(|text| [format!("  {name}"), shorten(&without_controls(&one_line(text)), MAX_QUOTED)]),
+            );
+        };
+        for (name, attempt) in &agents {
+            let label = if attempt.result == EvalResult::Error { "error" } else { "fails" };
+            add(format!("{name} {label}"), attempt.failure.as_ref());
+        }
+        if let Some(index) = agents.iter().find_map(|(_, attempt)| attempt.turn).map(|turn| turn - 1) {
+            add("message".to_owned(), self.messages.get(index));
+            agents.iter().for_each(|(name, attempt)| add(format!("{name} says"), attempt.answers.get(index)));
+            add("judge".to_owned(), agents.iter().find_map(|(_, attempt)| attempt.judge.as_ref()));
+        }
+        render_columns(&rows)
+    }
+}
+
+impl MetricReport {
+    pub(super) fn new(metric: &Metric, cases: Vec<CaseReport>) -> Self {
+        let count = |result| cases.iter().filter(|case| case.agent.result == result).count();
+        let value = MetricValue::new(count(EvalResult::Passed) as f64 / cases.len() as f64);
+        let value = value.filter(|_| count(EvalResult::Error) == 0);
+        let result = match value {
+            None => EvalResult::Error,
+            Some(value) if metric.condition.is_met_by(value) => EvalResult::Passed,
+            Some(_) => EvalResult::Failed,
+        };
+        Self {
+            name: metric.name.clone(),
+            condition: metric.condition.to_string(),
+            dry_run: metric.is_dry_run,
+            result,
+            value,
+            cases,
+        }
+    }
+
+    fn text(&self, paint: Paint) -> String {
+        let has_baseline = self.cases.iter().any(|case| case.baseline.is_some());
+        let header = ["CASE", "AGENT", if has_baseline { "BASELINE" } else { "" }].map(str::to_owned);
+        let row = |case: &CaseReport| {
+            [
+                without_controls(&case.name),
+                case.agent.cell(),
+                case.baseline.as_ref().map(AttemptReport::cell).unwrap_or_default(),
+            ]
+        };
+        let mut text = render_columns(&[header].into_iter().chain(self.cases.iter().map(row)).collect::<Vec<_>>());
+        for case in &self.cases {
+            let details = case.details();
+            if !details.is_empty() {
+                let _ = write!(text, "\n{}\n{details}", paint.bold(&without_controls(&case.name)));
+            }
+        }
+        let summary = self.summary();
+        format!(
+            "{text}\n{}\n",
+            if self.result == EvalResult::Passed { paint.green(&summary) } else { paint.red(&summary) }
+        )
+    }
+
+    fn summary(&self) -> String {
+        let count = |result| self.cases.iter().filter(|case| case.agent.result == result).count();
+        let (name, condition) = (without_controls(&self.name), &self.condition);
+        let passed = format!("{} of {} passed", count(EvalResult::Passed), counted(self.cases.len(), "case"));
+        let baseline = self.cases.iter().filter_map(|case| case.baseline.as_ref()).collect::<Vec<_>>();
+        let of_baseline = baseline.iter().filter(|attempt| attempt.result == EvalResult::Passed).count();
+        let passed = if baseline.is_empty() { passed } else { format!("{passed} (baseline: {of_baseline})") };
+        let dry_run = if self.dry_run { " (dry run)" } else { "" };
+        match self.value.map(|value| rounded(value.get())) {
+            None => format!("{name}: {passed}, and {} had an error{dry_run}", count(EvalResult::Error)),
+            Some(value) if self.result == EvalResult::Passed => {
+                format!("{name}: {passed}; {value} meets {condition}{dry_run}")
+            }
+            Some(value) => format!("{name}: {passed}; {value} does not meet {condition}{dry_run}"),
+        }
+    }
+
+    fn suite(&self) -> TestSuite {
+        let mut suite = TestSuite::new(self.name.as_str());
+        for case in &self.cases {
+            let mut status = match case.agent.result {
+                EvalResult::Passed => TestCaseStatus::success(),
+                EvalResult::Failed => TestCaseStatus::non_success(NonSuccessKind::Failure),
+                EvalResult::Error => TestCaseStatus::non_success(NonSuccessKind::Error),
+            };
+            if let Some(failure) = &case.agent.failure {
+                status.set_message(without_controls(failure)).set_description(case.details());
+            }
+            let mut test = quick_junit::TestCase::new(without_controls(&case.name), status);
+            test.set_classname(self.name.as_str()).set_time(Duration::from_secs_f64(case.agent.seconds));
+            suite.add_test_case(test);
+        }
+        suite
+    }
+}
+
+impl EvalReport {
+    pub(super) fn status(&self) -> ExitStatus {
+        match self.metrics.iter().filter(|metric| !metric.dry_run).map(|metric| metric.result).max() {
+            None | Some(EvalResult::Passed) => ExitStatus::Ok,
+            Some(EvalResult::Failed) => ExitStatus::Findings,
+            Some(EvalResult::Error) => ExitStatus::Unavailable,
+        }
+    }
+
+    pub(super) fn text(&self, paint: Paint) -> String {
+        self.metrics.iter().map(|metric| metric.text(paint)).collect::<Vec<_>>().join("\n")
+    }
+
+    pub(super) fn junit(&self) -> Result<String, Failure> {
+        let mut report = Report::new(self.template.as_str());
+        report.add_test_suites(self.metrics.iter().map(MetricReport::suite));
+        report.to_string().map_err(Failure::internal)
+    }
+}

@@ -1,0 +1,162 @@
+//! Finds the template of `serin eval`, its tests and its judge in the files of a working tree.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use super::{EvalArgs, invalid};
+use crate::api::conversation::{JudgeApi, JudgeModel, TestCase};
+use crate::api::placeholders::BuiltInArguments;
+use crate::api::{ConversationQuery, Metric, RolloutAnalysis};
+use crate::cli::common::manifest_files::manifests_below;
+use crate::cli::exit::{ExitStatus, Failure};
+use crate::git::working_tree::read_file;
+use crate::ids::AgentKey;
+use crate::manifest::{Desired, Diagnostic, Rules, Schemas, assemble, load_file, read_cases};
+use crate::object::{Kind, Object, ObjectKey};
+use crate::spelling::did_you_mean;
+
+/// The conversations of a template.
+pub(super) struct FoundTests {
+    pub(super) template: String,
+    /// The argument `agent`.
+    pub(super) agent: String,
+    pub(super) metrics: Vec<MetricTests>,
+}
+
+/// The conversations of one metric.
+pub(super) struct MetricTests {
+    pub(super) metric: Metric,
+    pub(super) query: ConversationQuery,
+    pub(super) cases: Vec<TestCase>,
+    /// `None`: no case needs one.
+    pub(super) judge: Option<JudgeModel>,
+}
+
+/// The objects of each file. Several environments can have objects with the same names.
+struct ObjectsByFile(BTreeMap<PathBuf, Desired>);
+
+/// Reads what `args` name.
+pub(super) fn find(args: &EvalArgs, here: &Path) -> Result<FoundTests, Failure> {
+    let named = here.join(&args.template).canonicalize().ok().filter(|path| path.is_file());
+    let files = ObjectsByFile::read([Some(here), named.as_deref().and_then(Path::parent)].into_iter().flatten())?;
+    let (place, key) = files.template(&args.template, named.as_deref())?;
+    let object = files.nearest(&key, place)?.ok_or_else(|| not_found(format!("{key} not found")))?;
+    let usage = |why: String| Failure::message(ExitStatus::Usage, format!("{key}: {why}"));
+    let mut template = RolloutAnalysis::read(&object).map_err(|errors| usage(errors[0].to_string()))?;
+    let is_selected = |metric: &Metric| args.metric.as_ref().is_none_or(|name| *name == metric.name);
+    template.metrics.retain(|metric| metric.query.conversation().is_some() && is_selected(metric));
+    if template.metrics.is_empty() {
+        let name = args.metric.as_ref().map(|name| format!(" {name:?}")).unwrap_or_default();
+        return Err(not_found(format!("{key} has no metric{name} with the provider `conversation`")));
+    }
+    let pairs = args.arguments.iter().map(|text| text.split_once('=').map(|(name, value)| (name.into(), value.into())));
+    let mut arguments: BTreeMap<String, String> =
+        pairs.collect::<Option<_>>().ok_or_else(|| invalid("--arg", "must be NAME=VALUE"))?;
+    let agent = AgentKey::new(&key.namespace, arguments.remove("agent").unwrap_or_else(|| "agent".to_owned()));
+    let metrics = template.resolve_with(&arguments, BuiltInArguments::with_any_versions(&agent));
+    let mut found = Vec::new();
+    for metric in metrics.map_err(|why| usage(why.replace("in `args` of the step", "with --arg")))? {
+        let Some(query) = metric.query.conversation().cloned() else { continue };
+        let object = |key: Option<ObjectKey>| key.map_or(Ok(None), |key| files.nearest(&key, place));
+        let cases = read_cases(&query, object(query.config_map(&key.namespace))?.as_deref()).map_err(usage)?;
+        let judge = match cases.iter().any(TestCase::needs_judge) {
+            true => Some(judge(args, object(query.judge_provider(&key.namespace))?.as_deref())?),
+            false => None,
+        };
+        found.push(MetricTests { metric, query, cases, judge });
+    }
+    Ok(FoundTests { template: key.name, agent: agent.name, metrics: found })
+}
+
+fn judge(args: &EvalArgs, provider: Option<&Object>) -> Result<JudgeModel, Failure> {
+    let url = |api: JudgeApi, base: &str| api.url(base).map_err(|why| invalid("--judge-url", &why));
+    let mut judge = match (provider, &args.judge_url, &args.judge_model) {
+        (Some(provider), ..) => JudgeModel::read(provider).map_err(|why| Failure::message(ExitStatus::Usage, why))?,
+        (None, Some(base), Some(model)) => {
+            let api = JudgeApi::OpenAi;
+            JudgeModel { api, url: url(api, base)?, model: model.clone(), headers: BTreeMap::new() }
+        }
+        (None, ..) => {
+            return Err(
+                not_found("the Provider of the judge is not in these files").hint("set --judge-url and --judge-model")
+            );
+        }
+    };
+    if let Some(base) = &args.judge_url {
+        judge.url = url(judge.api, base)?;
+    }
+    Ok(JudgeModel { model: args.judge_model.clone().unwrap_or(judge.model), ..judge })
+}
+
+impl ObjectsByFile {
+    fn read<'a>(directories: impl Iterator<Item = &'a Path>) -> Result<Self, Failure> {
+        let (rules, schemas, mut files) = (Rules::default(), Schemas::embedded(), BTreeMap::new());
+        for directory in directories {
+            for (name, place) in manifests_below(directory)? {
+                let contents = read_file(&place, rules.max_file_bytes);
+                let contents = contents.map_err(|error| Failure::new(ExitStatus::NotFound, error))?.unwrap_or_default();
+                let place = place.canonicalize().unwrap_or(place);
+                files.entry(place).or_insert_with(|| assemble([load_file(&name, &contents, &rules, &schemas)]));
+            }
+        }
+        Ok(Self(files))
+    }
+
+    /// The only template with this name, or in the file `named`.
+    fn template(&self, name: &str, named: Option<&Path>) -> Result<(&Path, ObjectKey), Failure> {
+        let all = self
+            .0
+            .iter()
+            .flat_map(|(place, file)| file.objects.keys().chain(&file.invalid).map(move |key| (place, key)));
+        let templates: Vec<_> = all.filter(|(_, key)| key.kind == Kind::ROLLOUT_ANALYSIS).collect();
+        let has_tests = |place: &PathBuf, key: &ObjectKey| {
+            self.0[place].objects.get(key).is_none_or(|it| ConversationQuery::is_in(&it.object()))
+        };
+        let is_meant = |(place, key): &&(&PathBuf, &ObjectKey)| match named {
+            Some(named) => *place == named && has_tests(place, key),
+            None => name == key.name || name == format!("{}/{}", key.namespace, key.name),
+        };
+        match templates.iter().filter(is_meant).collect::<Vec<_>>()[..] {
+            [(place, key)] => Ok((place, (*key).clone())),
+            [] if named.is_some() => {
+                named.and_then(|named| self.0.get(named)).map_or(Ok(()), |file| errors(file, None))?;
+                Err(not_found(format!("{name} has no RolloutAnalysis with the provider `conversation`")))
+            }
+            [] => {
+                let hint = did_you_mean(name, templates.iter().map(|(_, key)| key.name.as_str()));
+                let failure = not_found(format!("RolloutAnalysis {name:?} not found below the current directory"));
+                Err(failure.hint(hint.as_deref().unwrap_or("`serin check` shows files that cannot be read")))
+            }
+            ref several => {
+                let places: Vec<String> =
+                    several.iter().map(|(place, key)| format!("{key} in {}", place.display())).collect();
+                let failure =
+                    Failure::message(ExitStatus::Usage, format!("several templates match: {}", places.join(", ")));
+                Err(failure.hint(if named.is_some() { "name one of them" } else { "name the file of one of them" }))
+            }
+        }
+    }
+
+    /// The object from the file whose path has most in common with `near`.
+    fn nearest(&self, key: &ObjectKey, near: &Path) -> Result<Option<Arc<Object>>, Failure> {
+        let with_key = self.0.iter().filter(|(_, file)| file.objects.contains_key(key) || file.invalid.contains(key));
+        let common = |place: &Path| place.components().zip(near.components()).take_while(|(a, b)| a == b).count();
+        let rank = |place: &Path| (common(place), std::cmp::Reverse(place.components().count()));
+        let Some((_, file)) = with_key.max_by_key(|(place, _)| rank(place)) else { return Ok(None) };
+        errors(file, Some(key))?;
+        Ok(file.objects.get(key).map(|manifest| manifest.object()))
+    }
+}
+
+/// Fails with the errors of one object of a file, or with all.
+fn errors(file: &Desired, object: Option<&ObjectKey>) -> Result<(), Failure> {
+    let is_relevant =
+        |found: &&Diagnostic| found.is_error() && object.is_none_or(|key| found.object.as_ref() == Some(key));
+    let errors: Vec<String> = file.diagnostics.iter().filter(is_relevant).map(Diagnostic::render).collect();
+    if errors.is_empty() { Ok(()) } else { Err(Failure::message(ExitStatus::Usage, errors.join("\n"))) }
+}
+
+fn not_found(message: impl Into<String>) -> Failure {
+    Failure::message(ExitStatus::NotFound, message)
+}

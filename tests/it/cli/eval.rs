@@ -1,0 +1,160 @@
+//! `serin eval`, and what `check` and `preview` say about the same files.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use axum::Router;
+use axum::http::{HeaderMap, StatusCode};
+use axum::routing::post;
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+use crate::cli::program::{Output, in_clone, run, serin_in};
+use crate::support::git_clone::hermetic_git;
+use crate::support::http_server::HttpServer;
+
+/// A copy of the manifests of the scenarios with conversations.
+fn manifests() -> TempDir {
+    let directory = tempfile::tempdir().unwrap();
+    for file in
+        fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/scenarios/conversations")).unwrap().flatten()
+    {
+        fs::copy(file.path(), directory.path().join(file.file_name())).unwrap();
+    }
+    directory
+}
+
+fn edit(directory: &TempDir, file: &str, from: &str, to: &str) {
+    let text = fs::read_to_string(directory.path().join(file)).unwrap();
+    assert!(text.contains(from), "{from}");
+    fs::write(directory.path().join(file), text.replacen(from, to, 1)).unwrap();
+}
+
+/// A server that needs the token `t0ken`, and always says the same.
+fn saying(answer: &'static str) -> (HttpServer, String) {
+    let reply = move |headers: HeaderMap| async move {
+        let is_known = headers.get("authorization").is_some_and(|value| value == "Bearer t0ken");
+        let completion = json!({"choices": [{"message": {"content": answer}}]}).to_string();
+        (if is_known { StatusCode::OK } else { StatusCode::UNAUTHORIZED }, completion)
+    };
+    let server = HttpServer::start(0, None, Router::new().route("/v1/chat/completions", post(reply)));
+    let url = format!("http://127.0.0.1:{}", server.port);
+    (server, url)
+}
+
+fn eval(directory: &TempDir, args: &[&str]) -> Output {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_serin"));
+    let variables = [("SERIN_AGENT_TOKEN", "t0ken"), ("SERIN_JUDGE_API_KEY", "t0ken")];
+    run(in_clone(command.arg("eval").args(args), directory.path()).envs(variables))
+}
+
+#[test]
+fn two_agents_are_shown_side_by_side() {
+    let (directory, (_new, new), (_old, old)) =
+        (manifests(), saying("Ann, take a voucher\u{1b}[2J"), saying("Ann: 5 days"));
+    let output = eval(&directory, &["smoke", "--url", &new, "--baseline-url", &format!("{old}/v1")]);
+    assert_eq!(output.code, 1, "{}", output.stderr);
+    assert!(output.stderr.lines().count() == 3 && output.stderr.contains("3/3 "), "{}", output.stderr);
+    insta::assert_snapshot!(regex::Regex::new(r"\d+\.\ds").unwrap().replace_all(&output.stdout, "0.0s"));
+
+    let output = eval(&directory, &["templates.yaml", "--url", &old, "-o", "json"]);
+    let metric = &serde_json::from_str::<Value>(&output.stdout).unwrap()["metrics"][0];
+    assert_eq!((output.code, &metric["result"], &metric["value"]), (0, &json!("passed"), &json!(1)));
+    assert_eq!(metric["cases"][2]["answers"], json!(["Ann: 5 days", "Ann: 5 days"]));
+
+    let junit = eval(&directory, &["shop/smoke", "--url", &new, "-o", "junit"]).stdout;
+    assert!(
+        junit.contains(r#"tests="3""#) && junit.contains(r#"failures="2""#) && !junit.contains('\u{1b}'),
+        "{junit}"
+    );
+}
+
+#[test]
+fn each_problem_has_its_exit_code() {
+    let (directory, (_agent, url)) = (manifests(), saying("Ann: 5 days"));
+    for (args, code, text) in [
+        (
+            &["smoke", "--url", &url, "-H", "Authorization: Bearer other"][..],
+            4,
+            "401 Unauthorized; check the credential",
+        ),
+        (&["smok", "--url", &url], 3, "did you mean `smoke`?"),
+        (&["errors", "--url", &url], 3, "has no metric with the provider `conversation`"),
+        (&["smoke", "--url", "localhost:8080"], 2, "--url: invalid URL"),
+        (&["smoke", "--url", &url, "--arg", "a=b"], 2, "unknown argument \"a\""),
+    ] {
+        let output = eval(&directory, args);
+        assert!(
+            output.code == code && (output.stdout.clone() + &output.stderr).contains(text),
+            "{args:?}: {}{}",
+            output.stdout,
+            output.stderr
+        );
+    }
+}
+
+#[test]
+fn flags_name_a_judge_whose_provider_is_elsewhere() {
+    let (directory, (_agent, url), (_judge, judge)) =
+        (manifests(), saying("Ann: 5 days"), saying(r#"{"pass": false, "reason": "Curt."}"#));
+    edit(&directory, "templates.yaml", "type: contains, value: Ann", "type: llm-rubric, value: Is warm");
+    assert!(serin_in(directory.path(), &["check"]).stdout.contains("`llm-rubric` needs a judge"));
+    edit(
+        &directory,
+        "templates.yaml",
+        "          testsFrom:",
+        "          judge: {providerRef: {name: judge}}\n          testsFrom:",
+    );
+    assert_eq!(eval(&directory, &["smoke", "--url", &url]).code, 3);
+    let output = eval(&directory, &["smoke", "--url", &url, "--judge-url", &judge, "--judge-model", "wise"]);
+    assert!(output.code == 1 && output.stdout.contains("Curt."), "{}{}", output.stdout, output.stderr);
+}
+
+#[test]
+fn check_finds_the_line_of_each_unknown_assertion() {
+    let directory = manifests();
+    edit(&directory, "agent.yaml", "    rollback:", "      - setWeight: 100\n    rollback:");
+    // Unlike kubectl, promptfoo reads `no` as a string.
+    edit(&directory, "templates.yaml", "value: Ann", "value: no");
+    let output = serin_in(directory.path(), &["check"]);
+    assert!(!output.stdout.contains("templates.yaml") && !output.stdout.contains("steps["), "{}", output.stdout);
+
+    edit(&directory, "templates.yaml", "type: contains,", "type: javascript,");
+    edit(&directory, "templates.yaml", "type: not-icontains-any", "type: not-icontain-any");
+    let inline = "apiVersion: omnia.altairalabs.ai/v1alpha1\nkind: RolloutAnalysis\nmetadata: {name: inline, namespace: shop}\nspec:\n  \
+        metrics:\n    - {name: a, interval: 1m, successCondition: 'result[0] > 0.99', verdict: {}, provider: {conversation: {tests: [\n        \
+        {turns: [{message: hi, assert: [{type: similar, value: a}]}]}]}}}\n";
+    fs::write(directory.path().join("inline.yaml"), inline).unwrap();
+    let output = serin_in(directory.path(), &["check", "inline.yaml", "templates.yaml"]);
+    assert_eq!(output.code, 1);
+    insta::assert_snapshot!(output.stdout);
+}
+
+#[test]
+fn preview_says_how_many_samples_a_verdict_needs() {
+    let directory = manifests();
+    edit(&directory, "templates.yaml", "maxSamples: 100", "maxSamples: 600");
+    for args in [
+        &["init", "--quiet"][..],
+        &["add", "."],
+        &["-c", "user.name=P", "-c", "user.email=p@example.com", "commit", "-qm", "a"],
+    ] {
+        assert!(hermetic_git().current_dir(directory.path()).args(args).status().unwrap().success());
+    }
+    edit(
+        &directory,
+        "agent.yaml",
+        "  rollout:\n",
+        "  rollout:\n    candidate: {promptPackRef: {name: support, version: 1.1.0}}\n",
+    );
+    let shown = serin_in(directory.path(), &["preview"]).stdout;
+    let estimate =
+        "a mean of 0.05 passes after about 247 samples, and one of 0.2 fails after about 97; undecided after 600";
+    assert!(
+        shown.contains(estimate)
+            && shown.contains("measures smoke by test conversations once")
+            && shown.trim_end().ends_with(": promoted"),
+        "{shown}"
+    );
+}
