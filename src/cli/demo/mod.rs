@@ -1,7 +1,7 @@
-//! `serin demo`: four rollouts on this machine, printed as they happen.
+//! `serin demo`: five rollouts on this machine, printed as they happen.
 //!
 //! The repository, the git commands and the daemon are real. The cluster is the simulated one, in
-//! which the pods of one version never become ready. The scores of answers are simulated too.
+//! which the pods of one version never become ready. Answers and their scores are simulated too.
 
 mod daemon;
 mod directory;
@@ -12,7 +12,7 @@ mod snapshot;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::cli::demo::daemon::{BROKEN_VERSION, DemoDaemon};
+use crate::cli::demo::daemon::{AGENT, BROKEN_VERSION, DemoDaemon, REFUND_RULE};
 use crate::cli::demo::directory::DemoDirectory;
 use crate::cli::demo::git::{create_repository, git};
 use crate::cli::demo::screen::{Screen, TIMEOUT, print};
@@ -21,17 +21,18 @@ use crate::ids::AgentKey;
 use crate::settings::LogSettings;
 use crate::telemetry::start_logging_to;
 
-/// The files of `examples/quickstart`, and the template of the last rollout.
-const EXAMPLE: [(&str, &str); 6] = [
+/// The files of `examples/quickstart`, and the templates of the last rollouts.
+const EXAMPLE: [(&str, &str); 7] = [
     ("agent.yaml", include_str!("../../../examples/quickstart/agent.yaml")),
     ("scores.yaml", ANALYSIS),
+    ("smoke.yaml", CONVERSATIONS),
     ("support-pack-1.0.0.yaml", include_str!("../../../examples/quickstart/support-pack-1.0.0.yaml")),
     ("support-pack-1.1.0.yaml", include_str!("../../../examples/quickstart/support-pack-1.1.0.yaml")),
     ("support-pack-1.2.0.yaml", include_str!("../../../examples/quickstart/support-pack-1.2.0.yaml")),
     ("support-pack-1.3.0.yaml", include_str!("../../../examples/quickstart/support-pack-1.3.0.yaml")),
 ];
 
-/// The template of the last rollout. The demo simulates the scores.
+/// The template of the fourth rollout. The demo simulates the scores.
 const ANALYSIS: &str = "\
 apiVersion: omnia.altairalabs.ai/v1alpha1
 kind: RolloutAnalysis
@@ -50,6 +51,36 @@ spec:
           url: http://scores.quickstart/api/score
           jsonPath: \"{.data.score}\"
 ";
+
+/// The template of the fifth rollout. The demo simulates the answers.
+const CONVERSATIONS: &str = "\
+apiVersion: omnia.altairalabs.ai/v1alpha1
+kind: RolloutAnalysis
+metadata:
+  name: smoke
+  namespace: quickstart
+spec:
+  metrics:
+    - name: smoke
+      interval: 1m
+      count: 1
+      initialDelay: 2s
+      successCondition: \"result[0] >= 0.9\"
+      provider:
+        conversation:
+          tests:
+            - description: refund time
+              turns:
+                - message: When do I get my money?
+                  assert: [{ type: icontains, value: 5 days }]
+            - description: greeting
+              turns:
+                - message: Hello
+                  assert: [{ type: not-icontains, value: refund }]
+";
+
+/// The steps that the fifth rollout begins with.
+const TESTS_FIRST: &str = "    steps:\n      - setWeight: 0\n      - analysis: { templateName: smoke }\n";
 
 /// An annotation for the agent, so that nobody waits ten minutes for pods that never start.
 const SHORT_DEADLINE: &str = "    serin.dev/progress-deadline: 5s # enough for simulated pods; the default is 10m\n";
@@ -94,7 +125,7 @@ fn introduce(directory: &DemoDirectory) -> Result<(), Failure> {
         "
   The agent quickstart/support-agent runs version 1.0.0 of its prompt pack in 4 pods. You push
   other versions to git. Serin rolls them out step by step, and reverts those that fail.
-  Only the cluster is simulated.
+  The cluster and the answers of the agent are simulated.
 
   {directory}/config.git   the repository
   {directory}/clone        your clone
@@ -105,7 +136,11 @@ fn introduce(directory: &DemoDirectory) -> Result<(), Failure> {
 }
 
 fn push_example(directory: &DemoDirectory) -> Result<(), Failure> {
-    EXAMPLE.iter().try_for_each(|(name, text)| directory.write(&format!("clone/{name}"), text))?;
+    let with_rule = |text: &str| text.replace("orders and refunds.", &format!("orders and refunds. {REFUND_RULE}"));
+    EXAMPLE.iter().try_for_each(|(name, text)| directory.write(&format!("clone/{name}"), &with_rule(text)))?;
+    let forgetful = directory.read("clone/support-pack-1.1.0.yaml")?.replace(&format!(" {REFUND_RULE}"), "");
+    let forgetful = forgetful.replace("1.1.0", "1.4.0").replace("1-1-0", "1-4-0");
+    directory.write("clone/support-pack-1.4.0.yaml", &forgetful)?;
     let agent = directory.read("clone/agent.yaml")?;
     directory.write("clone/agent.yaml", &agent.replacen("\nspec:\n", &format!("\n{SHORT_DEADLINE}spec:\n"), 1))?;
     let clone = directory.clone_directory();
@@ -115,13 +150,14 @@ fn push_example(directory: &DemoDirectory) -> Result<(), Failure> {
 }
 
 fn run_chapters(directory: &DemoDirectory, daemon: &DemoDaemon, keep_running: bool) -> Result<(), Failure> {
-    let mut screen = Screen::new(directory, daemon, AgentKey::new("quickstart", "support-agent"))?;
+    let mut screen = Screen::new(directory, daemon, AgentKey::new(AGENT.0, AGENT.1))?;
     screen.header()?;
     screen.follow("the agent runs", TIMEOUT, |agent| agent.available_stable_pods == 4)?;
     edit(directory, &mut screen)?;
     edit_badly(directory, &mut screen)?;
     revert(directory, &mut screen)?;
     analyze(directory, &mut screen)?;
+    converse(directory, &mut screen)?;
     show_git(directory, &mut screen)?;
     if keep_running { run_until_signal(directory, daemon, &mut screen) } else { Ok(()) }
 }
@@ -170,6 +206,23 @@ fn analyze(directory: &DemoDirectory, screen: &mut Screen<'_>) -> Result<(), Fai
     show_last_commit(screen)
 }
 
+fn converse(directory: &DemoDirectory, screen: &mut Screen<'_>) -> Result<(), Failure> {
+    screen.title("5. Push a prompt that forgets the refund rule: test conversations stop it first")?;
+    print("  At the weight 0, the candidate gets a pod that only Serin talks to. smoke.yaml has the test:\n")?;
+    let test = CONVERSATIONS.lines().skip_while(|line| !line.contains("description")).take(4);
+    screen.output(&test.map(|line| format!("{}\n", &line[line.len().min(12)..])).collect::<String>())?;
+    print("")?;
+    let manifest = directory.read("clone/agent.yaml")?;
+    directory.write("clone/agent.yaml", &manifest.replacen("    steps:\n", TESTS_FIRST, 1))?;
+    push_edit(directory, screen, "1.4.0")?;
+    let manifest = || git(&directory.repository(), &["show", "main:agent.yaml"]).unwrap_or_default();
+    screen.follow("1.4.0 is rolled back", TIMEOUT, |agent| {
+        !agent.is_active && !agent.has_candidate_pods && manifest().contains("\n    version: 1.1.0")
+    })?;
+    print("\n  Rolled back, and no user has met 1.4.0. Serin's commit names the case:\n")?;
+    show_last_commit(screen)
+}
+
 fn show_git(directory: &DemoDirectory, screen: &mut Screen<'_>) -> Result<(), Failure> {
     screen.title("All of this is in git")?;
     let status_file = format!("{STATUS_BRANCH}:quickstart/support-agent/status.yaml");
@@ -177,7 +230,7 @@ fn show_git(directory: &DemoDirectory, screen: &mut Screen<'_>) -> Result<(), Fa
     let status = || git(&directory.repository(), &["show", &status_file]).unwrap_or_default();
     screen.follow("the status branch is complete", TIMEOUT, |_| {
         let status = status();
-        status.contains("candidate: support-pack 1.2.0") && status.contains("decisionCommit")
+        status.contains("candidate: support-pack 1.4.0") && status.contains("decisionCommit")
     })?;
     print("  The config branch has what you and Serin decided:\n")?;
     screen.output(&screen.git(&["log", "--format=%h %an: %s", "main"])?)?;

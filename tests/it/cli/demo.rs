@@ -49,7 +49,7 @@ fn assert_in_order(text: &str, parts: &[&str]) {
 
 #[test]
 #[ignore = "slow"]
-fn the_demo_shows_four_rollouts_and_leaves_them_in_git() {
+fn the_demo_shows_five_rollouts_and_leaves_them_in_git() {
     let dir = tempfile::tempdir().expect("a directory");
     let ended = run(&mut demo(dir.path(), &[]));
     assert_eq!((ended.code, ended.stderr.as_str()), (Some(0), ""), "{}", ended.stdout);
@@ -88,6 +88,11 @@ fn the_demo_shows_four_rollouts_and_leaves_them_in_git() {
             "by Serin: roll back quickstart/support-agent from support-pack 1.2.0",
             "Reason: analysis failed.",
             "answer-quality   result[0] >= 0.8   0        2        0.58",
+            "5. Push a prompt that forgets the refund rule",
+            "+      - setWeight: 0",
+            "2/7 analysis smoke",
+            "by Serin: roll back quickstart/support-agent from support-pack 1.4.0",
+            "case \"refund time\" failed",
             "All of this is in git",
             "You: run support-pack 1.0.0",
             "quickstart/support-agent/status.yaml",
@@ -103,7 +108,9 @@ fn the_demo_shows_four_rollouts_and_leaves_them_in_git() {
     let repository = dir.path().join("serin-demo/config.git");
     assert_eq!(
         git(&repository, &["log", "--format=%an: %s", "main"]),
-        "Serin: roll back quickstart/support-agent from support-pack 1.2.0\n\
+        "Serin: roll back quickstart/support-agent from support-pack 1.4.0\n\
+         You: use support-pack 1.4.0\n\
+         Serin: roll back quickstart/support-agent from support-pack 1.2.0\n\
          You: try support-pack 1.2.0\n\
          You: Revert \"try support-pack 1.2.0\"\n\
          You: try support-pack 1.2.0\n\
@@ -127,7 +134,7 @@ fn the_demo_shows_four_rollouts_and_leaves_them_in_git() {
     else {
         panic!("{tree}")
     };
-    assert_eq!(histories.len(), 4, "{tree}");
+    assert_eq!(histories.len(), 5, "{tree}");
     assert!(histories.iter().all(|name| name.starts_with("quickstart/support-agent/history/")), "{tree}");
     let log = fs::read_to_string(dir.path().join("serin-demo/serin.log")).expect("a file");
     assert!(log.contains("pushed the rollback"), "{log}");
