@@ -123,6 +123,12 @@ pub(crate) fn read_file(name: &str, files: &BTreeMap<String, Value>) -> Result<V
         }
         let default = root.get("defaultTest")?;
         default.only(&TEST_FIELDS)?;
+        for options in ["evaluateOptions", "commandLineOptions"] {
+            let repeat = root.get(options)?.get("repeat")?;
+            if repeat.is_set() && repeat.value != 1 {
+                return Err(repeat.error("tests are not repeated").hint("set `count` or `verdict` of the metric"));
+            }
+        }
         Ok((CaseReader::new(default, root.get("prompts")?.one_or_more()?), list, tests))
     };
     let (reader, list, tests) = outline().map_err(|error| vec![error])?;
@@ -195,7 +201,8 @@ impl<'a> CaseReader<'a> {
         let is_disabled = |level: &TestField<'_>| level.value["options"]["disableVarExpansion"] == true;
         let expands_lists = !is_disabled(test) && !is_disabled(&self.default);
         let levels = [self.default.get("vars")?, test.get("vars")?];
-        let id = test.get("metadata")?.get("conversationId")?;
+        let id_of = |level: &TestField<'a>| level.get("metadata")?.get("conversationId");
+        let id = Some(id_of(test)?).filter(TestField::is_set).map_or_else(|| id_of(&self.default), Ok)?;
         for variables in TestVariables::combinations(&levels, expands_lists, MAX_CASES)? {
             for index in 0..self.prompts.len().max(1) {
                 if self.exceeded_limit().is_some() {
@@ -280,6 +287,13 @@ fn message(
         Ok(_) => error,
         Err(_) => error.hint(hint),
     })?;
+    // promptfoo loads a prompt such as `support.txt` or `exec:./make.sh`. Sent as it is, it would
+    // pass each assertion with `not-`.
+    let written = text.text()?;
+    let is_name = !written.contains(char::is_whitespace) && written.trim_end_matches('.').contains(['.', '/', ':']);
+    if !written.contains("{{") && (is_name || test.get("vars")?.is_set()) {
+        return Err(text.error("the prompt uses no variable; files and scripts are not loaded").hint(hint));
+    }
     if serde_json::from_str::<Value>(&message).is_ok_and(|json| json[0].get("role").is_some()) {
         return Err(text.error("a history of messages cannot be sent to a running agent").hint(hint));
     }

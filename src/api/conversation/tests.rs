@@ -109,6 +109,12 @@ tests:
 }
 
 #[test]
+fn the_default_test_can_join_all_tests_to_one_conversation() {
+    let cases = file("{defaultTest: {metadata: {conversationId: c}}, tests: [{vars: {q: a}}, {vars: {q: b}}]}");
+    assert_eq!(cases.unwrap().iter().map(|case| case.turns.len()).collect::<Vec<_>>(), [2]);
+}
+
+#[test]
 fn what_serin_cannot_do_is_refused_and_never_skipped() {
     let assert = |assertion: &str| format!("[{{vars: {{q: a}}, assert: [{assertion}]}}]");
     for (text, error) in [
@@ -136,6 +142,9 @@ fn what_serin_cannot_do_is_refused_and_never_skipped() {
         ("{defaultTests: {}, tests: []}".into(), "defaultTests: unsupported field"),
         ("{tests: 'file://tests/*.csv'}".into(), "tests: file not found"),
         ("{prompts: ['[{\"role\": \"user\"}]'], tests: [{}]}".into(), "prompts[0]: a history of messages"),
+        ("{prompts: [prompts/support.txt], tests: [{}]}".into(), "prompts[0]: the prompt uses no variable"),
+        ("{prompts: ['exec:make a'], tests: [{vars: {q: a}}]}".into(), "prompts[0]: the prompt uses no variable"),
+        ("{evaluateOptions: {repeat: 3}, tests: []}".into(), "evaluateOptions.repeat: tests are not repeated"),
         ("{tests: []}".into(), "tests: must have at least one test"),
     ] {
         let found = file(&text).unwrap_err();

@@ -137,13 +137,13 @@ impl CaseReport {
             );
         };
         for (name, attempt) in &agents {
-            let label = if attempt.result == EvalResult::Error { "error" } else { "fails" };
+            let label = if attempt.result == EvalResult::Error { "has no result" } else { "fails" };
             add(format!("{name} {label}"), attempt.failure.as_ref());
         }
         if let Some(index) = agents.iter().find_map(|(_, attempt)| attempt.turn).map(|turn| turn - 1) {
             add("message".to_owned(), self.messages.get(index));
             agents.iter().for_each(|(name, attempt)| add(format!("{name} says"), attempt.answers.get(index)));
-            add("judge".to_owned(), agents.iter().find_map(|(_, attempt)| attempt.judge.as_ref()));
+            add("judge".to_owned(), agents.iter().find_map(|(_, attempt)| attempt.judge.as_ref().filter(|why| !why.is_empty())));
         }
         render_columns(&rows)
     }

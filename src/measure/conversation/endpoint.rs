@@ -178,6 +178,7 @@ impl Line<'_> {
 /// The error for an unexpected status.
 pub(super) fn refusal(status: StatusCode) -> String {
     let advice = match status.as_u16() {
+        400 => "; check that the message has the form that the agent expects",
         401 | 403 => "; check the credential",
         200 | 404 | 405 => "; check the protocol and the path",
         _ => "",
