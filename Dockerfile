@@ -7,10 +7,12 @@ RUN cargo build --release --locked --bin serin
 FROM debian:trixie-slim
 # ssh does not start for a user without a name. libnss-unknown gives every user id one, because OpenShift chooses the id.
 RUN apt-get update \
-    && DEBIAN_FRONTEND=noninteractive apt-get install --yes --no-install-recommends ca-certificates git libnss-unknown openssh-client tini \
+    && DEBIAN_FRONTEND=noninteractive apt-get install --yes --no-install-recommends ca-certificates git kustomize libnss-unknown openssh-client tini \
     && rm -rf /var/lib/apt/lists/* \
     && install --directory --mode=1777 /var/cache/serin
 COPY --from=build /src/target/release/serin /usr/bin/
+# kustomize runs in a temporary directory, and the root is read-only.
+ENV TMPDIR=/var/cache/serin
 # A number, because Kubernetes cannot check `runAsNonRoot` with a name.
 USER 65532:65532
 # tini removes the processes that git leaves behind.

@@ -70,6 +70,7 @@
 //! | [`apply`] | compares manifests with live objects |
 //! | [`workload`] | renders the Deployment, the Service and the other objects of an agent |
 //! | [`decision`] | edits the manifest for a promotion, a rollback or a new candidate, and writes the commit message |
+//! | [`kustomize`] | builds an overlay, and writes edits back to it |
 //! | [`rollout`] | the engine: decides what happens next in a rollout |
 //! | [`git_host`], [`notification`] | pull requests and commit statuses; messages to chats and webhooks |
 //! | [`report`], [`status_branch`] | what people read about agents, and its files in git |
@@ -100,6 +101,8 @@
 //! | What does a test conversation check, and when is it an error? | `api/conversation`, and `measure/conversation/runner.rs` |
 //! | Why does no user reach a candidate during its tests? | `rollout/isolation.rs` |
 //! | What if a rollback returns to a pack that was deleted? | `decision/lost_pack.rs` |
+//! | Which file of an overlay gets a decision? | `kustomize/write_back.rs` |
+//! | Why does production wait for staging? | `rollout/after.rs` |
 //! | When is an answer of Prometheus partial? | `measure/prometheus.rs` |
 //! | How does Istio split the traffic? | `rollout/routing/mesh.rs` and `rollout/routes.rs` |
 //! | What does a new kind of step need? | `rollout/steps/mod.rs` |
@@ -176,6 +179,7 @@ pub mod manifest;
 pub mod apply;
 pub mod workload;
 pub mod decision;
+pub mod kustomize;
 pub mod rollout;
 pub mod git_host;
 pub mod notification;

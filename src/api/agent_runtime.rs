@@ -6,6 +6,7 @@ use std::fmt;
 use jiff::SignedDuration;
 use serde_json::Value;
 
+use crate::api::After;
 use crate::api::duration::{parse_duration, render_duration};
 use crate::api::names::CANARY;
 use crate::api::{Autoscaling, Candidate, IstioRouting};
@@ -117,6 +118,8 @@ pub struct Rollout {
     pub steps: Vec<Step>,
     /// The analyses that measure from the first traffic until the promotion.
     pub background_analysis: Vec<AnalysisStep>,
+    /// The agent that has to run a version before it starts here.
+    pub after: Option<After>,
     /// What happens if the candidate fails.
     pub rollback: Rollback,
     /// How traffic is split. Without it, weights have no effect.
@@ -487,6 +490,7 @@ impl SpecReader {
             candidate,
             steps: steps.collect(),
             background_analysis: self.background_analysis(&format!("{path}.backgroundAnalysis"), value),
+            after: non_null(value, "/after").map(|after| After::read(self, after)),
             rollback: self.rollback(&format!("{path}.rollback"), non_null(value, "/rollback")),
             traffic_routing: non_null(value, "/trafficRouting").map(|routing| {
                 let modes = [

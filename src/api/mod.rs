@@ -3,6 +3,7 @@
 //! The views are read-only. Changes are made to the [`Object`](crate::object::Object) itself, so
 //! that no other field is lost.
 
+mod after;
 pub mod agent_runtime;
 pub mod autoscaling;
 pub mod candidate;
@@ -25,6 +26,7 @@ pub mod success_condition;
 pub(crate) mod verdict;
 pub(crate) mod version;
 
+pub use after::After;
 pub use agent_runtime::{
     AgentRuntime, AnalysisStep, DEFAULT_ROLE, FieldError, MeshRouting, PackTrack, Pause, PromptPackRef, ProviderRef,
     Rollback, RollbackMode, Rollout, Step, ToolRegistryRef, TrafficMode, TrafficRouting,

@@ -24,7 +24,7 @@ struct AddedField {
     complete: fn(&mut Object),
 }
 
-static ADDED_FIELDS: [AddedField; 7] = [
+static ADDED_FIELDS: [AddedField; 8] = [
     AddedField {
         kind: Kind::AGENT_RUNTIME,
         path: "spec.framework.standalone",
@@ -32,6 +32,7 @@ static ADDED_FIELDS: [AddedField; 7] = [
         complete: complete_facade,
     },
     AddedField::new(Kind::AGENT_RUNTIME, "spec.rollout.backgroundAnalysis"),
+    AddedField::new(Kind::AGENT_RUNTIME, "spec.rollout.after"),
     AddedField::new(Kind::ROLLOUT_ANALYSIS, "spec.metrics.initialDelay"),
     AddedField::new(Kind::ROLLOUT_ANALYSIS, "spec.metrics.dryRun"),
     AddedField { kind: Kind::ROLLOUT_ANALYSIS, path: "spec.metrics.verdict", refusal: None, complete: complete_counts },

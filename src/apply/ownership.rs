@@ -71,6 +71,10 @@ impl SourceView<'_> {
         }
     }
 
+    fn why_unbuilt(&self, key: &ObjectKey) -> Option<String> {
+        self.desired?.why_unbuilt(key)
+    }
+
     fn adopts(&self, owner: &str) -> bool {
         self.adopts_from.iter().any(|from| from.as_str() == owner)
     }
@@ -87,6 +91,7 @@ impl<'a> SourceViews<'a> {
         let Some(tracked) = tracked else {
             for view in &self.0 {
                 match view.contains(key) {
+                    Contains::Yes if view.why_unbuilt(key).is_some() => {}
                     Contains::Yes => return ObjectOwner::Source(view.source.as_str()),
                     // A repository that cannot be reached does not delay the other sources.
                     Contains::NotLoaded if !view.was_tried => return ObjectOwner::Undecided(view.source),
@@ -111,6 +116,11 @@ impl<'a> SourceViews<'a> {
     /// Why `source`, which contains the object, must not apply it. `None` if it may, or if the
     /// owner is undecided.
     pub fn refusal(&self, key: &ObjectKey, tracked: Option<&'a str>, source: &SourceName) -> Option<String> {
+        if tracked != Some(source.as_str())
+            && let Some(why) = self.find(source.as_str()).and_then(|own| own.why_unbuilt(key))
+        {
+            return Some(why);
+        }
         let owner = match self.owner(key, tracked) {
             ObjectOwner::Source(owner) if owner != source.as_str() => owner,
             ObjectOwner::Source(_) | ObjectOwner::None | ObjectOwner::Undecided(_) => return None,

@@ -28,6 +28,7 @@ const PROTECTED: &[&[&str]] = &[
     &["spec", "toolRegistryRef"],
     &["spec", "rollout", "candidate"],
     BACKGROUND_ANALYSIS,
+    &["spec", "rollout", "after"],
     &["spec", "rollout", "trafficRouting"],
     &["spec", "rollout", "stickySession"],
     &["spec", "rollout", "trigger"],

@@ -40,7 +40,8 @@ fn plan(agent: &AgentInGit) -> Result<PlannedCommit, Failure> {
         Some(step) => {
             let message = format!("{key} is not paused: step {number} of {} is {step}", steps.len());
             let is_analysis = matches!(step, Step::Analysis(_));
-            let hint = if is_analysis { "serin status shows its result; to roll back, run serin abort" } else { PROMOTE_HINT };
+            let hint =
+                if is_analysis { "serin status shows its result; to roll back, run serin abort" } else { PROMOTE_HINT };
             return Err(nothing_to_do(&message).hint(hint));
         }
         None => return Err(nothing_to_do(&format!("{key} is not paused: all steps are completed"))),

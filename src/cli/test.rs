@@ -12,15 +12,18 @@ use regex::{Captures, Regex};
 use similar::TextDiff;
 
 use crate::cli::common::manifest_files::manifests_below;
+use crate::cli::common::overlay::load_checkout;
 use crate::cli::common::paint::Paint;
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::cli::output::print_result;
 use crate::encoding::{decode_lossy, text_of};
+use crate::git::checkout::Checkout;
 use crate::git::working_tree::WorkingTree;
 use crate::ids::TreePath;
 use crate::rollout::beyond_limit;
 use crate::settings::Environment;
 use crate::simulation::scenario::{Scenario, is_scenario};
+use crate::simulation::source;
 use crate::text::{counted, without_controls};
 
 pub(crate) const EXAMPLES: &str = "\
@@ -149,6 +152,16 @@ fn timeline(place: &Path, text: &str) -> Result<String, String> {
             "manifests: {manifests} must be inside of {root}, the repository or directory of this file; \
              outside of a git repository, put both into one directory"
         ));
+    }
+    if scenario.build.is_some() {
+        let checkout = Checkout::find(tree.root()).map_err(|error| error.to_string())?;
+        let mut options = source("main", &checkout.path_of(&root).unwrap_or_default());
+        options.rules.build = scenario.build;
+        let loaded = load_checkout(checkout, &options).map_err(|failure| failure.text().to_owned())?;
+        let builds = || loaded.overlay.iter().map(|overlay| &overlay.build);
+        builds().find_map(|build| build.failure.as_ref()).map_or(Ok(()), |failure| Err(failure.render()))?;
+        let files = builds().flat_map(|build| build.inputs()).map(|(path, text)| (path.clone(), text.to_vec()));
+        return scenario.run_in(&options.root, files.collect()).map_err(|error| error.to_string());
     }
     let files = manifests_below(&root).map_err(|failure| failure.text().to_owned())?;
     let manifest = |place: PathBuf| {

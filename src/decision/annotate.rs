@@ -33,7 +33,7 @@ pub fn annotate(
             (ROLLBACK_ANNOTATION, format!("{reason}{detail}"))
         }
         // What runs stays the same.
-        Outcome::Settled | Outcome::Triggered(_) => return Ok(text.to_vec()),
+        Outcome::Settled | Outcome::Triggered(_) | Outcome::FollowsBase => return Ok(text.to_vec()),
     };
     let agent = find_object(file, text, &ObjectKey::agent(&decision.agent), default_namespace)?;
     let mut noted = agent.object().clone();

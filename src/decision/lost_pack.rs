@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::edit::{Blocked, add_document, find_object};
+use super::edit::{Blocked, add_document, find_object, render_object};
 use crate::api::PromptPackRef;
 use crate::api::prompt_pack::{PromptPack, resolve_pack};
 use crate::encoding::Encoding;
@@ -75,6 +75,24 @@ impl NeededPack {
     pub(crate) fn restored(&self) -> String {
         format!("Restored {}, which git no longer had.", self.reference)
     }
+}
+
+/// The same for a source that is built: one new file with the `lost` objects. A pack gets other
+/// names, because the build would fail if a revert gives it back to the base.
+pub(crate) fn file_for_overlay(lost: &[LostObject], default_namespace: &str) -> Result<(TreePath, Vec<u8>), Blocked> {
+    let has_pack = lost.iter().any(|lost| lost.key.kind == Kind::PROMPT_PACK);
+    let suffix = if has_pack { "-restored" } else { "" };
+    let (mut documents, mut name) = (Vec::new(), String::new());
+    for LostObject { key, earlier_file, earlier_contents, .. } in lost {
+        let mut object = find_object(earlier_file, earlier_contents, key, default_namespace)?.object().clone();
+        name = format!("{}{suffix}", key.name);
+        object.set(&["metadata", "name"], name.as_str());
+        if let Some(content) = PromptPack::content_of(&object).filter(|_| lost.len() > 1) {
+            object.set(&["spec", "source", "configMapRef", "name"], format!("{}{suffix}", content.name));
+        }
+        documents.push(render_object(&object.into_value()));
+    }
+    Ok((TreePath::new(format!("{name}.yaml")), documents.join("---\n").into_bytes()))
 }
 
 impl LostObject {

@@ -1,8 +1,8 @@
 //! A decision about a rollout, its edit of the manifest, and its commit message.
 //!
-//! Each kind of decision has a file: `promote`, `roll_back`, `revert`, `settle` and `trigger`. To
-//! add a kind, add a file and a variant of [`Outcome`]. `rollout/decision.rs` decides when it is
-//! due.
+//! Each kind of decision has a file: `promote`, `roll_back`, `revert`, `settle`, `trigger` and
+//! `follow_base`. To add a kind, add a file and a variant of [`Outcome`]. `rollout/decision.rs`
+//! decides when it is due.
 //!
 //! [`by_hand`] has the edits of the commands that people use instead, such as `serin promote`.
 //!
@@ -17,6 +17,7 @@ pub(crate) mod request;
 
 mod annotate;
 mod candidate;
+mod follow_base;
 mod message;
 mod plan;
 mod promote;
@@ -41,6 +42,7 @@ pub use annotate::annotate;
 pub use candidate::equals_without_defaults;
 pub use edit::Blocked;
 pub use message::{commit_message, publish_message};
+pub(crate) use plan::any_decision;
 pub use plan::{Planned, PlannedObject, plan, plan_object};
 pub use promote::{OVERRIDES, possible_outcomes, set_version_fields, steps_and_routing, version_fields};
 pub use roll_back::RollbackReason;
@@ -51,7 +53,7 @@ pub(crate) use trigger::{needs_history, with_history};
 pub struct Decision {
     /// The agent.
     pub agent: AgentKey,
-    /// The rollout that it ends. `None` for [`Outcome::Settled`] and [`Outcome::Triggered`].
+    /// The rollout that it ends. `None` unless it is a promotion or a rollback.
     pub rollout: Option<RolloutId>,
     /// What happens to the candidate.
     pub outcome: Outcome,
@@ -143,6 +145,8 @@ pub enum Outcome {
     Settled,
     /// A new version on this release channel becomes the candidate.
     Triggered(PackTrack),
+    /// The patches that hide earlier values of a base are removed from the overlay.
+    FollowsBase,
 }
 
 impl Outcome {
@@ -158,6 +162,7 @@ impl Outcome {
             Self::Reverted(reason) => Box::new(revert::Revert(*reason)),
             Self::Settled => Box::new(settle::Settle),
             Self::Triggered(channel) => Box::new(trigger::Trigger(*channel)),
+            Self::FollowsBase => Box::new(follow_base::FollowBase),
         }
     }
 }

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::api::Version;
 use crate::api::names::{PROMOTE_ANNOTATION, RESUME_ANNOTATION};
-use crate::api::version::Edit;
+use crate::api::version::{Edit, OnEdit};
 use crate::ids::{AgentKey, TreePath};
 use crate::object::{Object, ObjectKey};
 
@@ -78,6 +78,29 @@ pub fn plan_object(decision: &Decision, agent: &Object) -> PlannedObject {
         agent.remove_annotation(PROMOTE_ANNOTATION);
     }
     planned
+}
+
+/// `written` with a change of each field that a decision about it is likely to change, to try
+/// whether they can be edited. `agent` is the same manifest with the settings of its source.
+/// `None`: it has no decisions.
+pub(crate) fn any_decision(written: &Object, agent: &Object) -> Option<Object> {
+    let (mut changed, other_pack) = (written.clone(), json!({"version": "0.0.0-trial"}));
+    if agent.at("/spec/rollout/candidate").is_some() {
+        let promotion = Decision::new(&agent.agent_key(), written, Outcome::Promoted, String::new());
+        if let PlannedObject::Changed(promoted) = plan_object(&promotion, written) {
+            changed = promoted;
+        }
+    } else if agent.at("/spec/rollout/trigger").is_some() {
+        changed.set(&["spec", "rollout", "candidate", "promptPackRef"], other_pack.clone());
+    }
+    let on_edit = OnEdit::of(agent);
+    if on_edit != OnEdit::Apply {
+        changed.merge(&json!({"spec": {"promptPackRef": other_pack}}));
+    }
+    if let Some(image) = written.text("/spec/framework/image").filter(|_| on_edit == OnEdit::RolloutAll) {
+        changed.set(&["spec", "framework", "image"], format!("{image}-trial"));
+    }
+    (changed != *written).then_some(changed)
 }
 
 impl Decision {

@@ -110,6 +110,9 @@ pub(crate) fn advice(outcome: &Outcome) -> &'static str {
              version stays rejected."
         }
         Outcome::Triggered(_) => "A merge starts the rollout. If you close this request, this version is skipped.",
+        Outcome::FollowsBase => {
+            "After a merge, this overlay gets the new values of its base. Until then, they stay hidden."
+        }
         Outcome::Settled => "The candidate equals the spec, so a merge changes no pods.",
     }
 }

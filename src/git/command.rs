@@ -1,4 +1,4 @@
-//! Runs git in a child process.
+//! Runs git and other programs in a child process.
 //!
 //! A hostile server can make git use any amount of memory, disk space and time. The child has
 //! limits for each of them, so Serin keeps running.
@@ -31,7 +31,7 @@ impl Default for NetworkLimits {
 
 /// Why a child process has failed.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum ChildFailure {
+pub(crate) enum ChildFailure {
     /// It did not end in time.
     TimedOut(Duration),
     /// It has reported an error. The end of its output.
@@ -61,7 +61,7 @@ const MAX_OUTPUT: usize = 4096;
 /// and `variables`.
 ///
 /// `first` is the time limit for the first output, and `total` the one for everything after it.
-pub(super) fn run(
+pub(crate) fn run(
     directory: &Path,
     command: &[&str],
     variables: &[(String, String)],

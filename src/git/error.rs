@@ -86,6 +86,14 @@ pub enum RepositoryError {
         /// The cause, and what to use instead.
         why: String,
     },
+    /// The program that builds the source cannot run now.
+    #[error("cannot build {address}: {why}")]
+    Build {
+        /// The address without credentials.
+        address: String,
+        /// The cause.
+        why: String,
+    },
     /// The commits to publish cannot be created. Nothing was sent.
     #[error("cannot create a commit for {address}: {why}")]
     Commit {
@@ -108,6 +116,7 @@ impl RepositoryError {
             | Self::Unsigned { why }
             | Self::Mirror { why, .. }
             | Self::Refused { why, .. }
+            | Self::Build { why, .. }
             | Self::Commit { why, .. } => why.clone(),
             Self::NotFound { what, .. } => format!("{what} not found"),
             Self::Empty { branch, .. } => format!("the repository is empty: push a first commit to {branch}"),
@@ -126,6 +135,7 @@ impl RepositoryError {
             Self::Unsigned { .. } => "unsigned",
             Self::Mirror { .. } => "mirror",
             Self::Refused { .. } => "refused",
+            Self::Build { .. } => "build",
             Self::Commit { .. } => "commit",
         }
     }

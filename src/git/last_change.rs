@@ -19,6 +19,9 @@ pub(super) fn last_change(
     since: Option<&CommitSha>,
 ) -> Result<Option<LastChange>, ReadFailure> {
     let entry = |commit: &Commit<'_>| -> Result<Option<Oid>, git2::Error> {
+        if path.as_str().is_empty() {
+            return Ok(Some(commit.tree_id()));
+        }
         let tree = read_tree(repo, commit.tree_id())?;
         Ok(entry_at(repo, &tree, path.as_str())?.map(|entry| entry.id()))
     };

@@ -32,6 +32,7 @@ pub use access::{Access, Proxy, Secret, SecretLocation, TokenScheme};
 pub(crate) use address::Protocol;
 pub use address::{AddressError, RepoAddress};
 pub use command::NetworkLimits;
+pub(crate) use command::{ChildFailure, run as run_limited};
 pub(crate) use commit::trailer_of;
 pub use error::RepositoryError;
 pub use ignore_file::IgnoreFiles;
@@ -192,8 +193,8 @@ pub trait Repository: Send + Sync + 'static {
     /// complete.
     async fn earlier_versions(&self, commit: &CommitSha, paths: &[TreePath]) -> Result<FileVersions, RepositoryError>;
 
-    /// The last commit up to `commit` that has changed the file at `path`. A merge counts as a
-    /// change of the branch. `None`: it is too long ago.
+    /// The last commit up to `commit` that has changed the file or the directory at `path`. A merge
+    /// counts as a change of the branch. `None`: it is too long ago.
     async fn last_change(&self, commit: &CommitSha, path: &TreePath) -> Result<Option<LastChange>, RepositoryError>;
 
     /// Like [`Self::last_change`], but searches any number of commits until it reaches `since`, an

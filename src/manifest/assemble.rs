@@ -31,6 +31,10 @@ pub struct Desired {
     /// Unreadable files that may contain any object, with the reason. Nothing is pruned while there
     /// are any.
     pub unreadable: BTreeMap<TreePath, &'static str>,
+    /// Whether the manifests are the output of a build.
+    pub is_built: bool,
+    /// The kustomizations and charts that are not built. No new object below them is applied.
+    pub unbuilt: BTreeSet<TreePath>,
     /// All errors and warnings, by file and position.
     pub diagnostics: Vec<Diagnostic>,
 }
@@ -131,6 +135,7 @@ impl Assembly {
             self.update_object(object);
         }
         self.refused = refused;
+        self.desired.unbuilt = self.files.values().filter(|it| it.marks_unbuilt).map(|it| it.path.clone()).collect();
         self.update_unreadable();
         self.update_diagnostics();
     }

@@ -2,11 +2,13 @@
 
 use std::fmt;
 
+use crate::encoding::decode_lossy;
 use crate::ids::TreePath;
 use crate::object::ObjectKey;
 use crate::text::without_controls;
 
-use super::source_text::{Position, Snippet};
+use super::secrecy::may_contain_secret;
+use super::source_text::{Lines, Position, Snippet};
 
 /// The number of diagnostics that one check reports about one object. Bounds the memory for hostile
 /// files.
@@ -263,8 +265,15 @@ impl Diagnostic {
     }
 
     /// Adds how to fix the problem.
-    pub(super) fn hint(self, hint: impl Into<String>) -> Self {
+    pub(crate) fn hint(self, hint: impl Into<String>) -> Self {
         Self { hint: Some(hint.into()), ..self }
+    }
+
+    /// Adds the source line from the `contents` of its file, unless they may have a Secret.
+    pub(crate) fn with_line_of(self, contents: &[u8]) -> Self {
+        let text = decode_lossy(contents);
+        let is_shown = !may_contain_secret(&text) && !text.contains("secretGenerator");
+        Self { snippet: Snippet::of(&Lines::new(&text), self.position).filter(|_| is_shown), ..self }
     }
 
     /// Whether the object is not applied.

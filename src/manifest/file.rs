@@ -42,6 +42,8 @@ pub struct LoadedFile {
     pub(super) objects: Vec<NamedObject>,
     /// The file may contain objects that are not in `objects`.
     pub(super) may_hide_objects: bool,
+    /// The file is a kustomization or the description of a chart.
+    pub(super) marks_unbuilt: bool,
     /// What an unreadable file may contain.
     pub(super) history: FileHistory,
     pub(super) diagnostics: Vec<Diagnostic>,
@@ -91,6 +93,7 @@ impl LoadedFile {
             path,
             objects: Vec::new(),
             may_hide_objects: false,
+            marks_unbuilt: false,
             history: FileHistory::NotRead,
             diagnostics: Vec::new(),
             bytes: 0,

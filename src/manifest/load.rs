@@ -26,6 +26,7 @@ use super::rules::Rules;
 use super::schema::Schemas;
 use super::secrecy::{contains_secret, may_contain_secret};
 use super::source_text::{Lines, Position, Snippet, end_of};
+use super::unbuilt::{has_marking_name, marker};
 use super::validate::validate;
 
 /// The default limit of etcd, in bytes. The API server refuses larger objects.
@@ -65,11 +66,7 @@ pub fn load_file(path: &TreePath, bytes: &[u8], rules: &Rules, schemas: &Schemas
 
 /// Whether the same contents have the same meaning at both paths.
 pub(super) fn is_read_alike(a: &TreePath, b: &TreePath) -> bool {
-    has_json_name(a) == has_json_name(b) && is_kustomization(a) == is_kustomization(b)
-}
-
-fn is_kustomization(path: &TreePath) -> bool {
-    matches!(path.as_str().rsplit('/').next(), Some("kustomization.yaml" | "kustomization.yml"))
+    has_json_name(a) == has_json_name(b) && has_marking_name(a) == has_marking_name(b)
 }
 
 fn invalid_encoding(
@@ -197,8 +194,9 @@ impl<'a> Loader<'a> {
         if let Some(warning) = foreign::encrypted(root) {
             self.report(warning);
         }
-        if is_kustomization(&self.file.path) {
-            self.unreadable(object_rules::kustomization(root));
+        if let Some(error) = marker(&self.file.path, root) {
+            self.file.marks_unbuilt = true;
+            self.unreadable(error);
         } else if is_list(root) {
             self.list(root);
         } else if root.content != Content::Null && !is_scenario(root) {

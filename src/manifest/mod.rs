@@ -54,6 +54,7 @@ mod secrecy;
 mod source_text;
 mod standalone;
 mod syntax_error;
+mod unbuilt;
 mod validate;
 
 #[cfg(test)]
@@ -72,14 +73,14 @@ pub(crate) use list::objects_in;
 pub use load::load_file;
 pub(crate) use look_alikes::misplaced_character;
 pub(crate) use names::{check_label_value, check_qualified_name};
-pub(crate) use node::{Content, MapEntry, Node};
+pub(crate) use node::{Content, MapEntry, Node, pointer_of};
 pub(crate) use object_rules::{is_config_map_key, propose_all_kinds};
 pub(crate) use omnia_images::check_images;
 pub(crate) use pack::{ACCEPT_INVALID_PACK, PackCheck, has_invalid_candidate, place_in_manifest};
 pub(crate) use parse::{ParseBudget, check_keys, parse_document, parse_strings};
 pub(crate) use references::FileFields;
 pub use references::{add_positions, changed_in_use, check_references, rejected_before};
-pub use rules::{DEFAULT_MAX_FILE_BYTES, DEFAULT_OWN_NAMESPACE, KindRule, Namespaces, Rules};
+pub use rules::{BuildTool, DEFAULT_MAX_FILE_BYTES, DEFAULT_OWN_NAMESPACE, KindRule, Namespaces, Rules};
 
 pub use crate::api::version::OnEdit;
 pub use schema::Schemas;

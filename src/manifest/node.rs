@@ -89,9 +89,20 @@ impl Node {
     /// The position for a diagnostic about the field `path`: its value, or the key of the closest
     /// parent that exists.
     pub(crate) fn locate(&self, path: &str) -> Position {
+        self.locate_parts(&parse_path(path))
+    }
+
+    /// The same for a JSON pointer.
+    pub(crate) fn locate_pointer(&self, pointer: &str) -> Position {
+        let part = |part: &str| {
+            part.parse().map_or_else(|_| PathPart::Key(part.replace("~1", "/").replace("~0", "~")), PathPart::Index)
+        };
+        self.locate_parts(&pointer.split('/').skip(1).map(part).collect::<Vec<_>>())
+    }
+
+    fn locate_parts(&self, parts: &[PathPart]) -> Position {
         let mut node = self;
         let mut position = self.at;
-        let parts = parse_path(path);
         for (i, part) in parts.iter().enumerate() {
             match (part, &node.content) {
                 (PathPart::Key(key), _) => {
@@ -184,6 +195,15 @@ pub(super) fn path_part(key: &str, is_first: bool) -> String {
         (true, false) => format!(".{key}"),
         (false, _) => format!("[{key}]"),
     }
+}
+
+/// A field path as a JSON pointer.
+pub(crate) fn pointer_of(path: &str) -> String {
+    let part = |part: PathPart| match part {
+        PathPart::Key(key) => format!("/{}", key.replace('~', "~0").replace('/', "~1")),
+        PathPart::Index(index) => format!("/{index}"),
+    };
+    parse_path(path).into_iter().map(part).collect()
 }
 
 /// Splits a field path such as `spec.rollout.steps[1].setWeight`.

@@ -236,10 +236,11 @@ pub(super) fn unknown_kind(root: &Node, api_version: &str, kind: &str, hint: Opt
     Diagnostic { hint, ..root.diagnostic(CheckRule::InvalidField, "kind", message) }
 }
 
-/// The error for a `kustomization.yaml`.
-pub(super) fn kustomization(root: &Node) -> Diagnostic {
-    let error = Diagnostic::new(root.locate("kind"), CheckRule::Unsupported, "", "kustomizations are not supported");
-    error.hint("commit the output of `kustomize build`, and add this file to .serinignore")
+/// The error for a kustomization in a file with another name.
+fn kustomization(root: &Node) -> Diagnostic {
+    let message = "a kustomization is not an object of a cluster";
+    let error = Diagnostic::new(root.locate("kind"), CheckRule::Unsupported, "", message);
+    error.hint("name the file kustomization.yaml and set `build: kustomize`, or add it to .serinignore")
 }
 
 /// Makes the object that is applied: with a namespace, and without fields that the cluster sets.

@@ -35,6 +35,19 @@ pub struct Rules {
     pub max_file_bytes: usize,
     /// Whether this cluster promotes candidates. If not, it ignores candidates.
     pub decides: bool,
+    /// The program that makes the manifests. `None`: they are the files.
+    pub build: Option<BuildTool>,
+    /// Whether `rollout.after` counts. A simulation has no other cluster.
+    pub waits_for_others: bool,
+}
+
+/// A program that builds a source.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "lowercase")]
+pub enum BuildTool {
+    /// `kustomize build`.
+    Kustomize,
 }
 
 impl Default for Rules {
@@ -50,6 +63,8 @@ impl Default for Rules {
             default_namespace: "default".to_owned(),
             max_file_bytes: DEFAULT_MAX_FILE_BYTES,
             decides: true,
+            build: None,
+            waits_for_others: true,
         }
     }
 }
@@ -84,12 +99,15 @@ impl Rules {
             manifest.remove_annotation(EDIT_ANNOTATION);
             annotate_pods(&mut manifest);
         }
-        if !self.decides
-            && is_agent
+        if is_agent
             && let Some(spec) = manifest.fields_mut().get_mut("spec")
             && let Some(Value::Object(rollout)) = spec.get_mut("rollout")
         {
-            rollout.retain(|field, _| !["candidate", "trigger"].contains(&field.as_str()));
+            rollout.retain(|field, _| match field.as_str() {
+                "candidate" | "trigger" => self.decides,
+                "after" => self.waits_for_others,
+                _ => true,
+            });
         }
         manifest
     }

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::ids::{BranchName, CommitSha, TreePath};
+use crate::manifest::BuildTool;
 use crate::report::FormatVersion;
 
 /// The record of a source: `_sources/<name>.yaml` on the status branch.
@@ -15,6 +16,8 @@ pub(crate) struct SourceRecord {
     pub(crate) branch: Option<BranchName>,
     /// The directory with the manifests.
     pub(crate) path: TreePath,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) build: Option<BuildTool>,
     pub(crate) default_namespace: String,
     /// The kind of its git host, for the commands.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -23,13 +23,22 @@ use crate::rollout::world::AgentOrigin;
 /// A promotion is due when all steps are done and the rollout waits for nothing else. A rollback is
 /// due when no rollout is in progress and the spec still has a rejected candidate. A settled
 /// candidate is removed in the same way, and also while its promotion is in progress. `trigger`
-/// decides about new versions. No decision is due before the state that leads to it is recorded.
+/// decides about new versions. If nothing else is due, an overlay follows its base. No decision is
+/// due before the state that leads to it is recorded.
 pub(crate) fn due(agent: &AgentContext<'_>, next: &Transition) -> Option<Decision> {
     // Measurements in the background and deliveries go on while a decision waits for git.
     let (background, untold) = (agent.state.background.clone(), agent.state.untold.clone());
     if agent.state != (RolloutState { background, untold, ..next.state.clone() }) {
         return None;
     }
+    about_version(agent, next).or_else(|| {
+        let moved = agent.world.overlay.moved.as_ref().filter(|_| next.state.active.is_none())?;
+        let decision = Decision::new(&agent.key, agent.edited_object(), Outcome::FollowsBase, moved.title.clone());
+        Some(Decision { candidate: moved.spec.clone(), ..decision })
+    })
+}
+
+fn about_version(agent: &AgentContext<'_>, next: &Transition) -> Option<Decision> {
     if let Some(rollout) = &next.state.active {
         match rollout.phase {
             Phase::AwaitingPromotion { .. } if next.is_promotion_due => {

@@ -10,7 +10,8 @@
 
 use std::mem;
 
-use serde_json::Value;
+use serde::Deserialize as _;
+use serde_json::{Value, json};
 
 use crate::api::Version;
 use crate::api::names::SOURCE_LABEL;
@@ -18,6 +19,7 @@ use crate::api::prompt_pack::canonical_version;
 use crate::api::version::has_steps;
 use crate::ids::{CommitSha, Digest, RolloutId};
 use crate::object::Object;
+use crate::rollout::after::ReleaseRun;
 use crate::rollout::state::{Promotion, RejectedCandidate, RolloutState};
 
 /// The versions that an agent can return to without a rollout: the current one, and the one before.
@@ -32,6 +34,9 @@ const APPLIED: &str = "applied";
 
 /// The same for the pods from before the current candidate.
 const BEFORE_CANDIDATE: &str = "beforeCandidate";
+
+/// The key in a proven version for what stable has run of it. Earlier CRDs accept any key there.
+const RELEASE: &str = "release";
 
 /// What a commit means for a rejection.
 pub(crate) enum RejectionUpdate {
@@ -64,6 +69,8 @@ impl RolloutState {
     /// before, the one that it leaves is no longer proven.
     pub(crate) fn prove(&mut self, version: &Version, namespace: &str) {
         let known = self.proven_versions().iter().position(|proven| proven.is_same(version, namespace));
+        // After a return to the version from before, it runs anew.
+        let current = self.proven.last().filter(|_| known == self.proven.len().checked_sub(1)).cloned();
         let known = known.and_then(|at| self.proven.drain(at..).next());
         let mut entry = version.to_value();
         if let Some(known) = known.filter(|_| !version.has_pod_fields()) {
@@ -72,7 +79,7 @@ impl RolloutState {
                 known.get(key).into_iter().for_each(|pods| entry[key] = pods.clone());
             }
         }
-        self.proven.push(entry);
+        self.proven.push(with_release_of(entry, &current.unwrap_or_default()));
         drop_oldest(&mut self.proven, MAX_PROVEN);
     }
 
@@ -82,13 +89,23 @@ impl RolloutState {
     pub(crate) fn note_pods(&mut self, pods: &Version, candidate: Option<&Digest>) {
         let before = self.pods_before_candidate().filter(|_| candidate.is_some() || self.active.is_some());
         let Some(last) = self.proven.last_mut() else { return };
-        *last = Version::read(last).without_pods().to_value();
+        *last = with_release_of(Version::read(last).without_pods().to_value(), last);
         let before = before.filter(|before| !before.has_pods_of(pods));
         for (key, pods) in [(APPLIED, Some(pods)), (BEFORE_CANDIDATE, before.as_ref())] {
             if let Some(pods) = pods.filter(|pods| pods.has_pods()) {
                 last[key] = Version::default().with_pods_of(pods).to_value();
             }
         }
+    }
+
+    /// What stable has run of each proven version, oldest first.
+    pub(crate) fn release_runs(&self) -> Vec<Option<ReleaseRun>> {
+        self.proven.iter().map(|entry| ReleaseRun::deserialize(&entry[RELEASE]).ok()).collect()
+    }
+
+    /// Records what stable runs of the last proven version.
+    pub(crate) fn note_release(&mut self, run: &ReleaseRun) {
+        self.proven.last_mut().into_iter().for_each(|last| last[RELEASE] = json!(run));
     }
 
     /// Takes the pods of a state that has none, as 0.1.0 wrote it, from the `live` agent.
@@ -206,11 +223,17 @@ impl RolloutState {
     /// moves a rollout forward, because people who can push to the status branch can forge it. Of
     /// the pods of a version it has only a digest, because variables can be secret.
     pub fn without_cluster(&self) -> Option<Self> {
-        let proven: Vec<Value> = self.proven.iter().map(|it| Version::read(it).without_values().to_value()).collect();
+        let proven: Vec<Value> =
+            self.proven.iter().map(|it| with_release_of(Version::read(it).without_values().to_value(), it)).collect();
         let Self { started_rollouts, rejected, promotions, settled, used_versions, .. } = self.clone();
         let state = Self { started_rollouts, proven, rejected, promotions, settled, used_versions, ..Self::default() };
         (state != Self::default()).then_some(state)
     }
+}
+
+fn with_release_of(mut entry: Value, earlier: &Value) -> Value {
+    earlier.get(RELEASE).into_iter().for_each(|release| entry[RELEASE] = release.clone());
+    entry
 }
 
 /// A proven version with the pods at `key`, if it has that key.

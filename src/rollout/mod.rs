@@ -23,6 +23,7 @@
 //! | `context`, `version` | the input, parsed: two versions with their references resolved |
 //! | `transition` | the next state: the rules of each [`Phase`] |
 //! | `start` | when a candidate starts, and what prevents it |
+//! | [`after`] | the evidence of another agent that a candidate waits for |
 //! | `trigger` | when a new version of the PromptPack becomes the candidate |
 //! | `steps` | when a step is done, one file for each kind of step |
 //! | [`freeze`] | times in which no rollout starts or goes on |
@@ -53,6 +54,7 @@
 //! next step, or awaits the promotion after the last one. One plan then records this state and
 //! changes the pods for the new weight.
 
+pub mod after;
 pub mod background;
 pub mod conversations;
 pub mod fact;
@@ -129,8 +131,8 @@ pub(crate) use transition::WATCH_RETRY;
 pub(crate) use user_objects::fields_of_rollouts;
 pub use waiting::Awaited;
 pub use world::{
-    AgentOrigin, CandidateRemoval, DecisionProgress, GitView, ManifestStatus, SigningKeysResult, Veto, World,
-    WriteRefusal,
+    AgentOrigin, CandidateRemoval, DecisionProgress, GitView, ManifestStatus, MovedBase, OverlayView,
+    SigningKeysResult, Veto, World, WriteRefusal,
 };
 
 /// How often the labels of a namespace are read while a rollout depends on them.

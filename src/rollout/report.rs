@@ -14,7 +14,7 @@ use crate::rollout::state::{ActiveRollout, Phase, RolloutResult, RolloutState, S
 use crate::rollout::status::why_not_synced;
 use crate::rollout::transition::Transition;
 use crate::rollout::waiting::{Awaited, WaitReason};
-use crate::rollout::world::{AgentOrigin, DecisionProgress, GitView};
+use crate::rollout::world::{AgentOrigin, DecisionProgress, GitView, OverlayView};
 
 /// The state of an agent in words.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -191,6 +191,7 @@ fn waiting_for(agent: &AgentContext<'_>, next: &Transition, decision: Option<&De
             let not_pushed = decision.and_then(|decision| match decision.outcome {
                 Outcome::RolledBack(_) | Outcome::Reverted(_) => push("rollback", decision.rollout.as_ref()),
                 Outcome::Triggered(_) => push("candidate", None),
+                Outcome::FollowsBase => push("removal of the patch", None),
                 Outcome::Promoted | Outcome::Settled => None,
             });
             // Its advice would lead to a second pull request.
@@ -222,6 +223,10 @@ fn message(agent: &AgentContext<'_>, next: &Transition, waiting: Option<&str>) -
         Reason::PromptPackEdited => Some(why),
         _ => None,
     });
-    let sentences = [Some(message).filter(|message| !message.is_empty()), refused];
+    let OverlayView { hidden, unwritable, .. } = &agent.world.overlay;
+    let hidden = (!hidden.is_empty()).then(|| format!("a patch of Serin hides {} of the base", hidden.join(" and ")));
+    let unwritable = unwritable.as_ref().filter(|_| !agent.world.origin.has_blocked_decision());
+    let unwritable = unwritable.map(|why| format!("Serin cannot commit its decisions: {why}"));
+    let sentences = [Some(message).filter(|message| !message.is_empty()), refused, hidden, unwritable];
     sentences.into_iter().flatten().collect::<Vec<_>>().join("; ")
 }

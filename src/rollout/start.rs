@@ -5,6 +5,7 @@ use jiff::SignedDuration;
 use crate::api::names;
 use crate::ids::RolloutId;
 use crate::object::ObjectKey;
+use crate::rollout::after;
 use crate::rollout::context::AgentContext;
 use crate::rollout::fact::Fact;
 use crate::rollout::on_edit;
@@ -43,6 +44,7 @@ pub(crate) fn start_if_ready(agent: &AgentContext<'_>, next: &mut Transition) {
         None => start_unchecked(agent, next, None),
         Some(WaitReason::CrdMissing) => next.wake_at = agent.now.checked_add(CRD_RETRY).ok(),
         Some(WaitReason::Frozen { freeze, .. }) => next.wake_at = freeze.until,
+        Some(WaitReason::EarlierStage { until, .. }) => next.wake_at = *until,
         Some(_) => {}
     }
 }
@@ -69,6 +71,7 @@ pub(crate) fn record_stable(agent: &AgentContext<'_>, state: &mut RolloutState) 
         state.stable = Some(StableVersion { digest: digest.clone(), version: pack_version.clone() });
     }
     on_edit::prove_spec(agent, state);
+    after::record_release(agent, state);
 }
 
 /// Why the candidate does not start. `None` if it does.
@@ -127,7 +130,11 @@ fn why_not_started(agent: &AgentContext<'_>, state: &RolloutState, candidate: &A
     if let Some(why) = candidate.pack.as_ref().ok().and_then(|pack| pack_content::why_refused(agent, pack)) {
         return Some(WaitReason::CannotStart(why));
     }
-    // 10. There is no freeze.
+    // 10. The earlier stage has run it.
+    if let Some(held) = after::why_held(agent, candidate) {
+        return Some(held);
+    }
+    // 11. There is no freeze.
     agent.freeze().map(|freeze| WaitReason::Frozen { freeze, candidate: Some(candidate.title()) })
 }
 

@@ -99,6 +99,8 @@ pub(crate) enum WaitReason {
     FirstDeployment { candidate: Option<String>, is_in_git: bool },
     /// Its spec has a problem that a person has to solve.
     CannotStart(String),
+    /// The agent in `rollout.after` has not run it. `until` is when to look again.
+    EarlierStage { message: String, until: Option<Timestamp> },
     /// Another cluster decides about the agent.
     DecidedElsewhere,
     /// The Deployment of an earlier candidate still exists.
@@ -165,6 +167,7 @@ impl WaitReason {
             | Self::EditRejected { .. }
             | Self::Settled { .. }
             | Self::FirstDeployment { .. }
+            | Self::EarlierStage { .. }
             | Self::DecidedElsewhere
             | Self::EarlierCandidate
             | Self::NotRecorded(None)
@@ -284,6 +287,7 @@ impl fmt::Display for WaitReason {
             Self::CannotStart(why) => write!(f, "candidate not started: {why}"),
             Self::Frozen { freeze, candidate: Some(title) } => write!(f, "{title} not started: {freeze}"),
             Self::Frozen { freeze, candidate: None } => write!(f, "{freeze}"),
+            Self::EarlierStage { message, .. } => f.write_str(message),
             Self::NotSynced => f.write_str("waiting until the manifest in git is applied"),
             Self::DecidedElsewhere => f.write_str("another cluster promotes the candidates in git"),
             Self::EarlierCandidate => f.write_str("waiting for the pods of an earlier candidate to terminate"),

@@ -3,9 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use serde_json::Value;
+
 use crate::decision::RollbackReason;
 use crate::ids::{AgentKey, CommitSha, Digest, RolloutId};
 use crate::object::{Kind, Object, ObjectKey};
+use crate::rollout::after::EarlierStage;
 use crate::rollout::freeze::Freeze;
 use crate::rollout::measurement::Measurement;
 use crate::rollout::on_edit::PendingEdit;
@@ -63,6 +66,10 @@ pub struct World {
     /// Why the history of the manifest cannot be searched back to the last step. The promotion may
     /// be in that part, and its revert.
     pub history_gap: Option<String>,
+    /// What its overlay means for it, if its source is built.
+    pub overlay: OverlayView,
+    /// What is known of the agent that `rollout.after` names.
+    pub earlier_stage: EarlierStage,
     /// What can hold its rollouts.
     pub freezes: Vec<Freeze>,
     /// The rollouts that people have stopped with a pull request.
@@ -123,6 +130,8 @@ impl World {
             unready_pods: None,
             failure: None,
             history_gap: None,
+            overlay: OverlayView::default(),
+            earlier_stage: EarlierStage::Unread,
             freezes: Vec::new(),
             vetoes: Vec::new(),
             audience: Audience::default(),
@@ -166,6 +175,26 @@ impl World {
     pub fn peer(&self, agent: &AgentKey) -> Option<&Arc<Object>> {
         self.peers.iter().find(|peer| peer.namespace() == agent.namespace && peer.name() == agent.name)
     }
+}
+
+/// What the overlay of an agent means for its decisions.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct OverlayView {
+    /// The fields in which patches of Serin hide a value of the base.
+    pub hidden: Vec<String>,
+    /// Set if the base no longer has some of these values.
+    pub moved: Option<MovedBase>,
+    /// Why a decision could not be written.
+    pub unwritable: Option<String>,
+}
+
+/// An agent without the patches that hide earlier values of its base.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MovedBase {
+    /// Its newest pack and version.
+    pub title: String,
+    /// Its spec.
+    pub spec: Value,
 }
 
 /// A person has stopped a rollout on the git host. It can only take traffic away.

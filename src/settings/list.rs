@@ -65,6 +65,8 @@ const SETTINGS: &[(&str, &[Setting])] = &[
             "Commit to apply instead of a branch; candidates are not promoted, because Serin cannot commit"),
         setting("sources[].path", Source, "run diff commit publish", "--path DIR", "",
             "Directory of the repository that contains the manifests [default: the whole repository]"),
+        setting("sources[].build", Shared, "run diff check preview commit publish", "--build TOOL", "none",
+            "Program that builds the directory: none or kustomize"),
         setting("sources[].defaultNamespace", Shared, "run diff check preview commit publish", "--default-namespace NAME", "default",
             "Namespace for manifests that do not set one"),
         setting("sources[].kinds", Shared, "run diff check preview", "--allow-kind KIND...", "*.omnia.altairalabs.ai,ConfigMap",

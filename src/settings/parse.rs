@@ -9,7 +9,7 @@ use jiff::Timestamp;
 use super::validated::{LogFormat, LogLevel};
 use crate::api::duration::{meant_duration, parse_duration};
 use crate::ids::{BranchName, CommitSha, SourceName, TenantAccount, TreePath};
-use crate::manifest::{KindRule, OnEdit};
+use crate::manifest::{BuildTool, KindRule, OnEdit};
 use crate::spelling::did_you_mean;
 use crate::workload::MeshUse;
 
@@ -70,6 +70,14 @@ pub(crate) fn parse_percent(text: &str) -> Parsed<u8> {
 /// What an edit of an agent's versions does.
 pub(crate) fn parse_on_edit(text: &str) -> Parsed<OnEdit> {
     OnEdit::parse(text).ok_or_else(|| Invalid::new("must be apply, rollout or rollout-all"))
+}
+
+pub(crate) fn parse_build(text: &str) -> Parsed<Option<BuildTool>> {
+    match text {
+        "none" => Ok(None),
+        "kustomize" => Ok(Some(BuildTool::Kustomize)),
+        _ => Err(Invalid::new("must be none or kustomize")),
+    }
 }
 
 /// The number of agents that are reconciled at the same time.

@@ -6,9 +6,9 @@ use super::given::{GivenSettings, GivenValue, SettingOrigin};
 use super::host::resolve_host;
 use super::list::{Scope, Setting};
 use super::parse::{
-    Invalid, Parsed, parse_account_name, parse_bool, parse_branch, parse_commit, parse_directory, parse_email,
-    parse_kind_rule, parse_label, parse_on_edit, parse_percent, parse_seconds, parse_source_name, parse_tag,
-    parse_tenant_account, parse_text, parse_variable_name,
+    Invalid, Parsed, parse_account_name, parse_bool, parse_branch, parse_build, parse_commit, parse_directory,
+    parse_email, parse_kind_rule, parse_label, parse_on_edit, parse_percent, parse_seconds, parse_source_name,
+    parse_tag, parse_tenant_account, parse_text, parse_variable_name,
 };
 use super::print::yaml_string;
 use super::problem::SettingProblem;
@@ -91,6 +91,7 @@ fn resolve_source(
         _ => Some(Revision::Branch(resolver.value(&given, "sources[].branch", parse_branch))),
     };
     let path = resolver.value(&given, "sources[].path", parse_directory);
+    let build = resolver.value(&given, "sources[].build", parse_build);
     let default_namespace = resolver.value(&given, "sources[].defaultNamespace", parse_label);
     let kinds = resolver.list(&given, "sources[].kinds", parse_kind_rule);
     let namespaces = resolver.namespaces(&given, "sources[].namespaces");
@@ -166,6 +167,7 @@ fn resolve_source(
             on_edit,
             default_namespace,
             decides,
+            build,
             ..Rules::default()
         },
         tenant,

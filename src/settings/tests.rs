@@ -64,6 +64,7 @@ fn two_flags_are_enough() {
       repo: https://git.example.com/a.git # --repo
       branch: main # default
       path: "" # default
+      build: none # default
       defaultNamespace: default # default
       kinds: ["*.omnia.altairalabs.ai", ConfigMap] # default
       decisions: true # default
@@ -139,6 +140,7 @@ fn every_flag_reaches_its_setting() {
         "--max-prune=20%",
         "--poll-interval=1h30m",
         "--webhook-secret-file=hook",
+        "--build=kustomize",
         "--no-decisions",
         "--on-edit=rollout",
         "--annotate-outcomes",

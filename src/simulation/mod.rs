@@ -22,12 +22,14 @@ use crate::clock::{Clock, SimulatedClock};
 use crate::cluster::simulated::SimulatedCluster;
 use crate::cluster::{Cluster, ClusterReader as _};
 use crate::decision::by_hand;
+use crate::git::Repository as _;
 use crate::git::simulated::SimulatedRepository;
 use crate::git::{Author, Revision};
 use crate::git_host::allowance::Allowance;
 use crate::git_host::simulated::SimulatedHost;
 use crate::git_host::{HostKind, RequestPolicy};
 use crate::ids::{AgentKey, BranchName, ClusterName, CommitSha, SourceName, TreePath};
+use crate::kustomize::{BuiltCommits, Overlay};
 use crate::manifest::{KindRule, Namespaces, Rules, Schemas};
 use crate::measure::{MetricSource, SimulatedMetrics};
 use crate::object::{Kind, Object, ObjectKey};
@@ -137,12 +139,42 @@ impl Simulation {
         self.repository.tip(&self.branch).map(|tip| self.repository.files(&tip)).unwrap_or_default()
     }
 
+    /// The build of the config branch. `None`: the first source is not built.
+    fn overlay(&self) -> Result<Option<Overlay>, String> {
+        let (source, tip) = (&self.sources[0], self.repository.tip(&self.branch));
+        let Some(tip) = tip.filter(|_| source.rules.build.is_some()) else { return Ok(None) };
+        // A person has a clone of their own, which no fault affects.
+        let clone = SimulatedRepository::new("clone", Revision::Branch(self.branch.clone()));
+        let files = self.repository.files(&tip).into_iter().map(|(path, text)| (path, Some(text.to_vec())));
+        clone.person("A Person").commit(&self.branch, files.collect(), "copy");
+        let commits = BuiltCommits::new(Arc::new(clone.clone()), source.root.clone());
+        let overlay = at_once(async { commits.overlay(&clone.fetch().await?).await }).map_err(|error| error.why())?;
+        overlay.build.failure.as_ref().map_or(Ok(Some(overlay.clone())), |failure| Err(failure.to_string()))
+    }
+
+    /// The files with manifests: those of the config branch, or the built ones.
+    pub(crate) fn manifests(&self) -> Result<FileTexts, String> {
+        let built =
+            |overlay: Overlay| overlay.build.texts().map(|(path, text)| (path.clone(), Arc::clone(text))).collect();
+        Ok(self.overlay()?.map_or_else(|| self.files(), built))
+    }
+
+    /// Like [`Self::push`], for the new contents of one of [`Self::manifests`], or a new file.
+    pub(crate) fn push_manifest(&mut self, message: &str, path: TreePath, text: Vec<u8>) -> Result<(), String> {
+        let mut edits = BTreeMap::from([(path, text)]);
+        if let Some(overlay) = self.overlay()? {
+            edits = overlay.write(&edits).map_err(|failure| failure.to_string())?.edits_since(&overlay);
+        }
+        self.push(message, edits.into_iter().map(|(path, text)| (path, Some(text))).collect());
+        Ok(())
+    }
+
     /// Ends the current pause of an agent, as `serin resume` does. Returns the number of the step.
     ///
     /// # Errors
     /// If the agent is not paused.
     pub(crate) fn resume(&mut self, agent: &AgentKey) -> Result<usize, String> {
-        let files = self.files();
+        let files = self.manifests()?;
         let (path, manifest) = find_manifest(&files, agent, &self.sources[0].rules.default_namespace)
             .ok_or_else(|| format!("manifest of {agent} not found"))?;
         let steps =
@@ -159,7 +191,7 @@ impl Simulation {
         let edit = by_hand::resume(agent, manifest.object(), &rollout.candidate.title, &rollout.id, step)
             .ok_or_else(|| format!("step {step} of {agent} is already resumed"))?;
         let text = manifest.replace(&edit.agent).map_err(|blocked| blocked.to_string())?;
-        self.push(&edit.subject, BTreeMap::from([(path.clone(), Some(text))]));
+        self.push_manifest(&edit.subject, path.clone(), text)?;
         Ok(step)
     }
 

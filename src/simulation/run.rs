@@ -18,7 +18,8 @@ use crate::cluster::simulated::{ClusterFault, PodBehaviour, PodCount, SimulatedC
 use crate::decision::edit::{ObjectInFile, find_object};
 use crate::git::simulated::LoggedCommit;
 use crate::ids::{AgentKey, MetricValue, TreePath, Weight};
-use crate::manifest::{Desired, assemble, is_manifest, load_file};
+use crate::kustomize::resolve;
+use crate::manifest::{Desired, Rules, assemble, is_manifest, load_file};
 use crate::object::{Kind, Object, ObjectKey};
 use crate::rollout::measurement::{MeasuredValue, MeasurementRequest};
 use crate::simulation::scenario::{Component, Event, Lost, MetricEvent, Move, Push, Resumed, Scenario, WrittenFile};
@@ -58,9 +59,19 @@ impl Scenario {
     /// # Errors
     /// The first event that failed.
     pub fn run(&self, manifests: BTreeMap<TreePath, Vec<u8>>) -> Result<String, ScenarioError> {
+        self.run_in(&TreePath::new(""), manifests)
+    }
+
+    /// The same for a source in the `directory` of the repository.
+    pub(crate) fn run_in(
+        &self,
+        directory: &TreePath,
+        manifests: BTreeMap<TreePath, Vec<u8>>,
+    ) -> Result<String, ScenarioError> {
         let start: Timestamp = START.parse().expect("a valid time");
-        let mut followed = source("main", "");
-        followed.rules.decides = self.decisions;
+        let mut followed = source("main", directory.as_str());
+        followed.rules =
+            Rules { decides: self.decisions, build: self.build, waits_for_others: false, ..followed.rules };
         let mut run = Run::new(self, Simulation::new(start, vec![followed]));
         let files = manifests.into_iter().map(|(path, text)| (path, Some(text)));
         run.simulation.push("Add the manifests", files.collect());
@@ -138,7 +149,8 @@ impl Run {
     fn follow(mut self, events: &[Event]) -> Result<String, ScenarioError> {
         // A scenario can also add the agent.
         if !events.iter().any(|event| matches!(event, Event::Write(_))) {
-            self.find_manifest(&self.simulation.files()).map_err(ScenarioError::NoAgent)?;
+            let files = self.simulation.manifests().map_err(ScenarioError::NoAgent)?;
+            self.find_manifest(&files).map_err(ScenarioError::NoAgent)?;
         }
         for (index, event) in events.iter().enumerate() {
             self.apply(event).map_err(|why| ScenarioError::Event { number: index + 1, why })?;
@@ -155,7 +167,7 @@ impl Run {
             Event::Resume(Resumed::Pause) => drop(self.simulation.resume(&self.agent)?),
             Event::Publish(version) => self.publish(version)?,
             Event::Write(WrittenFile { path, text }) => {
-                let edits = BTreeMap::from([(TreePath::new(path.as_str()), Some(text.clone().into_bytes()))]);
+                let edits = BTreeMap::from([(self.path(path), Some(text.clone().into_bytes()))]);
                 self.simulation.push(&format!("Write {path}"), edits);
             }
             Event::Delete(file) => {
@@ -164,7 +176,7 @@ impl Run {
             }
             Event::Move(Move { from, to }) => {
                 let (from, text) = self.file(from)?;
-                let to = TreePath::new(to.as_str());
+                let to = self.path(to);
                 let message = format!("Move {from} to {to}");
                 self.simulation.push(&message, BTreeMap::from([(from, None), (to, Some(text.to_vec()))]));
             }
@@ -228,7 +240,8 @@ impl Run {
     /// The manifests on the config branch.
     fn desired(&self) -> Desired {
         let rules = &self.simulation.sources[0].rules;
-        let manifests = self.simulation.files().into_iter().filter(|(path, _)| is_manifest(path));
+        let manifests =
+            self.simulation.manifests().unwrap_or_default().into_iter().filter(|(path, _)| is_manifest(path));
         assemble(manifests.map(|(path, text)| load_file(&path, &text, rules, &SCHEMAS)))
     }
 
@@ -241,13 +254,18 @@ impl Run {
         templates.flat_map(|template| template.metrics).map(|metric| metric.name).collect()
     }
 
+    /// The paths of events start at the directory of the source.
+    fn path(&self, path: &str) -> TreePath {
+        resolve(&self.simulation.sources[0].root, path).unwrap_or_else(|| TreePath::new(path))
+    }
+
     /// The path and the contents of a file on the config branch.
     fn file(&self, path: &str) -> Result<(TreePath, Arc<[u8]>), String> {
-        self.simulation.files().remove_entry(&TreePath::new(path)).ok_or_else(|| format!("file {path} not found"))
+        self.simulation.files().remove_entry(&self.path(path)).ok_or_else(|| format!("file {path} not found"))
     }
 
     fn publish(&mut self, version: &str) -> Result<(), String> {
-        let files = self.simulation.files();
+        let files = self.simulation.manifests()?;
         let (path, agent) = self.find_manifest(&files)?;
         let pack = agent.object().text("/spec/promptPackRef/name").ok_or("the agent has no PromptPack")?;
         let (namespace, name) = (&self.agent.namespace, format!("{pack}-{}", version.replace('.', "-")));
@@ -262,8 +280,7 @@ impl Run {
         }
         let directory = path.as_str().rfind('/').map_or("", |end| &path.as_str()[..=end]);
         let file = TreePath::new(format!("{directory}{name}.yaml"));
-        self.simulation.push(&format!("Publish {pack} {version}"), BTreeMap::from([(file, Some(text.into_bytes()))]));
-        Ok(())
+        self.simulation.push_manifest(&format!("Publish {pack} {version}"), file, text.into_bytes())
     }
 
     /// The files for a new ConfigMap `name`: those of the pack in the spec of an agent. `None` if
@@ -285,13 +302,12 @@ impl Run {
     }
 
     fn push(&mut self, push: &Push) -> Result<(), String> {
-        let files = self.simulation.files();
+        let files = self.simulation.manifests()?;
         let (path, manifest) = self.find_manifest(&files)?;
         let mut new = manifest.object().clone();
         new.merge(&Value::Object(push.patch.clone()));
         let text = manifest.replace(&new).map_err(|blocked| blocked.to_string())?;
-        self.simulation.push(&push.message, BTreeMap::from([(path.clone(), Some(text))]));
-        Ok(())
+        self.simulation.push_manifest(&push.message, path.clone(), text)
     }
 
     fn revert(&mut self, subject: &str) -> Result<(), String> {

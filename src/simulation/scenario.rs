@@ -9,6 +9,7 @@ use serde_json::{Map, Value};
 
 use crate::api::duration::{parse_duration, render_duration};
 use crate::ids::AgentKey;
+use crate::manifest::BuildTool;
 
 /// A list of events that affect one agent. Running it returns a timeline of what Serin did.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
@@ -23,6 +24,9 @@ pub struct Scenario {
     pub description: String,
     /// The directory with the manifests that the config branch starts with, relative to this file.
     pub manifests: PathBuf,
+    /// The program that builds this directory, as in the settings of a source.
+    #[serde(default)]
+    pub build: Option<BuildTool>,
     /// The agent that the scenario is about, as `namespace/name`.
     #[cfg_attr(test, schemars(with = "String", regex(pattern = "^[^/]+/.+$")))]
     #[serde(deserialize_with = "agent")]

@@ -118,6 +118,19 @@ impl Version {
         Self { pods: other.pods.clone(), ..self }
     }
 
+    /// This version, with the pods of `spec` unless it has its own.
+    pub(crate) fn or_pods_in(self, spec: &Value) -> Self {
+        if self.has_pod_fields() { self } else { self.with_pods_of(&Self::whole_of(spec)) }
+    }
+
+    /// The images that it sets.
+    pub(crate) fn images(&self) -> impl Iterator<Item = &str> {
+        FIELDS
+            .iter()
+            .filter(|field| field.kind == fields::FieldKind::Image)
+            .filter_map(|field| self.get(field)?.as_str())
+    }
+
     /// This version with any pods.
     pub(crate) fn without_pods(self) -> Self {
         Self { pods: Pods::Any, ..self }

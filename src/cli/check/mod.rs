@@ -3,6 +3,7 @@
 //! It needs no cluster and no network.
 
 mod before;
+mod files;
 mod github;
 mod json;
 mod published;
@@ -17,18 +18,18 @@ use std::sync::Arc;
 
 use clap::ValueEnum;
 
-use crate::cli::check::before::manifests_before;
 pub(crate) use crate::cli::check::before::{behind_note, commit_before};
+use crate::cli::check::files::CheckedFiles;
+use crate::cli::common::overlay::check_overlay;
 use crate::cli::common::paint::Paint;
 use crate::cli::common::source::find_source;
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::cli::output::{print_note, print_result};
-use crate::git::IgnoreFiles;
-use crate::git::working_tree::{WorkingTree, WorkingTreeError, WorkingTreeFiles, read_file};
+use crate::git::working_tree::{WorkingTree, WorkingTreeError, read_file};
 use crate::ids::TreePath;
 use crate::manifest::{
-    Diagnostic, DiagnosticSeverity, LoadedFile, POLICY_FILE, Schemas, SourceUsage, assemble, check_edits, check_images,
-    check_references, is_manifest, propose_all_kinds, restart_note,
+    Diagnostic, DiagnosticSeverity, POLICY_FILE, check_edits, check_images, check_references, propose_all_kinds,
+    restart_note,
 };
 use crate::object::ObjectKey;
 use crate::policy::{Policies, PolicyFile, check_policies};
@@ -40,7 +41,8 @@ pub(crate) const EXAMPLES: &str = "\
 Examples:
   serin check                           check the current directory
   serin check clusters/prod -o github   annotate a pull request in GitHub Actions
-  kustomize build prod | serin check -  check rendered manifests";
+  serin check prod --build kustomize    check an overlay
+  helm template chart | serin check -   check rendered manifests";
 
 /// Flags of `serin check`.
 #[derive(Debug, clap::Args)]
@@ -144,78 +146,28 @@ pub fn run(args: &CheckArgs, given: GivenSettings, environment: &Environment) ->
     Ok(if report.findings.iter().any(fails) { ExitStatus::Findings } else { ExitStatus::Ok })
 }
 
-/// The name of stdin in reports, and its path.
-const STDIN: (&str, &str) = ("<stdin>", "/dev/stdin");
-
 /// The note for a repository with SHA-256 ids or reftables.
 const NO_HISTORY: &str = "Serin cannot read the commits of this repository, so it has not checked what has changed";
 
 /// Loads the files at `paths` as the daemon loads a commit.
 fn check(tree: &WorkingTree, paths: &[PathBuf], options: &SourceOptions) -> Result<CheckReport, Failure> {
-    let (root, rules) = (tree.root().join(options.root.as_str()), &options.rules);
-    let mut found = WorkingTreeFiles::default();
-    for path in paths.iter().filter(|path| !is_stdin(path)) {
-        tree.list(path, &mut found).map_err(unreadable)?;
-        // Ignore files above a directory apply to it. A file that the user names is checked anyway.
-        let directory = path.canonicalize().ok().filter(|path| path.is_dir()).unwrap_or_default();
-        let parents = directory.ancestors().skip(1).take_while(|parent| parent.starts_with(&root));
-        for ignore_file in parents.map(|parent| parent.join(IgnoreFiles::NAME)).filter(|file| file.is_file()) {
-            tree.list(&ignore_file, &mut found).map_err(unreadable)?;
-        }
-    }
-    let read_place = |place: &Path| read_file(place, rules.max_file_bytes).map_err(unreadable);
-    let mut ignored = IgnoreFiles::default();
-    for (path, place) in found.files.iter().filter(|(path, _)| IgnoreFiles::is_ignore_file(path)) {
-        let added = ignored.add(path, read_place(place)?.as_deref());
-        added.map_err(|why| Failure::message(ExitStatus::Findings, why))?;
-    }
-    found.files.retain(|path, _| is_manifest(path) && !ignored.ignores(path));
-    found.skipped.retain(|path, _| !ignored.ignores(path));
-    let stdin_path = TreePath::new(STDIN.0);
-    // Stdin can be read only once.
-    let stdin = if paths.iter().any(|path| is_stdin(path)) { Some(read_place(Path::new(STDIN.1))?) } else { None };
-    if stdin.as_ref().is_some_and(|input| input.as_ref().is_some_and(|bytes| bytes.trim_ascii().is_empty())) {
-        return Err(Failure::message(ExitStatus::NotFound, "no manifests found: stdin is empty"));
-    }
-    let read = |path: &TreePath| match (found.files.get(path), &stdin) {
-        (Some(place), _) => read_place(place),
-        (None, stdin) => Ok(stdin.clone().flatten()),
+    let files = match options.rules.build {
+        Some(_) => CheckedFiles::built(tree, paths, options)?,
+        None => CheckedFiles::plain(tree, paths, options)?,
     };
-    let schemas = Schemas::embedded();
-    let mut usage = SourceUsage::default();
-    let mut files = Vec::new();
-    for path in found.files.keys().chain(stdin.as_ref().map(|_| &stdin_path)) {
-        let file = match read(path)? {
-            Some(bytes) if !usage.allows_contents(&bytes) => {
-                usage.refuse(path);
-                continue;
-            }
-            Some(bytes) => usage.load(path, &bytes, rules, &schemas),
-            None => LoadedFile::too_large(path, rules.max_file_bytes),
-        };
-        files.push(usage.add(file));
-    }
-    let links = found.skipped.iter().filter_map(|(path, what)| LoadedFile::skipped(path, *what));
-    files.extend(links.map(|file| usage.add(file)));
-    files.extend(usage.refused());
-    if files.is_empty() {
-        let paths: Vec<String> = paths.iter().map(|path| path.display().to_string()).collect();
-        let message =
-            format!("no manifests found in {}\n  hint: their names end in .yaml, .yml or .json", paths.join(", "));
-        return Err(Failure::message(ExitStatus::NotFound, message));
-    }
-    let desired = assemble(files);
+    let (CheckedFiles { desired, before, .. }, rules) = (&files, &options.rules);
+    let read_place = |place: &Path| read_file(place, rules.max_file_bytes).map_err(unreadable);
+    let read = |path: &TreePath| files.read(path);
     let objects = desired.objects.len() + desired.invalid.len();
-    let mut findings = check_references(&desired, |_| true, |path| read(path).ok().flatten());
-    findings.extend(check_images(&desired, |_| true, |path| read(path).ok().flatten()));
-    findings.extend(published::changes(tree.root(), paths, options, &desired, |path| read(path).ok().flatten())?);
-    let before = manifests_before(tree.root(), &desired, options, &schemas).unwrap_or_default();
-    findings.extend(check_edits(&desired, &before, |path| read(path).ok().flatten()));
+    let mut findings = check_references(desired, |_| true, read);
+    findings.extend(check_images(desired, |_| true, read));
+    findings.extend(published::changes(tree.root(), paths, options, desired, read)?);
+    findings.extend(check_edits(desired, before, read));
     let has_changed = |key: &&ObjectKey| {
         let (now, earlier) = (desired.objects.get(*key), before.objects.get(*key));
         now.zip(earlier).is_some_and(|(now, earlier)| *now.object() != *earlier.object())
     };
-    let notes = desired.objects.keys().filter(has_changed).filter_map(|key| restart_note(&desired, key));
+    let notes = desired.objects.keys().filter(has_changed).filter_map(|key| restart_note(desired, key));
     // The files may be in another repository than the current directory.
     let first = paths.iter().find_map(|path| path.canonicalize().ok());
     let directory = first.as_deref().map(|path| if path.is_dir() { path } else { path.parent().unwrap_or(path) });
@@ -224,8 +176,13 @@ fn check(tree: &WorkingTree, paths: &[PathBuf], options: &SourceOptions) -> Resu
     let policies = policies_of(&root.join(POLICY_FILE), options, read_place)?;
     let no_history = tree.has_unreadable_commits().then(|| NO_HISTORY.to_owned());
     let notes = notes.chain(policies.note()).chain(no_history).collect();
-    findings.extend(check_policies(&policies, &desired, None, |path| read(path).ok().flatten()));
-    findings.extend(desired.diagnostics);
+    findings.extend(check_policies(&policies, desired, None, read));
+    if let Some(loaded) = &files.built {
+        let (changed, others): (Vec<_>, Vec<_>) = desired.objects.keys().partition(has_changed);
+        findings.extend(check_overlay(loaded, changed.into_iter().chain(others).cloned()));
+        findings = findings.into_iter().map(|finding| loaded.locate(finding)).collect();
+    }
+    findings.extend(desired.diagnostics.iter().cloned());
     let freeze = root.join(FREEZE_FILE);
     if paths.iter().all(|path| is_stdin(path)) {
         // The manifests may be for another repository.
@@ -237,7 +194,7 @@ fn check(tree: &WorkingTree, paths: &[PathBuf], options: &SourceOptions) -> Resu
     }
     propose_all_kinds(&mut findings, rules);
     findings.sort();
-    Ok(CheckReport { findings, files: found.files.len() + usize::from(stdin.is_some()), objects, notes })
+    Ok(CheckReport { findings, files: files.count, objects, notes })
 }
 
 /// The policies of the settings, and those in the file of the working tree.

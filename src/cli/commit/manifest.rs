@@ -6,12 +6,13 @@ use std::sync::Arc;
 use crate::api::Version;
 use crate::cli::commit::clone::{FileContents, UserClone, not_ready};
 use crate::cli::common::connect::repository_failure;
+use crate::cli::common::overlay::{with_build_hint, write_failure};
 use crate::cli::common::selection::Selection;
 use crate::cli::exit::Failure;
 use crate::cluster::simulated::with_defaults;
 use crate::decision::by_hand::{ManualEdit, ManualOutcome, title};
 use crate::decision::edit::{Blocked, find_object};
-use crate::decision::lost_pack::{LostObject, NeededPack};
+use crate::decision::lost_pack::{LostObject, NeededPack, file_for_overlay};
 use crate::git::checkout::Checkout;
 use crate::ids::{AgentKey, BlobId, CommitSha, TreePath};
 use crate::manifest::{Schemas, has_invalid_candidate};
@@ -46,6 +47,9 @@ impl AgentManifest {
         let (directory, default_namespace) = (options.root.clone(), options.rules.default_namespace.clone());
         let (source, loaded) = open(root, &commit, options).await?;
 
+        if let Some(failure) = loaded.overlay.as_ref().and_then(|overlay| overlay.build.failure.as_ref()) {
+            return Err(not_ready(failure.render()));
+        }
         let manifests = loaded.desired.objects.keys().chain(&loaded.desired.invalid);
         let agents: Vec<AgentKey> = manifests.filter_map(ObjectKey::as_agent).collect();
         let found = selection.find(&agents.iter().collect::<Vec<_>>()).map_err(|failure| match directory.as_str() {
@@ -54,12 +58,13 @@ impl AgentManifest {
                 failure.hint(&format!("only the manifests in {directory} were read; --path sets another directory"))
             }
         });
-        let agent = found?.expect("the selection names an agent").clone();
+        let hint = |failure| with_build_hint(failure, &root.join(directory.as_str()), &source.options);
+        let agent = found.map_err(hint)?.expect("the selection names an agent").clone();
         let key = ObjectKey::agent(&agent);
         let Some(manifest) = loaded.desired.objects.get(&key) else {
             let why = loaded.why_invalid(&key).unwrap_or_default();
-            let hint = "serin check shows all problems; --path DIR selects the manifests of one cluster";
-            return Err(not_ready(format!("the manifest of {agent} is invalid: {why}")).hint(hint));
+            let advice = "serin check shows all problems; --path DIR selects the manifests of one cluster";
+            return Err(hint(not_ready(format!("the manifest of {agent} is invalid: {why}")).hint(advice)));
         };
         let path = manifest.file.clone();
         let contents = read(&source, &loaded.snapshot.files[&path]).await?;
@@ -87,6 +92,22 @@ impl AgentManifest {
         &self.source.options.rules.default_namespace
     }
 
+    /// The file in git that stands for the manifest: its own, or the kustomization.
+    pub(super) fn file_in_git(&self) -> TreePath {
+        self.loaded.overlay.as_ref().map_or_else(|| self.path.clone(), |overlay| overlay.build.kustomization())
+    }
+
+    /// The new contents of the files of the overlay, for an edit and the `lost` objects. `None`:
+    /// the source is not built.
+    pub(super) fn edit_overlay(&self, edit: &ManualEdit, lost: &[LostObject]) -> Result<Option<FileContents>, Failure> {
+        let Some(overlay) = &self.loaded.overlay else { return Ok(None) };
+        let built = overlay.build.text(&self.path).map(|text| (self.path.clone(), text.to_vec()));
+        let mut edits = self.edit(&built.into_iter().collect(), edit, &[])?;
+        let restored = (!lost.is_empty()).then(|| file_for_overlay(lost, self.default_namespace()));
+        edits.extend(restored.transpose().map_err(|blocked| not_ready(blocked.to_string()))?);
+        Ok(Some(overlay.write(&edits).map_err(|failure| write_failure(&failure))?.edits_since(overlay)))
+    }
+
     /// Reads these files from the commit. Missing files are left out.
     pub(super) async fn contents_of(&self, paths: &[TreePath]) -> Result<FileContents, Failure> {
         let mut found = FileContents::new();
@@ -94,7 +115,8 @@ impl AgentManifest {
             if let Some(blob) =
                 self.source.repository.blob_at(&self.loaded.commit, path).await.map_err(repository_failure)?
             {
-                found.insert(path.clone(), read(&self.source, &blob).await?);
+                let contents = self.source.repository.read(&[blob], u64::MAX).await.map_err(repository_failure)?;
+                found.extend(contents.into_iter().flatten().map(|text| (path.clone(), text.to_vec())));
             }
         }
         Ok(found)
@@ -162,8 +184,7 @@ impl AgentManifest {
     /// The earlier versions of the agent, newest first, up to the first one with a candidate.
     pub(super) async fn earlier_versions(&self) -> Result<Vec<Object>, Failure> {
         let paths = [self.path.clone()];
-        let found =
-            self.source.repository.earlier_versions(&self.loaded.commit, &paths).await.map_err(repository_failure)?;
+        let found = self.source.tree.earlier_versions(&self.loaded.commit, &paths).await.map_err(repository_failure)?;
         let Some(versions) = found.get(&self.path) else {
             let why = format!("the history of {} is not complete", self.path);
             return Err(not_ready(why).hint("run git fetch --unshallow first"));
@@ -192,8 +213,7 @@ async fn open(root: &Path, commit: &CommitSha, options: SourceOptions) -> Result
 }
 
 async fn read(source: &Source, blob: &BlobId) -> Result<Vec<u8>, Failure> {
-    let mut contents =
-        source.repository.read(std::slice::from_ref(blob), u64::MAX).await.map_err(repository_failure)?;
+    let mut contents = source.tree.read(std::slice::from_ref(blob), u64::MAX).await.map_err(repository_failure)?;
     Ok(contents.pop().flatten().unwrap_or_default().to_vec())
 }
 

@@ -279,7 +279,7 @@ pub(crate) fn run(
         let earlier = if depth == CloneDepth::All { manifest.earlier_versions().await? } else { Vec::new() };
         let live = find_live_agent(&manifest.agent, &given, environment).await;
         let source = live.as_ref().ok().and_then(|live| live.source.as_ref());
-        let cluster = DecidingCluster::find(&clone, &tip, &manifest.path, source, &given)?;
+        let cluster = DecidingCluster::find(&clone, &tip, &manifest.file_in_git(), source, &given)?;
         let mut agent = AgentInGit {
             key: manifest.agent.clone(),
             manifest: manifest.object.clone(),
@@ -287,7 +287,7 @@ pub(crate) fn run(
             earlier,
             status: cluster.status_of(&manifest.agent, live, &given, environment).await,
             freeze: cluster.freeze.clone(),
-            last_change: clone.last_change(&tip, &manifest.path),
+            last_change: clone.last_change(&tip, &manifest.file_in_git()),
         };
         let as_written = agent.with_settings();
         let state = agent.status.as_mut().ok().and_then(|status| status.state.as_deref_mut());
@@ -306,12 +306,18 @@ pub(crate) fn run(
             .extend((!lost.is_empty()).then(|| format!("the commit also restores {}", pack(&planned.edit.agent))));
         Ok::<_, Failure>((manifest, cluster, planned, message, lost, agent.progress().map(|it| it.rollout)))
     })?;
-    let paths: BTreeSet<&TreePath> = lost.iter().map(|lost| &lost.file).chain([&manifest.path]).collect();
+    let in_overlay = manifest.edit_overlay(&planned.edit, &lost)?;
+    let edit =
+        |before: &FileContents| in_overlay.clone().map_or_else(|| manifest.edit(before, &planned.edit, &lost), Ok);
+    let paths: BTreeSet<&TreePath> = match &in_overlay {
+        Some(files) => files.keys().collect(),
+        None => lost.iter().map(|lost| &lost.file).chain([&manifest.path]).collect(),
+    };
     let paths: Vec<TreePath> = paths.into_iter().cloned().collect();
     let check_unchanged = || paths.iter().try_for_each(|path| clone.check_unchanged(path));
     check_unchanged()?;
     let before = runtime.block_on(manifest.contents_of(&paths))?;
-    for (path, after) in manifest.edit(&before, &planned.edit, &lost)? {
+    for (path, after) in edit(&before)? {
         print_diff(&path, before.get(&path).map(Vec::as_slice).unwrap_or_default(), &after)?;
     }
     let aborts = rollout.as_ref().filter(|_| planned.edit.outcome == ManualOutcome::RolledBack);
@@ -335,7 +341,7 @@ pub(crate) fn run(
             let text = fs::read(&file).map_err(|error| not_ready(format!("cannot read {}: {error}", file.display())));
             Ok((path.clone(), text?))
         };
-        manifest.edit(&before.keys().map(read).collect::<Result<_, Failure>>()?, &planned.edit, &lost)
+        edit(&before.keys().map(read).collect::<Result<_, Failure>>()?)
     })
 }
 

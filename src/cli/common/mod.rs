@@ -5,6 +5,7 @@ pub mod exit;
 pub(super) mod live_objects;
 pub(crate) mod manifest_files;
 pub mod output;
+pub(crate) mod overlay;
 pub(super) mod paint;
 pub(super) mod published_packs;
 pub(super) mod rollout_row;

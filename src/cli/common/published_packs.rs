@@ -85,7 +85,7 @@ impl PublishedPacks {
     /// the object now.
     async fn published(&self, key: &ObjectKey, tip: Arc<Object>) -> Result<Arc<Object>, RepositoryError> {
         let Some(file) = self.tip.desired.objects.get(key).map(|manifest| &manifest.file) else { return Ok(tip) };
-        let versions = self.source.repository.earlier_versions(&self.tip.commit, slice::from_ref(file)).await?;
+        let versions = self.source.tree.earlier_versions(&self.tip.commit, slice::from_ref(file)).await?;
         let mut published = tip;
         for parent in versions.get(file).into_iter().flatten().filter_map(|version| version.parent.as_ref()) {
             let before = match self.source.load(parent).await {

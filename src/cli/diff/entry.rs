@@ -173,6 +173,9 @@ pub(super) async fn entries(
         diff: ObjectDiff::new(live.get(key).map(|before| before.as_ref()), None).diff(),
         ..DiffEntry::new(SyncAction::Prune, key.clone(), None)
     }));
+    for entry in entries.iter_mut().filter(|entry| entry.file.is_some()) {
+        (entry.file, entry.line) = loaded.place_of(&entry.object).map(|(file, line)| (file.to_string(), line)).unzip();
+    }
     (entries, unchanged)
 }
 

@@ -143,7 +143,10 @@ impl CaseReport {
         if let Some(index) = agents.iter().find_map(|(_, attempt)| attempt.turn).map(|turn| turn - 1) {
             add("message".to_owned(), self.messages.get(index));
             agents.iter().for_each(|(name, attempt)| add(format!("{name} says"), attempt.answers.get(index)));
-            add("judge".to_owned(), agents.iter().find_map(|(_, attempt)| attempt.judge.as_ref().filter(|why| !why.is_empty())));
+            add(
+                "judge".to_owned(),
+                agents.iter().find_map(|(_, attempt)| attempt.judge.as_ref().filter(|why| !why.is_empty())),
+            );
         }
         render_columns(&rows)
     }

@@ -61,7 +61,11 @@ pub(super) fn find(args: &EvalArgs, here: &Path) -> Result<FoundTests, Failure> 
         let object = |key: Option<ObjectKey>| key.map_or(Ok(None), |key| files.nearest(&key, place));
         let cases = read_cases(&query, object(query.config_map(&key.namespace))?.as_deref()).map_err(|why| {
             let may_lack_agent = why.contains("not found") && args.arguments.is_empty();
-            if may_lack_agent { usage(why).hint("if its name has an argument, add --arg NAME=VALUE") } else { usage(why) }
+            if may_lack_agent {
+                usage(why).hint("if its name has an argument, add --arg NAME=VALUE")
+            } else {
+                usage(why)
+            }
         })?;
         let judge = match cases.iter().any(TestCase::needs_judge) {
             true => Some(judge(args, object(query.judge_provider(&key.namespace))?.as_deref())?),

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use crate::api::prompt_pack::PromptPack;
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::ids::TreePath;
+use crate::kustomize::Overlay;
 use crate::manifest::Desired;
 use crate::object::{Kind, Object, ObjectKey};
 use crate::policy::Policies;
@@ -17,6 +18,8 @@ pub(super) struct ClonedManifests<'a> {
     pub(super) desired: &'a Desired,
     pub(super) policies: &'a Policies,
     pub(super) options: &'a SourceOptions,
+    /// Set if the source is built.
+    pub(super) overlay: Option<&'a Overlay>,
 }
 
 impl ClonedManifests<'_> {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use crate::api::names::ON_EDIT_ANNOTATION;
 use crate::cli::common::connect::repository_failure;
+use crate::cli::common::overlay::load_checkout;
 use crate::cli::common::published_packs::PublishedPacks;
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::cli::pack::content::{self, PACK_FILE};
@@ -71,11 +72,19 @@ pub(super) async fn plan(
     base: &CommitSha,
     options: SourceOptions,
 ) -> Result<PlannedVersion, Failure> {
+    if options.rules.build.is_some() {
+        return plan_in_overlay(request, root, base, &options).await;
+    }
     let checkout = Arc::new(Checkout::find(root).map_err(repository_failure)?);
     let source = Source::new(options.clone(), checkout.clone(), Arc::new(Schemas::embedded()));
     let now = source.load(base).await.map_err(repository_failure)?;
-    let manifests =
-        ClonedManifests { root: checkout.root(), desired: &now.desired, policies: &now.policies, options: &options };
+    let manifests = ClonedManifests {
+        root: checkout.root(),
+        desired: &now.desired,
+        policies: &now.policies,
+        options: &options,
+        overlay: None,
+    };
     let in_git = Checkout::find(root).and_then(|clone| clone.at(base.as_str())).map_err(repository_failure)?;
     let in_git: Arc<dyn Repository> = Arc::new(in_git);
     let copied = if content::is_pack(&request.directory) {
@@ -96,6 +105,39 @@ pub(super) async fn plan(
     };
     planned.files.extend(planned.sources.clone().into_iter().filter(is_committed));
     Ok(planned)
+}
+
+/// The same for a source that is built. It starts from the commit, because the user may have edited
+/// the files of a published version. They get their contents back.
+async fn plan_in_overlay(
+    request: &PublishRequest,
+    root: &Path,
+    base: &CommitSha,
+    options: &SourceOptions,
+) -> Result<PlannedVersion, Failure> {
+    if !content::is_pack(&request.directory) {
+        let hint = "name the directory with the prompts, and the overlay with --path";
+        return Err(usage("with --build, DIR must have the files of a pack".to_owned()).hint(hint));
+    }
+    let in_git = || Checkout::find(root).and_then(|clone| clone.at(base.as_str())).map_err(repository_failure);
+    let loaded = load_checkout(in_git()?, options)?;
+    let (desired, policies, overlay) = (&loaded.desired, &loaded.policies, loaded.overlay.as_ref());
+    if let Some(failure) = overlay.and_then(|overlay| overlay.build.failure.as_ref()) {
+        return Err(Failure::message(ExitStatus::Findings, failure.render()).hint("--path sets the overlay"));
+    }
+    let manifests = ClonedManifests { root, desired, policies, options, overlay };
+    let mut planned = manifests.plan(request, manifests.newest(request)?)?;
+    planned.agent_files = planned.files.keys().cloned().collect();
+    planned.before = contents(&in_git()?, base, planned.files.keys()).await.map_err(repository_failure)?;
+    for (path, edited) in std::mem::take(&mut planned.sources) {
+        if let Some(published) = overlay.and_then(|it| it.build.inputs().get(&path)).filter(|it| ***it != *edited) {
+            planned.notes.push(format!("{path} gets its published content back"));
+            planned.before.insert(path.clone(), edited);
+            planned.files.insert(path, published.to_vec());
+        }
+    }
+    // Any overlay may have this base, so the record of no cluster can tell that it has no effect.
+    Ok(PlannedVersion { pack_file: TreePath::new(""), ..planned })
 }
 
 /// The contents of files in a commit, as far as it has them.
@@ -196,7 +238,15 @@ impl ClonedManifests<'_> {
         let default_namespace = &self.options.rules.default_namespace;
         let mut files =
             ManifestFiles { desired: self.desired, default_namespace, read: &read, edited: BTreeMap::new() };
-        new.edit_without(removed, as_edit, &mut files).map_err(|blocked| failed(blocked.to_string()))?;
+        let mut in_git = None;
+        if let Some(before) = self.overlay {
+            let after = before.publish(new, removed, as_edit).map_err(|failure| failed(failure.to_string()))?;
+            let built = after.build.texts().filter(|(path, text)| before.build.text(path) != Some(text));
+            files.edited = built.map(|(path, text)| (path.clone(), text.to_vec())).collect();
+            in_git = Some(after.edits_since(before));
+        } else {
+            new.edit_without(removed, as_edit, &mut files).map_err(|blocked| failed(blocked.to_string()))?;
+        }
         let schemas = Schemas::embedded();
         let mut loaded = Vec::new();
         for (path, text) in &files.edited {
@@ -210,7 +260,7 @@ impl ClonedManifests<'_> {
         let mut objections = check_policies(self.policies, &assemble(loaded), Some(self.desired), read).into_iter();
         match objections.find(Diagnostic::is_error) {
             Some(denial) => Err(failed(denial.render())),
-            None => Ok(files.edited),
+            None => Ok(in_git.unwrap_or(files.edited)),
         }
     }
 

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use jiff::{SignedDuration, Timestamp};
 
+use crate::api::AgentRuntime;
 use crate::cli::check::{behind_note, commit_before};
 use crate::cli::common::connect::repository_failure;
 use crate::cli::common::published_packs::used_by;
@@ -147,7 +148,8 @@ impl PreviewInput {
     ) -> Result<Self, Failure> {
         let source = PreviewedSource::find(args, given, environment)?;
         let Compared { base, mut after, target, mut notes } = Compared::find(args, &source.directory, &source.options)?;
-        if let Some((last, changed)) = last {
+        // A build also reads other directories than the one that was listed.
+        if let Some((last, changed)) = last.filter(|_| source.options.rules.build.is_none()) {
             after = after.after_changes(&last.after.loaded.snapshot, changed);
         }
         let last = last.map(|(last, _)| last);
@@ -170,7 +172,9 @@ impl PreviewInput {
         let mut known = if is_live {
             let live = LiveManifests::read(&after.loaded, &source, given, environment).await?;
             let parsed = last.map(|last| &*last.before);
-            before = Arc::new(PreviewedManifests::load(live.repository, &source.options, parsed).await?);
+            let mut as_files = source.options.clone();
+            as_files.rules.build = None;
+            before = Arc::new(PreviewedManifests::load(live.repository, &as_files, parsed).await?);
             base_name = "the cluster".to_owned();
             notes.extend(live.notes);
             live.agents
@@ -200,7 +204,15 @@ impl PreviewInput {
             }
         }
         problems.extend(warnings(&before, &after, &changes, &agents, &known.statuses));
+        let mut problems: Vec<Diagnostic> = problems.into_iter().map(|problem| after.loaded.locate(problem)).collect();
         problems.sort();
+        notes.extend(agents.iter().find_map(|agent| {
+            let rule = AgentRuntime::read(&*after.object(&ObjectKey::agent(agent))?).ok()?.rollout?.after?;
+            Some(format!(
+                "the preview does not wait for {}, which has to run a new version first",
+                rule.describe(agent)
+            ))
+        }));
         let place = format!("{target}, compared with {base_name}");
         Ok(Self {
             root: source.root,
@@ -238,7 +250,11 @@ impl PreviewInput {
         let error = self.problems.iter().find(|problem| problem.is_error() && problem.object.as_ref() == Some(&key));
         let why = self.after.loaded.why_invalid(&key).or_else(|| error.map(|error| error.message.clone()));
         let of_policies = || Some(format!("invalid policy: {}", self.after.loaded.policies.error()?));
-        let why = why.or_else(of_policies).or_else(|| self.prune_stop.clone()).unwrap_or_default();
+        let why = why
+            .or_else(|| self.after.loaded.desired.why_unbuilt(&key))
+            .or_else(of_policies)
+            .or_else(|| self.prune_stop.clone())
+            .unwrap_or_default();
         let is_live = self.before.object(&key).is_some();
         Some(format!("{}: {why}", if is_live { "the live agent stays as it is" } else { "the agent is not created" }))
     }
@@ -383,7 +399,8 @@ fn mark_refused(
         _ => after.loaded.policies.error().is_some(),
     };
     for (key, change) in changes.iter_mut() {
-        if with_error.contains(key) || is_stopped(change) {
+        let is_unbuilt = *change == Change::New && after.loaded.desired.why_unbuilt(key).is_some();
+        if with_error.contains(key) || is_stopped(change) || is_unbuilt {
             *change = Change::Refused;
         }
     }

@@ -90,11 +90,13 @@ impl PreviewedManifests {
         let manifests = manifests.map(|manifest| (&manifest.file, manifest.line));
         // An invalid document may have one of them.
         let is_relevant = |problem: &&Diagnostic| {
-            problem.is_error() && problem.object.as_ref().is_none_or(|object| keys.contains(object))
+            problem.is_error()
+                && !desired.unbuilt.contains(&problem.file)
+                && problem.object.as_ref().is_none_or(|object| keys.contains(object))
         };
         let invalid = desired.diagnostics.iter().filter(is_relevant);
         let mut lines: BTreeMap<&TreePath, BTreeSet<u32>> = BTreeMap::new();
-        for (file, line) in manifests.chain(invalid.map(|problem| (&problem.file, problem.position.line))) {
+        for (file, line) in manifests.chain(invalid.map(|problem| self.loaded.file_with(problem))) {
             lines.entry(file).or_default().insert(line);
         }
         let mut files = self.read(lines.keys().copied().collect());
@@ -145,7 +147,7 @@ impl PreviewedManifests {
         let limit = u64::try_from(self.source.options.rules.max_file_bytes).unwrap_or(u64::MAX);
         // The repository is on this machine, so it answers at once. A file that was deleted in the
         // meantime is missing.
-        let contents = self.source.repository.read(&blobs, limit).now_or_never().and_then(Result::ok);
+        let contents = self.source.tree.read(&blobs, limit).now_or_never().and_then(Result::ok);
         let contents = contents.unwrap_or_default();
         paths.into_iter().zip(contents).filter_map(|(path, text)| Some((path, text?))).collect()
     }

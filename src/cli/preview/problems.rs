@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::api::Version;
 use crate::cli::common::connect::repository_failure;
+use crate::cli::common::overlay::check_overlay;
 use crate::cli::exit::Failure;
 use crate::cli::preview::manifests::PreviewedManifests;
 use crate::cli::preview::report::Change;
@@ -75,5 +76,6 @@ pub(super) fn warnings(
     let mut rejected: Vec<Diagnostic> = rejected.collect();
     add_positions(&mut rejected, read);
     found.extend(rejected);
+    found.extend(check_overlay(&after.loaded, agents.iter().map(ObjectKey::agent)));
     found
 }

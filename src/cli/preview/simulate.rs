@@ -210,7 +210,12 @@ impl<'a> Run<'a> {
     fn new(push: &'a PlannedPush<'a>, speed: PodSpeed) -> Self {
         let simulated = source("main", push.options.root.as_str());
         let options = SourceOptions {
-            rules: Rules { kinds: vec![KindRule::Any], ..push.options.rules.clone() },
+            rules: Rules {
+                kinds: vec![KindRule::Any],
+                build: None,
+                waits_for_others: false,
+                ..push.options.rules.clone()
+            },
             author: push.options.author.clone(),
             annotates_outcomes: push.options.annotates_outcomes,
             // The simulation only has a part of the source.

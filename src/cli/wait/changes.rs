@@ -28,6 +28,7 @@ impl ManifestReader {
     pub(super) fn new(clone: &Path, record: &SourceRecord, commit: &CommitSha) -> Result<Self, RepositoryError> {
         let checkout = Checkout::find(clone)?.at(commit.as_str())?.allow_missing();
         let mut options: SourceOptions = source("default", record.path.as_str());
+        options.rules.build = record.build;
         options.rules.default_namespace.clone_from(&record.default_namespace);
         Ok(Self { source: Source::new(options, Arc::new(checkout), Arc::clone(&SCHEMAS)), loaded: BTreeMap::new() })
     }
@@ -54,7 +55,12 @@ impl ManifestReader {
         if let Some(valid) = loaded.desired.objects.get(key) {
             return Ok(Some(Object::clone(&valid.object())));
         }
-        let file = loaded.desired.diagnostics.iter().find(|it| it.object.as_ref() == Some(key)).map(|it| &it.file);
+        let file = loaded
+            .desired
+            .diagnostics
+            .iter()
+            .find(|it| it.object.as_ref() == Some(key))
+            .map(|it| loaded.file_with(it).0);
         let Some((file, blob)) = file.and_then(|file| loaded.snapshot.files.get_key_value(file)) else {
             return Ok(None);
         };
@@ -77,6 +83,9 @@ impl ManifestReader {
             None => None,
         };
         let after = self.load(commit).await?;
+        if let Some(failure) = after.overlay.as_ref().and_then(|overlay| overlay.build.failure.clone()) {
+            return Ok((Vec::new(), vec![failure]));
+        }
         let is_changed = |file: &TreePath| {
             before.as_ref().and_then(|it| it.snapshot.files.get(file)) != after.snapshot.files.get(file)
         };
@@ -84,9 +93,11 @@ impl ManifestReader {
             |it: &&Diagnostic| it.is_error() && it.object.is_none() && !it.is_foreign() && is_changed(&it.file);
         let broken: Vec<Diagnostic> = after.desired.diagnostics.iter().filter(is_broken).cloned().collect();
         let mut keys = BTreeSet::new();
-        for desired in before.iter().chain([&after]).map(|loaded| &loaded.desired) {
+        for loaded in before.iter().chain([&after]) {
+            let desired = &loaded.desired;
             let valid = desired.objects.iter().map(|(key, manifest)| (key, &manifest.file));
-            let invalid = desired.diagnostics.iter().filter_map(|it| Some((it.object.as_ref()?, &it.file)));
+            let invalid =
+                desired.diagnostics.iter().filter_map(|it| Some((it.object.as_ref()?, loaded.file_with(it).0)));
             let is_read = |file: &TreePath| is_changed(file) && broken.iter().all(|it| it.file != *file);
             keys.extend(valid.chain(invalid).filter(|(_, file)| is_read(file)).map(|(key, _)| key.clone()));
         }

@@ -408,7 +408,8 @@ fn join(path: &[String]) -> String {
     joined
 }
 
-/// The old item for each new item of a list: the one with the same `name`, or with the same value.
+/// The old item for each new item of a list: the one with the same `name`, or with the same value,
+/// or else the one in its place.
 fn match_items(old: &[Value], new: &[Value]) -> Vec<Option<usize>> {
     let is_same = |a: &Value, b: &Value| match (a.get("name"), b.get("name")) {
         (Some(Value::String(a)), Some(Value::String(b))) => a == b,
@@ -420,6 +421,13 @@ fn match_items(old: &[Value], new: &[Value]) -> Vec<Option<usize>> {
             old.iter().enumerate().filter(|(i, other)| !matches.contains(&Some(*i)) && is_same(item, other));
         let found = candidates.next().map(|(i, _)| i);
         matches.push(found);
+    }
+    // An object without a name that has changed in its place, such as a patch.
+    let is_nameless = |item: &Value| item.is_object() && item.get("name").is_none();
+    for (i, (old, new)) in old.iter().zip(new).enumerate() {
+        if matches[i].is_none() && !matches.contains(&Some(i)) && is_nameless(old) && is_nameless(new) {
+            matches[i] = Some(i);
+        }
     }
     matches
 }

@@ -26,7 +26,9 @@ use serde_json::Value;
 
 use crate::encoding::{Encoding, decode};
 use crate::ids::TreePath;
-use crate::manifest::{Diagnostic, Document, ParseBudget, check_keys, documents, parse_document};
+use crate::manifest::{
+    Content, Diagnostic, Document, Node, ParseBudget, Position, check_keys, documents, parse_document,
+};
 use crate::object::{Object, ObjectKey};
 
 use self::editor::Editor;
@@ -55,11 +57,17 @@ impl fmt::Display for Blocked {
 /// One object in a file.
 #[derive(Clone, Debug)]
 pub struct ObjectInFile<'a> {
-    file: &'a TreePath,
-    text: Cow<'a, str>,
+    place: DocumentInFile<'a>,
     encoding: Encoding,
     object: Object,
-    /// The index of the object's document, and its bytes in `text`.
+}
+
+/// One document in a file, or one item of a List.
+#[derive(Clone, Debug)]
+struct DocumentInFile<'a> {
+    file: &'a TreePath,
+    text: Cow<'a, str>,
+    /// The index of the document, and its bytes in `text`.
     document: usize,
     range: Range<usize>,
     /// All data of the document, which may be a List.
@@ -103,12 +111,56 @@ pub fn find_object<'a>(
     match (found.len(), first_error) {
         (1, _) => {
             let (object, document, range, data, item) = found.remove(0);
-            Ok(ObjectInFile { file, text, encoding: Encoding::of(bytes), object, document, range, data, item })
+            let place = DocumentInFile { file, text, document, range, data, item };
+            Ok(ObjectInFile { place, encoding: Encoding::of(bytes), object })
         }
         (0, Some(error)) => Err(error),
         (0, None) => Err(blocked(None, format!("{key} not found"))),
         (times, _) => Err(blocked(None, format!("{key} found {times} times"))),
     }
+}
+
+/// The documents of a file that are not empty, with their positions.
+pub(crate) fn read_documents(file: &TreePath, bytes: &[u8]) -> Result<Vec<Node>, Box<Diagnostic>> {
+    let text = decode(bytes).map_err(|error| Diagnostic::of_file(file, Position::START, error.to_string()))?;
+    Ok(nodes(file, &text)?.into_iter().map(|(.., node)| node).collect())
+}
+
+/// A document with its index among all documents, and with its bytes.
+type PlacedNode = (usize, Range<usize>, Node);
+
+fn nodes(file: &TreePath, text: &str) -> Result<Vec<PlacedNode>, Box<Diagnostic>> {
+    let (mut found, mut budget) = (Vec::new(), ParseBudget::of_file(text));
+    let in_file = |error| Box::new(Diagnostic { file: file.clone(), ..error });
+    for (index, document) in documents(file, text).map_err(in_file)?.into_iter().enumerate() {
+        let node = read_node(document, &mut budget).map_err(in_file)?;
+        let range = document.start..document.start + document.text.len();
+        found.extend((node.content != Content::Null).then_some((index, range, node)));
+    }
+    Ok(found)
+}
+
+/// Changes the document `index` of [`read_documents`], which need not be an object.
+pub(crate) fn edit_document(
+    file: &TreePath,
+    bytes: &[u8],
+    index: usize,
+    change: impl FnOnce(&mut Value),
+) -> Result<Vec<u8>, Blocked> {
+    let blocked = |why: String| Blocked { file: file.clone(), line: None, why };
+    let text = decode(bytes).map_err(|error| blocked(error.to_string()))?;
+    let found = nodes(file, &text).map_err(|error| blocked(error.message))?.into_iter().nth(index);
+    let (document, range, node) = found.ok_or_else(|| blocked("document not found".to_owned()))?;
+    let data = node.into_value();
+    let mut new = data.clone();
+    change(&mut new);
+    let found = DocumentInFile { file, text, document, range, data, item: None };
+    Ok(Encoding::of(bytes).encode(&found.edited_text(&new)?))
+}
+
+/// An object as a YAML document.
+pub(crate) fn render_object(object: &Value) -> String {
+    render::document(object, &TreePath::new("new.yaml")) + "\n"
 }
 
 /// The file at `path` with one more document. A file that has no contents yet gets `encoding`.
@@ -136,10 +188,14 @@ fn append(file: &str, separator: &str, document: &str) -> String {
 
 /// The data of a document, as kubectl reads it.
 fn read(document: Document<'_>, budget: &mut ParseBudget) -> Result<Value, Diagnostic> {
+    read_node(document, budget).map(Node::into_value)
+}
+
+fn read_node(document: Document<'_>, budget: &mut ParseBudget) -> Result<Node, Diagnostic> {
     let root = parse_document(document, budget)?;
     match check_keys(&root).into_iter().find(Diagnostic::is_error) {
         Some(duplicate_key) => Err(duplicate_key),
-        None => Ok(root.into_value()),
+        None => Ok(root),
     }
 }
 
@@ -164,32 +220,7 @@ impl ObjectInFile<'_> {
     /// # Errors
     /// If the edit would also change anything else.
     pub fn replace(&self, new: &Object) -> Result<Vec<u8>, Blocked> {
-        self.edited_text(new).map(|text| self.encoding.encode(&text))
-    }
-
-    fn edited_text(&self, new: &Object) -> Result<String, Blocked> {
-        let text = &*self.text;
-        if *new == self.object {
-            return Ok(text.to_owned());
-        }
-        let (old, new) = (self.object.clone().into_value(), new.clone().into_value());
-        let tree = syntax::read(text, self.range.clone()).map_err(|error| self.blocked(error))?;
-        let mut editor = Editor::new(text, &tree);
-        let splices = object_node(&mut editor, &tree.root, self.item)
-            .and_then(|node| editor.change_object(node, &old, &new))
-            .map_err(|error| self.blocked(error))
-            .map(|()| editor.into_splices())?;
-
-        let edited = lines::splice(text, 0..text.len(), &splices);
-        let mut intended = self.data.clone();
-        match self.item {
-            None => intended = new,
-            Some(item) => intended["items"][item] = new,
-        }
-        verify::documents(self.file, text, &edited, self.document, &intended)
-            .and_then(|()| verify::other_lines(text, &edited, &splices))
-            .map_err(|why| self.blocked(EditError::new(splices.first().map_or(0, |splice| splice.start), why)))?;
-        Ok(edited)
+        self.place.edited_text(&new.clone().into_value()).map(|text| self.encoding.encode(&text))
     }
 
     /// Returns the document of the object with `new` in its place, without the rest of the file.
@@ -197,12 +228,39 @@ impl ObjectInFile<'_> {
     /// # Errors
     /// As [`Self::replace`].
     pub fn copy(&self, new: &Object) -> Result<String, Blocked> {
-        if self.item.is_some() {
-            return Ok(render::document(new, self.file));
+        let (place, new) = (&self.place, new.clone().into_value());
+        if place.item.is_some() {
+            return Ok(render::document(&new, place.file));
         }
-        let text = &self.text[self.range.clone()];
-        let document = Self { text: text.to_owned().into(), document: 0, range: 0..text.len(), ..self.clone() };
-        document.edited_text(new)
+        let text = &place.text[place.range.clone()];
+        DocumentInFile { text: text.to_owned().into(), document: 0, range: 0..text.len(), ..place.clone() }
+            .edited_text(&new)
+    }
+}
+
+impl DocumentInFile<'_> {
+    fn edited_text(&self, new: &Value) -> Result<String, Blocked> {
+        let (text, old) = (&*self.text, self.item.map_or(&self.data, |item| &self.data["items"][item]));
+        if new == old {
+            return Ok(text.to_owned());
+        }
+        let tree = syntax::read(text, self.range.clone()).map_err(|error| self.blocked(error))?;
+        let mut editor = Editor::new(text, &tree);
+        let splices = object_node(&mut editor, &tree.root, self.item)
+            .and_then(|node| editor.change_object(node, old, new))
+            .map_err(|error| self.blocked(error))
+            .map(|()| editor.into_splices())?;
+
+        let edited = lines::splice(text, 0..text.len(), &splices);
+        let mut intended = self.data.clone();
+        match self.item {
+            None => intended = new.clone(),
+            Some(item) => intended["items"][item] = new.clone(),
+        }
+        verify::documents(self.file, text, &edited, self.document, &intended)
+            .and_then(|()| verify::other_lines(text, &edited, &splices))
+            .map_err(|why| self.blocked(EditError::new(splices.first().map_or(0, |splice| splice.start), why)))?;
+        Ok(edited)
     }
 
     fn blocked(&self, error: EditError) -> Blocked {

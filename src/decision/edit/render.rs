@@ -7,14 +7,12 @@ use super::literal::{indented, literal};
 use super::scalar::{Quotes, render_double_quoted, render_scalar};
 use super::syntax::{SyntaxKind, SyntaxNode};
 use crate::ids::TreePath;
-use crate::object::Object;
 
 /// The text of a new document in `file`.
-pub(super) fn document(object: &Object, file: &TreePath) -> String {
+pub(super) fn document(object: &Value, file: &TreePath) -> String {
     let is_json = file.as_str().ends_with(".json");
     let style = Style { indent: "  ".to_owned(), list_indent: 2, is_json, is_compact: false };
-    let object = object.clone().into_value();
-    if is_json { style.spread(&object, "") } else { style.block(&object, 0).join("\n") }
+    if is_json { style.spread(object, "") } else { style.block(object, 0).join("\n") }
 }
 
 /// The style of a file.

@@ -14,7 +14,7 @@ use super::edit::{Blocked, add_document, find_object};
 use crate::encoding::Encoding;
 use crate::ids::{AgentKey, TreePath};
 use crate::manifest::Desired;
-use crate::object::{Object, ObjectKey};
+use crate::object::{Kind, Object, ObjectKey};
 
 pub(crate) use agents::{AgentChoice, BadAgent, ChosenAgents, EditChoice, users};
 pub(crate) use other_changes::other_change;
@@ -78,24 +78,12 @@ impl NewPackVersion {
         as_edit: &BTreeSet<AgentKey>,
         files: &mut ManifestFiles<'_>,
     ) -> Result<(), Blocked> {
-        let Self { old_version, pack, config_map, .. } = self;
-        let new_name = |key: &ObjectKey| new_name(&key.name, old_version, &self.version);
-        let mut copies = [config_map, pack];
+        let mut copies = [&self.config_map, &self.pack];
         copies.sort_by_key(|key| files.place(key));
         for key in copies {
-            let change = |object: &mut Object| {
-                object.set(&["metadata", "name"], new_name(key));
-                for field in ["labels", "annotations"] {
-                    replace_values(object, field, old_version, &self.version);
-                }
-                if key == pack {
-                    object.set(&["spec", "version"], self.version.as_str());
-                    object.set(&["spec", "source", "configMapRef", "name"], new_name(config_map));
-                } else {
-                    self.set_files(object, removed);
-                }
-            };
-            files.copy(key, old_version, &self.version, change)?;
+            let (read, namespace) = (|path: &TreePath| files.text(path), files.default_namespace);
+            let (path, contents) = add_copy(self, removed, (&files.place(key).0, key), namespace, &read)?;
+            files.edited.insert(path, contents);
         }
         for published in &self.restored {
             files.change(&published.key(), |object| {
@@ -108,14 +96,27 @@ impl NewPackVersion {
             })?;
         }
         for agent in &self.agents {
-            let reference = json!({"name": self.name, "version": self.version});
-            let change = |object: &mut Object| match as_edit.contains(agent) {
-                true => object.set(&["spec", "promptPackRef"], reference),
-                false => object.set(&["spec", "rollout", "candidate", "promptPackRef"], reference),
-            };
-            files.change(&ObjectKey::agent(agent), change)?;
+            files.change(&ObjectKey::agent(agent), |object| self.set_reference(object, as_edit.contains(agent)))?;
         }
         Ok(())
+    }
+
+    /// Makes it the candidate of an agent, or with `as_edit` the version in its spec.
+    pub(crate) fn set_reference(&self, agent: &mut Object, as_edit: bool) {
+        let reference = json!({"name": self.name, "version": self.version});
+        match as_edit {
+            true => agent.set(&["spec", "promptPackRef"], reference),
+            false => agent.set(&["spec", "rollout", "candidate", "promptPackRef"], reference),
+        }
+    }
+
+    pub(crate) fn name_of_copy(&self, name: &str) -> String {
+        new_name(name, &self.old_version, &self.version)
+    }
+
+    /// A path with this version in place of the old one. `None`: it does not contain the old one.
+    pub(crate) fn with_version(&self, path: &str) -> Option<String> {
+        with_version(path, &self.old_version, &self.version)
     }
 }
 
@@ -140,32 +141,40 @@ impl ManifestFiles<'_> {
         self.edited.insert(path, edited);
         Ok(())
     }
+}
 
-    /// Adds a changed copy of an object. If the path of its file contains the old version, the copy
-    /// is in a file with the new one, otherwise in the same file.
-    fn copy(
-        &mut self,
-        key: &ObjectKey,
-        old_version: &str,
-        version: &str,
-        change: impl FnOnce(&mut Object),
-    ) -> Result<(), Blocked> {
-        let (path, _) = self.place(key);
-        let text = self.text(&path).unwrap_or_default();
-        let found = find_object(&path, &text, key, self.default_namespace)?;
-        let mut object = found.object().clone();
-        change(&mut object);
-        let copy = found.copy(&object)?;
-        let new_path = match (with_version(path.as_str(), old_version, version), path.as_str().rsplit_once('.')) {
-            (Some(path), _) => TreePath::new(path),
-            // Few tools read several values from one JSON file.
-            (None, Some((stem, extension @ "json"))) => TreePath::new(format!("{stem}-{version}.{extension}")),
-            (None, _) => path,
-        };
-        let added = add_document(&new_path, self.text(&new_path).as_deref(), Encoding::of(&text), &copy)?;
-        self.edited.insert(new_path, added);
-        Ok(())
+/// Copies the PromptPack or the ConfigMap `key` in `file` for the `new` version, and returns the
+/// file with the copy. If its path contains the old version, that is a file with the new one,
+/// otherwise the same file.
+pub(crate) fn add_copy(
+    new: &NewPackVersion,
+    removed: &BTreeSet<String>,
+    (file, key): (&TreePath, &ObjectKey),
+    default_namespace: &str,
+    read: &dyn Fn(&TreePath) -> Option<Vec<u8>>,
+) -> Result<(TreePath, Vec<u8>), Blocked> {
+    let text = read(file).unwrap_or_default();
+    let found = find_object(file, &text, key, default_namespace)?;
+    let mut object = found.object().clone();
+    object.set(&["metadata", "name"], new.name_of_copy(&key.name));
+    for field in ["labels", "annotations"] {
+        replace_values(&mut object, field, &new.old_version, &new.version);
     }
+    if key.kind == Kind::PROMPT_PACK {
+        let content = new.name_of_copy(object.text("/spec/source/configMapRef/name").unwrap_or_default());
+        object.set(&["spec", "version"], new.version.as_str());
+        object.set(&["spec", "source", "configMapRef", "name"], content);
+    } else {
+        new.set_files(&mut object, removed);
+    }
+    let path = match (new.with_version(file.as_str()), file.as_str().rsplit_once('.')) {
+        (Some(path), _) => TreePath::new(path),
+        // Few tools read several values from one JSON file.
+        (None, Some((stem, extension @ "json"))) => TreePath::new(format!("{stem}-{}.{extension}", new.version)),
+        (None, _) => file.clone(),
+    };
+    let contents = add_document(&path, read(&path).as_deref(), Encoding::of(&text), &found.copy(&object)?)?;
+    Ok((path, contents))
 }
 
 /// Replaces labels or annotations whose value is the old version.
@@ -224,7 +233,6 @@ pub fn set_pack_version(text: &str, version: &str) -> String {
 mod tests {
     use super::*;
     use crate::manifest::{Rules, Schemas, assemble, load_file};
-    use crate::object::Kind;
 
     const PACK: &str = "\
 # Answers questions about orders.

@@ -393,7 +393,12 @@ impl Repository for SimulatedRepository {
         let state = self.remote.state();
         let mut log = state.history.log(commit).peekable();
         while let Some(commit) = log.next() {
-            if log.peek().is_none_or(|parent| parent.tree.get(path) != commit.tree.get(path)) {
+            let files = |of: &Commit| -> Vec<(TreePath, BlobId)> {
+                let from_path =
+                    of.tree.range(path.clone()..).take_while(|(it, _)| it.as_str().starts_with(path.as_str()));
+                from_path.filter(|(it, _)| path.overlaps(it)).map(|(it, blob)| (it.clone(), blob.clone())).collect()
+            };
+            if log.peek().is_none_or(|parent| files(parent) != files(&commit)) {
                 let LoggedCommit { sha, parent, .. } = &commit.logged;
                 return Ok(Some(LastChange { commit: sha.clone(), parent: parent.clone() }));
             }

@@ -188,14 +188,14 @@ fn kustomizations_are_errors() {
         load_with("x.yaml", b"apiVersion: kustomize.config.k8s.io/v1beta1\nkind: Kustomization\n", &Rules::default());
     let desired = assemble([&file, &typed]);
     insta::assert_snapshot!(render(&desired), @r"
-    clusters/prod/kustomization.yaml:1:1: kustomizations are not supported
+    clusters/prod/kustomization.yaml:1:1: no new object below this file is applied; set `build: kustomize` for the source (--build kustomize)
       1 | resources: [agent.yaml]
         | ^^^^^^^^^
-      hint: commit the output of `kustomize build`, and add this file to .serinignore
-    x.yaml:2:7: kustomizations are not supported
+      hint: to apply the files as they are, add this one to .serinignore
+    x.yaml:2:7: a kustomization is not an object of a cluster
       2 | kind: Kustomization
         |       ^^^^^^^^^^^^^
-      hint: commit the output of `kustomize build`, and add this file to .serinignore
+      hint: name the file kustomization.yaml and set `build: kustomize`, or add it to .serinignore
     ");
     assert_eq!(desired.unreadable.len(), 2);
 }

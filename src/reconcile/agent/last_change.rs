@@ -40,7 +40,10 @@ impl Controller {
 async fn search(source: &Source, agent: &AgentKey, tip: &CommitSha) -> Result<Option<CommitSha>, RepositoryError> {
     let mut history = ManifestHistory::new(source, agent, tip);
     let Some(mut newest) = history.next_in_file().await? else { return Ok(None) };
-    while let Some(before) = history.next_in_file().await? {
+    // A built file has no other agents, and each older version takes a build.
+    while source.options.rules.build.is_none()
+        && let Some(before) = history.next_in_file().await?
+    {
         if newest.manifest.is_none() || newest.manifest != before.manifest {
             break;
         }

@@ -4,6 +4,7 @@
 pub(crate) mod access;
 mod carry_out;
 pub(crate) mod credential_digests;
+pub(super) mod evidence;
 mod last_change;
 mod measurements;
 mod memory;
@@ -98,7 +99,11 @@ impl Controller {
 
         // 2. Read the objects around the agent, and evaluate its rollout.
         let origin = self.origin(agent, &live, managing.as_ref(), manifest, is_synced, &state_of(&live)).await?;
-        let world = self.observe(agent, live, origin, source, remembered).await?;
+        let mut world = self.observe(agent, live, origin, source, remembered).await?;
+        world.earlier_stage = self.earlier_stage(&world, source.map(AsRef::as_ref)).await;
+        if let Some((source, loaded)) = &managing {
+            world.overlay = source.overlay_view(loaded, &world).await;
+        }
         let now = self.clock.now();
         let evaluation = evaluate(&world, now);
 

@@ -66,11 +66,10 @@ impl Controller {
         };
         let live = self.cluster.list(&Kind::PROMPT_PACK, Some(&agent.namespace)).await?;
         remembered::forget_deleted(state, &manifest.object(), &loaded.desired, &live);
-        let repository = &source.repository;
         let mut earlier: Vec<Object> = Vec::new();
         let mut next = Some((loaded.commit.clone(), manifest.file.clone()));
         while let Some((commit, file)) = next.take() {
-            let mut versions = repository.earlier_versions(&commit, from_ref(&file)).await?;
+            let mut versions = source.tree.earlier_versions(&commit, from_ref(&file)).await?;
             let versions = versions.remove(&file).unwrap_or_default();
             // The newest first. One at a time, because a file can be large and have many versions.
             for version in &versions {

@@ -40,7 +40,9 @@ impl EditedFiles<'_> {
         let Some(file) = self.loaded.desired.objects.get(&ObjectKey::agent(&decision.agent)).map(|it| &it.file) else {
             return void(format!("the manifest of {} was deleted or is invalid", decision.agent));
         };
+        let follows_base = decision.outcome == Outcome::FollowsBase;
         let mut edits = match self.plan(decision, file).await? {
+            _ if follows_base => FileEdits::new(),
             Planned::Edit { path, contents } => FileEdits::from([(path, self.annotated(decision, at, file, contents))]),
             Planned::Unchanged => {
                 source.outbox.remove(decision);
@@ -60,7 +62,12 @@ impl EditedFiles<'_> {
             Ok(restored) => noted.step_log.extend(restored),
             Err(why) => return blocked(why.to_string()),
         }
-        self.add(&edits);
+        let written = if follows_base { self.follow_base(file.clone()).await } else { self.write(edits).await };
+        let edits = match written? {
+            Ok(edits) if edits.is_empty() => return void(format!("{}: there is nothing to change", decision.agent)),
+            Ok(edits) => edits,
+            Err(why) => return blocked(why.to_string()),
+        };
         let message = commit_message(&noted, &self.controller.options.cluster_name);
         Ok(Made::Commit(NewCommit {
             message: with_prefix(source.commit_prefix.as_deref(), &message),

@@ -5,10 +5,11 @@ use std::collections::BTreeMap;
 use crate::api::PromptPackRef;
 use crate::api::prompt_pack::{PromptPack, resolve_pack};
 use crate::apply::{is_same_version, tracked_by};
-use crate::decision::lost_pack::{LostObject, NeededPack};
+use crate::decision::lost_pack::{LostObject, NeededPack, file_for_overlay};
 use crate::decision::{Blocked, Decision, Outcome, Planned, needs_history, plan, with_history};
 use crate::git::RepositoryError;
 use crate::ids::TreePath;
+use crate::kustomize::{Overlay, WriteFailure, blocking};
 use crate::object::{Kind, Object};
 use crate::reconcile::agent::observe::PACK_NAME;
 use crate::reconcile::source::manifest_history::recent_manifests;
@@ -23,6 +24,8 @@ pub(crate) struct EditedFiles<'a> {
     pub(super) controller: &'a Controller,
     pub(super) source: &'a Source,
     pub(super) loaded: &'a LoadedCommit,
+    /// The overlay after the edits so far, if the source is built.
+    overlay: Option<Overlay>,
     /// The files that were read or edited.
     contents: FileEdits,
     /// The results of searches for packs, by namespace and reference. Many agents can share a pack.
@@ -31,12 +34,47 @@ pub(crate) struct EditedFiles<'a> {
 
 impl<'a> EditedFiles<'a> {
     pub(crate) fn new(controller: &'a Controller, source: &'a Source, loaded: &'a LoadedCommit) -> Self {
-        Self { controller, source, loaded, contents: BTreeMap::new(), lost: BTreeMap::new() }
+        Self {
+            controller,
+            source,
+            loaded,
+            overlay: loaded.overlay.clone(),
+            contents: BTreeMap::new(),
+            lost: BTreeMap::new(),
+        }
     }
 
-    /// The next decision builds on these edits.
-    pub(super) fn add(&mut self, edits: &FileEdits) {
-        self.contents.extend(edits.clone());
+    /// Returns the edits of the files in git for `edits` of manifests. The next decision builds on
+    /// them.
+    pub(super) async fn write(&mut self, edits: FileEdits) -> Result<Result<FileEdits, Blocked>, RepositoryError> {
+        if self.overlay.is_none() {
+            self.contents.extend(edits.clone());
+            return Ok(Ok(edits));
+        }
+        self.edit_overlay(move |overlay| overlay.write(&edits)).await
+    }
+
+    /// The same for the removal of the patches that hide earlier values of the agent in `file`.
+    pub(super) async fn follow_base(&mut self, file: TreePath) -> Result<Result<FileEdits, Blocked>, RepositoryError> {
+        self.edit_overlay(move |overlay| Ok(overlay.follow_base(&file)?.map_or_else(|| overlay.clone(), |(it, _)| it)))
+            .await
+    }
+
+    async fn edit_overlay(
+        &mut self,
+        edit: impl FnOnce(&Overlay) -> Result<Overlay, WriteFailure> + Send + 'static,
+    ) -> Result<Result<FileEdits, Blocked>, RepositoryError> {
+        let Some(before) = self.overlay.clone() else { return Ok(Ok(FileEdits::new())) };
+        match blocking(move || edit(&before).map(|after| (after.edits_since(&before), after))).await {
+            Ok((edits, after)) => {
+                self.overlay = Some(after);
+                Ok(Ok(edits))
+            }
+            Err(WriteFailure::Blocked(blocked)) => Ok(Err(blocked)),
+            Err(WriteFailure::Machine(why)) => {
+                Err(RepositoryError::Build { address: self.source.repository.address(), why })
+            }
+        }
     }
 
     /// Plans what a decision changes in `file`, which has the manifest of its agent.
@@ -67,7 +105,14 @@ impl<'a> EditedFiles<'a> {
             self.lost.insert(key.clone(), self.source.lost_objects(self.loaded, file, &pack).await?);
         }
         let (namespace, mut note) = (&self.source.options.rules.default_namespace, None);
-        for lost in self.lost.get(&key).cloned().unwrap_or_default() {
+        let lost = self.lost.get(&key).cloned().unwrap_or_default();
+        if self.overlay.is_some() && !lost.is_empty() {
+            return Ok(file_for_overlay(&lost, namespace).map(|file| {
+                edits.extend([file]);
+                Some(pack.restored())
+            }));
+        }
+        for lost in lost {
             let unedited = self.read(&lost.file).await?;
             let before = edits.get(&lost.file).map(Vec::as_slice).or(unedited);
             match lost.restore(before, namespace) {
@@ -104,6 +149,9 @@ impl<'a> EditedFiles<'a> {
 
     /// `None`: file not found.
     async fn read(&mut self, path: &TreePath) -> Result<Option<&[u8]>, RepositoryError> {
+        if let Some(overlay) = &self.overlay {
+            return Ok(overlay.build.text(path).map(AsRef::as_ref));
+        }
         if !self.contents.contains_key(path) {
             let repository = &self.source.repository;
             let blob = match self.loaded.snapshot.files.get(path) {

@@ -149,7 +149,9 @@ impl RequestPass<'_> {
 
     fn manifest_of(&self, decision: &Decision) -> Option<BlobId> {
         let manifest = self.loaded.desired.objects.get(&ObjectKey::agent(&decision.agent))?;
-        self.loaded.snapshot.files.get(&manifest.file).cloned()
+        // Any input of a build can be the one that the decision edits.
+        let of_build = self.loaded.overlay.as_ref().map(|overlay| &overlay.build.id);
+        of_build.or_else(|| self.loaded.snapshot.files.get(&manifest.file)).cloned()
     }
 
     /// Replaces the commit of an open request if it no longer fits. Returns how to merge it, if

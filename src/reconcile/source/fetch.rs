@@ -70,6 +70,7 @@ impl Controller {
         let mut tasks = vec![Task::Sync(name.clone())];
         source.remote.load_succeeded();
         tasks.extend(self.agents_with_load_error(source));
+        tasks.extend(source.agents_with_views(loaded).into_iter().map(Task::Agent));
         if source.has_new_freeze(loaded) {
             tasks.extend(agents_of(loaded));
         }

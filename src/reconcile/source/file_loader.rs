@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::git::{Repository, RepositoryError};
+use crate::git::RepositoryError;
 use crate::ids::{BlobId, TreePath};
 use crate::manifest::{LoadedFile, Rules, Schemas, SourceUsage};
+use crate::reconcile::source::tree::ManifestTree;
 
 /// Reads and parses files.
 pub(super) struct FileLoader<'a> {
-    pub(super) repository: &'a dyn Repository,
+    pub(super) tree: &'a ManifestTree,
     pub(super) rules: &'a Rules,
     pub(super) schemas: &'a Schemas,
     /// Counts the files against the limits.
@@ -25,7 +26,7 @@ impl FileLoader<'_> {
             return Ok(Vec::new());
         }
         let limit = self.rules.max_file_bytes.min(self.usage.bytes_left());
-        self.repository.read(blobs, u64::try_from(limit).unwrap_or(u64::MAX)).await
+        self.tree.read(blobs, u64::try_from(limit).unwrap_or(u64::MAX)).await
     }
 
     /// Parses a file that was read. `None`: it exceeds the limits of the source.

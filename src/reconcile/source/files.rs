@@ -1,22 +1,21 @@
 //! Reads the manifests of a commit. Only files that have changed since the last commit are read.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::slice;
 use std::sync::Arc;
 
 use imbl::OrdMap;
 use imbl::ordmap::DiffItem;
 use parking_lot::Mutex;
 
-use crate::git::{IgnoreFiles, Repository, RepositoryError, SkippedEntry, Snapshot};
+use crate::git::{Repository, RepositoryError, SkippedEntry, Snapshot};
 use crate::ids::{BlobId, CommitSha, TreePath};
-use crate::manifest::{
-    Assembly, Desired, LoadedFile, MANIFEST_EXTENSIONS, POLICY_FILE, Rules, Schemas, SourceUsage, is_manifest,
-};
+use crate::kustomize::Overlay;
+use crate::manifest::{Assembly, Desired, LoadedFile, POLICY_FILE, Rules, Schemas, SourceUsage, is_manifest};
 use crate::object::ObjectKey;
 use crate::policy::{MAX_POLICY_BYTES, Policies, PolicyFile};
 use crate::reconcile::source::file_loader::{Copies, FileLoader};
 use crate::reconcile::source::history::HistoryReader;
+use crate::reconcile::source::tree::ManifestTree;
 use crate::reconcile::source::{LoadedCommit, SourceOptions};
 use crate::rollout::freeze::{FREEZE_FILE, Freeze, WRONG_FREEZE_FILES};
 
@@ -109,7 +108,7 @@ impl Files {
         &self,
         guard: &FetchGuard<'_>,
         commit: &CommitSha,
-        repository: &dyn Repository,
+        tree: &ManifestTree,
         options: &SourceOptions,
         schemas: &Schemas,
     ) -> Result<Arc<LoadedCommit>, RepositoryError> {
@@ -121,18 +120,19 @@ impl Files {
         let before = Arc::clone(&self.state.lock().read_files);
         let (mut commit, mut values_per_tip_check) = (commit.clone(), VALUES_PER_TIP_CHECK);
         let (snapshot, read_files) = loop {
-            let snapshot = self.snapshot(&commit, repository, options).await?;
-            match before.updated(&snapshot, repository, &options.rules, schemas, values_per_tip_check).await? {
+            let snapshot = self.snapshot(&commit, tree).await?;
+            match before.updated(&snapshot, tree, &options.rules, schemas, values_per_tip_check).await? {
                 ReadCommit::Files(files) => break (snapshot, Arc::<ReadFiles>::from(files)),
                 // Only once, or a branch with many pushes would never be loaded.
                 ReadCommit::Superseded(newer) => (commit, values_per_tip_check) = (newer, usize::MAX),
             }
         };
-        let desired = read_files.assembly.desired().clone();
+        let (overlay, repository) = (tree.overlay(&commit).await?, &*tree.repository);
+        let desired = read_files.desired(overlay.as_ref());
         let freeze = read_freeze(&commit, repository).await?;
         let known = self.loaded().map(|loaded| Arc::clone(&loaded.policies));
         let policies = read_policies(&commit, repository, &options.policies, known).await?;
-        let loaded = Arc::new(LoadedCommit { commit, snapshot, desired, freeze, policies });
+        let loaded = Arc::new(LoadedCommit { commit, snapshot, desired, freeze, policies, overlay });
         let mut state = self.state.lock();
         state.read_files = read_files;
         if state.term == guard.term {
@@ -145,7 +145,7 @@ impl Files {
     /// Returns whether there were any to read. A newer commit ends it.
     pub(super) async fn read_history(
         &self,
-        repository: &dyn Repository,
+        tree: &ManifestTree,
         options: &SourceOptions,
         schemas: &Schemas,
     ) -> Result<bool, RepositoryError> {
@@ -155,12 +155,12 @@ impl Files {
         };
         let unreadable = before.assembly.without_history();
         let Some(loaded) = loaded.filter(|_| !unreadable.is_empty()) else { return Ok(false) };
-        let found = repository.earlier_versions(&loaded.commit, &unreadable).await?;
+        let found = tree.earlier_versions(&loaded.commit, &unreadable).await?;
         let versions =
             found.iter().flat_map(|(path, versions)| versions.iter().map(move |version| (path, &version.blob)));
         let (copies, usage) = (Copies::among(versions), SourceUsage::default());
-        let loader = FileLoader { repository, rules: &options.rules, schemas, usage, copies };
-        let mut reader = HistoryReader { loader, root: &options.root, now: &before, commits: BTreeMap::new() };
+        let loader = FileLoader { tree, rules: &options.rules, schemas, usage, copies };
+        let mut reader = HistoryReader { loader, now: &before, commits: BTreeMap::new() };
         let is_current = |state: &State| state.loaded.as_ref().is_some_and(|now| Arc::ptr_eq(now, &loaded));
         let mut history = BTreeMap::new();
         for path in unreadable {
@@ -175,10 +175,17 @@ impl Files {
         }
         let mut read_files = ReadFiles::clone(&before);
         read_files.assembly.set_history(history);
-        let LoadedCommit { commit, snapshot, freeze, policies, .. } = &*loaded;
-        let desired = read_files.assembly.desired().clone();
+        let LoadedCommit { commit, snapshot, freeze, policies, overlay, .. } = &*loaded;
+        let desired = read_files.desired(overlay.as_ref());
         let (commit, snapshot, freeze) = (commit.clone(), snapshot.clone(), freeze.clone());
-        let with_history = LoadedCommit { commit, snapshot, desired, freeze, policies: Arc::clone(policies) };
+        let with_history = LoadedCommit {
+            commit,
+            snapshot,
+            desired,
+            freeze,
+            policies: Arc::clone(policies),
+            overlay: overlay.clone(),
+        };
         let mut state = self.state.lock();
         if !is_current(&state) {
             // The sync of the newer commit reads the history again.
@@ -191,47 +198,18 @@ impl Files {
 
     /// Lists the files of a commit with a valid signature. Does not try again if the commit is too
     /// large.
-    async fn snapshot(
-        &self,
-        commit: &CommitSha,
-        repository: &dyn Repository,
-        options: &SourceOptions,
-    ) -> Result<Snapshot, RepositoryError> {
+    async fn snapshot(&self, commit: &CommitSha, tree: &ManifestTree) -> Result<Snapshot, RepositoryError> {
         let refused = self.state.lock().refused.clone();
         if let Some((_, error)) = refused.filter(|(refused, _)| refused == commit) {
             return Err(error);
         }
-        repository.verify(commit).await?;
-        let listed = list_manifests(commit, repository, &options.root).await;
+        tree.repository.verify(commit).await?;
+        let listed = tree.list(commit).await;
         if let Err(error @ RepositoryError::TooLarge { .. }) = &listed {
             self.state.lock().refused = Some((commit.clone(), error.clone()));
         }
         listed
     }
-}
-
-/// The files that are read: manifests, and `.serinignore`.
-const READ_ENDINGS: &[&str] =
-    &[MANIFEST_EXTENSIONS[0], MANIFEST_EXTENSIONS[1], MANIFEST_EXTENSIONS[2], IgnoreFiles::NAME];
-
-/// The files below `root`, except for those that a `.serinignore` names.
-pub(super) async fn list_manifests(
-    commit: &CommitSha,
-    repository: &dyn Repository,
-    root: &TreePath,
-) -> Result<Snapshot, RepositoryError> {
-    let mut snapshot = repository.snapshot_of(commit, root, READ_ENDINGS).await?;
-    let mut ignored = IgnoreFiles::default();
-    for (path, blob) in snapshot.files.iter().filter(|(path, _)| IgnoreFiles::is_ignore_file(path)) {
-        let content = repository.read(slice::from_ref(blob), IgnoreFiles::MAX_BYTES as u64).await?;
-        let added = ignored.add(path, content.into_iter().flatten().next().as_deref());
-        added.map_err(|why| RepositoryError::TooLarge { address: repository.address(), why })?;
-    }
-    if !ignored.is_empty() {
-        snapshot.files = snapshot.files.into_iter().filter(|(path, _)| !ignored.ignores(path)).collect();
-        snapshot.skipped.retain(|path, _| !ignored.ignores(path));
-    }
-    Ok(snapshot)
 }
 
 /// Reads `.serin/freeze`.
@@ -277,7 +255,7 @@ impl ReadFiles {
     async fn updated(
         &self,
         snapshot: &Snapshot,
-        repository: &dyn Repository,
+        tree: &ManifestTree,
         rules: &Rules,
         schemas: &Schemas,
         values_per_tip_check: usize,
@@ -287,7 +265,7 @@ impl ReadFiles {
         let gone_links = self.skipped.iter().filter(|(path, what)| is_new(&snapshot.skipped, path, what));
         gone.extend(gone_links.map(|(path, _)| path.clone()));
         let usage = self.assembly.usage_without(&gone.iter().chain(unread.keys()).collect());
-        let mut loader = FileLoader { repository, rules, schemas, usage, copies: Copies::among(&unread) };
+        let mut loader = FileLoader { tree, rules, schemas, usage, copies: Copies::among(&unread) };
         let (mut read, mut refused, mut values) = (Vec::new(), BTreeSet::new(), 0);
         let unread: Vec<(TreePath, BlobId)> = unread.into_iter().collect();
         // What is refused at one path is not read again for another.
@@ -308,7 +286,7 @@ impl ReadFiles {
                 read.push(file);
                 if values >= values_per_tip_check {
                     values = 0;
-                    if let Some(newer) = newer_than(&snapshot.commit, repository).await? {
+                    if let Some(newer) = newer_than(&snapshot.commit, &*tree.repository).await? {
                         return Ok(ReadCommit::Superseded(newer));
                     }
                 }
@@ -322,6 +300,13 @@ impl ReadFiles {
         assembly.update(&gone, read, loader.usage.refused());
         let (files, skipped) = (snapshot.files.clone(), snapshot.skipped.clone());
         Ok(ReadCommit::Files(Box::new(Self { files, skipped, refused, assembly })))
+    }
+
+    /// The desired state, with diagnostics about files in git.
+    fn desired(&self, overlay: Option<&Overlay>) -> Desired {
+        let mut desired = self.assembly.desired().clone();
+        overlay.iter().for_each(|overlay| overlay.build.explain(&mut desired));
+        desired
     }
 
     /// The objects in the files, valid or not.

@@ -9,13 +9,11 @@ use crate::ids::{CommitSha, TreePath};
 use crate::manifest::FileWords;
 use crate::object::ObjectKey;
 use crate::reconcile::source::file_loader::FileLoader;
-use crate::reconcile::source::files::{ReadFiles, list_manifests};
+use crate::reconcile::source::files::ReadFiles;
 
 /// Reads earlier commits.
 pub(super) struct HistoryReader<'a> {
     pub(super) loader: FileLoader<'a>,
-    /// The directory of the source.
-    pub(super) root: &'a TreePath,
     /// The files of the loaded commit.
     pub(super) now: &'a ReadFiles,
     /// The objects of the commits that were read, in files that differ from those in `now`.
@@ -53,7 +51,7 @@ impl HistoryReader<'_> {
     async fn objects_at(&mut self, commit: &CommitSha) -> Result<Option<&BTreeSet<ObjectKey>>, RepositoryError> {
         if !self.commits.contains_key(commit) {
             let mut objects = BTreeSet::new();
-            let files = match list_manifests(commit, self.loader.repository, self.root).await {
+            let files = match self.loader.tree.list(commit).await {
                 Ok(snapshot) => self.now.changes_to(&snapshot.files).unread,
                 // The commit does not have the directory yet.
                 Err(RepositoryError::NotFound { .. }) => BTreeMap::new(),

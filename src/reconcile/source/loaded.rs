@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use crate::git::Snapshot;
-use crate::ids::{AgentKey, CommitSha};
+use crate::ids::{AgentKey, CommitSha, TreePath};
+use crate::kustomize::Overlay;
 use crate::manifest::{Desired, Diagnostic};
 use crate::object::{Object, ObjectKey};
 use crate::policy::Policies;
@@ -21,6 +22,8 @@ pub struct LoadedCommit {
     pub freeze: Option<Freeze>,
     /// The policies of the settings and of the repository.
     pub policies: Arc<Policies>,
+    /// If the source is built, `snapshot` and the manifests name the built files of this.
+    pub(crate) overlay: Option<Overlay>,
 }
 
 impl LoadedCommit {
@@ -37,6 +40,27 @@ impl LoadedCommit {
     /// Whether an object has a manifest, valid or not.
     pub fn contains(&self, key: &ObjectKey) -> bool {
         self.desired.objects.contains_key(key) || self.desired.invalid.contains(key)
+    }
+
+    /// The file and the line in git that declare an object with a valid manifest.
+    pub(crate) fn place_of(&self, key: &ObjectKey) -> Option<(TreePath, u32)> {
+        let manifest = self.desired.objects.get(key)?;
+        let of_build = self.overlay.as_ref().map(|overlay| overlay.build.place_of(&manifest.file));
+        of_build.or_else(|| Some((manifest.file.clone(), manifest.line)))
+    }
+
+    /// A later finding about a manifest, at its place in git.
+    pub(crate) fn locate(&self, finding: Diagnostic) -> Diagnostic {
+        match &self.overlay {
+            Some(overlay) => overlay.build.locate(finding),
+            None => finding,
+        }
+    }
+
+    /// The file of `snapshot` that one of its diagnostics is about, and the line.
+    pub(crate) fn file_with<'a>(&'a self, problem: &'a Diagnostic) -> (&'a TreePath, u32) {
+        let built = self.overlay.as_ref().zip(problem.object.as_ref()).and_then(|(it, key)| it.build.file_of(key));
+        built.map_or((&problem.file, problem.position.line), |file| (file, 1))
     }
 
     /// The diagnostics of an invalid manifest. `None`: it is valid, or the object has none.

@@ -9,7 +9,7 @@ use crate::decision::edit::find_object;
 use crate::encoding::decode;
 use crate::git::{LastChange, RepositoryError};
 use crate::ids::{AgentKey, BlobId, CommitSha, TreePath};
-use crate::manifest::{MANIFEST_EXTENSIONS, documents};
+use crate::manifest::documents;
 use crate::object::{Object, ObjectKey};
 use crate::reconcile::source::{LoadedCommit, Source};
 use crate::rollout::{CandidateRemoval, ClusterManifest, RolloutState};
@@ -158,7 +158,7 @@ impl<'a> ManifestHistory<'a> {
             self.gap = Some(format!("{file} has changed more than {MAX_CHANGES} times since"));
             return Ok(None);
         }
-        let text = match self.source.repository.blob_at(&change.commit, &file).await? {
+        let text = match self.source.tree.blob_at(&change.commit, &file).await? {
             Some(blob) => Some(read_file(self.source, &blob).await?),
             None => None,
         };
@@ -173,11 +173,11 @@ impl<'a> ManifestHistory<'a> {
 
     /// The last change of `file` that may concern the agent.
     async fn last_change(&self, mut from: CommitSha, file: &TreePath) -> Result<Option<LastChange>, RepositoryError> {
-        let Source { repository, own_commits, .. } = self.source;
-        let Some(since) = self.since else { return repository.last_change(&from, file).await };
+        let Source { tree, own_commits, .. } = self.source;
+        let Some(since) = self.since else { return tree.last_change(&from, file, None).await };
         let agent = AgentKey::new(&self.agent.namespace, &self.agent.name);
         while !self.is_past_end(&from).await? {
-            let Some(change) = repository.last_change_since(&from, file, since).await? else { break };
+            let Some(change) = tree.last_change(&from, file, Some(since)).await? else { break };
             match own_commits.skip(&change.commit, &agent) {
                 Some(earlier) => from = earlier,
                 None => return Ok((!self.is_past_end(&change.commit).await?).then_some(change)),
@@ -201,7 +201,7 @@ pub(crate) async fn earlier_file(
     later: &CommitSha,
     later_file: &TreePath,
 ) -> Result<Option<TreePath>, RepositoryError> {
-    let snapshot = |commit| source.repository.snapshot_of(commit, &source.options.root, MANIFEST_EXTENSIONS);
+    let snapshot = |commit| source.tree.snapshot(commit);
     let (earlier, later) = match futures::future::try_join(snapshot(earlier), snapshot(later)).await {
         Ok(snapshots) => snapshots,
         Err(RepositoryError::NotFound { .. }) => return Ok(None),
@@ -236,7 +236,7 @@ pub(crate) async fn read_manifest(
 /// `None` if the file is larger than a manifest may be.
 async fn read_file(source: &Source, blob: &BlobId) -> Result<Option<Arc<[u8]>>, RepositoryError> {
     let limit = u64::try_from(source.options.rules.max_file_bytes).unwrap_or(u64::MAX);
-    Ok(source.repository.read(from_ref(blob), limit).await?.into_iter().flatten().next())
+    Ok(source.tree.read(from_ref(blob), limit).await?.into_iter().flatten().next())
 }
 
 /// Parses the documents with the name of the object first. The file may have thousands of others.

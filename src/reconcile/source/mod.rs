@@ -8,10 +8,12 @@ mod history;
 pub(crate) mod host;
 mod loaded;
 pub(crate) mod manifest_history;
+mod overlay;
 mod own_commits;
 mod pack_history;
 mod remote;
 mod status;
+mod tree;
 
 use std::path::Path;
 use std::sync::Arc;
@@ -28,6 +30,7 @@ use crate::ids::{AgentKey, BranchName, ClusterName, CommitSha, SourceName, Tenan
 use crate::manifest::{Rules, Schemas};
 use crate::object::ObjectKey;
 use crate::policy::Policies;
+use crate::reconcile::agent::evidence::OtherBranches;
 use crate::reconcile::decisions::outbox::Outbox;
 use crate::reconcile::sync::state::SyncState;
 use crate::reconcile::sync::unapplied::UnappliedObjects;
@@ -38,8 +41,10 @@ use crate::settings::{Settings, SourceSettings};
 
 use files::Files;
 use host::SourceHost;
+use overlay::OverlayViews;
 use own_commits::OwnCommits;
 use remote::RemoteState;
+use tree::ManifestTree;
 
 pub(crate) use files::FetchGuard;
 pub use loaded::LoadedCommit;
@@ -114,6 +119,9 @@ pub struct Source {
     pub options: SourceOptions,
     /// Its repository.
     pub repository: Arc<dyn Repository>,
+    pub(crate) tree: ManifestTree,
+    overlay_views: OverlayViews,
+    pub(crate) other_branches: OtherBranches,
     schemas: Arc<Schemas>,
     files: Files,
     pub(crate) remote: RemoteState,
@@ -137,6 +145,9 @@ impl Source {
     /// A source that was not fetched yet.
     pub fn new(options: SourceOptions, repository: Arc<dyn Repository>, schemas: Arc<Schemas>) -> Self {
         Self {
+            tree: ManifestTree::new(Arc::clone(&repository), &options),
+            overlay_views: OverlayViews::default(),
+            other_branches: OtherBranches::default(),
             options,
             repository,
             schemas,
@@ -158,6 +169,7 @@ impl Source {
     /// Starts with the files of another source, so that it only parses those that differ.
     pub(crate) fn reuse_files(&self, other: &Self) {
         self.files.reuse(&other.files);
+        self.tree.reuse(&other.tree);
     }
 
     /// Forgets the loaded commit and all decisions, because another leader may have changed the
@@ -204,7 +216,7 @@ impl Source {
         guard: &FetchGuard<'_>,
         commit: &CommitSha,
     ) -> Result<Arc<LoadedCommit>, RepositoryError> {
-        let loaded = self.files.load(guard, commit, &*self.repository, &self.options, &self.schemas).await;
+        let loaded = self.files.load(guard, commit, &self.tree, &self.options, &self.schemas).await;
         loaded.inspect_err(|error| self.remote.load_failed(commit, error))
     }
 
@@ -214,7 +226,7 @@ impl Source {
     /// # Errors
     /// If they cannot be read.
     pub async fn read_history(&self) -> Result<bool, RepositoryError> {
-        self.files.read_history(&*self.repository, &self.options, &self.schemas).await
+        self.files.read_history(&self.tree, &self.options, &self.schemas).await
     }
 
     /// Whether a commit was loaded, or could not be fetched or loaded. Until then, other sources

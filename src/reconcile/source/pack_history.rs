@@ -7,7 +7,7 @@ use crate::decision::lost_pack::{LostObject, NeededPack};
 use crate::encoding::decode_lossy;
 use crate::git::{LastChange, RepositoryError};
 use crate::ids::{BlobId, CommitSha, TreePath};
-use crate::manifest::{MANIFEST_EXTENSIONS, assemble, load_file};
+use crate::manifest::{assemble, load_file};
 use crate::object::Kind;
 use crate::reconcile::source::{LoadedCommit, Source};
 
@@ -43,11 +43,11 @@ impl Source {
 
     /// A new mirror is shallow, and only the search for all versions of a file fetches its history.
     async fn last_change_of(&self, from: &CommitSha, file: &TreePath) -> Result<Option<LastChange>, RepositoryError> {
-        if let Some(change) = self.repository.last_change(from, file).await? {
+        if let Some(change) = self.tree.last_change(from, file, None).await? {
             return Ok(Some(change));
         }
-        self.repository.earlier_versions(from, std::slice::from_ref(file)).await?;
-        self.repository.last_change(from, file).await
+        self.tree.earlier_versions(from, std::slice::from_ref(file)).await?;
+        self.tree.last_change(from, file, None).await
     }
 
     /// The files of an earlier commit that differ from `loaded`, and may have a part of a pack.
@@ -56,7 +56,7 @@ impl Source {
         loaded: &LoadedCommit,
         commit: &CommitSha,
     ) -> Result<BTreeMap<TreePath, Arc<[u8]>>, RepositoryError> {
-        let files = match self.repository.snapshot_of(commit, &self.options.root, MANIFEST_EXTENSIONS).await {
+        let files = match self.tree.snapshot(commit).await {
             Ok(snapshot) => snapshot.files,
             Err(RepositoryError::NotFound { .. } | RepositoryError::TooLarge { .. }) => return Ok(BTreeMap::new()),
             Err(error) => return Err(error),
@@ -64,7 +64,7 @@ impl Source {
         let changed = files.into_iter().filter(|(path, blob)| loaded.snapshot.files.get(path) != Some(blob));
         let (paths, blobs): (Vec<TreePath>, Vec<BlobId>) = changed.unzip();
         let limit = u64::try_from(self.options.rules.max_file_bytes).unwrap_or(u64::MAX);
-        let contents = self.repository.read(&blobs, limit).await?;
+        let contents = self.tree.read(&blobs, limit).await?;
         let may_have_pack = |text: &Arc<[u8]>| {
             [Kind::PROMPT_PACK, Kind::CONFIG_MAP].iter().any(|kind| decode_lossy(text).contains(&*kind.kind))
         };

@@ -106,6 +106,7 @@ fn record_of(source: &Source, loaded: Option<&LoadedCommit>) -> SourceRecord {
         version: FormatVersion,
         branch: source.options.branch.clone(),
         path: source.options.root.clone(),
+        build: source.options.rules.build,
         default_namespace: source.options.rules.default_namespace.clone(),
         host: source.host.as_ref().map(|host| host.kind.as_str().to_owned()),
         commit_prefix: source.commit_prefix.clone(),

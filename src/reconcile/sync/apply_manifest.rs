@@ -318,8 +318,8 @@ impl Controller {
         let live = cluster.get(&key).await?;
         let review = PolicyReview::of(&loaded.policies, cluster, &stored, live.as_deref()).await;
         review.notes.iter().for_each(|note| event::source::policy_note(&source.options.name, &key, note));
-        let place = loaded.desired.objects.get(&key).map(|manifest| format!("{}:{}", manifest.file, manifest.line));
-        Ok(review.denial.map(|why| format!("{}: {why}", place.unwrap_or_default())))
+        let place = || loaded.place_of(&key).map(|(file, line)| format!("{file}:{line}"));
+        Ok(review.denial.map(|why| format!("{}: {why}", place().unwrap_or_default())))
     }
 
     /// Removes fields and list items that only git may set and that the manifest does not have.

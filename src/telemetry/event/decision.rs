@@ -20,6 +20,7 @@ pub(crate) fn pushed(metrics: &Metrics, source: &SourceName, decision: &Decision
             info!(%source, %agent, rollout, %commit, "pushed the rollback");
         }
         Outcome::Triggered(_) => info!(%source, %agent, candidate = decision.title, %commit, "pushed a new candidate"),
+        Outcome::FollowsBase => info!(%source, %agent, %commit, "removed a patch that hid the base"),
         Outcome::Settled => info!(%source, %agent, %commit, "removed a candidate that equals the spec"),
     }
 }

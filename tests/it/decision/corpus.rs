@@ -135,6 +135,7 @@ fn check_value(before: &str, after: &str, outcome: Outcome) -> Result<(), String
     let object = agent(&mut expected).unwrap();
     let candidate = object["spec"]["rollout"].as_object_mut().unwrap().remove("candidate").unwrap();
     match outcome {
+        Outcome::FollowsBase => unreachable!("it edits no manifest"),
         Outcome::Promoted => {
             for (from, to) in [
                 ("promptPackRef", "promptPackRef"),

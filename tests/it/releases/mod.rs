@@ -281,7 +281,12 @@ fn an_upgrade_changes_no_pods_and_no_state() {
             assert_eq!(pods.get(&name), Some(&spec), "{}: {name}", release.display());
         }
         for ((name, ..), before) in AGENTS.iter().zip(states) {
-            assert_eq!(state(&simulation, name), before, "{}: {name}", release.display());
+            let mut after = state(&simulation, name);
+            // The only addition: since when stable runs its version.
+            for (after, before) in after.proven.iter_mut().zip(&before.proven) {
+                after.as_object_mut().unwrap().retain(|key, _| key != "release" || before.get(key).is_some());
+            }
+            assert_eq!(after, before, "{}: {name}", release.display());
         }
     }
 }

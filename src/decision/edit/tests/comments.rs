@@ -6,7 +6,6 @@ use std::collections::BTreeMap;
 use serde_json::json;
 
 use super::*;
-use crate::manifest::{Content, Node};
 
 #[test]
 fn comments_stay_beside_their_fields() {

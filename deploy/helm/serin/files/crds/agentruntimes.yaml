@@ -284,6 +284,23 @@ spec:
                                   properties:
                                     name: { type: string, minLength: 1, description: Name of the argument. }
                                     value: { type: string, description: Value of the argument. }
+                    after:
+                      description: Holds a new version until another agent has promoted the same PromptPack version and images.
+                      type: object
+                      properties:
+                        cluster:
+                          description: The cluster of the other agent, whose status branch is in this repository. Defaults to this cluster.
+                          type: string
+                          pattern: "^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$"
+                        namespace:
+                          description: The namespace of the other agent. Defaults to that of this agent.
+                          type: string
+                          pattern: "^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$"
+                        name:
+                          description: The name of the other agent. Defaults to that of this agent.
+                          type: string
+                          pattern: "^[a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?$"
+                        soak: { type: string, description: "How long the other agent has to run the version after its promotion, such as 2h." }
                     backgroundAnalysis:
                       description: >-
                         Analyses that measure the candidate from its first traffic until its promotion, also during pauses. One fails if

@@ -1,0 +1,56 @@
+//! What commands need for a source that is built.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use futures::FutureExt as _;
+
+use crate::cli::common::connect::repository_failure;
+use crate::cli::exit::{ExitStatus, Failure};
+use crate::git::Repository as _;
+use crate::git::checkout::Checkout;
+use crate::kustomize::WriteFailure;
+use crate::manifest::{CheckRule, Diagnostic, FileFields};
+use crate::object::ObjectKey;
+use crate::reconcile::source::{LoadedCommit, Source, SourceOptions};
+use crate::simulation::SCHEMAS;
+
+/// For how many agents edits are tried. Each can take builds.
+const MAX_TRIED: usize = 20;
+
+/// Loads the working tree or a commit of a clone, as the daemon does.
+pub(crate) fn load_checkout(checkout: Checkout, options: &SourceOptions) -> Result<Arc<LoadedCommit>, Failure> {
+    let checkout = Arc::new(checkout);
+    let source = Source::new(options.clone(), checkout.clone(), Arc::clone(&SCHEMAS));
+    let loaded = async { source.load(&checkout.fetch().await?).await };
+    loaded.now_or_never().expect("a clone answers at once").map_err(repository_failure)
+}
+
+/// Warns of those `agents` whose decisions cannot be written to the overlay.
+pub(crate) fn check_overlay(loaded: &LoadedCommit, agents: impl Iterator<Item = ObjectKey>) -> Vec<Diagnostic> {
+    let Some(overlay) = &loaded.overlay else { return Vec::new() };
+    let manifests = agents.filter_map(|key| Some((loaded.desired.objects.get(&key)?, key)));
+    let with_steps = manifests.filter(|(manifest, _)| manifest.object().at("/spec/rollout").is_some());
+    let warnings = with_steps.take(MAX_TRIED).filter_map(|(manifest, key)| {
+        let why = overlay.check_writable(&manifest.file, &manifest.object()).err()?;
+        let message = format!("Serin cannot commit its decisions: {why}");
+        let warning = FileFields::diagnostic(None, &key, manifest, CheckRule::Suspicious, "", message);
+        Some(warning.hint("a rollback takes the traffic away, but a person has to commit it"))
+    });
+    warnings.collect()
+}
+
+/// The failure of a command whose edit cannot be written.
+pub(crate) fn write_failure(failure: &WriteFailure) -> Failure {
+    let status = match failure {
+        WriteFailure::Blocked(_) => ExitStatus::Findings,
+        WriteFailure::Machine(_) => ExitStatus::Unavailable,
+    };
+    Failure::message(status, failure.to_string())
+}
+
+/// Adds a hint to the failure of a command that has read an overlay as plain files.
+pub(crate) fn with_build_hint(failure: Failure, directory: &Path, options: &SourceOptions) -> Failure {
+    let is_overlay = options.rules.build.is_none() && directory.join("kustomization.yaml").is_file();
+    if is_overlay { failure.hint("if Serin builds this directory, add --build kustomize") } else { failure }
+}

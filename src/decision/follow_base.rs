@@ -1,0 +1,27 @@
+//! Follow the base: a commit removes the patches with which Serin has hidden values that the base
+//! of an overlay no longer has. The edit is one of the overlay, so `kustomize` makes it.
+
+use crate::ids::AgentKey;
+use crate::object::Object;
+
+use super::{Decision, DecisionKind, PlannedObject};
+
+pub(super) struct FollowBase;
+
+impl DecisionKind for FollowBase {
+    fn outcome(&self) -> &'static str {
+        "follows-base"
+    }
+
+    fn subject(&self, agent: &AgentKey, title: &str) -> String {
+        format!("let {agent} follow its base with {title}")
+    }
+
+    fn reason(&self) -> Option<String> {
+        Some("the base no longer has the values that a patch of Serin hides".to_owned())
+    }
+
+    fn plan(&self, _: &Decision, _: &Object) -> PlannedObject {
+        PlannedObject::Unchanged
+    }
+}

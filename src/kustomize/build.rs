@@ -1,0 +1,121 @@
+//! The output of a build, with one file for each object.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, OnceLock};
+
+use imbl::OrdMap;
+use serde_json::Value;
+
+use super::hiding::{HidingPatch, all_patches};
+use super::inputs::{BuildInputs, join};
+use super::origins::{ObjectOrigin, Origins};
+use crate::decision::edit::read_documents;
+use crate::git::Snapshot;
+use crate::ids::{BlobId, CommitSha, TreePath};
+use crate::manifest::Diagnostic;
+use crate::object::{Object, ObjectKey};
+
+/// The directory of the built files, below that of the source.
+pub(super) const DIRECTORY: &str = "<built>";
+
+/// The text of one object in the output.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct BuiltFile {
+    pub(super) id: BlobId,
+    pub(super) text: Arc<[u8]>,
+}
+
+/// What `kustomize` makes of some inputs.
+#[derive(Debug)]
+pub(crate) struct Build {
+    /// Equal ids mean equal inputs.
+    pub(crate) id: BlobId,
+    pub(super) inputs: BuildInputs,
+    /// Empty after a failure.
+    pub(super) files: OrdMap<TreePath, BuiltFile>,
+    pub(crate) failure: Option<Diagnostic>,
+    origins: OnceLock<Origins>,
+    hiding_patches: OnceLock<Vec<HidingPatch>>,
+    /// The build without these patches.
+    pub(super) bare: OnceLock<Arc<Self>>,
+}
+
+impl Build {
+    pub(super) fn new(
+        id: BlobId,
+        inputs: BuildInputs,
+        result: Result<OrdMap<TreePath, BuiltFile>, Diagnostic>,
+    ) -> Self {
+        let (files, failure) = (result.clone().unwrap_or_default(), result.err());
+        Self {
+            id,
+            inputs,
+            files,
+            failure,
+            origins: OnceLock::new(),
+            hiding_patches: OnceLock::new(),
+            bare: OnceLock::new(),
+        }
+    }
+
+    /// The built files, as those of `commit`.
+    pub(crate) fn snapshot(&self, commit: &CommitSha) -> Snapshot {
+        let files = self.files.iter().map(|(path, file)| (path.clone(), file.id.clone())).collect();
+        Snapshot { commit: commit.clone(), files, skipped: BTreeMap::new() }
+    }
+
+    /// The contents of a built file.
+    pub(crate) fn text(&self, path: &TreePath) -> Option<&Arc<[u8]>> {
+        self.files.get(path).map(|file| &file.text)
+    }
+
+    /// All built files.
+    pub(crate) fn texts(&self) -> impl Iterator<Item = (&TreePath, &Arc<[u8]>)> {
+        self.files.iter().map(|(path, file)| (path, &file.text))
+    }
+
+    /// The files in git that it was made from.
+    pub(crate) fn inputs(&self) -> &OrdMap<TreePath, Arc<[u8]>> {
+        &self.inputs.files
+    }
+
+    /// The kustomization of the source.
+    pub(crate) fn kustomization(&self) -> TreePath {
+        self.inputs.own_kustomization()
+    }
+
+    /// The built file of an object, which may be in the default namespace without naming it.
+    pub(crate) fn file_of(&self, key: &ObjectKey) -> Option<&TreePath> {
+        let keys = [key.clone(), ObjectKey { namespace: String::new(), ..key.clone() }];
+        keys.iter().find_map(|key| Some(self.files.get_key_value(&path_of(&self.inputs.root, key))?.0))
+    }
+
+    pub(super) fn object(&self, path: &TreePath) -> Option<Object> {
+        objects(path, self.text(path)?).into_iter().next()
+    }
+
+    /// The documents that make an object. `None`: a patch has renamed it.
+    pub(super) fn origin(&self, object: &Object) -> Option<&ObjectOrigin> {
+        self.origins.get_or_init(|| Origins::of(&self.inputs)).find(object)
+    }
+
+    pub(super) fn hiding_patches(&self) -> &[HidingPatch] {
+        self.hiding_patches.get_or_init(|| all_patches(&self.inputs))
+    }
+}
+
+/// The path of a built file. It stays the same from commit to commit.
+pub(super) fn path_of(root: &TreePath, key: &ObjectKey) -> TreePath {
+    let ObjectKey { kind, namespace, name } = key;
+    join(root, &format!("{DIRECTORY}/{}.{}_{namespace}_{name}.yaml", kind.kind, kind.group))
+}
+
+/// The objects in a file. Empty if it has an error.
+pub(super) fn objects(path: &TreePath, text: &[u8]) -> Vec<Object> {
+    values(path, text).into_iter().filter_map(|value| Object::from_value(value).ok()).collect()
+}
+
+/// The documents of a file. Empty if it has an error.
+pub(super) fn values(path: &TreePath, text: &[u8]) -> Vec<Value> {
+    read_documents(path, text).unwrap_or_default().into_iter().map(|document| document.into_value()).collect()
+}

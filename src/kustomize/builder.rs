@@ -1,0 +1,135 @@
+//! Makes builds, and keeps the last ones. The same inputs are not built again.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::{Arc, Weak};
+
+use imbl::OrdMap;
+use parking_lot::Mutex;
+use sha2::{Digest as _, Sha256};
+use tokio::runtime::{Handle, RuntimeFlavor};
+
+use super::build::{Build, BuiltFile, DIRECTORY, objects, path_of};
+use super::findings::failure_of;
+use super::inputs::{BuildInputs, join};
+use super::program::{self, ProgramFailure};
+use crate::ids::{BlobId, TreePath};
+
+/// How many builds are kept. They share the files that they have in common.
+const MAX_KEPT: usize = 40;
+
+/// One build at a time, for the memory of the pod.
+static PROGRAM: Mutex<()> = Mutex::new(());
+
+/// The builds of a source.
+#[derive(Default)]
+pub(crate) struct Builder(Mutex<KeptBuilds>);
+
+#[derive(Default)]
+struct KeptBuilds {
+    /// The one that was used last comes first.
+    builds: VecDeque<Arc<Build>>,
+    /// The inputs and outputs of all builds that are in use.
+    texts: BTreeMap<BlobId, Weak<[u8]>>,
+    /// The paths of the outputs among them.
+    paths: BTreeMap<BlobId, TreePath>,
+}
+
+impl Builder {
+    /// The build of `inputs`, which may have failed. Blocks. An error says why the program cannot
+    /// run now.
+    pub(super) fn build(&self, mut inputs: BuildInputs) -> Result<Arc<Build>, String> {
+        let mut all = format!("{:?}{:?}", inputs.root, inputs.refusal);
+        let shared = inputs.files.iter().map(|(path, text)| {
+            let file = self.share(text);
+            all.extend([path.as_str(), "\0", file.id.as_str()]);
+            (path.clone(), file.text)
+        });
+        inputs.files = shared.collect();
+        let id = id_of(all.as_bytes());
+        if let Some(known) = self.find(&id) {
+            return Ok(known);
+        }
+        let _running = PROGRAM.lock();
+        if let Some(known) = self.find(&id) {
+            return Ok(known);
+        }
+        let result = match inputs.refusal.clone() {
+            Some(refusal) => Err(refusal),
+            None => match program::run(&inputs) {
+                // It would delete all objects.
+                Ok(output) if output.trim().is_empty() => Err(failure_of(&inputs, "its output is empty")),
+                Ok(output) => Ok(self.split(&inputs.root, &output)),
+                Err(ProgramFailure::Inputs(why)) => Err(failure_of(&inputs, &why)),
+                Err(ProgramFailure::Machine(why)) => return Err(why),
+            },
+        };
+        let build = Arc::new(Build::new(id, inputs, result));
+        let KeptBuilds { builds, texts, paths } = &mut *self.0.lock();
+        builds.push_front(Arc::clone(&build));
+        builds.truncate(MAX_KEPT);
+        texts.retain(|_, text| text.strong_count() > 0);
+        paths.retain(|id, _| texts.contains_key(id));
+        Ok(build)
+    }
+
+    /// How many builds are kept.
+    #[cfg(test)]
+    pub(crate) fn kept(&self) -> usize {
+        self.0.lock().builds.len()
+    }
+
+    /// The contents of a built file, as long as its build is kept or in use.
+    pub(super) fn text(&self, id: &BlobId) -> Option<Arc<[u8]>> {
+        self.0.lock().texts.get(id)?.upgrade()
+    }
+
+    fn find(&self, id: &BlobId) -> Option<Arc<Build>> {
+        let builds = &mut self.0.lock().builds;
+        let found = builds.remove(builds.iter().position(|build| build.id == *id)?)?;
+        builds.push_front(Arc::clone(&found));
+        Some(found)
+    }
+
+    fn share(&self, text: &[u8]) -> BuiltFile {
+        let id = id_of(text);
+        let text = self.text(&id).unwrap_or_else(|| text.into());
+        self.0.lock().texts.insert(id.clone(), Arc::downgrade(&text));
+        BuiltFile { id, text }
+    }
+
+    /// Only parses documents that no kept build has.
+    fn split(&self, root: &TreePath, output: &str) -> OrdMap<TreePath, BuiltFile> {
+        let mut files = OrdMap::new();
+        for document in output.strip_suffix('\n').unwrap_or(output).split("\n---\n") {
+            let file = self.share(format!("{document}\n").as_bytes());
+            let known = self.0.lock().paths.get(&file.id).cloned();
+            let read = || Some(path_of(root, &objects(&TreePath::new("output.yaml"), &file.text).first()?.key()));
+            // The loader reports a document without a name, and two with the same one.
+            let path = known.or_else(read).filter(|path| !files.contains_key(path));
+            self.0.lock().paths.extend(path.clone().map(|path| (file.id.clone(), path)));
+            files.insert(path.unwrap_or_else(|| join(root, &format!("{DIRECTORY}/{}.yaml", file.id))), file);
+        }
+        files
+    }
+}
+
+fn id_of(text: &[u8]) -> BlobId {
+    let digest: [u8; 32] = Sha256::digest(text).into();
+    BlobId::new(format!("{:032x}", u128::from_be_bytes(*digest.first_chunk().expect("32 bytes"))))
+}
+
+/// Does work that runs the program. The daemon goes on meanwhile. A command has nothing else to do,
+/// and in a simulation nothing may wait.
+pub(crate) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
+    match Handle::try_current() {
+        Ok(runtime) if runtime.runtime_flavor() == RuntimeFlavor::MultiThread => {
+            match runtime.spawn_blocking(work).await.map_err(tokio::task::JoinError::try_into_panic) {
+                Ok(result) => result,
+                Err(Ok(panic)) => std::panic::resume_unwind(panic),
+                // The runtime is shutting down.
+                Err(Err(_)) => std::future::pending().await,
+            }
+        }
+        Ok(_) | Err(_) => work(),
+    }
+}

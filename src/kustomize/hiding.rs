@@ -1,0 +1,87 @@
+//! The patches with which Serin hides values of a shared base in one overlay.
+//!
+//! A comment in the patch records the hidden values, so git alone says when the base has moved on.
+//! It is a strategic merge patch with a target, because that cannot fail if the base changes.
+
+use std::collections::BTreeMap;
+
+use serde_json::{Value, json};
+
+use super::inputs::BuildInputs;
+use super::origins::{ObjectOrigin, Spot, below, text};
+use super::own_files::{FieldChanges, put, slot};
+use crate::decision::edit::{Blocked, render_object};
+use crate::object::Object;
+
+const HEADER: &str = "# Serin removes this patch when the base no longer has these values:\n";
+
+/// The parts of an agent that are hidden and revealed separately. The first that has a field
+/// counts. A version is hidden as a whole, so that no mix of two versions appears.
+const PARTS: [&str; 3] = ["/spec/rollout/candidate", "/spec", ""];
+
+/// A patch of Serin in the kustomization of the source.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct HidingPatch {
+    /// Its index in `patches`.
+    index: usize,
+    /// The values without it. Null: there is none.
+    pub(super) hidden: FieldChanges,
+}
+
+/// All patches of Serin.
+pub(super) fn all_patches(inputs: &BuildInputs) -> Vec<HidingPatch> {
+    let entries = Spot::new(&inputs.own_kustomization(), 0, "/patches").read(inputs);
+    let entries = entries.as_array().into_iter().flatten().enumerate();
+    let read = |(index, entry): (usize, &Value)| {
+        let lines = text(&entry["patch"]).strip_prefix(HEADER)?.lines();
+        let fields = lines.map_while(|line| line.strip_prefix("# ")?.split_once(": "));
+        let hidden = fields.map(|(field, value)| Some((field.to_owned(), serde_json::from_str(value).ok()?)));
+        Some(HidingPatch { index, hidden: hidden.collect::<Option<_>>()? })
+    };
+    entries.filter_map(read).collect()
+}
+
+/// Those of `all` patches that are for one object.
+pub(super) fn patches_of(all: &[HidingPatch], inputs: &BuildInputs, origin: &ObjectOrigin) -> Vec<HidingPatch> {
+    let own = inputs.own_kustomization();
+    let own = origin.patches.iter().filter(|patch| patch.spot.file == own);
+    let indexes = own.filter_map(|patch| patch.spot.pointer.strip_prefix("/patches/")?.split('/').next()?.parse().ok());
+    indexes.filter_map(|index: usize| all.iter().find(|patch| patch.index == index).cloned()).collect()
+}
+
+/// Removes the patches `old`, and adds `new` ones after all others.
+pub(super) fn replace(inputs: &mut BuildInputs, old: &[HidingPatch], new: Vec<Value>) -> Result<(), Blocked> {
+    inputs.edit(&Spot::new(&inputs.own_kustomization(), 0, ""), |kustomization| {
+        let entries = kustomization["patches"].as_array().cloned().unwrap_or_default().into_iter().enumerate();
+        let kept = entries.filter(|(index, _)| old.iter().all(|patch| patch.index != *index));
+        let entries: Vec<Value> = kept.map(|(_, entry)| entry).chain(new).collect();
+        if !entries.is_empty() || !old.is_empty() {
+            put(kustomization, "/patches", &if entries.is_empty() { Value::Null } else { entries.into() });
+        }
+    })
+}
+
+/// The entries of `patches` that make `changes` of `object`, which is `base` without them.
+pub(super) fn entries(object: &Object, origin: &ObjectOrigin, base: &Value, changes: FieldChanges) -> Vec<Value> {
+    let mut parts: BTreeMap<usize, FieldChanges> = BTreeMap::new();
+    for (field, value) in changes {
+        let part = PARTS.iter().position(|part| below(&field, part).is_some()).unwrap_or_default();
+        parts.entry(part).or_default().insert(field, value);
+    }
+    let (kind, (name, namespace)) = (object.kind(), origin.id_in_overlay());
+    // The name is a regular expression.
+    let mut target = json!({"kind": kind.kind, "name": name.replace('.', "\\.")});
+    if !namespace.is_empty() {
+        target["namespace"] = namespace.as_str().into();
+    }
+    let entry = |changes: FieldChanges| {
+        let mut patch = json!({"apiVersion": kind.api_version(), "kind": kind.kind, "metadata": {"name": name}});
+        let mut text = HEADER.to_owned();
+        for (field, value) in changes {
+            text.extend(["# ", &field, ": ", &base.pointer(&field).unwrap_or(&Value::Null).to_string(), "\n"]);
+            *slot(&mut patch, &field) = value;
+        }
+        json!({"target": target, "patch": text + &render_object(&patch)})
+    };
+    parts.into_values().map(entry).collect()
+}

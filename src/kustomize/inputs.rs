@@ -1,0 +1,213 @@
+//! The files of a commit that a build reads.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use imbl::OrdMap;
+
+use super::kustomization::{FILE_NAMES, NamedPath, named_paths};
+use crate::git::{Repository, RepositoryError};
+use crate::ids::{BlobId, CommitSha, TreePath};
+use crate::manifest::{DEFAULT_MAX_FILE_BYTES, Diagnostic, Position};
+
+const MAX_FILES: usize = 20_000;
+const MAX_BYTES: usize = 64 << 20;
+
+/// How many files are read at once: at most 128 MiB.
+const READ_BATCH: usize = 32;
+
+/// All that a build depends on.
+#[derive(Clone, Debug)]
+pub(super) struct BuildInputs {
+    /// The directory that is built.
+    pub(super) root: TreePath,
+    pub(super) files: OrdMap<TreePath, Arc<[u8]>>,
+    /// Why there must be no build. Then `files` is not complete.
+    pub(super) refusal: Option<Diagnostic>,
+}
+
+impl BuildInputs {
+    /// Follows the kustomization in `root` to all files that it needs.
+    pub(super) async fn read(
+        repository: &dyn Repository,
+        commit: &CommitSha,
+        root: &TreePath,
+    ) -> Result<Self, RepositoryError> {
+        let root = resolve(&TreePath::new(""), root.as_str().trim_matches('/')).unwrap_or_else(|| root.clone());
+        let listed = repository.snapshot(commit, &root).await?.files;
+        let inputs = Self { root: root.clone(), files: OrdMap::new(), refusal: None };
+        let mut walk = Walk { repository, commit, listed, directories: [root].into(), bytes: 0, inputs };
+        match walk.run().await {
+            Ok(()) => Ok(walk.inputs),
+            Err(WalkEnd::Refused(refusal)) => Ok(Self { refusal: Some(*refusal), ..walk.inputs }),
+            Err(WalkEnd::Failed(error)) => Err(error),
+        }
+    }
+
+    /// The kustomization in a directory.
+    pub(super) fn kustomization(&self, directory: &TreePath) -> Option<TreePath> {
+        kustomizations(directory).find(|file| self.files.contains_key(file))
+    }
+
+    /// The kustomization of the source.
+    pub(super) fn own_kustomization(&self) -> TreePath {
+        self.kustomization(&self.root).unwrap_or_else(|| join(&self.root, FILE_NAMES[0]))
+    }
+
+    /// The smallest directory that has all files.
+    pub(super) fn common_directory(&self) -> TreePath {
+        let mut common = self.root.clone();
+        while !self.files.keys().all(|file| is_below(file, &common)) {
+            common = directory_of(&common);
+        }
+        common
+    }
+}
+
+enum WalkEnd {
+    Refused(Box<Diagnostic>),
+    Failed(RepositoryError),
+}
+
+impl From<Box<Diagnostic>> for WalkEnd {
+    fn from(refusal: Box<Diagnostic>) -> Self {
+        Self::Refused(refusal)
+    }
+}
+
+impl From<RepositoryError> for WalkEnd {
+    fn from(error: RepositoryError) -> Self {
+        Self::Failed(error)
+    }
+}
+
+struct Walk<'a> {
+    repository: &'a dyn Repository,
+    commit: &'a CommitSha,
+    /// The files in `directories`. The rest of the repository may be large, and is not listed.
+    listed: OrdMap<TreePath, BlobId>,
+    directories: BTreeSet<TreePath>,
+    bytes: usize,
+    inputs: BuildInputs,
+}
+
+impl Walk<'_> {
+    async fn run(&mut self) -> Result<(), WalkEnd> {
+        let mut next = self.kustomizations_in(&self.inputs.root);
+        if next.is_empty() {
+            let error = Diagnostic::of_file(&self.inputs.own_kustomization(), Position::START, "file not found");
+            return Err(Box::new(error.hint("name the directory of an overlay")).into());
+        }
+        let (mut seen, mut others) = (BTreeSet::new(), BTreeSet::new());
+        while !next.is_empty() {
+            self.read(&next).await?;
+            seen.extend(next.iter().cloned());
+            for file in std::mem::take(&mut next) {
+                let contents = Arc::clone(&self.inputs.files[&file]);
+                let paths = named_paths(&file, &contents).map_err(|error| Box::new(error.with_line_of(&contents)))?;
+                for named in paths {
+                    let found = self.follow(&named).await.map_err(|end| match end {
+                        WalkEnd::Refused(error) => WalkEnd::Refused(error.with_line_of(&contents).into()),
+                        failed @ WalkEnd::Failed(_) => failed,
+                    })?;
+                    others.extend(found.is_empty().then_some(named.path));
+                    next.extend(found.into_iter().filter(|file| !seen.contains(file)));
+                }
+            }
+        }
+        self.read(&others).await
+    }
+
+    /// The kustomizations that a path leads to. Empty: it is a file.
+    async fn follow(&mut self, named: &NamedPath) -> Result<BTreeSet<TreePath>, WalkEnd> {
+        let path = &named.path;
+        let mut parents =
+            std::iter::successors(Some(path.clone()), |it| (!it.as_str().is_empty()).then(|| directory_of(it)));
+        let is_listed = parents.any(|parent| self.directories.contains(&parent));
+        if self.listed.contains_key(path) || !is_listed && self.repository.blob_at(self.commit, path).await?.is_some() {
+            named.check_file()?;
+            return Ok(BTreeSet::new());
+        }
+        if !is_listed && named.may_be_directory {
+            match self.repository.snapshot(self.commit, path).await {
+                Ok(snapshot) => self.listed.extend(snapshot.files),
+                Err(RepositoryError::NotFound { .. }) => {}
+                Err(error) => return Err(error.into()),
+            }
+            self.directories.insert(path.clone());
+        }
+        let found = self.kustomizations_in(path);
+        if named.may_be_directory && !found.is_empty() {
+            return Ok(found);
+        }
+        let mut error = named.missing.clone();
+        if self.listed.range(join(path, "")..).next().is_some_and(|(file, _)| is_below(file, path)) {
+            let lacks = if named.may_be_directory { "has no kustomization.yaml" } else { "is not a file" };
+            (error.message, error.hint) = (format!("the directory {path} {lacks}"), None);
+        }
+        Err(Box::new(error).into())
+    }
+
+    fn kustomizations_in(&self, directory: &TreePath) -> BTreeSet<TreePath> {
+        kustomizations(directory).filter(|file| self.listed.contains_key(file)).collect()
+    }
+
+    async fn read(&mut self, paths: &BTreeSet<TreePath>) -> Result<(), WalkEnd> {
+        let refusal = |file: &TreePath, message: String| {
+            let error = Diagnostic::of_file(file, Position::START, message);
+            WalkEnd::Refused(error.hint("split it").into())
+        };
+        let (own, limit) = (self.inputs.own_kustomization(), DEFAULT_MAX_FILE_BYTES);
+        if self.inputs.files.len() + paths.len() > MAX_FILES {
+            return Err(refusal(&own, format!("the build needs more than {MAX_FILES} files")));
+        }
+        let blobs: BTreeMap<&TreePath, BlobId> =
+            paths.iter().filter_map(|path| Some((path, self.listed.get(path)?.clone()))).collect();
+        for batch in Vec::from_iter(blobs).chunks(READ_BATCH) {
+            let blobs: Vec<BlobId> = batch.iter().map(|(_, blob)| blob.clone()).collect();
+            for ((path, _), contents) in batch.iter().zip(self.repository.read(&blobs, limit as u64).await?) {
+                let contents = contents.ok_or_else(|| refusal(path, format!("larger than {limit} bytes")))?;
+                self.bytes += contents.len();
+                self.inputs.files.insert((*path).clone(), contents);
+            }
+            if self.bytes > MAX_BYTES {
+                return Err(refusal(&own, format!("the files of the build have more than {MAX_BYTES} bytes")));
+            }
+        }
+        Ok(())
+    }
+}
+
+fn kustomizations(directory: &TreePath) -> impl Iterator<Item = TreePath> {
+    FILE_NAMES.into_iter().map(|name| join(directory, name))
+}
+
+pub(super) fn join(directory: &TreePath, name: &str) -> TreePath {
+    TreePath::new(if directory.as_str().is_empty() { name.to_owned() } else { format!("{directory}/{name}") })
+}
+
+pub(super) fn directory_of(file: &TreePath) -> TreePath {
+    TreePath::new(file.as_str().rsplit_once('/').map_or("", |(directory, _)| directory))
+}
+
+pub(super) fn is_below(file: &TreePath, directory: &TreePath) -> bool {
+    relative(file, directory).is_some()
+}
+
+/// The path from `directory` to a file below it.
+pub(super) fn relative<'f>(file: &'f TreePath, directory: &TreePath) -> Option<&'f str> {
+    file.as_str().strip_prefix(join(directory, "").as_str())
+}
+
+/// Where a relative path leads from `directory`. `None`: out of the repository.
+pub(crate) fn resolve(directory: &TreePath, path: &str) -> Option<TreePath> {
+    let mut parts = Vec::new();
+    for part in directory.as_str().split('/').chain(path.split('/')) {
+        match part {
+            "" | "." => {}
+            ".." => drop(parts.pop()?),
+            name => parts.push(name),
+        }
+    }
+    (!path.starts_with('/')).then(|| TreePath::new(parts.join("/")))
+}

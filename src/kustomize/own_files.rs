@@ -1,0 +1,175 @@
+//! Edits the files below the directory of the source that set a field.
+
+use std::collections::BTreeMap;
+
+use serde_json::{Map, Value, json};
+
+use super::inputs::{BuildInputs, is_below};
+use super::origins::{INLINE, ObjectOrigin, Spot, below, text, with_parents};
+use crate::decision::edit::{Blocked, edit_document};
+use crate::ids::TreePath;
+
+/// New values by JSON pointer. Null removes a field.
+pub(super) type FieldChanges = BTreeMap<String, Value>;
+
+/// How far [`changes`] looks into lists.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Lists {
+    /// As a strategic merge patch of a custom resource does.
+    Whole,
+    /// Into the items of lists with the same length.
+    ByItem,
+}
+
+/// The fields in which two values differ. Both are at `pointer`, and have no nulls.
+pub(super) fn changes(pointer: &str, old: &Value, new: &Value, lists: Lists) -> FieldChanges {
+    match (old, new) {
+        _ if old == new => FieldChanges::new(),
+        (Value::Object(a), Value::Object(b)) => {
+            let keys = a.keys().chain(b.keys().filter(|key| !a.contains_key(*key)));
+            let inner = |key: &String| format!("{pointer}/{}", key.replace('~', "~0").replace('/', "~1"));
+            keys.flat_map(|key| changes(&inner(key), &old[key], &new[key], lists)).collect()
+        }
+        (Value::Array(a), Value::Array(b)) if lists == Lists::ByItem && a.len() == b.len() => {
+            let pairs = a.iter().zip(b).enumerate();
+            pairs.flat_map(|(i, (old, new))| changes(&format!("{pointer}/{i}"), old, new, lists)).collect()
+        }
+        _ => [(pointer.to_owned(), new.clone())].into(),
+    }
+}
+
+/// The place of a field. Adds it and its parents if they are missing.
+pub(super) fn slot<'v>(value: &'v mut Value, pointer: &str) -> &'v mut Value {
+    pointer.split('/').skip(1).map(unescape).fold(value, |parent, key| {
+        let index = key.parse::<usize>().ok().filter(|index| parent.get(index).is_some());
+        if index.is_none() && !parent.is_object() {
+            *parent = Map::new().into();
+        }
+        if let Some(index) = index { &mut parent[index] } else { &mut parent[key] }
+    })
+}
+
+/// Sets a field, or removes it for null.
+pub(super) fn put(value: &mut Value, pointer: &str, new: &Value) {
+    match pointer.rsplit_once('/').filter(|_| new.is_null()) {
+        Some((parent, key)) => {
+            value.pointer_mut(parent).and_then(Value::as_object_mut).map(|map| map.remove(&unescape(key)));
+        }
+        None => *slot(value, pointer) = new.clone(),
+    }
+}
+
+fn unescape(key: &str) -> String {
+    key.replace("~1", "/").replace("~0", "~")
+}
+
+impl BuildInputs {
+    /// Changes a value in a file. Its comments and all other lines stay.
+    pub(super) fn edit(&mut self, spot: &Spot, change: impl FnOnce(&mut Value)) -> Result<(), Blocked> {
+        let contents = self.files.get(&spot.file).cloned().unwrap_or_default();
+        let edited = match spot.inline {
+            None => edit_document(&spot.file, &contents, spot.document, |it| change(slot(it, &spot.pointer)))?,
+            Some(index) => {
+                let patch = edit_document(&TreePath::new(INLINE), text(&spot.read(self)).as_bytes(), index, change);
+                let patch = patch.map_err(|it| Blocked { file: spot.file.clone(), line: None, why: it.why })?;
+                let patch = String::from_utf8_lossy(&patch).into();
+                edit_document(&spot.file, &contents, spot.document, |it| *slot(it, &spot.pointer) = patch)?
+            }
+        };
+        self.files.insert(spot.file.clone(), edited.into());
+        Ok(())
+    }
+}
+
+/// What decides the value of a field.
+pub(super) enum Setter<'a> {
+    Resource(&'a Spot),
+    StrategicPatch(&'a Spot),
+    JsonPatch(&'a Spot),
+    /// An entry of `images` in the kustomization of the source.
+    Image(Spot),
+}
+
+impl<'a> Setter<'a> {
+    /// Finds the setter of a field with the value `old`. `None`: other environments or other
+    /// objects share it.
+    pub(super) fn find(inputs: &BuildInputs, origin: &'a ObjectOrigin, pointer: &str, old: &Value) -> Option<Self> {
+        if let Some(entry) = old.as_str().filter(|_| pointer.ends_with("/image")).and_then(|it| image_entry(inputs, it))
+        {
+            return Some(Self::Image(entry));
+        }
+        let is_own = |spot: &Spot| is_below(&spot.file, &inputs.root);
+        match origin.patches.iter().rfind(|patch| patch.part_for(pointer).is_some()) {
+            Some(patch) if patch.is_shared || !is_own(&patch.spot) => None,
+            Some(patch) if patch.body.is_array() => Some(Self::JsonPatch(&patch.spot)),
+            Some(patch) => Some(Self::StrategicPatch(&patch.spot)),
+            None => is_own(&origin.declared).then_some(Self::Resource(&origin.declared)),
+        }
+    }
+
+    pub(super) fn write(&self, inputs: &mut BuildInputs, pointer: &str, new: &Value) -> Result<(), Blocked> {
+        match self {
+            Self::Resource(spot) => inputs.edit(spot, |object| {
+                put(object, pointer, new);
+                remove_if_empty(object, "/metadata/annotations");
+            }),
+            Self::StrategicPatch(spot) => inputs.edit(spot, |patch| {
+                put(patch, pointer, new);
+                let parents = with_parents(pointer).skip(1).filter(|_| new.is_null());
+                parents.for_each(|parent| remove_if_empty(patch, parent));
+            }),
+            Self::JsonPatch(spot) => inputs.edit(spot, |patch| write_operation(patch, pointer, new)),
+            Self::Image(spot) => inputs.edit(spot, |entry| {
+                let [name, tag, digest] = image_parts(text(new));
+                let is_renamed = entry["name"] != name || entry.get("newName").is_some();
+                for (field, value) in
+                    [("/newName", if is_renamed { name } else { "" }), ("/newTag", tag), ("/digest", digest)]
+                {
+                    put(entry, field, &if value.is_empty() { Value::Null } else { value.into() });
+                }
+            }),
+        }
+    }
+}
+
+fn remove_if_empty(value: &mut Value, pointer: &str) {
+    if !pointer.is_empty() && value.pointer(pointer).and_then(Value::as_object).is_some_and(Map::is_empty) {
+        put(value, pointer, &Value::Null);
+    }
+}
+
+/// Changes the last operation of a JSON patch that sets the field.
+fn write_operation(patch: &mut Value, pointer: &str, new: &Value) {
+    let Some(operations) = patch.as_array_mut() else { return };
+    let sets = |operation: &Value| operation["op"] != "test" && below(pointer, text(&operation["path"])).is_some();
+    let Some(index) = operations.iter().rposition(sets) else { return };
+    let operation = &mut operations[index];
+    match below(pointer, text(&operation["path"])).unwrap_or_default() {
+        "" if new.is_null() && operation["op"] == "replace" => *operation = json!({"op": "remove", "path": pointer}),
+        "" if new.is_null() => drop(operations.remove(index)),
+        rest => {
+            if operation["op"] == "remove" {
+                operation["op"] = "add".into();
+            }
+            put(&mut operation["value"], rest, new);
+        }
+    }
+}
+
+/// The entry of `images` that has made an image.
+fn image_entry(inputs: &BuildInputs, image: &str) -> Option<Spot> {
+    let (file, [name, tag, digest]) = (inputs.own_kustomization(), image_parts(image));
+    let has_made = |entry: &Value| {
+        let has = |field: &str, value: &str| entry.get(field).is_some_and(|it| it == value);
+        entry.get("newName").unwrap_or(&entry["name"]) == name && (has("newTag", tag) || has("digest", digest))
+    };
+    let index = Spot::new(&file, 0, "/images").read(inputs).as_array()?.iter().rposition(has_made)?;
+    Some(Spot::new(&file, 0, format!("/images/{index}")))
+}
+
+/// The name, the tag and the digest of an image. A missing part is empty.
+fn image_parts(image: &str) -> [&str; 3] {
+    let (image, digest) = image.split_once('@').unwrap_or((image, ""));
+    let (name, tag) = image.rsplit_once(':').filter(|(_, tag)| !tag.contains('/')).unwrap_or((image, ""));
+    [name, tag, digest]
+}

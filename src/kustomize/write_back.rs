@@ -1,0 +1,339 @@
+//! Turns edits of built files into edits of the overlay.
+//!
+//! Invariant: only files below the directory of the source change, and a build of the result
+//! differs in exactly the intended fields.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use serde_json::{Map, Value};
+
+use super::build::{Build, objects};
+use super::builder::Builder;
+use super::hiding::{self, HidingPatch};
+use super::inputs::{BuildInputs, directory_of, join, relative};
+use super::origins::{ObjectOrigin, Spot, below};
+use super::own_files::{FieldChanges, Lists, Setter, changes, put, slot};
+use crate::api::prompt_pack::PromptPack;
+use crate::decision::any_decision;
+use crate::decision::edit::Blocked;
+use crate::ids::TreePath;
+use crate::object::{Kind, Object};
+
+const ANNOTATIONS: &str = "/metadata/annotations";
+
+/// The fields of a kustomization that act after `patches`, or change how they are merged.
+const AFTER_PATCHES: [&str; 5] = ["patchesJson6902", "images", "replacements", "vars", "openapi"];
+
+/// Why an edit was not written.
+#[derive(Debug)]
+pub(crate) enum WriteFailure {
+    /// A person has to change the overlay.
+    Blocked(Blocked),
+    /// The program cannot run now.
+    Machine(String),
+}
+
+impl From<Blocked> for WriteFailure {
+    fn from(blocked: Blocked) -> Self {
+        Self::Blocked(blocked)
+    }
+}
+
+impl std::fmt::Display for WriteFailure {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::Blocked(blocked) => blocked.fmt(f),
+            Self::Machine(why) => f.write_str(why),
+        }
+    }
+}
+
+/// A build that can be edited. Its methods block, and each returns the overlay after the edit.
+#[derive(Clone)]
+pub(crate) struct Overlay {
+    pub(crate) build: Arc<Build>,
+    pub(crate) builder: Arc<Builder>,
+}
+
+/// One way to write an edit.
+#[derive(Clone, Copy)]
+struct Approach {
+    /// Otherwise all fields get a patch of Serin.
+    edits_own_files: bool,
+    /// Whether references get the names of objects as they are declared, without a prefix.
+    uses_declared_names: bool,
+}
+
+impl Overlay {
+    /// The files in git that differ from those of an `earlier` overlay.
+    pub(crate) fn edits_since(&self, earlier: &Self) -> BTreeMap<TreePath, Vec<u8>> {
+        let changed = self.build.inputs().iter().filter(|(path, text)| earlier.build.inputs().get(*path) != Some(text));
+        changed.map(|(path, text)| (path.clone(), text.to_vec())).collect()
+    }
+
+    /// Writes the new contents of built files. Any other file becomes a resource of the overlay.
+    pub(crate) fn write(&self, edits: &BTreeMap<TreePath, Vec<u8>>) -> Result<Self, WriteFailure> {
+        edits.iter().try_fold(self.clone(), |overlay, (path, text)| match overlay.build.object(path) {
+            Some(old) => overlay.change(path, &old, objects(path, text).first().unwrap_or(&old)),
+            None => overlay.add(path.as_str().rsplit('/').next().unwrap_or_default(), text),
+        })
+    }
+
+    pub(super) fn change(&self, path: &TreePath, old: &Object, new: &Object) -> Result<Self, WriteFailure> {
+        let (mut failure, mut tried) = (None, Vec::new());
+        for (edits_own_files, uses_declared_names) in [(true, true), (true, false), (false, true), (false, false)] {
+            let result = match self.edited(path, old, new, Approach { edits_own_files, uses_declared_names }) {
+                Ok((inputs, _)) if tried.contains(&inputs.files) => continue,
+                Ok((inputs, intended)) => {
+                    tried.push(inputs.files.clone());
+                    self.proven(inputs, path, &intended)
+                }
+                Err(failure) => Err(failure),
+            };
+            match result {
+                Err(blocked @ WriteFailure::Blocked(_)) => failure = failure.or(Some(blocked)),
+                done => return done,
+            }
+        }
+        Err(failure.unwrap_or_else(|| self.blocked("no edit found".to_owned()).into()))
+    }
+
+    /// The inputs with an edit, and the object that they are to make.
+    fn edited(
+        &self,
+        path: &TreePath,
+        old: &Object,
+        new: &Object,
+        approach: Approach,
+    ) -> Result<(BuildInputs, Value), WriteFailure> {
+        let mut inputs = self.build.inputs.clone();
+        let renamed = || self.blocked(format!("cannot find the document of {}, because a patch renames it", old.key()));
+        let origin = self.build.origin(old).ok_or_else(renamed)?;
+        let (earlier, mut base, mut intended) = (self.patches_of(origin), comparable(old), comparable(new));
+        let (changed, mut hidden) = (changes("", &base, &intended, Lists::Whole), FieldChanges::new());
+        for patch in &earlier {
+            // The base may have moved on during the rollout. That must not undo this later edit.
+            let is_edited = changed.keys().any(|field| overlaps(field, &patch.hidden));
+            let now = if is_edited { self.without_patches(path)? } else { None };
+            let value = |field: &str| Some(now.as_ref()?.pointer(field).cloned().unwrap_or_default());
+            hidden.extend(
+                patch.hidden.iter().map(|(field, then)| (field.clone(), value(field).unwrap_or_else(|| then.clone()))),
+            );
+        }
+        hidden.iter().for_each(|(field, value)| put(&mut base, field, value));
+        let written = |field: &str, value: Value| match approach.uses_declared_names {
+            true => self.with_declared_names(field, value),
+            false => value,
+        };
+        let mut to_hide = FieldChanges::new();
+        for (field, value) in changes("", &base, &intended.clone(), Lists::Whole) {
+            let before = |field: &str| base.pointer(field).unwrap_or(&Value::Null);
+            let parts = changes(&field, before(&field), &value, Lists::ByItem);
+            let setters = parts.keys().map(|part| Setter::find(&inputs, origin, part, before(part)));
+            match setters.collect::<Option<Vec<_>>>().filter(|_| approach.edits_own_files && !overlaps(&field, &hidden))
+            {
+                Some(setters) => {
+                    for (setter, (part, value)) in setters.iter().zip(parts) {
+                        setter.write(&mut inputs, &part, &written(&part, value))?;
+                    }
+                }
+                // A patch would give it the text "null". The annotations of a rollout name it, so
+                // they mean nothing after its end.
+                None if value.is_null() && below(&field, ANNOTATIONS).is_some() => {
+                    put(&mut intended, &field, before(&field));
+                }
+                None => drop(to_hide.insert(field.clone(), written(&field, value))),
+            }
+        }
+        hiding::replace(&mut inputs, &earlier, hiding::entries(old, origin, &base, to_hide))?;
+        Ok((inputs, intended))
+    }
+
+    /// The value of a field, with the names that the objects in its references are declared with.
+    fn with_declared_names(&self, field: &str, mut value: Value) -> Value {
+        match &mut value {
+            Value::String(name)
+                if ["/providerRef/name", "/toolRegistryRef/name"].iter().any(|it| field.ends_with(it)) =>
+            {
+                let files = self.build.files.keys().filter(|path| path.as_str().ends_with(&format!("_{name}.yaml")));
+                let mut origins = files.filter_map(|path| self.build.origin(&self.build.object(path)?));
+                origins.next().into_iter().for_each(|origin| origin.declared_name().clone_into(name));
+            }
+            Value::Object(map) => {
+                for (key, inner) in map {
+                    *inner = self.with_declared_names(&format!("{field}/{key}"), inner.take());
+                }
+            }
+            Value::Array(items) => items.iter_mut().for_each(|it| *it = self.with_declared_names(field, it.take())),
+            _ => {}
+        }
+        value
+    }
+
+    /// Builds `inputs`, and checks that only the file at `path` changes, to `intended`.
+    fn proven(&self, inputs: BuildInputs, path: &TreePath, intended: &Value) -> Result<Self, WriteFailure> {
+        let after = self.rebuilt(inputs, Some(path), 0)?;
+        let found = after.build.object(path).as_ref().map(comparable).unwrap_or_default();
+        match changes("", &found, intended, Lists::ByItem).into_keys().next() {
+            None => Ok(after),
+            Some(field) => {
+                let why = format!("no edit of the overlay sets {}; set it by a patch or in a resource", dotted(&field));
+                Err(self.blocked(why).into())
+            }
+        }
+    }
+
+    /// Builds `inputs`, and checks that no file but `changed` changes, and that `added` are new.
+    pub(super) fn rebuilt(
+        &self,
+        inputs: BuildInputs,
+        changed: Option<&TreePath>,
+        added: usize,
+    ) -> Result<Self, WriteFailure> {
+        let build = self.builder.build(inputs).map_err(WriteFailure::Machine)?;
+        if let Some(failure) = &build.failure {
+            return Err(self.blocked(format!("after the edit, {}", failure.message)).into());
+        }
+        let mut others = self.build.files.iter().filter(|(path, _)| Some(*path) != changed);
+        if let Some((other, _)) = others.find(|(path, file)| build.files.get(*path) != Some(file)) {
+            let other = self.build.object(other).map(|object| object.key().to_string()).unwrap_or_default();
+            return Err(self.blocked(format!("the edit would also change {other}")).into());
+        }
+        if build.files.len() != self.build.files.len() + added {
+            return Err(self.blocked("the edit would change the number of objects".to_owned()).into());
+        }
+        Ok(Self { build, builder: Arc::clone(&self.builder) })
+    }
+
+    /// Adds a file with new objects to the resources of the overlay.
+    fn add(&self, name: &str, text: &[u8]) -> Result<Self, WriteFailure> {
+        let mut inputs = self.build.inputs.clone();
+        let path = join(&inputs.root, name);
+        match inputs.files.insert(path.clone(), text.into()) {
+            Some(before) if *before == *text => return Ok(self.clone()),
+            Some(_) => return Err(self.blocked(format!("{path} already exists")).into()),
+            None => inputs.add_resource(&inputs.own_kustomization(), &path)?,
+        }
+        self.with_new_objects(inputs, objects(&path, text).len())
+    }
+
+    /// Builds `inputs`, which add objects. A new PromptPack must find a new ConfigMap.
+    pub(super) fn with_new_objects(&self, inputs: BuildInputs, added: usize) -> Result<Self, WriteFailure> {
+        let after = self.rebuilt(inputs, None, added)?;
+        let new = after.build.files.keys().filter(|path| !self.build.files.contains_key(*path));
+        let new: Vec<Object> = new.filter_map(|path| after.build.object(path)).collect();
+        let has_content = new.iter().any(|object| object.is_of(&Kind::CONFIG_MAP));
+        let packs = new.iter().filter(|object| has_content && object.is_of(&Kind::PROMPT_PACK));
+        match packs.filter_map(PromptPack::content_of).find(|content| after.build.file_of(content).is_none()) {
+            Some(content) => Err(self.blocked(format!("the new PromptPack would not find {content}")).into()),
+            None => Ok(after),
+        }
+    }
+
+    pub(super) fn blocked(&self, why: String) -> Blocked {
+        Blocked { file: self.build.inputs.own_kustomization(), line: None, why }
+    }
+
+    fn patches_of(&self, origin: &ObjectOrigin) -> Vec<HidingPatch> {
+        hiding::patches_of(self.build.hiding_patches(), &self.build.inputs, origin)
+    }
+
+    /// An object as it is without the patches of Serin. One build serves all objects.
+    fn without_patches(&self, path: &TreePath) -> Result<Option<Value>, WriteFailure> {
+        if self.build.bare.get().is_none() {
+            let mut inputs = self.build.inputs.clone();
+            hiding::replace(&mut inputs, self.build.hiding_patches(), Vec::new())?;
+            let bare = self.builder.build(inputs).map_err(WriteFailure::Machine)?;
+            self.build.bare.get_or_init(|| bare);
+        }
+        Ok(self.build.bare.get().and_then(|bare| bare.object(path)).as_ref().map(comparable))
+    }
+
+    fn patches_at(&self, path: &TreePath) -> Vec<HidingPatch> {
+        let object = (!self.build.hiding_patches().is_empty()).then(|| self.build.object(path)).flatten();
+        object.and_then(|it| self.build.origin(&it)).map(|origin| self.patches_of(origin)).unwrap_or_default()
+    }
+}
+
+/// What the overlay means for the rollouts of the agent in the built file `path`.
+impl Overlay {
+    /// Whether it has patches of Serin. Builds nothing.
+    pub(crate) fn has_patches(&self, path: &TreePath) -> bool {
+        !self.patches_at(path).is_empty()
+    }
+
+    /// The fields in which patches of Serin hide a value of the base. Builds nothing.
+    pub(crate) fn hidden_fields(&self, path: &TreePath) -> Vec<String> {
+        let hidden = self.patches_at(path).into_iter().flat_map(|patch| patch.hidden);
+        hidden.filter(|(_, value)| !value.is_null()).map(|(field, _)| dotted(&field)).collect()
+    }
+
+    /// Removes the patches whose hidden values the base no longer has. Returns the agent without
+    /// them too. `None`: there are none.
+    pub(crate) fn follow_base(&self, path: &TreePath) -> Result<Option<(Self, Object)>, WriteFailure> {
+        let mut patches = self.patches_at(path);
+        if patches.is_empty() {
+            return Ok(None);
+        }
+        let Some(base) = self.without_patches(path)? else { return Ok(None) };
+        let has_moved = |(field, hidden): (&String, &Value)| base.pointer(field).unwrap_or(&Value::Null) != hidden;
+        patches.retain(|patch| patch.hidden.iter().any(has_moved));
+        if patches.is_empty() {
+            return Ok(None);
+        }
+        let mut inputs = self.build.inputs.clone();
+        hiding::replace(&mut inputs, &patches, Vec::new())?;
+        let after = self.rebuilt(inputs, Some(path), 0)?;
+        Ok(after.build.object(path).map(|agent| (after, agent)))
+    }
+
+    /// Tries an edit as the end of a rollout would make it. `agent` is the manifest with the
+    /// settings of its source.
+    pub(crate) fn check_writable(&self, path: &TreePath, agent: &Object) -> Result<(), WriteFailure> {
+        let Some(old) = self.build.object(path) else { return Ok(()) };
+        let Some(new) = any_decision(&old, agent) else { return Ok(()) };
+        let inputs = &self.build.inputs;
+        let own = Spot::new(&inputs.own_kustomization(), 0, "").read(inputs);
+        let approach = Approach { edits_own_files: false, uses_declared_names: false };
+        // Then a patch of Serin has the last word, and no build is needed.
+        if AFTER_PATCHES.iter().all(|field| own[field].is_null()) && self.edited(path, &old, &new, approach).is_ok() {
+            return Ok(());
+        }
+        self.change(path, &old, &new).map(drop)
+    }
+}
+
+impl BuildInputs {
+    /// Adds a file to `resources` of a kustomization.
+    pub(super) fn add_resource(&mut self, kustomization: &TreePath, file: &TreePath) -> Result<(), Blocked> {
+        let entry = relative(file, &directory_of(kustomization)).unwrap_or(file.as_str());
+        self.append(&Spot::new(kustomization, 0, "/resources"), entry.into())
+    }
+
+    /// Adds an item to a list, which may be missing.
+    pub(super) fn append(&mut self, list: &Spot, item: Value) -> Result<(), Blocked> {
+        self.edit(list, |list| *list = list.as_array().cloned().into_iter().flatten().chain([item]).collect())
+    }
+}
+
+/// Whether a field is one of the `others`, a part of one, or contains one.
+fn overlaps(field: &str, others: &FieldChanges) -> bool {
+    others.keys().any(|other| below(other, field).or(below(field, other)).is_some())
+}
+
+/// An object without nulls, and with a map of annotations.
+fn comparable(object: &Object) -> Value {
+    let mut object = object.clone();
+    object.remove_nulls();
+    let mut value = object.into_value();
+    if value.pointer(ANNOTATIONS).is_none() {
+        *slot(&mut value, ANNOTATIONS) = Map::new().into();
+    }
+    value
+}
+
+/// A pointer as a field for people.
+fn dotted(pointer: &str) -> String {
+    pointer.trim_start_matches('/').replace('/', ".").replace("~1", "/")
+}

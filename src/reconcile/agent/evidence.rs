@@ -1,0 +1,84 @@
+//! Reads the state of the agent that `rollout.after` names: from its AgentRollout, or from the
+//! status branch of its cluster.
+
+use std::collections::BTreeMap;
+
+use jiff::{SignedDuration, Timestamp};
+
+use crate::api::AgentRuntime;
+use crate::api::duration::after;
+use crate::ids::{AgentKey, BranchName, ClusterName, CommitSha};
+use crate::object::ObjectKey;
+use crate::reconcile::Controller;
+use crate::reconcile::agent::remembered_state::read_status;
+use crate::reconcile::source::Source;
+use crate::rollout::after::EarlierStage;
+use crate::rollout::{RolloutState, World};
+use crate::status_branch::DEFAULT_PREFIX;
+
+/// How often an agent of the same cluster is looked at. That takes no request.
+const LOCAL_INTERVAL: SignedDuration = SignedDuration::from_secs(5);
+
+/// The tips of the status branches of other clusters, each with the time of its next fetch. Many
+/// agents can wait for one.
+#[derive(Default)]
+pub(crate) struct OtherBranches(tokio::sync::Mutex<BTreeMap<ClusterName, (FetchedTip, Timestamp)>>);
+
+type FetchedTip = Result<CommitSha, String>;
+
+impl Controller {
+    /// Only reads while a candidate has not started.
+    pub(super) async fn earlier_stage(&self, world: &World, source: Option<&Source>) -> EarlierStage {
+        let has_fields =
+            ["/spec/rollout/after", "/spec/rollout/candidate"].iter().all(|it| world.agent.at(it).is_some());
+        let spec = (has_fields && world.recorded_state().active.is_none()).then(|| AgentRuntime::read(&world.agent));
+        let Some(rule) = spec.and_then(|spec| spec.ok()?.rollout?.after) else { return EarlierStage::Unread };
+        let own = world.agent.agent_key();
+        let (other, cluster) = (rule.agent(&own), rule.cluster.filter(|it| *it != self.options.cluster_name));
+        let (state, again_at) = match (&cluster, source) {
+            (None, _) if other == own => return EarlierStage::Itself,
+            (None, _) => (self.state_here(&other, source).await, after(self.clock.now(), LOCAL_INTERVAL)),
+            (Some(cluster), Some(source)) => self.state_on_branch(&other, cluster, source).await,
+            (Some(_), None) => (
+                Err("only an agent in git can wait for another cluster".to_owned()),
+                after(self.clock.now(), SignedDuration::from_hours(1)),
+            ),
+        };
+        EarlierStage::Read { state: state.map(Box::new), again_at }
+    }
+
+    async fn state_here(&self, agent: &AgentKey, source: Option<&Source>) -> Result<RolloutState, String> {
+        let namespace = &agent.namespace;
+        if !source
+            .map_or_else(|| self.sources.allows_by_hand(namespace), |it| it.options.rules.grants_namespace(namespace))
+        {
+            return Err(format!("namespace {namespace:?} is not allowed"));
+        }
+        let get = async |key| self.get(&key).await.map_err(|error| error.to_string());
+        let live = get(ObjectKey::agent(agent)).await?.ok_or("agent not found")?;
+        Ok(RolloutState::read(&live, get(ObjectKey::agent_rollout(agent)).await?.as_deref()))
+    }
+
+    async fn state_on_branch(
+        &self,
+        agent: &AgentKey,
+        cluster: &ClusterName,
+        source: &Source,
+    ) -> (Result<RolloutState, String>, Timestamp) {
+        let branch = BranchName::new(format!("{DEFAULT_PREFIX}{cluster}"));
+        let mut known = source.other_branches.0.lock().await;
+        known.retain(|_, (_, again_at)| *again_at > self.clock.now());
+        if !known.contains_key(cluster) {
+            let fetched = source.repository.fetch_branch(&branch).await.map_err(|error| error.to_string());
+            let tip = fetched.and_then(|tip| tip.ok_or_else(|| format!("branch {branch} not found")));
+            known.insert(cluster.clone(), (tip, after(self.clock.now(), source.options.poll_interval)));
+        }
+        let (tip, again_at) = known[cluster].clone();
+        drop(known);
+        let read = async {
+            let status = read_status(source, &tip?, agent).await.map_err(|error| error.to_string())?;
+            Ok(*status.ok_or_else(|| format!("agent not found on branch {branch}"))?.state.unwrap_or_default())
+        };
+        (read.await, again_at)
+    }
+}

@@ -1,0 +1,108 @@
+//! The manifests of a source in any commit: the files in git, or those that a build makes of them.
+
+use std::slice;
+use std::sync::Arc;
+
+use crate::git::{FileVersions, IgnoreFiles, LastChange, Repository, RepositoryError, Snapshot};
+use crate::ids::{BlobId, CommitSha, TreePath};
+use crate::kustomize::{BuiltCommits, Overlay};
+use crate::manifest::{BuildTool, MANIFEST_EXTENSIONS};
+use crate::reconcile::source::SourceOptions;
+
+/// The files that are read: manifests, and `.serinignore`.
+const READ_ENDINGS: &[&str] =
+    &[MANIFEST_EXTENSIONS[0], MANIFEST_EXTENSIONS[1], MANIFEST_EXTENSIONS[2], IgnoreFiles::NAME];
+
+/// Its methods are those of a [`Repository`].
+pub(crate) struct ManifestTree {
+    pub(super) repository: Arc<dyn Repository>,
+    root: TreePath,
+    built: Option<BuiltCommits>,
+}
+
+impl ManifestTree {
+    pub(super) fn new(repository: Arc<dyn Repository>, options: &SourceOptions) -> Self {
+        let root = options.root.clone();
+        let built =
+            options.rules.build.map(|BuildTool::Kustomize| BuiltCommits::new(Arc::clone(&repository), root.clone()));
+        Self { repository, root, built }
+    }
+
+    /// Takes over the builds of another source.
+    pub(super) fn reuse(&self, other: &Self) {
+        self.built.iter().zip(&other.built).for_each(|(own, other)| own.reuse(other));
+    }
+
+    /// `None`: the source is not built.
+    pub(crate) async fn overlay(&self, commit: &CommitSha) -> Result<Option<Overlay>, RepositoryError> {
+        let Some(built) = &self.built else { return Ok(None) };
+        built.overlay(commit).await.map(Some)
+    }
+
+    /// All files that can have manifests.
+    pub(crate) async fn snapshot(&self, commit: &CommitSha) -> Result<Snapshot, RepositoryError> {
+        match &self.built {
+            Some(built) => Ok(built.at(commit).await?.snapshot(commit)),
+            None => self.repository.snapshot_of(commit, &self.root, MANIFEST_EXTENSIONS).await,
+        }
+    }
+
+    /// The files that are loaded: not those that a `.serinignore` names.
+    pub(super) async fn list(&self, commit: &CommitSha) -> Result<Snapshot, RepositoryError> {
+        if self.built.is_some() {
+            return self.snapshot(commit).await;
+        }
+        let repository = &self.repository;
+        let mut snapshot = repository.snapshot_of(commit, &self.root, READ_ENDINGS).await?;
+        let mut ignored = IgnoreFiles::default();
+        for (path, blob) in snapshot.files.iter().filter(|(path, _)| IgnoreFiles::is_ignore_file(path)) {
+            let content = repository.read(slice::from_ref(blob), IgnoreFiles::MAX_BYTES as u64).await?;
+            let added = ignored.add(path, content.into_iter().flatten().next().as_deref());
+            added.map_err(|why| RepositoryError::TooLarge { address: repository.address(), why })?;
+        }
+        if !ignored.is_empty() {
+            snapshot.files = snapshot.files.into_iter().filter(|(path, _)| !ignored.ignores(path)).collect();
+            snapshot.skipped.retain(|path, _| !ignored.ignores(path));
+        }
+        Ok(snapshot)
+    }
+
+    pub(crate) async fn read(&self, blobs: &[BlobId], limit: u64) -> Result<Vec<Option<Arc<[u8]>>>, RepositoryError> {
+        let Some(built) = &self.built else { return self.repository.read(blobs, limit).await };
+        blobs.iter().map(|blob| Ok(Some(built.read(blob)?).filter(|text| text.len() as u64 <= limit))).collect()
+    }
+
+    pub(crate) async fn blob_at(&self, commit: &CommitSha, path: &TreePath) -> Result<Option<BlobId>, RepositoryError> {
+        match &self.built {
+            Some(built) => built.file_at(commit, path).await,
+            None => self.repository.blob_at(commit, path).await,
+        }
+    }
+
+    pub(crate) async fn earlier_versions(
+        &self,
+        commit: &CommitSha,
+        paths: &[TreePath],
+    ) -> Result<FileVersions, RepositoryError> {
+        let Some(built) = &self.built else { return self.repository.earlier_versions(commit, paths).await };
+        let mut found = FileVersions::new();
+        for path in paths {
+            found.insert(path.clone(), built.versions(commit, path).await?);
+        }
+        Ok(found)
+    }
+
+    /// With `since`, as [`Repository::last_change_since`].
+    pub(super) async fn last_change(
+        &self,
+        commit: &CommitSha,
+        path: &TreePath,
+        since: Option<&CommitSha>,
+    ) -> Result<Option<LastChange>, RepositoryError> {
+        match (&self.built, since) {
+            (Some(built), _) => built.last_change(commit, path, since).await,
+            (None, Some(since)) => self.repository.last_change_since(commit, path, since).await,
+            (None, None) => self.repository.last_change(commit, path).await,
+        }
+    }
+}
