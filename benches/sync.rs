@@ -22,7 +22,7 @@ mod support;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use agents::Agents;
+use agents::{Agents, until_quiet};
 use common::{Goal, Process, Table, application, median, now, option, patiently};
 use futures::StreamExt as _;
 use kube::api::{ListParams, Patch, PatchParams};
@@ -169,16 +169,6 @@ fn write(site: &Site, i: u64, note: &str) {
 
 fn has_note(agent: &Value, note: &str) -> bool {
     agent["metadata"]["annotations"]["note"] == note
-}
-
-/// Waits until the daemon has sent no requests for a while.
-async fn until_quiet(site: &Site) {
-    patiently(1, "the daemon rests", || async {
-        let mark = site.plane.audit_mark();
-        tokio::time::sleep(Duration::from_secs(4)).await;
-        site.requests_since(mark).iter().all(|request| request.verb() == "watch")
-    })
-    .await;
 }
 
 /// Applies the same objects to another namespace. Returns the time, and the applies of agents.

@@ -84,3 +84,13 @@ pub(crate) async fn watching(site: &Site, kind: Kind) -> ApiServer {
     cluster.ready().await;
     cluster
 }
+
+/// Waits until the daemon has sent no requests for a while.
+pub(crate) async fn until_quiet(site: &Site) {
+    patiently(1, "the daemon rests", || async {
+        let mark = site.plane.audit_mark();
+        tokio::time::sleep(Duration::from_secs(4)).await;
+        site.requests_since(mark).iter().all(|request| request.verb() == "watch")
+    })
+    .await;
+}

@@ -8,6 +8,7 @@ mod diff;
 pub(crate) mod doctor;
 mod eval;
 mod help;
+pub(crate) mod overlay;
 mod pack;
 mod preview;
 pub(crate) mod program;

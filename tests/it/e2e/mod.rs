@@ -17,6 +17,7 @@ mod names;
 mod omnia;
 mod ordinary;
 mod other_tools;
+mod overlays;
 mod own_agent;
 pub(crate) mod promotion;
 mod publish;

@@ -159,6 +159,12 @@ impl Site {
         self.start_on(&[format!("--config={}", self.directory.join(SETTINGS).display())]).await;
     }
 
+    /// Starts the daemon with other flags for its source.
+    pub(crate) async fn start_with_flags(&self, flags: &[&str]) {
+        let flags = flags.iter().map(|flag| (*flag).to_owned());
+        self.start_on(&flags.chain([format!("--watch-namespace={}", self.namespace)]).collect::<Vec<_>>()).await;
+    }
+
     /// Replaces the settings file.
     pub(crate) fn write_settings(&self, settings: &str) {
         std::fs::write(self.directory.join(SETTINGS), settings).expect("a settings file");
@@ -200,6 +206,7 @@ impl Site {
         let direct = self.plane.kubeconfig(User::Serin);
         let kubeconfig = self.kubeconfig.lock().expect("never poisoned").clone().unwrap_or(direct);
         let mirrors = self.directory.join(mirrors);
+        let is_poll_interval = |flag: &&str| flag.starts_with("--poll-interval=");
         let arguments = [
             "run",
             &format!("--cluster-name={}", self.namespace),
@@ -207,7 +214,7 @@ impl Site {
             &format!("--lease-namespace={}", self.namespace),
             &format!("--mirror-dir={}", mirrors.display()),
             &format!("--listen=127.0.0.1:{port}"),
-            "--poll-interval=5m",
+            source.iter().map(String::as_str).find(is_poll_interval).unwrap_or("--poll-interval=5m"),
             "--status-interval=1s",
             "--log-format=text",
             "--log-level=info,serin=debug",
@@ -216,7 +223,8 @@ impl Site {
         let disk = *self.disk.lock().expect("never poisoned");
         let wrapper = disk.map_or_else(Vec::new, |disk| disk.command(&mirrors));
         let serin = [env!("CARGO_BIN_EXE_serin").to_owned()];
-        let command = [&wrapper[..], &serin, &arguments, source].concat();
+        let others: Vec<String> = source.iter().filter(|flag| !is_poll_interval(&flag.as_str())).cloned().collect();
+        let command = [&wrapper[..], &serin, &arguments, &others].concat();
         let process = Running::start(Path::new(&command[0]), &command[1..], log.clone());
         Daemon { process, port, log }
     }

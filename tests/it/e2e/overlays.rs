@@ -1,0 +1,75 @@
+//! `examples/kustomize`, with one Serin for staging and one for production.
+
+use crate::cli::overlay::{copy_example, publish};
+use crate::cli::program::serin_in;
+use crate::support::control_plane::User;
+use crate::support::kubelet::Behaviour;
+use crate::support::site::{CANDIDATE, Site};
+
+#[tokio::test]
+#[ignore = "needs a control plane"]
+async fn a_change_of_the_base_reaches_production_only_through_staging() {
+    let (staging, prod) = (Site::empty().await, Site::empty().await);
+    let clone = &staging.clone;
+    copy_example(
+        clone,
+        &[
+            ("namespace: shop\n", &format!("namespace: {}\n", prod.namespace)),
+            ("shop-staging", &staging.namespace),
+            ("cluster: staging", &format!("cluster: {}", staging.namespace)),
+            ("soak: 2h", "soak: 3s"),
+            ("deadline: 2m", "deadline: 30s"),
+        ],
+    );
+    let (repo, overlay) = (format!("--repo={}", staging.repo()), clone.read("staging/kustomization.yaml"));
+    for (site, path) in [(&staging, "--path=staging"), (&prod, "--path=prod")] {
+        site.start_with_flags(&[&repo, path, "--build=kustomize", "--poll-interval=1s"]).await;
+    }
+    let both_run = async |version: &str| {
+        staging.until_stable(version, 2).await;
+        prod.until_stable(version, 4).await;
+    };
+    let publish = |prompt: &str| {
+        clone.pull();
+        publish(clone, prompt);
+    };
+    both_run("1.0.0").await;
+    let pods = prod.watch_pods().await;
+
+    // 1. A good change reaches both, in order.
+    publish("Be kind.");
+    both_run("1.1.0").await;
+    let state = async |site: &Site| site.get("agentrollouts", "assistant").await.unwrap()["status"].take();
+    let promoted_at =
+        async |site: &Site| state(site).await["lastResult"]["at"].as_str().unwrap().parse::<jiff::Timestamp>().unwrap();
+    assert!(promoted_at(&prod).await.duration_since(promoted_at(&staging).await).as_secs() >= 3 + 2);
+
+    // 2. A bad one is rolled back in staging.
+    staging.pods_are(CANDIDATE, Behaviour::Crash).await;
+    publish("Be rude.");
+    let rollback = staging.until_decisions(1).await;
+    assert_eq!(
+        staging.server_git(&["show", "--name-only", "--format=", &rollback]).trim(),
+        "staging/kustomization.yaml"
+    );
+    prod.until_rollout("it knows of the rollback", |it| it["message"].to_string().contains("was rolled back there"))
+        .await;
+    staging.until_rollout("it hides the base", |it| it["message"].to_string().contains("a patch of Serin hides")).await;
+    clone.pull();
+    let kubeconfig = prod.plane.kubeconfig(User::Admin).display().to_string();
+    let only = format!("--allow-namespace={}", staging.namespace);
+    let diff =
+        serin_in(clone.directory(), &["diff", "staging", "--build=kustomize", &only, "--kubeconfig", &kubeconfig]);
+    assert_eq!(diff.code, 0, "{}{}", diff.stdout, diff.stderr);
+
+    // 3. The next good one reaches both.
+    staging.pods_are(CANDIDATE, Behaviour::Ready).await;
+    publish("Be brief.");
+    both_run("1.3.0").await;
+    assert_eq!(staging.server_file("staging/kustomization.yaml"), overlay);
+    assert!(pods.samples().iter().all(|pods| !pods.versions.contains_key("1.2.0")));
+    assert_eq!((state(&prod).await["startedRollouts"].take(), staging.decisions().len()), (2.into(), 2));
+    let cluster = format!("--cluster-name={}", prod.namespace);
+    let wait = serin_in(clone.directory(), &["wait", &cluster, "--timeout=60s"]);
+    assert!(wait.code == 0 && wait.stdout.contains("1.3.0"), "{}{}", wait.stdout, wait.stderr);
+}
