@@ -23,7 +23,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use agents::{Agents, until_quiet};
-use common::{Goal, Process, Table, application, median, now, option, patiently};
+use common::{Goal, Process, Table, application, median, now, option};
 use futures::StreamExt as _;
 use kube::api::{ListParams, Patch, PatchParams};
 use serde_json::{Value, json};

@@ -29,6 +29,7 @@ pub(crate) use edited_pods::write_of_edited_pods;
 pub use large_prune::{CONFIRM_PRUNE, stop_large_prune};
 pub use managed_fields::{owned_fields, take_ownership};
 pub use ownership::{ObjectOwner, SourceView, SourceViews, tracked_by, tracking_id};
+pub(crate) use packs_in_use::refuse_pack_edits_with;
 pub use packs_in_use::{PackEdit, PackInUse, PacksInUse, is_same_version, publish_command, refuse_pack_edits};
 pub use plan::{Prune, SkippedObject, SyncPlan, is_of_source, plan_sync};
 pub use protected_fields::remove_additions;

@@ -151,6 +151,11 @@ pub fn publish_command(directory: &TreePath) -> String {
 /// `live` are the live objects that the plan changes, and the PromptPacks and agents beside them.
 /// `directory` has the manifests.
 pub fn refuse_pack_edits(plan: &mut SyncPlan, live: &[Arc<Object>], directory: &TreePath) {
+    refuse_pack_edits_with(plan, live, &publish_command(directory));
+}
+
+/// The same with the `command` that makes a new version.
+pub(crate) fn refuse_pack_edits_with(plan: &mut SyncPlan, live: &[Arc<Object>], command: &str) {
     let deleted: BTreeSet<&ObjectKey> = plan.deletes.iter().map(|(key, _)| key).collect();
     let staying = live.iter().filter(|object| !object.is_of(&Kind::AGENT_RUNTIME) || !deleted.contains(&object.key()));
     let in_use = PacksInUse::among(&staying.cloned().collect::<Vec<_>>(), &deleted);
@@ -171,9 +176,8 @@ pub fn refuse_pack_edits(plan: &mut SyncPlan, live: &[Arc<Object>], directory: &
         let Some(pack) = in_use.changed_by(before, &after).filter(|_| !is_correction) else { return true };
         let why = format!(
             "{key} has changed in git, but {} is in use and cannot change; to roll out the change as a new version, run \
-             `{}`; to undo it, revert the commit",
-            pack.title(),
-            publish_command(directory)
+             `{command}`; to undo it, revert the commit",
+            pack.title()
         );
         edits.push(PackEdit { key, why, agents: pack.agents.clone() });
         false

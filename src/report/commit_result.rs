@@ -33,6 +33,8 @@ pub(crate) struct LaterState<'a> {
     pub(crate) record: &'a SourceRecord,
     /// The manifest that Serin had then.
     pub(crate) manifest: Option<Object>,
+    /// Whether a patch of Serin still hides that manifest.
+    pub(crate) is_hidden: bool,
     pub(crate) status: Option<AgentStatus>,
     /// The rollouts of this and later commits, oldest first, each with the manifest at its start.
     pub(crate) rollouts: Vec<(RolloutHistory, Option<Object>)>,
@@ -56,6 +58,7 @@ impl CommittedChange {
             (None, _, Some(why)) => ChangeResult::Failed(format!("not deleted: {why}")),
             (None, Some(_), None) => ChangeResult::Pending("being deleted".to_owned()),
             (None, None, None) => ChangeResult::Live("removed".to_owned()),
+            _ if later.is_hidden => ChangeResult::Pending("waiting for Serin to remove its patch".to_owned()),
             (Some(manifest), Some(status), _) => result_of_agent(manifest, status, &fields),
             (Some(_), None, _) if self.key.as_agent().is_some() => ChangeResult::Pending("being created".to_owned()),
             (Some(_), None, _) => ChangeResult::Live("applied".to_owned()),

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::slice;
 use std::sync::Arc;
 
-use crate::apply::{PackInUse, PacksInUse, is_same_version, publish_command};
+use crate::apply::{PackInUse, PacksInUse, is_same_version};
 use crate::git::{Repository, RepositoryError};
 use crate::ids::CommitSha;
 use crate::manifest::{Desired, Diagnostic, Schemas, changed_in_use};
@@ -44,7 +44,7 @@ impl PublishedPacks {
 
     /// The errors for the versions that `now` changes, without their positions.
     pub(crate) async fn errors(&self, now: &Desired) -> Result<Vec<Diagnostic>, RepositoryError> {
-        let command = publish_command(&self.source.options.root);
+        let command = self.source.options.publish_command();
         let error = |ChangedPack { key, version, .. }: ChangedPack| {
             changed_in_use(&key, &now.objects[&key], &version.title(), &command)
         };

@@ -45,12 +45,31 @@ impl ManifestReader {
         Ok(loaded)
     }
 
+    /// An agent as it is after Serin has removed the patches that hide earlier values of the base.
+    /// `None`: the commit has no such patches.
+    pub(super) async fn revealed(
+        &mut self,
+        commit: &CommitSha,
+        key: &ObjectKey,
+    ) -> Result<Option<Object>, RepositoryError> {
+        let loaded = self.load(commit).await?;
+        let built = loaded.overlay.as_ref().zip(loaded.desired.objects.get(key));
+        let revealed = built.and_then(|(overlay, manifest)| overlay.follow_base(&manifest.file).ok()?);
+        Ok(revealed.map(|(_, mut agent)| {
+            agent.set(&["metadata", "namespace"], key.namespace.as_str());
+            agent
+        }))
+    }
+
     /// The manifest of an object, valid or not.
     pub(super) async fn manifest(
         &mut self,
         commit: &CommitSha,
         key: &ObjectKey,
     ) -> Result<Option<Object>, RepositoryError> {
+        if let Some(revealed) = self.revealed(commit, key).await? {
+            return Ok(Some(revealed));
+        }
         let loaded = self.load(commit).await?;
         if let Some(valid) = loaded.desired.objects.get(key) {
             return Ok(Some(Object::clone(&valid.object())));
@@ -100,6 +119,10 @@ impl ManifestReader {
                 desired.diagnostics.iter().filter_map(|it| Some((it.object.as_ref()?, loaded.file_with(it).0)));
             let is_read = |file: &TreePath| is_changed(file) && broken.iter().all(|it| it.file != *file);
             keys.extend(valid.chain(invalid).filter(|(_, file)| is_read(file)).map(|(key, _)| key.clone()));
+        }
+        if let Some(overlay) = &after.overlay {
+            let hiding = after.desired.objects.iter().filter(|(_, manifest)| overlay.has_patches(&manifest.file));
+            keys.extend(hiding.map(|(key, _)| key.clone()));
         }
         let mut changes = Vec::new();
         for key in keys {

@@ -192,8 +192,10 @@ impl FollowedSource {
         let changed_by =
             status.as_ref().and_then(|status| status.config_commit.clone()).unwrap_or_else(|| applied.clone());
         let is_ahead = self.manifests.source.repository.contains(&changed_by, applied).await?;
-        let manifest = self.manifests.manifest(if is_ahead { &changed_by } else { applied }, key).await?;
-        Ok(LaterState { record, manifest, status, rollouts })
+        let commit = if is_ahead { &changed_by } else { applied };
+        let manifest = self.manifests.manifest(commit, key).await?;
+        let is_hidden = self.manifests.revealed(commit, key).await?.is_some();
+        Ok(LaterState { record, manifest, is_hidden, status, rollouts })
     }
 
     /// The rollouts of the awaited commit and of later ones, oldest first.

@@ -23,7 +23,7 @@ use jiff::{SignedDuration, Timestamp};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-use crate::apply::{SkippedObject, SyncPlan};
+use crate::apply::{SkippedObject, SyncPlan, publish_command};
 use crate::decision::Decision;
 use crate::git::{Author, RepoAddress, Repository, RepositoryError, Revision};
 use crate::ids::{AgentKey, BranchName, ClusterName, CommitSha, SourceName, TenantAccount, TreePath};
@@ -102,6 +102,14 @@ impl SourceOptions {
             max_prune_percent: source.max_prune_percent,
             poll_interval: signed(source.poll_interval),
             status: settings.status_branch.as_ref().map(|status| (status.name.clone(), signed(status.interval))),
+        }
+    }
+
+    /// The command that makes a new version of a pack that has changed.
+    pub(crate) fn publish_command(&self) -> String {
+        match self.rules.build {
+            Some(_) => "serin pack publish PROMPTS --path BASE --build kustomize".to_owned(),
+            None => publish_command(&self.root),
         }
     }
 

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use jiff::SignedDuration;
 
 use crate::apply::{
-    CONFIRM_PRUNE, Prune, RolloutFields, SkippedObject, SourceViews, SyncPlan, plan_sync, refuse_pack_edits,
+    CONFIRM_PRUNE, Prune, RolloutFields, SkippedObject, SourceViews, SyncPlan, plan_sync, refuse_pack_edits_with,
     stop_large_prune,
 };
 use crate::cluster::ClusterError;
@@ -186,7 +186,7 @@ impl Controller {
                 }
             }
         }
-        refuse_pack_edits(plan, &live, &source.options.root);
+        refuse_pack_edits_with(plan, &live, &source.options.publish_command());
         Ok(())
     }
 

@@ -65,11 +65,13 @@ async fn a_change_of_the_base_reaches_production_only_through_staging() {
     // 3. The next good one reaches both.
     staging.pods_are(CANDIDATE, Behaviour::Ready).await;
     publish("Be brief.");
+    let cluster = format!("--cluster-name={}", staging.namespace);
+    let directory = clone.directory().to_owned();
+    let wait = tokio::task::spawn_blocking(move || serin_in(&directory, &["wait", &cluster, "--timeout=5m"]));
+    let wait = wait.await.unwrap();
+    assert!(wait.code == 0 && wait.stdout.contains("promoted assistant 1.3.0"), "{}{}", wait.stdout, wait.stderr);
     both_run("1.3.0").await;
     assert_eq!(staging.server_file("staging/kustomization.yaml"), overlay);
     assert!(pods.samples().iter().all(|pods| !pods.versions.contains_key("1.2.0")));
     assert_eq!((state(&prod).await["startedRollouts"].take(), staging.decisions().len()), (2.into(), 2));
-    let cluster = format!("--cluster-name={}", prod.namespace);
-    let wait = serin_in(clone.directory(), &["wait", &cluster, "--timeout=60s"]);
-    assert!(wait.code == 0 && wait.stdout.contains("1.3.0"), "{}{}", wait.stdout, wait.stderr);
 }
