@@ -1,5 +1,5 @@
 //! Staging before production: with `rollout.after`, a candidate starts only after another agent has
-//! run the same [`Release`].
+//! run the same release.
 //!
 //! Invariant: evidence only lets a rollout start. People who can push to a status branch can forge
 //! it, so it skips no step. A rollback and a return to a proven version never ask for it.

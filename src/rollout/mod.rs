@@ -23,7 +23,7 @@
 //! | `context`, `version` | the input, parsed: two versions with their references resolved |
 //! | `transition` | the next state: the rules of each [`Phase`] |
 //! | `start` | when a candidate starts, and what prevents it |
-//! | [`after`] | the evidence of another agent that a candidate waits for |
+//! | [`after`](mod@after) | the evidence of another agent that a candidate waits for |
 //! | `trigger` | when a new version of the PromptPack becomes the candidate |
 //! | `steps` | when a step is done, one file for each kind of step |
 //! | [`freeze`] | times in which no rollout starts or goes on |
