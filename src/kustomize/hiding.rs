@@ -49,12 +49,22 @@ pub(super) fn patches_of(all: &[HidingPatch], inputs: &BuildInputs, origin: &Obj
     indexes.filter_map(|index: usize| all.iter().find(|patch| patch.index == index).cloned()).collect()
 }
 
-/// Removes the patches `old`, and adds `new` ones after all others.
+/// Puts `new` patches in the place of the `old` ones, so that a commit changes only its own lines.
+/// They come after all patches of people, to have the last word.
 pub(super) fn replace(inputs: &mut BuildInputs, old: &[HidingPatch], new: Vec<Value>) -> Result<(), Blocked> {
     inputs.edit(&Spot::new(&inputs.own_kustomization(), 0, ""), |kustomization| {
-        let entries = kustomization["patches"].as_array().cloned().unwrap_or_default().into_iter().enumerate();
-        let kept = entries.filter(|(index, _)| old.iter().all(|patch| patch.index != *index));
-        let entries: Vec<Value> = kept.map(|(_, entry)| entry).chain(new).collect();
+        let mut entries = kustomization["patches"].as_array().cloned().unwrap_or_default();
+        let last_of_people = entries.iter().rposition(|entry| !text(&entry["patch"]).starts_with(HEADER));
+        let (mut new, mut places) = (new.into_iter(), 0..);
+        entries.retain_mut(|entry| {
+            let place = places.next();
+            if old.iter().all(|patch| Some(patch.index) != place) {
+                return true;
+            }
+            let successor = if place > last_of_people { new.next() } else { None };
+            successor.map(|successor| *entry = successor).is_some()
+        });
+        entries.extend(new);
         if !entries.is_empty() || !old.is_empty() {
             put(kustomization, "/patches", &if entries.is_empty() { Value::Null } else { entries.into() });
         }

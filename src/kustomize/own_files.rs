@@ -8,6 +8,7 @@ use super::inputs::{BuildInputs, is_below};
 use super::origins::{INLINE, ObjectOrigin, Spot, below, text, with_parents};
 use crate::decision::edit::{Blocked, edit_document};
 use crate::ids::TreePath;
+use crate::object::Kind;
 
 /// New values by JSON pointer. Null removes a field.
 pub(super) type FieldChanges = BTreeMap<String, Value>;
@@ -143,9 +144,14 @@ fn write_operation(patch: &mut Value, pointer: &str, new: &Value) {
     let Some(operations) = patch.as_array_mut() else { return };
     let sets = |operation: &Value| operation["op"] != "test" && below(pointer, text(&operation["path"])).is_some();
     let Some(index) = operations.iter().rposition(sets) else { return };
+    let is_alone = operations.len() == 1;
     let operation = &mut operations[index];
     match below(pointer, text(&operation["path"])).unwrap_or_default() {
         "" if new.is_null() && operation["op"] == "replace" => *operation = json!({"op": "remove", "path": pointer}),
+        // `patchesJson6902` refuses a patch without operations.
+        "" if new.is_null() && is_alone => {
+            *operation = json!({"op": "test", "path": "/kind", "value": Kind::AGENT_RUNTIME.kind});
+        }
         "" if new.is_null() => drop(operations.remove(index)),
         rest => {
             if operation["op"] == "remove" {

@@ -208,6 +208,33 @@ fn a_patch_of_serin_goes_when_the_values_are_those_of_the_base_again() {
 
 #[test]
 #[ignore = "needs kustomize"]
+fn a_patch_of_serin_keeps_its_place_unless_a_patch_of_people_follows() {
+    let other = format!("{HEAD}{SPEC}").replace("name: a\n", "name: b\n");
+    let own = |own: &str| {
+        let text = written(
+            &[(OWN, own), ("base/b.yaml", &other), ("base/kustomization.yaml", "resources: [a.yaml, b.yaml]")],
+            &version("2.0.0"),
+        );
+        text.split_once('\n').unwrap().1.to_owned()
+    };
+    let first = own("resources:\n- ../base\n").replace("version: 2.0.0", "version: 1.5.0");
+    let of_b = first.split_once("patches:\n").unwrap().1.replace("name: a\n", "name: b\n");
+    assert_eq!(own(&format!("{first}{of_b}")), first.replace("1.5.0", "2.0.0") + &of_b);
+    let moved = own(&format!("{first}{}", of_b.replace("# Serin removes", "# Nobody removes")));
+    assert!(moved.find("# Nobody removes").unwrap() < moved.find("# Serin removes").unwrap(), "{moved}");
+}
+
+#[test]
+#[ignore = "needs kustomize"]
+fn the_only_operation_of_a_json_patch_can_be_taken_out() {
+    let own = "resources: [../base]\npatchesJson6902: [{path: p.json, target: {kind: AgentRuntime, name: a}}]\n";
+    let patch = r#"[{"op": "add", "path": "/spec/rollout/candidate", "value": {"promptPackRef": {"name": "p"}}}]"#;
+    let text = written(&[(OWN, own), ("prod/p.json", patch)], &json!({"spec": {"rollout": {"candidate": null}}}));
+    assert!(text.starts_with("== prod/p.json") && !text.contains("candidate"), "{text}");
+}
+
+#[test]
+#[ignore = "needs kustomize"]
 fn a_list_is_written_whole_and_with_the_names_that_are_declared() {
     let providers =
         ["small", "large"].map(|name| HEAD.replace("AgentRuntime", "Provider").replace(": a", &format!(": {name}")));

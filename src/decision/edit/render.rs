@@ -31,7 +31,12 @@ pub(super) struct Style {
 impl Style {
     /// The style of the document with the node `root`.
     pub(super) fn of(text: &str, root: &SyntaxNode) -> Self {
-        let is_json = match &root.kind {
+        // A JSON patch is a list of maps.
+        let first = match &root.kind {
+            SyntaxKind::List { is_flow: true, items } => items.first().map_or(root, |item| &item.value),
+            _ => root,
+        };
+        let is_json = match &first.kind {
             SyntaxKind::Map { is_flow: true, entries } => {
                 entries.first().is_some_and(|entry| text[entry.start..].starts_with('"'))
             }
