@@ -70,8 +70,11 @@ fn promote_edit(agent: &AgentInGit, candidate: &str) -> Result<ManualEdit, Failu
     let (key, manifest) = (&agent.key, &agent.manifest);
     let status = agent.status.as_ref().map_err(|failure| Failure::message(failure.status(), failure.text()))?;
     let Some(rollout) = &status.rollout else {
-        let hint = "to apply edits at once, remove annotation serin.dev/on-edit";
-        return Err(nothing_to_do(&format!("{key} has no rollout in progress")).hint(hint));
+        let hint = match manifest.at("/spec/rollout/after") {
+            Some(_) => format!("a version starts when `rollout.after` allows it; see `serin status {key}`"),
+            None => "to apply edits at once, remove annotation serin.dev/on-edit".to_owned(),
+        };
+        return Err(nothing_to_do(&format!("{key} has no rollout in progress")).hint(&hint));
     };
     if let Some(edit) = agent.waiting_edit() {
         let why = format!("git also has {edit}, which waits for this rollout and would be promoted with it");

@@ -31,6 +31,10 @@ impl Build {
                 (line > key.line).then(|| Position { line: line - key.line, column: column.saturating_sub(4).max(1) });
             return self.moved(diagnostic, file, at);
         }
+        let namespace = Spot::new(&self.inputs.own_kustomization(), 0, "/namespace");
+        if pointer == "/metadata/namespace" && !namespace.read(&self.inputs).is_null() {
+            return self.moved(diagnostic, namespace.file.clone(), self.position(&namespace, ""));
+        }
         let is_identity = ["", "/apiVersion", "/kind", "/metadata/name"].contains(&pointer.as_str());
         let mut patches = origin.patches.iter().rev().filter(|_| !is_identity);
         let found = patches.find_map(|patch| Some((&patch.spot, patch.part_for(&pointer)?)));
@@ -102,6 +106,9 @@ pub(super) fn failure_of(inputs: &BuildInputs, why: &str) -> Diagnostic {
     invalid.unwrap_or_else(|| {
         let error =
             Diagnostic::of_file(&inputs.own_kustomization(), Position::START, format!("the build has failed: {why}"));
+        if why.contains("cannot unmarshal number") {
+            return error.hint("put the number in quotes, as in `newTag: \"1.10\"`");
+        }
         error.hint(format!("try it with `kustomize build ./{}`", inputs.root))
     })
 }

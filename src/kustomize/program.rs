@@ -73,9 +73,10 @@ fn failure(errors: &str, copy: &Path) -> ProgramFailure {
     }
     let errors = errors.replace(&format!("{}/", copy.display()), "");
     let short = |text: &str| shorten(&one_line(text), MAX_ERROR_CHARS);
+    let errors = errors.split("\ngoroutine ").next().unwrap_or_default();
     // Warnings about deprecated fields come first.
     match errors.split_once("Error: ").or_else(|| errors.split_once("panic: ")) {
         Some((_, error)) if !error.contains("no space left") => ProgramFailure::Inputs(short(error)),
-        _ => ProgramFailure::Machine(format!("kustomize has ended without a result: {}", short(&errors))),
+        _ => ProgramFailure::Machine(format!("kustomize has ended without a result: {}", short(errors))),
     }
 }

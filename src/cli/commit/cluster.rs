@@ -148,6 +148,11 @@ impl DecidingCluster {
         })
     }
 
+    /// Whether the file is known to be below the path of one of its sources.
+    pub(crate) fn has_source(&self) -> bool {
+        self.source.is_some()
+    }
+
     /// When a commit has an effect, as the beginning of a sentence.
     pub(crate) fn when(&self, during_freeze: DuringFreeze) -> String {
         match (&self.freeze, during_freeze, &self.name) {

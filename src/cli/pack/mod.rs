@@ -130,6 +130,7 @@ pub fn run(args: &PackArgs, given: &GivenSettings, environment: &Environment) ->
     }
     let settings = load(None, given.clone(), environment, SettingsUse::Files).map_err(Failure::usage)?.settings;
     let options = SourceOptions::new(&settings.sources[0], &settings);
+    let is_built = options.rules.build.is_some();
 
     // 2. Plan the commit, and show it.
     let mut request = PublishRequest {
@@ -161,7 +162,13 @@ pub fn run(args: &PackArgs, given: &GivenSettings, environment: &Environment) ->
     for (path, after) in &planned.files {
         print_diff(path, planned.before.get(path).map(Vec::as_slice).unwrap_or_default(), after)?;
     }
-    print_note(&format!("{}, {}.", args.commit.when(&cluster, DuringFreeze::Waits), effect(&planned)));
+    print_note(&if is_built && !cluster.has_source() {
+        // Each overlay has its own names and its own cluster.
+        let (path, title) = (&settings.sources[0].path, &planned.title);
+        format!("Each overlay that has {path} gets {title}. One with `rollout.after` waits for its earlier stage.")
+    } else {
+        format!("{}, {}.", args.commit.when(&cluster, DuringFreeze::Waits), effect(&planned))
+    });
     planned.notes.iter().for_each(|note| print_note(&format!("  note: {note}")));
 
     // 3. Commit and push. The user may edit the files while the command asks.

@@ -23,7 +23,8 @@ pub(crate) fn publish(clone: &Clone, prompt: &str) {
     const FILE: &str = "base/prompts/1.0.0/pack.json";
     let published = clone.read(FILE);
     clone.write(FILE, &published.replace("Say so when you do not know.", prompt));
-    succeeds(clone, "pack publish base/prompts/1.0.0 --path base --yes");
+    let said = succeeds(clone, "pack publish base/prompts/1.0.0 --path base --yes");
+    assert!(said.contains("Each overlay that has base gets assistant 1."), "{said}");
     assert_eq!((clone.read(FILE), clone.git(&["status", "--short"]).trim()), (published, ""));
 }
 
@@ -63,6 +64,8 @@ fn findings_are_at_the_files_that_people_edit() {
     for (file, from, to, expected) in [
         ("prod/assistant.yaml", "replicas", "replicsa", "prod/assistant.yaml:7:"),
         ("base/assistant.yaml", "setWeight: 50", "setWeight: 500", "base/assistant.yaml:25:20: spec.rollout.steps[0]"),
+        ("prod/kustomization.yaml", "namespace: shop", "namespace: Shop_1", "prod/kustomization.yaml:1:"),
+        ("prod/kustomization.yaml", "namespace: shop", "images: [{name: a, newTag: 1.10}]", "the number in quotes"),
         ("base/prompts/1.0.0/pack.json", "system_template", "template", "base/prompts/1.0.0/pack.json:7:"),
         (
             "base/kustomization.yaml",
