@@ -148,9 +148,9 @@ impl DecidingCluster {
         })
     }
 
-    /// Whether the file is known to be below the path of one of its sources.
-    pub(crate) fn has_source(&self) -> bool {
-        self.source.is_some()
+    /// The same, for a commit that other clusters may apply too.
+    pub(crate) fn without_name(self) -> Self {
+        Self { name: None, ..self }
     }
 
     /// When a commit has an effect, as the beginning of a sentence.

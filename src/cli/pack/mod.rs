@@ -162,13 +162,10 @@ pub fn run(args: &PackArgs, given: &GivenSettings, environment: &Environment) ->
     for (path, after) in &planned.files {
         print_diff(path, planned.before.get(path).map(Vec::as_slice).unwrap_or_default(), after)?;
     }
-    print_note(&if is_built && !cluster.has_source() {
-        // Each overlay has its own names and its own cluster.
-        let (path, title) = (&settings.sources[0].path, &planned.title);
-        format!("Each overlay that has {path} gets {title}. One with `rollout.after` waits for its earlier stage.")
-    } else {
-        format!("{}, {}.", args.commit.when(&cluster, DuringFreeze::Waits), effect(&planned))
-    });
+    // Each overlay has its own cluster, namespace and turn.
+    let cluster = if is_built { cluster.without_name() } else { cluster };
+    let built_from = is_built.then_some(&settings.sources[0].path);
+    print_note(&format!("{}, {}.", args.commit.when(&cluster, DuringFreeze::Waits), effect(&planned, built_from)));
     planned.notes.iter().for_each(|note| print_note(&format!("  note: {note}")));
 
     // 3. Commit and push. The user may edit the files while the command asks.
@@ -207,11 +204,15 @@ async fn on_edit_of_source(
     found
 }
 
-fn effect(planned: &PlannedVersion) -> String {
-    let agents: Vec<String> = planned.agents.iter().map(AgentKey::to_string).collect();
+fn effect(planned: &PlannedVersion, built_from: Option<&TreePath>) -> String {
+    let name = |agent: &AgentKey| if built_from.is_some() { agent.name.clone() } else { agent.to_string() };
+    let (agents, title): (Vec<String>, _) = (planned.agents.iter().map(name).collect(), &planned.title);
+    let place =
+        built_from.map(|path| format!(" in each environment that is built from {path}, as `rollout.after` allows"));
+    let place = place.unwrap_or_default();
     match &agents[..] {
-        [] => format!("{} exists, and no agent uses it yet", planned.title),
-        [agent] => format!("{agent} starts to roll out {}", planned.title),
-        _ => format!("{} start to roll out {}", agents.join(", "), planned.title),
+        [] => format!("{title} exists, and no agent uses it yet"),
+        [agent] => format!("{agent} starts to roll out {title}{place}"),
+        _ => format!("{} start to roll out {title}{place}", agents.join(", ")),
     }
 }

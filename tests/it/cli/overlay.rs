@@ -24,7 +24,10 @@ pub(crate) fn publish(clone: &Clone, prompt: &str) {
     let published = clone.read(FILE);
     clone.write(FILE, &published.replace("Say so when you do not know.", prompt));
     let said = succeeds(clone, "pack publish base/prompts/1.0.0 --path base --yes");
-    assert!(said.contains("Each overlay that has base gets assistant 1."), "{said}");
+    assert!(
+        said.contains("When Serin fetches this commit, assistant starts") && said.contains("built from base"),
+        "{said}"
+    );
     assert_eq!((clone.read(FILE), clone.git(&["status", "--short"]).trim()), (published, ""));
 }
 
