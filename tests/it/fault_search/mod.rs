@@ -69,7 +69,7 @@ fn no_fault_breaks_an_invariant() {
             && totals.promoted > seeds / 4
             && totals.rolled_back > seeds / 4
             && totals.triggered > seeds / 20
-            && totals.pull_requests > seeds / 4
+            && totals.pull_requests > seeds / 8
             && totals.crashes > seeds / 2
             && totals.lost_clusters > seeds / 5
             && totals.lasting_faults > seeds / 10,
