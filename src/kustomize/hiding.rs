@@ -50,7 +50,7 @@ pub(super) fn patches_of(all: &[HidingPatch], inputs: &BuildInputs, origin: &Obj
 }
 
 /// Puts `new` patches in the place of the `old` ones, so that a commit changes only its own lines.
-/// They come after all patches of people, to have the last word.
+/// They come after the patches that users wrote, because the last patch takes precedence.
 pub(super) fn replace(inputs: &mut BuildInputs, old: &[HidingPatch], new: Vec<Value>) -> Result<(), Blocked> {
     inputs.edit(&Spot::new(&inputs.own_kustomization(), 0, ""), |kustomization| {
         let mut entries = kustomization["patches"].as_array().cloned().unwrap_or_default();

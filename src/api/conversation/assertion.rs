@@ -82,7 +82,7 @@ pub(crate) struct Grade {
     pub(crate) passed: bool,
     /// From 0 to 1.
     pub(super) score: f64,
-    /// That of the judge. It can quote the answer.
+    /// The reason that the judge gives. It can quote the answer.
     pub(crate) reason: Option<String>,
 }
 

@@ -148,7 +148,7 @@ impl DecidingCluster {
         })
     }
 
-    /// The same, for a commit that other clusters may apply too.
+    /// Leaves the name of the cluster out of messages, because others may apply the commit too.
     pub(crate) fn without_name(self) -> Self {
         Self { name: None, ..self }
     }

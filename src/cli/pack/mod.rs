@@ -162,7 +162,7 @@ pub fn run(args: &PackArgs, given: &GivenSettings, environment: &Environment) ->
     for (path, after) in &planned.files {
         print_diff(path, planned.before.get(path).map(Vec::as_slice).unwrap_or_default(), after)?;
     }
-    // Each overlay has its own cluster, namespace and turn.
+    // Several overlays can have this base, so the message names no cluster and no namespace.
     let cluster = if is_built { cluster.without_name() } else { cluster };
     let built_from = is_built.then_some(&settings.sources[0].path);
     print_note(&format!("{}, {}.", args.commit.when(&cluster, DuringFreeze::Waits), effect(&planned, built_from)));

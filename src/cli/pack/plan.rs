@@ -136,7 +136,7 @@ async fn plan_in_overlay(
             planned.files.insert(path, published.to_vec());
         }
     }
-    // Any overlay may have this base, so the record of no cluster can tell that it has no effect.
+    // Any overlay may use this base. The empty path matches the directory of each cluster.
     Ok(PlannedVersion { pack_file: TreePath::new(""), ..planned })
 }
 

@@ -47,7 +47,7 @@ pub(crate) struct TurnFailure {
     pub(crate) turn: usize,
     /// The assertion, or why there is no answer.
     pub(crate) what: String,
-    /// That of the judge.
+    /// The reason that the judge gives.
     pub(crate) reason: Option<String>,
 }
 
