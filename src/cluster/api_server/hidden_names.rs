@@ -12,8 +12,8 @@ use kube::api::ListParams;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::PAGE_SIZE;
 use super::discovery::Resource;
+use super::list::PAGE_SIZE;
 use super::request::{ApiOperation, Http, RequestTarget};
 use crate::cluster::ClusterError;
 use crate::object::{Kind, ObjectKey};

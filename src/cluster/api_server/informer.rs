@@ -113,9 +113,9 @@ impl Informer {
         self.store.write().begin_list();
     }
 
-    /// Packs one page of a list for [`Self::listed`].
-    pub(super) fn pack(&self, page: Vec<Object>) -> Vec<(NamespacedName, StoredObject)> {
-        self.store.write().pack(page)
+    /// Packs one item of a list for [`Self::listed`].
+    pub(super) fn pack(&self, object: Object) -> (NamespacedName, StoredObject) {
+        self.store.write().pack(object)
     }
 
     /// Takes a complete list.

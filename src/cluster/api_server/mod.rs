@@ -12,6 +12,7 @@ mod freshness;
 mod hidden_names;
 mod informer;
 mod inspect;
+mod list;
 mod options;
 mod proxy;
 mod request;
@@ -47,10 +48,6 @@ use request::{ApiOperation, Http, RequestTarget};
 /// How many changes a reader of [`ClusterReader::changes`] may lag behind. After that it gets the
 /// keys of all objects.
 const CHANGES_CAPACITY: usize = 1024;
-
-/// Objects in one page of a list. Small, because the first lists of all kinds are in memory at the
-/// same time.
-const PAGE_SIZE: u32 = 250;
 
 /// A Kubernetes API server. Clones share everything but the user who writes.
 #[derive(Clone)]
@@ -207,8 +204,8 @@ impl ApiServer {
         };
         let mut objects = Vec::new();
         for namespace in namespaces {
-            let take = |page: Vec<Object>| objects.extend(page.into_iter().map(Arc::new));
-            watch::list(&self.http, &resource, namespace, params.clone().limit(PAGE_SIZE), take).await?;
+            let take = |object| objects.push(Arc::new(object));
+            list::list(&self.http, &resource, namespace, params.clone(), take).await?;
         }
         Ok(sorted(objects))
     }

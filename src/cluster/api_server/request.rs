@@ -56,6 +56,11 @@ impl<'a> RequestTarget<'a> {
         Self { kind, namespace: namespace.unwrap_or_default(), name: "" }
     }
 
+    /// The path of the collection.
+    pub(super) fn path_in(&self, resource: &Resource) -> String {
+        resource.path(Some(self.namespace).filter(|namespace| !namespace.is_empty()))
+    }
+
     pub(super) fn key(&self) -> ObjectKey {
         ObjectKey::new(self.kind.clone(), self.namespace, self.name)
     }
@@ -114,10 +119,10 @@ impl ApiOperation<'_> {
 
 /// A successful response.
 #[derive(Debug)]
-pub(super) struct ApiResponse {
+pub(super) struct ApiResponse<B = Value> {
     /// Whether the status is `201 Created`.
     pub(super) is_created: bool,
-    pub(super) body: Value,
+    pub(super) body: B,
 }
 
 /// An HTTP client for the API server, with timeout and metrics.
@@ -145,8 +150,7 @@ impl Http {
         resource: &Resource,
         operation: &ApiOperation<'_>,
     ) -> Result<ApiResponse, ClusterError> {
-        let path = resource.path(Some(target.namespace).filter(|namespace| !namespace.is_empty()));
-        self.send_to(path, target, operation).await
+        self.send_to(target.path_in(resource), target, operation).await
     }
 
     /// Like [`Self::send`], for any path.
@@ -156,8 +160,19 @@ impl Http {
         target: &RequestTarget<'_>,
         operation: &ApiOperation<'_>,
     ) -> Result<ApiResponse, ClusterError> {
+        self.send_with(path, target, operation, |text| serde_json::from_slice(text)).await
+    }
+
+    /// Like [`Self::send_to`], but `read` parses the body.
+    pub(super) async fn send_with<B>(
+        &self,
+        path: String,
+        target: &RequestTarget<'_>,
+        operation: &ApiOperation<'_>,
+        read: impl FnOnce(&[u8]) -> serde_json::Result<B>,
+    ) -> Result<ApiResponse<B>, ClusterError> {
         let (verb, limit) = (operation.verb(), operation.timeout());
-        let result = match tokio::time::timeout(limit, self.exchange(path, target, operation)).await {
+        let result = match tokio::time::timeout(limit, self.exchange(path, target, operation, read)).await {
             Ok(result) => result,
             Err(_) => Err(ClusterError::Unavailable { why: format!("no response within {limit:?}") }),
         };
@@ -172,12 +187,13 @@ impl Http {
         }
     }
 
-    async fn exchange(
+    async fn exchange<B>(
         &self,
         path: String,
         target: &RequestTarget<'_>,
         operation: &ApiOperation<'_>,
-    ) -> Result<ApiResponse, ClusterError> {
+        read: impl FnOnce(&[u8]) -> serde_json::Result<B>,
+    ) -> Result<ApiResponse<B>, ClusterError> {
         let request = Request::new(path);
         let name = target.name;
         let built = match operation {
@@ -227,8 +243,8 @@ impl Http {
             let response = ErrorResponse { code, retry_after_seconds: retry_after, body: &bytes };
             return Err(error::from_response(operation.verb(), target, &response));
         }
-        let body = serde_json::from_slice(&bytes)
-            .map_err(|error| ClusterError::Unavailable { why: format!("the response is not JSON: {error}") })?;
+        let body =
+            read(&bytes).map_err(|error| ClusterError::Unavailable { why: format!("invalid response: {error}") })?;
         Ok(ApiResponse { is_created: code == 201, body })
     }
 }

@@ -98,9 +98,9 @@ impl Store {
         self.objects.values_mut().for_each(|entry| entry.is_old = true);
     }
 
-    /// Packs one page of a list, so that a long list is never in memory as a whole.
-    pub(super) fn pack(&mut self, page: Vec<Object>) -> Vec<(NamespacedName, StoredObject)> {
-        page.into_iter().map(|object| (name_of(&object), self.pack_one(&Arc::new(object)))).collect()
+    /// Packs one item of a list, so that a long list is never in memory as a whole.
+    pub(super) fn pack(&mut self, object: Object) -> (NamespacedName, StoredObject) {
+        (name_of(&object), self.pack_one(&Arc::new(object)))
     }
 
     /// Replaces the objects by a complete list. Returns the changed keys.
@@ -288,7 +288,7 @@ mod tests {
     }
 
     fn replace(store: &mut Store, objects: Vec<Object>, version: u64) -> Vec<ObjectKey> {
-        let listed = store.pack(objects);
+        let listed = objects.into_iter().map(|object| store.pack(object)).collect();
         store.replace(listed, Some(version))
     }
 

@@ -18,8 +18,9 @@ use tokio::time::Instant;
 use super::discovery::{Discovery, Resource};
 use super::error;
 use super::informer::Informer;
+use super::list::list;
+use super::parse_object;
 use super::request::{ApiOperation, Http, REQUEST_TIMEOUT, RequestTarget};
-use super::{PAGE_SIZE, parse_object};
 use crate::chain::Chain;
 use crate::cluster::ClusterError;
 use crate::object::Object;
@@ -71,30 +72,6 @@ pub(super) async fn run(informer: Arc<Informer>, http: Http, discovery: Arc<Disc
     }
 }
 
-/// Lists a collection page by page. Returns the version of the list.
-pub(super) async fn list(
-    http: &Http,
-    resource: &Resource,
-    namespace: Option<&str>,
-    mut params: ListParams,
-    mut take: impl FnMut(Vec<Object>),
-) -> Result<String, ClusterError> {
-    let target = RequestTarget::collection(&resource.kind, namespace);
-    loop {
-        let mut page = http.send(&target, resource, &ApiOperation::List(params.clone())).await?.body;
-        if let Some(Value::Array(items)) = page.get_mut("items").map(Value::take) {
-            let objects = items.into_iter().map(|item| parse_object(&resource.kind, item));
-            take(objects.collect::<Result<Vec<_>, _>>()?);
-        }
-        let text = |field: &str| page["metadata"][field].as_str().filter(|text| !text.is_empty()).map(str::to_owned);
-        match (text("continue"), text("resourceVersion")) {
-            (Some(more), _) => params.continue_token = Some(more),
-            (None, Some(version)) => return Ok(version),
-            (None, None) => return Err(ClusterError::Unavailable { why: "the list has no resourceVersion".into() }),
-        }
-    }
-}
-
 async fn list_and_watch(
     informer: &Informer,
     http: &Http,
@@ -103,11 +80,10 @@ async fn list_and_watch(
     recheck: Duration,
 ) -> ClusterError {
     loop {
-        let params =
-            ListParams { label_selector: informer.watched.selector(), limit: Some(PAGE_SIZE), ..ListParams::default() };
+        let params = ListParams { label_selector: informer.watched.selector(), ..ListParams::default() };
         informer.begin_list();
         let mut listed = Vec::new();
-        let take = |page| listed.extend(informer.pack(page));
+        let take = |object| listed.push(informer.pack(object));
         let mut version = match list(http, resource, informer.namespace.as_deref(), params, take).await {
             Ok(version) => version,
             Err(error) => return error,
