@@ -64,6 +64,17 @@ pub trait ClusterReader: Send + Sync {
         Ok(with_label(self.list(kind, namespace).await?, label))
     }
 
+    /// Like [`Self::list_labelled`], but from the cache of the API server, which may be behind.
+    /// Otherwise the server may read all objects of the namespace from etcd to find a few.
+    async fn list_labelled_from_cache(
+        &self,
+        kind: &Kind,
+        namespace: Option<&str>,
+        label: (&str, &str),
+    ) -> Result<Vec<Arc<Object>>, ClusterError> {
+        self.list_labelled(kind, namespace, label).await
+    }
+
     /// Whether reads show the current state. `false` while the watch is down: an object that looks
     /// unchanged may have changed. Call this before the read that depends on it.
     fn is_current(&self, kind: &Kind, namespace: &str) -> bool;

@@ -286,6 +286,15 @@ impl ClusterReader for ApiServer {
         Ok(with_label(self.list(kind, namespace).await?, label))
     }
 
+    async fn list_labelled_from_cache(
+        &self,
+        kind: &Kind,
+        namespace: Option<&str>,
+        (name, value): (&str, &str),
+    ) -> Result<Vec<Arc<Object>>, ClusterError> {
+        self.request_list(kind, namespace, ListParams::default().labels(&format!("{name}={value}")).match_any()).await
+    }
+
     fn is_current(&self, kind: &Kind, namespace: &str) -> bool {
         self.informer(kind, namespace).is_none_or(|informer| informer.is_current())
     }

@@ -53,8 +53,10 @@ impl UnreadyPods {
         if !is_due && at <= now {
             return unready;
         }
+        // In a cluster that is too busy to start pods, all agents ask at once.
+        let label = (AGENT_LABEL, agent.name.as_str());
+        let pods = cluster.list_labelled_from_cache(&Kind::POD, Some(&agent.namespace), label).await;
         // Without the right to read pods, the Deployment still tells something.
-        let pods = cluster.list_labelled(&Kind::POD, Some(&agent.namespace), (AGENT_LABEL, &agent.name)).await;
         let read = pods.ok().map(|pods| pods.into_iter().filter(|pod| is_unready(pod)).collect());
         let unready = Some(read.or(unready).unwrap_or_default());
         self.0.lock().insert(agent, Lack { at: now, unready: unready.clone() });
