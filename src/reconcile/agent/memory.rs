@@ -53,6 +53,7 @@ impl AgentMemory {
 
     /// Forgets everything that another leader may have changed.
     pub(crate) fn start_over(&self) {
+        self.reference_index.clear();
         self.measurements.clear();
         self.refused_writes.clear();
         self.missing_pods.clear();

@@ -75,6 +75,19 @@ impl ReferenceIndex {
         let _has_new = self.replace(agent, BTreeSet::new());
     }
 
+    /// Forgets all agents, until their next pass.
+    pub(super) fn clear(&self) {
+        *self.0.lock() = Tables::default();
+    }
+
+    /// Those of `agents` that refer to one of `objects`, and those that had no pass yet.
+    pub(crate) fn possible_users(&self, agents: Vec<AgentKey>, objects: &[&ObjectKey]) -> Vec<AgentKey> {
+        let tables = self.0.lock();
+        let users = objects.iter().filter_map(|object| tables.by_referent.get(&Referent::Object((*object).clone())));
+        let users: BTreeSet<&AgentKey> = users.flatten().collect();
+        agents.into_iter().filter(|agent| users.contains(agent) || !tables.by_agent.contains_key(agent)).collect()
+    }
+
     /// The agents that refer to an object.
     pub(crate) fn to_object(&self, object: &ObjectKey) -> BTreeSet<AgentKey> {
         self.to(&Referent::Object(object.clone()))
@@ -163,6 +176,8 @@ mod tests {
         assert!(!index.replace(&agent("b"), [pack("one")].into()), "nothing is new");
         assert_eq!(index.to_pack("shop", "one"), [agent("a"), agent("b")].into());
         assert_eq!(index.to_object(&provider), [agent("a")].into());
+        let all = vec![agent("a"), agent("b"), agent("new")];
+        assert_eq!(index.possible_users(all, &[&provider]), [agent("a"), agent("new")]);
         index.replace(&agent("a"), [pack("two")].into());
         assert_eq!(index.to_pack("shop", "one"), [agent("b")].into());
         assert_eq!(index.to_pack("shop", "two"), [agent("a")].into());

@@ -260,15 +260,19 @@ impl Controller {
         &self,
         objects: impl IntoIterator<Item = &ObjectKey>,
     ) -> Result<Vec<RolloutFields>, PassError> {
-        let with_fields = objects.into_iter().filter(|key| RolloutFields::are_in(&key.kind));
-        let namespaces: BTreeSet<&str> = with_fields.map(|key| key.namespace.as_str()).collect();
+        let routes: Vec<&ObjectKey> = objects.into_iter().filter(|key| RolloutFields::are_in(&key.kind)).collect();
+        let mut agents = Vec::new();
+        for namespace in routes.iter().map(|key| key.namespace.as_str()).collect::<BTreeSet<_>>() {
+            let keys = self.cluster.keys(&Kind::AGENT_RUNTIME, Some(namespace)).await?;
+            agents.extend(keys.iter().filter_map(ObjectKey::as_agent));
+        }
+        // Each step of a rollout changes a route, so reading all agents would take quadratic time.
         let mut fields = Vec::new();
-        for namespace in namespaces {
-            for agent in self.cluster.list(&Kind::AGENT_RUNTIME, Some(namespace)).await? {
-                let recorded = self.get(&ObjectKey::agent_rollout(&AgentKey::new(namespace, agent.name()))).await?;
-                let manifest = |key: &AgentKey| self.sources.iter().find_map(|source| source.loaded()?.manifest(key));
-                fields.push(fields_of(&agent, recorded.as_deref(), manifest));
-            }
+        for key in self.agents.reference_index.possible_users(agents, &routes) {
+            let Some(agent) = self.get(&ObjectKey::agent(&key)).await? else { continue };
+            let recorded = self.get(&ObjectKey::agent_rollout(&key)).await?;
+            let manifest = |key: &AgentKey| self.sources.iter().find_map(|source| source.loaded()?.manifest(key));
+            fields.push(fields_of(&agent, recorded.as_deref(), manifest));
         }
         Ok(fields)
     }
