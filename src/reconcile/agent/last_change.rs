@@ -42,11 +42,10 @@ async fn search(source: &Source, agent: &AgentKey, tip: &CommitSha) -> Result<Op
     let Some(mut newest) = history.next_in_file().await? else { return Ok(None) };
     // A built file has no other agents, and each older version takes a build.
     while source.options.rules.build.is_none()
+        && newest.manifest.is_some()
+        && history.peek_in_file().await? == newest.manifest
         && let Some(before) = history.next_in_file().await?
     {
-        if newest.manifest.is_none() || newest.manifest != before.manifest {
-            break;
-        }
         newest = before;
     }
     Ok(Some(newest.commit))

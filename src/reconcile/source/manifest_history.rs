@@ -150,6 +150,14 @@ impl<'a> ManifestHistory<'a> {
         Ok(version)
     }
 
+    /// The manifest of [`Self::next_in_file`], without the search for its commit, which can be a
+    /// thousand commits away.
+    pub(crate) async fn peek_in_file(&self) -> Result<Option<Object>, RepositoryError> {
+        let (Some(file), Some(from)) = (&self.file, &self.from) else { return Ok(None) };
+        let Some(blob) = self.source.tree.blob_at(from, file).await? else { return Ok(None) };
+        read_manifest(self.source, &self.agent, file, &blob).await
+    }
+
     /// The next older version of the same file.
     pub(crate) async fn next_in_file(&mut self) -> Result<Option<ManifestVersion>, RepositoryError> {
         let (Some(file), Some(from)) = (self.file.clone(), self.from.take()) else { return Ok(None) };
