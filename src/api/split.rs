@@ -57,6 +57,11 @@ impl HeaderRouting {
         }
     }
 
+    /// The most rules that [`Self::split`] returns.
+    pub(crate) fn max_rules(&self) -> usize {
+        usize::from(self.preview.is_some()) + 2 * usize::from(self.user_header.is_some())
+    }
+
     /// The split of a rollout at `weight`.
     pub(crate) fn split(&self, rollout: &RolloutId, weight: Weight, has_preview: bool) -> Split {
         let rule = |name, header: &String, value, is_regex, is_for_candidate| HeaderRule {

@@ -163,15 +163,18 @@ pub fn plan_sync<'a>(
             continue;
         }
         let written = as_applied(object, live, key, source);
-        let kept = live.and_then(|live| with_fields_of_rollouts(&written, live, rollouts));
-        let compared = live.zip(kept.as_ref()).map(|(live, kept)| without_patched_lists(kept, live));
-        if live.is_some_and(|live| is_applied(compared.as_ref().unwrap_or(&written), live)) {
+        let with_split = live.and_then(|live| with_fields_of_rollouts(&written, live, rollouts));
+        let is_unchanged = |live: &Object| match &with_split {
+            Some(route) => is_applied(&without_patched_lists(route, live), live),
+            None => is_applied(&written, live),
+        };
+        if live.is_some_and(is_unchanged) {
             plan.unchanged += 1;
             continue;
         }
         let expect = Expect::of(live);
         plan.applies.push(Apply {
-            object: kept.unwrap_or(written),
+            object: with_split.unwrap_or(written),
             manager: FieldManager::Sync,
             expect,
             part: Part::Main,

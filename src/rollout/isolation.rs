@@ -31,17 +31,13 @@ fn narrowed_service<'a>(agent: &Object, live: &'a [Arc<Object>]) -> Option<&'a A
     service.filter(|it| it.spec()["selector"][TRACK_LABEL] == AgentSide::Stable.label())
 }
 
-fn is_behind_gateway(rollout: &ActiveRollout) -> bool {
-    matches!(rollout.routing, RoutingMode::Gateway(_))
-}
-
 /// Lets a Service select only stable.
 pub(super) fn hide_candidate(service: &mut Object) {
     service.set(&["spec", "selector", TRACK_LABEL], AgentSide::Stable.label());
 }
 
 /// The same for an agent whose candidate gets its users from a gateway, and only from there.
-pub(super) fn leave_to_gateway(service: &mut Object) {
+pub(super) fn hide_candidate_beside_gateway(service: &mut Object) {
     hide_candidate(service);
     service.set(&["metadata", "annotations", BESIDE_GATEWAY_ANNOTATION], "true");
 }
@@ -63,7 +59,7 @@ pub(super) fn is_due(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> bool 
         agent.is_candidate_hidden || rollout.routing == RoutingMode::Unrouted && agent.candidate_deployment.is_none();
     // Behind a gateway, no caller reaches the candidate at this weight.
     step["setWeight"] == 0
-        && !is_behind_gateway(rollout)
+        && !rollout.routing.bypasses_service()
         && steps
             .take_while(|step| !matches!(step, Step::SetWeight(weight) if *weight > Weight::ZERO))
             .any(|step| has_conversations(agent, &step).unwrap_or(if_missing))
@@ -83,7 +79,7 @@ fn has_conversations(agent: &AgentContext<'_>, step: &Step) -> Option<bool> {
 
 /// Whether the Service has to select only stable now.
 pub(super) fn must_hide(agent: &AgentContext<'_>, rollout: Option<&ActiveRollout>) -> bool {
-    if rollout.is_some_and(is_behind_gateway) {
+    if rollout.is_some_and(|rollout| rollout.routing.bypasses_service()) {
         return false;
     }
     let (is_due, total) = (rollout.is_some_and(|rollout| is_due(agent, rollout)), agent.total_replicas());
@@ -106,10 +102,12 @@ pub(super) fn keep_hidden(
     rollout: Option<&ActiveRollout>,
     targets: DeploymentTargets,
 ) -> DeploymentTargets {
-    let bypasses_gateway =
-        || rollout.is_some_and(is_behind_gateway) && narrowed_service(&agent.world.agent, &agent.world.live).is_none();
+    let selects_too_much = || {
+        rollout.is_some_and(|rollout| rollout.routing.bypasses_service())
+            && narrowed_service(&agent.world.agent, &agent.world.live).is_none()
+    };
     let candidate = match (&agent.candidate_deployment, targets.candidate, agent.is_candidate_hidden) {
-        (None, _, false) if must_hide(agent, rollout) || bypasses_gateway() => DeploymentTarget::Delete,
+        (None, _, false) if must_hide(agent, rollout) || selects_too_much() => DeploymentTarget::Delete,
         // Pods are deleted after their Deployment, and by then the Service would select them.
         (Some(live), DeploymentTarget::Delete, true) if live.desired > 0 || live.pods > 0 || !live.is_observed => {
             DeploymentTarget::Scale { replicas: 0 }

@@ -151,7 +151,7 @@ impl Workloads<'_> {
                 }
                 let services = objects.iter_mut().filter(|it| it.is_of(&Kind::SERVICE));
                 if gateway::in_use(state, Some(&self.agent.spec)).is_some() {
-                    services.for_each(isolation::leave_to_gateway);
+                    services.for_each(isolation::hide_candidate_beside_gateway);
                 } else if isolation::must_hide(self.agent, rollout) {
                     services.for_each(isolation::hide_candidate);
                 }

@@ -86,9 +86,15 @@ impl RoutingMode {
         }
     }
 
+    /// Whether the candidate gets its users past the Service of the agent, which selects only
+    /// stable.
+    pub(crate) fn bypasses_service(&self) -> bool {
+        matches!(self, Self::Gateway(_))
+    }
+
     /// The candidate's share while the routes are missing. `None`: the Service reaches all pods.
     pub(crate) fn weight_without_routes(&self) -> Option<Weight> {
-        matches!(self, Self::Gateway(_)).then_some(Weight::ZERO)
+        self.bypasses_service().then_some(Weight::ZERO)
     }
 
     /// The implementation of the mode.

@@ -74,10 +74,9 @@ pub(super) fn problem(world: &World, spec: &AgentRuntime, routing: &GatewayRouti
         return Some(why.to_owned());
     }
     let (agent, headers) = (world.agent.agent_key(), &spec.rollout.as_ref()?.headers);
-    let added = usize::from(headers.preview.is_some()) + 2 * usize::from(headers.user_header.is_some());
     routing.http_route.as_ref()?;
     match find(&world.agent, routing, world.objects()) {
-        Some(route) => routing.problem(&agent, route, added),
+        Some(route) => routing.problem(&agent, route, headers.max_rules()),
         None => Some(format!("{} not found", key_of(&agent, routing))),
     }
 }
