@@ -126,7 +126,7 @@ async fn examine(server: &ApiServer, settings: &Settings, checks: &mut Vec<Docto
     }
     if let ClusterAccess::Kubernetes { namespaces, .. } = &settings.cluster {
         checks.extend(sessions::check(server, namespaces).await);
-        checks.extend(conversations::check(server, namespaces).await);
+        checks.extend(conversations::check(server, &rights::watched(settings), &agents).await);
     }
     Ok(())
 }

@@ -9,7 +9,6 @@ use crate::api::ConversationQuery;
 use crate::api::placeholders::BuiltInArguments;
 use crate::chain::Chain;
 use crate::cluster::ClusterReader;
-use crate::manifest::Namespaces;
 use crate::measure::{FinishedConversations, HttpMetricSource, MetadataServices, conversation};
 use crate::object::{Kind, Object, ObjectKey};
 use crate::reconcile::agent::access::AgentAccess;
@@ -26,25 +25,22 @@ const NETWORK_HINT: &str = "NetworkPolicies must let Serin reach the facade port
 
 /// One check for each metric with conversations of each agent. Other checks report what cannot be
 /// listed.
-pub(super) async fn check(cluster: &dyn ClusterReader, watched: &Namespaces) -> Vec<DoctorCheck> {
-    let namespaces = match watched {
-        Namespaces::Only(names) => names.iter().map(|name| Some(name.as_str())).collect(),
-        Namespaces::Any => vec![None],
-    };
-    let mut found = Vec::new();
+pub(super) async fn check(
+    cluster: &dyn ClusterReader,
+    namespaces: &[Option<&str>],
+    agents: &[Arc<Object>],
+) -> Vec<DoctorCheck> {
+    let mut templates = Vec::new();
     for namespace in namespaces {
-        let mut templates = cluster.list(&Kind::ROLLOUT_ANALYSIS, namespace).await.unwrap_or_default();
-        templates.retain(|template| ConversationQuery::is_in(template));
-        if templates.is_empty() {
-            continue;
-        }
-        for agent in cluster.list(&Kind::AGENT_RUNTIME, namespace).await.unwrap_or_default() {
-            let template = |name: &str| {
-                templates.iter().find(|it| it.namespace() == agent.namespace() && it.name() == name).cloned()
-            };
-            let queries = queries_of(&agent, template, BuiltInArguments::with_any_versions(&agent.agent_key()));
-            found.extend(queries.into_iter().map(|query| (Arc::clone(&agent), query)));
-        }
+        templates.extend(cluster.list(&Kind::ROLLOUT_ANALYSIS, *namespace).await.unwrap_or_default());
+    }
+    templates.retain(|template| ConversationQuery::is_in(template));
+    let mut found = Vec::new();
+    for agent in agents {
+        let template =
+            |name: &str| templates.iter().find(|it| it.namespace() == agent.namespace() && it.name() == name).cloned();
+        let queries = queries_of(agent, template, BuiltInArguments::with_any_versions(&agent.agent_key()));
+        found.extend(queries.into_iter().map(|query| (Arc::clone(agent), query)));
     }
     let checks = stream::iter(found).map(|(agent, query)| async move {
         let name = agent.agent_key();
