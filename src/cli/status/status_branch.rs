@@ -323,7 +323,9 @@ fn git_fetch(clone: &Path, remote: &str, refs: &str) -> Result<(), String> {
 
 fn fetch_hint(repository: &StatusRepository) -> &'static str {
     match repository {
-        StatusRepository::Clone(clone) if clone.has_working_tree() => "\n  hint: run git fetch in the clone first",
+        StatusRepository::Clone(clone) if clone.has_working_tree() => {
+            "\n  hint: Serin writes it a few seconds after it starts; if the server has it, run git fetch"
+        }
         StatusRepository::Clone(_) | StatusRepository::Remote(_) => {
             "\n  hint: Serin writes it a few seconds after it starts"
         }
