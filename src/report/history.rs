@@ -94,7 +94,7 @@ pub struct RolloutHistory {
     /// More about a failure, such as the metric.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub detail: Option<String>,
-    /// The commit of the decision.
+    /// The commit of the decision. That of a promoted edit is the edit.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub decision_commit: Option<CommitSha>,
     /// The revert of the promotion, if a person reverted it later.
@@ -265,6 +265,15 @@ impl RolloutHistory {
                 self.decision_commit = config_commit.cloned().filter(|_| !reason.is_failure());
             }
         }
+        self.credit_edit();
+    }
+
+    /// No commit promotes an edit, so the one that Serin had applied by then says nothing.
+    fn credit_edit(&mut self) {
+        let is_edit = self.start.as_ref().is_some_and(|start| start.is_edit);
+        if is_edit && self.decision_commit.is_some() && self.outcome != Some(RolloutOutcome::RolledBack) {
+            self.decision_commit.clone_from(&self.config_commit);
+        }
     }
 
     /// Ends the rollout, if it is in progress.
@@ -313,6 +322,7 @@ impl RolloutHistory {
             }
         }
         *self = before;
+        self.credit_edit();
     }
 
     /// All steps of a rollout that has ended.

@@ -341,6 +341,29 @@ fn a_reverted_promotion_stays_in_the_history() {
 }
 
 #[test]
+fn the_commit_of_a_promoted_edit_is_the_edit_and_not_a_later_one() {
+    let steps = "[{setWeight: 50}, {pause: {duration: 5m}}]";
+    let annotated = "  name: agent\n  annotations: {serin.dev/on-edit: rollout}\n";
+    for restarts in [false, true] {
+        let mut test = AgentTest::alone(steps);
+        let manifest = agent("", steps).replace("  name: agent\n", annotated);
+        test.edit(&manifest);
+        let edited = manifest.replace("1.0.0", "2.0.0");
+        test.edit(&edited);
+        let edit = test.repository.tip(&test.branch);
+        test.edit(&edited.replace("replicas: 2", "replicas: 3"));
+        if restarts {
+            test.restart();
+        }
+        test.run_for(600);
+        let history: RolloutHistory = parse(test.history_file().as_bytes()).unwrap();
+        assert_eq!((history.outcome, &history.decision_commit), (Some(RolloutOutcome::Promoted), &edit));
+        let status: AgentStatus = parse(test.status_files()["prod/agent/status.yaml"].as_bytes()).unwrap();
+        assert_eq!(status.last_outcome.unwrap().decision_commit, edit, "{restarts}");
+    }
+}
+
+#[test]
 fn the_commit_of_an_idle_agent_is_the_last_one_that_changed_its_spec() {
     let mut test = AgentTest::alone(STEPS);
     test.run_for(20);

@@ -46,14 +46,9 @@ impl AgentDetails {
         };
         let is_rollback = rollout.outcome == Some(RolloutOutcome::RolledBack);
         let decision = if is_rollback { "Rollback" } else { "Promotion" };
-        // For the promotion of an edit, the history has whichever commit was applied at that time.
-        let is_own = is_rollback || rollout.start.as_ref().is_none_or(|start| !start.is_edit);
         let all = [
             ("Start", rollout.config_commit.as_ref()),
-            (
-                decision,
-                rollout.decision_commit.as_ref().filter(|it| is_own && Some(*it) != rollout.config_commit.as_ref()),
-            ),
+            (decision, rollout.decision_commit.as_ref().filter(|it| Some(*it) != rollout.config_commit.as_ref())),
             ("Revert", rollout.revert.as_ref().and_then(|revert| revert.commit.as_ref())),
         ];
         all.into_iter().filter_map(|(role, commit)| Some((role, commit?))).collect()
@@ -63,11 +58,11 @@ impl AgentDetails {
     fn undo(&self) -> Option<(&'static str, &CommitSha)> {
         let rollout =
             self.rollout.as_ref().filter(|it| it.outcome == Some(RolloutOutcome::Promoted) && it.revert.is_none())?;
-        Some(if rollout.start.as_ref()?.is_edit {
-            ("Undo the commit that has started this rollout, and push", rollout.config_commit.as_ref()?)
-        } else {
-            ("Undo the promotion, and push", rollout.decision_commit.as_ref()?)
-        })
+        let action = match rollout.start.as_ref()?.is_edit {
+            true => "Undo the commit that has started this rollout, and push",
+            false => "Undo the promotion, and push",
+        };
+        Some((action, rollout.decision_commit.as_ref()?))
     }
 
     /// The commits whose subjects are shown.

@@ -98,7 +98,7 @@ fn the_commands_name_the_config_branch_and_the_commit_that_undoes_a_promotion() 
         let rollout = json!({
             "version": 1, "agent": agent, "rollout": "r", "candidate": "2", "outcome": "promoted", "revert": revert,
             "startedAt": "2026-01-08T10:00:00Z", "endedAt": "2026-01-08T10:01:00Z",
-            "configCommit": "a".repeat(40), "decisionCommit": "b".repeat(40),
+            "configCommit": "a".repeat(40), "decisionCommit": if is_edit { "a" } else { "b" }.repeat(40),
             "start": {"stable": {}, "candidate": {}, "isEdit": is_edit},
         });
         let id = revert.is_object().then(|| RolloutId::new("r"));
@@ -113,7 +113,7 @@ fn the_commands_name_the_config_branch_and_the_commit_that_undoes_a_promotion() 
         AgentPage::new(&frame, &agent, id.as_ref(), &details).render().unwrap()
     };
     let (edit, candidate) = (render(true, Value::Null), render(false, Value::Null));
-    assert!(edit.contains("git revert aaaaaaaaaa") && !edit.contains("bbbbbbbbbb"), "{edit}");
+    assert!(edit.contains("git revert aaaaaaaaaa") && !edit.contains("Undo the promotion"), "{edit}");
     assert!(
         candidate.contains("git revert bbbbbbbbbb") && candidate.contains("DIRECTORY --branch=release"),
         "{candidate}"
