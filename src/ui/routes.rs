@@ -41,6 +41,9 @@ async fn answer(State((reader, host)): State<(Arc<PageReader>, Option<String>)>,
     response
 }
 
+/// Tells programs what the page tells people.
+const OUTDATED: &str = "serin-outdated";
+
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Format {
     Html,
@@ -68,7 +71,7 @@ async fn route(reader: &Arc<PageReader>, uri: &Uri) -> Response {
     };
     let frame = reader.frame(segments.len().saturating_sub(1)).await;
     match view(reader, &frame, format, path, uri.query().unwrap_or_default()).await {
-        Ok(response) => response,
+        Ok(response) => (frame.outdated.is_some().then_some([(OUTDATED, "true")]), response).into_response(),
         Err((status, message)) if format == Format::Json => {
             (status, to_json(&json!({"error": message}))).into_response()
         }
@@ -105,11 +108,16 @@ async fn view(
         _ => return Err(not_found("There is no page at this address.".to_owned())),
     };
     let no_agent = || not_found(format!("Agent \"{agent}\" not found."));
+    // Without the status branch, nobody knows whether a history exists.
+    let unread = |why: &String| (StatusCode::SERVICE_UNAVAILABLE, format!("Cannot read the history: {why}"));
     let id = match rest {
         [] => None,
         ["rollouts", id] => Some(RolloutId::new(*id)),
         ["rollouts"] => {
-            let past = reader.past(overview, &agent, &query).await.ok_or_else(no_agent)?;
+            let past = reader
+                .past(overview, &agent, &query)
+                .await
+                .map_err(|why| why.as_ref().map_or_else(no_agent, unread))?;
             return Ok(match format {
                 Format::Html => to_html(&HistoryPage::new(frame, &agent, &past)),
                 Format::Json => to_json_page(&past.rollouts, &past.paging),
@@ -123,7 +131,8 @@ async fn view(
         (_, None, None, _) => Err(no_agent()),
         (_, Some(id), _, None) => {
             let hint = details.notes.first().map_or("Its history may have been deleted.", String::as_str);
-            Err(not_found(format!("Rollout \"{id}\" of {agent} not found. {hint}")))
+            let no_rollout = || not_found(format!("Rollout \"{id}\" of {agent} not found. {hint}"));
+            Err(details.unread.as_ref().map_or_else(no_rollout, unread))
         }
         (Format::Json, None, Some(view), _) => {
             Ok(to_json(&WithChange { view: WithDeprecatedKeys::alone(view), change }))

@@ -28,7 +28,9 @@ function update(shown, next) {
 function showAge() {
   const time = new Date(updatedAt).toISOString().slice(0, 19).replace("T", " ");
   const isOld = Date.now() - updatedAt > OLD;
-  const text = isOld ? `This page is old: Serin has not answered since ${time} UTC. Retrying.` : "";
+  // A script cannot tell an outage from a proxy that redirects to its login.
+  const advice = "Retrying. If your login has expired, reload the page.";
+  const text = isOld ? `This page is old: Serin has not answered since ${time} UTC. ${advice}` : "";
   const notice = document.getElementById("offline");
   if (notice.textContent !== text) notice.textContent = text;
 }

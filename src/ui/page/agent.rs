@@ -35,6 +35,8 @@ pub(crate) struct AgentDetails {
     pub(crate) branch: Option<BranchName>,
     /// What could not be read.
     pub(crate) notes: Vec<String>,
+    /// Why a status branch that may have the rollout has never been read.
+    pub(crate) unread: Option<String>,
 }
 
 impl AgentDetails {

@@ -33,6 +33,15 @@ const NO_BRANCH: &str = "Earlier rollouts are on the status branch, which this p
 /// The status branch of an agent: its place in the list, and its files.
 type FoundBranch = (usize, Arc<BranchFiles>);
 
+/// The result of a search for it.
+#[derive(Default)]
+struct BranchSearch {
+    found: Option<FoundBranch>,
+    /// Why a branch has never been read.
+    unread: Option<String>,
+    notes: Vec<String>,
+}
+
 impl PageReader {
     /// An agent with the rollout `id`. Without one, with its current or last rollout.
     pub(in crate::ui) async fn details(
@@ -42,8 +51,8 @@ impl PageReader {
         id: Option<&RolloutId>,
     ) -> AgentDetails {
         let listed = overview.get(agent);
-        let mut details = AgentDetails { view: listed.map(|it| it.view.clone()), ..AgentDetails::default() };
-        let found = self.branch_of(agent, listed, &mut details.notes).await;
+        let BranchSearch { found, unread, notes } = self.branch_of(agent, listed).await;
+        let mut details = AgentDetails { view: listed.map(|it| it.view.clone()), notes, unread, ..Default::default() };
         let id = id.or_else(|| listed?.latest_rollout());
         let mut on_branch = None;
         if let Some(found @ (index, files)) = &found {
@@ -75,22 +84,25 @@ impl PageReader {
         details
     }
 
-    /// One page of the rollouts of an agent. `None`: there is no such agent, and there was none.
+    /// One page of the rollouts of an agent.
+    ///
+    /// # Errors
+    /// If there is no such agent, and there was none. With why a status branch is not read.
     pub(in crate::ui) async fn past(
         &self,
         overview: &AgentOverview,
         agent: &AgentKey,
         query: &ListQuery,
-    ) -> Option<AgentPast> {
-        let (listed, mut notes) = (overview.get(agent), Vec::new());
-        let found = self.branch_of(agent, listed, &mut notes).await;
+    ) -> Result<AgentPast, Option<String>> {
+        let listed = overview.get(agent);
+        let BranchSearch { found, unread, mut notes } = self.branch_of(agent, listed).await;
         let mut paths = found.as_ref().map(|(_, files)| files.history_paths(agent)).unwrap_or_default();
         // The branch is some seconds behind.
         let latest = listed.and_then(|listed| Some((listed, listed.latest_rollout()?)));
         let unwritten = latest.map(|(_, id)| history_path(agent, id)).filter(|path| !paths.contains(path));
         paths.splice(..0, unwritten);
         if listed.is_none() && paths.is_empty() {
-            return None;
+            return Err(unread);
         }
         let (paths, paging) = query.page_of(paths, ROLLOUTS_PER_PAGE);
         let mut rollouts = Vec::new();
@@ -104,27 +116,27 @@ impl PageReader {
                 None => on_branch,
             });
         }
-        Some(AgentPast { health: listed.map(|listed| listed.view.health), rollouts, paging, notes })
+        Ok(AgentPast { health: listed.map(|listed| listed.view.health), rollouts, paging, notes })
     }
 
     /// The status branch of the agent's source. For a deleted agent, the first with its history.
-    async fn branch_of(
-        &self,
-        agent: &AgentKey,
-        listed: Option<&Arc<ListedAgent>>,
-        notes: &mut Vec<String>,
-    ) -> Option<FoundBranch> {
-        notes.extend(self.branches.is_empty().then(|| NO_BRANCH.to_owned()));
+    async fn branch_of(&self, agent: &AgentKey, listed: Option<&Arc<ListedAgent>>) -> BranchSearch {
+        let mut search = BranchSearch::default();
+        search.notes.extend(self.branches.is_empty().then(|| NO_BRANCH.to_owned()));
         let source = listed.and_then(|listed| listed.source());
         let own = self.branches.iter().position(|it| source.as_ref().is_some_and(|name| it.sources.contains(name)));
         let searched = own.map_or(0..self.branches.len(), |own| own..own + 1);
         let mut found = Vec::new();
         for (index, read) in searched.clone().zip(join_all(self.branches[searched].iter().map(|it| it.files())).await) {
-            notes.extend(read.problem.map(|why| format!("The history may be old: {why}")));
-            found.extend(read.value.map(|files| (index, files)));
+            search.notes.extend(read.problem.iter().map(|why| format!("The history may be old: {why}")));
+            match read.value {
+                Some(files) => found.push((index, files)),
+                None => search.unread = read.problem,
+            }
         }
         let is_only = found.len() == 1;
-        found.into_iter().find(|(_, files)| is_only || !files.history_paths(agent).is_empty())
+        search.found = found.into_iter().find(|(_, files)| is_only || !files.history_paths(agent).is_empty());
+        search
     }
 
     async fn histories(

@@ -59,3 +59,23 @@ async fn serin_ui_keeps_the_agents_and_says_that_they_are_old_while_the_api_serv
     let page = until_page(ui.port, "/", "This data may be old:</b> the API server sends no changes").await;
     assert!(page.contains("4 of 4 pods ready"), "{page}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs a control plane"]
+async fn a_history_is_unavailable_and_not_missing_until_git_has_answered() {
+    let site = Site::running(&Manifest::new(&["100"])).await;
+    site.server.stop();
+    let (_second, port) = site.start_second_with_page();
+    site.until("the page listens", || async { std::net::TcpStream::connect(("127.0.0.1", port)).is_ok() }).await;
+    let paths = [format!("{AGENT}/rollouts/old"), "gone/rollouts".to_owned()];
+    let paths = paths.map(|path| format!("/agents/{}/{path}", site.namespace));
+    for path in &paths {
+        until_page(port, path, "Cannot read the history").await;
+        assert_eq!(get(port, path).status, 503);
+    }
+    site.server.resume();
+    for path in &paths {
+        until_page(port, path, "not found").await;
+        assert_eq!(get(port, path).status, 404);
+    }
+}

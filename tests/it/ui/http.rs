@@ -125,12 +125,14 @@ async fn the_page_follows_the_remote_and_says_when_it_cannot_fetch() {
     let reader = Clone::of(remote.to_str().unwrap());
     let ui = serve(&reader).await;
     assert!(!get(ui.port, "/").body.contains("may be old"));
+    assert!(!get(ui.port, "/api/agents").head.contains("serin-outdated"));
     clone.git(&["rm", "--quiet", "lab/agent-249/status.yaml"]);
     clone.commit("status");
     clone.git(&["push", "--quiet", "origin", "HEAD:refs/heads/serin/status/prod"]);
     until_page(ui.port, "/", "of 249").await;
     std::fs::remove_dir_all(remote).unwrap();
     assert!(until_page(ui.port, "/", "This data may be old:</b> git fetch failed").await.contains("of 249"));
+    assert!(get(ui.port, "/api/agents").head.contains("serin-outdated: true"));
 }
 
 #[tokio::test]
