@@ -15,8 +15,8 @@ image:
 # Number of pods. One of them works, and the others take over if it fails.
 replicas: 2
 
-# CPU and memory of a pod. Serin needs 62 MiB and a tenth of a core while it installs 1000 agents, and 180 MiB for 10 000
-# agents. The limit is for repositories with large files: 512 MiB for Serin, and 384 MiB for git.
+# CPU and memory of a pod. The request is enough for 1000 idle agents: see benches/README.md. The limit is for repositories
+# with large files: 512 MiB for Serin, and 384 MiB for git.
 resources:
   requests: { cpu: 100m, memory: 128Mi }
   limits: { memory: 1Gi }
