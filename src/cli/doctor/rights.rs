@@ -117,10 +117,11 @@ pub(super) fn needed_rights(
         own.retain(|right| right.group != Kind::VIRTUAL_SERVICE.group && right.resource != "pods");
     }
     if settings.sources.iter().all(|source| source.tenant.is_some()) {
+        // Serin still writes the status of agents.
         let of_tenants = rights_in(TENANT, "Role", None);
         own.retain(|right| {
             let anywhere = AccessRight { namespace: None, ..right.clone() };
-            is_needed_beside_tenants(right) || !of_tenants.contains(&anywhere)
+            is_read(right) || right.resource.ends_with("/status") || !of_tenants.contains(&anywhere)
         });
     }
     if let Some(lease) = &settings.lease {
@@ -202,12 +203,8 @@ pub(super) fn judge(user: &str, needed: usize, missing: &BTreeSet<AccessRight>) 
     checks
 }
 
-/// Serin itself reads, writes the status of agents, and cleans up after deleted ones.
-fn is_needed_beside_tenants(right: &AccessRight) -> bool {
-    let cleaned_up = ["agentruntimes", "virtualservices", "destinationrules", "httproutes"];
+fn is_read(right: &AccessRight) -> bool {
     matches!(right.verb.as_str(), "get" | "list" | "watch")
-        || right.resource.ends_with("/status")
-        || right.verb == "patch" && cleaned_up.contains(&right.resource.as_str())
 }
 
 /// Serin works without them, as `deploy/kustomize/serin.yaml` says.

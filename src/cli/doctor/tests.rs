@@ -101,8 +101,6 @@ fn a_tenant_needs_the_rights_to_write_and_serin_only_those_to_read_and_to_act_as
     assert!(tenant.contains(&patch(Some("shop"))) && !own.contains(&patch(None)));
     assert!(own.contains(&right(None, "apps", "deployments", "list")));
     assert!(own.contains(&right(None, "omnia.altairalabs.ai", "agentruntimes/status", "patch")));
-    let of_agents = |verb| own.contains(&right(None, "omnia.altairalabs.ai", "agentruntimes", verb));
-    assert!(of_agents("patch") && !of_agents("create"), "Serin removes the finalizer of a deleted agent");
     let act = right(Some("shop"), "", "serviceaccounts", "impersonate");
     let act = AccessRight { name: Some("deployer".to_owned()), ..act };
     assert!(own.contains(&act));
