@@ -94,7 +94,7 @@ pub struct RolloutHistory {
     /// More about a failure, such as the metric.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub detail: Option<String>,
-    /// The commit of the decision. That of a promoted edit is the edit.
+    /// The commit of the decision. For a promoted edit, the commit that started the rollout.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub decision_commit: Option<CommitSha>,
     /// The revert of the promotion, if a person reverted it later.
@@ -268,7 +268,7 @@ impl RolloutHistory {
         self.credit_edit();
     }
 
-    /// No commit promotes an edit, so the one that Serin had applied by then says nothing.
+    /// An edit is promoted without a commit, so its decision is the commit that started it.
     fn credit_edit(&mut self) {
         let is_edit = self.start.as_ref().is_some_and(|start| start.is_edit);
         if is_edit && self.decision_commit.is_some() && self.outcome != Some(RolloutOutcome::RolledBack) {

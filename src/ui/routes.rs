@@ -41,7 +41,7 @@ async fn answer(State((reader, host)): State<(Arc<PageReader>, Option<String>)>,
     response
 }
 
-/// Tells programs what the page tells people.
+/// The response header that says that the data may be old.
 const OUTDATED: &str = "serin-outdated";
 
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -1,7 +1,7 @@
 //! Lists a collection without holding it in memory.
 //!
-//! A parsed page takes ten times its text. The allocator could not return that memory, because the
-//! objects that stay are scattered over it. So each item is handed on before the next is parsed.
+//! A parsed page needs ten times the memory of its text, and fragments the heap. So the caller gets
+//! each item before the next is parsed.
 
 use std::fmt;
 

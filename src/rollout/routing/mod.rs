@@ -86,8 +86,8 @@ impl RoutingMode {
         }
     }
 
-    /// Whether the candidate gets its users past the Service of the agent, which selects only
-    /// stable.
+    /// Whether traffic reaches the candidate without the Service of the agent. That Service then
+    /// selects only stable.
     pub(crate) fn bypasses_service(&self) -> bool {
         matches!(self, Self::Gateway(_))
     }

@@ -33,7 +33,7 @@ const NO_BRANCH: &str = "Earlier rollouts are on the status branch, which this p
 /// The status branch of an agent: its place in the list, and its files.
 type FoundBranch = (usize, Arc<BranchFiles>);
 
-/// The result of a search for it.
+/// The result of a search for the status branch of an agent.
 #[derive(Default)]
 struct BranchSearch {
     found: Option<FoundBranch>,
@@ -87,7 +87,8 @@ impl PageReader {
     /// One page of the rollouts of an agent.
     ///
     /// # Errors
-    /// If there is no such agent, and there was none. With why a status branch is not read.
+    /// If the agent has neither a status nor a history. The error has the reason if a status branch
+    /// could not be read.
     pub(in crate::ui) async fn past(
         &self,
         overview: &AgentOverview,
