@@ -84,6 +84,9 @@
 //! | [`simulation`] | runs [`reconcile`] with a simulated cluster, repository and clock |
 //! | [`cli`] | the commands |
 //!
+//! `released` has public types of earlier releases whose successors have grown. Other modules only
+//! re-export them.
+//!
 //! # Where to look
 //!
 //! | Question | File |
@@ -200,3 +203,5 @@ pub mod ui;
 pub mod reconcile;
 pub mod simulation;
 pub mod cli;
+
+mod released;

@@ -29,6 +29,8 @@ pub mod manifest;
 pub mod object;
 #[path = "../../src/packed.rs"]
 pub mod packed;
+#[path = "../../src/released/mod.rs"]
+mod released;
 #[path = "../../src/rollout/mod.rs"]
 pub mod rollout;
 #[path = "../../src/spelling.rs"]

@@ -7,9 +7,10 @@ use serde_json::{Value, json};
 use crate::api::names::{AGENT_LABEL, APPLIED_ANNOTATION, MANAGED_BY_LABEL};
 use crate::apply::{take_ownership, tracked_by};
 use crate::object::{FieldManager, Kind, MergePatch, Object, Part};
+use crate::rollout::Evaluation;
+use crate::rollout::engine::report_at_rest;
+use crate::rollout::input::World;
 use crate::rollout::plan::{Plan, Stage, Write};
-use crate::rollout::world::World;
-use crate::rollout::{Evaluation, report_at_rest};
 use crate::workload::owned_by;
 
 /// The evaluation of an agent that has to adopt objects first. `None`: there are none, or the API

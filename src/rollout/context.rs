@@ -10,10 +10,10 @@ use crate::api::{AgentRuntime, FieldError, Rollout, Step, Version, names};
 use crate::ids::{AgentKey, Digest, Uid, Weight};
 use crate::object::{Kind, Object, ObjectKey, short_hash};
 use crate::rollout::freeze::{ActiveFreeze, active_freeze};
+use crate::rollout::input::{AgentOrigin, DecisionProgress, GitView, World};
 use crate::rollout::routing::{LiveRoutes, ROUTERS, Replicas, RoutedAgent, RoutingMode, SeenRoutes};
 use crate::rollout::state::{ActiveRollout, ObservedRoutes, RolloutState, belongs_to};
 use crate::rollout::version::{AgentVersion, read_versions};
-use crate::rollout::world::{AgentOrigin, DecisionProgress, GitView, World};
 use crate::rollout::{isolation, scaling};
 use crate::workload::AgentSide;
 

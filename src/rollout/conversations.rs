@@ -12,9 +12,9 @@ use crate::api::{AgentRuntime, ConversationQuery, Evidence, Metric, Rollout, Rol
 use crate::ids::AgentKey;
 use crate::object::{Object, ObjectKey};
 use crate::rollout::context::AgentContext;
+use crate::rollout::input::World;
 use crate::rollout::measuring::built_in_arguments;
 use crate::rollout::version::{AgentVersion, read_versions};
-use crate::rollout::world::World;
 use crate::text::counted;
 
 /// How many cases one measurement of a metric with a `verdict` draws. More would go on long after

@@ -9,6 +9,7 @@ use crate::decision::{Decision, Outcome, PlannedObject, plan_object};
 use crate::ids::RolloutId;
 use crate::object::{MergePatch, Part, merge_patch_between};
 use crate::rollout::context::AgentContext;
+use crate::rollout::input::AgentOrigin;
 use crate::rollout::on_edit;
 use crate::rollout::plan::{Plan, Stage, Write};
 use crate::rollout::settled;
@@ -16,7 +17,6 @@ use crate::rollout::state::{CandidateVersion, Phase, RolloutState};
 use crate::rollout::transition::Transition;
 use crate::rollout::trigger::TriggerWait;
 use crate::rollout::waiting::WaitReason;
-use crate::rollout::world::AgentOrigin;
 
 /// The decision that is due.
 ///

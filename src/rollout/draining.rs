@@ -12,10 +12,10 @@ use crate::api::names::DRAIN_TIMEOUT_ANNOTATION;
 use crate::object::{EventRecord, EventType};
 use crate::rollout::context::{AgentContext, PROPAGATION_TIME};
 use crate::rollout::fact::Fact;
+use crate::rollout::input::World;
 use crate::rollout::measurement::{MeasuredQuantity, MeasurementRequest, MeasurementTarget};
 use crate::rollout::state::{ActiveRollout, Phase};
 use crate::rollout::waiting::{Wait, WaitReason};
-use crate::rollout::world::World;
 use crate::workload::AgentSide;
 
 /// How long a promotion waits by default.

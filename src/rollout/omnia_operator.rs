@@ -23,12 +23,13 @@ use crate::apply::{hash_of, owned_fields, take_ownership, tracked_by};
 use crate::object::{FieldManager, Kind, MergePatch, Object, ObjectKey, Part};
 use crate::rollout::context::AgentContext;
 use crate::rollout::earlier_template::has_same_inputs;
+use crate::rollout::engine::{plan_status, report_at_rest};
+use crate::rollout::input::World;
 use crate::rollout::plan::{Plan, Stage, Write};
 use crate::rollout::report::RolloutReport;
 use crate::rollout::state::belongs_to;
 use crate::rollout::waiting::Awaited;
-use crate::rollout::world::World;
-use crate::rollout::{Evaluation, plan_status, report_at_rest, status};
+use crate::rollout::{Evaluation, status};
 
 /// How long the operator may still write after it has lost its finalizer, because a pass over the
 /// agent had begun.

@@ -19,8 +19,8 @@ use crate::api::names::PROMOTE_ANNOTATION;
 use crate::api::version::{Edit, FIELDS, OnEdit, annotate_pods};
 use crate::object::Object;
 use crate::rollout::context::AgentContext;
+use crate::rollout::input::{AgentOrigin, GitView};
 use crate::rollout::state::{ActiveRollout, Phase, RolloutState};
-use crate::rollout::world::{AgentOrigin, GitView};
 
 /// The manifest of an agent as the cluster gets it.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -22,12 +22,12 @@ use crate::decision::RollbackReason;
 use crate::ids::CommitSha;
 use crate::rollout::context::AgentContext;
 use crate::rollout::fact::Fact;
+use crate::rollout::input::{AgentOrigin, GitView};
 use crate::rollout::known_versions::RejectionUpdate;
 use crate::rollout::on_edit;
 use crate::rollout::state::{ActiveRollout, CandidateVersion, Phase, Promotion, RejectedCandidate, RolloutResult};
 use crate::rollout::transition::Transition;
 use crate::rollout::version::AgentVersion;
-use crate::rollout::world::{AgentOrigin, GitView};
 
 /// Starts the rollback of a rollout, and rejects the candidate if it failed or its promotion was
 /// reverted.

@@ -11,10 +11,10 @@ use crate::api::{ConditionType, DEFAULT_ROLE, Reason, names};
 use crate::apply::omitted_fields;
 use crate::object::{Kind, Object, ObjectKey};
 use crate::rollout::context::{AgentContext, name_taken};
+use crate::rollout::input::{AgentOrigin, ManifestStatus};
 use crate::rollout::routing::RoutingMode;
 use crate::rollout::routing::istio::mesh::mesh_routing;
 use crate::rollout::version::{AgentVersion, UnresolvedReference};
-use crate::rollout::world::{AgentOrigin, ManifestStatus};
 use crate::workload::{self, AgentSide, Inputs, ResolvedProvider};
 
 /// How long a pod of a candidate is ready before routes may send traffic to it. Proxies can learn

@@ -8,13 +8,13 @@ use crate::api::Reason;
 use crate::decision::{Decision, Outcome, RollbackReason};
 use crate::ids::{RolloutId, Weight};
 use crate::rollout::context::{AgentContext, Deployment, delivered_weight};
+use crate::rollout::input::{AgentOrigin, DecisionProgress, GitView, OverlayView};
 use crate::rollout::isolation::reaching_users;
 use crate::rollout::routing::LiveRoutes;
 use crate::rollout::state::{ActiveRollout, Phase, RolloutResult, RolloutState, StepPosition};
 use crate::rollout::status::why_not_synced;
 use crate::rollout::transition::Transition;
 use crate::rollout::waiting::{Awaited, WaitReason};
-use crate::rollout::world::{AgentOrigin, DecisionProgress, GitView, OverlayView};
 
 /// The state of an agent in words.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

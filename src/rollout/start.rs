@@ -8,6 +8,7 @@ use crate::object::ObjectKey;
 use crate::rollout::after;
 use crate::rollout::context::AgentContext;
 use crate::rollout::fact::Fact;
+use crate::rollout::input::{AgentOrigin, DecisionProgress};
 use crate::rollout::on_edit;
 use crate::rollout::pack_content;
 use crate::rollout::settled;
@@ -17,7 +18,6 @@ use crate::rollout::state::{
 use crate::rollout::transition::{Transition, at_step};
 use crate::rollout::version::AgentVersion;
 use crate::rollout::waiting::WaitReason;
-use crate::rollout::world::{AgentOrigin, DecisionProgress};
 
 /// The interval of evaluations while the CRD of AgentRollouts is missing. Its installation changes
 /// no object.

@@ -14,13 +14,13 @@ use crate::ids::{CommitSha, Weight};
 use crate::object::ObjectKey;
 use crate::rollout::context::AgentContext;
 use crate::rollout::fact::Fact;
+use crate::rollout::input::Veto;
 use crate::rollout::measurement::MeasurementRequest;
 use crate::rollout::routing::RoutingMode;
 use crate::rollout::routing::istio::replaced_load_balancer;
 use crate::rollout::state::{ActiveRollout, Phase, PodProgress, Promotion, RolloutResult, RolloutState, StepProgress};
 use crate::rollout::steps::{self, CandidateFailure, StepOutcome, initial_pods};
 use crate::rollout::waiting::{Wait, WaitReason};
-use crate::rollout::world::Veto;
 use crate::rollout::{background, on_edit, rejection, routes, settled, start, trigger, untold};
 
 /// The interval of evaluations while the Deployment watch is failing. Its recovery changes no

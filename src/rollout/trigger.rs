@@ -14,13 +14,13 @@ use crate::api::duration::after;
 use crate::api::prompt_pack::{is_newer_version, is_same_version, parse_version, resolve_pack};
 use crate::api::{PackTrack, PromptPackRef, names};
 use crate::rollout::context::AgentContext;
+use crate::rollout::input::AgentOrigin;
 use crate::rollout::pack_content;
 use crate::rollout::start::CRD_RETRY;
 use crate::rollout::state::RolloutState;
 use crate::rollout::transition::Transition;
 use crate::rollout::version::usable_pack;
 use crate::rollout::waiting::WaitReason;
-use crate::rollout::world::AgentOrigin;
 
 /// How long until a trigger checks again whether the sources of the PromptPacks are loaded.
 const UNLOADED_RETRY: SignedDuration = SignedDuration::from_secs(30);

@@ -9,11 +9,11 @@ use crate::api::AgentRuntime;
 use crate::api::names::ROUTING_FINALIZER;
 use crate::apply::RolloutFields;
 use crate::object::{MergePatch, Object, Part, merge_patch_between};
+use crate::rollout::input::World;
 use crate::rollout::plan::{Plan, Stage, Write};
 use crate::rollout::routing::istio::external;
 use crate::rollout::routing::{ROUTERS, RoutedAgent, gateway};
 use crate::rollout::state::RolloutState;
-use crate::rollout::world::World;
 
 /// Plans the writes of the `edited` objects for the next `state`. Returns why a write is refused.
 pub(crate) fn plan(

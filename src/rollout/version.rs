@@ -11,7 +11,7 @@ use serde_json::Value;
 use crate::api::{DEFAULT_ROLE, PromptPackRef, ProviderRef, Reason, ToolRegistryRef, Version, prompt_pack};
 use crate::ids::Digest;
 use crate::object::Object;
-use crate::rollout::world::{AgentOrigin, GitView, World};
+use crate::rollout::input::{AgentOrigin, GitView, World};
 
 /// A version of an agent, with its references resolved.
 #[derive(Clone, Debug)]

@@ -24,6 +24,7 @@ const PURE: &[&str] = &[
     "rollout",
     "report",
     "status_branch",
+    "released",
     "ui/page",
     "cluster/secrecy",
     "git/message",
@@ -223,6 +224,16 @@ fn a_module_uses_only_modules_above_it_in_lib_rs() {
     assert_none(&found, "a module must only use modules above it in lib.rs:");
 }
 
+#[test]
+fn released_types_are_only_re_exported() {
+    let pattern = Regex::new(r"\breleased::").expect("a pattern");
+    let mut found: Vec<String> = sources().iter().flat_map(|source| source.find(&pattern)).collect();
+    let all = found.len();
+    found.retain(|line| !line.contains(": pub use crate::released::"));
+    assert!(found.len() < all, "the re-exports were not found");
+    assert_none(&found, "use the successors of these types:");
+}
+
 fn all_imports() -> Vec<Import> {
     let modules = modules_of_lib_rs();
     let sources = sources();
@@ -284,7 +295,8 @@ fn the_patterns_find_what_they_are_for() {
 fn each_type_name_exists_once() {
     let pattern = Regex::new(r"^\s*(pub(?:\([a-z ]+\))? )?(?:struct|enum|trait|type) (\w+)").expect("a pattern");
     let (mut files, mut public) = (BTreeMap::<String, Vec<String>>::new(), BTreeSet::new());
-    for source in sources().iter().filter(|source| !source.is_test()) {
+    // A released type has the name of its successor.
+    for source in sources().iter().filter(|source| !source.is_test() && !source.is_in("released")) {
         for found in source.code().filter_map(|(_, line)| pattern.captures(line)) {
             files.entry(found[2].to_owned()).or_default().push(source.path.clone());
             if found.get(1).is_some() {
@@ -367,7 +379,7 @@ fn lib_rs_lists_all_modules() {
     let existing: BTreeSet<String> = entries(&root().join("src"))
         .iter()
         .map(|path| path.file_stem().expect("a name").to_str().expect("UTF-8").to_owned())
-        .filter(|name| name != "lib" && name != "main")
+        .filter(|name| !["lib", "main", "released"].contains(&name.as_str()))
         .collect();
     assert_eq!(listed, existing);
 }

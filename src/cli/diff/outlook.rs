@@ -23,9 +23,11 @@ use crate::reconcile::agent::observe::{all_of, observe};
 use crate::reconcile::daemon::serve::workload_settings;
 use crate::reconcile::source::LoadedCommit;
 use crate::reconcile::sync::synced_kinds;
+use crate::rollout::engine::evaluate;
+use crate::rollout::input::World;
 use crate::rollout::{
     AgentOrigin, ClusterManifest, DecisionProgress, Evaluation, Fact, GitView, ManifestStatus, RolloutState,
-    RoutingMode, World, Write, evaluate,
+    RoutingMode, Write,
 };
 use crate::text::counted;
 use crate::workload::MeshUse;

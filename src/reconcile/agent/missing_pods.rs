@@ -13,7 +13,8 @@ use crate::api::names::AGENT_LABEL;
 use crate::cluster::ClusterReader;
 use crate::ids::AgentKey;
 use crate::object::{Kind, Object};
-use crate::rollout::{Deployment, PATIENCE, World, is_unready, own_deployments};
+use crate::rollout::input::World;
+use crate::rollout::{Deployment, PATIENCE, is_unready, own_deployments};
 
 /// The shortest time between two reads for one agent. A rolling update causes many passes.
 const MIN_INTERVAL: SignedDuration = SignedDuration::from_secs(10);

@@ -27,9 +27,9 @@ use crate::reconcile::leader::Leading;
 use crate::reconcile::source::Source;
 use crate::reconcile::sync::REFUSED_RETRY;
 use crate::reconcile::{Controller, NextTasks, PassError, Task};
-use crate::rollout::{
-    AgentOrigin, ClusterManifest, DecisionProgress, GitView, RolloutState, World, evaluate, is_contested,
-};
+use crate::rollout::engine::evaluate;
+use crate::rollout::input::World;
+use crate::rollout::{AgentOrigin, ClusterManifest, DecisionProgress, GitView, RolloutState, is_contested};
 use crate::telemetry::event;
 
 pub(super) use memory::AgentMemory;

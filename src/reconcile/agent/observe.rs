@@ -14,8 +14,9 @@ use crate::reconcile::agent::refused_writes::WriteKind;
 use crate::reconcile::source::Source;
 use crate::reconcile::{Controller, PassError, Task};
 use crate::rollout::conversations::needed_inputs;
+use crate::rollout::input::World;
 use crate::rollout::routing::gateway;
-use crate::rollout::{AgentOrigin, ROUTERS, RolloutState, World, needed_pack_contents};
+use crate::rollout::{AgentOrigin, ROUTERS, RolloutState, needed_pack_contents};
 use crate::workload::{self, AgentSide, MeshUse, WorkloadSettings};
 
 /// The field of a PromptPack with the name that all versions of the pack share.

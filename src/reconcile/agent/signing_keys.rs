@@ -12,7 +12,8 @@ use crate::api::duration::after;
 use crate::ids::AgentKey;
 use crate::object::Object;
 use crate::reconcile::{Controller, Task};
-use crate::rollout::{SigningKeysResult, World};
+use crate::rollout::SigningKeysResult;
+use crate::rollout::input::World;
 
 /// The field of an AgentRuntime with the issuer.
 const ISSUER: &str = "/spec/externalAuth/oidc/issuer";

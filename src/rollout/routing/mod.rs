@@ -20,7 +20,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::api::{AgentRuntime, GatewayRouting, IstioRouting, TrafficMode};
 use crate::ids::Weight;
-use crate::rollout::world::World;
+use crate::rollout::input::World;
 
 use istio::{external, mesh};
 pub(crate) use router::{LiveRoutes, ROUTERS, RouteChanges, RoutedAgent, Router, RouterKind, SeenRoutes};

@@ -9,10 +9,10 @@ use crate::api::split::Split;
 use crate::ids::Weight;
 use crate::object::{Kind, Object, ObjectKey};
 use crate::rollout::context::AgentContext;
+use crate::rollout::input::World;
 use crate::rollout::plan::Stage;
 use crate::rollout::routing::{RoutingMode, gateway, istio};
 use crate::rollout::state::RolloutState;
-use crate::rollout::world::World;
 
 /// All kinds of routes. If an agent has several, as after a change of its mode, the first counts.
 pub(crate) static ROUTERS: [&dyn Router; 2] = [&istio::Istio, &gateway::GatewayApi];

@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use crate::api::{ConditionType, Reason, Standalone};
 use crate::object::Object;
 use crate::rollout::context::AgentContext;
+use crate::rollout::input::{AgentOrigin, GitView, ManifestStatus, World};
 use crate::rollout::on_edit::{self, EditStage};
 use crate::rollout::report::RolloutReport;
 use crate::rollout::routing::ROUTERS;
@@ -17,7 +18,6 @@ use crate::rollout::transition::Transition;
 use crate::rollout::version::{AgentVersion, UnresolvedReference};
 use crate::rollout::waiting::WaitReason;
 use crate::rollout::workloads::WorkloadErrors;
-use crate::rollout::world::{AgentOrigin, GitView, ManifestStatus, World};
 use crate::rollout::{missing_pods, scaling};
 
 /// A condition without its transition time.

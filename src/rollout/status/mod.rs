@@ -12,11 +12,11 @@ use crate::api::{ConditionType, FieldError, Reason};
 use crate::apply::owned_fields;
 use crate::object::{FieldManager, Object, Part};
 use crate::rollout::context::{AgentContext, Deployment};
+use crate::rollout::input::World;
 use crate::rollout::report::RolloutReport;
 use crate::rollout::state::{ActiveRollout, Phase, StepProgress};
 use crate::rollout::transition::Transition;
 use crate::rollout::workloads::WorkloadErrors;
-use crate::rollout::world::World;
 
 use conditions::{Condition, conditions, not_reconciled, synced, why_degraded};
 

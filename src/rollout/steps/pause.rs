@@ -3,10 +3,10 @@
 use crate::api::duration::{after, elapsed};
 use crate::api::{Pause, names};
 use crate::rollout::context::AgentContext;
+use crate::rollout::input::AgentOrigin;
 use crate::rollout::state::{ActiveRollout, StepProgress};
 use crate::rollout::steps::StepOutcome;
 use crate::rollout::waiting::{Wait, WaitReason};
-use crate::rollout::world::AgentOrigin;
 
 pub(super) fn run(
     agent: &AgentContext<'_>,

@@ -36,8 +36,9 @@ use crate::cluster::simulated::managed_fields;
 use crate::decision::Decision;
 use crate::ids::CommitSha;
 use crate::object::{Apply, Kind, Object, ObjectKey, Part};
-use crate::rollout::world::{AgentOrigin, DecisionProgress, GitView, ManifestStatus, World};
-use crate::rollout::{Evaluation, Fact, RolloutState, StepPosition, Write, evaluate};
+use crate::rollout::engine::evaluate;
+use crate::rollout::input::{AgentOrigin, DecisionProgress, GitView, ManifestStatus, World};
+use crate::rollout::{Evaluation, Fact, RolloutState, StepPosition, Write};
 use crate::workload::WorkloadSettings;
 
 /// An agent, the objects around it, and a clock.

@@ -8,9 +8,9 @@ use crate::decision::{Outcome, RollbackReason};
 use crate::ids::RolloutId;
 use crate::object::Object;
 use crate::rollout::RolloutState;
+use crate::rollout::input::{AgentOrigin, DecisionProgress};
 use crate::rollout::on_edit::{ClusterManifest, EditStage, PendingEdit, was_in_git};
 use crate::rollout::tests::Bench;
-use crate::rollout::world::{AgentOrigin, DecisionProgress};
 
 fn versions(pack: &str) -> Value {
     json!({"promptPackRef": {"name": "pack", "version": pack}})

@@ -9,8 +9,9 @@ use crate::api::names;
 use crate::decision::{Outcome, RollbackReason};
 use crate::object::{Kind, Object, ObjectKey};
 use crate::rollout::CandidateRemoval;
-use crate::rollout::world::DecisionProgress;
-use crate::rollout::{Evaluation, Fact, Write, WriteRefusal, evaluate};
+use crate::rollout::engine::evaluate;
+use crate::rollout::input::DecisionProgress;
+use crate::rollout::{Evaluation, Fact, Write, WriteRefusal};
 
 fn automatic(cooldown: &str) -> Bench {
     Bench::with_candidate(json!({

@@ -6,7 +6,8 @@ use serde_json::{Value, json};
 
 use super::Bench;
 use crate::object::{Expect, Kind, Object, ObjectKey, Part};
-use crate::rollout::{Evaluation, Fact, Stage, Write, WriteRefusal, evaluate};
+use crate::rollout::engine::evaluate;
+use crate::rollout::{Evaluation, Fact, Stage, Write, WriteRefusal};
 
 fn weighted(steps: Value) -> Bench {
     Bench::with_candidate(json!({"steps": steps, "trafficRouting": {"mode": "replicaWeighted"}}))

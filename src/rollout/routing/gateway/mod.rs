@@ -18,10 +18,10 @@ use crate::api::{AgentRuntime, GatewayRouting, GatewaySpec};
 use crate::ids::{AgentKey, Weight};
 use crate::object::{Kind, Object, ObjectKey};
 use crate::rollout::context::{AgentContext, PROPAGATION_TIME};
+use crate::rollout::input::World;
 use crate::rollout::plan::Stage;
 use crate::rollout::routing::{LiveRoutes, RouteChanges, RoutedAgent, Router, RouterKind, RoutingMode, SeenRoutes};
 use crate::rollout::state::RolloutState;
-use crate::rollout::world::World;
 use crate::workload::{AgentSide, Facades, owned_by, render_track_service};
 use acceptance::Acceptance;
 

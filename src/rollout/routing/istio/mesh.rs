@@ -12,9 +12,9 @@ use crate::api::{AgentRuntime, IstioRouting, MeshRouting, TrafficMode};
 use crate::ids::Weight;
 use crate::object::{Kind, Object, ObjectKey};
 use crate::rollout::context::AgentContext;
+use crate::rollout::input::World;
 use crate::rollout::routing::LiveRoutes;
 use crate::rollout::routing::istio::{injection, rivals};
-use crate::rollout::world::World;
 use crate::workload::{AgentSide, Facades, MeshUse, owned_by};
 
 /// The routes in `object`, if it is the VirtualService that Serin has created for `agent`.

@@ -13,10 +13,10 @@ use crate::api::split::Split;
 use crate::api::{HeaderRouting, IstioRouting};
 use crate::object::{Kind, Object, ObjectKey};
 use crate::rollout::context::AgentContext;
+use crate::rollout::input::World;
 use crate::rollout::plan::Stage;
 use crate::rollout::routing::{LiveRoutes, RouteChanges, RoutedAgent, Router, RouterKind, RoutingMode, SeenRoutes};
 use crate::rollout::state::RolloutState;
-use crate::rollout::world::World;
 
 pub(crate) use user_objects::replaced_load_balancer;
 

@@ -11,11 +11,11 @@ use crate::api::{AgentRuntime, IstioRouting};
 use crate::ids::{AgentKey, Weight};
 use crate::object::{Kind, Object};
 use crate::rollout::context::AgentContext;
+use crate::rollout::input::World;
 use crate::rollout::plan::Stage;
 use crate::rollout::routing::istio::external;
 use crate::rollout::routing::{RoutedAgent, RoutingMode};
 use crate::rollout::state::{ReplacedLoadBalancer, RolloutState};
-use crate::rollout::world::World;
 
 /// The load balancer that `stickySession` replaces, to be recorded before the first change. It
 /// stays recorded until the DestinationRule has it back.

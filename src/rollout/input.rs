@@ -18,102 +18,102 @@ use crate::workload::WorkloadSettings;
 
 /// One agent, the objects that it refers to, and the objects that it runs as.
 #[derive(Clone, Debug)]
-pub struct World {
+pub(crate) struct World {
     /// The live AgentRuntime.
-    pub agent: Arc<Object>,
+    pub(crate) agent: Arc<Object>,
     /// Where its spec comes from.
-    pub origin: AgentOrigin,
+    pub(crate) origin: AgentOrigin,
     /// The PromptPacks in its namespace.
-    pub packs: Vec<Arc<Object>>,
+    pub(crate) packs: Vec<Arc<Object>>,
     /// The ConfigMaps of the stable version and of the versions that may start. Empty if no rollout
     /// can start with another pack.
-    pub pack_contents: Vec<Arc<Object>>,
+    pub(crate) pack_contents: Vec<Arc<Object>>,
     /// The names of those PromptPacks that were deleted in git. They stay in the cluster as long as
     /// an agent uses them. `None`: a source of these PromptPacks is not loaded yet.
-    pub deleted_packs: Option<BTreeSet<String>>,
+    pub(crate) deleted_packs: Option<BTreeSet<String>>,
     /// The Providers that the spec or the candidate refers to. `None` if the CRD is not installed.
-    pub providers: Option<Vec<Arc<Object>>>,
+    pub(crate) providers: Option<Vec<Arc<Object>>>,
     /// The digests of the credentials of these Providers, by Secret. Secrets that Serin cannot read
     /// are missing.
-    pub credentials: BTreeMap<ObjectKey, Digest>,
+    pub(crate) credentials: BTreeMap<ObjectKey, Digest>,
     /// The other agents that the agent calls.
-    pub peers: Vec<Arc<Object>>,
+    pub(crate) peers: Vec<Arc<Object>>,
     /// The ToolRegistries that the spec or the candidate refers to. `None` if the CRD is not
     /// installed.
-    pub tool_registries: Option<Vec<Arc<Object>>>,
+    pub(crate) tool_registries: Option<Vec<Arc<Object>>>,
     /// The RolloutAnalysis templates that the steps refer to, by name. An error says why a template
     /// cannot be used now. `None` if the CRD is not installed.
-    pub analyses: Option<BTreeMap<String, Result<Arc<Object>, String>>>,
+    pub(crate) analyses: Option<BTreeMap<String, Result<Arc<Object>, String>>>,
     /// The ConfigMaps and Providers that the test conversations of a candidate name, if they exist.
     /// An error says why one cannot be used now.
-    pub test_inputs: BTreeMap<ObjectKey, Result<Arc<Object>, String>>,
+    pub(crate) test_inputs: BTreeMap<ObjectKey, Result<Arc<Object>, String>>,
     /// Whether the CRDs of Istio's VirtualServices and DestinationRules are installed, and Serin
     /// may read them.
-    pub serves_istio: bool,
+    pub(crate) serves_istio: bool,
     /// Whether Serin can read HTTPRoutes and EndpointSlices. Only known if the agent needs them.
-    pub serves_gateway: bool,
+    pub(crate) serves_gateway: bool,
     /// The EndpointSlices of the Services of its tracks.
-    pub endpoints: Vec<Arc<Object>>,
+    pub(crate) endpoints: Vec<Arc<Object>>,
     /// Whether the CRD of KEDA's ScaledObjects is installed.
-    pub serves_keda: bool,
+    pub(crate) serves_keda: bool,
     /// The namespace of the agent. `None` if no decision needs it, or if Serin may not read it.
-    pub namespace: Option<Arc<Object>>,
+    pub(crate) namespace: Option<Arc<Object>>,
     /// The routes and other objects of the user that the agent refers to for its traffic.
-    pub user_objects: Vec<Arc<Object>>,
+    pub(crate) user_objects: Vec<Arc<Object>>,
     /// All VirtualServices for the hosts whose traffic Istio may split for the agent.
-    pub host_routes: Vec<Arc<Object>>,
+    pub(crate) host_routes: Vec<Arc<Object>>,
     /// The pods that are not ready. `None` until pods have been missing for a minute.
-    pub unready_pods: Option<Vec<Arc<Object>>>,
+    pub(crate) unready_pods: Option<Vec<Arc<Object>>>,
     /// The error of a read or write for the agent that has been failing for a minute. No decision
     /// depends on it.
-    pub failure: Option<String>,
+    pub(crate) failure: Option<String>,
     /// Why the history of the manifest cannot be searched back to the last step. The promotion may
     /// be in that part, and its revert.
-    pub history_gap: Option<String>,
+    pub(crate) history_gap: Option<String>,
     /// What its overlay means for it, if its source is built.
-    pub overlay: OverlayView,
+    pub(crate) overlay: OverlayView,
     /// What is known of the agent that `rollout.after` names.
-    pub earlier_stage: EarlierStage,
+    pub(crate) earlier_stage: EarlierStage,
     /// What can hold its rollouts.
-    pub freezes: Vec<Freeze>,
+    pub(crate) freezes: Vec<Freeze>,
     /// The rollouts that people have stopped with a pull request.
-    pub vetoes: Vec<Veto>,
+    pub(crate) vetoes: Vec<Veto>,
     /// Who has to learn how its rollouts end.
-    pub audience: Audience,
+    pub(crate) audience: Audience,
     /// The last measurement of each metric, as far as a step has requested it.
-    pub measurements: Vec<Measurement>,
+    pub(crate) measurements: Vec<Measurement>,
     /// The live objects with the names that the agent needs, whoever owns them. The AgentRollout is
     /// one of them.
-    pub live: Vec<Arc<Object>>,
+    pub(crate) live: Vec<Arc<Object>>,
     /// What the status branch remembers of the state, if the AgentRollout has none that can be
     /// read.
-    pub remembered: RolloutState,
+    pub(crate) remembered: RolloutState,
     /// Whether the CRD of AgentRollouts is installed.
-    pub serves_agent_rollouts: bool,
+    pub(crate) serves_agent_rollouts: bool,
     /// Whether the Deployments in `live` are up to date. `false` while their watch is failing.
-    pub deployments_are_current: bool,
+    pub(crate) deployments_are_current: bool,
     /// The objects that the API server refused to create or update.
-    pub refused_applies: BTreeMap<ObjectKey, WriteRefusal>,
+    pub(crate) refused_applies: BTreeMap<ObjectKey, WriteRefusal>,
     /// The objects that the API server refused to delete.
-    pub refused_deletes: BTreeMap<ObjectKey, WriteRefusal>,
+    pub(crate) refused_deletes: BTreeMap<ObjectKey, WriteRefusal>,
     /// The fields of the agent's status that the installed CRD does not have, such as
     /// `status.rollout.analysis`.
-    pub unknown_fields: BTreeSet<String>,
+    pub(crate) unknown_fields: BTreeSet<String>,
     /// The completed steps, one line each, for the commit message. No decision depends on it.
-    pub step_log: Vec<String>,
+    pub(crate) step_log: Vec<String>,
     /// The signing keys of the OIDC issuer that the agent accepts. `None` without one, or if they
     /// are not known yet.
-    pub signing_keys: Option<SigningKeysResult>,
+    pub(crate) signing_keys: Option<SigningKeysResult>,
     /// The eval worker that the service group of the agent needs and does not have, or why none can
     /// run.
-    pub missing_eval_worker: Option<Result<Object, String>>,
+    pub(crate) missing_eval_worker: Option<Result<Object, String>>,
     /// Images and other settings of the workloads.
-    pub settings: Arc<WorkloadSettings>,
+    pub(crate) settings: Arc<WorkloadSettings>,
 }
 
 impl World {
     /// An agent in a cluster with all CRDs and no other objects.
-    pub fn new(agent: Arc<Object>, origin: AgentOrigin, settings: Arc<WorkloadSettings>) -> Self {
+    pub(crate) fn new(agent: Arc<Object>, origin: AgentOrigin, settings: Arc<WorkloadSettings>) -> Self {
         Self {
             agent,
             origin,
@@ -157,12 +157,12 @@ impl World {
     }
 
     /// The live object with this kind and name in the agent's namespace.
-    pub fn live(&self, kind: &Kind, name: &str) -> Option<&Arc<Object>> {
+    pub(crate) fn live(&self, kind: &Kind, name: &str) -> Option<&Arc<Object>> {
         self.live.iter().find(|object| object.is_of(kind) && object.name() == name)
     }
 
     /// The live object with this key.
-    pub fn live_at(&self, key: &ObjectKey) -> Option<&Arc<Object>> {
+    pub(crate) fn live_at(&self, key: &ObjectKey) -> Option<&Arc<Object>> {
         self.live.iter().find(|object| object.is_named_by(key))
     }
 
@@ -178,7 +178,7 @@ impl World {
     }
 
     /// Another agent that the agent calls.
-    pub fn peer(&self, agent: &AgentKey) -> Option<&Arc<Object>> {
+    pub(crate) fn peer(&self, agent: &AgentKey) -> Option<&Arc<Object>> {
         self.peers.iter().find(|peer| peer.namespace() == agent.namespace && peer.name() == agent.name)
     }
 }

@@ -1,0 +1,155 @@
+//! The input of the engine: everything that was observed about one agent.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use crate::ids::{AgentKey, Digest};
+use crate::object::{Kind, Object, ObjectKey};
+use crate::rollout::after::EarlierStage;
+use crate::rollout::freeze::Freeze;
+use crate::rollout::untold::Audience;
+use crate::rollout::{Measurement, RolloutState, input};
+use crate::workload::WorkloadSettings;
+
+pub use crate::rollout::input::{
+    AgentOrigin, CandidateRemoval, DecisionProgress, GitView, ManifestStatus, MovedBase, OverlayView,
+    SigningKeysResult, Veto, WriteRefusal,
+};
+
+/// One agent, the objects that it refers to, and the objects that it runs as.
+#[derive(Clone, Debug)]
+pub struct World {
+    /// The live AgentRuntime.
+    pub agent: Arc<Object>,
+    /// Where its spec comes from.
+    pub origin: AgentOrigin,
+    /// The PromptPacks in its namespace.
+    pub packs: Vec<Arc<Object>>,
+    /// The ConfigMaps of the stable version and of the versions that may start. Empty if no rollout
+    /// can start with another pack.
+    pub pack_contents: Vec<Arc<Object>>,
+    /// The names of those PromptPacks that were deleted in git. They stay in the cluster as long as
+    /// an agent uses them. `None`: a source of these PromptPacks is not loaded yet.
+    pub deleted_packs: Option<BTreeSet<String>>,
+    /// The Providers that the spec or the candidate refers to. `None` if the CRD is not installed.
+    pub providers: Option<Vec<Arc<Object>>>,
+    /// The digests of the credentials of these Providers, by Secret. Secrets that Serin cannot read
+    /// are missing.
+    pub credentials: BTreeMap<ObjectKey, Digest>,
+    /// The other agents that the agent calls.
+    pub peers: Vec<Arc<Object>>,
+    /// The ToolRegistries that the spec or the candidate refers to. `None` if the CRD is not
+    /// installed.
+    pub tool_registries: Option<Vec<Arc<Object>>>,
+    /// The RolloutAnalysis templates that the steps refer to, by name. An error says why a template
+    /// cannot be used now. `None` if the CRD is not installed.
+    pub analyses: Option<BTreeMap<String, Result<Arc<Object>, String>>>,
+    /// The ConfigMaps and Providers that the test conversations of a candidate name, if they exist.
+    /// An error says why one cannot be used now.
+    pub test_inputs: BTreeMap<ObjectKey, Result<Arc<Object>, String>>,
+    /// Whether the CRDs of Istio's VirtualServices and DestinationRules are installed, and Serin
+    /// may read them.
+    pub serves_istio: bool,
+    /// Whether Serin can read HTTPRoutes and EndpointSlices. Only known if the agent needs them.
+    pub serves_gateway: bool,
+    /// The EndpointSlices of the Services of its tracks.
+    pub endpoints: Vec<Arc<Object>>,
+    /// Whether the CRD of KEDA's ScaledObjects is installed.
+    pub serves_keda: bool,
+    /// The namespace of the agent. `None` if no decision needs it, or if Serin may not read it.
+    pub namespace: Option<Arc<Object>>,
+    /// The routes and other objects of the user that the agent refers to for its traffic.
+    pub user_objects: Vec<Arc<Object>>,
+    /// All VirtualServices for the hosts whose traffic Istio may split for the agent.
+    pub host_routes: Vec<Arc<Object>>,
+    /// The pods that are not ready. `None` until pods have been missing for a minute.
+    pub unready_pods: Option<Vec<Arc<Object>>>,
+    /// The error of a read or write for the agent that has been failing for a minute. No decision
+    /// depends on it.
+    pub failure: Option<String>,
+    /// Why the history of the manifest cannot be searched back to the last step. The promotion may
+    /// be in that part, and its revert.
+    pub history_gap: Option<String>,
+    /// What its overlay means for it, if its source is built.
+    pub overlay: OverlayView,
+    /// What is known of the agent that `rollout.after` names.
+    pub earlier_stage: EarlierStage,
+    /// What can hold its rollouts.
+    pub freezes: Vec<Freeze>,
+    /// The rollouts that people have stopped with a pull request.
+    pub vetoes: Vec<Veto>,
+    /// Who has to learn how its rollouts end.
+    pub audience: Audience,
+    /// The last measurement of each metric, as far as a step has requested it.
+    pub measurements: Vec<Measurement>,
+    /// The live objects with the names that the agent needs, whoever owns them. The AgentRollout is
+    /// one of them.
+    pub live: Vec<Arc<Object>>,
+    /// What the status branch remembers of the state, if the AgentRollout has none that can be
+    /// read.
+    pub remembered: RolloutState,
+    /// Whether the CRD of AgentRollouts is installed.
+    pub serves_agent_rollouts: bool,
+    /// Whether the Deployments in `live` are up to date. `false` while their watch is failing.
+    pub deployments_are_current: bool,
+    /// The objects that the API server refused to create or update.
+    pub refused_applies: BTreeMap<ObjectKey, WriteRefusal>,
+    /// The objects that the API server refused to delete.
+    pub refused_deletes: BTreeMap<ObjectKey, WriteRefusal>,
+    /// The fields of the agent's status that the installed CRD does not have, such as
+    /// `status.rollout.analysis`.
+    pub unknown_fields: BTreeSet<String>,
+    /// The completed steps, one line each, for the commit message. No decision depends on it.
+    pub step_log: Vec<String>,
+    /// The signing keys of the OIDC issuer that the agent accepts. `None` without one, or if they
+    /// are not known yet.
+    pub signing_keys: Option<SigningKeysResult>,
+    /// The eval worker that the service group of the agent needs and does not have, or why none can
+    /// run.
+    pub missing_eval_worker: Option<Result<Object, String>>,
+    /// Images and other settings of the workloads.
+    pub settings: Arc<WorkloadSettings>,
+}
+
+/// Converts one `World` to the other. The braces have the fields that the two do not share.
+macro_rules! convert {
+    ($from:ident into $($to:ident)::+ { $($own:tt)* }) => {
+        convert!($from into $($to)::+ { $($own)* } with
+            agent, origin, packs, pack_contents, deleted_packs, providers, credentials, peers, tool_registries,
+            analyses, test_inputs, serves_istio, serves_gateway, endpoints, serves_keda, namespace, user_objects,
+            host_routes, failure, history_gap, overlay, earlier_stage, freezes, vetoes, audience, measurements, live,
+            remembered, serves_agent_rollouts, deployments_are_current, refused_applies, refused_deletes,
+            unknown_fields, step_log, signing_keys, missing_eval_worker, settings
+        )
+    };
+    ($from:ident into $($to:ident)::+ { $($own:tt)* } with $($shared:ident),*) => {
+        $($to)::+ { $($shared: $from.$shared,)* $($own)* }
+    };
+}
+
+impl World {
+    /// An agent in a cluster with all CRDs and no other objects.
+    pub fn new(agent: Arc<Object>, origin: AgentOrigin, settings: Arc<WorkloadSettings>) -> Self {
+        let world = input::World::new(agent, origin, settings);
+        convert!(world into Self { unready_pods: world.unready_pods })
+    }
+
+    /// The live object with this kind and name in the agent's namespace.
+    pub fn live(&self, kind: &Kind, name: &str) -> Option<&Arc<Object>> {
+        self.live.iter().find(|object| object.is_of(kind) && object.name() == name)
+    }
+
+    /// The live object with this key.
+    pub fn live_at(&self, key: &ObjectKey) -> Option<&Arc<Object>> {
+        self.live.iter().find(|object| object.is_named_by(key))
+    }
+
+    /// Another agent that the agent calls.
+    pub fn peer(&self, agent: &AgentKey) -> Option<&Arc<Object>> {
+        self.peers.iter().find(|peer| peer.agent_key() == *agent)
+    }
+
+    pub(super) fn into_successor(self) -> input::World {
+        convert!(self into input::World { unready_pods: self.unready_pods })
+    }
+}
