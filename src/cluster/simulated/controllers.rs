@@ -1,4 +1,4 @@
-//! The Deployment controller with its ReplicaSets, pods and kubelets.
+//! The Deployment controller with its ReplicaSets, and the scheduler.
 //!
 //! Nothing runs in the background. [`advance`] processes all events up to a time, in order. After a
 //! jump of the clock by ten minutes, the result is the same as after ten minutes of small steps.
@@ -9,11 +9,12 @@ use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 
 use super::apply::seconds;
+use super::pods::{PodFault, SimulatedPod};
+use super::room::{self, QuotaRefusal, TerminatingPod};
 use super::store::ClusterState;
-use super::{PodBehaviour, PodView, gateway};
-use crate::api::duration::after;
-use crate::api::names::{TRACK_LABEL, VERSION_ANNOTATION};
-use crate::object::{Object, ObjectKey, Part};
+use super::{PodView, gateway};
+use crate::api::names::{AGENT_LABEL, TRACK_LABEL, VERSION_ANNOTATION};
+use crate::object::{Kind, Object, ObjectKey, Part};
 
 /// Annotation that the controller writes to a Deployment together with the status.
 pub(super) const REVISION_ANNOTATION: &str = "deployment.kubernetes.io/revision";
@@ -33,6 +34,8 @@ pub(super) struct DeploymentState {
     progressing: DeploymentCondition,
     progress_since: Timestamp,
     available: Option<DeploymentCondition>,
+    refusal: Option<QuotaRefusal>,
+    synced_at: Timestamp,
     next_event_at: Option<Timestamp>,
 }
 
@@ -41,15 +44,9 @@ struct ReplicaSet {
     template: Value,
     track: Option<String>,
     version_digest: Option<String>,
-    pods: Vec<Pod>,
-}
-
-#[derive(Clone)]
-struct Pod {
-    number: u64,
-    created: Timestamp,
-    ready_at: Option<Timestamp>,
-    has_failed: bool,
+    pods: Vec<SimulatedPod>,
+    /// The pods that it has deleted in the current sync.
+    deleted: Vec<SimulatedPod>,
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
@@ -94,14 +91,47 @@ fn advance_deployments(state: &mut ClusterState, now: Timestamp) -> Option<Times
         sync(state, &key, changed_at.min(now));
     }
     loop {
-        let (time, key) =
-            state.workloads.iter().filter_map(|(key, workload)| Some((workload.next_event_at?, key))).min()?;
+        let events = state.workloads.iter().filter_map(|(key, workload)| Some((workload.next_event_at?, Some(key))));
+        let (time, key) = events.chain(state.terminating.iter().map(|pod| (pod.end, None))).min()?;
         if time > now {
             return Some(time);
         }
-        let key = key.clone();
-        sync(state, &key, time);
+        match key.cloned() {
+            Some(key) => sync(state, &key, time),
+            None => end_pods(state, time),
+        }
     }
+}
+
+/// Removes the pods that have terminated, and gives their places to unschedulable ones.
+fn end_pods(state: &mut ClusterState, now: Timestamp) {
+    let ended: Vec<_> = state.terminating.extract_if(.., |pod| pod.end <= now).collect();
+    ended.iter().for_each(|pod| state.notify(&pod.object.key()));
+    for (_, workload) in state.workloads.iter_mut().filter(|(_, it)| it.pods().any(|pod| !pod.is_scheduled())) {
+        workload.next_event_at = Some(now);
+    }
+}
+
+/// The pods with a label, as objects.
+pub(super) fn pod_objects(state: &ClusterState, namespace: Option<&str>, label: (&str, &str)) -> Vec<Arc<Object>> {
+    // The names of an agent's Deployments begin with its own.
+    let prefix = if label.0 == AGENT_LABEL && namespace.is_some() { label.1 } else { "" };
+    let is_in_namespace = |found: &str| namespace.is_none_or(|namespace| namespace == found);
+    let following = state.workloads.range(ObjectKey::new(Kind::DEPLOYMENT, namespace.unwrap_or_default(), prefix)..);
+    let mut objects = Vec::new();
+    for (key, workload) in
+        following.take_while(|(key, _)| is_in_namespace(&key.namespace) && key.name.starts_with(prefix))
+    {
+        for set in workload.sets.iter().filter(|set| set.template["metadata"]["labels"][label.0] == label.1) {
+            let render = |pod: &SimulatedPod| Arc::new(pod.render(&key.namespace, &set.template, workload.synced_at));
+            objects.extend(set.pods.iter().map(render));
+        }
+    }
+    let terminating = state.terminating.iter().map(|pod| &pod.object);
+    objects.extend(
+        terminating.filter(|pod| is_in_namespace(pod.namespace()) && pod.label(label.0) == Some(label.1)).cloned(),
+    );
+    objects
 }
 
 /// All pods, in the order of their Deployments' keys.
@@ -112,7 +142,7 @@ pub(super) fn pods(state: &ClusterState, now: Timestamp) -> Vec<PodView> {
             state.current(deployment).map_or(SignedDuration::ZERO, |object| DeploymentSpec::of(&object).min_ready);
         for set in &workload.sets {
             views.extend(set.pods.iter().map(|pod| PodView {
-                name: format!("{}-{}-{}", deployment.name, set.revision, pod.number),
+                name: pod.name.clone(),
                 deployment: deployment.clone(),
                 track: set.track.clone(),
                 version_digest: set.version_digest.clone(),
@@ -128,12 +158,7 @@ pub(super) fn pods(state: &ClusterState, now: Timestamp) -> Vec<PodView> {
 /// Makes up to `count` pods of a Deployment fail from `now` on, also those that are starting.
 pub(super) fn fail_pods(state: &mut ClusterState, deployment: &ObjectKey, count: usize, now: Timestamp) -> usize {
     let Some(workload) = state.workloads.get_mut(deployment) else { return 0 };
-    let pods = workload.sets.iter_mut().flat_map(|set| &mut set.pods);
-    let mut failed = 0;
-    for pod in pods.filter(|pod| !pod.has_failed).take(count) {
-        pod.has_failed = true;
-        failed += 1;
-    }
+    let failed = workload.pods_mut().map(|pod| pod.fail(now)).filter(|is_new| *is_new).take(count).count();
     state.dirty.entry(deployment.clone()).or_insert(now);
     failed
 }
@@ -141,35 +166,77 @@ pub(super) fn fail_pods(state: &mut ClusterState, deployment: &ObjectKey, count:
 /// Makes all pods of a Deployment ready from `now` on.
 pub(super) fn recover_pods(state: &mut ClusterState, deployment: &ObjectKey, now: Timestamp) {
     let Some(workload) = state.workloads.get_mut(deployment) else { return };
-    for pod in workload.sets.iter_mut().flat_map(|set| &mut set.pods) {
-        pod.has_failed = false;
-        pod.ready_at = Some(pod.ready_at.map_or(now, |ready_at| ready_at.min(now)));
-    }
+    workload.pods_mut().for_each(|pod| pod.recover(now));
     state.dirty.entry(deployment.clone()).or_insert(now);
 }
 
 fn sync(state: &mut ClusterState, key: &ObjectKey, now: Timestamp) {
-    let Some(live) = state.objects.get(key).map(|stored| Arc::clone(&stored.object)) else {
-        state.workloads.remove(key);
-        return;
-    };
-    let uid = live.text("/metadata/uid").unwrap_or_default();
-    let spec = DeploymentSpec::of(&live);
-    let mut workload = match state.workloads.remove(key) {
-        Some(workload) if workload.uid == uid => workload,
-        _ => DeploymentState::new(uid, now),
-    };
-    if !spec.is_paused || workload.sets.is_empty() {
-        workload.take_template(&live, now);
+    let live = state.current(key);
+    let uid = live.as_ref().map(|live| live.text("/metadata/uid").unwrap_or_default());
+    if state.workloads.get(key).is_some_and(|workload| Some(workload.uid.as_str()) != uid)
+        && let Some(mut deleted) = state.workloads.remove(key)
+    {
+        deleted.sets.iter_mut().for_each(|set| set.remove_pods(set.pods.len(), now));
+        terminate(state, &mut deleted, key, now);
     }
-    let mut script = |template: &Value| (state.pod_script)(key, template);
-    while workload.take_step(&spec, now, &mut script) {}
+    let Some((live, uid)) = live.as_ref().zip(uid) else { return };
+    let (spec, mut quota) = (DeploymentSpec::of(live), room::in_quota(state, &key.namespace));
+    let mut workload = state.workloads.remove(key).unwrap_or_else(|| DeploymentState::new(uid, now));
+    if !spec.is_paused || workload.sets.is_empty() {
+        workload.take_template(live, now);
+    }
+    workload.pods_mut().for_each(|pod| pod.advance(now));
+    // Nodes are counted without this Deployment, whose pods come and go in each step.
+    let (faults, places) = (PodFault::all(state, &key.namespace), room::on_nodes(state));
+    let (mut created, mut is_refused) = (0, false);
+    let mut create = |set: &ReplicaSet, number| {
+        is_refused = quota == Some(0);
+        quota = quota.map(|left| left.saturating_sub(1));
+        created += u32::from(!is_refused);
+        let name = format!("{}-{}-{number}", key.name, set.revision);
+        let (script, fault) = (&state.pod_script, PodFault::of_template(&faults, &set.template));
+        (!is_refused).then(|| SimulatedPod::new(name, number, script(key, &set.template), fault, now))
+    };
+    loop {
+        schedule(&mut workload, places, now);
+        if !workload.take_step(&spec, now, &mut create) {
+            break;
+        }
+    }
+    workload.refusal = is_refused.then(|| QuotaRefusal::after(workload.refusal, created, now));
+    terminate(state, &mut workload, key, now);
     workload.update_status(&spec, key, now);
-    workload.next_event_at = workload.next_event(&spec, now);
-    write_status(state, &live, &workload, now);
+    (workload.synced_at, workload.next_event_at) = (now, workload.next_event(&spec, now));
+    write_status(state, live, &workload, now);
+    if workload.pods().any(SimulatedPod::has_had_outage) {
+        // It stands for the notifications about its pods.
+        state.notify(key);
+    }
     // The controller does not react to its own write.
     state.dirty.remove(key);
     state.workloads.insert(key.clone(), workload);
+}
+
+/// Schedules pods, as long as the Deployment takes at most this number of `places` on nodes.
+fn schedule(workload: &mut DeploymentState, places: Option<usize>, now: Timestamp) {
+    let deleted = workload.sets.iter().flat_map(|set| &set.deleted).filter(|pod| pod.end(now) > now);
+    let free = places.map_or(usize::MAX, |places| {
+        places.saturating_sub(workload.pods().filter(|pod| pod.is_scheduled()).count() + deleted.count())
+    });
+    workload.pods_mut().filter(|pod| !pod.is_scheduled()).take(free).for_each(|pod| pod.schedule(now));
+}
+
+/// Lets the pods that a Deployment has deleted terminate.
+fn terminate(state: &mut ClusterState, workload: &mut DeploymentState, key: &ObjectKey, now: Timestamp) {
+    let is_room_limited = room::on_nodes(state).or(room::in_quota(state, &key.namespace)).is_some();
+    for set in &mut workload.sets {
+        for pod in set.deleted.drain(..).filter(|pod| is_room_limited || pod.end(now) > now) {
+            let mut object = pod.render(&key.namespace, &set.template, now);
+            object.set(&["metadata", "deletionTimestamp"], seconds(pod.end(now)));
+            object.set(&["metadata", "deletionGracePeriodSeconds"], 1);
+            state.terminating.push(TerminatingPod { object: Arc::new(object), end: pod.end(now) });
+        }
+    }
 }
 
 impl DeploymentState {
@@ -190,8 +257,19 @@ impl DeploymentState {
             progressing,
             progress_since: now,
             available: None,
+            refusal: None,
+            synced_at: now,
             next_event_at: None,
         }
+    }
+
+    /// The pods that are not deleted.
+    pub(super) fn pods(&self) -> impl Iterator<Item = &SimulatedPod> {
+        self.sets.iter().flat_map(|set| &set.pods)
+    }
+
+    fn pods_mut(&mut self) -> impl Iterator<Item = &mut SimulatedPod> {
+        self.sets.iter_mut().flat_map(|set| &mut set.pods)
     }
 
     /// Makes the ReplicaSet of the current template the last one, and creates it if necessary.
@@ -217,6 +295,7 @@ impl DeploymentState {
                     track: track.map(str::to_owned),
                     version_digest: digest.map(str::to_owned),
                     pods: Vec::new(),
+                    deleted: Vec::new(),
                 }
             }
         };
@@ -234,11 +313,11 @@ impl DeploymentState {
         &mut self,
         spec: &DeploymentSpec,
         now: Timestamp,
-        script: &mut dyn FnMut(&Value) -> PodBehaviour,
+        create: &mut dyn FnMut(&ReplicaSet, u64) -> Option<SimulatedPod>,
     ) -> bool {
         let all: usize = self.sets.iter().map(|set| set.pods.len()).sum();
         let Some((new, old)) = self.sets.split_last_mut() else { return false };
-        let is_available = |pod: &Pod| pod.is_available(now, spec.min_ready);
+        let is_available = |pod: &SimulatedPod| pod.is_available(now, spec.min_ready);
         if new.pods.len() > spec.replicas {
             let surplus = new.pods.len() - spec.replicas;
             new.remove_pods(surplus, now);
@@ -249,20 +328,15 @@ impl DeploymentState {
             return false;
         }
         if spec.is_recreate && has_old {
-            old.iter_mut().for_each(|set| set.pods.clear());
+            old.iter_mut().for_each(|set| set.remove_pods(set.pods.len(), now));
             return true;
         }
         let room = (spec.replicas + spec.surge).saturating_sub(all).min(spec.replicas - new.pods.len());
-        if room > 0 {
-            let behaviour = script(&new.template);
-            for _ in 0..room {
-                self.pods_made += 1;
-                let ready_at = match behaviour {
-                    PodBehaviour::ReadyAfter(delay) => Some(after(now, delay)),
-                    PodBehaviour::NeverReady => None,
-                };
-                new.pods.push(Pod { number: self.pods_made, created: now, ready_at, has_failed: false });
-            }
+        if room > 0
+            && let Some(pod) = create(new, self.pods_made + 1)
+        {
+            self.pods_made += 1;
+            new.pods.push(pod);
             return true;
         }
         // Old pods that are not available go first, then as many as new ones replace.
@@ -293,7 +367,7 @@ impl DeploymentState {
 
     /// Counts the pods and updates the conditions.
     fn update_status(&mut self, spec: &DeploymentSpec, key: &ObjectKey, now: Timestamp) {
-        let count = |pods: &[Pod], is_meant: &dyn Fn(&Pod) -> bool| {
+        let count = |pods: &[SimulatedPod], is_meant: &dyn Fn(&SimulatedPod) -> bool| {
             i64::try_from(pods.iter().filter(|pod| is_meant(pod)).count()).unwrap_or(i64::MAX)
         };
         let mut counts = Counts::default();
@@ -353,13 +427,10 @@ impl DeploymentState {
     }
 
     fn next_event(&self, spec: &DeploymentSpec, now: Timestamp) -> Option<Timestamp> {
-        let pods = self.sets.iter().flat_map(|set| &set.pods).filter(|pod| !pod.has_failed);
-        let readiness = pods
-            .filter_map(|pod| pod.ready_at)
-            .flat_map(|ready_at| [Some(ready_at), ready_at.saturating_add(spec.min_ready).ok()].into_iter().flatten());
+        let of_pods = self.pods().flat_map(|pod| pod.events(spec.min_ready));
         let deadline = spec.deadline.filter(|_| self.is_timed(spec));
         let deadline = deadline.and_then(|deadline| self.progress_since.saturating_add(deadline).ok());
-        readiness.chain(deadline).filter(|time| *time > now).min()
+        of_pods.chain(deadline).chain(self.refusal.map(|it| it.retry_at)).filter(|time| *time > now).min()
     }
 
     fn to_status(&self, observed: i64) -> Value {
@@ -386,6 +457,7 @@ impl DeploymentState {
                     "lastUpdateTime": seconds(condition.updated), "lastTransitionTime": seconds(condition.since)
                 })
             })
+            .chain(self.refusal.map(QuotaRefusal::to_condition))
             .collect();
         status["conditions"] = conditions.into();
         status
@@ -409,20 +481,10 @@ fn write_status(state: &mut ClusterState, live: &Arc<Object>, workload: &Deploym
 }
 
 impl ReplicaSet {
-    /// Removes pods that are not ready first, then the youngest ready ones.
+    /// Removes pods that are not scheduled or not ready first, then the youngest ready ones.
     fn remove_pods(&mut self, count: usize, now: Timestamp) {
-        self.pods.sort_by_key(|pod| (!pod.is_ready(now), pod.ready_at, pod.number));
-        self.pods.truncate(self.pods.len().saturating_sub(count));
-    }
-}
-
-impl Pod {
-    fn is_ready(&self, now: Timestamp) -> bool {
-        !self.has_failed && self.ready_at.is_some_and(|ready_at| ready_at <= now)
-    }
-
-    fn is_available(&self, now: Timestamp, min_ready: SignedDuration) -> bool {
-        self.is_ready(now) && self.ready_at.is_some_and(|ready_at| now.duration_since(ready_at) >= min_ready)
+        self.pods.sort_by_key(|pod| (!pod.is_scheduled(), !pod.is_ready(now), pod.ready_at, pod.number));
+        self.deleted.extend(self.pods.drain(self.pods.len().saturating_sub(count)..));
     }
 }
 

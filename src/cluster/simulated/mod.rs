@@ -4,7 +4,7 @@
 //!
 //! `tests/it/cluster/contract` runs the same cases against this cluster and a real one. Missing
 //! here: Namespace objects (every namespace exists), admission beyond one hook, and the validation
-//! of custom resources.
+//! of custom resources. The pods of Deployments are not stored, so only a list by label has them.
 
 mod apply;
 mod controllers;
@@ -13,6 +13,8 @@ mod faults;
 mod field_rules;
 mod field_set;
 mod gateway;
+mod pods;
+mod room;
 mod store;
 
 use std::fmt;
@@ -31,7 +33,7 @@ pub use faults::{ClusterCall, ClusterFault, Delivery, DeliveryRule, FaultRule, V
 
 use crate::clock::Clock;
 use crate::cluster::secrecy::without_values;
-use crate::cluster::{Cluster, ClusterError, ClusterReader};
+use crate::cluster::{Cluster, ClusterError, ClusterReader, with_label};
 use crate::ids::Uid;
 use crate::object::{
     Apply, EventRecord, Expect, FieldManager, Kind, MergePatch, Object, ObjectKey, Part, SERVER_METADATA,
@@ -387,6 +389,19 @@ impl ClusterReader for SimulatedCluster {
             state.check_served(kind)?;
             Ok(state.all_visible(kind, namespace))
         })
+    }
+
+    async fn list_labelled(
+        &self,
+        kind: &Kind,
+        namespace: Option<&str>,
+        label: (&str, &str),
+    ) -> Result<Vec<Arc<Object>>, ClusterError> {
+        let mut objects = with_label(self.list(kind, namespace).await?, label);
+        if *kind == Kind::POD {
+            objects.extend(controllers::pod_objects(&self.state.lock(), namespace, label));
+        }
+        Ok(objects)
     }
 
     async fn serves(&self, kind: &Kind) -> Result<bool, ClusterError> {

@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use super::apply::{ManagerEntry, entries_after_update, seconds};
 use super::controllers::DeploymentState;
 use super::faults::{Delivery, DeliveryRule, FaultRule, Verb};
+use super::room::TerminatingPod;
 use super::{Admission, PodScript, WriteEffect, WriteRecord};
 use crate::cluster::ClusterError;
 use crate::ids::Uid;
@@ -47,6 +48,7 @@ struct WatchNotification {
 pub(super) struct ClusterState {
     pub(super) objects: BTreeMap<ObjectKey, Stored>,
     pub(super) workloads: BTreeMap<ObjectKey, DeploymentState>,
+    pub(super) terminating: Vec<TerminatingPod>,
     /// Changed Deployments that the controller has not processed, with the time of the change.
     pub(super) dirty: BTreeMap<ObjectKey, Timestamp>,
     pub(super) is_garbage_due: bool,
@@ -77,6 +79,7 @@ impl ClusterState {
         Self {
             objects: BTreeMap::new(),
             workloads: BTreeMap::new(),
+            terminating: Vec::new(),
             dirty: BTreeMap::new(),
             is_garbage_due: false,
             is_gateway_running: true,
@@ -105,6 +108,7 @@ impl ClusterState {
         self.catch_up();
         self.objects.clear();
         self.workloads.clear();
+        self.terminating.clear();
         self.dirty.clear();
     }
 
@@ -261,6 +265,13 @@ impl ClusterState {
         self.objects.get(key).map(|stored| Arc::clone(&stored.object))
     }
 
+    /// The current objects of a kind in one namespace.
+    pub(super) fn all_current<'a>(&'a self, kind: &'a Kind, namespace: &'a str) -> impl Iterator<Item = &'a Object> {
+        let following = self.objects.range(ObjectKey::new(kind.clone(), namespace, "")..);
+        let meant = following.take_while(move |(key, _)| key.kind == *kind && key.namespace == namespace);
+        meant.map(|(_, stored)| stored.object.as_ref())
+    }
+
     /// The object as readers see it.
     pub(super) fn visible(&self, key: &ObjectKey) -> Option<Arc<Object>> {
         match self.pending.iter().find(|change| change.key == *key && !self.is_visible(change)) {
@@ -315,6 +326,9 @@ impl ClusterState {
     fn changed(&mut self, key: &ObjectKey, before: Option<Arc<Object>>, writer: Writer, now: Timestamp) {
         if key.kind == Kind::DEPLOYMENT {
             self.dirty.entry(key.clone()).or_insert(now);
+        }
+        if key.kind.kind == "Node" {
+            self.dirty.extend(self.workloads.keys().map(|deployment| (deployment.clone(), now)));
         }
         let is_own = writer == Writer::Serin;
         if self.lag > 0 {

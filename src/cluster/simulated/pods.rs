@@ -1,0 +1,261 @@
+//! The life of a pod, and the status that its kubelet reports.
+//!
+//! Pods get faults from objects of the kind `PodFault` in `simulation.serin.dev/v1alpha1`, which
+//! only this cluster has. See [`PodFault`] for its `spec`.
+
+use jiff::{SignedDuration, Timestamp};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::PodBehaviour;
+use super::apply::seconds;
+use super::store::ClusterState;
+use crate::api::duration::after;
+use crate::object::{Kind, Object, ObjectKey};
+
+/// The delay of the kubelet before the second restart. It doubles for each further one.
+const FIRST_BACK_OFF: SignedDuration = SignedDuration::from_secs(10);
+
+const LONGEST_BACK_OFF: SignedDuration = SignedDuration::from_mins(5);
+
+/// What goes wrong with the new pods of a namespace. Times are in seconds.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(super) struct PodFault {
+    /// Only pods whose template has this text.
+    template_contains: String,
+    /// How much longer a container needs to become ready.
+    starts_in: u32,
+    /// How long a deleted pod terminates.
+    ends_in: u32,
+    /// How a pod fails each time that it has been ready for `fails_after`.
+    failure: Option<PodFailure>,
+    fails_after: u32,
+    /// How long a pod that hangs or flaps is not ready.
+    down_for: u32,
+    /// How often each pod fails. `None`: again and again.
+    times: Option<u32>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "camelCase")]
+enum PodFailure {
+    /// The container ends with an error.
+    Crash,
+    OutOfMemory,
+    /// It fails its probes until the kubelet kills it.
+    Hang,
+    /// It fails its readiness probe, and recovers without a restart.
+    Flap,
+}
+
+impl PodFault {
+    /// The faults of a namespace.
+    pub(super) fn all(state: &ClusterState, namespace: &str) -> Vec<Self> {
+        let kind = Kind::from_api_version("simulation.serin.dev/v1alpha1", "PodFault");
+        state.all_current(&kind, namespace).filter_map(|fault| Self::deserialize(fault.spec()).ok()).collect()
+    }
+
+    /// The first of `faults` that applies to the pods of a template.
+    pub(super) fn of_template(faults: &[Self], template: &Value) -> Self {
+        faults.iter().find(|it| template.to_string().contains(&it.template_contains)).cloned().unwrap_or_default()
+    }
+}
+
+#[derive(Clone)]
+pub(super) struct SimulatedPod {
+    pub(super) name: String,
+    pub(super) number: u64,
+    pub(super) created: Timestamp,
+    /// `None`: no node has room for it.
+    scheduled: Option<Timestamp>,
+    /// How long its container needs to become ready. `None`: it never does.
+    start: Option<SignedDuration>,
+    fault: PodFault,
+    /// When it becomes ready after its start, or after its last outage.
+    pub(super) ready_at: Option<Timestamp>,
+    /// The number of its outages, and the start of the last.
+    outages: Option<(u32, Timestamp)>,
+    /// Set if it was told to fail for good: since when it has not been ready.
+    failed_at: Option<Timestamp>,
+    /// When it was told to recover.
+    recovered_at: Option<Timestamp>,
+}
+
+/// The end and the restart of a container.
+#[derive(Clone, Copy)]
+struct Restart {
+    ended: Timestamp,
+    started: Timestamp,
+}
+
+impl SimulatedPod {
+    /// A pod that is not scheduled yet.
+    pub(super) fn new(name: String, number: u64, behaviour: PodBehaviour, fault: PodFault, now: Timestamp) -> Self {
+        let start = match behaviour {
+            PodBehaviour::ReadyAfter(delay) => Some(delay + duration(fault.starts_in)),
+            PodBehaviour::NeverReady => None,
+        };
+        let (scheduled, ready_at, outages, failed_at, recovered_at) = Default::default();
+        Self { name, number, created: now, scheduled, start, fault, ready_at, outages, failed_at, recovered_at }
+    }
+
+    pub(super) fn is_scheduled(&self) -> bool {
+        self.scheduled.is_some()
+    }
+
+    pub(super) fn schedule(&mut self, now: Timestamp) {
+        (self.scheduled, self.ready_at) = (Some(now), self.start.map(|start| after(now, start)));
+    }
+
+    pub(super) fn is_ready(&self, now: Timestamp) -> bool {
+        self.failed_at.is_none() && self.ready_at.is_some_and(|ready_at| ready_at <= now)
+    }
+
+    pub(super) fn is_available(&self, now: Timestamp, min_ready: SignedDuration) -> bool {
+        self.is_ready(now) && self.ready_at.is_some_and(|ready_at| now.duration_since(ready_at) >= min_ready)
+    }
+
+    /// Makes it fail for good. Returns whether it had not failed yet.
+    pub(super) fn fail(&mut self, now: Timestamp) -> bool {
+        let since = if self.is_ready(now) { now } else { self.unready_since() };
+        self.failed_at.is_none() && self.failed_at.replace(since).is_none()
+    }
+
+    /// Makes it ready, if it is scheduled. It has no further outages.
+    pub(super) fn recover(&mut self, now: Timestamp) {
+        if !self.is_ready(now) {
+            self.recovered_at = Some(now);
+        }
+        self.failed_at = None;
+        self.fault.times = Some(0);
+        self.start.get_or_insert(SignedDuration::ZERO);
+        self.ready_at = self.scheduled.map(|_| self.ready_at.map_or(now, |ready_at| ready_at.min(now)));
+    }
+
+    /// When it is gone if it is deleted now.
+    pub(super) fn end(&self, now: Timestamp) -> Timestamp {
+        if self.is_scheduled() { after(now, duration(self.fault.ends_in)) } else { now }
+    }
+
+    /// Begins an outage that is due.
+    pub(super) fn advance(&mut self, now: Timestamp) {
+        let Some(since) = self.next_outage().filter(|at| *at <= now) else { return };
+        self.outages = Some((self.outages.map_or(1, |(count, _)| count + 1), since));
+        self.ready_at = Some(match self.restart() {
+            Some(restart) => after(restart.started, self.start.unwrap_or_default()),
+            None => after(since, duration(self.fault.down_for)),
+        });
+    }
+
+    /// The times at which its status changes, past ones too.
+    pub(super) fn events(&self, min_ready: SignedDuration) -> impl Iterator<Item = Timestamp> + use<> {
+        let (ready_at, restart) = (self.ready_at.filter(|_| self.failed_at.is_none()), self.restart());
+        let available_at = ready_at.map(|ready_at| after(ready_at, min_ready));
+        [ready_at, available_at, self.next_outage(), restart.map(|it| it.ended), restart.map(|it| it.started)]
+            .into_iter()
+            .flatten()
+    }
+
+    /// Whether its status can change while that of its Deployment does not.
+    pub(super) fn has_had_outage(&self) -> bool {
+        self.outages.is_some()
+    }
+
+    fn next_outage(&self) -> Option<Timestamp> {
+        let count = self.outages.map_or(0, |(count, _)| count);
+        let has_more = self.fault.failure.is_some() && self.fault.times.is_none_or(|times| count < times);
+        let ready_at = self.ready_at.filter(|_| has_more && self.failed_at.is_none())?;
+        Some(after(ready_at, duration(self.fault.fails_after.max(1))))
+    }
+
+    /// The restart in the last outage.
+    fn restart(&self) -> Option<Restart> {
+        let (count, since) = self.outages?;
+        let ended = match self.fault.failure? {
+            PodFailure::Crash | PodFailure::OutOfMemory => since,
+            PodFailure::Hang => after(since, duration(self.fault.down_for)),
+            PodFailure::Flap => return None,
+        };
+        let back_off = match count.checked_sub(2) {
+            Some(doublings) => (FIRST_BACK_OFF * (1 << doublings.min(5))).min(LONGEST_BACK_OFF),
+            None => SignedDuration::ZERO,
+        };
+        Some(Restart { ended, started: after(ended, back_off) })
+    }
+
+    fn unready_since(&self) -> Timestamp {
+        self.failed_at.or(self.outages.map(|(_, since)| since)).or(self.scheduled).unwrap_or(self.created)
+    }
+
+    /// The object of a pod with this template.
+    pub(super) fn render(&self, namespace: &str, template: &Value, now: Timestamp) -> Object {
+        let mut pod = Object::bare(&ObjectKey::new(Kind::POD, namespace, &self.name));
+        pod.set(&["metadata", "labels"], template["metadata"]["labels"].clone());
+        pod.set(&["metadata", "creationTimestamp"], seconds(self.created));
+        let containers = template["spec"]["containers"].as_array().map(Vec::as_slice).unwrap_or_default();
+        let probes = |it: &Value| json!({"name": it["name"], "livenessProbe": it["livenessProbe"]});
+        pod.set(&["spec", "containers"], containers.iter().map(probes).collect::<Value>());
+        let condition = |kind: &str, is_true: bool, since: Timestamp| {
+            let status = if is_true { "True" } else { "False" };
+            json!({"type": kind, "status": status, "lastTransitionTime": seconds(since)})
+        };
+        let Some(scheduled) = self.scheduled else {
+            let mut unschedulable = condition("PodScheduled", false, self.created);
+            unschedulable["reason"] = "Unschedulable".into();
+            unschedulable["message"] = "0/1 nodes are available: 1 Too many pods.".into();
+            pod.set(&["status"], json!({"phase": "Pending", "conditions": [unschedulable]}));
+            return pod;
+        };
+        let is_ready = self.is_ready(now);
+        let changed = self.ready_at.max(self.recovered_at).filter(|_| is_ready).unwrap_or(self.unready_since());
+        let conditions = [
+            condition("PodScheduled", true, scheduled),
+            condition("Initialized", true, scheduled),
+            condition("Ready", is_ready, changed),
+        ];
+        // The last container has the faults.
+        let status = |(index, container): (usize, &Value)| {
+            let mut status = match index + 1 == containers.len() {
+                true => self.container_status(scheduled, now),
+                false => json!({"ready": true, "restartCount": 0, "state": {"running": {}}}),
+            };
+            (status["name"], status["image"]) = (container["name"].clone(), container["image"].clone());
+            status
+        };
+        let statuses: Value = containers.iter().enumerate().map(status).collect();
+        pod.set(&["status"], json!({"phase": "Running", "conditions": conditions, "containerStatuses": statuses}));
+        pod.remove_nulls();
+        pod
+    }
+
+    fn container_status(&self, scheduled: Timestamp, now: Timestamp) -> Value {
+        let running = |since| json!({"running": {"startedAt": seconds(since)}});
+        let mut status = json!({"ready": self.is_ready(now), "restartCount": 0, "state": running(scheduled)});
+        let (Some(restart), Some((count, since))) = (self.restart(), self.outages) else { return status };
+        let run = duration(self.fault.fails_after) + self.start.unwrap_or_default();
+        let last_start = since.checked_sub(run).unwrap_or(scheduled);
+        status["restartCount"] = (count - u32::from(now < restart.started)).into();
+        if now < restart.ended {
+            status["state"] = running(last_start);
+            return status;
+        }
+        let (code, reason) = match self.fault.failure {
+            Some(PodFailure::OutOfMemory) => (137, "OOMKilled"),
+            Some(PodFailure::Hang) => (137, "Error"),
+            Some(PodFailure::Crash | PodFailure::Flap) | None => (1, "Error"),
+        };
+        let (started, finished) = (seconds(last_start), seconds(restart.ended));
+        status["lastState"] =
+            json!({"terminated": {"exitCode": code, "reason": reason, "startedAt": started, "finishedAt": finished}});
+        status["state"] = match now < restart.started {
+            true => json!({"waiting": {"reason": "CrashLoopBackOff"}}),
+            false => running(restart.started),
+        };
+        status
+    }
+}
+
+fn duration(seconds: u32) -> SignedDuration {
+    SignedDuration::from_secs(seconds.into())
+}
