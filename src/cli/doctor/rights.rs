@@ -172,7 +172,7 @@ fn namespaces_of(source: &SourceSettings) -> Vec<Option<&String>> {
 pub(super) fn judge(user: &str, needed: usize, missing: &BTreeSet<AccessRight>) -> Vec<DoctorCheck> {
     let mut checks = Vec::new();
     let mut by_namespace: BTreeMap<&Option<String>, Vec<&AccessRight>> = BTreeMap::new();
-    for right in missing.iter().filter(|right| !is_optional(right) && right.resource != "*") {
+    for right in missing.iter().filter(|right| effect_if_optional(right).is_none() && right.resource != "*") {
         by_namespace.entry(&right.namespace).or_default().push(right);
     }
     for (namespace, rights) in by_namespace {
@@ -194,10 +194,8 @@ pub(super) fn judge(user: &str, needed: usize, missing: &BTreeSet<AccessRight>) 
         ));
     }
     if checks.is_empty() {
-        let without = match missing.is_empty() {
-            true => "",
-            false => "; without permission to watch Secrets, pods restart up to ten minutes after one changes",
-        };
+        let without: BTreeSet<&str> = missing.iter().filter_map(effect_if_optional).collect();
+        let without: String = without.into_iter().flat_map(|effect| ["; ", effect]).collect();
         checks.push(DoctorCheck::ok("permissions", format!("{user} has all {needed} permissions{without}")));
     }
     checks
@@ -207,9 +205,15 @@ fn is_read(right: &AccessRight) -> bool {
     matches!(right.verb.as_str(), "get" | "list" | "watch")
 }
 
-/// Serin works without them, as `deploy/kustomize/serin.yaml` says.
-fn is_optional(right: &AccessRight) -> bool {
-    right.group.is_empty() && right.resource == "secrets" && right.verb != "get"
+/// What happens without a right that Serin can do without, as `deploy/kustomize/serin.yaml` says.
+fn effect_if_optional(right: &AccessRight) -> Option<&'static str> {
+    match (right.group.as_str(), right.resource.as_str(), right.verb.as_str()) {
+        ("", "secrets", verb) if verb != "get" => {
+            Some("without permission to watch Secrets, pods restart up to ten minutes after one changes")
+        }
+        ("", "pods", "watch") => Some("without permission to watch pods, Serin lists them during rollouts"),
+        _ => None,
+    }
 }
 
 /// The rules that grant these rights, in YAML, and the rights in short.

@@ -37,7 +37,7 @@ use serde_json::{Value, json};
 use tokio::sync::{Mutex, broadcast};
 use tokio::task::JoinSet;
 
-use super::{ClusterError, ClusterReader, one_or_all, with_label, with_text};
+use super::{ClusterError, ClusterReader, one_or_all, with_text};
 use crate::manifest::Namespaces;
 use crate::object::{Kind, Object, ObjectKey};
 use discovery::{Discovery, Resource};
@@ -277,13 +277,15 @@ impl ClusterReader for ApiServer {
         &self,
         kind: &Kind,
         namespace: Option<&str>,
-        label @ (name, value): (&str, &str),
+        (name, value): (&str, &str),
     ) -> Result<Vec<Arc<Object>>, ClusterError> {
         if self.informers(kind, namespace).is_empty() {
             let params = ListParams::default().labels(&format!("{name}={value}"));
             return self.request_list(kind, namespace, params).await;
         }
-        Ok(with_label(self.list(kind, namespace).await?, label))
+        // The watch may have an index for the label.
+        let field = format!("/metadata/labels/{}", name.replace('/', "~1"));
+        self.list_where(kind, namespace.unwrap_or_default(), &field, value).await
     }
 
     async fn list_labelled_from_cache(

@@ -45,10 +45,10 @@
 - apiGroups: [policy]
   resources: [poddisruptionbudgets]
   verbs: [get, list, watch, create, patch, delete]
-# The addresses of pods. Serin holds test conversations with them, and reads the number of their open connections.
+# The restarts, readiness and addresses of the pods of agents. Without `watch`, Serin lists them during rollouts.
 - apiGroups: [""]
   resources: [pods]
-  verbs: [list]
+  verbs: [list, watch]
 # Credentials of Providers and of metric servers. Serin allows the pods of each agent to get its own.
 - apiGroups: [""]
   resources: [secrets]
