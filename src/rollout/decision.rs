@@ -21,10 +21,10 @@ use crate::rollout::waiting::WaitReason;
 /// The decision that is due.
 ///
 /// A promotion is due when all steps are done and the rollout waits for nothing else. A rollback is
-/// due when no rollout is in progress and the spec still has a rejected candidate. A settled
-/// candidate is removed in the same way, and also while its promotion is in progress. `trigger`
-/// decides about new versions. If nothing else is due, an overlay follows its base. No decision is
-/// due before the state that leads to it is recorded.
+/// due from its start, for as long as the spec has the rejected candidate. A settled candidate is
+/// removed when no rollout is in progress, and also during its promotion. `trigger` decides about
+/// new versions. If nothing else is due, an overlay follows its base. No decision is due before the
+/// state that leads to it is recorded.
 pub(crate) fn due(agent: &AgentContext<'_>, next: &Transition) -> Option<Decision> {
     // Measurements in the background and deliveries go on while a decision waits for git.
     let (background, untold) = (agent.state.background.clone(), agent.state.untold.clone());
@@ -46,7 +46,8 @@ fn about_version(agent: &AgentContext<'_>, next: &Transition) -> Option<Decision
                 return Some(Decision { metrics: next.state.measurements_of(rollout), ..decision });
             }
             Phase::Promoting => {}
-            Phase::Stepping(_) | Phase::AwaitingPromotion { .. } | Phase::RollingBack { .. } => return None,
+            Phase::RollingBack { .. } => return rollback(agent, &next.state),
+            Phase::Stepping(_) | Phase::AwaitingPromotion { .. } => return None,
         }
     }
     if let Some(WaitReason::Trigger(TriggerWait::Candidate { version, channel })) = &next.waiting {
@@ -56,18 +57,21 @@ fn about_version(agent: &AgentContext<'_>, next: &Transition) -> Option<Decision
         return Some(Decision { candidate, ..decision });
     }
     let candidate = agent.candidate.as_ref()?;
-    if let Some(rejected) = next.state.rejection(&candidate.digest).filter(|_| next.state.active.is_none()) {
-        let is_edit = on_edit::is_candidate_edit(agent);
-        let outcome = if is_edit { Outcome::Reverted(rejected.reason) } else { Outcome::RolledBack(rejected.reason) };
-        let detail = Some(rejected.detail.clone()).filter(|detail| !detail.is_empty());
-        let metrics = rejected.metrics.clone();
-        return Some(Decision {
-            metrics,
-            ..about_candidate(agent, Some(&rejected.rollout), outcome, &rejected.candidate, detail)
-        });
+    if let Some(rollback) = rollback(agent, &next.state).filter(|_| next.state.active.is_none()) {
+        return Some(rollback);
     }
     settled::is_to_be_removed(agent, &next.state, agent.edited_object())
         .then(|| about_candidate(agent, None, Outcome::Settled, &CandidateVersion::of(candidate), None))
+}
+
+/// The rollback of the candidate in the spec, if it was rejected.
+fn rollback(agent: &AgentContext<'_>, state: &RolloutState) -> Option<Decision> {
+    let rejected = state.rejection(&agent.candidate.as_ref()?.digest)?;
+    let is_edit = on_edit::is_candidate_edit(agent);
+    let outcome = if is_edit { Outcome::Reverted(rejected.reason) } else { Outcome::RolledBack(rejected.reason) };
+    let detail = Some(rejected.detail.clone()).filter(|detail| !detail.is_empty());
+    let decision = about_candidate(agent, Some(&rejected.rollout), outcome, &rejected.candidate, detail);
+    Some(Decision { metrics: rejected.metrics.clone(), ..decision })
 }
 
 /// A decision about a candidate, with what the commit message says about its rollout.
