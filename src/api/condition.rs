@@ -39,7 +39,7 @@ pub enum ConditionType {
     Reconciling,
     /// `True` if a person has to solve a problem. Absent otherwise.
     Stalled,
-    /// `False` if pods have been missing for a minute. Absent otherwise.
+    /// `False` if pods fail, or have been missing for a minute. Absent otherwise.
     PodsReady,
     /// `False` if a read or write for the agent has been failing for a minute. Absent otherwise.
     Reconciled,

@@ -131,7 +131,7 @@ impl World {
     /// An agent in a cluster with all CRDs and no other objects.
     pub fn new(agent: Arc<Object>, origin: AgentOrigin, settings: Arc<WorkloadSettings>) -> Self {
         let world = input::World::new(agent, origin, settings);
-        convert!(world into Self { unready_pods: world.unready_pods })
+        convert!(world into Self { unready_pods: world.pods })
     }
 
     /// The live object with this kind and name in the agent's namespace.
@@ -150,6 +150,6 @@ impl World {
     }
 
     pub(super) fn into_successor(self) -> input::World {
-        convert!(self into input::World { unready_pods: self.unready_pods })
+        convert!(self into input::World { pods: self.unready_pods })
     }
 }

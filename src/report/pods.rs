@@ -1,12 +1,15 @@
 //! The pods of an agent.
 
+use std::cmp::Reverse;
 use std::sync::Arc;
 
+use jiff::Timestamp;
 use serde::Serialize;
 
 use crate::api::names::{AGENT_LABEL, TRACK_LABEL};
 use crate::object::{Kind, Object};
-use crate::rollout::{Deployment, is_unready, why_failing};
+use crate::rollout::Deployment;
+use crate::rollout::pods::{Pod, is_unready, why_failing, with_restarts};
 use crate::workload::AgentSide;
 
 /// The numbers of pods of an agent.
@@ -76,6 +79,15 @@ pub(super) fn unready_pods(agent: &Object, objects: &[Arc<Object>]) -> Vec<Unrea
     let mut pods: Vec<&Arc<Object>> = objects.iter().filter(is_own).collect();
     pods.sort_by_key(|pod| (pod.label(TRACK_LABEL) != Some(AgentSide::Candidate.label()), pod.name()));
     pods.into_iter().map(|pod| unready_pod(pod)).collect()
+}
+
+/// The names of those `pods` that have restarted, each with how its container has ended last.
+pub(crate) fn restarted_pods(pods: &[Arc<Object>], now: Timestamp) -> Vec<(String, String)> {
+    let mut pods: Vec<Pod<'_>> =
+        pods.iter().filter_map(|pod| Pod::read(pod, now)).filter(|it| it.restarts > 0).collect();
+    pods.sort_by_key(|pod| Reverse(pod.restarts));
+    let words = |pod: &Pod<'_>| pod.exit().map_or_else(|| "a container has restarted".to_owned(), |exit| exit.words);
+    pods.iter().map(|pod| (pod.object.name().to_owned(), with_restarts(&words(pod), pod.restarts))).collect()
 }
 
 fn unready_pod(pod: &Object) -> UnreadyPod {

@@ -11,8 +11,10 @@ use crate::ids::{AgentKey, Digest, Uid, Weight};
 use crate::object::{Kind, Object, ObjectKey, short_hash};
 use crate::rollout::freeze::{ActiveFreeze, active_freeze};
 use crate::rollout::input::{AgentOrigin, DecisionProgress, GitView, World};
+use crate::rollout::pods::{Pod, PodRecord, time};
 use crate::rollout::routing::{LiveRoutes, ROUTERS, Replicas, RoutedAgent, RoutingMode, SeenRoutes};
-use crate::rollout::state::{ActiveRollout, ObservedRoutes, RolloutState, belongs_to};
+use crate::rollout::state::{ActiveRollout, ObservedRoutes, Phase, PodProgress, RolloutState};
+use crate::rollout::steps::initial_pods;
 use crate::rollout::version::{AgentVersion, read_versions};
 use crate::rollout::{isolation, scaling};
 use crate::workload::AgentSide;
@@ -81,8 +83,12 @@ pub(crate) struct AgentContext<'a> {
     pub(crate) stable_deployment: Option<Deployment>,
     /// The Deployment of the candidate, if this agent owns it.
     pub(crate) candidate_deployment: Option<Deployment>,
+    /// The pods of both versions. `None`: they were not read.
+    pub(crate) pods: Option<Vec<Pod<'a>>>,
     /// The recorded state.
     pub(crate) state: RolloutState,
+    /// What is recorded about the pods.
+    pub(crate) pod_record: PodRecord,
     /// The routes that split the traffic. `None`: there are none.
     pub(crate) routes: Option<LiveRoutes>,
     /// Whether the Service selects only the pods of stable.
@@ -116,6 +122,8 @@ impl<'a> AgentContext<'a> {
             stable,
             stable_deployment,
             candidate_deployment,
+            pods: read_pods(world, &spec, &state, now),
+            pod_record: PodRecord::read(world.agent_rollout()),
             is_candidate_hidden: isolation::hides_candidate(agent, &world.live),
             observed_routes,
             routes,
@@ -128,8 +136,7 @@ impl<'a> AgentContext<'a> {
 
     /// The AgentRollout of this agent.
     pub(crate) fn agent_rollout(&self) -> Option<&Object> {
-        let live = self.world.live_at(&ObjectKey::agent_rollout(&self.key))?;
-        Some(live.as_ref()).filter(|live| belongs_to(live, &self.world.agent))
+        self.world.agent_rollout()
     }
 
     /// Why this agent cannot use this name for a Deployment: another AgentRuntime uses it, or a
@@ -152,6 +159,16 @@ impl<'a> AgentContext<'a> {
             AgentSide::Stable => self.stable_deployment.as_ref(),
             AgentSide::Candidate => self.candidate_deployment.as_ref(),
         }
+    }
+
+    /// The pods of both versions, as far as they are known.
+    pub(crate) fn all_pods(&self) -> impl Iterator<Item = &Pod<'a>> {
+        self.pods.iter().flatten()
+    }
+
+    /// The same for one version.
+    pub(crate) fn pods_of(&self, side: AgentSide) -> impl Iterator<Item = &Pod<'a>> {
+        self.all_pods().filter(move |pod| pod.side == side)
     }
 
     pub(crate) fn rollout_spec(&self) -> Option<&Rollout> {
@@ -307,6 +324,18 @@ impl<'a> AgentContext<'a> {
     }
 }
 
+/// See [`AgentContext::pods`].
+fn read_pods<'a>(world: &'a World, spec: &AgentRuntime, state: &RolloutState, now: Timestamp) -> Option<Vec<Pod<'a>>> {
+    // A step that adds no pods has begun with ready ones.
+    let all_ready_at = state.active.as_ref().zip(spec.rollout.as_ref()).and_then(|(rollout, spec)| {
+        let Phase::Stepping(progress) = &rollout.phase else { return None };
+        let has_its_pods = initial_pods(&spec.steps, progress.steps_done) == PodProgress::Available;
+        rollout.completed_at.last().copied().filter(|_| has_its_pods)
+    });
+    let pods = world.pods.as_ref()?.iter().filter_map(|pod| Pod::read(pod, now));
+    Some(pods.map(|pod| if pod.side == AgentSide::Candidate { pod.knowing(all_ready_at) } else { pod }).collect())
+}
+
 /// Finds out since when the routes of an agent are as they are. `None`: it has none.
 fn observed_routes(
     world: &World,
@@ -352,9 +381,16 @@ pub(crate) struct Deployment {
     pub(crate) is_observed: bool,
     /// Whether Kubernetes reports `ProgressDeadlineExceeded`.
     pub(crate) has_exceeded_deadline: bool,
-    /// Why the API server refuses its pods, for example because of a quota.
-    pub(crate) replica_failure: Option<String>,
+    /// The condition `ReplicaFailure`.
+    pub(crate) refusal: Option<PodRefusal>,
     pub(crate) is_terminating: bool,
+}
+
+/// The API server refuses the pods of a Deployment, for example because of a quota.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct PodRefusal {
+    pub(crate) why: String,
+    pub(crate) since: Timestamp,
 }
 
 impl Deployment {
@@ -376,9 +412,17 @@ impl Deployment {
             has_exceeded_deadline: object.condition("Progressing").is_some_and(|condition| {
                 condition["status"] == "False" && condition["reason"] == "ProgressDeadlineExceeded"
             }),
-            replica_failure: replica_failure.and_then(|condition| condition["message"].as_str()).map(str::to_owned),
+            refusal: replica_failure.map(|condition| PodRefusal {
+                why: condition["message"].as_str().unwrap_or_default().to_owned(),
+                since: time(&condition["lastTransitionTime"]).unwrap_or(Timestamp::MIN),
+            }),
             is_terminating: object.is_terminating(),
         }
+    }
+
+    /// Whether a quota has no room for its pods.
+    pub(crate) fn is_over_quota(&self) -> bool {
+        self.refusal.as_ref().is_some_and(|refusal| refusal.why.contains("exceeded quota"))
     }
 
     /// Whether it waits for pods of its newest template.

@@ -14,9 +14,10 @@ use crate::rollout::plan::{Plan, PlannedWrite, Stage, Write};
 use crate::rollout::report::{self, RolloutReport};
 use crate::rollout::routing::{RoutedAgent, RoutingMode, SeenRoutes};
 use crate::rollout::state::{ActiveRollout, RolloutState};
+use crate::rollout::transition::Transition;
 use crate::rollout::workloads::{self, apply};
 use crate::rollout::{
-    Evaluation, adoption, decision, omnia_operator, replicas, scaling, status, transition, user_objects,
+    Evaluation, adoption, decision, omnia_operator, pods, replicas, scaling, status, transition, user_objects,
 };
 use crate::workload;
 
@@ -39,8 +40,8 @@ pub(crate) fn evaluate(world: &World, now: Timestamp) -> Evaluation {
     let rollout = next.state.active.as_ref();
 
     let mut plan = Plan::default();
-    let is_missing = plan_record(&agent, &next.state, &mut plan);
-    let targets = replicas::targets(&agent, rollout);
+    let is_missing = plan_record(&agent, &next, &mut plan);
+    let targets = replicas::targets(&agent, rollout, &next.pods);
     let problems = workloads::plan(&agent, &next.state, targets, &mut plan);
     let decision = decision::due(&agent, &next);
     let decision = decision.and_then(|decision| decision::commit_or_patch(&agent, decision, &mut plan));
@@ -52,7 +53,8 @@ pub(crate) fn evaluate(world: &World, now: Timestamp) -> Evaluation {
     let record_at = is_missing.then_some(agent.now);
     let namespace_check = depends_on_namespace(&agent, rollout).then(|| after(agent.now, NAMESPACE_RETRY));
     let autoscaler_check = scaling::failure(&agent).and_then(Result::err);
-    let wake_at = [record_at, next.wake_at, agent.routes_effective_at(), namespace_check, autoscaler_check];
+    let pod_check = pods::next_change(&agent, &next.pods);
+    let wake_at = [record_at, next.wake_at, agent.routes_effective_at(), namespace_check, autoscaler_check, pod_check];
     let wake_at = wake_at.into_iter().flatten().min();
     Evaluation { plan, facts: next.facts, decision, wake_at, measurements: next.measurements, report }
 }
@@ -68,7 +70,8 @@ fn depends_on_namespace(agent: &AgentContext<'_>, rollout: Option<&ActiveRollout
 
 /// Plans the write of the state to the AgentRollout. Returns whether the AgentRollout has to be
 /// created first.
-fn plan_record(agent: &AgentContext<'_>, state: &RolloutState, plan: &mut Plan) -> bool {
+fn plan_record(agent: &AgentContext<'_>, next: &Transition, plan: &mut Plan) -> bool {
+    let state = &next.state;
     let key = ObjectKey::agent_rollout(&agent.key);
     let refusals = [agent.world.refused_applies.get(&key), agent.world.refused_deletes.get(&key)];
     if !agent.world.serves_agent_rollouts || refusals.into_iter().flatten().any(|refused| !refused.is_due) {
@@ -77,6 +80,7 @@ fn plan_record(agent: &AgentContext<'_>, state: &RolloutState, plan: &mut Plan) 
     if let Some(live) = agent.agent_rollout() {
         let recorded = live.at("/status").unwrap_or(&Value::Null);
         let mut desired = state.to_status();
+        next.pods.add_to(&mut desired);
         scaling::add_scale_status(agent, &mut desired);
         // Fields that somebody else added are removed, but an empty state is no reason for a write.
         let is_empty = recorded.is_null() && *state == RolloutState::default() && agent.spec.autoscaling.is_none();

@@ -12,7 +12,7 @@ use crate::rollout::after::EarlierStage;
 use crate::rollout::freeze::Freeze;
 use crate::rollout::measurement::Measurement;
 use crate::rollout::on_edit::PendingEdit;
-use crate::rollout::state::RolloutState;
+use crate::rollout::state::{RolloutState, belongs_to};
 use crate::rollout::untold::Audience;
 use crate::workload::WorkloadSettings;
 
@@ -25,8 +25,7 @@ pub(crate) struct World {
     pub(crate) origin: AgentOrigin,
     /// The PromptPacks in its namespace.
     pub(crate) packs: Vec<Arc<Object>>,
-    /// The ConfigMaps of the stable version and of the versions that may start. Empty if no rollout
-    /// can start with another pack.
+    /// The ConfigMaps with the packs of the stable version and of the versions that may start.
     pub(crate) pack_contents: Vec<Arc<Object>>,
     /// The names of those PromptPacks that were deleted in git. They stay in the cluster as long as
     /// an agent uses them. `None`: a source of these PromptPacks is not loaded yet.
@@ -62,8 +61,8 @@ pub(crate) struct World {
     pub(crate) user_objects: Vec<Arc<Object>>,
     /// All VirtualServices for the hosts whose traffic Istio may split for the agent.
     pub(crate) host_routes: Vec<Arc<Object>>,
-    /// The pods that are not ready. `None` until pods have been missing for a minute.
-    pub(crate) unready_pods: Option<Vec<Arc<Object>>>,
+    /// The pods of both versions. `None` if no decision needs them, or if Serin may not read them.
+    pub(crate) pods: Option<Vec<Arc<Object>>>,
     /// The error of a read or write for the agent that has been failing for a minute. No decision
     /// depends on it.
     pub(crate) failure: Option<String>,
@@ -90,7 +89,7 @@ pub(crate) struct World {
     pub(crate) remembered: RolloutState,
     /// Whether the CRD of AgentRollouts is installed.
     pub(crate) serves_agent_rollouts: bool,
-    /// Whether the Deployments in `live` are up to date. `false` while their watch is failing.
+    /// Whether the Deployments in `live` and the `pods` are up to date.
     pub(crate) deployments_are_current: bool,
     /// The objects that the API server refused to create or update.
     pub(crate) refused_applies: BTreeMap<ObjectKey, WriteRefusal>,
@@ -133,7 +132,7 @@ impl World {
             namespace: None,
             user_objects: Vec::new(),
             host_routes: Vec::new(),
-            unready_pods: None,
+            pods: None,
             failure: None,
             history_gap: None,
             overlay: OverlayView::default(),
@@ -171,10 +170,15 @@ impl World {
         self.live.iter().chain(&self.user_objects)
     }
 
+    /// The AgentRollout of the agent.
+    pub(crate) fn agent_rollout(&self) -> Option<&Object> {
+        let live = self.live_at(&ObjectKey::agent_rollout(&self.agent.agent_key()))?;
+        Some(live.as_ref()).filter(|live| belongs_to(live, &self.agent))
+    }
+
     /// The recorded state of the agent's rollouts.
     pub(crate) fn recorded_state(&self) -> RolloutState {
-        let key = ObjectKey::agent_rollout(&self.agent.agent_key());
-        RolloutState::read_or(&self.agent, self.live_at(&key).map(AsRef::as_ref), &self.remembered)
+        RolloutState::read_or(&self.agent, self.agent_rollout(), &self.remembered)
     }
 
     /// Another agent that the agent calls.

@@ -4,6 +4,8 @@
 //! candidate gets weight or has no pod any more. That works in each routing mode, and also for
 //! callers that follow no routes. The pod stays, so the one that was tested gets the first traffic.
 //!
+//! A rollback without routes takes the traffic from the candidate in the same way.
+//!
 //! Behind a gateway, the Service always selects only stable.
 
 use std::sync::Arc;
@@ -14,6 +16,7 @@ use crate::ids::Weight;
 use crate::object::{Kind, Object, ObjectKey};
 use crate::rollout::context::AgentContext;
 use crate::rollout::replicas::{DeploymentTarget, DeploymentTargets};
+use crate::rollout::rollback;
 use crate::rollout::routing::{LiveRoutes, RoutingMode};
 use crate::rollout::state::{ActiveRollout, Phase};
 use crate::workload::AgentSide;
@@ -90,6 +93,9 @@ pub(super) fn must_hide(agent: &AgentContext<'_>, rollout: Option<&ActiveRollout
         let may_have_pods = !agent.is_candidate_gone() || !agent.world.deployments_are_current;
         return is_due || may_have_pods && !rollout.is_some_and(gets_traffic);
     }
+    if let Some(rollout) = rollout.filter(|rollout| rollback::takes_traffic(agent, rollout)) {
+        return !rollout.routing.implementation().has_routes() && agent.candidate_available() > 0;
+    }
     // After an earlier weight, the traffic returns to stable first.
     let has_returned = agent.stable_deployment.as_ref().is_some_and(|stable| stable.available >= total)
         && (agent.routes.is_none() || agent.effective_weight() == Some(Weight::ZERO));
@@ -106,13 +112,16 @@ pub(super) fn keep_hidden(
         rollout.is_some_and(|rollout| rollout.routing.bypasses_service())
             && narrowed_service(&agent.world.agent, &agent.world.live).is_none()
     };
-    let candidate = match (&agent.candidate_deployment, targets.candidate, agent.is_candidate_hidden) {
-        (None, _, false) if must_hide(agent, rollout) || selects_too_much() => DeploymentTarget::Delete,
+    let (is_hidden, must_hide) = (agent.is_candidate_hidden, must_hide(agent, rollout));
+    let candidate = match (&agent.candidate_deployment, targets.candidate) {
+        (None, _) if !is_hidden && (must_hide || selects_too_much()) => DeploymentTarget::Delete,
         // Pods are deleted after their Deployment, and by then the Service would select them.
-        (Some(live), DeploymentTarget::Delete, true) if live.desired > 0 || live.pods > 0 || !live.is_observed => {
+        (Some(live), DeploymentTarget::Delete)
+            if (is_hidden || must_hide) && (live.desired > 0 || live.pods > 0 || !live.is_observed) =>
+        {
             DeploymentTarget::Scale { replicas: 0 }
         }
-        (_, target, _) => target,
+        (_, target) => target,
     };
     DeploymentTargets { candidate, ..targets }
 }

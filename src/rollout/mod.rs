@@ -27,6 +27,7 @@
 //! | [`after`](mod@after) | the evidence of another agent that a candidate waits for |
 //! | `trigger` | when a new version of the PromptPack becomes the candidate |
 //! | `steps` | when a step is done, one file for each kind of step |
+//! | `pods` | pods that fail, do not start, or have no room |
 //! | [`freeze`] | times in which no rollout starts or goes on |
 //! | [`measurement`] | requests for measurements, and their results |
 //! | `measuring` | when a metric is due, and what its result counts as |
@@ -39,12 +40,12 @@
 //! | [`on_edit`] | agents whose edits are rolled out: what the cluster gets from their manifest |
 //! | `decision` | which change of the candidate is to be committed |
 //! | `replicas`, `routes`, [`routing`] | how many pods and how much traffic each version gets, and the routes of Istio and Gateway API |
+//! | `rollback` | when stable takes the traffic back |
 //! | `isolation` | a pod of the candidate that only test conversations reach |
 //! | `scaling` | how many pods both versions get together, if the agent is autoscaled |
 //! | `workloads`, `rendering` | the Deployments and the objects beside them |
 //! | `earlier_template` | Deployments that keep their pods after an upgrade of Serin |
 //! | `draining` | open connections that a promotion waits for |
-//! | `missing_pods` | why a version does not get its pods |
 //! | `adoption` | objects that have lost their owner |
 //! | `omnia_operator` | agents that the Omnia operator manages, and how Serin takes them over |
 //! | `user_objects` | changes of routes that belong to the user |
@@ -66,6 +67,7 @@ pub mod measurement;
 pub mod on_edit;
 mod pack_content;
 pub mod plan;
+pub(crate) mod pods;
 pub(crate) mod remembered;
 pub mod report;
 pub mod routing;
@@ -80,11 +82,11 @@ mod earlier_template;
 mod isolation;
 mod known_versions;
 mod measuring;
-mod missing_pods;
 mod omnia_operator;
 mod rejection;
 mod rendering;
 mod replicas;
+mod rollback;
 mod routes;
 mod scaling;
 mod settled;
@@ -115,11 +117,11 @@ pub use input::{
 };
 pub(crate) use isolation::{hides_candidate, reaching_users};
 pub use measurement::{MeasuredValue, Measurement, MeasurementRequest};
-pub(crate) use missing_pods::{PATIENCE, is_unready, why_failing};
 pub(crate) use omnia_operator::is_contested;
 pub use on_edit::{ClusterManifest, EditStage, PendingEdit};
 pub(crate) use pack_content::needed_pack_contents;
 pub use plan::{Plan, PlannedWrite, Stage, Write};
+pub(crate) use pods::missing::PATIENCE;
 pub use report::{PhaseName, RolloutReport};
 pub use routing::RoutingMode;
 pub(crate) use routing::{ROUTERS, RoutedAgent, RouterKind, SeenRoutes};

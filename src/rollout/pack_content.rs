@@ -1,6 +1,7 @@
-//! Keeps a version with an invalid pack from starting beside a stable version with a valid one.
+//! Invalid packs. Pods with one become ready, and then fail each message.
 //!
-//! Its pods would become ready, and then fail each message.
+//! A version with an invalid pack does not start beside a stable version with a valid one. If
+//! stable has one, the agent is degraded.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -16,42 +17,47 @@ use crate::text::{one_line, shorten};
 /// A field of a pack can have a path of any length.
 const MAX_FIELD_CHARS: usize = 200;
 
-/// The ConfigMaps that [`why_refused`] needs: those of stable, and of the versions among `packs`
-/// that may start. None during a rollout, and none for an agent at rest.
+/// The ConfigMaps with the pack of stable, and with those among `packs` that may start.
 pub(crate) fn needed_pack_contents(agent: &Object, state: &RolloutState, packs: &[Arc<Object>]) -> BTreeSet<ObjectKey> {
-    let has_trigger = agent.at("/spec/rollout/trigger").is_some();
-    if state.active.is_some() || !has_trigger && agent.at("/spec/rollout/candidate").is_none() {
-        return BTreeSet::new();
-    }
-    let references = pack_refs(agent);
-    let selected: Vec<_> = references.iter().filter_map(|it| resolve_pack(packs, agent.namespace(), it).ok()).collect();
+    let (references, is_idle) = (pack_refs(agent), state.active.is_none());
+    let references = references.iter().take(if is_idle { usize::MAX } else { 1 });
+    let selected: Vec<_> = references.filter_map(|it| resolve_pack(packs, agent.namespace(), it).ok()).collect();
     let stable = selected.first().and_then(|pack| pack.text("/spec/version")).unwrap_or_default();
     let is_newer = |pack: &&Arc<Object>| is_newer_version(pack.text("/spec/version").unwrap_or_default(), stable);
-    let newer = packs.iter().filter(|pack| has_trigger && is_newer(pack));
-    let keys: BTreeSet<ObjectKey> =
-        selected.into_iter().chain(newer).filter_map(|pack| PromptPack::content_of(pack)).collect();
-    if keys.len() > 1 { keys } else { BTreeSet::new() }
+    let has_trigger = agent.at("/spec/rollout/trigger").is_some();
+    let newer = packs.iter().filter(|pack| is_idle && has_trigger && is_newer(pack));
+    selected.into_iter().chain(newer).filter_map(|pack| PromptPack::content_of(pack)).collect()
 }
 
 /// Why a version with this PromptPack must not start. `None` also if the pack of stable is invalid:
 /// then the runtime is newer than the rules, or the agent does not answer anyway.
 pub(crate) fn why_refused(agent: &AgentContext<'_>, pack: &Object) -> Option<String> {
     let check = PackCheck::of_agent(agent.edited_object())?;
-    let content = |key: &ObjectKey| agent.world.pack_contents.iter().find(|object| object.is_named_by(key));
     let (key, stable) =
-        (PromptPack::content_of(pack)?, content(&PromptPack::content_of(agent.stable.pack.as_ref().ok()?)?)?);
-    let why = match content(&key) {
-        Some(new) => {
-            // A misspelt field is also a missing one, and only the former has a hint.
-            let problems = check.of_config_map(new);
-            let problem = problems.iter().find(|problem| problem.hint.is_some()).or(problems.first())?;
-            format!("invalid pack in {key}: {}", describe(problem))
-        }
+        (PromptPack::content_of(pack)?, content(agent, &PromptPack::content_of(agent.stable.pack.as_ref().ok()?)?)?);
+    let why = match content(agent, &key) {
+        Some(_) => why_invalid(agent, pack)?,
         // It can arrive after its PromptPack, and must not escape the check.
-        None => format!("{key} not found; create it"),
+        None => with_way_out(&format!("{key} not found; create it")),
     };
-    let way_out = format!("or annotate the agent with {ACCEPT_INVALID_PACK}");
-    check.of_config_map(stable).is_empty().then(|| format!("{why}, {way_out}"))
+    check.of_config_map(stable).is_empty().then_some(why)
+}
+
+/// Why the runtime cannot answer with this PromptPack.
+pub(crate) fn why_invalid(agent: &AgentContext<'_>, pack: &Object) -> Option<String> {
+    let key = PromptPack::content_of(pack)?;
+    let problems = PackCheck::of_agent(agent.edited_object())?.of_config_map(content(agent, &key)?);
+    // A misspelt field is also a missing one, and only the former has a hint.
+    let problem = problems.iter().find(|problem| problem.hint.is_some()).or(problems.first())?;
+    Some(with_way_out(&format!("invalid pack in {key}: {}", describe(problem))))
+}
+
+fn content<'a>(agent: &AgentContext<'a>, key: &ObjectKey) -> Option<&'a Arc<Object>> {
+    agent.world.pack_contents.iter().find(|object| object.is_named_by(key))
+}
+
+fn with_way_out(why: &str) -> String {
+    format!("{why}, or annotate the agent with {ACCEPT_INVALID_PACK}")
 }
 
 fn describe(Diagnostic { position, field, message, hint, .. }: &Diagnostic) -> String {

@@ -18,7 +18,7 @@ pub enum Stage {
     Record,
     /// Update the status of the AgentRuntime. Early, so that people see it if a later write fails.
     Status,
-    /// Route traffic away from pods. Only for routing modes with routes.
+    /// Take traffic away from pods, with routes or with the selector of the Service.
     TakeWeight,
     /// Create and update objects, and add pods.
     AddPods,

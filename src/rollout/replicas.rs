@@ -2,12 +2,13 @@
 //!
 //! Traffic only reaches available pods, and a version loses pods only after its traffic. If both
 //! versions share the pods of an agent, stable gives up one pod for each available candidate pod,
-//! and gets it back at once if that pod fails.
+//! and gets it back at once if that pod fails. `rollback` has the rules for the way back.
 
 use crate::rollout::context::{AgentContext, Deployment};
+use crate::rollout::pods::{PodRecord, room};
 use crate::rollout::routing::Replicas;
 use crate::rollout::state::{ActiveRollout, Phase};
-use crate::rollout::{isolation, routes};
+use crate::rollout::{isolation, rollback, routes};
 
 /// What happens to a Deployment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -18,6 +19,25 @@ pub(crate) enum DeploymentTarget {
     Scale { replicas: u32 },
     /// It is deleted.
     Delete,
+}
+
+impl DeploymentTarget {
+    /// The number of pods.
+    pub(crate) fn replicas(self) -> u32 {
+        match self {
+            Self::Update { replicas } | Self::Scale { replicas } => replicas,
+            Self::Delete => 0,
+        }
+    }
+
+    /// The same with at most `limit` pods.
+    pub(crate) fn at_most(self, limit: u32) -> Self {
+        match self {
+            Self::Update { replicas } => Self::Update { replicas: replicas.min(limit) },
+            Self::Scale { replicas } => Self::Scale { replicas: replicas.min(limit) },
+            Self::Delete => Self::Delete,
+        }
+    }
 }
 
 /// What happens to both Deployments.
@@ -32,17 +52,22 @@ pub(crate) struct DeploymentTargets {
 }
 
 /// Decides what happens to the Deployments of an agent.
-pub(crate) fn targets(agent: &AgentContext<'_>, rollout: Option<&ActiveRollout>) -> DeploymentTargets {
+pub(crate) fn targets(
+    agent: &AgentContext<'_>,
+    rollout: Option<&ActiveRollout>,
+    record: &PodRecord,
+) -> DeploymentTargets {
     let targets = match rollout {
-        Some(rollout) => targets_of_rollout(agent, rollout),
-        None => targets_without_rollout(agent),
+        Some(rollout) => targets_of_rollout(agent, rollout, record),
+        None => targets_without_rollout(agent, record),
     };
-    isolation::keep_hidden(agent, rollout, routes::keep_routed_pods(agent, rollout, targets))
+    let targets = isolation::keep_hidden(agent, rollout, routes::keep_routed_pods(agent, rollout, targets));
+    room::limit(agent, rollout, record, targets)
 }
 
 /// Stable gets another version only from a spec that is known to be the one in git.
-fn targets_without_rollout(agent: &AgentContext<'_>) -> DeploymentTargets {
-    let mut targets = back_to_stable(agent);
+fn targets_without_rollout(agent: &AgentContext<'_>, record: &PodRecord) -> DeploymentTargets {
+    let mut targets = back_to_stable(agent, rollback::room_for_candidate(agent, record));
     let running = agent.stable_deployment.as_ref().and_then(|stable| stable.digest.as_ref());
     if !agent.is_synced() && running.is_some_and(|running| *running != agent.stable.digest) {
         targets.stable = DeploymentTarget::Scale { replicas: agent.total_replicas() };
@@ -50,14 +75,15 @@ fn targets_without_rollout(agent: &AgentContext<'_>) -> DeploymentTargets {
     targets
 }
 
-fn targets_of_rollout(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> DeploymentTargets {
+fn targets_of_rollout(agent: &AgentContext<'_>, rollout: &ActiveRollout, record: &PodRecord) -> DeploymentTargets {
     let has_routes = rollout.routing.implementation().has_routes();
     let targets = match rollout.phase {
         Phase::Stepping(_) | Phase::AwaitingPromotion { .. } if has_routes => routes::stepping(agent, rollout),
-        Phase::Stepping(_) | Phase::AwaitingPromotion { .. } => stepping(agent, rollout),
+        Phase::Stepping(_) | Phase::AwaitingPromotion { .. } => stepping(agent, rollout, record),
         Phase::Promoting if has_routes => routes::promoting(agent, rollout),
         Phase::Promoting => promoting(agent, rollout),
-        Phase::RollingBack { .. } => back_to_stable(agent),
+        Phase::RollingBack { .. } if rollback::takes_traffic(agent, rollout) => back_to_stable(agent, 0),
+        Phase::RollingBack { .. } => back_to_stable(agent, rollback::room_for_candidate(agent, record)),
     };
     if agent.is_synced() { targets } else { keep_versions(agent, rollout, targets) }
 }
@@ -80,7 +106,7 @@ fn keep_versions(agent: &AgentContext<'_>, rollout: &ActiveRollout, targets: Dep
     }
 }
 
-fn stepping(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> DeploymentTargets {
+fn stepping(agent: &AgentContext<'_>, rollout: &ActiveRollout, record: &PodRecord) -> DeploymentTargets {
     let total = agent.total_replicas();
     let needed = agent.replicas(rollout);
     let desired = agent.candidate_deployment.as_ref().map_or(0, |deployment| deployment.desired);
@@ -90,8 +116,10 @@ fn stepping(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> DeploymentTarg
     } else {
         needed.candidate
     };
+    // Pods that fail again and again replace none of stable.
+    let stable = if record.repeated_failures().is_some() { total } else { stable_replicas(agent, needed, total) };
     DeploymentTargets {
-        stable: DeploymentTarget::Update { replicas: stable_replicas(agent, needed, total) },
+        stable: DeploymentTarget::Update { replicas: stable },
         candidate: DeploymentTarget::Update { replicas: candidate },
         scale_down_can_wait: available < needed.candidate,
     }
@@ -146,11 +174,11 @@ fn promoting(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> DeploymentTar
 }
 
 /// Stable gets all its pods at once. The candidate loses unavailable pods at once, and the others
-/// as stable replaces them.
-fn back_to_stable(agent: &AgentContext<'_>) -> DeploymentTargets {
+/// as stable replaces them. It keeps `at_most` pods.
+fn back_to_stable(agent: &AgentContext<'_>, at_most: u32) -> DeploymentTargets {
     let total = agent.total_replicas();
     let deployment = agent.candidate_deployment.as_ref();
-    let left = deployment.map_or(0, |it| not_replaced(agent, total, it.desired, it.available));
+    let left = deployment.map_or(0, |it| not_replaced(agent, total, it.desired, it.available).min(at_most));
     DeploymentTargets {
         stable: DeploymentTarget::Update { replicas: total },
         candidate: if left == 0 { DeploymentTarget::Delete } else { DeploymentTarget::Scale { replicas: left } },

@@ -186,7 +186,9 @@ fn waiting_for(agent: &AgentContext<'_>, next: &Transition, decision: Option<&De
         Some((Phase::Promoting, _)) => {
             Some(waiting.unwrap_or_else(|| "waiting for the rolling update of stable".to_owned()))
         }
-        Some((Phase::RollingBack { .. }, _)) => Some("waiting for stable to replace the candidate's pods".to_owned()),
+        Some((Phase::RollingBack { .. }, _)) => {
+            Some(waiting.unwrap_or_else(|| "waiting for stable to replace the candidate's pods".to_owned()))
+        }
         None => {
             let not_pushed = decision.and_then(|decision| match decision.outcome {
                 Outcome::RolledBack(_) | Outcome::Reverted(_) => push("rollback", decision.rollout.as_ref()),
@@ -215,7 +217,10 @@ fn message(agent: &AgentContext<'_>, next: &Transition, waiting: Option<&str>) -
             format!("all steps completed: {}", waiting.unwrap_or("promoting"))
         }
         Some(Phase::Promoting) => format!("promoting: {}", waiting.unwrap_or_default()),
-        Some(Phase::RollingBack { reason }) => format!("rolling back: {reason}"),
+        Some(Phase::RollingBack { reason }) => match &next.waiting {
+            Some(waiting @ WaitReason::StablePods { .. }) => format!("rolling back: {reason}: {waiting}"),
+            _ => format!("rolling back: {reason}"),
+        },
         None => next.state.last_summary().into_iter().chain(waiting.map(str::to_owned)).collect::<Vec<_>>().join("; "),
     };
     let refused = why_not_synced(agent.world).and_then(|(reason, why)| match reason {

@@ -4,18 +4,16 @@
 //! Proxies need some seconds to follow a change. Until then, they send traffic to all pods that had
 //! some before.
 
-use std::sync::Arc;
-
 use crate::api::split::Split;
 use crate::apply::omitted_fields;
 use crate::ids::Weight;
-use crate::object::{Kind, Object};
+use crate::object::Kind;
 use crate::rollout::context::AgentContext;
-use crate::rollout::missing_pods::why_failing;
+use crate::rollout::pods::room;
 use crate::rollout::replicas::{DeploymentTarget, DeploymentTargets};
 use crate::rollout::state::{ActiveRollout, Phase};
 use crate::rollout::waiting::Wait;
-use crate::rollout::{draining, isolation};
+use crate::rollout::{draining, isolation, rollback};
 use crate::workload::AgentSide;
 
 /// Whether the routes stay as they are, because only git has their settings, and Serin cannot read
@@ -51,8 +49,7 @@ fn weight(agent: &AgentContext<'_>, rollout: Option<&ActiveRollout>) -> Option<W
     let total = agent.total_replicas();
     let stable_has_pods = agent.stable_deployment.as_ref().is_some_and(|stable| stable.available > 0);
     let desired = match rollout.phase {
-        // An agent without traffic can have no pods at all.
-        Phase::RollingBack { .. } if stable_has_pods || total == 0 => Weight::ZERO,
+        Phase::RollingBack { .. } if rollback::takes_traffic(agent, rollout) => Weight::ZERO,
         // Stable has the new version, so the traffic returns to it.
         Phase::Promoting if is_current && agent.has_all_stable_pods(total) => Weight::ZERO,
         // Later, a missing pod of stable moves no traffic back to pods that are about to go.
@@ -118,8 +115,7 @@ pub(crate) fn replaces_in_place(agent: &AgentContext<'_>, rollout: &ActiveRollou
     };
     let live = agent.world.live(&Kind::DEPLOYMENT, &agent.key.name);
     let has_begun = live.and_then(|live| live.integer("/spec/strategy/rollingUpdate/maxSurge")) == Some(0);
-    let is_unscheduled = |pod: &Arc<Object>| why_failing(pod).is_some_and(|cause| cause["type"] == "PodScheduled");
-    let has_no_room = stable.replica_failure.is_some() || agent.world.unready_pods.iter().flatten().any(is_unscheduled);
+    let has_no_room = stable.refusal.is_some() || room::is_lacking(agent, &agent.pod_record, AgentSide::Stable);
     has_begun || has_no_room && agent.effective_weight() == Some(Weight::FULL)
 }
 

@@ -23,7 +23,7 @@ use crate::api::duration::after;
 use crate::api::{AutoscalerKind, Autoscaling, ConditionType, Reason};
 use crate::object::{Kind, MergePatch, Object, Part};
 use crate::rollout::context::AgentContext;
-use crate::rollout::missing_pods::PATIENCE;
+use crate::rollout::pods::missing::PATIENCE;
 use crate::text::{has_same_words, one_line};
 use crate::workload::{pod_selector, render_autoscaler, render_disruption_budget};
 

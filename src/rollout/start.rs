@@ -11,6 +11,7 @@ use crate::rollout::fact::Fact;
 use crate::rollout::input::{AgentOrigin, DecisionProgress};
 use crate::rollout::on_edit;
 use crate::rollout::pack_content;
+use crate::rollout::pods::missing;
 use crate::rollout::settled;
 use crate::rollout::state::{
     ActiveRollout, CandidateVersion, RejectedCandidate, RolloutState, StableVersion, baseline,
@@ -18,6 +19,7 @@ use crate::rollout::state::{
 use crate::rollout::transition::{Transition, at_step};
 use crate::rollout::version::AgentVersion;
 use crate::rollout::waiting::WaitReason;
+use crate::workload::AgentSide;
 
 /// The interval of evaluations while the CRD of AgentRollouts is missing. Its installation changes
 /// no object.
@@ -119,7 +121,8 @@ fn why_not_started(agent: &AgentContext<'_>, state: &RolloutState, candidate: &A
     }
     // 7. Some version of stable was complete once.
     if state.stable.is_none() {
-        let candidate = agent.world.unready_pods.as_ref().map(|_| candidate.title());
+        let missing = missing::of_version(agent, AgentSide::Stable).filter(|it| it.is_lasting(agent.now));
+        let candidate = missing.map(|_| candidate.title());
         return Some(WaitReason::FirstDeployment { candidate, is_in_git: agent.is_in_git() });
     }
     // 8. The Deployment of an earlier rollout is deleted, so all traffic is on stable.

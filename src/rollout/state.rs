@@ -289,7 +289,8 @@ pub enum Phase {
 pub struct StepProgress {
     /// How many steps are done: the index of the current step.
     pub steps_done: usize,
-    /// When the current step started.
+    /// When the current step started. For a pause, plus the time in which its weight was not
+    /// delivered.
     pub step_started_at: Timestamp,
     /// The availability of the candidate's pods.
     #[serde(default, skip_serializing_if = "PodProgress::is_starting")]

@@ -16,12 +16,14 @@ use crate::rollout::context::AgentContext;
 use crate::rollout::fact::Fact;
 use crate::rollout::input::Veto;
 use crate::rollout::measurement::MeasurementRequest;
+use crate::rollout::pods::{PodRecord, room};
 use crate::rollout::routing::RoutingMode;
 use crate::rollout::routing::istio::replaced_load_balancer;
 use crate::rollout::state::{ActiveRollout, Phase, PodProgress, Promotion, RolloutResult, RolloutState, StepProgress};
 use crate::rollout::steps::{self, CandidateFailure, StepOutcome, initial_pods};
 use crate::rollout::waiting::{Wait, WaitReason};
-use crate::rollout::{background, on_edit, rejection, routes, settled, start, trigger, untold};
+use crate::rollout::{background, on_edit, rejection, rollback, routes, settled, start, trigger, untold};
+use crate::workload::AgentSide;
 
 /// The interval of evaluations while the Deployment watch is failing. Its recovery changes no
 /// object, so nothing else triggers an evaluation.
@@ -31,6 +33,8 @@ pub(crate) const WATCH_RETRY: SignedDuration = SignedDuration::from_secs(3);
 pub(crate) struct Transition {
     /// The state to record.
     pub(crate) state: RolloutState,
+    /// What to record about the pods.
+    pub(crate) pods: PodRecord,
     /// What the agent waits for. `None` if it only waits for time, or for nothing.
     pub(crate) waiting: Option<WaitReason>,
     /// When to evaluate again, if no object changes before.
@@ -44,8 +48,16 @@ pub(crate) struct Transition {
 }
 
 impl Transition {
-    fn to(state: RolloutState, waiting: Option<WaitReason>) -> Self {
-        Self { state, waiting, wake_at: None, is_promotion_due: false, measurements: Vec::new(), facts: Vec::new() }
+    fn to(state: RolloutState, pods: PodRecord, waiting: Option<WaitReason>) -> Self {
+        Self {
+            state,
+            pods,
+            waiting,
+            wake_at: None,
+            is_promotion_due: false,
+            measurements: Vec::new(),
+            facts: Vec::new(),
+        }
     }
 }
 
@@ -80,6 +92,7 @@ pub(crate) fn next(agent: &AgentContext<'_>) -> Transition {
     if !background::goes_on(&agent.state, &next.state) {
         next.state.background = None;
     }
+    next.pods = remembered_pods(agent, &next);
     untold::update(agent, &mut next);
     next.state.routes.clone_from(&agent.observed_routes);
     next.state.load_balancer = replaced_load_balancer(agent, &next.state);
@@ -90,6 +103,25 @@ pub(crate) fn next(agent: &AgentContext<'_>) -> Transition {
     }
 }
 
+/// The part of the record about the pods that matters in the next phase.
+fn remembered_pods(agent: &AgentContext<'_>, next: &Transition) -> PodRecord {
+    let at_rest = PodRecord { room: next.pods.room, ..PodRecord::default() };
+    let Some(rollout) = &next.state.active else { return at_rest };
+    match rollout.phase {
+        Phase::Stepping(_) | Phase::AwaitingPromotion { .. } if next.state.rollout() == agent.state.rollout() => {
+            next.pods.clone()
+        }
+        // A rollout that starts again keeps its pods.
+        Phase::Stepping(_) | Phase::AwaitingPromotion { .. } => {
+            PodRecord { candidate: next.pods.candidate.clone(), stable: next.pods.stable.clone(), ..at_rest }
+        }
+        Phase::Promoting => at_rest,
+        Phase::RollingBack { .. } => {
+            PodRecord { rollback_waits_since: rollback::waits_since(agent, rollout, &next.pods), ..at_rest }
+        }
+    }
+}
+
 /// The API server refuses the new state, so the rollout stays in the recorded one. Only a rollback
 /// that follows from the spec goes on: each evaluation decides it again.
 fn without_record(agent: &AgentContext<'_>, next: Transition, why: &str) -> Transition {
@@ -97,11 +129,12 @@ fn without_record(agent: &AgentContext<'_>, next: Transition, why: &str) -> Tran
     let follows_from_spec = matches!(phase, Some(Phase::RollingBack { reason }) if !reason.is_failure());
     let state = if follows_from_spec { next.state } else { agent.state.clone() };
     let waiting = Some(WaitReason::NotRecorded(Some(why.to_owned())));
-    Transition::to(state, waiting)
+    Transition::to(state, agent.pod_record.clone(), waiting)
 }
 
 fn decide(agent: &AgentContext<'_>) -> Transition {
-    let mut next = Transition::to(agent.state.clone(), None);
+    let pods = PodRecord { room: room::measure(agent), ..agent.pod_record.clone() };
+    let mut next = Transition::to(agent.state.clone(), pods, None);
     rejection::update_rejections(agent, &mut next);
     on_edit::note_return(agent, &mut next.state);
     settled::update(agent, &mut next.state);
@@ -115,13 +148,17 @@ fn decide(agent: &AgentContext<'_>) -> Transition {
         trigger::look_for_version(agent, &mut next);
         return next;
     };
+    if matches!(rollout.phase, Phase::Stepping(_) | Phase::AwaitingPromotion { .. }) {
+        next.pods.candidate.update(agent, AgentSide::Candidate, rollout.started_at);
+        next.pods.stable.update(agent, AgentSide::Stable, rollout.started_at);
+    }
     let outcome = match rollout.phase.clone() {
-        Phase::Stepping(progress) => stepping(agent, &mut rollout, progress, &mut next.facts),
+        Phase::Stepping(progress) => stepping(agent, &mut rollout, progress, &mut next.pods, &mut next.facts),
         Phase::AwaitingPromotion { since, commit, pods } => {
-            awaiting_promotion(agent, &mut rollout, since, commit, pods)
+            awaiting_promotion(agent, &mut rollout, since, commit, pods, &mut next.pods)
         }
         Phase::Promoting => promoting(agent, &rollout),
-        Phase::RollingBack { .. } => rolling_back(agent),
+        Phase::RollingBack { .. } => rolling_back(agent, &rollout, &next.pods),
     };
     let (outcome, watch) = background::watch(agent, &rollout, outcome, &mut next);
     let outcome = held_by(agent, &outcome).map_or(outcome, PhaseOutcome::Stay);
@@ -207,6 +244,7 @@ fn stepping(
     agent: &AgentContext<'_>,
     rollout: &mut ActiveRollout,
     mut progress: StepProgress,
+    record: &mut PodRecord,
     facts: &mut Vec<Fact>,
 ) -> PhaseOutcome {
     let routing = match routing_of_candidate(agent, rollout) {
@@ -228,7 +266,7 @@ fn stepping(
     let Some(step) = step else { return PhaseOutcome::Restart };
     // If the clock was set back, the step counts as started now.
     progress.step_started_at = progress.step_started_at.min(agent.now);
-    let outcome = steps::run(agent, rollout, &step, &mut progress, facts);
+    let outcome = steps::run(agent, rollout, &step, &mut progress, record, facts);
     let next_step = progress.steps_done.saturating_add(1);
     rollout.phase = Phase::Stepping(progress);
     let spec_changed = has_baseline_changed(agent, rollout).then(|| spec_changed(agent, rollout));
@@ -253,6 +291,7 @@ fn awaiting_promotion(
     since: Timestamp,
     commit: Option<CommitSha>,
     mut pods: PodProgress,
+    record: &mut PodRecord,
 ) -> PhaseOutcome {
     let routing = match routing_of_candidate(agent, rollout) {
         Ok(routing) => routing,
@@ -282,7 +321,10 @@ fn awaiting_promotion(
         follow_spec(agent, rollout);
     }
     let needed = agent.replicas(rollout).candidate;
-    let outcome = steps::pods::check(agent, rollout, needed, since, &mut pods);
+    let outcome = match steps::pods::check(agent, rollout, needed, since, &mut pods, record) {
+        StepOutcome::Done => steps::pods::hold_if_unstable(agent, record, StepOutcome::Done),
+        outcome => outcome,
+    };
     let commit = commit.map(|commit| agent.world.origin.on_branch(commit));
     rollout.phase = Phase::AwaitingPromotion { since, commit, pods };
     match outcome {
@@ -325,8 +367,11 @@ fn promoting(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> PhaseOutcome 
 }
 
 /// Traffic and pods go back to stable.
-fn rolling_back(agent: &AgentContext<'_>) -> PhaseOutcome {
-    if agent.is_candidate_gone() { PhaseOutcome::Finish } else { PhaseOutcome::Stay(Wait::default()) }
+fn rolling_back(agent: &AgentContext<'_>, rollout: &ActiveRollout, record: &PodRecord) -> PhaseOutcome {
+    if agent.is_candidate_gone() {
+        return PhaseOutcome::Finish;
+    }
+    PhaseOutcome::Stay(rollback::wait(agent, rollout, record).unwrap_or_default())
 }
 
 /// The routing mode of the spec, if the spec still has the candidate. Otherwise the error says what
@@ -402,7 +447,7 @@ fn completed_step(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> Option<F
         rollout: rollout.id.clone(),
         position: rollout.step()?,
         step: agent.steps().get(progress.steps_done)?.clone(),
-        took: elapsed(progress.step_started_at, agent.now),
+        took: elapsed(rollout.completed_at.last().copied().unwrap_or(rollout.started_at), agent.now),
         weight: rollout.desired_weight(agent.total_replicas()).unwrap_or(Weight::ZERO),
     })
 }

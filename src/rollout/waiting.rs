@@ -50,6 +50,14 @@ pub(crate) enum WaitReason {
     CandidatePods { needed: u32 },
     /// The same after the progress deadline, if `rollback.mode` is not `automatic`.
     CandidatePodsOverdue { needed: u32, deadline: SignedDuration, is_in_git: bool },
+    /// Pods of the candidate that stay ready for this time, after these failures.
+    Calm { needed: SignedDuration, failures: String },
+    /// The same after the progress deadline, if `rollback.mode` is not `automatic`.
+    CalmOverdue { failures: String, deadline: SignedDuration, is_in_git: bool },
+    /// Pods of the candidate, with a fault that is not the candidate's.
+    OtherFault(OtherFault),
+    /// Ready pods of stable, before it takes all traffic in a rollback.
+    StablePods { needed: u32 },
     /// Stable or the candidate to scale down.
     ScaleDown { version: &'static str, needed: u32 },
     /// Routes that split the traffic.
@@ -115,6 +123,15 @@ pub(crate) enum WaitReason {
     Trigger(TriggerWait),
 }
 
+/// Why a fault of the candidate's pods is not held against it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum OtherFault {
+    /// The pods of stable have it too.
+    Shared,
+    /// The cluster has taken pods away.
+    Disruption,
+}
+
 /// What a person should know if a rollout waits for it too long.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Awaited {
@@ -142,6 +159,7 @@ impl WaitReason {
     pub(crate) fn awaited(&self) -> Option<Awaited> {
         match self {
             Self::CandidatePodsOverdue { .. }
+            | Self::CalmOverdue { .. }
             | Self::Resume { .. }
             | Self::AnalysisFailed { .. }
             | Self::Undecided { .. }
@@ -154,6 +172,9 @@ impl WaitReason {
             Self::CannotMeasure { .. } => Some(Awaited::Metrics),
             Self::PromotionPushed => Some(Awaited::Push),
             Self::CandidatePods { .. }
+            | Self::Calm { .. }
+            | Self::OtherFault(_)
+            | Self::StablePods { .. }
             | Self::ScaleDown { .. }
             | Self::Routes
             | Self::Service { .. }
@@ -178,7 +199,7 @@ impl WaitReason {
     /// The reason of the condition `RolloutActive`, if the agent is degraded.
     pub(crate) fn problem(&self) -> Option<Reason> {
         match self {
-            Self::CandidatePodsOverdue { .. } => Some(Reason::ProgressDeadlineExceeded),
+            Self::CandidatePodsOverdue { .. } | Self::CalmOverdue { .. } => Some(Reason::ProgressDeadlineExceeded),
             Self::SpecChanged { .. } | Self::HistoryGap(_) => Some(Reason::DecisionBlocked),
             Self::AnalysisFailed { .. } => Some(Reason::AnalysisFailed),
             Self::CannotMeasure { is_overdue: true, .. } => Some(Reason::AnalysisError),
@@ -205,6 +226,30 @@ impl fmt::Display for WaitReason {
                 render_duration(*deadline),
                 how_to_abort(*is_in_git)
             ),
+            Self::Calm { needed, failures } => {
+                write!(
+                    f,
+                    "waiting for the pods of the candidate to stay ready for {}; {failures}",
+                    render_duration(*needed)
+                )
+            }
+            Self::CalmOverdue { failures, deadline, is_in_git } => write!(
+                f,
+                "the candidate is still unstable after {}; {failures}; to roll back, {} or set rollback.mode to \
+                 automatic",
+                render_duration(*deadline),
+                how_to_abort(*is_in_git)
+            ),
+            Self::OtherFault(fault) => {
+                let why = match fault {
+                    OtherFault::Shared => "the pods of stable fail too",
+                    OtherFault::Disruption => "the cluster has no place for them",
+                };
+                write!(f, "waiting for the pods of the candidate; the progress deadline does not count while {why}")
+            }
+            Self::StablePods { needed } => {
+                write!(f, "waiting for {} of stable; the candidate still has traffic", counted(needed, "ready pod"))
+            }
             Self::ScaleDown { version, needed } => {
                 write!(f, "waiting for {version} to scale down to {}", counted(needed, "pod"))
             }

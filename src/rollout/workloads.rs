@@ -150,9 +150,10 @@ impl Workloads<'_> {
                     deployments.for_each(|it| it.set(&["spec", "strategy", "rollingUpdate", "maxSurge"], 0));
                 }
                 let services = objects.iter_mut().filter(|it| it.is_of(&Kind::SERVICE));
+                let hides = isolation::must_hide(self.agent, rollout);
                 if gateway::in_use(state, Some(&self.agent.spec)).is_some() {
                     services.for_each(isolation::hide_candidate_beside_gateway);
-                } else if isolation::must_hide(self.agent, rollout) {
+                } else if hides {
                     services.for_each(isolation::hide_candidate);
                 }
                 let deployment = objects.iter().find(|object| object.is_of(&Kind::DEPLOYMENT) && !keeps_template);
@@ -169,7 +170,8 @@ impl Workloads<'_> {
                     } else {
                         (ConditionType::DeploymentReady, Reason::DeploymentFailed)
                     };
-                    let entry = match self.ensure(Stage::AddPods, object) {
+                    let stage = if hides && object.is_of(&Kind::SERVICE) { Stage::TakeWeight } else { Stage::AddPods };
+                    let entry = match self.ensure(stage, object) {
                         None => continue,
                         Some(WriteError::Refused(why)) => (failed, why),
                         Some(WriteError::NameTaken(why)) => (Reason::NameTaken, why),

@@ -32,8 +32,8 @@ use crate::ids::MetricValue;
 use crate::manifest::read_cases;
 use crate::object::{Object, short_hash};
 use crate::rollout::conversations::{ConversationRequest, FailedCase, TestedCases};
-use crate::rollout::is_unready;
 use crate::rollout::measurement::{MAX_FAILED_CASES, MeasuredDetails, MeasuredValue, MeasurementTarget};
+use crate::rollout::pods::is_unready;
 use crate::workload::{AgentSide, credential_secret, secret_key};
 
 pub(crate) use endpoint::{AgentEndpoint, EndpointSettings, Respondent};

@@ -4,13 +4,14 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 
-use crate::api::names::{AGENT_LABEL, SESSIONS_ACCOUNT, TRACK_LABEL};
+use crate::api::names::{SESSIONS_ACCOUNT, TRACK_LABEL};
 use crate::chain::Chain;
 use crate::cluster::{ClusterError, ClusterReader};
 use crate::ids::AgentKey;
 use crate::measure::{FinishedConversations, MeasurementAccess, SessionApi};
 use crate::object::{Kind, Object, ObjectKey};
 use crate::reconcile::agent::observe::workspace_of;
+use crate::reconcile::agent::pods::pods_of;
 use crate::workload::{AgentSide, SESSION_API_AUDIENCE, service_group};
 
 /// The surroundings of one agent.
@@ -37,9 +38,7 @@ impl MeasurementAccess for AgentAccess<'_> {
     }
 
     async fn pods(&self, side: AgentSide) -> Result<Vec<Arc<Object>>, String> {
-        let AgentKey { namespace, name } = self.agent;
-        let mut pods =
-            self.cluster.list_labelled(&Kind::POD, Some(namespace), (AGENT_LABEL, name)).await.map_err(text)?;
+        let mut pods = pods_of(self.cluster, self.agent).await.map_err(text)?;
         pods.retain(|pod| pod.label(TRACK_LABEL) == Some(side.label()));
         Ok(pods)
     }

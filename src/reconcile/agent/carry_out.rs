@@ -81,9 +81,7 @@ impl Controller {
         leading.check()?;
         let retry_at = self.agents.refused_writes.next_retry(agent, now);
         self.note_refusals(agent);
-        let due = [retry_at, deferred_until, evaluation.wake_at, self.agents.missing_pods.next_read(agent)]
-            .into_iter()
-            .flatten();
+        let due = [retry_at, deferred_until, evaluation.wake_at, self.next_pod_poll(world, now)].into_iter().flatten();
         next.later.extend(due.map(|at| (again.clone(), at)));
         if let Some(live) = self.cluster.get(&ObjectKey::agent(agent)).await? {
             let live = self.with_planned_conditions(live, &evaluation);

@@ -10,7 +10,6 @@ use crate::telemetry::Metrics;
 
 use super::credential_digests::CredentialDigests;
 use super::measurements::Measurements;
-use super::missing_pods::UnreadyPods;
 use super::reference_index::ReferenceIndex;
 use super::refused_writes::RefusedWrites;
 use super::signing_keys::SigningKeys;
@@ -22,7 +21,6 @@ pub(crate) struct AgentMemory {
     pub(crate) measurements: Arc<Measurements>,
     pub(super) credential_digests: CredentialDigests,
     pub(super) refused_writes: RefusedWrites,
-    pub(super) missing_pods: UnreadyPods,
     pub(super) signing_keys: SigningKeys,
 }
 
@@ -38,7 +36,6 @@ impl AgentMemory {
             measurements: Arc::new(Measurements::new(metric_source, cluster, clock, metrics)),
             credential_digests: CredentialDigests::default(),
             refused_writes: RefusedWrites::default(),
-            missing_pods: UnreadyPods::default(),
             signing_keys: SigningKeys::default(),
         }
     }
@@ -48,7 +45,6 @@ impl AgentMemory {
         self.reference_index.remove(agent);
         self.measurements.forget(agent);
         self.refused_writes.forget(agent);
-        self.missing_pods.forget(agent);
     }
 
     /// Forgets everything that another leader may have changed.
@@ -56,6 +52,5 @@ impl AgentMemory {
         self.reference_index.clear();
         self.measurements.clear();
         self.refused_writes.clear();
-        self.missing_pods.clear();
     }
 }

@@ -8,9 +8,9 @@ pub(super) mod evidence;
 mod last_change;
 mod measurements;
 mod memory;
-mod missing_pods;
 pub(crate) mod observe;
 mod origin;
+pub(super) mod pods;
 pub(crate) mod reference_index;
 mod refused_writes;
 pub(super) mod remembered_state;
@@ -100,6 +100,7 @@ impl Controller {
         // 2. Read the objects around the agent, and evaluate its rollout.
         let origin = self.origin(agent, &live, managing.as_ref(), manifest, is_synced, &state_of(&live)).await?;
         let mut world = self.observe(agent, live, origin, source, remembered).await?;
+        self.observe_pods(agent, &mut world).await;
         world.earlier_stage = self.earlier_stage(&world, source.map(AsRef::as_ref)).await;
         if let Some((source, loaded)) = &managing {
             world.overlay = source.overlay_view(loaded, &world).await;

@@ -82,7 +82,6 @@ impl Controller {
             unknown_fields: self.agents.refused_writes.unknown_fields(),
             step_log: self.status.cache.history(agent).map(|history| history.completed_steps()).unwrap_or_default(),
             signing_keys,
-            unready_pods: self.agents.missing_pods.read(&*self.cluster, &world, now).await,
             failure: self.failures.of(&Task::Agent(agent.clone())),
             history_gap,
             ..world

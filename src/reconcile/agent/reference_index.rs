@@ -23,6 +23,10 @@ pub(crate) enum Referent {
     /// One object: another agent, a Provider, a credential, a ToolRegistry, a RolloutAnalysis, the
     /// ConfigMap of a pack.
     Object(ObjectKey),
+    /// The pods of an agent.
+    Pods(AgentKey),
+    /// The end of any pod of an agent in this namespace, which frees room in its quota.
+    DeletedPods(String),
 }
 
 /// The references of all agents.
@@ -98,7 +102,7 @@ impl ReferenceIndex {
         self.to(&Referent::Pack(namespace.to_owned(), name.to_owned()))
     }
 
-    fn to(&self, referent: &Referent) -> BTreeSet<AgentKey> {
+    pub(crate) fn to(&self, referent: &Referent) -> BTreeSet<AgentKey> {
         self.0.lock().by_referent.get(referent).cloned().unwrap_or_default()
     }
 }

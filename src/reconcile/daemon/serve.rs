@@ -22,6 +22,7 @@ use crate::manifest::{Namespaces, Schemas};
 use crate::measure::MetricSource;
 use crate::object::{Kind, ObjectKey};
 use crate::reconcile::agent::observe::{PACK_NAME, SCALING_KINDS};
+use crate::reconcile::agent::pods::AGENT_OF_POD;
 use crate::reconcile::daemon::{Daemon, StopReason};
 use crate::reconcile::leader::{Elector, HolderIdentity, Leadership};
 use crate::reconcile::source::host::SourceHost;
@@ -311,6 +312,7 @@ fn watched() -> Vec<WatchedKind> {
         index.into_iter().fold(watched.optional(), WatchedKind::indexed_by)
     });
     let scaling = SCALING_KINDS.map(|kind| WatchedKind::all(kind).optional());
+    let pods = ours(Kind::POD).optional().indexed_by(AGENT_OF_POD);
     let workspaces = WatchedKind::all(Kind::WORKSPACE).cluster_scoped().optional();
     all.into_iter()
         .map(WatchedKind::all)
@@ -318,7 +320,7 @@ fn watched() -> Vec<WatchedKind> {
         .chain(routes)
         .chain(scaling)
         .chain(labelled.into_iter().map(ours))
-        .chain([packs, credentials, workspaces])
+        .chain([packs, pods, credentials, workspaces])
         .collect()
 }
 

@@ -6,11 +6,12 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::api::istio::HOSTS;
-use crate::api::names::service_of_host;
+use crate::api::names::{AGENT_LABEL, service_of_host};
 use crate::apply::is_of_source;
 use crate::ids::AgentKey;
 use crate::object::{Kind, ObjectKey};
 use crate::reconcile::agent::observe::PACK_NAME;
+use crate::reconcile::agent::reference_index::Referent;
 use crate::reconcile::source::Source;
 use crate::reconcile::{Controller, PassError, Task, sync};
 use crate::rollout::routing::gateway::SERVICE_OF_SLICE;
@@ -32,6 +33,14 @@ impl Controller {
                 let service = slice.as_ref().and_then(|slice| slice.text(SERVICE_OF_SLICE)).or_else(of_name);
                 let service = ObjectKey::new(Kind::SERVICE, &changed.namespace, service.unwrap_or_default());
                 return Ok(owners_by_name(&service).into_iter().map(Task::Agent).collect());
+            }
+            kind if *kind == Kind::POD => {
+                let pod = self.get(changed).await?;
+                let referent = match pod.as_ref().and_then(|pod| pod.label(AGENT_LABEL)) {
+                    Some(agent) => Referent::Pods(AgentKey::new(&changed.namespace, agent)),
+                    None => Referent::DeletedPods(changed.namespace.clone()),
+                };
+                return Ok(self.agents.reference_index.to(&referent).into_iter().map(Task::Agent).collect());
             }
             _ => self.agents.reference_index.to_object(changed),
         };

@@ -12,7 +12,8 @@ fn rendered(version: &str, agents: &[&str]) -> String {
         "apiVersion: v1\nkind: ConfigMap\nmetadata: {{name: {name}, namespace: prod}}\ndata:\n  prompt.md: v{version} # generated\n"
     );
     let agent = |name: &&str| {
-        let agent = agent_named(name, "", STEPS).replace("1.0.0", version) + "    rollback: {mode: automatic}\n";
+        let agent = agent_named(name, "", STEPS).replace("1.0.0", version)
+            + "    rollback: {mode: automatic}\n  framework: {type: custom, image: 'bot:1'}\n";
         agent.replace("  namespace: prod\n", "  namespace: prod\n  annotations: {serin.dev/on-edit: rollout}\n")
     };
     [content, pack("prod", version)].into_iter().chain(agents.iter().map(agent)).collect::<Vec<_>>().join("---\n")

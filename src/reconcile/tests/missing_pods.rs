@@ -6,14 +6,15 @@ use crate::cluster::Cluster as _;
 use crate::cluster::simulated::PodBehaviour;
 use crate::object::MergePatch;
 
-/// An agent with a pod of stable that has failed.
+/// An agent that lacks a pod of stable. The test writes the status of that pod.
 fn with_failed_pod() -> AgentTest {
     let mut test = AgentTest::alone(STEPS);
     test.run_for(30);
-    test.cluster.fail_pods(&ObjectKey::new(Kind::DEPLOYMENT, "prod", "agent"), PodCount::AtMost(1));
+    test.cluster.set_pod_script(Box::new(|_, _| PodBehaviour::NeverReady));
     let labels = json!({AGENT_LABEL: "agent", TRACK_LABEL: "stable"});
     let metadata = json!({"name": "agent-1", "namespace": "prod", "labels": labels});
     test.create("kubelet", json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata}));
+    test.push_agent(&agent("", STEPS).replace("replicas: 2", "replicas: 3"));
     test
 }
 
@@ -33,7 +34,7 @@ fn waiting(reason: &str, message: &str) -> Value {
 }
 
 #[test]
-fn a_pod_that_is_missing_for_a_minute_is_shown_with_its_reason() {
+fn a_failure_of_a_pod_is_quoted_within_15_seconds_and_is_a_problem_after_a_minute() {
     let unscheduled =
         json!({"type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": "no room"});
     let unready = json!({"type": "Ready", "status": "False", "message": "containers with unready status: [runtime]"});
@@ -45,8 +46,10 @@ fn a_pod_that_is_missing_for_a_minute_is_shown_with_its_reason() {
     ] {
         let mut test = with_failed_pod();
         set_status(&test, Kind::POD, "agent-1", status);
-        test.run_for(50);
-        assert_eq!((test.health().0, test.condition("PodsReady")), (AgentHealth::Progressing, None));
+        test.run_for(15);
+        assert_eq!(test.health().1.contains(message), health == AgentHealth::Degraded, "{:?}", test.health());
+        test.run_for(35);
+        assert_eq!((test.health().0, test.alerts()), (AgentHealth::Progressing, vec![]));
         test.run_for(20);
         assert!(test.health().0 == health && test.health().1.contains(message), "{:?}", test.health());
         assert_eq!(test.alerts().len(), 1);

@@ -122,7 +122,8 @@ fn each_recipient_gets_the_events_that_it_selects_once() {
     test.run_for(900);
     test.repository.refuse_pushes(None);
     test.run_for(900);
-    assert_eq!(inboxes[0].events(), ["started", "waiting", "rolled-back", "started", "stuck", "promoted"]);
+    // The pods of the first candidate are missing for more than a minute before its deadline.
+    assert_eq!(inboxes[0].events(), ["started", "waiting", "stuck", "rolled-back", "started", "stuck", "promoted"]);
     assert_eq!(inboxes[1].events(), ["rolled-back"]);
     let Notification { url, rollout, .. } = inboxes[1].attempts.lock()[0].0.clone();
     assert_eq!(url, Some(format!("https://serin.example.com/agents/prod/agent/rollouts/{}", rollout.unwrap())));

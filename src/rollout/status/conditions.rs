@@ -10,6 +10,7 @@ use crate::object::Object;
 use crate::rollout::context::AgentContext;
 use crate::rollout::input::{AgentOrigin, GitView, ManifestStatus, World};
 use crate::rollout::on_edit::{self, EditStage};
+use crate::rollout::pods::missing;
 use crate::rollout::report::RolloutReport;
 use crate::rollout::routing::ROUTERS;
 use crate::rollout::state::Phase;
@@ -18,7 +19,7 @@ use crate::rollout::transition::Transition;
 use crate::rollout::version::{AgentVersion, UnresolvedReference};
 use crate::rollout::waiting::WaitReason;
 use crate::rollout::workloads::WorkloadErrors;
-use crate::rollout::{missing_pods, scaling};
+use crate::rollout::{pack_content, scaling};
 
 /// A condition without its transition time.
 pub(super) struct Condition {
@@ -96,11 +97,13 @@ pub(super) fn conditions(
     let degraded = why_degraded(agent, problems);
     conditions.extend(degraded.map(|why| Condition::is_false(ConditionType::TrafficRouting, Reason::Degraded, why)));
     conditions.push(match &stable.pack {
-        Ok(pack) => Condition::is_true(
-            ConditionType::PromptPackReady,
-            Reason::PromptPackFound,
-            format!("PromptPack {} found", pack.name()),
-        ),
+        Ok(pack) => match pack_content::why_invalid(agent, pack) {
+            Some(why) => Condition::is_false(ConditionType::PromptPackReady, Reason::PromptPackInvalid, why),
+            None => {
+                let message = format!("PromptPack {} found", pack.name());
+                Condition::is_true(ConditionType::PromptPackReady, Reason::PromptPackFound, message)
+            }
+        },
         Err(reference) => unresolved(ConditionType::PromptPackReady, reference),
     });
     let versions = || [Some(stable), agent.candidate.as_ref()].into_iter().flatten();
@@ -147,7 +150,7 @@ pub(super) fn conditions(
         let failure = || Some(Condition::is_false(kind, Reason::ScalingFailed, scaling::failure(agent)?.ok()?));
         conditions.push(problem(kind).or_else(failure).unwrap_or_else(is_scaling));
     }
-    conditions.extend(missing_pods::to_report(agent).map(|missing| {
+    conditions.extend(missing::to_report(agent, &next.pods).map(|missing| {
         let kind = ConditionType::PodsReady;
         let before = agent.world.agent.condition(&kind.to_string()).and_then(|before| before["message"].as_str());
         Condition::is_false(kind, missing.reason, missing.message(before))
@@ -165,11 +168,20 @@ pub(super) fn conditions(
     } else if agent.stable_deployment.as_ref().is_some_and(|deployment| deployment.has_exceeded_deadline) {
         let message = "no pod is ready, and the Deployment has exceeded its progress deadline";
         Condition::is_false(ConditionType::Ready, Reason::ProgressDeadlineExceeded, message)
+    } else if had_ready_pods(&agent.world.agent) {
+        Condition::is_false(ConditionType::Ready, Reason::PodsFailing, "no pod is ready any more")
     } else {
         Condition::is_false(ConditionType::Ready, Reason::RuntimeNotReady, "no pod is ready")
     });
     conditions.extend(summary(agent, next, &conditions));
     conditions
+}
+
+/// Whether the status of an agent says that it has ready pods, or has lost them.
+fn had_ready_pods(agent: &Object) -> bool {
+    let ready = agent.condition(&ConditionType::Ready.to_string());
+    agent.text("/status/phase") == Some("Running")
+        || ready.is_some_and(|ready| ready["reason"] == *Reason::PodsFailing.to_string())
 }
 
 /// The message of `ProviderReady`. Serin cannot see whether the pods may read another namespace.
@@ -204,7 +216,9 @@ fn summary(agent: &AgentContext<'_>, next: &Transition, conditions: &[Condition]
         .active
         .as_ref()
         .is_some_and(|rollout| !matches!(rollout.phase, Phase::Promoting | Phase::RollingBack { .. }));
-    (!is_on_trial && !agent.is_stable_complete()).then(|| {
+    // With little room, stable asks for fewer pods than it needs.
+    let lacks_pods = !agent.is_stable_complete() || next.pods.room.is_some();
+    (!is_on_trial && lacks_pods).then(|| {
         let message = "waiting for all pods of the stable version";
         Condition::is_true(ConditionType::Reconciling, Reason::Progressing, message)
     })

@@ -9,7 +9,7 @@
 //!    the others, search for `Step::`. Until the kind works, refuse it in `rollout/start.rs` and
 //!    `manifest/agent.rs`.
 //! 3. What the step needs to know, such as measurements, becomes a field of the
-//!    [`World`](crate::rollout::World), which `reconcile/agent/observe.rs` fills. If it comes from
+//!    [`World`](crate::rollout::input::World), which `reconcile/agent/observe.rs` fills. If it comes from
 //!    another object, `reconcile/agent/reference_index.rs` wakes the agent when it changes.
 //!    A step that acts outside of the cluster asks for it with a
 //!    [`MeasurementRequest`](crate::rollout::MeasurementRequest), which may be carried out twice.
@@ -23,11 +23,13 @@ mod pause;
 pub(crate) mod pods;
 mod set_weight;
 
-use crate::api::Step;
+use crate::api::{Pause, Step};
 use crate::decision::RollbackReason;
 use crate::rollout::context::AgentContext;
 use crate::rollout::fact::Fact;
 use crate::rollout::isolation;
+use crate::rollout::pods::PodRecord;
+use crate::rollout::routing::Replicas;
 use crate::rollout::state::{ActiveRollout, PodProgress, StepProgress};
 use crate::rollout::waiting::{Wait, WaitReason};
 
@@ -59,7 +61,43 @@ pub(crate) fn run(
     rollout: &ActiveRollout,
     step: &Step,
     progress: &mut StepProgress,
+    record: &mut PodRecord,
     facts: &mut Vec<Fact>,
+) -> StepOutcome {
+    let needed = agent.replicas(rollout);
+    let had_pods = progress.steps_done > 0 || progress.pods == PodProgress::Available;
+    let delivery = check_delivery(agent, rollout, needed, progress, record);
+    if !matches!(delivery, StepOutcome::Done) {
+        if had_pods && matches!(step, Step::Pause(Pause::For(_))) {
+            record.pause_stopped.stop(agent.now);
+        }
+        return delivery;
+    }
+    // Remember that all pods were available. A `setWeight` ends soon, so it saves this write.
+    if !matches!(step, Step::SetWeight(_)) {
+        progress.pods = PodProgress::Available;
+    }
+    let outcome = match step {
+        Step::SetWeight(weight) => set_weight::run(agent, rollout, needed, *weight),
+        Step::Pause(pause) => {
+            // A first step begins without pods.
+            if !had_pods && !record.pause_stopped.is_stopped() && *pause != Pause::Indefinite {
+                progress.step_started_at = agent.now;
+            }
+            pause::run(agent, rollout, progress, record, *pause)
+        }
+        Step::Analysis(analysis) => analysis::run(agent, rollout, analysis, progress, facts),
+    };
+    pods::hold_if_unstable(agent, record, outcome)
+}
+
+/// Done when the candidate has the pods of its step, and the Service and the routes can reach them.
+fn check_delivery(
+    agent: &AgentContext<'_>,
+    rollout: &ActiveRollout,
+    needed: Replicas,
+    progress: &mut StepProgress,
+    record: &mut PodRecord,
 ) -> StepOutcome {
     if rollout.routing.implementation().has_routes() && !agent.routes.is_some_and(|routes| routes.is_accepted) {
         return StepOutcome::Waiting(WaitReason::Routes.into());
@@ -68,20 +106,7 @@ pub(crate) fn run(
     if hides != agent.is_candidate_hidden {
         return StepOutcome::Waiting(WaitReason::Service { hides }.into());
     }
-    let needed = agent.replicas(rollout);
-    match pods::check(agent, rollout, needed.candidate, progress.step_started_at, &mut progress.pods) {
-        StepOutcome::Done => {}
-        outcome => return outcome,
-    }
-    // Remember that all pods were available. A `setWeight` ends soon, so it saves this write.
-    if !matches!(step, Step::SetWeight(_)) {
-        progress.pods = PodProgress::Available;
-    }
-    match step {
-        Step::SetWeight(weight) => set_weight::run(agent, rollout, needed, *weight),
-        Step::Pause(pause) => pause::run(agent, rollout, progress, *pause),
-        Step::Analysis(analysis) => analysis::run(agent, rollout, analysis, progress, facts),
-    }
+    pods::check(agent, rollout, needed.candidate, progress.step_started_at, &mut progress.pods, record)
 }
 
 /// The candidate's pods at the start of a step. The first step and each `setWeight` need new pods.

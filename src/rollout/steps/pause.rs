@@ -1,9 +1,13 @@
 //! `pause`: done after its duration, or as soon as a person resumes the rollout.
+//!
+//! Only the time in which the weight is delivered counts. The start of the step moves by any other
+//! time, so that the pause always ends at its start plus its duration.
 
 use crate::api::duration::{after, elapsed};
 use crate::api::{Pause, names};
 use crate::rollout::context::AgentContext;
 use crate::rollout::input::AgentOrigin;
+use crate::rollout::pods::PodRecord;
 use crate::rollout::state::{ActiveRollout, StepProgress};
 use crate::rollout::steps::StepOutcome;
 use crate::rollout::waiting::{Wait, WaitReason};
@@ -11,11 +15,19 @@ use crate::rollout::waiting::{Wait, WaitReason};
 pub(super) fn run(
     agent: &AgentContext<'_>,
     rollout: &ActiveRollout,
-    progress: &StepProgress,
+    progress: &mut StepProgress,
+    record: &mut PodRecord,
     pause: Pause,
 ) -> StepOutcome {
     let value = names::resume_value(&rollout.id, progress.number());
     let (found, is_in_git) = (resumed(agent), agent.is_in_git());
+    if pause != Pause::Indefinite && found != Some(&value) && !is_delivered(agent, rollout, record) {
+        record.pause_stopped.stop(agent.now);
+        return StepOutcome::Waiting(WaitReason::Routes.into());
+    }
+    if let Some(lost) = record.pause_stopped.resume(agent.now) {
+        progress.step_started_at = after(progress.step_started_at, lost).min(agent.now);
+    }
     match pause {
         _ if found == Some(&value) => StepOutcome::Done,
         Pause::For(duration) if elapsed(progress.step_started_at, agent.now) >= duration => StepOutcome::Done,
@@ -28,6 +40,14 @@ pub(super) fn run(
             StepOutcome::Waiting(WaitReason::Resume { value, other, is_in_git }.into())
         }
     }
+}
+
+/// Whether a candidate that has its pods gets its weight. While they fail again and again, they do
+/// not.
+fn is_delivered(agent: &AgentContext<'_>, rollout: &ActiveRollout, record: &PodRecord) -> bool {
+    let desired = rollout.desired_weight(agent.total_replicas()).unwrap_or_default();
+    let is_routed = agent.routes.is_some_and(|routes| routes.weight == Some(desired));
+    record.repeated_failures().is_none() && (is_routed || !rollout.routing.implementation().has_routes())
 }
 
 /// The value of the annotation that resumes a step. Only the manifest in git counts, because more

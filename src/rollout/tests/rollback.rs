@@ -11,7 +11,7 @@ use crate::object::{Kind, Object, ObjectKey};
 use crate::rollout::CandidateRemoval;
 use crate::rollout::engine::evaluate;
 use crate::rollout::input::DecisionProgress;
-use crate::rollout::{Evaluation, Fact, Write, WriteRefusal};
+use crate::rollout::{Evaluation, Fact, PhaseName, Write, WriteRefusal};
 
 fn automatic(cooldown: &str) -> Bench {
     Bench::with_candidate(json!({
@@ -30,17 +30,20 @@ fn reasons(bench: &Bench) -> Vec<RollbackReason> {
 }
 
 #[test]
-fn a_removed_candidate_loses_pods_as_stable_replaces_them() {
-    let mut bench = automatic("0s");
+fn a_removed_candidate_loses_pods_as_stable_replaces_them_until_stable_has_half() {
+    let mut bench = Bench::with_candidate(json!({"steps": [{"setWeight": 100}, {"pause": {}}], "trafficRouting": {}}));
     bench.run();
-    assert_eq!(bench.wanted(), (Some(2), Some(2)));
+    assert_eq!(bench.wanted(), (Some(0), Some(4)));
     bench.push(|spec| spec["rollout"]["candidate"] = Value::Null);
     bench.settle();
-    assert_eq!(bench.wanted(), (Some(4), Some(2)));
-    bench.pods("support", 4, 3);
+    assert_eq!(bench.wanted(), (Some(4), Some(4)));
+    bench.pods("support", 4, 1);
     bench.settle();
-    assert_eq!(bench.wanted(), (Some(4), Some(1)));
-    bench.pods("support", 4, 4);
+    assert_eq!(bench.wanted(), (Some(4), Some(3)));
+    bench.pods("support", 4, 2);
+    bench.settle();
+    assert_eq!(bench.wanted(), (Some(4), Some(0)));
+    bench.pods("support-canary", 0, 0);
     let evaluation = bench.settle();
     assert_eq!(bench.wanted(), (Some(4), None));
     assert_eq!(reasons(&bench), [RollbackReason::Withdrawn]);
@@ -282,7 +285,7 @@ fn pods_follow_the_weight_while_the_server_refuses_a_new_template() {
     });
     bench.settle();
     // Stable keeps its template and gets its pods back.
-    assert_eq!(bench.wanted(), (Some(4), Some(2)));
+    assert_eq!(bench.wanted(), (Some(4), Some(0)));
     assert_eq!(bench.condition("DeploymentReady"), ("False".into(), "DeploymentFailed".into()));
     bench.run();
     assert_eq!(bench.wanted(), (Some(4), None));
@@ -306,7 +309,7 @@ fn a_candidate_whose_deployment_cannot_be_deleted_loses_its_pods_and_is_rolled_b
     undeletable(&mut bench, &Kind::DEPLOYMENT, "support-canary", false);
     let evaluation = bench.settle();
     // The delete is not repeated yet, and the Deployment is scaled to zero.
-    assert_eq!((bench.wanted(), evaluation.decision), ((Some(4), Some(0)), None));
+    assert_eq!((bench.wanted(), evaluation.report.phase), ((Some(4), Some(0)), PhaseName::RollingBack));
     assert!(bench.message().contains("prod/support-canary cannot be deleted: a policy says no"), "{}", bench.message());
     bench.pods("support-canary", 0, 0);
     let decision = bench.settle().decision.unwrap();

@@ -206,6 +206,10 @@ spec:
                   description: The measurements of the background analysis of the rollout in progress.
                   type: object
                   x-kubernetes-preserve-unknown-fields: true
+                pods:
+                  description: The failures of pods, the time that they have cost, and the room in a quota. Not set while all pods are healthy.
+                  type: object
+                  x-kubernetes-preserve-unknown-fields: true
                 routes:
                   description: The routes that split the traffic.
                   type: object

@@ -1,0 +1,55 @@
+//! Reads the pods of an agent. They are watched, so that costs no request.
+
+use std::sync::Arc;
+
+use jiff::{SignedDuration, Timestamp};
+
+use crate::api::duration::after;
+use crate::api::names::AGENT_LABEL;
+use crate::cluster::{ClusterError, ClusterReader};
+use crate::ids::AgentKey;
+use crate::object::{Kind, Object};
+use crate::reconcile::Controller;
+use crate::reconcile::agent::reference_index::Referent;
+use crate::rollout::input::World;
+use crate::rollout::pods::{self, PodRecord};
+
+/// The field of a pod with the name of its agent.
+pub(crate) const AGENT_OF_POD: &str = "/metadata/labels/app.kubernetes.io~1instance";
+
+/// How often the pods are listed while their watch does not work.
+const POLL_INTERVAL: SignedDuration = SignedDuration::from_secs(10);
+
+/// The pods of an agent. Without a working watch, they come from the cache of the API server.
+pub(super) async fn pods_of(cluster: &dyn ClusterReader, agent: &AgentKey) -> Result<Vec<Arc<Object>>, ClusterError> {
+    let (namespace, label) = (Some(agent.namespace.as_str()), (AGENT_LABEL, agent.name.as_str()));
+    if cluster.is_current(&Kind::POD, &agent.namespace) {
+        cluster.list_labelled(&Kind::POD, namespace, label).await
+    } else {
+        cluster.list_labelled_from_cache(&Kind::POD, namespace, label).await
+    }
+}
+
+impl Controller {
+    /// Adds the pods to the world of an agent, if the engine needs them.
+    pub(super) async fn observe_pods(&self, agent: &AgentKey, world: &mut World) {
+        if !pods::are_needed(world) {
+            return;
+        }
+        let lacks_room = PodRecord::read(world.agent_rollout()).room.is_some();
+        let deleted = lacks_room.then(|| Referent::DeletedPods(agent.namespace.clone()));
+        self.agents.reference_index.add(agent, deleted.into_iter().chain([Referent::Pods(agent.clone())]));
+        match pods_of(&*self.cluster, agent).await {
+            Ok(pods) => world.pods = Some(pods),
+            // The Deployments still tell how many pods are available.
+            Err(ClusterError::Forbidden { .. }) => {}
+            Err(_) => world.deployments_are_current = false,
+        }
+    }
+
+    /// When to read the pods again, because no watch reports their changes.
+    pub(super) fn next_pod_poll(&self, world: &World, now: Timestamp) -> Option<Timestamp> {
+        let is_watched = self.cluster.is_current(&Kind::POD, world.agent.namespace());
+        (world.pods.is_some() && !is_watched).then(|| after(now, POLL_INTERVAL))
+    }
+}

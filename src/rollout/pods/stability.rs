@@ -1,0 +1,186 @@
+//! Pods that fail after they were ready.
+//!
+//! A failure is a loss of readiness or a restart, and both together count once. An eviction, a lost
+//! node, and restarts before a pod is ready for the first time are no failures.
+//!
+//! | After | the version is unstable until its pods have stayed ready for |
+//! |---|---|
+//! | one failure | half of the progress deadline, to see whether it repeats |
+//! | more failures | the whole deadline |
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use jiff::{SignedDuration, Timestamp};
+use serde::{Deserialize, Serialize};
+
+use crate::api::duration::{after, elapsed};
+use crate::rollout::context::AgentContext;
+use crate::rollout::pods::missing::PATIENCE;
+use crate::rollout::pods::pod::{Pod, PodState, with_restarts};
+use crate::rollout::pods::record::is_default;
+use crate::workload::AgentSide;
+
+/// The failures of the pods of one version.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(crate) struct Stability {
+    /// The pods that have restarted or failed, by name.
+    #[serde(skip_serializing_if = "is_default")]
+    pods: BTreeMap<String, CountedPod>,
+    /// `None`: the version is stable.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) instability: Option<Instability>,
+}
+
+/// What has been counted of one pod.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+struct CountedPod {
+    restarts: u32,
+    /// Since when it is not ready. The next restart belongs to this outage.
+    #[serde(skip_serializing_if = "is_default")]
+    outage: Option<Timestamp>,
+    /// Whether it has had a part in the instability.
+    #[serde(skip_serializing_if = "is_default")]
+    has_failed: bool,
+}
+
+/// Failures without a long enough time of readiness between them.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Instability {
+    /// When the first one was seen. The progress deadline counts from then.
+    pub(crate) since: Timestamp,
+    /// When the last one was seen.
+    last_failure: Timestamp,
+    /// When the last pod that was down has recovered. `None`: one is down.
+    #[serde(default, skip_serializing_if = "is_default")]
+    recovered: Option<Timestamp>,
+    failures: u32,
+    /// The restarts of the pods in this time.
+    #[serde(default)]
+    restarts: u32,
+    /// How a container has ended last, or else which one has failed its readiness probe.
+    cause: String,
+}
+
+impl Instability {
+    pub(crate) fn is_repeated(&self) -> bool {
+        self.failures > 1
+    }
+
+    /// How long the pods have to stay ready.
+    pub(crate) fn calm_needed(&self, deadline: SignedDuration) -> SignedDuration {
+        if self.is_repeated() { deadline } else { deadline / 2 }
+    }
+
+    /// When it ends without a further failure. `None`: a pod is down.
+    pub(crate) fn end(&self, deadline: SignedDuration) -> Option<Timestamp> {
+        self.recovered.map(|recovered| after(recovered, self.calm_needed(deadline)))
+    }
+
+    /// Whether the pods still fail after the progress deadline.
+    pub(crate) fn is_overdue(&self, deadline: SignedDuration, now: Timestamp) -> bool {
+        let failing_until = if self.recovered.is_some() { self.last_failure } else { now };
+        self.is_repeated() && failing_until >= after(self.since, deadline)
+    }
+}
+
+impl fmt::Display for Instability {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.failures {
+            1 => f.write_str("a pod of the candidate has failed")?,
+            failures => write!(f, "pods of the candidate have failed {failures} times")?,
+        }
+        write!(f, ": {}", with_restarts(&self.cause, self.restarts))
+    }
+}
+
+impl Stability {
+    /// Counts what has happened to the pods of one version, in a rollout that has `started` then.
+    pub(crate) fn update(&mut self, agent: &AgentContext<'_>, side: AgentSide, started: Timestamp) {
+        if agent.pods.is_none() && !agent.world.deployments_are_current {
+            return;
+        }
+        let mut before = std::mem::take(&mut self.pods);
+        for pod in agent.pods_of(side) {
+            let known = before.remove(pod.object.name());
+            let unseen = CountedPod { restarts: restarts_before(pod, started), ..CountedPod::default() };
+            let counted = self.count(pod, known.unwrap_or(unseen), agent.now);
+            if known.is_some() || counted != unseen {
+                self.pods.insert(pod.object.name().to_owned(), counted);
+            }
+        }
+        let Some(instability) = &mut self.instability else { return };
+        let is_down = agent.pods_of(side).any(|pod| pod.state == PodState::Down);
+        // If the clock was set back, the recorded times count as now.
+        instability.recovered = (!is_down).then(|| instability.recovered.map_or(agent.now, |at| at.min(agent.now)));
+        instability.since = instability.since.min(agent.now);
+        instability.last_failure = instability.last_failure.min(agent.now);
+        if instability.end(agent.progress_deadline()).is_some_and(|end| agent.now >= end) {
+            self.instability = None;
+            self.pods.values_mut().for_each(|pod| pod.has_failed = false);
+        }
+    }
+
+    /// Counts the failures of a pod since it was `counted`.
+    fn count(&mut self, pod: &Pod<'_>, counted: CountedPod, now: Timestamp) -> CountedPod {
+        let restarts = pod.restarts.saturating_sub(counted.restarts);
+        let unseen = restarts.saturating_sub(counted.outage.is_some().into());
+        let (failures, outage) = match pod.state {
+            PodState::Ready => (unseen, None),
+            PodState::Down => (unseen.max((counted.outage != Some(pod.since)).into()), Some(pod.since)),
+            PodState::Starting => (0, (pod.restarts > 0 || pod.exit().is_some()).then_some(pod.since)),
+            PodState::Unschedulable | PodState::Unreachable | PodState::Terminating => return counted,
+        };
+        let exit = pod.exit().map(|exit| exit.words);
+        if failures > 0 {
+            let instability = self.instability.get_or_insert_with(|| Instability {
+                since: now,
+                last_failure: now,
+                recovered: None,
+                failures: 0,
+                restarts: 0,
+                cause: match pod.state {
+                    PodState::Down => pod.failed_probe(),
+                    _ => "a container has restarted".to_owned(),
+                },
+            });
+            instability.failures = instability.failures.saturating_add(failures);
+            (instability.last_failure, instability.recovered) = (now, None);
+        }
+        let has_failed = counted.has_failed || failures > 0;
+        if let Some(instability) = self.instability.as_mut().filter(|_| has_failed) {
+            instability.restarts = instability.restarts.saturating_add(restarts);
+            // A pod that is ready again tells less about an end that was seen while it was down.
+            if let Some(exit) = exit.filter(|_| failures > 0 || pod.state == PodState::Down) {
+                instability.cause = exit;
+            }
+        }
+        CountedPod { restarts: pod.restarts, outage, has_failed }
+    }
+
+    /// Whether most pods of stable fail now, or have failed again and again. With fewer, stable can
+    /// take all traffic in a rollback.
+    pub(crate) fn is_stable_failing(&self, agent: &AgentContext<'_>) -> bool {
+        let is_repeated = self.instability.as_ref().is_some_and(Instability::is_repeated);
+        let is_failing = |pod: &&Pod<'_>| {
+            let is_slow = pod.runs_unready() && (pod.exit().is_some() || elapsed(pod.since, agent.now) >= PATIENCE);
+            pod.state == PodState::Down
+                || is_slow
+                || is_repeated && self.pods.get(pod.object.name()).is_some_and(|pod| pod.has_failed)
+        };
+        let pods = agent.stable_deployment.as_ref().map_or(0, |stable| stable.pods);
+        agent.pods_of(AgentSide::Stable).filter(is_failing).count() * 2 > pods as usize
+    }
+}
+
+/// The restarts that a pod had before the rollout `started`. Only the time of the last is known.
+fn restarts_before(pod: &Pod<'_>, started: Timestamp) -> u32 {
+    if pod.side == AgentSide::Candidate || pod.restarts == 0 {
+        return 0;
+    }
+    let is_new = pod.exit().and_then(|exit| exit.at).is_some_and(|at| at > started);
+    pod.restarts - u32::from(is_new)
+}
