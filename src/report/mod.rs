@@ -30,6 +30,7 @@ pub use history::{
     HistoryEvent, MetricHistory, PromotionRevert, RolloutHistory, RolloutOutcome, StepHistory, add_measurements,
 };
 pub use next::NextEvent;
+pub(crate) use pods::restarted_pods;
 pub use pods::{AgentPods, PodCounts, UnreadyPod};
 pub use sources::{FetchFailure, SourceStatus, SourcesStatus, UnappliedManifest};
 pub(crate) use sources::{missing_agents, problem_of};

@@ -6,6 +6,7 @@ use serde::Serialize;
 use crate::api::duration::after;
 use crate::api::{AgentRuntime, Pause, RollbackMode, Step};
 use crate::object::Object;
+use crate::rollout::pods::PodRecord;
 use crate::rollout::state::{PodProgress, StepProgress};
 use crate::rollout::{Deployment, Phase, RolloutState, RoutingMode, progress_deadline};
 
@@ -23,6 +24,7 @@ pub struct NextEvent {
 pub(super) fn next_event(
     agent: &Object,
     state: &RolloutState,
+    record: &PodRecord,
     candidate: Option<&Deployment>,
     now: Timestamp,
 ) -> Option<NextEvent> {
@@ -44,20 +46,34 @@ pub(super) fn next_event(
         PodProgress::Starting => candidate.is_none_or(|it| it.available < it.desired),
         PodProgress::Available => false,
     };
-    if are_pods_missing {
-        let deadline = pods.deadline(started_at, progress_deadline(agent));
+    let allowed = progress_deadline(agent);
+    let at_deadline = |deadline: Timestamp, unless: &str| {
         let mode = AgentRuntime::read(agent).ok().and_then(|spec| spec.rollout).map(|rollout| rollout.rollback.mode);
         let what = match mode {
-            Some(RollbackMode::Automatic) => "rollback, unless the candidate's pods are available",
-            Some(RollbackMode::Manual) | None => "status Degraded, unless the candidate's pods are available",
+            Some(RollbackMode::Automatic) => "rollback",
+            Some(RollbackMode::Manual) | None => "status Degraded",
         };
-        return if deadline > now { event(Some(deadline), what) } else { None };
+        event(Some(deadline), &format!("{what}, unless the candidate's pods {unless}")).filter(|_| deadline > now)
+    };
+    let goes_on = |at| event(at, "the rollout goes on, if the candidate's pods stay ready");
+    let is_timed = !record.deadline_stopped.is_stopped();
+    if let Some(failures) = record.repeated_failures() {
+        let rollback = at_deadline(after(failures.since, allowed), "stay ready").filter(|_| is_timed);
+        return rollback.or_else(|| goes_on(failures.end(allowed)));
+    }
+    if are_pods_missing {
+        return if is_timed { at_deadline(pods.deadline(started_at, allowed), "are available") } else { goes_on(None) };
+    }
+    if let Some(failure) = &record.candidate.instability {
+        return goes_on(failure.end(allowed));
     }
     let Phase::Stepping(StepProgress { steps_done, .. }) = rollout.phase else {
         return event(None, "rolling update of stable");
     };
     let at = match rollout.steps.get(steps_done).and_then(Step::read) {
-        Some(Step::Pause(Pause::For(duration))) => Some(after(started_at, duration)),
+        Some(Step::Pause(Pause::For(duration))) => {
+            Some(after(started_at, duration)).filter(|_| !record.pause_stopped.is_stopped())
+        }
         Some(Step::Pause(Pause::Indefinite) | Step::SetWeight(_) | Step::Analysis(_)) | None => None,
     };
     let next = steps_done + 1;

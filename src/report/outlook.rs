@@ -48,6 +48,7 @@ impl AgentView {
     fn awaited(&self) -> (String, bool) {
         let message = self.current_message();
         let step = self.current().map_or("", |step| &step.what);
+        let in_pause = self.awaited_in_pause().unwrap_or_default();
         let is_measuring = step.starts_with("analysis ");
         let (awaited, needs_person) = match self.health {
             AgentHealth::Invalid => ("a person to correct its manifests", true),
@@ -55,6 +56,7 @@ impl AgentView {
             AgentHealth::Degraded => ("a person to solve a problem", true),
             _ if message.contains(IN_REVIEW) => ("a person to review a pull request", true),
             _ if message.contains("frozen until ") || message.contains("frozen: ") => (FREEZE, false),
+            AgentHealth::Paused if !in_pause.is_empty() => (in_pause, false),
             AgentHealth::Paused if is_measuring => ("a person to decide, because the samples have not", true),
             AgentHealth::Paused if self.end_of_pause().is_none() => ("a person to resume it", true),
             AgentHealth::Paused => ("the end of a pause", false),
@@ -74,6 +76,12 @@ impl AgentView {
         (awaited.to_owned(), needs_person)
     }
 
+    /// What a pause waits for besides time, such as pods that stay ready.
+    fn awaited_in_pause(&self) -> Option<&str> {
+        let step = self.current().filter(|step| step.what.starts_with("pause "))?;
+        between(self.current_message(), &format!("{}: waiting for ", step.what), "; ")
+    }
+
     /// The message, without the end of the last rollout, which can quote any words.
     fn current_message(&self) -> &str {
         self.status.message.split("last rollout: ").next().unwrap_or_default()
@@ -91,7 +99,9 @@ impl AgentView {
     /// When the current step ends, if it is a pause with a duration.
     fn end_of_pause(&self) -> Option<Timestamp> {
         let step = self.current().filter(|_| self.status.rollout.as_ref().is_some_and(|it| it.is_paused))?;
-        Some(after(step.entered_at?, parse_duration(step.what.strip_prefix("pause ")?).ok()?))
+        let counted_from =
+            self.status.rollout.as_ref()?.step_started_at.filter(|_| self.awaited_in_pause().is_none())?;
+        Some(after(counted_from, parse_duration(step.what.strip_prefix("pause ")?).ok()?))
     }
 
     /// Why a metric has no value, such as NaN.

@@ -80,7 +80,8 @@ pub struct RolloutStatus {
     pub candidate_version: String,
     /// When the rollout started.
     pub started_at: Timestamp,
-    /// When the current step started.
+    /// When the current step started. For a pause, plus the time in which its weight was not
+    /// delivered.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub step_started_at: Option<Timestamp>,
     /// When each completed step ended.

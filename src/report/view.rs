@@ -1,5 +1,6 @@
 //! The status of one agent, from the cluster or from the status branch.
 
+use std::borrow::Cow;
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,6 +9,7 @@ use jiff::Timestamp;
 use serde::Serialize;
 use serde_json::Value;
 
+use crate::api::ConditionType;
 use crate::api::names::candidate_deployment;
 use crate::decision::{BACKGROUND_STEP, RollbackReason};
 use crate::git::CommitInfo;
@@ -20,6 +22,7 @@ use crate::report::{
     add_measurements,
 };
 use crate::rollout::background::BackgroundProgress;
+use crate::rollout::pods::PodRecord;
 use crate::rollout::{
     ActiveRollout, Deployment, Phase, PhaseName, RolloutReport, RolloutState, RoutedAgent, RouterKind, SeenRoutes,
     hides_candidate, own_deployments, reaching_users,
@@ -127,7 +130,7 @@ impl AgentView {
         let state = RolloutState::read(agent, recorded.map(AsRef::as_ref));
         let deployments = own_deployments(agent, objects);
         let deployments @ [stable, candidate] = deployments.each_ref().map(Option::as_ref);
-        let next = next_event(agent, &state, candidate, now);
+        let next = next_event(agent, &state, &PodRecord::read(recorded.map(AsRef::as_ref)), candidate, now);
         let metrics = measurements(&state);
         // The state is written before the status, which may still be about the last step.
         let message = match agent.text("/status/rollout/message") {
@@ -137,6 +140,8 @@ impl AgentView {
         };
         let routes = SeenRoutes::read(RoutedAgent { object: agent, state: &state, spec: None }, objects.iter()).routes;
         let routes = reaching_users(routes, hides_candidate(agent, objects));
+        let has_ready_pod = deployments.iter().flatten().any(|deployment| deployment.ready > 0);
+        let agent = &*if has_ready_pod { without_unready_condition(agent) } else { Cow::Borrowed(agent) };
         let status = AgentStatus::new(agent, &RolloutReport::new(state, deployments, routes, message));
         let mut view = Self { next, metrics, ..Self::of_branch(&status) };
         view.add_deployments(stable, candidate);
@@ -268,6 +273,19 @@ impl AgentView {
     }
 }
 
+/// The agent without a condition that says that no pod is ready. The status follows the Deployments
+/// after a few seconds.
+fn without_unready_condition(agent: &Object) -> Cow<'_, Object> {
+    let is_outdated = |it: &&Value| it["type"] == *ConditionType::Ready.to_string() && it["status"] == "False";
+    let conditions = || agent.at("/status/conditions").and_then(Value::as_array).into_iter().flatten();
+    if !conditions().any(|it| is_outdated(&it)) {
+        return Cow::Borrowed(agent);
+    }
+    let mut current = agent.clone();
+    current.set(&["status", "conditions"], conditions().filter(|it| !is_outdated(it)).cloned().collect::<Value>());
+    Cow::Owned(current)
+}
+
 /// Whether the message in the status of an agent is about this state.
 fn is_message_current(agent: &Object, state: &RolloutState) -> bool {
     let rollout = state.active.as_ref();
@@ -374,7 +392,8 @@ fn steps(rollout: &RolloutStatus, phase: PhaseName) -> Vec<StepView> {
             state,
             entered_at: match state {
                 StepState::Done => entered_at,
-                StepState::Current => rollout.step_started_at,
+                // The start of a pause moves by the time that does not count.
+                StepState::Current => entered_at.or(rollout.step_started_at),
                 StepState::Pending | StepState::Skipped => None,
             },
             completed_at: completed_at.get(index).copied(),

@@ -1,5 +1,7 @@
 //! The agents in the cluster.
 
+use std::sync::Arc;
+
 use futures::future::try_join_all;
 
 use crate::api::names::{AGENT_LABEL, TRACK_LABEL};
@@ -15,7 +17,7 @@ use crate::cluster::{Cluster, ClusterError, ClusterReader as _};
 use crate::ids::AgentKey;
 use crate::measure::open_connections;
 use crate::object::{Kind, Object};
-use crate::report::{AgentPods, AgentView, agent_views};
+use crate::report::{AgentPods, AgentView, agent_views, restarted_pods};
 use crate::rollout::RouterKind;
 use crate::settings::{Environment, GivenSettings};
 use crate::workload::AgentSide;
@@ -28,6 +30,8 @@ pub(super) struct LiveAgents {
     pub(super) shown: Shown,
     /// What else is wrong, or cannot be read.
     pub(super) warnings: Vec<String>,
+    /// The pods that have restarted, and why. Only read for a single agent.
+    pub(super) restarts: Vec<(String, String)>,
 }
 
 impl LiveAgents {
@@ -46,9 +50,11 @@ impl LiveAgents {
             let server = connect(options).await.map_err(Failure::unavailable)?;
             let mut agents = Self::list(&server, selection, &serin).await?;
             if let Shown::Agent(view) = &mut agents.shown
-                && let Some(pods) = &mut view.pods
+                && let (Some(counts), AgentKey { namespace, name }) = (&mut view.pods, &view.status.agent)
+                && let Ok(pods) = server.list_labelled(&Kind::POD, Some(namespace), (AGENT_LABEL, name)).await
             {
-                count_connections(&server, &view.status.agent, pods).await;
+                count_connections(&server, &pods, counts).await;
+                agents.restarts = restarted_pods(&pods, SystemClock.now());
             }
             Ok(agents)
         })
@@ -62,12 +68,7 @@ impl LiveAgents {
     ) -> Result<Self, Failure> {
         let namespace = selection.namespace.as_deref();
         let agents = cluster.list(&Kind::AGENT_RUNTIME, namespace).await.map_err(cluster_failure)?;
-        let mut objects = match cluster.list(&Kind::AGENT_ROLLOUT, namespace).await {
-            // Without this CRD, no rollout starts, and the status of the agents says so.
-            Err(ClusterError::NotServed { .. }) => Vec::new(),
-            listed => listed.map_err(cluster_failure)?,
-        };
-        objects.extend(cluster.list(&Kind::DEPLOYMENT, namespace).await.map_err(cluster_failure)?);
+        let mut objects = cluster.list(&Kind::DEPLOYMENT, namespace).await.map_err(cluster_failure)?;
         // Without them, the pods tell the weight.
         for kind in RouterKind::of_routes().chain([Kind::SERVICE]) {
             objects.extend(match cluster.list(&kind, namespace).await {
@@ -75,6 +76,12 @@ impl LiveAgents {
                 listed => listed.map_err(cluster_failure)?,
             });
         }
+        // Last, because Serin writes the state first. So no traffic is newer than its step.
+        objects.extend(match cluster.list(&Kind::AGENT_ROLLOUT, namespace).await {
+            // Without this CRD, no rollout starts, and the status of the agents says so.
+            Err(ClusterError::NotServed { .. }) => Vec::new(),
+            listed => listed.map_err(cluster_failure)?,
+        });
         let keys: Vec<AgentKey> = agents.iter().map(|agent| agent.agent_key()).collect();
         let mut missing = serin.missing_agents(&keys);
         missing.retain(|status| selection.has_namespace_of(&status.agent));
@@ -87,10 +94,14 @@ impl LiveAgents {
             views.extend(missing.iter().map(AgentView::of_branch));
             views.retain(|view| selection.has_labels_of(&view.status));
             views.sort_by(|a, b| a.status.agent.cmp(&b.status.agent));
-            return Ok(Self { shown: Shown::List(views), warnings });
+            return Ok(Self { shown: Shown::List(views), warnings, restarts: Vec::new() });
         };
         if let Some(status) = missing.iter().find(|status| status.agent == *selected) {
-            return Ok(Self { shown: Shown::Agent(Box::new(AgentView::of_branch(status))), warnings });
+            return Ok(Self {
+                shown: Shown::Agent(Box::new(AgentView::of_branch(status))),
+                warnings,
+                restarts: Vec::new(),
+            });
         }
         let agent = keys.iter().position(|key| key == selected).map(|index| &agents[index]);
         let agent = agent.expect("it is live or missing");
@@ -102,14 +113,12 @@ impl LiveAgents {
                 Err(error) => warnings.push(Chain(&error).to_string()),
             }
         }
-        Ok(Self { shown: Shown::Agent(Box::new(view)), warnings })
+        Ok(Self { shown: Shown::Agent(Box::new(view)), warnings, restarts: Vec::new() })
     }
 }
 
 /// Adds the open connections of each version, if the user may read the metrics of its pods.
-async fn count_connections(server: &ApiServer, agent: &AgentKey, counts: &mut AgentPods) {
-    let label = (AGENT_LABEL, agent.name.as_str());
-    let Ok(pods) = server.list_labelled(&Kind::POD, Some(&agent.namespace), label).await else { return };
+async fn count_connections(server: &ApiServer, pods: &[Arc<Object>], counts: &mut AgentPods) {
     for (side, counts) in [(AgentSide::Stable, &mut counts.stable), (AgentSide::Candidate, &mut counts.candidate)] {
         let of_side = pods.iter().filter(|pod| pod.label(TRACK_LABEL) == Some(side.label()));
         let open = try_join_all(of_side.map(|pod| connections_of(server, pod))).await;

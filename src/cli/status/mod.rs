@@ -26,7 +26,7 @@ use crate::cli::exit::{ExitStatus, Failure};
 use crate::cli::output::{print_note, print_result, to_json, to_yaml};
 use crate::cli::status::cluster::LiveAgents;
 use crate::cli::status::list::render_list;
-use crate::cli::status::page::render_page;
+use crate::cli::status::page::{render_page, render_restarts};
 use crate::cli::status::status_branch::StatusBranchReader;
 use crate::clock::{Clock, SystemClock};
 use crate::report::deprecated::WithDeprecatedKeys;
@@ -128,7 +128,7 @@ pub fn run(args: &StatusArgs, given: &GivenSettings, environment: &Environment) 
         if args.watch {
             return watch::run(args, given, &selection, environment).await;
         }
-        let mut warnings = Vec::new();
+        let (mut warnings, mut restarts) = (Vec::new(), Vec::new());
         let shown = if args.from_git {
             let branch = StatusBranchReader::open(given, environment).await?;
             let shown = branch.show(&selection).await?;
@@ -137,8 +137,8 @@ pub fn run(args: &StatusArgs, given: &GivenSettings, environment: &Environment) 
             }
             shown
         } else {
-            let LiveAgents { shown, warnings: found } = LiveAgents::read(given, environment, &selection).await?;
-            warnings = found;
+            let shown;
+            LiveAgents { shown, warnings, restarts } = LiveAgents::read(given, environment, &selection).await?;
             match shown {
                 Shown::Agent(view) => Shown::Agent(Box::new(with_history(*view, given, environment).await)),
                 Shown::List(_) => shown,
@@ -148,6 +148,9 @@ pub fn run(args: &StatusArgs, given: &GivenSettings, environment: &Environment) 
             print_note("no agents found");
         } else {
             print_result(&render(&shown, args)?)?;
+        }
+        if args.output == StatusFormat::Table && !restarts.is_empty() {
+            print_result(&render_restarts(&restarts))?;
         }
         warnings.iter().for_each(|warning| print_note(&format!("warning: {warning}")));
         Ok(ExitStatus::Ok)

@@ -67,6 +67,12 @@ pub(super) fn render_page(view: &AgentView, now: Timestamp) -> String {
     page
 }
 
+/// The last section of the page: the pods that have restarted, and why.
+pub(super) fn render_restarts(pods: &[(String, String)]) -> String {
+    let rows: Vec<_> = pods.iter().take(MAX_ROWS).map(|(name, why)| [format!("  {name}"), why.clone()]).collect();
+    format!("\nPODS THAT HAVE RESTARTED\n{}", render_columns(&rows))
+}
+
 /// The status on one line, without the name of the agent.
 pub(super) fn render_line(view: &AgentView) -> String {
     let mut line = view.health.to_string();

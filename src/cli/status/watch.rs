@@ -152,7 +152,7 @@ async fn watch_cluster(
         }
         let mut error = connection_error(&server).map(|error| error.to_string());
         let shown = match (LiveAgents::list(&server, selection, &serin).await, last.take()) {
-            (Ok(LiveAgents { shown, warnings }), _) => {
+            (Ok(LiveAgents { shown, warnings, .. }), _) => {
                 output.set_problems(warnings);
                 Ok(shown)
             }
