@@ -49,6 +49,20 @@ fn last_message(test: &AgentTest) -> String {
 }
 
 #[test]
+fn the_commit_of_a_rollback_does_not_wait_for_the_pods_of_stable() {
+    let steps = "[{setWeight: 100}, {pause: {}}]";
+    let (mut test, _) =
+        rollout(&["name: errors, interval: 10s, count: 1"], steps, QUALITY, |_, number| Some(f64::from(number < 10)));
+    test.add_pod_fault(super::unstable_pods::STABLE, json!({"startsIn": 300}));
+    test.seconds_until(|test| test.commits("roll back") == 1);
+    assert_eq!((test.available("agent"), test.available("agent-canary")), (0, 2));
+    test.run_for(320);
+    assert!(test.message().starts_with("auto-rollback: analysis failed"), "{}", test.message());
+    let status: AgentStatus = parse(test.published("prod/agent/status.yaml").as_bytes()).unwrap();
+    assert_eq!(status.last_outcome.unwrap().decision_commit, test.repository.tip(&test.branch));
+}
+
+#[test]
 fn only_failures_among_the_last_measurements_count_and_the_state_stays_small() {
     let metric = "name: errors, interval: 10s, count: 4, failureLimit: 1";
     // Each fourth measurement fails, until two fail in a row.

@@ -71,7 +71,7 @@ impl AgentTest {
         log.iter().filter(|write| write.key.kind == Kind::HTTP_ROUTE && write.manager.starts_with("serin")).count()
     }
 
-    fn view(&self) -> AgentView {
+    pub(super) fn view(&self) -> AgentView {
         AgentView::of_cluster(&self.live_agent().unwrap(), &self.cluster.all_objects(), self.clock.now())
     }
 

@@ -12,6 +12,7 @@ mod failures;
 mod fetch;
 mod gateway;
 mod history;
+mod little_room;
 mod lost_cluster;
 mod lost_pack;
 mod manifests;
@@ -30,6 +31,7 @@ mod stages;
 mod status_branch;
 mod sync;
 mod telling;
+mod unstable_pods;
 mod verdicts;
 mod workloads;
 
