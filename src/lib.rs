@@ -38,6 +38,7 @@
 //! | stable, candidate | the two versions of an agent: the one in the live `spec`, and the one on trial, from `spec.rollout.candidate` or from an edit in git |
 //! | step, phase | a step is an entry of `spec.rollout.steps`; a phase says where a rollout stands, such as `Promoting` |
 //! | promotion, rollback | the two ends of a rollout. A promotion is a commit that gives stable the candidate's version, and the change of the pods that follows. An edit of the spec is already in git, and needs no commit |
+//! | unstable | a version whose pods have restarted or lost their readiness, and have not stayed ready long enough since |
 //! | rejected | a candidate that failed, or whose promotion was reverted. It starts again only after a person changes it, or removes it and adds it again |
 //! | settled | a candidate that equals the spec, or did before the spec changed. Serin removes it with a commit |
 //! | proven | versions that stable ran with all its pods, or that passed a rollout. An edit of the spec to others can be a rollout |
@@ -99,7 +100,7 @@
 //! | When does a rollout go to its next phase? | `rollout/transition.rs` |
 //! | What happens if a person edits the spec during a rollout? | `rollout/transition.rs` |
 //! | How is an edit of the spec rolled out and reverted? | `rollout/on_edit.rs` |
-//! | Where does Serin continue after a crash? | `rollout/state.rs`: the state in the status of the AgentRollout |
+//! | Where does Serin continue after a crash? | `rollout/state.rs`: the state in the status of the AgentRollout. `rollout/pods/record.rs` has the part about pods |
 //! | What protects a live agent if its manifest has a typo? | `manifest/assemble.rs` |
 //! | When does an analysis pass? | `rollout/steps/analysis.rs`, and `rollout/background.rs` for the whole rollout |
 //! | When do samples decide a verdict? | `api/verdict` |
@@ -130,7 +131,9 @@
 //! | Whose commits are applied? | `git/signature.rs` and `git/remote.rs` |
 //! | What notices a change made with `kubectl edit`? | `reconcile/daemon/wake.rs`. Then `rollout/workloads.rs` restores the objects of an agent, and `reconcile/sync/apply_manifest.rs` those in git |
 //! | Who is told about a promotion or a rollback? | `reconcile/news/mod.rs` |
-//! | How does a person learn that something fails? | `reconcile/failures.rs`, and `rollout/missing_pods.rs` for pods |
+//! | How does a person learn that something fails? | `reconcile/failures.rs`, and `rollout/pods/missing.rs` for pods |
+//! | What if the pods of a candidate fail after they were ready? | `rollout/pods/stability.rs`, then `rollout/steps/pods.rs` |
+//! | When does stable take the traffic in a rollback? | `rollout/rollback.rs` |
 //! | What happens after a restore? | `rollout/adoption.rs`, and `cluster/api_server/watch.rs` for etcd |
 //! | Which fields of other tools does an apply remove? | `apply/earlier_managers.rs` |
 //! | Who wins if two sources contain the same object? | `apply/ownership.rs` |
@@ -152,7 +155,8 @@
 //! * **The state of a rollout has one home**, the status of its AgentRollout. Everything else in
 //!   memory or in a status is derived. If the state is lost, the rollout starts again, and the
 //!   status branch supplies the proven and rejected versions (`rollout/remembered.rs`).
-//! * **Traffic only reaches available pods**, and a version loses pods only after its traffic.
+//! * **Traffic only reaches available pods**, and a version loses pods only after its traffic. In
+//!   a rollback, the candidate gives up pods earlier if stable needs their room.
 //! * **A fault stops only its own object, and is shown** after a minute. `Healthy` means that the
 //!   agent runs as git says.
 //! * **Each write is safe to repeat.** When nothing changes, Serin writes nothing.

@@ -13,8 +13,8 @@
 //!    another object, `reconcile/agent/reference_index.rs` wakes the agent when it changes.
 //!    A step that acts outside of the cluster asks for it with a
 //!    [`MeasurementRequest`](crate::rollout::MeasurementRequest), which may be carried out twice.
-//! 4. What it has to remember becomes a field of [`StepProgress`], with a default: a state without
-//!    the field must stay readable.
+//! 4. What it has to remember becomes a field of a successor of [`StepProgress`] (`released`), with
+//!    a default: a state without the field must stay readable.
 //! 5. If the step can fail in a new way, add a [`RollbackReason`], and a [`WaitReason`] with its
 //!    condition reason.
 
