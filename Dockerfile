@@ -1,4 +1,4 @@
-# docker build --tag registry.example.com/serin:0.2.0 .
+# docker build --tag registry.example.com/serin:0.3.0 .
 FROM rust:1.95-trixie AS build
 WORKDIR /src
 COPY . .

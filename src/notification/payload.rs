@@ -84,9 +84,8 @@ mod tests {
     use super::*;
     use crate::ids::{AgentKey, ClusterName};
 
-    #[test]
-    fn text_stays_text_and_fits_and_only_the_web_page_is_a_link() {
-        let notification = Notification {
+    fn notification() -> Notification {
+        Notification {
             id: "id".to_owned(),
             event: NotificationEvent::RolledBack,
             cluster: ClusterName::new("prod"),
@@ -97,7 +96,24 @@ mod tests {
             detail: format!("[a](https://evil.example) {}", "&".repeat(5000)),
             url: None,
             at: jiff::Timestamp::UNIX_EPOCH,
-        };
+        }
+    }
+
+    #[test]
+    fn a_webhook_gets_the_keys_of_each_release() {
+        let event = Notification { url: Some("https://serin.example.com".to_owned()), ..notification() }.cloud_event();
+        let releases = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/releases")).unwrap();
+        for offered in releases.filter_map(|release| std::fs::read(release.unwrap().path().join("offered.yaml")).ok()) {
+            let offered: Value = serde_saphyr::from_slice(&offered).unwrap();
+            for key in offered["notificationJson"].as_array().into_iter().flatten() {
+                assert!(event.pointer(key.as_str().unwrap()).is_some(), "{key} is gone: {event:#}");
+            }
+        }
+    }
+
+    #[test]
+    fn text_stays_text_and_fits_and_only_the_web_page_is_a_link() {
+        let notification = notification();
         let (slack, _) = notification.payload(RecipientKind::Slack);
         assert!(!slack.to_string().contains('<'));
         assert!(!slack["text"].as_str().unwrap().contains("@here") && !slack["text"].as_str().unwrap().contains("://"));

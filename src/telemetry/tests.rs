@@ -194,6 +194,9 @@ fn all_series() -> Metrics {
     metrics.sync.published(source, "published");
     metrics.sync.pass_ended("agent", "ok", took);
     metrics.sync.cluster_request("patch", &Kind::DEPLOYMENT, "ok");
+    metrics.problems.set_of_agent(agent, Some("PodsUnhealthy"));
+    metrics.problems.set_of_source(source, 1);
+    metrics.problems.notified("chat", "delivered");
     metrics
 }
 

@@ -43,6 +43,11 @@ const RELEASED: &[(&str, &str)] = &[
     ("0.1.0/mirror.yaml", "2bd19cde9820fbc5"),
     ("0.1.0/offered.yaml", "3011d19e2267db9e"),
     ("0.1.0/serin.yaml", "3c6e0c663d4b8eab"),
+    ("0.2.0/cluster.yaml", "a1b2ce22e66179f1"),
+    ("0.2.0/git.yaml", "363d796d057eebde"),
+    ("0.2.0/mirror.yaml", "2bd19cde9820fbc5"),
+    ("0.2.0/offered.yaml", "d0b7c96e95084280"),
+    ("0.2.0/serin.yaml", "8921401e06a922b1"),
     ("c76c927/git.yaml", "4f9d525802ff03db"),
     ("c76c927/offered.yaml", "8ada423478b6e2c7"),
     ("c76c927/serin.yaml", "b0416cb9408331b6"),
@@ -254,6 +259,7 @@ fn the_files_of_a_release_never_change() {
         assert_eq!(digest, *expected, "restore {file} with git, and make Serin work with it");
     }
     assert!(!is_writable(FIRST_RELEASE, "## 0.1.0 (not released yet)"));
+    assert!(!is_writable("0.2.0", "## 0.2.0 (not released yet)"));
     assert!(is_writable("99.0.0", "## 99.0.0 (not released yet)"));
 }
 

@@ -1,7 +1,8 @@
 //! This version offers to scripts all that `offered.yaml` of each release lists.
 //!
-//! Unit tests check the rest of these files: `src/telemetry/tests.rs` the metrics, and
-//! `src/cli/diff/tests.rs` the keys of `serin diff`.
+//! Unit tests check the rest of these files: `src/telemetry/tests.rs` the metrics,
+//! `src/cli/diff/tests.rs` the keys of `serin diff`, and `src/notification/payload.rs` those of
+//! notifications.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,7 +25,9 @@ use serin::settings::GivenSettings;
 use super::repository::{Branches, Files, serin_without_cluster, write};
 use super::{FIRST_RELEASE, recover, releases, releases_with, restore, run};
 use crate::cli::program::serin;
+use crate::support::http_server::HttpServer;
 use crate::support::process::{Running, free_port, scratch, wait_for_port};
+use crate::support::until;
 
 #[derive(Default, Deserialize)]
 #[serde(rename_all = "camelCase", default, deny_unknown_fields)]
@@ -34,6 +37,7 @@ struct Offered {
     settings: Vec<String>,
     chart_values: Vec<String>,
     routes: Vec<String>,
+    page_routes: BTreeMap<String, Vec<String>>,
     decision_trailers: BTreeMap<String, Vec<String>>,
     prune_trailer: Option<String>,
     status_json: Vec<String>,
@@ -42,6 +46,8 @@ struct Offered {
     _metrics: IgnoredAny,
     #[serde(rename = "diffJson")]
     _diff_json: IgnoredAny,
+    #[serde(rename = "notificationJson")]
+    _notification_json: IgnoredAny,
 }
 
 #[derive(Default, Deserialize)]
@@ -108,6 +114,15 @@ fn trailers(message: &str) -> BTreeSet<String> {
     lines.flat_map(|line| [line.split(':').next().unwrap().to_owned(), line.to_owned()]).collect()
 }
 
+/// The status and the body of the response to a route such as `GET /`.
+fn request(port: u16, route: &str) -> (String, String) {
+    let (mut stream, mut answer) = (TcpStream::connect(("127.0.0.1", port)).unwrap(), String::new());
+    let headers = "Host: localhost\r\nConnection: close\r\nContent-Length: 0";
+    stream.write_all(format!("{route} HTTP/1.1\r\n{headers}\r\n\r\n").as_bytes()).unwrap();
+    stream.read_to_string(&mut answer).unwrap();
+    (answer.split(' ').nth(1).unwrap().to_owned(), answer.split_once("\r\n\r\n").unwrap().1.to_owned())
+}
+
 #[test]
 fn each_command_has_its_flags() {
     let mut cli = Cli::command();
@@ -131,7 +146,7 @@ fn each_variable_is_read() {
 #[test]
 fn each_key_of_the_settings_file_is_known() {
     for (_, offered) in all_offered() {
-        let mut settings = json!({"noSetting": "?", "sources": [{}]});
+        let mut settings = json!({"noSetting": "?", "sources": [{}], "notifications": [{}]});
         for key in &offered.settings {
             let at = key.split('.').fold(&mut settings, |at, name| match name.strip_suffix("[]") {
                 Some(list) => &mut at[list][0],
@@ -160,6 +175,8 @@ fn the_chart_has_each_value() {
 
 #[test]
 fn each_command_has_its_exit_code_its_json_keys_and_its_trailers() {
+    let answer = || async { json!({"choices": [{"message": {"content": "Hello"}}]}).to_string() };
+    let agent = HttpServer::start(0, None, axum::Router::new().fallback(answer));
     for (release, offered) in all_offered() {
         let clone = Branches::read(&release).to_clone();
         for Run { command, committed, files, exit_code, json, trailers: promised } in offered.runs {
@@ -170,6 +187,7 @@ fn each_command_has_its_exit_code_its_json_keys_and_its_trailers() {
                 clone.commit("Prepare");
             }
             write(&clone, &files);
+            let command = command.replace("AGENT_URL", &format!("http://127.0.0.1:{}", agent.port));
             let output = serin_without_cluster(&clone, &command);
             assert_eq!(output.code, exit_code, "{command}: {}", output.stderr);
             if !json.is_empty() {
@@ -237,14 +255,28 @@ fn the_daemon_answers_on_each_route() {
     ];
     let mut daemon = Running::start(Path::new(env!("CARGO_BIN_EXE_serin")), &arguments, directory.join("log"));
     wait_for_port(port, &mut daemon);
-    let is_served = |route: &str| {
-        let (mut stream, mut answer) = (TcpStream::connect(("127.0.0.1", port)).unwrap(), String::new());
-        stream.write_all(format!("{route} HTTP/1.1\r\nHost: serin\r\nContent-Length: 0\r\n\r\n").as_bytes()).unwrap();
-        stream.read_to_string(&mut answer).unwrap();
-        !["404", "405"].contains(&answer.split(' ').nth(1).unwrap())
-    };
+    let is_served = |route: &str| !["404", "405"].contains(&request(port, route).0.as_str());
     assert!(!is_served("GET /no-route"));
     for route in all_offered().flat_map(|(_, offered)| offered.routes) {
         assert!(is_served(&route), "{route} is gone");
+    }
+}
+
+#[tokio::test]
+async fn the_web_page_answers_on_each_route_with_its_json_keys() {
+    for (release, offered) in all_offered().filter(|(_, offered)| !offered.page_routes.is_empty()) {
+        let (directory, port) = (scratch("page"), free_port());
+        let remote = Branches::read(&release).to_clone().git(&["remote", "get-url", "origin"]);
+        let mirrors = format!("--mirror-dir={}", directory.join("mirrors").display());
+        let (repo, listen) = (format!("--repo={remote}"), format!("--port={port}"));
+        let arguments = ["ui".to_owned(), "--from-git".to_owned(), repo, listen, mirrors];
+        let mut page = Running::start(Path::new(env!("CARGO_BIN_EXE_serin")), &arguments, directory.join("log"));
+        wait_for_port(port, &mut page);
+        until("the page has read the status branch", || async { request(port, "GET /api/agents").0 != "503" }).await;
+        for (route, promised) in offered.page_routes {
+            let (status, body) = request(port, &route);
+            assert_eq!(status, "200", "{route}: {body}");
+            assert_offered(&route, &promised, &json_keys("", &serde_json::from_str(&body).unwrap_or_default()));
+        }
     }
 }
