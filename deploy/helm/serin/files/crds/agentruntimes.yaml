@@ -373,7 +373,8 @@ spec:
                         mode:
                           description: >-
                             With mesh, Serin creates Istio objects that split the traffic. With external, Serin sets the weights in your
-                            Istio objects. With replicaWeighted, the numbers of pods split the traffic.
+                            Istio objects. With replicaWeighted, the numbers of pods split new connections, and callers that keep
+                            their connection stay with their pod.
                           type: string
                           enum: [mesh, replicaWeighted, external]
                         previewHeader:
