@@ -30,6 +30,7 @@ impl FieldManager {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Expect {
     /// The object does not exist. An object that somebody else has created is never taken over.
+    /// Of several creations at the same time, one succeeds and the others change nothing.
     Absent,
     /// The object exists and has this uid.
     Uid(Uid),

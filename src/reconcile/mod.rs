@@ -53,7 +53,7 @@ use crate::measure::MetricSource;
 use crate::notification::DeliveryError;
 use crate::object::{Kind, ObjectKey};
 use crate::rollout::freeze::Freeze;
-use crate::telemetry::Metrics;
+use crate::telemetry::{Metrics, event};
 use crate::workload::WorkloadSettings;
 
 use agent::AgentMemory;
@@ -345,7 +345,13 @@ impl Controller {
     pub async fn stand_by(&self, task: &Task) -> Result<NextTasks, PassError> {
         let Task::Fetch(name) = task else { return Ok(NextTasks::default()) };
         let Some(source) = self.sources.get(name) else { return Ok(NextTasks::default()) };
+        let loaded = || source.loaded().map(|loaded| loaded.commit.clone());
+        let before = loaded();
         let fetched = self.fetch(source).await;
+        // The first fetch can come before the election.
+        if let Some((_, commit)) = before.zip(loaded()).filter(|(before, commit)| before != commit) {
+            event::lease::left_to_leader(name, &commit);
+        }
         source.update_summary(None);
         Ok(NextTasks { now: Vec::new(), ..fetched? })
     }

@@ -34,7 +34,7 @@ use futures::StreamExt as _;
 use futures::stream::{self, BoxStream};
 use kube::api::ListParams;
 use serde_json::{Value, json};
-use tokio::sync::{Mutex, broadcast};
+use tokio::sync::broadcast;
 use tokio::task::JoinSet;
 
 use super::{ClusterError, ClusterReader, one_or_all, with_label, with_text};
@@ -61,8 +61,6 @@ pub struct ApiServer {
     namespaces: Arc<[Option<String>]>,
     changes: broadcast::Sender<ObjectKey>,
     hidden_names: Arc<HiddenNames>,
-    /// See [`Self::creation_lock`].
-    creation_locks: Arc<[Mutex<()>]>,
     /// The tasks of the informers. Dropping the last clone stops them.
     _watches: Arc<JoinSet<()>>,
 }
@@ -108,7 +106,6 @@ impl ApiServer {
             namespaces: namespaces.into(),
             changes,
             hidden_names: Arc::default(),
-            creation_locks: write::creation_locks(),
             _watches: Arc::new(watches),
         }
     }

@@ -1,11 +1,9 @@
 //! Writes to the API server.
 
-use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
 
 use async_trait::async_trait;
 use serde_json::{Value, json};
-use tokio::sync::{Mutex, MutexGuard};
 
 use super::request::{ApiOperation, ApiResponse, ApplyMode, RequestTarget};
 use super::{ApiServer, events, parse_object};
@@ -13,24 +11,14 @@ use crate::cluster::{Cluster, ClusterError};
 use crate::ids::Uid;
 use crate::object::{Apply, EventRecord, Expect, FieldManager, Kind, MergePatch, Object, ObjectKey, Part};
 
-/// Far more than there are concurrent creations, so that two objects rarely share a lock.
-const CREATION_LOCKS: usize = 1024;
-
-pub(super) fn creation_locks() -> Arc<[Mutex<()>]> {
-    std::iter::repeat_with(Mutex::default).take(CREATION_LOCKS).collect()
-}
+/// A resource version that no object has. The server ignores the resource version of an apply that
+/// creates an object. If the object exists, another version than its own is a conflict.
+const UNUSED_VERSION: &str = "9223372036854775807";
 
 impl ApiServer {
     /// The same server, with the writes and the rights of another user.
     pub fn as_user(&self, user: &str) -> Self {
         Self { writer: self.http.as_user(user), ..self.clone() }
-    }
-
-    /// Locks the creation of an object. Server-side apply by the same manager never conflicts, so
-    /// the second of two concurrent creations would change the object of the first.
-    async fn creation_lock(&self, key: &ObjectKey) -> MutexGuard<'_, ()> {
-        let hash = BuildHasherDefault::<DefaultHasher>::new().hash_one(key);
-        self.creation_locks[hash as usize % CREATION_LOCKS].lock().await
     }
 
     /// Refuses to apply a cluster-scoped object. The rules of a source and the rights of a tenant
@@ -61,39 +49,40 @@ impl ApiServer {
         Ok(object)
     }
 
-    /// Creates an object by server-side apply, which has no "must not exist" condition. Checks
-    /// first that the name is free. If another client creates the object in between, the fields
-    /// that Serin added to it are removed again.
-    ///
-    /// The caller holds [`Self::creation_lock`].
+    /// Creates an object. If another client has created it first, that object stays unchanged.
     async fn create(&self, key: &ObjectKey, write: &Apply) -> Result<ApiResponse, ClusterError> {
-        let exists = || ClusterError::Exists { key: key.clone() };
+        // Admission comes before a conflict, so its refusal could hide that the name is taken.
         let is_absent = self.informer(&key.kind, &key.namespace).is_some_and(|informer| informer.is_absent(key));
         if !is_absent && self.request_hidden_object(key).await?.is_some() {
-            return Err(exists());
+            return Err(ClusterError::Exists { key: key.clone() });
         }
-        let result = self.apply_new(key, write, ApplyMode::Persist).await;
+        // After a POST, no apply could remove a field: the server records it as an update. The
+        // elector only patches its Lease.
+        let result = if (&key.kind, write.manager, write.part) == (&Kind::LEASE, FieldManager::Rollout, Part::Main) {
+            self.send(key, &ApiOperation::Create { body: &write.object.clone().into_value() }).await
+        } else {
+            self.apply_new(key, write, ApplyMode::Persist).await
+        };
         self.hidden_names.add_taken(key).await;
-        let response = result?;
-        if response.is_created || write.part == Part::Status {
-            return Ok(response);
-        }
-        if has_other_managers(&response.body, write.manager) {
-            self.remove_fields(key, write.manager, &response.body).await;
-        }
-        Err(exists())
+        result
     }
 
-    /// Applies without force: fields of other managers are a conflict, which means that the object
-    /// exists.
+    /// Applies to an object that must not exist. Server-side apply has no such condition, and two
+    /// processes with the same field manager have no conflict of fields. See [`UNUSED_VERSION`].
     async fn apply_new(&self, key: &ObjectKey, write: &Apply, mode: ApplyMode) -> Result<ApiResponse, ClusterError> {
         let Apply { object, manager, part, expect: _ } = write;
+        let mut object = object.clone();
+        // A dry run changes nothing, and its result would keep this version.
+        if mode == ApplyMode::Persist {
+            object.set(&["metadata", "resourceVersion"], UNUSED_VERSION);
+        }
         let operation =
             ApiOperation::Apply { manager: *manager, force: false, part: *part, body: object.fields(), mode };
-        self.send(key, &operation).await.map_err(|error| match error {
-            ClusterError::Conflict { .. } => ClusterError::Exists { key: key.clone() },
-            error => error,
-        })
+        match self.send(key, &operation).await {
+            Ok(response) if response.is_created || *part == Part::Status => Ok(response),
+            Ok(_) | Err(ClusterError::Conflict { .. }) => Err(ClusterError::Exists { key: key.clone() }),
+            Err(error) => Err(error),
+        }
     }
 
     /// Applies to the object with the expected uid. For another uid the server reports a conflict
@@ -115,17 +104,6 @@ impl ApiServer {
             error => error,
         })
     }
-
-    /// Removes the fields that only `manager` has set.
-    async fn remove_fields(&self, key: &ObjectKey, manager: FieldManager, live: &Value) {
-        let mut empty = Object::bare(key);
-        empty.set(&["metadata", "uid"], live["metadata"]["uid"].clone());
-        let (part, mode) = (Part::Main, ApplyMode::Persist);
-        let operation = ApiOperation::Apply { manager, force: false, part, body: empty.fields(), mode };
-        if let Err(error) = self.send(key, &operation).await {
-            tracing::warn!(object = %key, %error, "cannot remove our fields from an object of another client");
-        }
-    }
 }
 
 #[async_trait]
@@ -137,27 +115,18 @@ impl Cluster for ApiServer {
     async fn apply(&self, write: &Apply) -> Result<Arc<Object>, ClusterError> {
         let key = write.object.key();
         self.check_scope(&key).await?;
-        match &write.expect {
-            Expect::Absent => {
-                let _lock = self.creation_lock(&key).await;
-                let response = self.create(&key, write).await?;
-                self.store(&key.kind, response.body)
-            }
-            Expect::Uid(uid) => {
-                let response = self.apply_existing(&key, write, uid, ApplyMode::Persist).await?;
-                self.store(&key.kind, response.body)
-            }
-        }
+        let response = match &write.expect {
+            Expect::Absent => self.create(&key, write).await?,
+            Expect::Uid(uid) => self.apply_existing(&key, write, uid, ApplyMode::Persist).await?,
+        };
+        self.store(&key.kind, response.body)
     }
 
     async fn preview(&self, write: &Apply) -> Result<Arc<Object>, ClusterError> {
         let key = write.object.key();
         self.check_scope(&key).await?;
         let response = match &write.expect {
-            Expect::Absent => match self.apply_new(&key, write, ApplyMode::DryRun).await? {
-                response if response.is_created || write.part == Part::Status => response,
-                _ => return Err(ClusterError::Exists { key }),
-            },
+            Expect::Absent => self.apply_new(&key, write, ApplyMode::DryRun).await?,
             Expect::Uid(uid) => self.apply_existing(&key, write, uid, ApplyMode::DryRun).await?,
         };
         parse_object(&key.kind, response.body).map(Arc::new)
@@ -202,11 +171,4 @@ impl Cluster for ApiServer {
     async fn record(&self, event: &EventRecord) -> Result<(), ClusterError> {
         events::record(&self.http, event).await
     }
-}
-
-/// Whether other managers than `manager` have set fields. If not, another Serin process created the
-/// object with the same manager, and its fields must stay.
-fn has_other_managers(live: &Value, manager: FieldManager) -> bool {
-    let entries = live["metadata"]["managedFields"].as_array();
-    entries.into_iter().flatten().any(|entry| entry["manager"] != manager.as_str() && entry["subresource"].is_null())
 }

@@ -3,6 +3,7 @@
 use tracing::{info, warn};
 
 use crate::cluster::ClusterError;
+use crate::ids::{CommitSha, SourceName};
 use crate::object::ObjectKey;
 
 pub(crate) fn acquired(lease: &ObjectKey, identity: &str, transitions: u32) {
@@ -10,7 +11,14 @@ pub(crate) fn acquired(lease: &ObjectKey, identity: &str, transitions: u32) {
 }
 
 pub(crate) fn held_by_other(lease: &ObjectKey, holder: &str) {
-    info!(%lease, holder, "another process leads, standing by");
+    // An identity is the name of a pod or a host, and a suffix.
+    let leader = holder.rsplit_once('_').map_or(holder, |(host, _)| host);
+    info!(%lease, leader, holder, "this replica is a standby and only fetches; rollouts are in the log of the leader");
+}
+
+/// Without this line, the log of a standby would look like that of a leader that ignores commits.
+pub(crate) fn left_to_leader(source: &SourceName, commit: &CommitSha) {
+    info!(%source, %commit, "this replica is a standby; only the leader applies this commit");
 }
 
 pub(crate) fn lost(lease: &ObjectKey, reason: &str) {

@@ -150,6 +150,26 @@ async fn a_lost_race_leaves_no_fields_on_the_object_of_another_client() {
 
 #[tokio::test]
 #[ignore = "needs a control plane"]
+async fn of_two_processes_that_create_an_object_the_second_changes_nothing() {
+    let plane = ControlPlane::shared();
+    let namespace = plane.namespace().await;
+    let process = || connect(plane, User::Admin, ApiServerOptions::watching(vec![]));
+    let (one, other) = (process().await, process().await);
+    for round in 0..20 {
+        let creation = |x: &str| write(config_map(&namespace, &format!("a-{round}"), json!({"x": x})), Expect::Absent);
+        let (first, second) = (creation("one"), creation("other"));
+        let (made, refused) = match futures::join!(one.apply(&first), other.apply(&second)) {
+            (Ok(made), Err(refused)) | (Err(refused), Ok(made)) => (made, refused),
+            both => panic!("{both:?}"),
+        };
+        assert_eq!(refused, ClusterError::Exists { key: made.key() });
+        let live = one.get(&made.key()).await.expect("a read").expect("the object");
+        assert_eq!((live.at("/data"), live.resource_version()), (made.at("/data"), made.resource_version()));
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs a control plane"]
 async fn a_reader_that_lags_behind_gets_every_key() {
     let plane = ControlPlane::shared();
     let namespace = plane.namespace().await;

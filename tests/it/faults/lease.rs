@@ -1,9 +1,64 @@
 //! Two daemons in one cluster: one leads, and the other is on standby.
 
+use std::sync::Arc;
 use std::time::Duration;
 
+use serin::clock::SystemClock;
+use serin::cluster::api_server::{ApiServer, ApiServerOptions, Connection};
+use serin::object::{Kind, ObjectKey};
+use serin::reconcile::leader::{Elector, HolderIdentity, LeadershipChange};
+use serin::telemetry::Metrics;
+use serin::web::Health;
+
+use crate::support::control_plane::{ControlPlane, User};
 use crate::support::manifests::Manifest;
+use crate::support::process::scratch;
 use crate::support::site::{AGENT, AGENT_FILE, Site};
+use crate::support::until;
+
+#[tokio::test]
+#[ignore = "needs a control plane"]
+async fn of_two_replicas_that_start_together_only_one_leads() {
+    let plane = ControlPlane::shared();
+    let namespace = plane.namespace().await;
+    let connection = Connection::Kubeconfig { path: Some(plane.kubeconfig(User::Admin)), context: None };
+    let connect = async || Arc::new(ApiServer::connect(&connection, ApiServerOptions::watching(vec![])).await.unwrap());
+    let servers = [connect().await, connect().await];
+    for round in 0..20 {
+        let lease = ObjectKey::new(Kind::LEASE, &namespace, format!("serin-{round}"));
+        let replicas = servers.clone().map(|server| {
+            let (health, identity) = (Health::new(), HolderIdentity::stored_in(&scratch("identity")));
+            let check = health.check("lease", "the first read");
+            (health, Elector::new(server, lease.clone(), identity, Arc::new(SystemClock), Metrics::new(), check))
+        });
+        let [one, other] = replicas.map(async |(health, mut elector)| {
+            tokio::select! {
+                change = elector.next_change() => matches!(change, LeadershipChange::Elected(_)),
+                () = until("it is a standby", || async { health.report().to_string().contains("is held by") }) => false,
+            }
+        });
+        let (one, other) = tokio::join!(one, other);
+        assert_ne!(one, other, "whether each leads, in round {round}");
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs a control plane"]
+async fn the_log_of_a_standby_names_the_leader_and_says_that_it_applies_nothing() {
+    let site = Site::running(&Manifest::new(&["100"])).await;
+    let second = site.start_second();
+    site.until("the second daemon is ready", || async { second.is_ready() }).await;
+    let lease = site.get("leases", "serin").await.unwrap();
+    let (leader, _) = lease["spec"]["holderIdentity"].as_str().unwrap().rsplit_once('_').unwrap();
+    let names_leader = |line: &str| line.contains("is a standby") && line.contains(&format!("leader=\"{leader}\""));
+    site.until("it names the leader", || async { second.log().lines().any(names_leader) }).await;
+
+    site.push_file("README.md", "text", "a commit");
+    second.process.signal("HUP");
+    const NOT_APPLIED: &str = "only the leader applies this commit";
+    site.until("it leaves the commit to the leader", || async { second.log().contains(NOT_APPLIED) }).await;
+    assert!(!site.log().contains(NOT_APPLIED));
+}
 
 #[tokio::test]
 #[ignore = "needs a control plane"]
