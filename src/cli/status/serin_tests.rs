@@ -57,7 +57,9 @@ fn a_serin_that_does_not_run_is_reported() {
     let stopped = "Serin in namespace serin has not been running since 2026-01-02 16:20:00 UTC, so changes in git are not applied";
     assert_eq!(state(calm, "pod", "2026-01-02T16:20:59Z").warnings(&all), Vec::<String>::new());
     assert_eq!(state(calm, "pod", "2026-01-02T16:21:01Z").warnings(&all), [stopped]);
-    assert_eq!(state(calm, "", "2026-01-02T16:20:01Z").warnings(&all), [stopped]);
+    // The leader has released the Lease, as it does in an upgrade.
+    assert_eq!(state(calm, "", "2026-01-02T16:20:01Z").warnings(&all), Vec::<String>::new());
+    assert_eq!(state(calm, "", "2026-01-02T16:21:01Z").warnings(&all), [stopped]);
 }
 
 #[tokio::test]

@@ -175,9 +175,9 @@ pub(crate) fn next_action(identity: &str, observed: Option<&ObservedLease>, now:
 const READER_TOLERANCE: SignedDuration = SignedDuration::from_secs(60);
 
 /// Since when no process holds a Lease, for people. `None`: one does, or the Lease does not say it.
+/// A release counts as the last renewal, because another process usually takes over within seconds.
 pub(crate) fn unheld_since(lease: &Object, now: Timestamp) -> Option<Timestamp> {
-    let LeaseRecord { holder, renewed, .. } = LeaseRecord::read(lease);
-    renewed.filter(|renewed| holder.is_empty() || now.duration_since(*renewed) > READER_TOLERANCE)
+    LeaseRecord::read(lease).renewed.filter(|renewed| now.duration_since(*renewed) > READER_TOLERANCE)
 }
 
 /// How long the holder may still write, if it sent its last successful renewal at `renewed`.
@@ -252,12 +252,13 @@ mod tests {
     }
 
     #[test]
-    fn a_lease_that_was_released_or_not_renewed_for_a_minute_shows_that_nobody_leads() {
+    fn a_lease_that_has_had_no_holder_or_no_renewal_for_a_minute_shows_that_nobody_leads() {
         let held = LeaseRecord::held_by("me", None, at(0.0));
         let since = |record: &LeaseRecord, seconds| unheld_since(&lease(record.spec()), at(seconds).wall);
         assert_eq!(since(&held, 59.0), None);
         assert_eq!(since(&held, 61.0), Some(at(0.0).wall));
-        assert_eq!(since(&held.released(at(1.0)), 1.0), Some(at(1.0).wall));
+        assert_eq!(since(&held.released(at(1.0)), 2.0), None, "another process is about to take over");
+        assert_eq!(since(&held.released(at(1.0)), 62.0), Some(at(1.0).wall));
     }
 
     #[test]

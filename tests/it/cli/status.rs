@@ -172,6 +172,8 @@ async fn a_push_without_effect_is_reported() {
     assert!(site.log().contains("the repository can be fetched again"));
 
     site.terminate().await;
+    assert_eq!(status(&[]).stderr, "", "another replica may be about to take over");
+    site.edit("leases", "serin", &json!({"spec": {"renewTime": "2026-01-01T00:00:00.000000Z"}})).await;
     let stopped = format!("warning: Serin in namespace {} has not been running since ", site.namespace);
     let stderr = status(&[]).stderr;
     assert!(stderr.starts_with(&stopped), "{stderr}");
