@@ -1,6 +1,7 @@
 //! Whether Serin can work with the cluster: the connection, the clock, the CRDs and the rights.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use futures::future::ready;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
@@ -15,7 +16,7 @@ use crate::clock::{Clock, SystemClock};
 use crate::cluster::api_server::{AccessRight, ApiServer, ApiServerOptions, Connection};
 use crate::cluster::{ClusterError, ClusterReader as _};
 use crate::manifest::KindRule;
-use crate::object::{Kind, ObjectKey};
+use crate::object::{Kind, Object, ObjectKey};
 use crate::report::SourcesStatus;
 use crate::settings::{ClusterAccess, Settings};
 
@@ -27,18 +28,23 @@ const MAX_CLOCK_DIFFERENCE: SignedDuration = SignedDuration::from_secs(10);
 const CONCURRENT_QUESTIONS: usize = 16;
 
 /// Checks the cluster, and the rights of `user` in it. `None`: those of the connection. Skips what
-/// depends on a failed check.
-pub(super) async fn check(connection: &Connection, user: Option<&str>, settings: &Settings) -> Vec<DoctorCheck> {
+/// depends on a failed check. Also returns the agents in the cluster.
+pub(super) async fn check(
+    connection: &Connection,
+    user: Option<&str>,
+    settings: &Settings,
+) -> (Vec<DoctorCheck>, Vec<Arc<Object>>) {
     let options = ApiServerOptions::watching(Vec::new());
     let server = match ApiServer::connect(connection, options).await {
         Ok(server) => user.map_or(server.clone(), |user| server.as_user(user)),
-        Err(error) => return vec![DoctorCheck::error("cluster", "", &error)],
+        Err(error) => return (vec![DoctorCheck::error("cluster", "", &error)], Vec::new()),
     };
     let mut checks = Vec::new();
-    if let Err(error) = examine(&server, settings, &mut checks).await {
+    let agents = examine(&server, settings, &mut checks).await.unwrap_or_else(|error| {
         checks.push(DoctorCheck::error("cluster", "", &error));
-    }
-    checks
+        Vec::new()
+    });
+    (checks, agents)
 }
 
 /// The state of the sources that the running daemon has published. `None`: there is none, or it
@@ -65,7 +71,12 @@ pub(super) async fn check_namespaces(connection: &Connection, names: BTreeSet<St
     Some(DoctorCheck::failed("namespaces", message, hint))
 }
 
-async fn examine(server: &ApiServer, settings: &Settings, checks: &mut Vec<DoctorCheck>) -> Result<(), ClusterError> {
+/// Adds the checks of the cluster, and returns its agents.
+async fn examine(
+    server: &ApiServer,
+    settings: &Settings,
+    checks: &mut Vec<DoctorCheck>,
+) -> Result<Vec<Arc<Object>>, ClusterError> {
     let sent = SystemClock.now();
     let info = server.info().await?;
     let received = SystemClock.now();
@@ -128,7 +139,7 @@ async fn examine(server: &ApiServer, settings: &Settings, checks: &mut Vec<Docto
         checks.extend(sessions::check(server, namespaces).await);
         checks.extend(conversations::check(server, &rights::watched(settings), &agents).await);
     }
-    Ok(())
+    Ok(agents)
 }
 
 /// The rights that the user does not have.

@@ -9,11 +9,13 @@ use crate::api::ConversationQuery;
 use crate::api::placeholders::BuiltInArguments;
 use crate::chain::Chain;
 use crate::cluster::ClusterReader;
-use crate::measure::{FinishedConversations, HttpMetricSource, MetadataServices, conversation};
+use crate::measure::{FinishedConversations, HttpMetricSource, MeasurementAccess as _, MetadataServices, conversation};
 use crate::object::{Kind, Object, ObjectKey};
 use crate::reconcile::agent::access::AgentAccess;
 use crate::rollout::conversations::{ConversationRequest, queries_of};
+use crate::rollout::is_unready;
 use crate::settings::Environment;
+use crate::workload::AgentSide;
 
 const CHECK: &str = "conversations";
 
@@ -22,6 +24,14 @@ const CONCURRENT_AGENTS: usize = 32;
 
 const NETWORK_HINT: &str = "NetworkPolicies must let Serin reach the facade port of the pods; with strict mTLS and \
     sidecars, make that port PERMISSIVE";
+
+/// What a request to a pod of stable has shown.
+enum PodResponse {
+    Received,
+    NoReadyPod,
+    /// Why a ready pod gives no response.
+    Missing(String),
+}
 
 /// One check for each metric with conversations of each agent. Other checks report what cannot be
 /// listed.
@@ -45,11 +55,17 @@ pub(super) async fn check(
     let checks = stream::iter(found).map(|(agent, query)| async move {
         let name = agent.agent_key();
         match examine(cluster, &agent, query).await {
-            Ok(Ok(())) => DoctorCheck::ok(CHECK, format!("{name}: the tests are valid, and a pod responds")),
-            Ok(Err(why)) if Environment::of_process().pod_namespace.is_none() => {
+            Ok(PodResponse::Received) => {
+                DoctorCheck::ok(CHECK, format!("{name}: the tests are valid, and a pod responds"))
+            }
+            Ok(PodResponse::NoReadyPod) => {
+                let message = format!("{name}: the tests are valid, but no pod is ready");
+                DoctorCheck::unknown(CHECK, message, format!("`serin status {name}` shows why"))
+            }
+            Ok(PodResponse::Missing(why)) if Environment::of_process().pod_namespace.is_none() => {
                 DoctorCheck::unknown(CHECK, format!("{name}: {why}"), "run `serin doctor` in the pod of Serin")
             }
-            Ok(Err(why)) => DoctorCheck::failed(CHECK, format!("{name}: {why}"), NETWORK_HINT),
+            Ok(PodResponse::Missing(why)) => DoctorCheck::failed(CHECK, format!("{name}: {why}"), NETWORK_HINT),
             Err(why) => {
                 DoctorCheck::failed(CHECK, format!("{name}: {why}"), "its rollouts would wait at this analysis")
             }
@@ -61,11 +77,7 @@ pub(super) async fn check(
 }
 
 /// See [`conversation::check`].
-async fn examine(
-    cluster: &dyn ClusterReader,
-    live: &Object,
-    query: ConversationQuery,
-) -> Result<Result<(), String>, String> {
+async fn examine(cluster: &dyn ClusterReader, live: &Object, query: ConversationQuery) -> Result<PodResponse, String> {
     let agent = live.agent_key();
     let get = async |key: Option<ObjectKey>| {
         let Some(key) = key else { return Ok::<_, String>(None) };
@@ -81,5 +93,9 @@ async fn examine(
         query,
     };
     let access = AgentAccess { cluster, agent: &agent, finished: &FinishedConversations::default() };
-    conversation::check(&HttpMetricSource::new(MetadataServices::Refused), &request, &access).await
+    let source = HttpMetricSource::new(MetadataServices::Refused);
+    let Err(why) = conversation::check(&source, &request, &access).await? else { return Ok(PodResponse::Received) };
+    let has_ready_pod =
+        access.pods(AgentSide::Stable).await?.iter().any(|pod| !pod.is_terminating() && !is_unready(pod));
+    Ok(if has_ready_pod { PodResponse::Missing(why) } else { PodResponse::NoReadyPod })
 }

@@ -1,11 +1,20 @@
 //! Whether the images of the agents can change without a commit.
 
+use std::sync::Arc;
+
 use super::report::DoctorCheck;
+use crate::api::Standalone;
+use crate::apply::omitted_fields;
+use crate::object::Object;
 use crate::settings::ImageSettings;
 use crate::workload::{DEFAULT_FACADE_IMAGE, DEFAULT_FRAMEWORK, DEFAULT_RUNTIME_IMAGE};
 
-/// Reports images without a version or digest, for agents that do not set one.
-pub(super) fn check(images: &ImageSettings) -> Option<DoctorCheck> {
+/// Reports images without a version or digest, for agents that do not set one. A cluster without
+/// `agents` may get such agents later.
+pub(super) fn check(images: &ImageSettings, agents: &[Arc<Object>]) -> Option<DoctorCheck> {
+    if !agents.is_empty() && agents.iter().all(|agent| is_own_container(agent)) {
+        return None;
+    }
     let facade = images.facade.as_deref().unwrap_or(DEFAULT_FACADE_IMAGE);
     let runtime = Some(DEFAULT_RUNTIME_IMAGE).filter(|_| !images.frameworks.contains_key(DEFAULT_FRAMEWORK));
     let all = [facade].into_iter().chain(runtime).chain(images.frameworks.values().map(String::as_str));
@@ -17,7 +26,12 @@ pub(super) fn check(images: &ImageSettings) -> Option<DoctorCheck> {
         "stable and candidate may run different code, because these images have no fixed version: {}",
         moving.join(" and ")
     );
-    Some(DoctorCheck::unknown("images", message, "set `images` to images with a version or a digest"))
+    let hint = "set `images` to images with a version or a digest, unless all agents are your own containers";
+    Some(DoctorCheck::unknown("images", message, hint))
+}
+
+fn is_own_container(agent: &Object) -> bool {
+    Standalone::of(agent).is_some() || omitted_fields(agent).any(|path| path == "spec.framework.standalone")
 }
 
 fn has_version(image: &str) -> bool {
@@ -36,7 +50,7 @@ mod tests {
     fn images_without_a_version_are_reported() {
         let with = |facade: Option<&str>, runtime: &str| {
             let frameworks = BTreeMap::from([(DEFAULT_FRAMEWORK.to_owned(), runtime.to_owned())]);
-            check(&ImageSettings { facade: facade.map(str::to_owned), frameworks }).map(|check| check.message)
+            check(&ImageSettings { facade: facade.map(str::to_owned), frameworks }, &[]).map(|check| check.message)
         };
         assert_eq!(with(Some("a/facade:1.2"), "host:5000/runtime@sha256:12"), None);
         let message = with(None, "host:5000/runtime").expect("a finding");

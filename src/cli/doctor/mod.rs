@@ -81,15 +81,16 @@ pub fn run(args: &DoctorArgs, given: GivenSettings, environment: &Environment) -
         let published = |source: &SourceSettings| sources.iter().find(|status| status.name == source.name);
         let repositories =
             join_all(settings.sources.iter().map(|source| repository::check(&settings, source, published(source))));
-        let (cluster, repositories) =
+        let ((cluster, agents), repositories) =
             tokio::join!(cluster::check(&connection, args.user.as_deref(), &settings), repositories);
         let manifests = settings.sources.iter().filter_map(published).filter_map(check_manifests);
         let (repositories, namespaces): (Vec<_>, Vec<_>) = repositories.into_iter().unzip();
         let namespaces = cluster::check_namespaces(&connection, namespaces.into_iter().flatten().collect()).await;
         let repositories = repositories.into_iter().flatten().chain(namespaces).chain(manifests);
         let checks = cluster.into_iter().chain(repositories).chain(check_webhooks(&settings));
-        let checks =
-            checks.chain(images::check(&settings.images)).chain(settings.recipients.iter().map(check_recipient));
+        let checks = checks
+            .chain(images::check(&settings.images, &agents))
+            .chain(settings.recipients.iter().map(check_recipient));
         DoctorReport { checks: checks.collect() }
     });
     print_result(&match args.output {

@@ -73,6 +73,7 @@ impl DoctorReport {
 
     pub(super) fn text(&self, paint: Paint) -> String {
         let mut text = String::new();
+        let width = self.checks.iter().map(|check| check.check.len()).max().unwrap_or(0);
         for DoctorCheck { check, result, message, hint } in &self.checks {
             let mark = match result {
                 CheckResult::Ok => paint.green("ok     "),
@@ -80,7 +81,7 @@ impl DoctorReport {
                 CheckResult::Unknown => paint.yellow("unknown"),
             };
             // Writing to a String cannot fail.
-            let _ = writeln!(text, "{mark}   {check:<11}   {}", one_line(message));
+            let _ = writeln!(text, "{mark}   {check:<width$}   {}", one_line(message));
             let lines: Vec<String> = hint.iter().flat_map(|hint| hint.lines()).map(without_controls).collect();
             if !lines.is_empty() {
                 let _ = writeln!(text, "  hint: {}", lines.join("\n        "));

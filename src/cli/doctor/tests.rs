@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use serde_json::json;
+
 use super::report::{CheckResult, DoctorCheck, DoctorReport};
 use super::repository::{check_clusters, check_credentials};
 use super::rights::{AddedKinds, added_kinds, judge, needed_rights, right};
@@ -152,4 +154,29 @@ fn missing_rights_are_reported_with_the_rules_that_grant_them() {
     let [check] = &judge("robot", 90, &without_watch)[..] else { panic!("one check") };
     assert_eq!(check.result, CheckResult::Ok);
     assert!(check.message.ends_with("pods restart up to ten minutes after one changes"), "{}", check.message);
+}
+
+#[test]
+fn the_messages_of_all_checks_begin_in_the_same_column() {
+    let checks = ["clock", "conversations"].map(|check| DoctorCheck::ok(check, "fine")).to_vec();
+    let text = DoctorReport { checks }.text(Paint::Plain);
+    assert!(text.starts_with("ok        clock           fine\nok        conversations   fine\n"), "{text}");
+}
+
+#[tokio::test]
+async fn an_agent_without_a_ready_pod_gets_no_hint_at_the_network() {
+    let cluster = SimulatedCluster::new(Arc::new(SystemClock));
+    let mut template = Object::bare(&ObjectKey::new(Kind::ROLLOUT_ANALYSIS, "shop", "smoke"));
+    let tests = json!([{"turns": [{"message": "Hi", "assert": [{"type": "contains", "value": "Hello"}]}]}]);
+    let provider = json!({"conversation": {"tests": tests}});
+    let metric = json!({"name": "smoke", "interval": "1m", "count": 1, "successCondition": "result[0] >= 1", "provider": provider});
+    template.set(&["spec", "metrics"], json!([metric]));
+    cluster.create("kubectl", &template).unwrap();
+    let mut agent = Object::bare(&ObjectKey::new(Kind::AGENT_RUNTIME, "shop", "bot"));
+    let rollout = json!({"steps": [{"analysis": {"templateName": "smoke"}}]});
+    let pack = json!({"name": "pack", "version": "1.0.0"});
+    agent.set(&["spec"], json!({"facades": [{"type": "websocket"}], "promptPackRef": pack, "rollout": rollout}));
+    let hint = "`serin status shop/bot` shows why";
+    let expected = DoctorCheck::unknown("conversations", "shop/bot: the tests are valid, but no pod is ready", hint);
+    assert_eq!(super::conversations::check(&cluster, &[None], &[Arc::new(agent)]).await, [expected]);
 }

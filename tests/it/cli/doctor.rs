@@ -1,6 +1,6 @@
 //! `serin doctor` on a real API server and with a real git server.
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::cli::program::{Output, serin_with};
 use crate::support::control_plane::User;
@@ -117,4 +117,30 @@ async fn a_missing_namespace_is_found_before_the_first_start() {
     let output = serin_with(&["doctor", &repo, &kubeconfig, &mirror, "--cluster-name=new", "--output=json"], &[]);
     let message = "named by manifests, but not in the cluster: not-created-yet".to_owned();
     assert_eq!((output.code, results(&output, "namespaces")), (1, vec![("failed".to_owned(), message)]));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs a control plane"]
+async fn the_images_of_omnia_are_not_reported_if_all_agents_are_own_containers() {
+    let site = Site::empty().await;
+    let reports_images = || {
+        let arguments = [
+            format!("--repo={}", site.repo()),
+            format!("--watch-namespace={}", site.namespace),
+            format!("--kubeconfig={}", site.plane.kubeconfig(User::Admin).display()),
+            format!("--mirror-dir={}", site.directory.join("doctor").display()),
+        ];
+        let arguments =
+            [&["doctor", "--cluster-name=new", "--output=json"], &arguments.each_ref().map(String::as_str)[..]];
+        !results(&serin_with(&arguments.concat(), &[]), "images").is_empty()
+    };
+    let with_omnia = Manifest::new(&["100"]).object(&site.namespace);
+    let mut own = with_omnia.clone();
+    own["metadata"]["name"] = "own".into();
+    own["spec"]["facades"] = json!([{"type": "custom", "port": 8080}]);
+    own["spec"]["framework"] = json!({"type": "custom", "image": "bot:1", "standalone": {"healthPath": "/healthz"}});
+    site.apply("agentruntimes", &own, "kubectl").await;
+    assert!(!reports_images());
+    site.apply("agentruntimes", &with_omnia, "kubectl").await;
+    assert!(reports_images());
 }
