@@ -78,7 +78,11 @@ impl Remote {
         let (host, port) = self.address.host_and_port();
         let authorities = self.access.authorities().ok()?;
         let pem = authorities.as_ref().map(|(pem, _)| pem.as_slice());
-        tls::certificate_fault_of(host, port, pem, self.limits.connect, "caFile")
+        let setting = match (&self.access.ca_file, &self.access.directory) {
+            (None, Some(directory)) => format!("the key ca.crt of the Secret at {}", directory.display()),
+            _ => "caFile".to_owned(),
+        };
+        tls::certificate_fault_of(host, port, pem, self.limits.connect, &setting)
     }
 }
 

@@ -38,6 +38,11 @@ async fn a_certificate_authority_is_trusted_for_its_source_only() {
             remote.url()
         )
     );
+    // With the chart, the credentials are a mounted Secret.
+    let secret = process::scratch("secret");
+    let mounted = Access { directory: Some(secret.clone()), ..Access::default() };
+    let error = open(&remote.url(), mounted).fetch().await.unwrap_err().to_string();
+    assert!(error.contains(&format!("set the key ca.crt of the Secret at {} to", secret.display())), "{error}");
     // The failed call has no effect on the next one.
     assert_eq!(open(&remote.url(), remote.access()).fetch().await, Ok(tip));
 }
