@@ -16,7 +16,9 @@ use crate::cli::commit::{CloneDepth, UserClone};
 use crate::cli::common::selection::Selection;
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::cli::output::{print_note, print_result};
-use crate::ids::{BranchName, CommitSha};
+use crate::ids::{BranchName, CommitSha, TreePath};
+use crate::report::ClusterRecord;
+use crate::report::applied::SourceRecord;
 use crate::report::commit_result::ChangeResult;
 use crate::settings::{Environment, GivenSettings, parse_seconds, setting_flags};
 use crate::text::one_line;
@@ -89,8 +91,15 @@ pub fn run(args: &WaitArgs, given: &GivenSettings, environment: &Environment) ->
         None => UserClone::around(here, Some(branch))?,
     };
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(Failure::internal)?;
-    let (commit, patterns, mut sources) = runtime.block_on(find_sources(&clone, args, given, &selection))?;
-    let (mut shown, mut fetch_error) = (BTreeMap::new(), None);
+    let mut poll = Poll { clone: &clone, started, timeout: args.timeout, is_failing: false };
+    let own = named_branch(given);
+    let mut patterns = status_patterns(own.as_ref());
+    let clusters = await_clusters(&mut poll, own.as_ref(), &patterns)?;
+    let records = clusters.iter().flat_map(|cluster| cluster.sources.values());
+    patterns.extend(records.filter_map(|record| Some(record.branch.as_ref()?.to_string())));
+    fetch(&clone, &patterns)?;
+    let (commit, mut sources) = runtime.block_on(find_sources(&clone, args, &clusters, &selection))?;
+    let mut shown = BTreeMap::new();
     loop {
         let mut results = Vec::new();
         for source in &mut sources {
@@ -102,48 +111,99 @@ pub fn run(args: &WaitArgs, given: &GivenSettings, environment: &Environment) ->
                 print_result(&line)?;
             }
         }
-        let left = args.timeout.map(|timeout| timeout.saturating_sub(started.elapsed()));
-        if let Some((status, words)) = verdict(results.iter().map(|(_, result)| result), left == Some(Duration::ZERO)) {
+        if let Some((status, words)) = verdict(results.iter().map(|(_, result)| result), poll.is_timed_out()) {
             print_result(&format!("commit {} {words}", commit.short()))?;
             return Ok(status);
         }
-        let pause = (started.elapsed() / 10).clamp(FIRST_POLL, SLOWEST_POLL);
-        std::thread::sleep(left.map_or(pause, |left| left.min(pause)));
-        // An outage is no result.
-        let error = clone.fetch_branches(&patterns, CloneDepth::All).err();
-        error
-            .iter()
-            .filter(|_| fetch_error.is_none())
-            .for_each(|why| print_note(&format!("warning: {why}; trying again")));
-        fetch_error = error;
+        poll.fetch_after_pause(&patterns);
     }
 }
 
-/// The commit, the branches to fetch, and the sources that apply the commit.
+/// Repeated fetches within the timeout.
+struct Poll<'a> {
+    clone: &'a UserClone,
+    started: Instant,
+    timeout: Option<Duration>,
+    /// Whether the last fetch has failed.
+    is_failing: bool,
+}
+
+impl Poll<'_> {
+    fn time_left(&self) -> Option<Duration> {
+        self.timeout.map(|timeout| timeout.saturating_sub(self.started.elapsed()))
+    }
+
+    fn is_timed_out(&self) -> bool {
+        self.time_left() == Some(Duration::ZERO)
+    }
+
+    fn fetch_after_pause(&mut self, patterns: &[String]) {
+        let pause = (self.started.elapsed() / 10).clamp(FIRST_POLL, SLOWEST_POLL);
+        std::thread::sleep(self.time_left().map_or(pause, |left| left.min(pause)));
+        // An outage is no result.
+        let error = self.clone.fetch_branches(patterns, CloneDepth::All).err();
+        if let Some(why) = error.as_ref().filter(|_| !self.is_failing) {
+            print_note(&format!("warning: {why}; trying again"));
+        }
+        self.is_failing = error.is_some();
+    }
+}
+
+fn fetch(clone: &UserClone, patterns: &[String]) -> Result<(), Failure> {
+    clone.fetch_branches(patterns, CloneDepth::All).map_err(|why| Failure::message(ExitStatus::Unavailable, why))
+}
+
+fn not_found(message: String, hint: &'static str) -> Failure {
+    Failure::message(ExitStatus::NotFound, message).hint(hint)
+}
+
+/// What a status branch says about its cluster.
+struct FollowedCluster {
+    branch: BranchName,
+    record: Option<ClusterRecord>,
+    sources: BTreeMap<TreePath, SourceRecord>,
+}
+
+/// The running clusters, or that of the branch `own`. A new Serin needs some seconds for its first
+/// push. Without a timeout, a repository that no Serin follows would block the command for ever.
+fn await_clusters(
+    poll: &mut Poll<'_>,
+    own: Option<&BranchName>,
+    patterns: &[String],
+) -> Result<Vec<FollowedCluster>, Failure> {
+    let clone = poll.clone;
+    let read = || {
+        let clusters = clone.cluster_records(patterns).into_iter();
+        // The branch of a cluster that is gone would never change.
+        let clusters = clusters.filter(|(branch, record)| own.map_or(record.is_some(), |own| own == branch));
+        let clusters: Vec<_> = clusters
+            .map(|(branch, record)| FollowedCluster { sources: clone.source_records(&branch), branch, record })
+            .collect();
+        clusters.iter().any(|cluster| !cluster.sources.is_empty()).then_some(clusters)
+    };
+    fetch(clone, patterns)?;
+    let mut clusters = read();
+    if clusters.is_none() && poll.timeout.is_some() {
+        print_note("waiting for the first status of Serin");
+        while clusters.is_none() && !poll.is_timed_out() {
+            poll.fetch_after_pause(patterns);
+            clusters = read();
+        }
+    }
+    let hint = match poll.timeout {
+        Some(_) => "Serin 0.2.0 and later write it a few seconds after their start, unless it is turned off",
+        None => "Serin 0.2.0 and later write it a few seconds after their start; to wait for that, set --timeout",
+    };
+    clusters.ok_or_else(|| not_found("no status branch of a running cluster found".to_owned(), hint))
+}
+
+/// The commit, and the sources that apply it.
 async fn find_sources(
     clone: &UserClone,
     args: &WaitArgs,
-    given: &GivenSettings,
+    clusters: &[FollowedCluster],
     selection: &Selection,
-) -> Result<(CommitSha, Vec<String>, Vec<FollowedSource>), Failure> {
-    let fetch = |patterns: &[String]| {
-        clone.fetch_branches(patterns, CloneDepth::All).map_err(|why| Failure::message(ExitStatus::Unavailable, why))
-    };
-    let not_found = |message: String, hint| Failure::message(ExitStatus::NotFound, message).hint(hint);
-    let own = named_branch(given);
-    let mut patterns = status_patterns(own.as_ref());
-    fetch(&patterns)?;
-    // The branch of a cluster that is gone would never change.
-    let clusters = clone.cluster_records(&patterns).into_iter();
-    let clusters = clusters.filter(|(branch, record)| own.as_ref().map_or(record.is_some(), |own| own == branch));
-    let clusters: Vec<_> = clusters.map(|(branch, record)| (clone.source_records(&branch), branch, record)).collect();
-    let records = || clusters.iter().flat_map(|(records, ..)| records.values());
-    if records().next().is_none() {
-        let hint = "Serin 0.2.0 and later write it a few seconds after their start, unless it is turned off";
-        return Err(not_found("no status branch of a running cluster found".to_owned(), hint));
-    }
-    patterns.extend(records().filter_map(|record| Some(record.branch.as_ref()?.to_string())));
-    fetch(&patterns)?;
+) -> Result<(CommitSha, Vec<FollowedSource>), Failure> {
     let find = |revision: &str| {
         let found =
             clone.read(&["rev-parse", "--verify", "--quiet", "--end-of-options", &format!("{revision}^{{commit}}")]);
@@ -159,7 +219,7 @@ async fn find_sources(
             format!("--since must name a commit before {}", commit.short()),
         ));
     }
-    for (records, branch, cluster) in &clusters {
+    for FollowedCluster { branch, record: cluster, sources: records } in clusters {
         let name = cluster.as_ref().filter(|_| clusters.len() > 1).map(|it| format!(" in {}", it.cluster));
         for (file, record) in records {
             let place = (branch.clone(), file.clone(), name.clone().unwrap_or_default());
@@ -177,7 +237,7 @@ async fn find_sources(
     for source in &mut sources {
         source.select(selection.namespace.as_deref(), agent).await?;
     }
-    Ok((commit, patterns, sources))
+    Ok((commit, sources))
 }
 
 fn text_of(result: &ChangeResult) -> &str {

@@ -39,6 +39,29 @@ fn assert_result(Output { code, stdout, stderr }: &Output, expected: i32, words:
 
 #[tokio::test]
 #[ignore = "needs a control plane"]
+async fn with_a_timeout_it_waits_for_the_first_push_of_serin() {
+    let site = Site::empty().await;
+    site.clone.push_file("map.yaml", &config_map(&site.namespace, "map", "a"), "a map");
+    let at_once = serin_in(site.clone.directory(), &["wait"]);
+    assert!(at_once.code == 3 && at_once.stderr.contains("--timeout"), "{}", at_once.stderr);
+    const WAITING: &str = "waiting for the first status of Serin";
+    let in_vain = wait(&site, "HEAD", &["--timeout", "1s"]).await;
+    assert!(in_vain.code == 3 && in_vain.stderr.contains(WAITING), "{}", in_vain.stderr);
+
+    let log = site.directory.join("wait.log");
+    let file = std::fs::File::create(&log).unwrap();
+    let mut command = Command::new(env!("CARGO_BIN_EXE_serin"));
+    let command = in_clone(command.args(["wait", "--timeout=3m"]), site.clone.directory()).stdin(Stdio::null());
+    let mut waiting = command.stdout(file.try_clone().unwrap()).stderr(file).spawn().unwrap();
+    let says = async |words: &str| std::fs::read_to_string(&log).unwrap().contains(words);
+    site.until("it waits", || says(WAITING)).await;
+    site.start().await;
+    site.until("the result is shown", || says("is live")).await;
+    assert!(waiting.wait().unwrap().success());
+}
+
+#[tokio::test]
+#[ignore = "needs a control plane"]
 async fn the_result_is_that_of_the_commit_and_not_of_an_earlier_or_later_one() {
     let manifest = Manifest { replicas: 2, progress_deadline: "15s", ..Manifest::new(&["50"]) };
     let site = running(&manifest).await;
