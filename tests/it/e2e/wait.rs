@@ -11,8 +11,8 @@ use tokio::task::JoinHandle;
 use crate::cli::program::{Output, in_clone, serin_in};
 use crate::support::http_server::HttpServer;
 use crate::support::kubelet::Behaviour;
-use crate::support::manifests::{Manifest, config_map};
-use crate::support::site::{AGENT, CANDIDATE, Site};
+use crate::support::manifests::{Manifest, config_map, pack};
+use crate::support::site::{AGENT, AGENT_FILE, CANDIDATE, Site};
 
 fn start_wait(site: &Site, commit: &str, flags: &'static [&'static str]) -> JoinHandle<Output> {
     let (directory, commit) = (site.clone.directory().to_owned(), commit.to_owned());
@@ -41,7 +41,8 @@ fn assert_result(Output { code, stdout, stderr }: &Output, expected: i32, words:
 #[ignore = "needs a control plane"]
 async fn with_a_timeout_it_waits_for_the_first_push_of_serin() {
     let site = Site::empty().await;
-    site.clone.push_file("map.yaml", &config_map(&site.namespace, "map", "a"), "a map");
+    site.clone.write("pack.yaml", &pack(&site.namespace, "1.0.0"));
+    site.clone.push_file(AGENT_FILE, &Manifest::new(&["100"]).render(&site.namespace), "an agent");
     let at_once = serin_in(site.clone.directory(), &["wait"]);
     assert!(at_once.code == 3 && at_once.stderr.contains("--timeout"), "{}", at_once.stderr);
     const WAITING: &str = "waiting for the first status of Serin";
