@@ -11,8 +11,8 @@ use tokio::task::JoinHandle;
 use crate::cli::program::{Output, in_clone, serin_in};
 use crate::support::http_server::HttpServer;
 use crate::support::kubelet::Behaviour;
-use crate::support::manifests::{Manifest, config_map};
-use crate::support::site::{AGENT, CANDIDATE, Site};
+use crate::support::manifests::{Manifest, config_map, pack};
+use crate::support::site::{AGENT, AGENT_FILE, CANDIDATE, Site};
 
 fn start_wait(site: &Site, commit: &str, flags: &'static [&'static str]) -> JoinHandle<Output> {
     let (directory, commit) = (site.clone.directory().to_owned(), commit.to_owned());
@@ -35,6 +35,30 @@ async fn running(manifest: &Manifest) -> Site {
 #[track_caller]
 fn assert_result(Output { code, stdout, stderr }: &Output, expected: i32, words: &str) {
     assert!(*code == expected && stdout.contains(words), "{code}\n{stdout}\n{stderr}");
+}
+
+#[tokio::test]
+#[ignore = "needs a control plane"]
+async fn with_a_timeout_it_waits_for_the_first_push_of_serin() {
+    let site = Site::empty().await;
+    site.clone.write("pack.yaml", &pack(&site.namespace, "1.0.0"));
+    site.clone.push_file(AGENT_FILE, &Manifest::new(&["100"]).render(&site.namespace), "an agent");
+    let at_once = serin_in(site.clone.directory(), &["wait"]);
+    assert!(at_once.code == 3 && at_once.stderr.contains("--timeout"), "{}", at_once.stderr);
+    const WAITING: &str = "waiting for the first status of Serin";
+    let in_vain = wait(&site, "HEAD", &["--timeout", "1s"]).await;
+    assert!(in_vain.code == 3 && in_vain.stderr.contains(WAITING), "{}", in_vain.stderr);
+
+    let log = site.directory.join("wait.log");
+    let file = std::fs::File::create(&log).unwrap();
+    let mut command = Command::new(env!("CARGO_BIN_EXE_serin"));
+    let command = in_clone(command.args(["wait", "--timeout=3m"]), site.clone.directory()).stdin(Stdio::null());
+    let mut waiting = command.stdout(file.try_clone().unwrap()).stderr(file).spawn().unwrap();
+    let says = async |words: &str| std::fs::read_to_string(&log).unwrap().contains(words);
+    site.until("it waits", || says(WAITING)).await;
+    site.start().await;
+    site.until("the result is shown", || says("is live")).await;
+    assert!(waiting.wait().unwrap().success());
 }
 
 #[tokio::test]
