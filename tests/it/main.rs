@@ -13,6 +13,7 @@ mod architecture;
 mod bad_input;
 mod cli;
 mod cluster;
+mod containers;
 mod crds;
 mod daemon;
 mod decision;

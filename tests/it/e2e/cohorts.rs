@@ -4,16 +4,16 @@ use std::collections::BTreeMap;
 use std::sync::Mutex;
 
 use crate::support::mesh::client::{Answer, MeshClient};
-use crate::support::site::Site;
+use crate::support::objects::Objects;
 
 /// The part of a rollout that asks for cohorts and a preview, below `trafficRouting`.
-pub(super) const HEADERS: &str = "
+pub(crate) const HEADERS: &str = "
       previewHeader: { name: X-Preview, value: team }
     stickySession: { hashOn: X-User-Id, pinVersion: true }";
 
 /// The users of one rollout, and who of them has had the candidate.
-pub(super) struct Users<'a> {
-    site: &'a Site,
+pub(crate) struct Users<'a> {
+    site: &'a Objects,
     client: MeshClient,
     /// UUIDs, hashes in upper case, and decimal ids: 2080 together. Each ending is equally frequent.
     kinds: [Vec<String>; 3],
@@ -33,7 +33,7 @@ fn percent(answers: &[Answer]) -> f64 {
 }
 
 impl<'a> Users<'a> {
-    pub(super) fn new(site: &'a Site, client: MeshClient) -> Self {
+    pub(crate) fn new(site: &'a Objects, client: MeshClient) -> Self {
         let kinds = [
             (0..768).map(|id| format!("0b5c9a1e-77d2-4c3f-9e10-{id:012x}")).collect(),
             (0..512).map(|id| format!("{:032X}", 0x00C0_FFEE_0000_u64 + id)).collect(),
@@ -43,7 +43,7 @@ impl<'a> Users<'a> {
     }
 
     /// Waits until each kind of id has `weight`. In no round may a user go back to stable.
-    pub(super) async fn until_weight(&self, weight: f64) {
+    pub(crate) async fn until_weight(&self, weight: f64) {
         let has_weight = || async {
             let mut is_reached = true;
             for ids in &self.kinds {
@@ -66,14 +66,14 @@ impl<'a> Users<'a> {
     }
 
     /// Waits until only the preview header leads to the candidate, whoever sends it.
-    pub(super) async fn until_preview(&self) {
+    pub(crate) async fn until_preview(&self) {
         let preview = [("x-preview", "team"), ("x-user-id", "ann@example.org")];
         self.site.until("the preview works", || async { self.share(&preview, 16).await > 99.0 }).await;
         assert!(self.share(&[("x-preview", "teams")], 200).await == 0.0);
     }
 
     /// Waits until the preview has ended. By then, nobody has the candidate.
-    pub(super) async fn until_rolled_back(&self) {
+    pub(crate) async fn until_rolled_back(&self) {
         let has_ended = || async { self.share(&[("x-preview", "team")], 16).await == 0.0 };
         self.site.until("the preview ends", has_ended).await;
         assert!(percent(&self.client.send_each("x-user-id", &self.kinds.concat()).await) == 0.0);
@@ -87,6 +87,6 @@ impl<'a> Users<'a> {
 }
 
 /// Waits for the pause without an end that follows `last`, and returns the value that resumes it.
-pub(super) async fn next_pause(site: &Site, last: &str) -> String {
+pub(crate) async fn next_pause(site: &Objects, last: &str) -> String {
     site.eventually("the next pause", || async { Some(site.until_resumable().await).filter(|it| it != last) }).await
 }

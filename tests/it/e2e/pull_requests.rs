@@ -38,7 +38,7 @@ impl Team {
     }
 
     async fn start_serin(&self, merge: &str) {
-        let Site { namespace, directory, .. } = &self.site;
+        let (namespace, directory) = (&self.site.namespace, &self.site.directory);
         let source = json!({
             "name": "default", "repo": self.gitea.repo(), "defaultNamespace": namespace, "commitPrefix": "chore(serin):",
             "credentials": {"username": "bot", "passwordFile": directory.join("token")},

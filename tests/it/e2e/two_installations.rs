@@ -20,7 +20,7 @@ impl Two {
     /// Pushes an agent for each site. No daemon runs yet.
     async fn with(manifest: &Manifest) -> Self {
         let two = Self { shop: Site::empty().await, tools: Site::empty().await };
-        for Site { namespace, .. } in two.both() {
+        for namespace in two.both().map(|site| &site.namespace) {
             for version in ["1.0.0", "2.0.0"] {
                 two.shop.clone.write(&format!("{namespace}/{version}.yaml"), &pack(namespace, version));
             }
@@ -35,7 +35,7 @@ impl Two {
 
     /// Pushes the manifest of both agents in one commit.
     fn push(&self, manifest: &Manifest) {
-        for Site { namespace, .. } in self.both() {
+        for namespace in self.both().map(|site| &site.namespace) {
             self.shop.clone.write(&format!("{namespace}/agent.yaml"), &manifest.render(namespace));
         }
         self.commit("change both agents");
@@ -146,7 +146,7 @@ async fn a_namespace_moves_to_a_second_installation_with_its_pods_and_its_rollou
     tools.until("the agent has moved", || async { !two.on_status_branch(tools).is_empty() }).await;
     assert_eq!((pod_uids(tools).await, tools.active_rollout().await), (pods, rollout));
 
-    for (Site { namespace, .. }, token) in two.both().into_iter().zip(tokens) {
+    for (namespace, token) in two.both().map(|site| &site.namespace).into_iter().zip(tokens) {
         shop.clone.write(&format!("{namespace}/agent.yaml"), &manifest.resume(&token).render(namespace));
     }
     two.commit("resume both");

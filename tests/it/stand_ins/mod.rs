@@ -1,4 +1,3 @@
-//! The node and the mesh of the tests behave like the real ones. Other tests rely on that.
+//! The mesh of the tests behaves like the real one. Other tests rely on that.
 
 mod mesh;
-mod node;

@@ -5,7 +5,7 @@
 
 use std::fmt::Write as _;
 use std::io::{Read as _, Seek as _, SeekFrom};
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 
 use super::kubelet::Kubelet;
 use super::process::{self, Running};
-use super::{eventually, foreign_crds, own_network, until};
+use super::{eventually, foreign_crds, until};
 
 /// A user of the API server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -269,12 +269,7 @@ impl ControlPlane {
 
     /// The address of the API server.
     pub(crate) fn address(&self) -> SocketAddr {
-        (own_network::host(), self.ports.api_server).into()
-    }
-
-    /// The certificate of the API server and of its authority, in PEM.
-    pub(crate) fn certificate(&self) -> String {
-        std::fs::read_to_string(self.directory.join("certificates/apiserver.crt")).expect("a certificate")
+        (Ipv4Addr::LOCALHOST, self.ports.api_server).into()
     }
 
     /// The path of a kubeconfig file of `user`.
@@ -407,7 +402,7 @@ impl ControlPlane {
         vec![
             format!("--etcd-servers=http://127.0.0.1:{}", self.ports.etcd),
             format!("--secure-port={}", self.ports.api_server),
-            format!("--bind-address={}", own_network::host()),
+            "--bind-address=127.0.0.1".into(),
             format!("--cert-dir={}", file("certificates")),
             "--service-cluster-ip-range=10.96.0.0/16".into(),
             format!("--service-account-key-file={}", file("service-account.key")),
@@ -483,7 +478,7 @@ fn write_configuration(directory: &Path, port: u16) {
             "kind": "Config",
             "current-context": "tests",
             "clusters": [{"name": "tests", "cluster": {
-                "server": format!("https://{}:{port}", own_network::host()),
+                "server": format!("https://127.0.0.1:{port}"),
                 "certificate-authority": directory.join("certificates/apiserver.crt"),
             }}],
             "users": [{"name": name, "user": {"token": format!("token-of-{name}")}}],

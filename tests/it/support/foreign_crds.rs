@@ -31,7 +31,7 @@ pub(super) fn istio() -> &'static [Value] {
 }
 
 /// The CRDs of Gateway API. Traefik waits for all of these kinds.
-pub(super) fn gateway_api() -> [Value; 7] {
+pub(crate) fn gateway_api() -> [Value; 7] {
     const GROUP: &str = "gateway.networking.k8s.io";
     let kinds = [
         ("GatewayClass", "gatewayclasses"),

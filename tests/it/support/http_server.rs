@@ -21,14 +21,9 @@ pub(crate) struct HttpServer {
 impl HttpServer {
     /// Serves `app` on a port of the loopback interface. 0: any free port.
     pub(crate) fn start(port: u16, tls: Option<Arc<ServerConfig>>, app: Router) -> Self {
-        Self::start_at((Ipv4Addr::LOCALHOST, port), tls, app)
-    }
-
-    /// Serves `app` at an address and a port.
-    pub(super) fn start_at(address: (Ipv4Addr, u16), tls: Option<Arc<ServerConfig>>, app: Router) -> Self {
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build();
         let runtime = runtime.expect("a runtime");
-        let listener = listen(address);
+        let listener = listen((Ipv4Addr::LOCALHOST, port));
         listener.set_nonblocking(true).expect("a socket");
         let port = listener.local_addr().expect("a bound socket").port();
         runtime.spawn(async move {

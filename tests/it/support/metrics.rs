@@ -10,10 +10,9 @@ use std::time::Duration;
 
 use axum::Router;
 use axum::routing::get;
-use serde_json::{Value, json};
+use serde_json::Value;
 use tokio::sync::watch;
 
-use super::control_plane::{User, script_output};
 use super::http_server::HttpServer;
 use super::process::{self, Running};
 use super::site::{AGENT, Site};
@@ -24,7 +23,6 @@ const SCRAPE_INTERVAL: Duration = Duration::from_millis(200);
 
 /// A Prometheus that scrapes the requests of an agent.
 pub(crate) struct Prometheus {
-    executable: PathBuf,
     port: u16,
     directory: PathBuf,
     program: Mutex<Option<Running>>,
@@ -36,38 +34,17 @@ pub(crate) struct Prometheus {
 impl Prometheus {
     /// Scrapes a candidate in the namespace of a site.
     pub(crate) fn start(site: &Site) -> Self {
-        Self::start_with("prometheus".into(), |agent| agent_config(agent, &site.namespace))
+        Self::start_with(|agent| agent_config(agent, &site.namespace))
     }
 
     /// Also scrapes the daemon of a site. Both have the labels of pods in a cluster.
     pub(crate) fn start_for(site: &Site) -> Self {
         let serin = scrape_config("serin", site.port, "namespace: serin");
-        Self::start_with("prometheus".into(), |agent| format!("{}, {serin}", agent_config(agent, &site.namespace)))
-    }
-
-    /// Scrapes the running pods of a site by their `prometheus.io` annotations, and nothing else.
-    pub(crate) fn start_for_pods(site: &Site) -> Self {
-        let annotation = |name: &str| format!("__meta_kubernetes_pod_annotation_prometheus_io_{name}");
-        let config = json!({
-            "job_name": "pods",
-            "scrape_interval": "1s",
-            "kubernetes_sd_configs": [{
-                "role": "pod",
-                "kubeconfig_file": site.plane.kubeconfig(User::Admin),
-                "namespaces": {"names": [site.namespace]},
-            }],
-            "relabel_configs": [
-                {"source_labels": [annotation("scrape")], "regex": "true", "action": "keep"},
-                {"source_labels": [annotation("path")], "regex": "(.+)", "target_label": "__metrics_path__"},
-                {"source_labels": ["__meta_kubernetes_pod_ip", annotation("port")], "separator": ":", "target_label": "__address__"},
-                {"source_labels": ["__meta_kubernetes_pod_name"], "target_label": "pod"},
-            ],
-        });
-        Self::start_with(script_output("tests/prometheus"), |_| config.to_string())
+        Self::start_with(|agent| format!("{}, {serin}", agent_config(agent, &site.namespace)))
     }
 
     /// `scrape_configs` gets the port of the agent.
-    fn start_with(executable: PathBuf, scrape_configs: impl FnOnce(u16) -> String) -> Self {
+    fn start_with(scrape_configs: impl FnOnce(u16) -> String) -> Self {
         let failing = Arc::new(AtomicU64::new(0));
         let (share, failed, passed) = (Arc::clone(&failing), Arc::<AtomicU64>::default(), Arc::<AtomicU64>::default());
         let scrape = move || {
@@ -89,14 +66,8 @@ impl Prometheus {
             scrape_configs(agent.port)
         );
         fs::write(directory.join("prometheus.yml"), config).expect("a file");
-        let prometheus = Self {
-            executable,
-            port: process::free_port(),
-            directory,
-            program: Mutex::default(),
-            failing,
-            _agent: agent,
-        };
+        let prometheus =
+            Self { port: process::free_port(), directory, program: Mutex::default(), failing, _agent: agent };
         prometheus.resume();
         prometheus
     }
@@ -143,7 +114,7 @@ impl Prometheus {
             format!("--storage.tsdb.path={}", self.directory.join("data").display()),
             format!("--web.listen-address=127.0.0.1:{}", self.port),
         ];
-        let mut program = Running::start(&self.executable, &arguments, self.directory.join("log"));
+        let mut program = Running::start(Path::new("prometheus"), &arguments, self.directory.join("log"));
         process::wait_for_port(self.port, &mut program);
         *self.program() = Some(program);
     }

@@ -1,5 +1,5 @@
-//! The environment of the integration tests: a real control plane with a simulated kubelet or a node
-//! that runs pods, real git servers, and functions that wait for a condition.
+//! The environment of the integration tests: a real control plane with a simulated kubelet, real git
+//! servers, and functions that wait for a condition.
 
 #![expect(clippy::unwrap_used, reason = "a test whose ground is missing fails, and says where")]
 
@@ -21,15 +21,12 @@ pub(crate) mod manifests;
 pub(crate) mod mesh;
 pub(crate) mod metrics;
 pub(crate) mod middleman;
-pub(crate) mod model;
-pub(crate) mod node;
+pub(crate) mod objects;
 pub(crate) mod omnia_operator;
-pub(crate) mod own_network;
 pub(crate) mod pod_log;
 pub(crate) mod process;
 pub(crate) mod random;
 pub(crate) mod rights;
-pub(crate) mod service_client;
 pub(crate) mod session_api;
 pub(crate) mod signing_keys;
 pub(crate) mod site;
@@ -38,7 +35,6 @@ mod site_git;
 mod site_wait;
 pub(crate) mod small_disk;
 pub(crate) mod ssh_server;
-pub(crate) mod traefik;
 
 use std::time::Duration;
 
@@ -51,6 +47,15 @@ pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(25);
 /// The longest time between two checks. Each is a request or a process, and so slows down what the
 /// test waits for.
 const SLOWEST_POLL: Duration = Duration::from_millis(200);
+
+/// How long a test waits for a condition, and the longest time between two checks.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Patience {
+    pub(crate) timeout: Duration,
+    pub(crate) slowest_poll: Duration,
+}
+
+const PATIENCE: Patience = Patience { timeout: TIMEOUT, slowest_poll: SLOWEST_POLL };
 
 /// Calls `probe` until it returns a value.
 ///
@@ -76,7 +81,14 @@ where
 }
 
 /// Calls `probe` until it returns a value. `None`: [`TIMEOUT`] is over.
-pub(crate) async fn poll<T, F>(mut probe: impl FnMut() -> F) -> Option<T>
+pub(crate) async fn poll<T, F>(probe: impl FnMut() -> F) -> Option<T>
+where
+    F: Future<Output = Option<T>>,
+{
+    poll_with(PATIENCE, probe).await
+}
+
+async fn poll_with<T, F>(patience: Patience, mut probe: impl FnMut() -> F) -> Option<T>
 where
     F: Future<Output = Option<T>>,
 {
@@ -86,8 +98,8 @@ where
             if let Some(found) = probe().await {
                 return found;
             }
-            tokio::time::sleep((started.elapsed() / 4).clamp(POLL_INTERVAL, SLOWEST_POLL)).await;
+            tokio::time::sleep((started.elapsed() / 4).clamp(POLL_INTERVAL, patience.slowest_poll)).await;
         }
     };
-    tokio::time::timeout(TIMEOUT, search).await.ok()
+    tokio::time::timeout(patience.timeout, search).await.ok()
 }

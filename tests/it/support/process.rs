@@ -91,8 +91,7 @@ pub(crate) fn signal(process: u32, name: &str) {
 pub(crate) fn scratch(what: &str) -> PathBuf {
     static COUNT: std::sync::atomic::AtomicU32 = std::sync::atomic::AtomicU32::new(0);
     static SWEPT: OnceLock<()> = OnceLock::new();
-    // A test in its own network does not see other processes, and would delete their directories.
-    let root = &super::own_network::directory().unwrap_or_else(|| env!("CARGO_TARGET_TMPDIR").into());
+    let root = Path::new(env!("CARGO_TARGET_TMPDIR"));
     SWEPT.get_or_init(|| {
         let left = std::fs::read_dir(root).into_iter().flatten().flatten();
         for entry in left {

@@ -4,6 +4,7 @@
 //! The daemon of a site watches nothing else, so that many tests run at the same time. A push is
 //! followed by a SIGHUP, so that no test waits for the poll interval.
 
+use std::ops::Deref;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
@@ -16,7 +17,7 @@ use super::daemon::Daemon;
 use super::git_clone;
 use super::git_server::{GitServer, Protocol};
 use super::manifests::{Manifest, pack};
-use super::node::{Image, Node};
+use super::objects::Objects;
 use super::process::{self, Running};
 use super::small_disk::SmallDisk;
 use super::{rights, site_git};
@@ -29,6 +30,8 @@ pub(crate) const CANDIDATE: &str = "assistant-canary";
 pub(crate) const AGENT_FILE: &str = "agents/assistant.yaml";
 /// The settings file.
 const SETTINGS: &str = "serin.yaml";
+/// The log of the daemon.
+const LOG: &str = "serin.log";
 /// The repository on the git server.
 pub(super) const REPOSITORY: &str = "config";
 
@@ -36,12 +39,11 @@ pub(super) const REPOSITORY: &str = "config";
 pub(crate) struct Site {
     pub(crate) plane: &'static ControlPlane,
     owns_plane: bool,
-    pub(crate) namespace: String,
+    objects: Objects,
     pub(crate) server: GitServer,
     pub(crate) clone: git_clone::Clone,
     /// The port of the daemon's HTTP server.
     pub(crate) port: u16,
-    pub(super) client: kube::Client,
     pub(crate) directory: PathBuf,
     pub(super) mark: AuditMark,
     daemon: Mutex<Option<Daemon>>,
@@ -90,21 +92,8 @@ impl Site {
         site
     }
 
-    /// A site whose pods run on a node with these images. Call it once, within `in_own_network`.
-    pub(crate) async fn with_node(images: &[(&str, Image)]) -> (Self, Node) {
-        let plane = ControlPlane::shared();
-        for (_, crd) in serin::api::crds::optional() {
-            plane.install_crd(&serde_saphyr::from_str(crd).expect("a CRD")).await;
-        }
-        (Self::without_kubelet(plane, Protocol::Git).await, Node::start(plane, images).await)
-    }
-
     pub(crate) async fn on(plane: &'static ControlPlane, protocol: Protocol) -> Self {
         let _started = plane.kubelet();
-        Self::without_kubelet(plane, protocol).await
-    }
-
-    async fn without_kubelet(plane: &'static ControlPlane, protocol: Protocol) -> Self {
         plane.install_serin_crds().await;
         let namespace = plane.namespace().await;
         rights::grant(plane, &namespace).await;
@@ -113,16 +102,18 @@ impl Site {
         site_git::watch_moves(&server);
         // A person needs no credentials.
         let clone = git_clone::Clone::of(server.repository(REPOSITORY).to_str().expect("UTF-8"));
+        let directory = process::scratch("site");
+        let (repository, log) = (server.repository(REPOSITORY), directory.join(LOG));
+        let notes = Box::new(move || commits_and_log(&repository, &log));
         Self {
-            client: plane.client(User::Admin).await,
+            objects: Objects { client: plane.client(User::Admin).await, namespace, patience: super::PATIENCE, notes },
             mark: plane.audit_mark(),
             plane,
             owns_plane: false,
-            namespace,
             server,
             clone,
             port: process::free_port(),
-            directory: process::scratch("site"),
+            directory,
             daemon: Mutex::new(None),
             kubeconfig: Mutex::new(None),
             expects_denials: AtomicBool::new(false),
@@ -310,7 +301,7 @@ impl Site {
     }
 
     fn log_file(&self) -> PathBuf {
-        self.directory.join("serin.log")
+        self.directory.join(LOG)
     }
 
     /// The log of all daemons of this site, except for the second one.
@@ -327,6 +318,24 @@ impl Site {
     pub(crate) fn leads(&self) -> bool {
         self.daemon().as_ref().is_some_and(Daemon::leads)
     }
+}
+
+impl Deref for Site {
+    type Target = Objects;
+
+    fn deref(&self) -> &Objects {
+        &self.objects
+    }
+}
+
+/// The last commits of a repository, and the last lines of a log.
+fn commits_and_log(repository: &Path, log: &Path) -> String {
+    let arguments = ["log", "--format=%h %an: %s", "-8", "main"];
+    let commits = git_clone::hermetic_git().current_dir(repository).args(arguments).output();
+    let commits = commits.map(|output| String::from_utf8_lossy(&output.stdout).into_owned()).unwrap_or_default();
+    let log = std::fs::read_to_string(log).unwrap_or_default();
+    let lines: Vec<_> = log.lines().collect();
+    format!("git:\n{commits}daemon:\n{}\n", lines[lines.len().saturating_sub(40)..].join("\n"))
 }
 
 /// The rights of an installation are enough for everything that the tests do.

@@ -84,6 +84,11 @@ impl MeshClient {
 
     /// Sends requests until the result is dropped.
     pub(crate) fn keep_sending(&self) -> SteadyRequests {
+        self.keep_sending_every(Duration::from_millis(2))
+    }
+
+    /// Sends requests until the result is dropped. The pause leaves the processor to other tests.
+    pub(crate) fn keep_sending_every(&self, pause: Duration) -> SteadyRequests {
         let failures = Arc::new(Mutex::new(Vec::new()));
         let (client, log) = (self.clone(), Arc::downgrade(&failures));
         std::thread::spawn(move || {
@@ -101,8 +106,7 @@ impl MeshClient {
                 let failure = problem.map(|problem| format!("{}: {problem}", SystemClock.now()));
                 log.lock().expect("never poisoned").extend(failure);
                 drop(log);
-                // Leaves the processor to the other tests.
-                std::thread::sleep(Duration::from_millis(2));
+                std::thread::sleep(pause);
             }
         });
         SteadyRequests(failures)

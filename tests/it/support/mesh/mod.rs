@@ -17,10 +17,10 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::control_plane::User;
+use super::objects::list;
 use super::pod_log;
 use super::random::SeededRandom;
 use super::site::{AGENT, Site};
-use super::site_cluster::list;
 use client::MeshClient;
 use envoy::Envoy;
 use istio::{Labels, ReadyPod, RoutingObjects, translate};

@@ -1,0 +1,216 @@
+"""Everything around an agent, in one pod. ../support/outside.rs controls it.
+
+| Port | Server |
+|---|---|
+| 9418 | git, with the repository `config` |
+| 8080 | a scripted model, a metric, and the paths that control callers |
+| 8443 | admission webhooks |
+"""
+
+import base64
+import itertools
+import json
+import os
+import signal
+import ssl
+import subprocess
+import threading
+import time
+from http.client import HTTPConnection, HTTPException
+from http.server import BaseHTTPRequestHandler
+from socketserver import ThreadingTCPServer
+from typing import Any
+
+Json = Any
+
+# A chat that a caller sends has a number, by which the model reports the address of the pod that has passed it on.
+chat_numbers = itertools.count()
+askers: dict[int, str] = {}
+questions: set[str] = set()
+metric: dict[str, float | None] = {"value": 0, "failedAt": None}
+contenders = threading.Barrier(2)
+
+
+def send(request: Json) -> Json:
+    """Sends one request on a new connection, and never repeats it."""
+    number, sent, pod = next(chat_numbers), time.time(), None
+    connection = HTTPConnection(request["address"], timeout=request["timeout"])
+    try:
+        connection.request("POST", request["path"], json.dumps({**request["body"], "user": number}).encode())
+        answer = connection.getresponse()
+        pod = answer.headers["X-Pod"]
+        response = {"Ok": [answer.status, answer.read().decode()]}
+    except (OSError, HTTPException) as error:
+        response = {"Err": repr(error)}
+    finally:
+        connection.close()
+    return {"sent": sent, "pod": pod or askers.pop(number, ""), "response": response}
+
+
+class Traffic:
+    """Callers that send at a steady rate, however long the answers take."""
+
+    def __init__(self, requests: list[Json], interval: float) -> None:
+        self.exchanges: list[Json] = []
+        self.stopping = threading.Event()
+        self.pace = threading.Thread(target=self.run, args=[requests, interval])
+        self.pace.start()
+
+    def run(self, requests: list[Json], interval: float) -> None:
+        callers: list[threading.Thread] = []
+        for request in itertools.cycle(requests):
+            if self.stopping.wait(interval):
+                break
+            callers.append(threading.Thread(target=lambda it: self.exchanges.append(send(it)), args=[request]))
+            callers[-1].start()
+        for caller in callers:
+            caller.join()
+
+    def finish(self) -> list[Json]:
+        self.stopping.set()
+        self.pace.join()
+        return self.exchanges
+
+
+traffic: list[Traffic] = []
+
+
+def start_traffic(order: Json) -> int:
+    traffic.append(Traffic(order["requests"], order["interval"]))
+    return len(traffic) - 1
+
+
+def measure(_: Json) -> Json:
+    value = metric["value"]
+    if value and not metric["failedAt"]:
+        metric["failedAt"] = time.time()
+    return value
+
+
+def admit(review: Json, **response: Json) -> Json:
+    response = {"uid": review["request"]["uid"], "allowed": True, **response}
+    return {"apiVersion": review["apiVersion"], "kind": review["kind"], "response": response}
+
+
+def shorten_probes(review: Json) -> Json:
+    fast = {"periodSeconds": 1, "timeoutSeconds": 2}
+    probes = {
+        "readinessProbe": {**fast, "failureThreshold": 2},
+        "livenessProbe": {**fast, "failureThreshold": 5, "terminationGracePeriodSeconds": 2},
+    }
+    patch = [
+        {"op": "add", "path": f"/spec/containers/{index}/{probe}/{field}", "value": value}
+        for index, container in enumerate(review["request"]["object"]["spec"]["containers"])
+        for probe in probes.keys() & container.keys()
+        for field, value in probes[probe].items()
+    ]
+    return admit(review, patchType="JSONPatch", patch=base64.b64encode(json.dumps(patch).encode()).decode())
+
+
+def admit_in_pairs(review: Json) -> Json:
+    try:
+        contenders.wait(timeout=2.5)
+    except threading.BrokenBarrierError:
+        contenders.reset()
+        return admit(review, allowed=False, status={"code": 503, "message": "no second request has arrived"})
+    return admit(review)
+
+
+ROUTES = {
+    "/now": lambda _: time.time(),
+    "/send": send,
+    "/traffic/start": start_traffic,
+    "/traffic/read": lambda number: list(traffic[number].exchanges),
+    "/traffic/finish": lambda number: traffic[number].finish(),
+    "/questions": lambda _: [json.loads(question) for question in list(questions)],
+    "/metric": measure,
+    "/metric/fail": lambda _: metric.update(value=1),
+    "/metric/failed-at": lambda _: metric["failedAt"],
+    "/admission/short-probes": shorten_probes,
+    "/admission/in-pairs": admit_in_pairs,
+}
+
+
+class Handler(BaseHTTPRequestHandler):
+    protocol_version = "HTTP/1.1"
+    disable_nagle_algorithm = True
+
+    def do_GET(self) -> None:
+        self.answer(200, ROUTES[self.path](None))
+
+    def do_POST(self) -> None:
+        body = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
+        if self.path == "/v1/chat/completions":
+            self.complete(body)
+        else:
+            self.answer(200, ROUTES[self.path.partition("?")[0]](body))
+
+    def answer(self, status: int, value: Json) -> None:
+        body = json.dumps(value).encode()
+        self.send_response(status)
+        self.send_header("Content-Type", "application/json")
+        self.send_header("Content-Length", str(len(body)))
+        self.end_headers()
+        self.wfile.write(body)
+
+    def complete(self, chat: Json) -> None:
+        """Answers as an OpenAI-compatible server, with what it was asked with.
+
+        The model `broken` fails. The message `wait 7` takes 7 seconds, and a stream waits in its middle.
+        """
+        askers[chat.get("user")] = self.client_address[0]
+        prompt = next((message["content"] for message in chat["messages"] if message["role"] == "system"), "")
+        key = self.headers.get("Authorization", "").removeprefix("Bearer ")
+        tools = [tool["function"]["name"] for tool in chat.get("tools", [])]
+        question = json.dumps({"prompt": prompt, "model": chat["model"], "key": key, "tools": tools})
+        questions.add(question)
+        if chat["model"] == "broken":
+            self.answer(500, {"error": {"message": "the model is broken", "type": "server_error"}})
+            return
+        word, _, rest = chat["messages"][-1]["content"].partition(" ")
+        seconds = int(rest) if word == "wait" else 0
+
+        def completion(field: str, content: str, finish_reason: str | None = None) -> Json:
+            choice = {"index": 0, field: {"role": "assistant", "content": content}, "finish_reason": finish_reason}
+            return {"id": "chatcmpl-1", "model": chat["model"], "choices": [choice]}
+
+        def send_event(content: str, finish_reason: str | None = None) -> None:
+            self.wfile.write(f"data: {json.dumps(completion('delta', content, finish_reason))}\n\n".encode())
+
+        if not chat.get("stream"):
+            time.sleep(seconds)
+            self.answer(200, completion("message", question, "stop"))
+            return
+        self.send_response(200)
+        self.send_header("Content-Type", "text/event-stream")
+        self.send_header("Connection", "close")
+        self.end_headers()
+        send_event(question[: len(question) // 2])
+        time.sleep(seconds)
+        send_event(question[len(question) // 2 :])
+        send_event("", "stop")
+        self.wfile.write(b"data: [DONE]\n\n")
+
+    def log_request(self, code: int | str = "-", size: int | str = "-") -> None:
+        pass
+
+
+class Server(ThreadingTCPServer):
+    request_queue_size = 128
+
+
+def main() -> None:
+    signal.signal(signal.SIGTERM, lambda *_: os._exit(0))
+    subprocess.run(["git", "init", "--quiet", "--bare", "--initial-branch=main", "/tmp/git/config"], check=True)
+    subprocess.Popen(["git", "daemon", "--base-path=/tmp/git", "--export-all", "--enable=receive-pack"])
+    with open("/tmp/tls.pem", "w") as file:
+        file.write(os.environ["TLS"])
+    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    tls.load_cert_chain("/tmp/tls.pem")
+    webhooks = Server(("", 8443), Handler)
+    webhooks.socket = tls.wrap_socket(webhooks.socket, server_side=True, do_handshake_on_connect=False)
+    threading.Thread(target=webhooks.serve_forever).start()
+    Server(("", 8080), Handler).serve_forever()
+
+
+main()

@@ -1,0 +1,11 @@
+//! Tests on real containers: a kubelet runs the image of Serin, which Helm has installed, and a pod
+//! sends requests through the Service of the agent. `tests/containers` runs them.
+
+pub(crate) mod support;
+
+mod gateway;
+mod leader;
+mod own_agent;
+mod pods;
+mod promotion;
+mod rollback;
