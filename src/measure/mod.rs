@@ -270,11 +270,14 @@ impl MetricSource for HttpMetricSource {
     }
 }
 
+/// Why a count of requests can be 0. Most programs count a request when it ends.
+const NO_FINISHED_REQUEST: &str = "the candidate may get no requests, or finish none";
+
 /// The value that a server sent as text.
 fn parse_value(text: &str) -> Result<MetricValue, String> {
     let value: f64 = text.trim().parse().map_err(|_| "the result is not a number".to_owned())?;
     MetricValue::new(value).ok_or_else(|| {
         let shown = if value.is_nan() { "NaN" } else { "infinite" };
-        format!("the result is {shown}, usually because of a division by zero; there may be no traffic yet")
+        format!("the result is {shown}, usually because of a division by zero; {NO_FINISHED_REQUEST}")
     })
 }

@@ -6,7 +6,7 @@ use reqwest::{Client, Method, StatusCode, Url};
 use serde_json::Value;
 
 use super::client::{HttpClient, HttpResponse};
-use super::{Credentials, Observation, parse_value};
+use super::{Credentials, NO_FINISHED_REQUEST, Observation, parse_value};
 use crate::api::provider_text::parse_url;
 use crate::api::several_series::SeveralSeries;
 use crate::api::verdict::Samples;
@@ -72,7 +72,7 @@ pub(super) async fn measure_share(
     let total = measure(client, address, total, credentials).await.map_err(|why| format!("totalQuery: {why}"))?;
     let (of_events, of_all) = (events.value.get(), total.value.get());
     if of_all == 0.0 {
-        return Err("totalQuery is 0; there may be no traffic yet".to_owned());
+        return Err(format!("totalQuery is 0; {NO_FINISHED_REQUEST}"));
     }
     let share = Some(of_events / of_all).filter(|_| of_events <= of_all * MAX_EXTRAPOLATION).map(|it| it.min(1.0));
     let (samples, value) = (share.and_then(|share| Samples::of_share(share, of_all)), share.and_then(MetricValue::new));
@@ -142,7 +142,7 @@ fn read_result(answer: &Value) -> Result<MetricValue, String> {
         // An error can come with the data that the server has found until then.
         Some(_) if text("/status") == Some("error") => "the answer is partial: its status is \"error\"",
         Some("vector") if answer.pointer("/data/result/0").is_none() => {
-            "the query selects no series; check its metric names and labels, and whether there was traffic"
+            "the query selects no series; check its metric names and labels, and whether a request has finished"
         }
         Some("vector") => match text("/data/result/0/value/1") {
             Some(value) => return parse_value(value),

@@ -158,7 +158,7 @@ async fn a_web_response_without_a_number_is_an_error() {
         (reply("204 No Content", "text/plain", ""), "the response is not a number; its content type is text/plain"),
         (
             reply("200 OK", "text/plain", "nan"),
-            "the result is NaN, usually because of a division by zero; there may be no traffic yet",
+            "the result is NaN, usually because of a division by zero; the candidate may get no requests, or finish none",
         ),
         (
             reply("200 OK", "text/html", "<form>"),
