@@ -6,6 +6,7 @@ import os
 import signal
 import socket
 import threading
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from http import HTTPStatus
@@ -28,6 +29,8 @@ LABELS = 'agent="{OMNIA_AGENT_NAME}",namespace="{OMNIA_NAMESPACE}",variant="{OMN
 # How long the model and the caller may be silent. Both are below the pod's grace period of 60 s.
 MODEL_TIMEOUT_SECONDS = 50
 CALLER_TIMEOUT_SECONDS = 20
+# A chat that takes longer counts as an error. Keep this below the pauses of the rollout.
+CHAT_DEADLINE_SECONDS = float(os.environ.get("CHAT_DEADLINE_SECONDS", "120"))
 MAX_REQUEST_BYTES = 4 * 1024 * 1024
 
 log = logging.getLogger("agent")
@@ -49,13 +52,16 @@ class Metrics:
         # Both series start at 0. Otherwise, rate() would miss the first error.
         self._requests = {"success": 0, "error": 0}
         self._active = 0
+        # The chats that are not counted yet.
+        self._deadlines: dict[object, float] = {}
 
     @contextmanager
     def chat(self) -> Iterator[None]:
-        """Counts a chat. A caller who hangs up is not an error of the agent."""
-        status = "success"
+        """Counts a chat at its end or at its deadline. A caller who hangs up is not an error of the agent."""
+        chat, status = object(), "success"
         with self._lock:
             self._active += 1
+            self._deadlines[chat] = time.monotonic() + CHAT_DEADLINE_SECONDS
         try:
             yield
         except ChatError:
@@ -64,10 +70,20 @@ class Metrics:
         finally:
             with self._lock:
                 self._active -= 1
-                self._requests[status] += 1
+                self._count_late_chats()
+                if self._deadlines.pop(chat, None) is not None:
+                    self._requests[status] += 1
+
+    def _count_late_chats(self) -> None:
+        """Without this, a version whose chats never end would have no errors."""
+        now = time.monotonic()
+        for chat in [chat for chat, deadline in self._deadlines.items() if deadline < now]:
+            del self._deadlines[chat]
+            self._requests["error"] += 1
 
     def render(self) -> str:
         with self._lock:
+            self._count_late_chats()
             return (
                 "# TYPE omnia_agent_requests_total counter\n"
                 f'omnia_agent_requests_total{{{LABELS},status="success"}} {self._requests["success"]}\n'

@@ -1,5 +1,6 @@
 # The share of failed requests to the candidate. The arguments `namespace` and `agent` are built in.
 # agent.py labels its series with the track of its pod: `variant` is `stable` or `candidate`.
+# It counts a chat that has not ended after two minutes as an error, so a candidate that hangs fails too.
 apiVersion: omnia.altairalabs.ai/v1alpha1
 kind: RolloutAnalysis
 metadata:
