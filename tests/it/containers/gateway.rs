@@ -13,7 +13,7 @@ use crate::support::manifests::{Manifest, pack};
 use crate::support::site::{AGENT, AGENT_FILE};
 
 /// The time between two of the steady requests.
-const PAUSE: Duration = Duration::from_millis(20);
+const PAUSE: Duration = Duration::from_millis(50);
 
 const FRAMEWORK: &str = "  framework:
     type: custom

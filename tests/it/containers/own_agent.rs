@@ -95,8 +95,11 @@ async fn a_bad_image_is_rolled_back_in_a_pause_and_a_good_one_is_promoted_withou
     // 1. One commit has a bad image and a good prompt. Without requests, the analysis has no data.
     let bad = good.replace("own-agent:1.0.0", "own-agent:1.0.1").replace("version: 1.0.0", "version: 1.1.0");
     site.clone.push_file(AGENT_FILE, &bad, "new code and a new prompt");
-    let has_no_data = |rollout: &serde_json::Value| rollout["message"].to_string().contains("cannot measure");
-    site.until_rollout("the analysis has no data", has_no_data).await;
+    site.until("the analysis has no data", || async {
+        let problem = site.get("agentrollouts", AGENT).await.unwrap()["status"]["background"]["problem"].to_string();
+        problem.contains("the candidate may get no requests, or finish none")
+    })
+    .await;
     site.until("the candidate has a pod", || async { site.replicas(CANDIDATE).await == Some((1, 1)) }).await;
     let stable = site.get("deployments", AGENT).await.unwrap();
     assert_eq!(stable["spec"]["template"]["spec"]["containers"][0]["image"], "registry.example.com/own-agent:1.0.0");
@@ -216,9 +219,9 @@ impl Shop {
         shop
     }
 
-    /// Sends 10 requests a second through the Service.
+    /// Sends 5 requests a second through the Service.
     async fn keep_posting(&self, bodies: &[Value]) -> Traffic<'_> {
-        self.site.outside.keep_posting(bodies, Duration::from_millis(100)).await
+        self.site.outside.keep_posting(bodies, Duration::from_millis(200)).await
     }
 
     async fn prometheus_has(&self, query: &str) -> bool {

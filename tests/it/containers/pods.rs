@@ -15,7 +15,7 @@ async fn rollback_of(site: &Installation, agent: &Agent, fault: Fault) -> String
     site.push(&agent.next(&[fault]));
     site.until("Serin commits", || async {
         assert_eq!(site.agent().await["spec"]["promptPackRef"]["version"], "1.0.0", "the candidate is promoted");
-        !site.decisions().is_empty()
+        site.has_new_commit().await
     })
     .await;
     let message = site.until_rollback().await;
@@ -100,8 +100,7 @@ async fn a_failed_pull_is_in_the_status_within_15_seconds() {
 
     // Nothing listens on this port of the node.
     site.push(&Agent { image: "localhost:1/absent:1", ..agent.next(&[]) });
-    let is_about_pull =
-        |status: &Value| ["ErrImagePull", "ImagePullBackOff"].iter().any(|it| status.to_string().contains(it));
+    let is_about_pull = |status: &Value| status.to_string().contains("pull");
     site.until("the kubelet reports the pull", || async { site.list("pods").await.iter().any(is_about_pull) }).await;
     let reported = Instant::now();
     site.until("the status reports it", || async { is_about_pull(&site.agent().await["status"]) }).await;

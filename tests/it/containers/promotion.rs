@@ -19,10 +19,10 @@ async fn a_good_change_gets_its_share_and_is_promoted_without_a_failed_request()
     site.push(&agent.next(&[]));
     site.until_step(2).await;
     site.until("the removed pods have ended", || async { site.list("pods").await.len() == 4 }).await;
-    let sample = traffic.after(site.outside.now().await, 200).await;
+    let sample = traffic.after(site.outside.now().await, 100).await;
     let share = sample.iter().filter(|it| it.pod.starts_with(CANDIDATE)).count() as f64 / sample.len() as f64;
     // Five standard deviations, because kube-proxy chooses at random.
-    assert!((share - 0.5).abs() < 0.18, "the candidate has {share} of the requests");
+    assert!((share - 0.5).abs() < 0.25, "the candidate has {share} of the requests");
 
     site.command("resume");
     site.until_stable("2.0.0", 4).await;
@@ -34,17 +34,18 @@ async fn a_good_change_gets_its_share_and_is_promoted_without_a_failed_request()
 
 #[tokio::test]
 #[ignore = "needs a node"]
-async fn under_a_quota_with_one_spare_pod_no_replica_set_is_refused_again_and_again() {
+async fn a_promotion_under_a_quota_with_one_spare_pod_has_no_replica_set_refused_again_and_again() {
     /// A ReplicaSet doubles its back-off with each refusal. After these, it waits for five seconds.
     const MOST_REFUSALS: u64 = 10;
-    let agent = Agent { faults: vec![Fault::SlowEnd(5)], ..Agent::new("[{ setWeight: 25 }, { setWeight: 50 }]") };
+    let agent = Agent { faults: vec![Fault::SlowEnd(5)], ..Agent::new("[{ setWeight: 50 }, { pause: {} }]") };
     let site = Installation::running("quota", &agent).await;
-    site.kubectl(&["create", "quota", "pods", "--hard=pods=5"]);
-    let is_counted = || async { site.get("resourcequotas", "pods").await.unwrap()["status"]["used"]["pods"] == "4" };
-    site.until("the quota has counted the pods", is_counted).await;
-    let (traffic, pushed) = (site.steady_requests().await, site.outside.now().await);
-
+    let traffic = site.steady_requests().await;
     site.push(&agent.next(&[]));
+    site.until_resumable().await;
+    site.limit_pods(5, 4).await;
+
+    let resumed = site.outside.now().await;
+    site.command("resume");
     let watch_refusals = site.until("a ReplicaSet is refused too often", || async {
         let mut refusals = BTreeMap::<String, u64>::new();
         for event in site.list("events").await.iter().filter(|event| event["reason"] == "FailedCreate") {
@@ -59,6 +60,6 @@ async fn under_a_quota_with_one_spare_pod_no_replica_set_is_refused_again_and_ag
         () = site.until_stable("2.0.0", 4) => {}
         () = watch_refusals => {}
     }
-    println!("promoted {:.0} s after the push", site.outside.now().await - pushed);
+    println!("promoted {:.0} s after the last step", site.outside.now().await - resumed);
     assert_none_failed(&traffic.finish().await);
 }

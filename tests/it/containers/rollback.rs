@@ -70,7 +70,8 @@ fn is_from_candidate(exchange: &Exchange) -> bool {
 /// Sends 20 requests a second, and waits until the candidate has got one.
 async fn traffic_to_both(site: &Installation) -> Traffic<'_> {
     let traffic = site.outside.keep_posting(&[json!({})], Duration::from_millis(50)).await;
-    site.until("the candidate gets requests", || async { traffic.so_far().await.iter().any(is_from_candidate) }).await;
+    site.until("the candidate gets requests", || async { traffic.after(0.0, 1).await.iter().any(is_from_candidate) })
+        .await;
     traffic
 }
 
@@ -139,9 +140,7 @@ async fn on_a_full_node_an_abort_takes_the_traffic_and_ends() {
 async fn under_a_full_quota_the_candidate_gives_up_its_traffic_and_its_room() {
     let site = Installation::prepare("full-quota").await;
     pause_bad_candidate(&site, &agent(), 4).await;
-    site.kubectl(&["create", "quota", "pods", "--hard=pods=4"]);
-    let is_counted = || async { site.get("resourcequotas", "pods").await.unwrap()["status"]["used"]["pods"] == "4" };
-    site.until("the quota is full", is_counted).await;
+    site.limit_pods(4, 4).await;
     fail_analysis(&site).await;
 }
 

@@ -8,20 +8,26 @@
 """
 
 import base64
+import functools
+import hmac
 import itertools
 import json
 import os
 import signal
+import socket
 import ssl
 import subprocess
 import threading
 import time
+from contextlib import closing, suppress
 from http.client import HTTPConnection, HTTPException
 from http.server import BaseHTTPRequestHandler
+from pathlib import Path
 from socketserver import ThreadingTCPServer
 from typing import Any
 
 Json = Any
+REPOSITORY = "/tmp/git/config"
 
 # A chat that a caller sends has a number, by which the model reports the address of the pod that has passed it on.
 chat_numbers = itertools.count()
@@ -29,21 +35,22 @@ askers: dict[int, str] = {}
 questions: set[str] = set()
 metric: dict[str, float | None] = {"value": 0, "failedAt": None}
 contenders = threading.Barrier(2)
+# The address of a Service stays, and each search of the DNS takes several requests.
+resolve = functools.cache(socket.gethostbyname)
 
 
 def send(request: Json) -> Json:
     """Sends one request on a new connection, and never repeats it."""
     number, sent, pod = next(chat_numbers), time.time(), None
-    connection = HTTPConnection(request["address"], timeout=request["timeout"])
+    host, port = request["address"].split(":")
     try:
-        connection.request("POST", request["path"], json.dumps({**request["body"], "user": number}).encode())
-        answer = connection.getresponse()
-        pod = answer.headers["X-Pod"]
-        response = {"Ok": [answer.status, answer.read().decode()]}
+        with closing(HTTPConnection(resolve(host), int(port), timeout=request["timeout"])) as connection:
+            connection.request("POST", request["path"], json.dumps({**request["body"], "user": number}).encode())
+            answer = connection.getresponse()
+            pod = answer.headers["X-Pod"]
+            response = {"Ok": [answer.status, answer.read().decode()]}
     except (OSError, HTTPException) as error:
         response = {"Err": repr(error)}
-    finally:
-        connection.close()
     return {"sent": sent, "pod": pod or askers.pop(number, ""), "response": response}
 
 
@@ -78,6 +85,30 @@ traffic: list[Traffic] = []
 def start_traffic(order: Json) -> int:
     traffic.append(Traffic(order["requests"], order["interval"]))
     return len(traffic) - 1
+
+
+def read_traffic(order: Json) -> list[Json]:
+    exchanges = [exchange for exchange in list(traffic[order["number"]].exchanges) if exchange["sent"] > order["after"]]
+    return exchanges if len(exchanges) >= order["count"] else []
+
+
+def tip() -> str:
+    with suppress(FileNotFoundError):
+        return Path(REPOSITORY, "refs/heads/main").read_text().strip()
+    return ""
+
+
+def announce_pushes() -> None:
+    """Sends Serin a webhook after each push. Frequent fetches of all tests would fill the processor."""
+    announced = ""
+    signature = hmac.new(os.environ["WEBHOOK_SECRET"].encode(), b"{}", "sha256").hexdigest()
+    while True:
+        time.sleep(0.25)
+        if (commit := tip()) != announced:
+            with suppress(OSError, HTTPException), closing(HTTPConnection(resolve("serin"), timeout=2)) as connection:
+                connection.request("POST", "/hooks/agents", b"{}", {"X-Signature-256": f"sha256={signature}"})
+                if connection.getresponse().status < 300:
+                    announced = commit
 
 
 def measure(_: Json) -> Json:
@@ -118,9 +149,10 @@ def admit_in_pairs(review: Json) -> Json:
 
 ROUTES = {
     "/now": lambda _: time.time(),
+    "/tip": lambda _: tip(),
     "/send": send,
     "/traffic/start": start_traffic,
-    "/traffic/read": lambda number: list(traffic[number].exchanges),
+    "/traffic/read": read_traffic,
     "/traffic/finish": lambda number: traffic[number].finish(),
     "/questions": lambda _: [json.loads(question) for question in list(questions)],
     "/metric": measure,
@@ -201,10 +233,10 @@ class Server(ThreadingTCPServer):
 
 def main() -> None:
     signal.signal(signal.SIGTERM, lambda *_: os._exit(0))
-    subprocess.run(["git", "init", "--quiet", "--bare", "--initial-branch=main", "/tmp/git/config"], check=True)
+    subprocess.run(["git", "init", "--quiet", "--bare", "--initial-branch=main", REPOSITORY], check=True)
     subprocess.Popen(["git", "daemon", "--base-path=/tmp/git", "--export-all", "--enable=receive-pack"])
-    with open("/tmp/tls.pem", "w") as file:
-        file.write(os.environ["TLS"])
+    threading.Thread(target=announce_pushes).start()
+    Path("/tmp/tls.pem").write_text(os.environ["TLS"])
     tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     tls.load_cert_chain("/tmp/tls.pem")
     webhooks = Server(("", 8443), Handler)

@@ -91,6 +91,14 @@ impl Namespace {
         run("kubectl", &[&["--namespace", &self.namespace], arguments].concat(), "")
     }
 
+    /// Creates a quota for `most` pods, and waits until it counts `used` pods.
+    pub(crate) async fn limit_pods(&self, most: u32, used: u32) {
+        self.kubectl(&["create", "quota", "pods", &format!("--hard=pods={most}")]);
+        let used = used.to_string();
+        let counts = || async { self.get("resourcequotas", "pods").await.unwrap()["status"]["used"]["pods"] == used };
+        self.until(&format!("the quota counts {used} pods"), counts).await;
+    }
+
     /// Starts a pod with a ServiceAccount and a Service of the same name, and waits until it is ready.
     pub(crate) async fn serve(&self, name: &str, ports: &[u16], mut container: Value) {
         let object = |kind: &str| json!({"apiVersion": "v1", "kind": kind, "metadata": {"name": name}});
@@ -172,6 +180,8 @@ pub(crate) struct Forward {
 pub(crate) fn pod_spec(mut container: Value) -> Value {
     container["name"] = "main".into();
     container["image"] = TOOLS_IMAGE.into();
+    // Without a request, it would get almost nothing of a busy processor.
+    container["resources"]["requests"] = json!({"cpu": "50m"});
     container["securityContext"] = json!({
         "runAsNonRoot": true, "allowPrivilegeEscalation": false,
         "capabilities": {"drop": ["ALL"]}, "seccompProfile": {"type": "RuntimeDefault"},

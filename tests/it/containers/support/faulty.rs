@@ -92,7 +92,7 @@ impl Agent {
     }
 
     /// The text of the file.
-    pub(crate) fn render(&self) -> String {
+    pub(crate) fn render(&self, namespace: &str) -> String {
         let Self { version, image, faults, limits, steps, rollout, progress_deadline } = self;
         let variables = Value::from_iter(faults.iter().map(|fault| fault.variable()));
         let rollout = rollout.join("\n    ");
@@ -101,6 +101,7 @@ impl Agent {
 kind: AgentRuntime
 metadata:
   name: {AGENT}
+  namespace: {namespace}
   annotations:
     serin.dev/on-edit: rollout-all
     serin.dev/progress-deadline: {progress_deadline}
@@ -117,7 +118,7 @@ spec:
     extraEnvFrom: [{{ configMapRef: {{ name: faults, optional: true }} }}]
   runtime:
     replicas: 4
-    resources: {{ limits: {limits} }}
+    resources: {{ requests: {{ cpu: 10m }}, limits: {limits} }}
     extraEnv: {variables}
   rollout:
     steps: {steps}

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use super::cluster::{self, Forward, Namespace};
 use super::faulty::Agent;
-use super::outside::{GIT_PORT, Outside, Traffic};
+use super::outside::{GIT_PORT, Outside, Traffic, WEBHOOK_SECRET};
 use crate::cli::doctor::results;
 use crate::cli::program::{Output, serin_in};
 use crate::support::manifests::pack;
@@ -60,20 +60,24 @@ impl Installation {
     /// Installs Serin. `change` gets the values of the chart.
     pub(crate) fn install(&self, change: impl FnOnce(&mut Value)) {
         let repo = format!("git://{}:{GIT_PORT}/config", self.outside.host());
-        let source = json!({"name": "agents", "repo": repo, "defaultNamespace": self.namespace, "pollInterval": "2s"});
+        let source = json!({
+            "name": "agents", "repo": repo, "defaultNamespace": self.namespace,
+            "webhook": {"secretEnv": "WEBHOOK_SECRET"},
+        });
         let mut values = values(&self.namespace, &source);
         values["crds"] = json!({"install": false});
+        values["env"] = json!([{"name": "WEBHOOK_SECRET", "value": WEBHOOK_SECRET}]);
         change(&mut values);
         install_release(&self.outside.home.namespace, &values);
     }
 
-    /// Sends 10 requests a second to a faulty [`Agent`].
+    /// Sends 5 requests a second to a faulty [`Agent`].
     pub(crate) async fn steady_requests(&self) -> Traffic<'_> {
-        self.outside.keep_posting(&[json!({})], Duration::from_millis(100)).await
+        self.outside.keep_posting(&[json!({})], Duration::from_millis(200)).await
     }
 
     pub(crate) fn push(&self, agent: &Agent) {
-        self.clone.push_file(AGENT_FILE, &agent.render(), &format!("version {}", agent.version));
+        self.clone.push_file(AGENT_FILE, &agent.render(&self.namespace), &format!("version {}", agent.version));
     }
 
     /// Pulls, reverts a commit and pushes.
@@ -118,9 +122,14 @@ impl Installation {
         log.split_terminator('\0').map(|message| Vec::from_iter(message.split_whitespace()).join(" ")).collect()
     }
 
+    /// Whether `main` has a commit that the clone has not made or pulled.
+    pub(crate) async fn has_new_commit(&self) -> bool {
+        self.outside.tip().await != self.clone.head()
+    }
+
     /// Waits for Serin's first commit, asserts that it is a rollback, and returns its message.
     pub(crate) async fn until_rollback(&self) -> String {
-        self.until("Serin commits", || async { !self.decisions().is_empty() }).await;
+        self.until("Serin commits", || self.has_new_commit()).await;
         let mut decisions = self.decisions();
         assert!(decisions.len() == 1 && decisions[0].starts_with("roll back"), "{decisions:#?}");
         decisions.remove(0)
@@ -160,7 +169,7 @@ fn values(namespace: &str, source: &Value) -> Value {
         "image": {"repository": "registry.example.com/serin", "tag": "test"},
         "replicas": 1,
         // A small node has room for the releases of all tests.
-        "resources": {"requests": {"cpu": "20m"}},
+        "resources": {"requests": {"cpu": "50m"}},
         "secrets": [],
         "settings": {
             "clusterName": "test", "defaults": null, "kubernetes": {"namespaces": [namespace]},

@@ -20,6 +20,8 @@ use crate::support::site::AGENT;
 
 const POD: &str = "outside";
 pub(crate) const GIT_PORT: u16 = 9418;
+/// Signs the webhooks that follow each push.
+pub(crate) const WEBHOOK_SECRET: &str = "the secret of the webhooks of all tests";
 /// The path for chats.
 pub(crate) const CHAT: &str = "/v1/chat/completions";
 /// The name of a model that fails each request.
@@ -71,7 +73,8 @@ impl Outside {
         let tls = rcgen::generate_simple_self_signed([format!("{POD}.{}.svc", home.namespace)]).unwrap();
         let certificate = tls.cert.pem();
         let variable = json!({"name": "TLS", "value": tls.signing_key.serialize_pem() + &certificate});
-        let container = json!({"command": ["python3", "/app/outside.py"], "env": [variable]});
+        let variables = json!([variable, {"name": "WEBHOOK_SECRET", "value": WEBHOOK_SECRET}]);
+        let container = json!({"command": ["python3", "/app/outside.py"], "env": variables});
         home.serve(POD, &[8080, 8443, GIT_PORT], container).await;
 
         let pods = Arc::<Mutex<BTreeMap<String, String>>>::default();
@@ -98,6 +101,11 @@ impl Outside {
 
     async fn call<T: DeserializeOwned>(&self, path: &str, argument: Value) -> T {
         serde_json::from_value(self.home.post(&format!("{POD}:8080"), path, &argument).await).unwrap()
+    }
+
+    /// The tip of `main` on the git server.
+    pub(crate) async fn tip(&self) -> String {
+        self.call("/tip", Value::Null).await
     }
 
     /// The time of the cluster, in seconds.
@@ -136,7 +144,8 @@ impl Outside {
 
     /// The `baseURL` of a Provider. The message `wait 7` takes this model 7 seconds.
     pub(crate) fn model_url(&self) -> String {
-        format!("http://{}:8080/v1", self.host())
+        // A complete name, because an agent searches the DNS for each chat.
+        format!("http://{}.svc.cluster.local.:8080/v1", self.host())
     }
 
     /// All different questions to the model so far.
@@ -196,27 +205,23 @@ pub(crate) struct Traffic<'a> {
 }
 
 impl Traffic<'_> {
-    /// The exchanges that have ended.
-    pub(crate) async fn so_far(&self) -> Vec<Exchange> {
-        self.read("/traffic/read").await
-    }
-
     /// Waits until `count` requests that began after `time` have ended, and returns all of those.
     pub(crate) async fn after(&self, time: f64, count: usize) -> Vec<Exchange> {
         let later = || async {
-            let exchanges = Vec::from_iter(self.so_far().await.into_iter().filter(|it| it.sent > time));
-            (exchanges.len() >= count).then_some(exchanges)
+            let exchanges =
+                self.read("/traffic/read", json!({"number": self.number, "after": time, "count": count})).await;
+            (!exchanges.is_empty()).then_some(exchanges)
         };
         self.outside.home.eventually(&format!("{count} more requests have ended"), later).await
     }
 
     /// Waits for the requests in flight, and returns all exchanges.
     pub(crate) async fn finish(self) -> Vec<Exchange> {
-        self.read("/traffic/finish").await
+        self.read("/traffic/finish", self.number.into()).await
     }
 
-    async fn read(&self, path: &str) -> Vec<Exchange> {
-        let exchanges: Vec<Exchange> = self.outside.call(path, self.number.into()).await;
+    async fn read(&self, path: &str, argument: Value) -> Vec<Exchange> {
+        let exchanges: Vec<Exchange> = self.outside.call(path, argument).await;
         exchanges.into_iter().map(|exchange| self.outside.with_name(exchange)).collect()
     }
 }
