@@ -1,5 +1,7 @@
 //! Leader election between real pods.
 
+use std::collections::BTreeSet;
+
 use super::support::faulty::Agent;
 use super::support::installation::Installation;
 use super::support::outside::assert_none_failed;
@@ -17,16 +19,16 @@ async fn two_replicas_that_start_together_never_both_lead() {
     // Both replicas see no Lease, and their requests to create it arrive together.
     site.outside.create_leases_in_pairs();
     home.kubectl(&["scale", "deployment/serin", "--replicas=2"]);
-    let pods_that_logged = |log: &str, text: &str| {
-        let lines = log.lines().filter(|line| line.contains(text));
-        std::collections::BTreeSet::from_iter(lines.filter_map(|line| line.split(' ').next())).len()
-    };
-    site.until("one replica leads, and one stands by", || async {
-        let log = site.log();
-        pods_that_logged(&log, "acquired the lease") > 0 && pods_that_logged(&log, "standing by") > 0
+    home.until("the Lease is renewed", || async {
+        home.get("leases", "serin")
+            .await
+            .is_some_and(|lease| lease["spec"]["renewTime"] != lease["spec"]["acquireTime"])
     })
     .await;
-    assert_eq!(pods_that_logged(&site.log(), "acquired the lease"), 1, "both replicas have led");
+    let log = site.log();
+    let acquired = log.lines().filter(|line| line.contains("acquired the lease"));
+    let leaders = BTreeSet::from_iter(acquired.filter_map(|line| line.split(' ').next()));
+    assert_eq!(leaders.len(), 1, "{leaders:?}");
 
     site.push(&agent.next(&[]));
     site.until_stable("2.0.0", 4).await;

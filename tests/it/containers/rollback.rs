@@ -98,9 +98,10 @@ async fn fail_analysis(site: &Installation) {
     let traffic = traffic_to_both(site).await;
     let decided = site.outside.fail_metric().await;
     let commit_does_not_wait = async {
-        site.until_rollback().await;
+        site.until("Serin commits", || site.has_new_commit()).await;
         assert_eq!(site.ready_pods().await.0.len(), 2, "the commit has waited for pods of stable");
         println!("after the decision: commit {:.1} s", site.outside.now().await - decided);
+        site.until_rollback().await;
     };
     tokio::join!(assert_traffic_first(site, traffic, decided), commit_does_not_wait);
 }
