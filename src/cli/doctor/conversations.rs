@@ -13,7 +13,7 @@ use crate::measure::{FinishedConversations, HttpMetricSource, MeasurementAccess 
 use crate::object::{Kind, Object, ObjectKey};
 use crate::reconcile::agent::access::AgentAccess;
 use crate::rollout::conversations::{ConversationRequest, queries_of};
-use crate::rollout::is_unready;
+use crate::rollout::pods::is_unready;
 use crate::settings::Environment;
 use crate::workload::AgentSide;
 

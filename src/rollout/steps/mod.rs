@@ -9,8 +9,8 @@
 //!    the others, search for `Step::`. Until the kind works, refuse it in `rollout/start.rs` and
 //!    `manifest/agent.rs`.
 //! 3. What the step needs to know, such as measurements, becomes a field of the
-//!    [`World`](crate::rollout::input::World), which `reconcile/agent/observe.rs` fills. If it comes from
-//!    another object, `reconcile/agent/reference_index.rs` wakes the agent when it changes.
+//!    `World`, which `reconcile/agent/observe.rs` fills. If it comes from another object,
+//!    `reconcile/agent/reference_index.rs` wakes the agent when it changes.
 //!    A step that acts outside of the cluster asks for it with a
 //!    [`MeasurementRequest`](crate::rollout::MeasurementRequest), which may be carried out twice.
 //! 4. What it has to remember becomes a field of a successor of [`StepProgress`] (`released`), with
