@@ -13,6 +13,7 @@ use serin::rollout::{ActiveRollout, Phase, RejectedCandidate, RolloutState, Rout
 
 use super::invariants::{had_version, has_crashing_image, state, total_replicas, version};
 use super::people::{People, is_good};
+use super::pods::is_room_limited;
 use super::routes::{backends, routed_weight, sends_to_candidate};
 
 /// The minimum number of recent observations.
@@ -75,7 +76,10 @@ struct PodCount {
 #[derive(Clone, Copy)]
 struct Observation {
     revision: u64,
+    stable_pods: u64,
     stable_available: u64,
+    /// Whether a node or a quota limits the pods.
+    is_room_limited: bool,
     candidate_available: u64,
     total: u64,
 }
@@ -167,6 +171,8 @@ impl AgentInvariants {
         let revision = cluster.revision();
         let observation = Observation {
             revision,
+            stable_pods: cluster.pods().iter().filter(|pod| pod.deployment.name == self.agent.name).count() as u64,
+            is_room_limited: is_room_limited(cluster),
             stable_available: available(self.deployment(cluster, "").as_deref()),
             candidate_available: available(self.deployment(cluster, "-canary").as_deref()),
             total: total.unwrap_or(0),
@@ -246,15 +252,18 @@ impl AgentInvariants {
         Ok(())
     }
 
-    /// A version loses pods only after others have replaced them, and the candidate gets no more than
-    /// its step allows.
+    /// A version loses pods only after others have replaced them, or after stable has taken the traffic
+    /// in a rollback. The candidate gets no more than its step allows.
     fn check_pods(&mut self, cluster: &SimulatedCluster, state: &RolloutState) -> Result<(), String> {
         let (stable, candidate) = (self.deployment(cluster, ""), self.deployment(cluster, "-canary"));
         let (stable, candidate) = (pod_count(stable.as_deref()), pod_count(candidate.as_deref()));
         let most = |count: fn(&Observation) -> u64| self.recent.iter().map(count).max().unwrap_or(0);
         // A stale read may still have the old number of replicas.
         let total = self.recent.iter().map(|observation| observation.total).min().unwrap_or(0);
-        if stable.exists && self.stable.exists && stable.desired < self.stable.desired {
+        let was_room_limited = self.recent.iter().any(|observation| observation.is_room_limited);
+        // Serin no longer asks for pods that a quota refuses.
+        let keeps_pods = was_room_limited && self.recent.iter().any(|it| it.stable_pods <= stable.desired);
+        if stable.exists && self.stable.exists && stable.desired < self.stable.desired && !keeps_pods {
             let covered = most(|observation| observation.candidate_available);
             if stable.desired + covered < total {
                 return Err(format!(
@@ -266,8 +275,18 @@ impl AgentInvariants {
         if candidate.desired < self.candidate.desired {
             let covered = most(|observation| observation.stable_available);
             let before = self.recent.iter().map(|observation| observation.candidate_available).min().unwrap_or(0);
+            let recorded = cluster.live(&ObjectKey::agent_rollout(&self.agent));
+            let has_waited = recorded.is_some_and(|it| it.at("/status/pods/rollbackWaitsSince").is_some());
+            let takes_traffic = |rollout: &ActiveRollout| {
+                let shares_pods = matches!(rollout.routing, RoutingMode::ReplicaWeighted | RoutingMode::Unrouted);
+                covered * 2 >= total || covered > 0 && (has_waited || !shares_pods) || was_room_limited
+            };
+            let may_go = match &state.active {
+                Some(rollout) => matches!(rollout.phase, Phase::RollingBack { .. }) && takes_traffic(rollout),
+                None => was_room_limited,
+            };
             // Only pods that were available all the time count.
-            if before > candidate.desired && covered + candidate.desired < total {
+            if before > candidate.desired && covered + candidate.desired < total && !may_go {
                 return Err(format!(
                     "the candidate went from {} to {} pods while at most {covered} of {total} of stable were available",
                     self.candidate.desired, candidate.desired

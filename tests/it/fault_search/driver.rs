@@ -10,6 +10,8 @@ use serin::cluster::simulated::{Delivery, PodBehaviour, PodCount};
 use serin::decision::Outcome;
 use serin::ids::CommitSha;
 use serin::object::ObjectKey;
+use serin::reconcile::Task;
+use serin::rollout::Phase;
 use serin::simulation::{Simulation, source};
 
 use super::agent_invariants::MOST_LAG;
@@ -20,6 +22,7 @@ use super::invariants::{Invariants, agent, state, version};
 use super::lasting;
 use super::metrics::MeasurementLog;
 use super::people::{People, pick, startup};
+use super::pods::{self, LONGEST_ROLLBACK, PodFaults};
 use super::reviews::Reviews;
 use crate::support::random::SeededRandom;
 
@@ -45,6 +48,7 @@ pub(super) struct Totals {
     pub(super) rolled_back: u64,
     pub(super) triggered: u64,
     pub(super) pull_requests: u64,
+    pub(super) unstable_passes: u64,
 }
 
 impl Totals {
@@ -59,6 +63,7 @@ impl Totals {
             rolled_back,
             triggered,
             pull_requests,
+            unstable_passes,
         } = other;
         self.reconciles += reconciles;
         self.crashes += crashes;
@@ -69,6 +74,7 @@ impl Totals {
         self.rolled_back += rolled_back;
         self.triggered += triggered;
         self.pull_requests += pull_requests;
+        self.unstable_passes += unstable_passes;
     }
 }
 
@@ -83,6 +89,12 @@ pub(super) struct Driver {
     people: People,
     /// `None`: Serin may push.
     reviews: Option<Reviews>,
+    /// `None`: pods either start or do not, and always have room.
+    pod_faults: Option<PodFaults>,
+    /// Whether the candidate was unstable in the last pass over its agent.
+    was_unstable: bool,
+    /// The latest time from which the clock was set back.
+    trusted_from: Timestamp,
     desired: DesiredAgent,
     invariants: Invariants,
     trace: Vec<String>,
@@ -165,7 +177,11 @@ impl Driver {
         faults::inject_into_repository(&faults, &simulation.repository);
         let measurements = MeasurementLog::default();
         measurements.script(&simulation.metrics, &simulation.cluster, &faults);
+        let pod_faults = seed.is_multiple_of(2).then(|| PodFaults::new(&mut random));
         let mut driver = Self {
+            pod_faults,
+            was_unstable: false,
+            trusted_from: start(),
             seed,
             random,
             simulation,
@@ -246,6 +262,7 @@ impl Driver {
                 35..42 => self.repository_recovers(),
                 16 => self.set_gateway_running(false),
                 70..74 => self.set_gateway_running(true),
+                74..79 if self.pod_faults.is_some() => self.change_pod_faults(),
                 17 => self.simulation.resync(),
                 18 => self.autoscaler_acts(),
                 42..50 if self.people.has_frozen => {
@@ -278,11 +295,13 @@ impl Driver {
         self.simulation.cluster.clear_faults();
         self.set_gateway_running(true);
         self.repository_recovers();
+        pods::cure(&self.simulation.cluster);
         NAMES.iter().for_each(|name| self.pods_recover(&stable_deployment(name)));
         self.pods_recover(&candidate_deployment(self.desired.name));
         // One resync makes up for lost notifications. More would hide a reconcile that Serin misses.
         self.simulation.resync_interval = LONGEST_RECOVERY.unsigned_abs();
         self.simulation.resync();
+        self.roll_back_without_room();
         let end = self.simulation.clock.now() + WATCHED;
         let is_watched =
             self.desired.read(&self.simulation.repository, &self.simulation.branch).is_some_and(|it| it.is_watched);
@@ -294,6 +313,64 @@ impl Driver {
         self.people.stop_watching(&self.simulation.repository, &mut self.desired);
         self.simulation.fetch();
         self.come_to_rest();
+    }
+
+    /// A rollback ends by itself, however little room there is. Then all pods get room.
+    fn roll_back_without_room(&mut self) {
+        let rolling_back = |driver: &Self| {
+            let rollout = state(&driver.simulation.cluster, &agent(driver.desired.name)).active?;
+            matches!(rollout.phase, Phase::RollingBack { .. }).then_some(rollout.id)
+        };
+        if self.pod_faults.is_none() {
+            return;
+        }
+        let mut before = None;
+        for _ in 0..3 {
+            let end = self.simulation.clock.now() + LONGEST_ROLLBACK;
+            while self.error.is_none() && self.simulation.clock.now() < end {
+                self.run_ready();
+                self.simulation.advance_to_next_event(end);
+                self.invariants.observe(&self.simulation.cluster);
+            }
+            let now = rolling_back(self).filter(|_| self.is_good(&stable_deployment(self.desired.name)));
+            if now.is_some() && now == before {
+                self.error.get_or_insert_with(|| "a rollback does not end".to_owned());
+            }
+            before = now;
+        }
+        let what = pods::make_room(&self.simulation.cluster);
+        self.log(what);
+    }
+
+    fn change_pod_faults(&mut self) {
+        let what = self.pod_faults.as_ref().map(|it| it.change(&self.simulation.cluster, &mut self.random));
+        self.log(what.unwrap_or_default());
+    }
+
+    /// How far the rollout of the agent is, and how many promotions git has.
+    fn progress(&self) -> (Option<(String, usize)>, usize) {
+        let rollout = state(&self.simulation.cluster, &agent(self.desired.name)).active;
+        let log = self.simulation.repository.log(&self.simulation.branch);
+        let promotions = log.iter().filter(|commit| commit.message.contains("Rollout-Outcome: promoted")).count();
+        (rollout.map(|it| (it.id.to_string(), it.completed_at.len())), promotions)
+    }
+
+    /// No step of an unstable candidate ends, and Serin does not promote it. `before` is the
+    /// progress before this successful task.
+    fn check_stability(&mut self, task: &Task, before: (Option<(String, usize)>, usize)) {
+        let (after, agent) = (self.progress(), agent(self.desired.name));
+        if *task == Task::Agent(agent.clone()) {
+            // The faults of requests are for Serin.
+            let percent = std::mem::take(&mut self.faults.lock().unwrap().percent);
+            let now = self.simulation.clock.now();
+            self.was_unstable = pods::is_unstable(&self.simulation.cluster, &agent, self.trusted_from, now);
+            self.faults.lock().unwrap().percent = percent;
+            self.totals.unstable_passes += u64::from(self.was_unstable);
+        }
+        let has_ended_step = before.0.zip(after.0).is_some_and(|(old, new)| old.0 == new.0 && old.1 < new.1);
+        if self.was_unstable && (has_ended_step || after.1 > before.1) {
+            self.error.get_or_insert_with(|| "an unstable candidate goes on".to_owned());
+        }
     }
 
     /// Runs until nothing happens any more, and checks the state.
@@ -452,10 +529,15 @@ impl Driver {
 
     /// The failed pods of a good version recover.
     fn pods_recover(&self, deployment: &ObjectKey) {
-        let live = self.simulation.cluster.live(deployment);
-        if live.and_then(|live| live.at("/spec/template").map(is_good_template)).unwrap_or(false) {
+        if self.is_good(deployment) {
             self.simulation.cluster.recover_pods(deployment);
         }
+    }
+
+    /// Whether a Deployment has a version whose pods become ready.
+    fn is_good(&self, deployment: &ObjectKey) -> bool {
+        let live = self.simulation.cluster.live(deployment);
+        live.is_some_and(|live| live.at("/spec/template").is_some_and(is_good_template))
     }
 
     /// Somebody scales a Deployment of Serin.
@@ -482,6 +564,9 @@ impl Driver {
 
     fn clock_jumps(&mut self) {
         let seconds = [-900, -30, 30, 900][pick(&mut self.random, 4)];
+        if seconds < 0 {
+            self.trusted_from = self.trusted_from.max(self.simulation.clock.now());
+        }
         self.simulation.clock.advance(SignedDuration::from_secs(seconds));
         self.log(format!("the clock jumps by {seconds} s"));
     }
@@ -542,7 +627,9 @@ impl Driver {
 
     /// Runs the next reconcile. Returns `false` if none is due.
     fn run_key(&mut self) -> bool {
+        let before = self.pod_faults.as_ref().map(|_| self.progress());
         let Some((key, outcome)) = self.simulation.run_next() else { return false };
+        before.filter(|_| outcome.is_ok()).into_iter().for_each(|before| self.check_stability(&key, before));
         self.totals.reconciles += 1;
         let log = std::mem::take(&mut self.faults.lock().unwrap().log);
         self.log(outcome.map_or_else(|error| format!("{key}: {error}"), |()| key.to_string()));

@@ -16,6 +16,7 @@ mod invariants;
 mod lasting;
 mod metrics;
 mod people;
+mod pods;
 mod reviews;
 mod routes;
 
@@ -73,6 +74,7 @@ fn no_fault_breaks_an_invariant() {
             && totals.pull_requests > seeds / 8
             && totals.crashes > seeds / 2
             && totals.lost_clusters > seeds / 5
+            && totals.unstable_passes > seeds
             && totals.lasting_faults > seeds / 10,
         "{totals:?}"
     );
