@@ -11,3 +11,4 @@ mod own_agent;
 mod pods;
 mod promotion;
 mod rollback;
+mod simulated_pods;

@@ -16,7 +16,6 @@ pub(crate) enum Fault {
     /// It runs for this time after SIGTERM.
     SlowEnd(u16),
     /// It exits with 1 after this time.
-    #[expect(dead_code, reason = "no test of an agent needs it")]
     ExitAfter(u16),
     /// Probes pass for this time, then fail for this time, and so on.
     Flap(u16),
