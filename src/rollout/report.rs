@@ -186,9 +186,7 @@ fn waiting_for(agent: &AgentContext<'_>, next: &Transition, decision: Option<&De
         Some((Phase::Promoting, _)) => {
             Some(waiting.unwrap_or_else(|| "waiting for the rolling update of stable".to_owned()))
         }
-        Some((Phase::RollingBack { .. }, _)) => {
-            Some(waiting.unwrap_or_else(|| "waiting for stable to replace the candidate's pods".to_owned()))
-        }
+        Some((Phase::RollingBack { .. }, id)) => joined(waiting, push("rollback", Some(id))),
         None => {
             let not_pushed = decision.and_then(|decision| match decision.outcome {
                 Outcome::RolledBack(_) | Outcome::Reverted(_) => push("rollback", decision.rollout.as_ref()),
@@ -199,10 +197,13 @@ fn waiting_for(agent: &AgentContext<'_>, next: &Transition, decision: Option<&De
             // Its advice would lead to a second pull request.
             let is_advice = matches!(next.waiting, Some(WaitReason::EditRejected { .. }));
             let waiting = waiting.filter(|_| !(is_advice && not_pushed.is_some() && is_in_review(agent)));
-            let reasons: Vec<String> = waiting.into_iter().chain(not_pushed).collect();
-            (!reasons.is_empty()).then(|| reasons.join("; "))
+            joined(waiting, not_pushed)
         }
     }
+}
+
+fn joined(first: Option<String>, second: Option<String>) -> Option<String> {
+    first.into_iter().chain(second).reduce(|first, second| format!("{first}; {second}"))
 }
 
 /// `status.rollout.message`.
@@ -217,9 +218,9 @@ fn message(agent: &AgentContext<'_>, next: &Transition, waiting: Option<&str>) -
             format!("all steps completed: {}", waiting.unwrap_or("promoting"))
         }
         Some(Phase::Promoting) => format!("promoting: {}", waiting.unwrap_or_default()),
-        Some(Phase::RollingBack { reason }) => match &next.waiting {
-            Some(waiting @ WaitReason::StablePods { .. }) => format!("rolling back: {reason}: {waiting}"),
-            _ => format!("rolling back: {reason}"),
+        Some(Phase::RollingBack { reason }) => match waiting {
+            Some(waiting) => format!("rolling back: {reason}: {waiting}"),
+            None => format!("rolling back: {reason}"),
         },
         None => next.state.last_summary().into_iter().chain(waiting.map(str::to_owned)).collect::<Vec<_>>().join("; "),
     };
