@@ -11,10 +11,9 @@ use crate::ids::{AgentKey, Digest, Uid, Weight};
 use crate::object::{Kind, Object, ObjectKey, short_hash};
 use crate::rollout::freeze::{ActiveFreeze, active_freeze};
 use crate::rollout::input::{AgentOrigin, DecisionProgress, GitView, World};
-use crate::rollout::pods::{Pod, PodRecord, time};
+use crate::rollout::pods::{self, Pod, PodRecord, time};
 use crate::rollout::routing::{LiveRoutes, ROUTERS, Replicas, RoutedAgent, RoutingMode, SeenRoutes};
-use crate::rollout::state::{ActiveRollout, ObservedRoutes, Phase, PodProgress, RolloutState};
-use crate::rollout::steps::initial_pods;
+use crate::rollout::state::{ActiveRollout, ObservedRoutes, RolloutState};
 use crate::rollout::version::{AgentVersion, read_versions};
 use crate::rollout::{isolation, scaling};
 use crate::workload::AgentSide;
@@ -122,7 +121,7 @@ impl<'a> AgentContext<'a> {
             stable,
             stable_deployment,
             candidate_deployment,
-            pods: read_pods(world, &spec, &state, now),
+            pods: pods::read(world, &spec, &state, now),
             pod_record: PodRecord::read(world.agent_rollout()),
             is_candidate_hidden: isolation::hides_candidate(agent, &world.live),
             observed_routes,
@@ -322,18 +321,6 @@ impl<'a> AgentContext<'a> {
             | DecisionProgress::Blocked { .. } => git.synced.is_none(),
         }
     }
-}
-
-/// See [`AgentContext::pods`].
-fn read_pods<'a>(world: &'a World, spec: &AgentRuntime, state: &RolloutState, now: Timestamp) -> Option<Vec<Pod<'a>>> {
-    // A step that adds no pods has begun with ready ones.
-    let all_ready_at = state.active.as_ref().zip(spec.rollout.as_ref()).and_then(|(rollout, spec)| {
-        let Phase::Stepping(progress) = &rollout.phase else { return None };
-        let has_its_pods = initial_pods(&spec.steps, progress.steps_done) == PodProgress::Available;
-        rollout.completed_at.last().copied().filter(|_| has_its_pods)
-    });
-    let pods = world.pods.as_ref()?.iter().filter_map(|pod| Pod::read(pod, now));
-    Some(pods.map(|pod| if pod.side == AgentSide::Candidate { pod.knowing(all_ready_at) } else { pod }).collect())
 }
 
 /// Finds out since when the routes of an agent are as they are. `None`: it has none.

@@ -1,6 +1,7 @@
 //! Pods of a candidate that fail after they were ready.
 
 use super::*;
+use crate::api::names::{AGENT_LABEL, TRACK_LABEL};
 
 const PAUSES: &str = "[{setWeight: 25}, {pause: {duration: 3m}}, {setWeight: 50}, {pause: {duration: 3m}}]";
 
@@ -200,6 +201,43 @@ fn a_candidate_that_loses_its_node_is_not_rejected() {
     assert!(test.health().0 == AgentHealth::Degraded && test.health().1.contains("cannot be scheduled"));
     test.set_node_room(5);
     assert!((230..260).contains(&test.seconds_until(|test| test.commits("promote") == 1)));
+}
+
+/// Adds a pod of the candidate that the simulated Deployment does not know.
+fn add_pod(test: &AgentTest, name: &str, status: Value) {
+    let metadata = json!({"name": name, "namespace": "prod", "labels": {AGENT_LABEL: "agent", TRACK_LABEL: "canary"}});
+    test.create("kubelet", json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata}));
+    test.cluster.edit("kubelet", &ObjectKey::new(Kind::POD, "prod", name), |pod| pod.set(&["status"], status)).unwrap();
+}
+
+#[test]
+fn a_pod_of_an_earlier_candidate_does_not_hold_the_next() {
+    let mut test = AgentTest::with_pods(STEPS, &[]);
+    let ready = json!({"type": "Ready", "status": "True"});
+    add_pod(&test, "left", json!({"conditions": [ready], "containerStatuses": [{"ready": true, "restartCount": 5}]}));
+    test.run_for(1);
+    test.push_agent(&four_pods("2.0.0", STEPS));
+    assert!(test.seconds_until(|test| test.commits("promote") == 1) < 10);
+}
+
+#[test]
+fn only_evictions_for_its_own_limit_reject_a_candidate() {
+    for (why, rollbacks) in [
+        ("Pod ephemeral local storage usage exceeds the total limit of containers 10Mi. ", 1),
+        ("The node was low on resource: memory. ", 0),
+    ] {
+        let mut test = rollout_with("[{setWeight: 25}, {pause: {}}]", &[]);
+        for number in 0..7 {
+            test.run_for(120);
+            add_pod(
+                &test,
+                &format!("evicted-{number}"),
+                json!({"phase": "Failed", "reason": "Evicted", "message": why}),
+            );
+        }
+        assert_eq!(test.commits("roll back"), rollbacks);
+        assert_eq!(test.last_commit().contains("failed 6 times: a pod was evicted: Pod ephemeral"), rollbacks == 1);
+    }
 }
 
 #[test]

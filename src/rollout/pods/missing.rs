@@ -118,7 +118,7 @@ fn of_pod(pod: &Pod<'_>, pods: &str) -> Option<MissingPods> {
     let failing = |what: &str, words: &str| missing(Reason::PodsFailing, what, words);
     let message = |condition| pod.object.condition(condition).and_then(|it| it["message"].as_str()).unwrap_or_default();
     match pod.state {
-        PodState::Ready | PodState::Terminating => return None,
+        PodState::Ready | PodState::Terminating | PodState::OverLimit => return None,
         PodState::Unschedulable => return Some(failing("cannot be scheduled", message("PodScheduled"))),
         PodState::Unreachable => return Some(missing(Reason::PodsNotReady, "are not ready", message("Ready"))),
         PodState::Starting | PodState::Down => {}

@@ -19,11 +19,43 @@ mod tests;
 pub(crate) use pod::{Pod, PodState, is_unready, time, why_failing, with_restarts};
 pub(crate) use record::PodRecord;
 
+use pod::created;
+
 use jiff::Timestamp;
 
 use crate::api::duration::after;
+use crate::api::{AgentRuntime, names};
+use crate::object::Kind;
 use crate::rollout::context::{AgentContext, Deployment, own_deployments};
 use crate::rollout::input::World;
+use crate::rollout::state::{Phase, PodProgress, RolloutState};
+use crate::rollout::steps::initial_pods;
+use crate::workload::AgentSide;
+
+/// The pods of a world, with what their own status does not show.
+pub(super) fn read<'a>(
+    world: &'a World,
+    spec: &AgentRuntime,
+    state: &RolloutState,
+    now: Timestamp,
+) -> Option<Vec<Pod<'a>>> {
+    // A step that adds no pods has begun with ready ones.
+    let all_ready_at = state.active.as_ref().zip(spec.rollout.as_ref()).and_then(|(rollout, spec)| {
+        let Phase::Stepping(progress) = &rollout.phase else { return None };
+        let has_its_pods = initial_pods(&spec.steps, progress.steps_done) == PodProgress::Available;
+        rollout.completed_at.last().copied().filter(|_| has_its_pods)
+    });
+    let deployment = world.live(&Kind::DEPLOYMENT, &names::candidate_deployment(world.agent.name()));
+    let in_context = |pod: Pod<'a>| match pod.side {
+        AgentSide::Stable => pod,
+        // The garbage collector has not reached this pod of an earlier candidate yet.
+        AgentSide::Candidate if deployment.is_none_or(|it| created(pod.object) < created(it)) => {
+            Pod { state: PodState::Terminating, ..pod }
+        }
+        AgentSide::Candidate => pod.knowing(all_ready_at),
+    };
+    Some(world.pods.as_ref()?.iter().filter_map(|pod| Pod::read(pod, now)).map(in_context).collect())
+}
 
 /// When the passing of time changes what the pods mean.
 pub(super) fn next_change(agent: &AgentContext<'_>, record: &PodRecord) -> Option<Timestamp> {

@@ -6,7 +6,7 @@ use serde_json::Value;
 use crate::api::duration::{after, elapsed};
 use crate::api::names::TRACK_LABEL;
 use crate::object::Object;
-use crate::text::counted;
+use crate::text::{counted, one_line};
 use crate::workload::AgentSide;
 
 /// How long the kubelet may need to report that a container has ended.
@@ -40,6 +40,8 @@ pub(crate) enum PodState {
     Unreachable,
     /// It was deleted or evicted, and its containers stop.
     Terminating,
+    /// The kubelet has evicted it, because it has used more storage than its limit allows.
+    OverLimit,
 }
 
 /// The end of a container.
@@ -52,22 +54,24 @@ pub(crate) struct ContainerExit {
 }
 
 impl<'a> Pod<'a> {
-    /// Reads a pod. `None`: it has ended, and counts neither for its Deployment nor for a quota.
+    /// Reads a pod. `None`: it has ended, and that says nothing about its version.
     pub(crate) fn read(object: &'a Object, now: Timestamp) -> Option<Self> {
         let side = [AgentSide::Stable, AgentSide::Candidate]
             .into_iter()
             .find(|side| object.label(TRACK_LABEL) == Some(side.label()))?;
         let has_ended = matches!(object.text("/status/phase"), Some("Failed" | "Succeeded"));
-        if has_ended || end_of_termination(object).is_some_and(|end| now >= end) {
+        let is_over_limit = exceeded_limit(object).is_some();
+        if has_ended && !is_over_limit || end_of_termination(object).is_some_and(|end| now >= end) {
             return None;
         }
         let changed = |condition| time(&object.condition(condition)?["lastTransitionTime"]);
-        let created = object.at("/metadata/creationTimestamp").and_then(time).unwrap_or(Timestamp::MIN);
         // The kubelet reports both conditions for the first time together.
         let initialized = changed("Initialized").or_else(|| object.at("/status/startTime").and_then(time));
         let was_ready = changed("Ready").zip(initialized).is_some_and(|(ready, initialized)| ready > initialized);
         let is = |condition, status: &str| object.condition(condition).is_some_and(|it| it["status"] == status);
-        let state = if object.is_terminating() || is("DisruptionTarget", "True") && !is("Ready", "True") {
+        let state = if is_over_limit {
+            PodState::OverLimit
+        } else if object.is_terminating() || is("DisruptionTarget", "True") && !is("Ready", "True") {
             PodState::Terminating
         } else if is("Ready", "True") {
             PodState::Ready
@@ -81,8 +85,12 @@ impl<'a> Pod<'a> {
             PodState::Unreachable
         };
         let since = match state {
-            PodState::Unschedulable | PodState::Starting | PodState::Terminating => created,
-            PodState::Ready | PodState::Down | PodState::Unreachable => changed("Ready").unwrap_or(created),
+            PodState::Unschedulable | PodState::Starting | PodState::Terminating | PodState::OverLimit => {
+                created(object)
+            }
+            PodState::Ready | PodState::Down | PodState::Unreachable => {
+                changed("Ready").unwrap_or_else(|| created(object))
+            }
         };
         let restarts = containers(object).filter_map(|container| container["restartCount"].as_u64()).max();
         Some(Self { object, side, state, since, restarts: restarts.and_then(|n| n.try_into().ok()).unwrap_or(0) })
@@ -107,6 +115,10 @@ impl<'a> Pod<'a> {
     /// The last end of a container. For a pod that is not ready, only one that has caused or
     /// followed its loss of readiness.
     pub(crate) fn exit(&self) -> Option<ContainerExit> {
+        if let Some(why) = exceeded_limit(self.object) {
+            let words = format!("a pod was evicted: {}", one_line(why).trim_end_matches('.'));
+            return Some(ContainerExit { at: None, is_by_probe: false, words });
+        }
         let is_relevant = |container: &&Value| {
             let started = container.pointer("/state/running/startedAt").and_then(time);
             self.state == PodState::Ready
@@ -146,7 +158,11 @@ impl<'a> Pod<'a> {
             // A program that handles SIGTERM ends with 0.
             PodState::Down => KILLED.contains(&code) || code == 0 && had_time,
             PodState::Starting => (KILLED.contains(&code) || code == 0) && had_time,
-            PodState::Unschedulable | PodState::Ready | PodState::Unreachable | PodState::Terminating => false,
+            PodState::Unschedulable
+            | PodState::Ready
+            | PodState::Unreachable
+            | PodState::Terminating
+            | PodState::OverLimit => false,
         };
         (is_killed && finished > self.since).then_some(name)
     }
@@ -182,6 +198,12 @@ pub(crate) fn with_restarts(words: &str, restarts: u32) -> String {
     if restarts == 0 { words.to_owned() } else { format!("{words}, {}", counted(restarts, "restart")) }
 }
 
+/// Why the kubelet has evicted a pod, if it was for a limit of the pod and not for its node.
+fn exceeded_limit(pod: &Object) -> Option<&str> {
+    let is_evicted = pod.text("/status/reason") == Some("Evicted") && pod.condition("DisruptionTarget").is_none();
+    pod.text("/status/message").filter(|message| is_evicted && message.contains("limit"))
+}
+
 /// Whether a pod should be ready, and is not.
 pub(crate) fn is_unready(pod: &Object) -> bool {
     !pod.is_terminating() && pod.condition("Ready").is_none_or(|ready| ready["status"] != "True")
@@ -214,6 +236,10 @@ fn containers(pod: &Object) -> impl Iterator<Item = &Value> {
 
 fn unready_containers(pod: &Object) -> impl Iterator<Item = &Value> {
     containers(pod).filter(|container| container["ready"] != true)
+}
+
+pub(super) fn created(object: &Object) -> Timestamp {
+    object.at("/metadata/creationTimestamp").and_then(time).unwrap_or(Timestamp::MIN)
 }
 
 /// A time of Kubernetes.

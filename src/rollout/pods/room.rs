@@ -19,7 +19,7 @@ pub(crate) fn measure(agent: &AgentContext<'_>) -> Option<u32> {
     if agent.pods.is_none() {
         return recorded.filter(|_| !agent.world.deployments_are_current);
     }
-    let pods = count(agent.all_pods());
+    let pods = taking_room(agent);
     if agent.candidate_deployment.is_none() && !is_any_terminating(agent) {
         None
     } else if deployments(agent).any(Deployment::is_over_quota) {
@@ -49,7 +49,7 @@ pub(crate) fn limit(
     targets: DeploymentTargets,
 ) -> DeploymentTargets {
     let Some(room) = record.room.filter(|_| agent.pods.is_some()) else { return targets };
-    let free = room.saturating_sub(count(agent.all_pods()));
+    let free = room.saturating_sub(taking_room(agent));
     let shrinks = |side, target: DeploymentTarget| present(agent, side) > target.replicas();
     let is_changing = is_any_terminating(agent)
         || deployments(agent).any(|it| !it.is_observed || it.available < it.pods)
@@ -75,8 +75,13 @@ pub(crate) fn limit(
 
 /// The pods of a version that are not terminating. One of the two watches may be behind.
 fn present(agent: &AgentContext<'_>, side: AgentSide) -> u32 {
-    count(agent.pods_of(side).filter(|pod| pod.state != PodState::Terminating))
+    count(agent.pods_of(side).filter(|pod| !matches!(pod.state, PodState::Terminating | PodState::OverLimit)))
         .max(agent.deployment(side).map_or(0, |deployment| deployment.pods))
+}
+
+/// The pods that count for a quota.
+fn taking_room(agent: &AgentContext<'_>) -> u32 {
+    count(agent.all_pods().filter(|pod| pod.state != PodState::OverLimit))
 }
 
 fn is_any_terminating(agent: &AgentContext<'_>) -> bool {

@@ -1,7 +1,8 @@
 //! Pods that fail after they were ready.
 //!
-//! A failure is a loss of readiness or a restart, and both together count once. An eviction, a lost
-//! node, and restarts before a pod is ready for the first time are no failures.
+//! A failure is a loss of readiness or a restart, and both together count once. A lost node, and
+//! restarts before a pod is ready for the first time, are no failures. An eviction is one only if
+//! the pod has exceeded its own limit of storage.
 //!
 //! | After | the version is unstable until its pods have stayed ready for |
 //! |---|---|
@@ -131,6 +132,9 @@ impl Stability {
         let (failures, outage) = match pod.state {
             PodState::Ready => (unseen, None),
             PodState::Down => (unseen.max((counted.outage != Some(pod.since)).into()), Some(pod.since)),
+            // It stays until its ReplicaSet is deleted, so one of stable may be old.
+            PodState::OverLimit if pod.side == AgentSide::Stable => return counted,
+            PodState::OverLimit => (counted.outage.is_none().into(), counted.outage.or(Some(pod.since))),
             PodState::Starting => (0, (pod.restarts > 0 || pod.exit().is_some()).then_some(pod.since)),
             PodState::Unschedulable | PodState::Unreachable | PodState::Terminating => return counted,
         };
@@ -154,7 +158,7 @@ impl Stability {
         if let Some(instability) = self.instability.as_mut().filter(|_| has_failed) {
             instability.restarts = instability.restarts.saturating_add(restarts);
             // A pod that is ready again tells less about an end that was seen while it was down.
-            if let Some(exit) = exit.filter(|_| failures > 0 || pod.state == PodState::Down) {
+            if let Some(exit) = exit.filter(|_| failures > 0 || pod.state != PodState::Ready) {
                 instability.cause = exit;
             }
         }
