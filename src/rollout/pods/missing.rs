@@ -16,7 +16,7 @@ pub(crate) const PATIENCE: SignedDuration = SignedDuration::from_mins(1);
 
 /// How long Kubernetes may report a failure until the status quotes it. A pod that waits for the
 /// place of a terminating one is unschedulable for some seconds.
-const QUOTE_DELAY: SignedDuration = SignedDuration::from_secs(10);
+const QUOTE_DELAY: SignedDuration = SignedDuration::from_secs(7);
 
 /// How many characters of a message of Kubernetes are shown.
 const MAX_CHARS: usize = 500;
