@@ -69,7 +69,8 @@ pub(crate) fn limit(
     DeploymentTargets {
         stable: limit(AgentSide::Stable, targets.stable),
         candidate: limit(AgentSide::Candidate, targets.candidate),
-        ..targets
+        // Each pod that leaves is room for the next one.
+        scale_down_can_wait: false,
     }
 }
 

@@ -1,13 +1,15 @@
 //! A good candidate is promoted.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
+use std::sync::Mutex;
 
-use serde_json::json;
+use serde_json::Value;
+use serin::api::names::VERSION_ANNOTATION;
 
 use super::support::faulty::{Agent, Fault};
 use super::support::installation::Installation;
 use super::support::outside::assert_none_failed;
-use crate::support::site::CANDIDATE;
+use crate::support::site::{AGENT, CANDIDATE};
 
 #[tokio::test]
 #[ignore = "needs a node"]
@@ -34,32 +36,29 @@ async fn a_good_change_gets_its_share_and_is_promoted_without_a_failed_request()
 
 #[tokio::test]
 #[ignore = "needs a node"]
-async fn a_promotion_under_a_quota_with_one_spare_pod_has_no_replica_set_refused_again_and_again() {
-    /// A ReplicaSet doubles its back-off with each refusal. After these, it waits for five seconds.
-    const MOST_REFUSALS: u64 = 10;
+async fn a_promotion_under_a_quota_with_one_spare_pod_asks_for_one_pod_after_the_other() {
     let agent = Agent { faults: vec![Fault::SlowEnd(5)], ..Agent::new("[{ setWeight: 50 }, { pause: {} }]") };
     let site = Installation::running("quota", &agent).await;
     let traffic = site.steady_requests().await;
     site.push(&agent.next(&[]));
     site.until_resumable().await;
     site.limit_pods(5, 4).await;
+    let version = |deployment: &Value| deployment["metadata"]["annotations"][VERSION_ANNOTATION].clone();
+    let new = version(&site.get("deployments", CANDIDATE).await.unwrap());
 
     let resumed = site.outside.now().await;
     site.command("resume");
-    let watch_refusals = site.until("a ReplicaSet is refused too often", || async {
-        let mut refusals = BTreeMap::<String, u64>::new();
-        for event in site.list("events").await.iter().filter(|event| event["reason"] == "FailedCreate") {
-            let count = event["series"]["count"].as_u64().or(event["deprecatedCount"].as_u64()).unwrap_or(1);
-            *refusals.entry(event["regarding"]["name"].to_string()).or_default() += count;
-        }
-        assert!(refusals.values().all(|count| *count <= MOST_REFUSALS), "refusals: {}", json!(refusals));
-        false
-    });
-    tokio::select! {
-        biased;
-        () = site.until_stable("2.0.0", 4) => {}
-        () = watch_refusals => {}
-    }
+    let asked = Mutex::new(BTreeSet::new());
+    site.until("the candidate is deleted", || async {
+        let stable = site.get("deployments", AGENT).await.filter(|stable| version(stable) == new);
+        asked.lock().unwrap().extend(stable.and_then(|stable| stable["spec"]["replicas"].as_u64()));
+        site.get("deployments", CANDIDATE).await.is_none()
+    })
+    .await;
+    site.until_stable("2.0.0", 4).await;
+    // A ReplicaSet that asks for all at once is refused, and backs off for up to 17 minutes.
+    let asked = asked.into_inner().unwrap();
+    assert!(asked.contains(&2) && asked.contains(&3), "stable has asked for {asked:?} pods");
     println!("promoted {:.0} s after the last step", site.outside.now().await - resumed);
     assert_none_failed(&traffic.finish().await);
 }
