@@ -1,7 +1,7 @@
 //! Invalid packs. Pods with one become ready, and then fail each message.
 //!
 //! A version with an invalid pack does not start beside a stable version with a valid one. If
-//! stable has one, the agent is degraded.
+//! stable has one, the agent is degraded until a rollout starts.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -17,16 +17,16 @@ use crate::text::{one_line, shorten};
 /// A field of a pack can have a path of any length.
 const MAX_FIELD_CHARS: usize = 200;
 
-/// The ConfigMaps with the pack of stable, and with those among `packs` that may start.
+/// The ConfigMaps with the pack of stable, and with those among `packs` that may start. None during
+/// a rollout.
 pub(crate) fn needed_pack_contents(agent: &Object, state: &RolloutState, packs: &[Arc<Object>]) -> BTreeSet<ObjectKey> {
-    let (references, is_idle) = (pack_refs(agent), state.active.is_none());
-    let references = references.iter().take(if is_idle { usize::MAX } else { 1 });
-    let selected: Vec<_> = references.filter_map(|it| resolve_pack(packs, agent.namespace(), it).ok()).collect();
+    let references = if state.active.is_none() { pack_refs(agent) } else { Vec::new() };
+    let selected: Vec<_> = references.iter().filter_map(|it| resolve_pack(packs, agent.namespace(), it).ok()).collect();
     let stable = selected.first().and_then(|pack| pack.text("/spec/version")).unwrap_or_default();
     let is_newer = |pack: &&Arc<Object>| is_newer_version(pack.text("/spec/version").unwrap_or_default(), stable);
     let has_trigger = agent.at("/spec/rollout/trigger").is_some();
-    let newer = packs.iter().filter(|pack| is_idle && has_trigger && is_newer(pack));
-    selected.into_iter().chain(newer).filter_map(|pack| PromptPack::content_of(pack)).collect()
+    let newer = packs.iter().filter(|pack| has_trigger && !selected.is_empty() && is_newer(pack));
+    selected.iter().copied().chain(newer).filter_map(|pack| PromptPack::content_of(pack)).collect()
 }
 
 /// Why a version with this PromptPack must not start. `None` also if the pack of stable is invalid:

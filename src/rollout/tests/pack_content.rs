@@ -62,12 +62,12 @@ fn a_rollout_goes_on_if_its_pack_becomes_invalid() {
 }
 
 #[test]
-fn other_packs_than_that_of_stable_are_read_only_while_a_rollout_can_start() {
+fn only_the_packs_of_stable_and_of_versions_that_can_start_are_read() {
     let needed = |bench: &Bench| needed_pack_contents(&bench.world.agent, &bench.state(), &bench.world.packs).len();
     let mut bench = with_contents(VALID, VALID);
     assert_eq!(needed(&bench), 2);
     bench.run();
-    assert_eq!(needed(&bench), 1);
+    assert_eq!(needed(&bench), 0);
     let mut bench = Bench::new(json!({"steps": [{"setWeight": 50}], "trigger": {"promptPackChannel": "stable"}}));
     assert_eq!(needed(&bench), 3);
     bench.world.packs.truncate(1);
@@ -78,7 +78,10 @@ fn other_packs_than_that_of_stable_are_read_only_while_a_rollout_can_start() {
 fn a_stable_version_with_an_invalid_pack_is_degraded_and_a_valid_candidate_can_replace_it() {
     let mut bench = with_contents("{", VALID);
     assert!(is_rolling_out(&mut bench));
+    bench.push(|spec| spec["rollout"]["candidate"] = serde_json::Value::Null);
+    bench.run();
     assert_eq!(bench.condition("PromptPackReady"), ("False".into(), "PromptPackInvalid".into()));
+    assert_eq!(bench.status("/phase"), "Running");
     bench.annotate(IGNORE_ANNOTATION, "invalid-pack");
     bench.run();
     assert_eq!(bench.condition("PromptPackReady"), ("True".into(), "PromptPackFound".into()));

@@ -23,11 +23,7 @@ async fn why_not_synced(site: &Site) -> Option<String> {
 #[ignore = "needs a control plane"]
 async fn a_prompt_that_was_edited_in_place_is_refused_and_then_published_as_a_candidate() {
     let site = Site::running(&Manifest::new(&["25", "forever", "100"])).await;
-    // `serin pack publish` also needs the required fields.
-    let prompt = r#""id": "default", "name": "Default", "version": "1.0.0", "system_template": "Be kind."#;
-    let fields = r#""name": "Pack", "template_engine": {"version": "v1", "syntax": "{{variable}}"}, "prompts""#;
-    let edited = pack(&site.namespace, "1.0.0").replace(r#""system_template": "Be brief."#, prompt);
-    let edited = edited.replace(r#""prompts""#, fields);
+    let edited = pack(&site.namespace, "1.0.0").replace("Be brief.", "Be kind.");
     site.push_file("packs/1.0.0.yaml", &edited, "edit the prompt");
     let why = site.eventually("the edit is refused", || why_not_synced(&site)).await;
     assert!(why.contains("run `serin pack publish .`"), "{why}");

@@ -134,7 +134,10 @@ pub(crate) fn pack(namespace: &str, version: &str) -> String {
          \x20 namespace: {namespace}\n\
          data:\n\
          \x20 pack.json: |\n\
-         \x20   {{\"id\": \"pack\", \"version\": \"{version}\", \"prompts\": {{\"default\": {{\"system_template\": \"Be brief.\"}}}}}}\n\
+         \x20   {{\"id\": \"pack\", \"name\": \"Pack\", \"version\": \"{version}\", \
+         \"template_engine\": {{\"version\": \"v1\", \"syntax\": \"{{{{variable}}}}\"}}, \
+         \"prompts\": {{\"default\": {{\"id\": \"default\", \"name\": \"Default\", \"version\": \"{version}\", \
+         \"system_template\": \"Be brief.\"}}}}}}\n\
          ---\n\
          apiVersion: omnia.altairalabs.ai/v1alpha1\n\
          kind: PromptPack\n\
