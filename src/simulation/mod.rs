@@ -281,9 +281,14 @@ impl Simulation {
 
     /// Runs all reconciles that are due now.
     pub fn settle(&mut self) {
+        self.settle_until(|_| false);
+    }
+
+    /// Like [`Self::settle`], but ends after the pass that makes `is_done` true.
+    pub(crate) fn settle_until(&mut self, is_done: impl Fn(&Self) -> bool) {
         self.follow();
         for _ in 0..RECONCILES_A_SECOND {
-            if self.run_next().is_none() {
+            if self.run_next().is_none() || is_done(self) {
                 return;
             }
         }

@@ -197,7 +197,7 @@ fn revert(directory: &DemoDirectory, screen: &mut Screen<'_>) -> Result<(), Fail
     print("")?;
     screen.git(&["revert", "--no-edit", "HEAD"])?;
     screen.push()?;
-    screen.follow("1.2.0 is rolled back", TIMEOUT, |agent| !agent.is_active && !agent.has_candidate_pods)?;
+    screen.follow("1.2.0 is rolled back", TIMEOUT, |agent| !agent.is_active && agent.available_stable_pods == 4)?;
     print("\n  Rolled back. The stable version has all traffic again.")
 }
 
@@ -209,7 +209,7 @@ fn analyze(directory: &DemoDirectory, screen: &mut Screen<'_>) -> Result<(), Fai
     push_candidate(directory, screen, "1.2.0")?;
     let manifest = || git(&directory.repository(), &["show", "main:agent.yaml"]).unwrap_or_default();
     screen.follow("1.2.0 is rolled back", TIMEOUT, |agent| {
-        !agent.is_active && !agent.has_candidate_pods && !manifest().contains("\n    candidate:")
+        !agent.is_active && agent.available_stable_pods == 4 && !manifest().contains("\n    candidate:")
     })?;
     print("\n  Rolled back. Serin's commit has the measurement:\n")?;
     show_last_commit(screen)

@@ -262,6 +262,17 @@ impl<'a> Run<'a> {
         view_of(&self.simulation.cluster, self.push.agent, self.simulation.clock.now())
     }
 
+    /// Runs the passes that are due. Stops at the start of a rollback, which takes no simulated
+    /// time and would have no row.
+    fn settle(&mut self) {
+        let key = ObjectKey::agent_rollout(self.push.agent);
+        let is_rolling_back = |simulation: &Simulation| {
+            simulation.cluster.live(&key).is_some_and(|it| it.text("/status/active/phase") == Some("RollingBack"))
+        };
+        let has_begun = is_rolling_back(&self.simulation);
+        self.simulation.settle_until(|simulation| !has_begun && is_rolling_back(simulation));
+    }
+
     /// Lets the time pass until the current pause only takes this long.
     fn shorten_pause(&mut self, left: SignedDuration) {
         let end_of_pause = |run: &Self| end_of_pause(run.view()?);
@@ -284,7 +295,7 @@ impl<'a> Run<'a> {
         let (mut last, mut changed_at) = (None, started);
         let (mut measured, mut watched, mut titled) = (None, None, None);
         for _ in 0..MAX_EVENTS {
-            self.simulation.settle();
+            self.settle();
             let now = self.simulation.clock.now();
             let mut add = |event| {
                 outcome.moments.push(Moment { seconds: now.duration_since(started).as_secs(), event });
