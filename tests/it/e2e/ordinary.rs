@@ -50,8 +50,8 @@ async fn a_quota_that_refuses_pods_is_shown_and_unready_pods_block_no_drain() {
     .await;
     let requests = site.requests();
     let lists: Vec<&str> = requests.iter().filter(|it| it.resource() == "pods").map(|it| it.uri()).collect();
-    // Otherwise the server decodes all pods of the namespace for each agent.
-    assert!(!lists.is_empty() && lists.iter().all(|uri| uri.contains("resourceVersion=0")), "{lists:?}");
+    // With a list for each agent, the server would decode all pods of the namespace each time.
+    assert!(!lists.is_empty() && lists.iter().all(|uri| uri.contains("managed-by")), "{lists:?}");
 
     let pod = site.list("pods").await.remove(0)["metadata"]["name"].clone();
     let eviction = json!({"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": pod}});

@@ -76,8 +76,8 @@ fn granted() -> BTreeSet<Permission> {
 /// The permissions that a request has used.
 fn used(event: &AuditEvent) -> Vec<Permission> {
     let verbs: &[&str] = match event.verb() {
-        // Pods are not watched.
-        "list" if event.resource() == "pods" => &["list"],
+        // Without their watch, pods are listed.
+        "list" | "watch" if event.resource() == "pods" => &["list", "watch"],
         // After a failed watch or deletion, Serin reads single objects.
         "get" | "list" | "watch" => &["get", "list", "watch"],
         "patch" if event.code() == 201 => &["create", "patch"],
