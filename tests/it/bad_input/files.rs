@@ -281,13 +281,15 @@ fn neither_a_hundred_thousand_files_nor_one_of_a_gigabyte_take_too_much_memory()
 
     let directory = process::scratch("bad-input");
     fs::write(directory.join("good.yaml"), map("good")).unwrap();
+    // Most of it is the program, and the kernel maps more of that if its file is in large pages.
+    let (.., without_file) = check(&directory, &[]);
     fs::File::create(directory.join("large.yaml")).unwrap().set_len(1 << 30).unwrap();
     let (code, output, peak) = check(&directory, &[]);
     println!("{peak:>7} KiB  a file of a gigabyte");
     assert_eq!(code, 1);
     assert!(output.contains("large.yaml:1:1: larger than 4194304 bytes"), "{output}");
     assert!(output.ends_with("1 error in 2 files, 1 object\n"), "{output}");
-    assert!(peak < 64 << 10, "{peak} KiB");
+    assert!(peak < (64 << 10).max(without_file + (6 << 10)), "{peak} KiB, and {without_file} KiB without the file");
 }
 
 #[test]
