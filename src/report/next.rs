@@ -9,6 +9,7 @@ use crate::object::Object;
 use crate::rollout::pods::PodRecord;
 use crate::rollout::state::{PodProgress, StepProgress};
 use crate::rollout::{Deployment, Phase, RolloutState, RoutingMode, progress_deadline};
+use crate::workload::AgentSide;
 
 /// What happens next to an agent.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -59,13 +60,13 @@ pub(super) fn next_event(
     let is_timed = !record.deadline_stopped.is_stopped();
     if let Some(failures) = record.repeated_failures() {
         let rollback = at_deadline(after(failures.since, allowed), "stay ready").filter(|_| is_timed);
-        return rollback.or_else(|| goes_on(failures.end(allowed)));
+        return rollback.or_else(|| goes_on(failures.end(AgentSide::Candidate, allowed)));
     }
     if are_pods_missing {
         return if is_timed { at_deadline(pods.deadline(started_at, allowed), "are available") } else { goes_on(None) };
     }
     if let Some(failure) = &record.candidate.instability {
-        return goes_on(failure.end(allowed));
+        return goes_on(failure.end(AgentSide::Candidate, allowed));
     }
     let Phase::Stepping(StepProgress { steps_done, .. }) = rollout.phase else {
         return event(None, "rolling update of stable");

@@ -10,11 +10,13 @@ use crate::ids::{RolloutId, Weight};
 use crate::rollout::context::{AgentContext, Deployment, delivered_weight};
 use crate::rollout::input::{AgentOrigin, DecisionProgress, GitView, OverlayView};
 use crate::rollout::isolation::reaching_users;
+use crate::rollout::pods::room;
 use crate::rollout::routing::LiveRoutes;
 use crate::rollout::state::{ActiveRollout, Phase, RolloutResult, RolloutState, StepPosition};
 use crate::rollout::status::why_not_synced;
 use crate::rollout::transition::Transition;
 use crate::rollout::waiting::{Awaited, WaitReason};
+use crate::text::counted;
 
 /// The state of an agent in words.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -233,6 +235,8 @@ fn message(agent: &AgentContext<'_>, next: &Transition, waiting: Option<&str>) -
     let hidden = (!hidden.is_empty()).then(|| format!("a patch of Serin hides {} of the base", hidden.join(" and ")));
     let unwritable = unwritable.as_ref().filter(|_| !agent.world.origin.has_blocked_decision());
     let unwritable = unwritable.map(|why| format!("Serin cannot commit its decisions: {why}"));
-    let sentences = [Some(message).filter(|message| !message.is_empty()), refused, hidden, unwritable];
+    let room = next.pods.room.filter(|_| next.state.active.is_some() || room::limits_stable(agent, &next.pods));
+    let room = room.map(|pods| format!("a quota has room for only {}", counted(pods, "pod")));
+    let sentences = [Some(message).filter(|message| !message.is_empty()), room, refused, hidden, unwritable];
     sentences.into_iter().flatten().collect::<Vec<_>>().join("; ")
 }

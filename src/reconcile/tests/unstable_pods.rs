@@ -126,6 +126,16 @@ fn without_automatic_rollbacks_an_unstable_candidate_waits_for_a_person() {
 }
 
 #[test]
+fn an_outage_that_passes_the_deadline_still_counts_after_its_end() {
+    let fault = json!({"failure": "flap", "failsAfter": 100, "downFor": 300});
+    let mut test = AgentTest::with_pods(PAUSES, &[(CANDIDATE, fault)]);
+    test.push_agent(&four_pods("2.0.0", PAUSES).replace("automatic", "manual"));
+    test.run_for(850);
+    assert_eq!(test.available("agent-canary"), 1);
+    assert!(test.message().contains("still unstable after 10m"), "{}", test.message());
+}
+
+#[test]
 fn one_restart_holds_the_rollout_for_half_of_the_deadline_and_rejects_nothing() {
     let steps = "[{setWeight: 25}, {pause: {duration: 1m}}]";
     let mut test = rollout_with(steps, &[(CANDIDATE, json!({"failure": "crash", "failsAfter": 30, "times": 1}))]);
@@ -177,6 +187,39 @@ fn a_fault_that_stable_has_too_rejects_no_candidate() {
         test.seconds_until(|test| test.commits("roll back") + test.commits("promote") > 0);
         assert_eq!(test.commits("promote"), 1, "{}", test.last_commit());
     }
+}
+
+#[test]
+fn short_outages_of_both_versions_reject_no_candidate_that_fails_first() {
+    let steps = "[{setWeight: 75}, {pause: {}}]";
+    let mut test = rollout_with(steps, &[]);
+    let deployments = ["agent-canary", "agent"].map(|name| ObjectKey::new(Kind::DEPLOYMENT, "prod", name));
+    test.run_for(60);
+    // Stable has one pod, and no room for more.
+    test.set_node_room(4);
+    for _ in 0..5 {
+        test.run_for(350);
+        for deployment in &deployments {
+            test.cluster.fail_pods(deployment, PodCount::All);
+            test.run_for(5);
+        }
+        deployments.iter().for_each(|deployment| test.cluster.recover_pods(deployment));
+    }
+    test.run_for(10);
+    assert_eq!(test.commits("roll back"), 0);
+}
+
+#[test]
+fn an_agent_that_crashes_again_and_again_is_not_healthy_in_between() {
+    let fault = json!({"failure": "crash", "failsAfter": 90, "times": 6});
+    let mut test = AgentTest::with_pods(STEPS, &[("", fault)]);
+    test.run_for(100);
+    for _ in 0..70 {
+        test.run_for(10);
+        assert_eq!(test.health().0, AgentHealth::Degraded, "{:?}", test.health());
+    }
+    test.run_for(200);
+    assert_eq!(test.health().0, AgentHealth::Healthy);
 }
 
 #[test]

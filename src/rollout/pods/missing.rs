@@ -2,9 +2,9 @@
 
 use jiff::{SignedDuration, Timestamp};
 
-use crate::api::Reason;
 use crate::api::duration::{after, elapsed};
-use crate::object::Kind;
+use crate::api::{ConditionType, Reason};
+use crate::object::{Kind, Object};
 use crate::rollout::context::AgentContext;
 use crate::rollout::pods::PodRecord;
 use crate::rollout::pods::pod::{Pod, PodState, time, why_failing, with_restarts};
@@ -17,6 +17,9 @@ pub(crate) const PATIENCE: SignedDuration = SignedDuration::from_mins(1);
 /// How long Kubernetes may report a failure until the status quotes it. A pod that waits for the
 /// place of a terminating one is unschedulable for some seconds.
 const QUOTE_DELAY: SignedDuration = SignedDuration::from_secs(7);
+
+/// How long a pod of stable that crashes again and again has to stay ready until it counts as well.
+const RECOVERY_TIME: SignedDuration = SignedDuration::from_mins(2);
 
 /// How many characters of a message of Kubernetes are shown.
 const MAX_CHARS: usize = 500;
@@ -65,8 +68,12 @@ pub(crate) fn of_version(agent: &AgentContext<'_>, side: AgentSide) -> Option<Mi
 
 /// The condition `PodsReady`. `None`: the agent has its pods, or they are on their way.
 pub(crate) fn to_report(agent: &AgentContext<'_>, record: &PodRecord) -> Option<MissingPods> {
-    let of_stable = of_version(agent, AgentSide::Stable);
     let long_ago = |reason, topic: String| MissingPods::new(reason, topic, "", Timestamp::MIN);
+    let restarting = restarting_pod(agent).and_then(|pod| {
+        let cause = with_restarts(&pod.exit()?.words, pod.restarts);
+        Some(long_ago(Reason::PodsFailing, format!("pods of stable keep restarting: {cause}")))
+    });
+    let of_stable = of_version(agent, AgentSide::Stable);
     // The deadline of the candidate is a matter of the rollout.
     if agent.stable_deployment.as_ref().is_some_and(|stable| stable.has_exceeded_deadline && stable.lacks_pods()) {
         let reason = Reason::ProgressDeadlineExceeded;
@@ -76,7 +83,8 @@ pub(crate) fn to_report(agent: &AgentContext<'_>, record: &PodRecord) -> Option<
     }
     let unstable = record.repeated_failures().map(|failures| long_ago(Reason::PodsFailing, failures.to_string()));
     let of_candidate = unstable.or_else(|| of_version(agent, AgentSide::Candidate));
-    let first = of_stable.into_iter().chain(of_candidate).min_by_key(|cause| !cause.is_lasting(agent.now))?;
+    let first =
+        of_stable.into_iter().chain(of_candidate).chain(restarting).min_by_key(|cause| !cause.is_lasting(agent.now))?;
     // Until then, the agent is not degraded, and no alert fires.
     let reason = if first.is_lasting(agent.now) { first.reason } else { Reason::RuntimeNotReady };
     Some(MissingPods { reason, ..first })
@@ -85,7 +93,24 @@ pub(crate) fn to_report(agent: &AgentContext<'_>, record: &PodRecord) -> Option<
 /// When [`to_report`] changes without a change of a pod.
 pub(crate) fn next_change(agent: &AgentContext<'_>) -> Option<Timestamp> {
     let causes = [AgentSide::Stable, AgentSide::Candidate].into_iter().flat_map(|side| causes(agent, side));
-    causes.flat_map(|cause| [cause.shown_at(), after(cause.since, PATIENCE)]).filter(|at| *at > agent.now).min()
+    let times = causes.flat_map(|cause| [cause.shown_at(), after(cause.since, PATIENCE)]);
+    times.chain(restarting_pod(agent).map(|pod| after(pod.since, RECOVERY_TIME))).filter(|at| *at > agent.now).min()
+}
+
+/// Whether the status of an agent says that it is degraded because of its pods.
+pub(super) fn were_failing(agent: &Object) -> bool {
+    let conditions = [ConditionType::PodsReady, ConditionType::Ready].map(|kind| agent.condition(&kind.to_string()));
+    conditions.into_iter().flatten().any(|condition| condition["reason"] == *Reason::PodsFailing.to_string())
+}
+
+/// A pod of stable that keeps a degraded agent so between its crashes.
+fn restarting_pod<'a>(agent: &'a AgentContext<'_>) -> Option<&'a Pod<'a>> {
+    let is_recent = |at: Timestamp| elapsed(at, agent.now) < RECOVERY_TIME;
+    let has_just_restarted = |pod: &&Pod<'_>| {
+        matches!(pod.state, PodState::Ready | PodState::Down) && pod.restarts > 1 && is_recent(pod.since)
+    };
+    let pods = agent.pods_of(AgentSide::Stable).filter(|_| were_failing(&agent.world.agent));
+    pods.filter(has_just_restarted).max_by_key(|pod| pod.since)
 }
 
 /// All reasons why a version lacks pods, however new they are.

@@ -60,9 +60,11 @@ pub(super) fn read<'a>(
 /// When the passing of time changes what the pods mean.
 pub(super) fn next_change(agent: &AgentContext<'_>, record: &PodRecord) -> Option<Timestamp> {
     let deadline = agent.progress_deadline();
-    let unstable = record.candidate.instability.iter().chain(&record.stable.instability);
-    let times = unstable.flat_map(|it| [it.end(deadline), Some(after(it.since, deadline))]);
+    let versions = [(AgentSide::Candidate, &record.candidate), (AgentSide::Stable, &record.stable)];
+    let unstable = versions.into_iter().filter_map(|(side, pods)| Some((side, pods.instability.as_ref()?)));
+    let times = unstable.flat_map(|(side, it)| [it.end(side, deadline), Some(after(it.since, deadline))]);
     times
+        .chain(agent.all_pods().map(Pod::down_at))
         .chain([missing::next_change(agent), room::next_change(agent, record)])
         .flatten()
         .filter(|at| *at > agent.now)
@@ -75,5 +77,6 @@ pub(crate) fn are_needed(world: &World) -> bool {
     let recorded = world.agent_rollout();
     candidate.is_some()
         || stable.as_ref().is_some_and(Deployment::lacks_pods)
+        || missing::were_failing(&world.agent)
         || recorded.is_some_and(|it| it.at("/status/active").or(it.at("/status/pods")).is_some())
 }

@@ -12,6 +12,10 @@ use crate::workload::AgentSide;
 /// How long the kubelet may need to report that a container has ended.
 const REPORTING_DELAY: SignedDuration = SignedDuration::from_secs(5);
 
+/// A shorter loss of readiness is no failed probe, because the next probe comes later. A busy
+/// kubelet can overwrite the first readiness of a pod with an older status for a moment.
+const SHORTEST_OUTAGE: SignedDuration = SignedDuration::from_secs(2);
+
 /// The exit codes after SIGKILL and SIGTERM.
 const KILLED: [i64; 2] = [137, 143];
 
@@ -93,7 +97,14 @@ impl<'a> Pod<'a> {
             }
         };
         let restarts = containers(object).filter_map(|container| container["restartCount"].as_u64()).max();
-        Some(Self { object, side, state, since, restarts: restarts.and_then(|n| n.try_into().ok()).unwrap_or(0) })
+        let pod = Self { object, side, state, since, restarts: restarts.and_then(|n| n.try_into().ok()).unwrap_or(0) };
+        let is_short = state == PodState::Down && now.duration_since(since).abs() < SHORTEST_OUTAGE;
+        Some(if is_short && pod.exit().is_none() { Self { state: PodState::Ready, ..pod } } else { pod })
+    }
+
+    /// When a pod that has just lost its readiness counts as down.
+    pub(crate) fn down_at(&self) -> Option<Timestamp> {
+        (self.state == PodState::Ready && is_unready(self.object)).then(|| after(self.since, SHORTEST_OUTAGE))
     }
 
     /// The same pod, if all pods that existed at `all_ready_at` were ready then. The conditions of

@@ -41,6 +41,11 @@ pub(crate) fn is_lacking(agent: &AgentContext<'_>, record: &PodRecord, side: Age
         || agent.pods_of(side).any(|pod| pod.state == PodState::Unschedulable)
 }
 
+/// Whether stable may have asked for fewer pods than the agent needs.
+pub(crate) fn limits_stable(agent: &AgentContext<'_>, record: &PodRecord) -> bool {
+    record.room.is_some() && !agent.has_all_stable_pods(agent.total_replicas())
+}
+
 /// Lowers the targets to the pods that fit.
 pub(crate) fn limit(
     agent: &AgentContext<'_>,

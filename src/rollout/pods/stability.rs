@@ -8,6 +8,9 @@
 //! |---|---|
 //! | one failure | half of the progress deadline, to see whether it repeats |
 //! | more failures | the whole deadline |
+//!
+//! Stable always needs the whole deadline. Otherwise it could forget an outage of both versions
+//! that the candidate, with more pods, still has against it.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -53,7 +56,7 @@ struct CountedPod {
 pub(crate) struct Instability {
     /// When the first one was seen. The progress deadline counts from then.
     pub(crate) since: Timestamp,
-    /// When the last one was seen.
+    /// When the last one was seen, or has ended.
     last_failure: Timestamp,
     /// When the last pod that was down has recovered. `None`: one is down.
     #[serde(default, skip_serializing_if = "is_default")]
@@ -72,13 +75,13 @@ impl Instability {
     }
 
     /// How long the pods have to stay ready.
-    pub(crate) fn calm_needed(&self, deadline: SignedDuration) -> SignedDuration {
-        if self.is_repeated() { deadline } else { deadline / 2 }
+    pub(crate) fn calm_needed(&self, side: AgentSide, deadline: SignedDuration) -> SignedDuration {
+        if self.is_repeated() || side == AgentSide::Stable { deadline } else { deadline / 2 }
     }
 
     /// When it ends without a further failure. `None`: a pod is down.
-    pub(crate) fn end(&self, deadline: SignedDuration) -> Option<Timestamp> {
-        self.recovered.map(|recovered| after(recovered, self.calm_needed(deadline)))
+    pub(crate) fn end(&self, side: AgentSide, deadline: SignedDuration) -> Option<Timestamp> {
+        self.recovered.map(|recovered| after(recovered, self.calm_needed(side, deadline)))
     }
 
     /// Whether the pods still fail after the progress deadline.
@@ -115,11 +118,17 @@ impl Stability {
         }
         let Some(instability) = &mut self.instability else { return };
         let is_down = agent.pods_of(side).any(|pod| pod.state == PodState::Down);
+        if instability.recovered.is_none() {
+            // An outage lasts until its pod is ready.
+            let has_failed = |pod: &&Pod<'_>| self.pods.get(pod.object.name()).is_some_and(|it| it.has_failed);
+            let ready = agent.pods_of(side).filter(has_failed).filter(|pod| pod.state == PodState::Ready);
+            instability.last_failure = ready.map(|pod| pod.since).fold(instability.last_failure, Timestamp::max);
+        }
         // If the clock was set back, the recorded times count as now.
         instability.recovered = (!is_down).then(|| instability.recovered.map_or(agent.now, |at| at.min(agent.now)));
         instability.since = instability.since.min(agent.now);
         instability.last_failure = instability.last_failure.min(agent.now);
-        if instability.end(agent.progress_deadline()).is_some_and(|end| agent.now >= end) {
+        if instability.end(side, agent.progress_deadline()).is_some_and(|end| agent.now >= end) {
             self.instability = None;
             self.pods.values_mut().for_each(|pod| pod.has_failed = false);
         }
@@ -175,8 +184,11 @@ impl Stability {
                 || is_slow
                 || is_repeated && self.pods.get(pod.object.name()).is_some_and(|pod| pod.has_failed)
         };
-        let pods = agent.stable_deployment.as_ref().map_or(0, |stable| stable.pods);
-        agent.pods_of(AgentSide::Stable).filter(is_failing).count() * 2 > pods as usize
+        let (failing, others): (Vec<_>, Vec<_>) = agent.pods_of(AgentSide::Stable).partition(is_failing);
+        // Stable gets new pods when the candidate fails. They say nothing until they are ready.
+        let new = others.iter().filter(|pod| matches!(pod.state, PodState::Unschedulable | PodState::Starting));
+        let pods = agent.stable_deployment.as_ref().map_or(0, |stable| stable.pods as usize);
+        failing.len() * 2 > pods.saturating_sub(new.count())
     }
 }
 

@@ -40,6 +40,8 @@ fn only_a_pod_whose_own_container_fails_after_it_was_ready_is_down() {
     assert_eq!(state(&pod(false, 1, restarted(1, "Error", 30))), Some(PodState::Starting));
     assert_eq!(state(&pod(false, 30, restarted(1, "Error", 30))), Some(PodState::Down));
     assert_eq!(state(&pod(false, 30, json!({"ready": true}))), Some(PodState::Unreachable));
+    assert_eq!(state(&pod(false, 499, json!({}))), Some(PodState::Ready), "no probe fails for only a second");
+    assert_eq!(state(&pod(false, 498, json!({}))), Some(PodState::Down));
     let mut evicted = pod(false, 30, json!({}));
     evicted.set(&["metadata", "deletionTimestamp"], at(490).to_string());
     evicted.set(&["metadata", "deletionGracePeriodSeconds"], 30);

@@ -10,7 +10,7 @@ use crate::object::Object;
 use crate::rollout::context::AgentContext;
 use crate::rollout::input::{AgentOrigin, GitView, ManifestStatus, World};
 use crate::rollout::on_edit::{self, EditStage};
-use crate::rollout::pods::missing;
+use crate::rollout::pods::{missing, room};
 use crate::rollout::report::RolloutReport;
 use crate::rollout::routing::ROUTERS;
 use crate::rollout::state::Phase;
@@ -27,6 +27,8 @@ pub(super) struct Condition {
     status: ConditionStatus,
     reason: Reason,
     message: String,
+    /// Whether the agent runs in spite of a reason that usually stops it.
+    is_tolerated: bool,
 }
 
 /// `status` of a condition.
@@ -45,21 +47,21 @@ impl fmt::Display for ConditionStatus {
 
 impl Condition {
     pub(super) fn is_true(kind: ConditionType, reason: Reason, message: impl Into<String>) -> Self {
-        Self { kind, status: ConditionStatus::True, reason, message: message.into() }
+        Self { kind, status: ConditionStatus::True, reason, message: message.into(), is_tolerated: false }
     }
 
     pub(super) fn is_false(kind: ConditionType, reason: Reason, message: impl Into<String>) -> Self {
-        Self { kind, status: ConditionStatus::False, reason, message: message.into() }
+        Self { status: ConditionStatus::False, ..Self::is_true(kind, reason, message) }
     }
 
     fn not_checked(kind: ConditionType, what: &str) -> Self {
         let message = format!("references not checked: the CRD of {what} is not installed");
-        Self { kind, status: ConditionStatus::Unknown, reason: Reason::NotChecked, message }
+        Self { status: ConditionStatus::Unknown, ..Self::is_true(kind, Reason::NotChecked, message) }
     }
 
     /// Whether it makes `status.phase` `Failed`.
     pub(super) fn is_failure(&self) -> bool {
-        self.status == ConditionStatus::False && self.reason.is_failure()
+        self.status == ConditionStatus::False && self.reason.is_failure() && !self.is_tolerated
     }
 
     /// The JSON of the condition. It keeps its transition time while its status stays the same.
@@ -97,8 +99,12 @@ pub(super) fn conditions(
     let degraded = why_degraded(agent, problems);
     conditions.extend(degraded.map(|why| Condition::is_false(ConditionType::TrafficRouting, Reason::Degraded, why)));
     conditions.push(match &stable.pack {
-        Ok(pack) => match pack_content::why_invalid(agent, pack) {
-            Some(why) => Condition::is_false(ConditionType::PromptPackReady, Reason::PromptPackInvalid, why),
+        Ok(pack) => match next.state.active.is_none().then(|| pack_content::why_invalid(agent, pack)).flatten() {
+            // The runtime may be newer than the rules for packs.
+            Some(why) => Condition {
+                is_tolerated: true,
+                ..Condition::is_false(ConditionType::PromptPackReady, Reason::PromptPackInvalid, why)
+            },
             None => {
                 let message = format!("PromptPack {} found", pack.name());
                 Condition::is_true(ConditionType::PromptPackReady, Reason::PromptPackFound, message)
@@ -216,8 +222,7 @@ fn summary(agent: &AgentContext<'_>, next: &Transition, conditions: &[Condition]
         .active
         .as_ref()
         .is_some_and(|rollout| !matches!(rollout.phase, Phase::Promoting | Phase::RollingBack { .. }));
-    // With little room, stable asks for fewer pods than it needs.
-    let lacks_pods = !agent.is_stable_complete() || next.pods.room.is_some();
+    let lacks_pods = !agent.is_stable_complete() || room::limits_stable(agent, &next.pods);
     (!is_on_trial && lacks_pods).then(|| {
         let message = "waiting for all pods of the stable version";
         Condition::is_true(ConditionType::Reconciling, Reason::Progressing, message)
@@ -258,7 +263,7 @@ fn rollout_active(world: &World, next: &Transition, report: &RolloutReport) -> C
         }
     };
     let status = if phase.is_some() { ConditionStatus::True } else { ConditionStatus::False };
-    Condition { kind: ConditionType::RolloutActive, status, reason, message: message.to_owned() }
+    Condition { status, ..Condition::is_true(ConditionType::RolloutActive, reason, message) }
 }
 
 /// The condition `Synced`. It only exists while a manifest is not applied, so that a push causes

@@ -81,8 +81,9 @@ pub(crate) fn check(
 /// No step ends and nothing is promoted while the candidate is unstable.
 pub(crate) fn hold_if_unstable(agent: &AgentContext<'_>, record: &PodRecord, outcome: StepOutcome) -> StepOutcome {
     let Some(instability) = &record.candidate.instability else { return outcome };
-    let needed = instability.calm_needed(agent.progress_deadline());
-    let calm = WaitReason::Calm { needed, failures: instability.to_string() };
+    let needed = instability.calm_needed(AgentSide::Candidate, agent.progress_deadline());
+    let of_stable = if record.stable.instability.is_some() { "; pods of stable have failed too" } else { "" };
+    let calm = WaitReason::Calm { needed, failures: format!("{instability}{of_stable}") };
     match outcome {
         StepOutcome::Done => StepOutcome::Waiting(calm.into()),
         StepOutcome::Waiting(wait) => {
