@@ -17,8 +17,8 @@ use super::support::faulty::Fault;
 const NAMESPACE: &str = "pods";
 
 enum AnyCluster {
-    Simulated(SimulatedCluster, Arc<SimulatedClock>),
-    Real(Namespace),
+    Simulated(Box<SimulatedCluster>, Arc<SimulatedClock>),
+    Real(Box<Namespace>),
 }
 
 /// What is wrong with the pods of a Deployment.
@@ -248,14 +248,14 @@ macro_rules! cases {
         async fn the_simulated_cluster_keeps_the_contract() {
             $(
                 let clock = Arc::new(SimulatedClock::starting_at(Timestamp::UNIX_EPOCH));
-                $case(&AnyCluster::Simulated(SimulatedCluster::new(clock.clone()), clock)).await;
+                $case(&AnyCluster::Simulated(Box::new(SimulatedCluster::new(clock.clone())), clock)).await;
             )*
         }
 
         #[tokio::test]
         #[ignore = "needs a node"]
         async fn a_real_node_keeps_the_contract() {
-            tokio::join!($(async { $case(&AnyCluster::Real(Namespace::create("contract").await)).await }),*);
+            tokio::join!($(async { $case(&AnyCluster::Real(Box::new(Namespace::create("contract").await))).await }),*);
         }
     };
 }
