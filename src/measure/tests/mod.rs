@@ -102,7 +102,7 @@ async fn a_useless_result_of_prometheus_is_explained() {
     assert_eq!(result_of("scalar", json!([0, "2"])).await, Ok(2.0));
     for (result_type, result, why) in [
         ("vector", json!([]), "the query selects no series; check its metric names and labels"),
-        ("vector", sample("NaN"), "the result is NaN, usually because of a division by zero; there may be no traffic"),
+        ("vector", sample("NaN"), "the result is NaN, usually because of a division by zero; the candidate may get no"),
         ("vector", sample("+Inf"), "the result is infinite, usually because of a division by zero"),
         ("vector", json!([{"histogram": [0, {}]}]), "the query returns a histogram, not a number"),
         ("matrix", json!([{"values": [[0, "1"]]}]), "the query returns several samples of each series"),
