@@ -15,16 +15,15 @@ use crate::cli::preview::metric::PreviewedMetric;
 use crate::cli::status::AgentView;
 use crate::clock::Clock;
 use crate::cluster::simulated::PodBehaviour;
-use crate::decision::BACKGROUND_STEP;
 use crate::decision::edit::ObjectInFile;
+use crate::decision::{BACKGROUND_STEP, RollbackReason};
 use crate::git::simulated::LoggedCommit;
 use crate::ids::{AgentKey, CommitSha, TreePath, Weight};
 use crate::manifest::{KindRule, Rules};
 use crate::object::{Kind, Object, ObjectKey};
 use crate::reconcile::source::SourceOptions;
 use crate::report::AgentStatus;
-use crate::rollout::RolloutState;
-use crate::rollout::{ClusterManifest, progress_deadline};
+use crate::rollout::{ActiveRollout, ClusterManifest, Phase, RolloutState, progress_deadline};
 use crate::simulation::scenario::Scenario;
 use crate::simulation::{FileTexts, ScenarioError, Simulation, commit_diff, find_manifest, passing_value, source};
 use crate::status_branch::status_path;
@@ -206,6 +205,11 @@ struct Run<'a> {
     longest_wait: SignedDuration,
 }
 
+fn active_rollout(simulation: &Simulation, agent: &AgentKey) -> Option<ActiveRollout> {
+    let recorded = simulation.cluster.live(&ObjectKey::agent_rollout(agent));
+    RolloutState::read(&*simulation.cluster.live(&ObjectKey::agent(agent))?, recorded.as_deref()).active
+}
+
 impl<'a> Run<'a> {
     fn new(push: &'a PlannedPush<'a>, speed: PodSpeed) -> Self {
         let simulated = source("main", push.options.root.as_str());
@@ -263,12 +267,15 @@ impl<'a> Run<'a> {
     }
 
     /// Runs the passes that are due. Stops at the start of a rollback, which takes no simulated
-    /// time and would have no row.
+    /// time and would have no row. A rollout that starts again has rows of its own.
     fn settle(&mut self) {
-        let key = ObjectKey::agent_rollout(self.push.agent);
-        let is_rolling_back = |simulation: &Simulation| {
-            simulation.cluster.live(&key).is_some_and(|it| it.text("/status/active/phase") == Some("RollingBack"))
-        };
+        let is_rolling_back =
+            |simulation: &Simulation| match active_rollout(simulation, self.push.agent).map(|it| it.phase) {
+                Some(Phase::RollingBack { reason }) => {
+                    !matches!(reason, RollbackReason::Superseded | RollbackReason::RoutingChanged)
+                }
+                _ => false,
+            };
         let has_begun = is_rolling_back(&self.simulation);
         self.simulation.settle_until(|simulation| !has_begun && is_rolling_back(simulation));
     }
@@ -369,9 +376,7 @@ impl<'a> Run<'a> {
 
     /// The title of the version on trial, if it has other pods than stable.
     fn edit_of_pods(&self) -> Option<String> {
-        let (cluster, agent) = (&self.simulation.cluster, self.push.agent);
-        let recorded = cluster.live(&ObjectKey::agent_rollout(agent));
-        let rollout = RolloutState::read(&*cluster.live(&ObjectKey::agent(agent))?, recorded.as_deref()).active?;
+        let rollout = active_rollout(&self.simulation, self.push.agent)?;
         let version = rollout.version().filter(|version| version.has_pods() && rollout.steps_done().is_some())?;
         Some(rollout.candidate.title).filter(|title| *title != version.pack_ref().to_string())
     }

@@ -32,7 +32,7 @@ pub(crate) struct Stability {
     /// The pods that have restarted or failed, by name.
     #[serde(skip_serializing_if = "is_default")]
     pods: BTreeMap<String, CountedPod>,
-    /// `None`: the version is stable.
+    /// `None`: its pods stay ready.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) instability: Option<Instability>,
 }
