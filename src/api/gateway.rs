@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use crate::api::agent_runtime::text;
 use crate::api::names::{candidate_deployment, stable_service};
-use crate::api::split::{HeaderRule, PREVIEW, Split, VARIANT_HEADER};
+use crate::api::split::{AddedRules, HeaderRouting, HeaderRule, Split, VARIANT_HEADER};
 use crate::ids::{AgentKey, Weight};
 use crate::object::Object;
 
@@ -130,9 +130,8 @@ impl GatewayRouting {
         rules.filter(|rule| self.is_for(agent, rule) || is_split(rule)).map(of_rule).max()
     }
 
-    /// Why Serin cannot split the traffic with a route of the user. `headers` is the number of
-    /// rules that it adds for each one. `None`: it can.
-    pub(crate) fn problem(&self, agent: &AgentKey, route: &Object, headers: usize) -> Option<String> {
+    /// Why Serin cannot split the traffic with a route of the user. `None`: it can.
+    pub(crate) fn problem(&self, agent: &AgentKey, route: &Object, headers: &HeaderRouting) -> Option<String> {
         let (key, rules) = (route.key(), restored(agent, items(&route.spec()["rules"])));
         if let Some(name) =
             self.rules.iter().find(|name| rules.iter().all(|it| it["name"] != ***name || !self.is_for(agent, it)))
@@ -154,7 +153,7 @@ impl GatewayRouting {
                     "{rule_of_route} sets the header {VARIANT_HEADER}; remove it, because Serin sets it"
                 ));
             }
-            needed += headers;
+            needed += headers.largest_split().rules.len();
         }
         (needed > MAX_RULES)
             .then(|| format!("{key} would need {needed} rules, and can have {MAX_RULES}; split it in two"))
@@ -195,9 +194,9 @@ pub(crate) fn has_other_backends(agent: &AgentKey, route: &Object) -> bool {
     backends.any(|backend| backend_of(agent, backend).is_none())
 }
 
-/// Whether a route has the rule for `previewHeader`.
-pub(crate) fn has_preview(agent: &AgentKey, route: &Object) -> bool {
-    items(&route.spec()["rules"]).iter().any(|rule| added_for(agent, rule) == Some(PREVIEW))
+/// The rules for headers that Serin has added to a route.
+pub(crate) fn added_rules(agent: &AgentKey, route: &Object) -> AddedRules {
+    AddedRules::read(items(&route.spec()["rules"]).iter().filter_map(|rule| Some((added_for(agent, rule)?, rule))))
 }
 
 /// The index of the agent's backend, if it gets all traffic of a restored rule.

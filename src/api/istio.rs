@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use crate::api::agent_runtime::text;
 use crate::api::names::{CANARY, is_service_of, service_host};
-use crate::api::split::{HeaderRule, PREVIEW, RULE_NAMES, Split};
+use crate::api::split::{AddedRules, HeaderRule, RULE_NAMES, Split};
 use crate::ids::{AgentKey, Weight};
 use crate::object::Object;
 
@@ -168,9 +168,10 @@ fn added_for<'v>(agent: &AgentKey, route: &'v Value) -> Option<&'v str> {
     Some(route["name"].as_str()?.rsplit_once(ADDED)?.1).filter(|name| RULE_NAMES.contains(name))
 }
 
-/// Whether a VirtualService has the route for `previewHeader`.
-pub(crate) fn has_preview(agent: &AgentKey, virtual_service: &Object) -> bool {
-    virtual_service.spec()["http"].as_array().into_iter().flatten().any(|it| added_for(agent, it) == Some(PREVIEW))
+/// The routes for headers that Serin has added to these VirtualServices.
+pub(crate) fn added_rules<'a>(agent: &AgentKey, virtual_services: impl IntoIterator<Item = &'a Object>) -> AddedRules {
+    let routes = virtual_services.into_iter().filter_map(|it| it.spec()["http"].as_array()).flatten();
+    AddedRules::read(routes.filter_map(|route| Some((added_for(agent, route)?, route))))
 }
 
 /// The load balancer of a DestinationRule that sends requests with the same value of a header to

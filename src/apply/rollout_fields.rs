@@ -2,7 +2,7 @@
 //! hash of `stickySession`. An apply keeps their live values.
 
 use crate::api::istio::{self, is_rule_of, sticky_load_balancer};
-use crate::api::split::Split;
+use crate::api::split::{AddedRules, Split};
 use crate::api::{GatewayRouting, HeaderRouting, IstioRouting, gateway};
 use crate::ids::{AgentKey, RolloutId, Weight};
 use crate::object::{Kind, Object};
@@ -28,8 +28,8 @@ impl RolloutFields {
         [Kind::VIRTUAL_SERVICE, Kind::DESTINATION_RULE, Kind::HTTP_ROUTE].contains(kind)
     }
 
-    fn split(&self, weight: Weight, has_preview: bool) -> Split {
-        let of_rollout = self.headers.as_ref().map(|(rollout, headers)| headers.split(rollout, weight, has_preview));
+    fn split(&self, weight: Weight, added: AddedRules) -> Split {
+        let of_rollout = self.headers.as_ref().map(|(rollout, headers)| headers.split(rollout, weight, added));
         of_rollout.unwrap_or(Split { weight, rules: Vec::new() })
     }
 
@@ -43,13 +43,13 @@ impl RolloutFields {
             for routing in &self.routings {
                 let own = routing.managed_for(&self.agent, manifest).in_service_of(&self.agent, live);
                 if let Some(weight) = own.weight(live) {
-                    own.set_split(&self.agent, manifest, &self.split(weight, istio::has_preview(&self.agent, live)));
+                    own.set_split(&self.agent, manifest, &self.split(weight, istio::added_rules(&self.agent, [live])));
                 }
             }
         } else if live.is_of(&Kind::HTTP_ROUTE) {
             let routing = self.gateway.as_ref().filter(|it| it.http_route.as_deref() == Some(live.name()));
             if let Some((routing, weight)) = routing.and_then(|it| Some((it, it.weight(&self.agent, live)?))) {
-                routing.set_split(&self.agent, manifest, &self.split(weight, gateway::has_preview(&self.agent, live)));
+                routing.set_split(&self.agent, manifest, &self.split(weight, gateway::added_rules(&self.agent, live)));
             }
         } else if live.is_of(&Kind::DESTINATION_RULE)
             && let Some((name, header)) = &self.sticky_session

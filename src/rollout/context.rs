@@ -336,7 +336,7 @@ fn observed_routes(
     }
     // Proxies also need time to learn which pods the Service selects.
     routes.extend(isolation::hides_candidate(&world.agent, &world.live).then_some(Value::Null));
-    routes.extend(seen.routes.filter(|routes| routes.has_preview).map(|_| Value::from(true)));
+    routes.extend(seen.routes.filter(|routes| routes.added.has_preview).map(|_| Value::from(true)));
     let revision = short_hash(&serde_json::to_vec(&routes).expect("maps with string keys"));
     // If the clock was set back, the recorded time says nothing.
     let recorded = recorded.filter(|recorded| recorded.revision == revision && recorded.since <= now);

@@ -4,7 +4,7 @@
 //! Proxies need some seconds to follow a change. Until then, they send traffic to all pods that had
 //! some before.
 
-use crate::api::split::Split;
+use crate::api::split::{AddedRules, Split};
 use crate::apply::omitted_fields;
 use crate::ids::Weight;
 use crate::object::Kind;
@@ -31,8 +31,9 @@ pub(crate) fn split(agent: &AgentContext<'_>, rollout: Option<&ActiveRollout>) -
         return Some(Split { weight, rules: Vec::new() });
     };
     let is_on_trial = matches!(rollout.phase, Phase::Stepping(_) | Phase::AwaitingPromotion { .. });
-    let is_known = agent.routes.is_some_and(|routes| routes.has_preview) || agent.routers_know_pods();
-    Some(spec.headers.split(&rollout.id, weight, is_on_trial && is_known && agent.candidate_available() > 0))
+    let live = agent.routes.map(|routes| routes.added).unwrap_or_default();
+    let has_preview = is_on_trial && (live.has_preview || agent.routers_know_pods()) && agent.candidate_available() > 0;
+    Some(spec.headers.split(&rollout.id, weight, AddedRules { has_preview, ..live }))
 }
 
 /// The share that the routes have to give to the candidate.
@@ -149,7 +150,7 @@ pub(crate) fn keep_routed_pods(
             candidate.desired
         }
         (None, Some(weight)) => {
-            weight.pods_at_least(agent.total_replicas()).max(routes.has_preview.into()).min(candidate.desired)
+            weight.pods_at_least(agent.total_replicas()).max(routes.added.has_preview.into()).min(candidate.desired)
         }
         (None, None) => 0,
     };

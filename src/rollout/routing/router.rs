@@ -5,7 +5,7 @@ use std::sync::Arc;
 use serde_json::Value;
 
 use crate::api::AgentRuntime;
-use crate::api::split::Split;
+use crate::api::split::{AddedRules, Split};
 use crate::ids::Weight;
 use crate::object::{Kind, Object, ObjectKey};
 use crate::rollout::context::AgentContext;
@@ -40,8 +40,8 @@ pub(crate) struct RoutedAgent<'a> {
 pub(crate) struct LiveRoutes {
     /// The candidate's share. `None`: the traffic is spread evenly over all pods.
     pub(crate) weight: Option<Weight>,
-    /// Whether `previewHeader` leads to the candidate.
-    pub(crate) has_preview: bool,
+    /// Their rules for headers.
+    pub(crate) added: AddedRules,
     /// Whether the proxies have accepted them, if they tell.
     pub(crate) is_accepted: bool,
 }
@@ -132,7 +132,7 @@ impl SeenRoutes {
 impl LiveRoutes {
     /// Routes with this weight and nothing else.
     pub(crate) fn with(weight: Option<Weight>) -> Self {
-        Self { weight, has_preview: false, is_accepted: true }
+        Self { weight, added: AddedRules::default(), is_accepted: true }
     }
 
     /// The share that is delivered for certain.

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
-use crate::api::gateway::{has_preview, set_header};
+use crate::api::gateway::{added_rules, set_header};
 use crate::api::names::{self, TRACK_SERVICE_LABEL};
 use crate::api::split::{Split, VARIANT_HEADER};
 use crate::api::{AgentRuntime, GatewayRouting, GatewaySpec};
@@ -76,7 +76,7 @@ pub(super) fn problem(world: &World, spec: &AgentRuntime, routing: &GatewayRouti
     let (agent, headers) = (world.agent.agent_key(), &spec.rollout.as_ref()?.headers);
     routing.http_route.as_ref()?;
     match find(&world.agent, routing, world.objects()) {
-        Some(route) => routing.problem(&agent, route, headers.max_rules()),
+        Some(route) => routing.problem(&agent, route, headers),
         None => Some(format!("{} not found", key_of(&agent, routing))),
     }
 }
@@ -103,7 +103,7 @@ impl Router for GatewayApi {
         let seen = in_use(agent.state, agent.spec).and_then(|routing| {
             let route = find(agent.object, routing, objects.iter().copied())?;
             let (weight, is_accepted) = (routing.weight(&key, route)?, Acceptance::of(&key, route).is_followed());
-            let routes = LiveRoutes { weight: Some(weight), has_preview: has_preview(&key, route), is_accepted };
+            let routes = LiveRoutes { weight: Some(weight), added: added_rules(&key, route), is_accepted };
             Some(SeenRoutes { routes: Some(routes), content: vec![json!([weight, is_accepted])] })
         });
         seen.unwrap_or_default()
@@ -151,7 +151,7 @@ impl Router for GatewayApi {
         changes.problem = live.and_then(|route| why_not_followed(agent, route));
         let is_unused = live.is_none()
             || agent.routes.is_none()
-            || agent.effective_weight() == Some(Weight::ZERO) && agent.routes.is_some_and(|it| !it.has_preview);
+            || agent.effective_weight() == Some(Weight::ZERO) && agent.routes.is_some_and(|it| !it.added.has_preview);
         for (side, name) in track_services(&agent.key.name) {
             if in_use(state, None).is_some() {
                 changes.own.extend(render_track_service(&world.agent, &name, side).map(|it| (Stage::AddPods, it)));

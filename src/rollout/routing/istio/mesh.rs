@@ -5,7 +5,7 @@
 
 use serde_json::{Value, json};
 
-use crate::api::istio::{has_preview, not_the_service};
+use crate::api::istio::{added_rules, not_the_service};
 use crate::api::names::{TRACK_LABEL, is_service_of, routes};
 use crate::api::split::{Split, VARIANT_HEADER};
 use crate::api::{AgentRuntime, IstioRouting, MeshRouting, TrafficMode};
@@ -21,7 +21,7 @@ use crate::workload::{AgentSide, Facades, MeshUse, owned_by};
 pub(super) fn live_routes(agent: &Object, object: &Object) -> Option<LiveRoutes> {
     let is_own = object.name() == routes(agent.name()) && agent.uid().is_some_and(|uid| object.is_controlled_by(&uid));
     let weight = || Weight::new(object.spec()["http"].as_array()?.last()?["route"][1]["weight"].as_u64()?);
-    let routes = || LiveRoutes { has_preview: has_preview(&agent.agent_key(), object), ..LiveRoutes::with(weight()) };
+    let routes = || LiveRoutes { added: added_rules(&agent.agent_key(), [object]), ..LiveRoutes::with(weight()) };
     (is_own && !object.is_terminating()).then(routes)
 }
 

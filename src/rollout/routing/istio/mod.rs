@@ -8,7 +8,7 @@ mod user_objects;
 
 use std::sync::Arc;
 
-use crate::api::istio::{HOSTS, has_preview};
+use crate::api::istio::{HOSTS, added_rules};
 use crate::api::split::Split;
 use crate::api::{HeaderRouting, IstioRouting};
 use crate::object::{Kind, Object, ObjectKey};
@@ -47,7 +47,7 @@ impl Router for Istio {
         let routes = match routings.is_empty() {
             true => all().find_map(|object| mesh::live_routes(agent.object, object)),
             false => user_objects::weight(&key, &routings, all()).map(|weight| LiveRoutes {
-                has_preview: all().any(|object| has_preview(&key, object)),
+                added: added_rules(&key, all().map(Arc::as_ref)),
                 ..LiveRoutes::with(Some(weight))
             }),
         };

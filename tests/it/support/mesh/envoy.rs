@@ -94,10 +94,6 @@ impl ConfigFiles {
         });
         json!({
             "node": {"id": "tests", "cluster": "tests"},
-            // As in Istio. Envoy's own limit refuses all but short regular expressions.
-            "layered_runtime": {"layers": [{"name": "global", "static_layer": {
-                "re2.max_program_size.error_level": 32768,
-            }}]},
             "admin": {"address": address("127.0.0.1", admin)},
             "dynamic_resources": {"cds_config": self.source("clusters")},
             "static_resources": {"listeners": [listener]},
