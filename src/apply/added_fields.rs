@@ -24,7 +24,7 @@ struct AddedField {
     complete: fn(&mut Object),
 }
 
-static ADDED_FIELDS: [AddedField; 11] = [
+static ADDED_FIELDS: [AddedField; 13] = [
     AddedField {
         kind: Kind::AGENT_RUNTIME,
         path: "spec.framework.standalone",
@@ -35,6 +35,8 @@ static ADDED_FIELDS: [AddedField; 11] = [
     AddedField::new(Kind::AGENT_RUNTIME, "spec.rollout.after"),
     AddedField::new(Kind::AGENT_RUNTIME, "spec.rollout.stickySession.pinVersion"),
     AddedField::new(Kind::AGENT_RUNTIME, "spec.rollout.trafficRouting.gateway"),
+    AddedField::new(Kind::AGENT_RUNTIME, "spec.rollout.trafficRouting.gateway.backendFilters"),
+    AddedField::new(Kind::AGENT_RUNTIME, "spec.rollout.trafficRouting.gateway.httpRoute.copyNamedRules"),
     AddedField::new(Kind::AGENT_RUNTIME, "spec.rollout.trafficRouting.previewHeader"),
     AddedField::new(Kind::ROLLOUT_ANALYSIS, "spec.metrics.initialDelay"),
     AddedField::new(Kind::ROLLOUT_ANALYSIS, "spec.metrics.dryRun"),

@@ -49,7 +49,8 @@ impl RolloutFields {
         } else if live.is_of(&Kind::HTTP_ROUTE) {
             let routing = self.gateway.as_ref().filter(|it| it.http_route.as_deref() == Some(live.name()));
             if let Some((routing, weight)) = routing.and_then(|it| Some((it, it.weight(&self.agent, live)?))) {
-                routing.set_split(&self.agent, manifest, &self.split(weight, gateway::added_rules(&self.agent, live)));
+                let split = self.split(weight, gateway::added_rules(&self.agent, live));
+                routing.set_split(&self.agent, manifest, &split, routing.live_form(&self.agent, live));
             }
         } else if live.is_of(&Kind::DESTINATION_RULE)
             && let Some((name, header)) = &self.sticky_session

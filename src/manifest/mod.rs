@@ -48,6 +48,7 @@ mod prompt_pack;
 mod provider_and_tools;
 mod queries;
 mod rollout;
+mod routes;
 mod rules;
 mod schema;
 mod secrecy;

@@ -23,8 +23,8 @@ use super::list::objects_in;
 use super::node::Node;
 use super::pack::check_packs;
 use super::parse::{ParseBudget, parse_document};
-use super::queries;
 use super::source_text::{Lines, Position, Snippet};
+use super::{queries, routes};
 
 /// The versions of each pack, by namespace and `spec.packName`.
 pub(super) type PacksByName = BTreeMap<(String, String), Vec<Arc<Object>>>;
@@ -70,6 +70,7 @@ pub fn check_references(
     let templates: Vec<_> = of_kind(desired, &kind).map(|(key, manifest)| (key, manifest.object())).collect();
     for (key, manifest) in of_kind(desired, &Kind::AGENT_RUNTIME).filter(|(key, _)| is_checked(key)) {
         let Ok(agent) = AgentRuntime::read(&manifest.object()) else { continue };
+        found.extend(routes::check(desired, key, manifest, &agent));
         let mut warn = |field: String, message: String, hint: &str| {
             found.push(about_field(key, manifest, CheckRule::UnresolvedReference, &field, message).hint(hint));
         };

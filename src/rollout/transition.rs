@@ -249,7 +249,10 @@ fn stepping(
 ) -> PhaseOutcome {
     let routing = match routing_of_candidate(agent, rollout) {
         Ok(routing) => routing,
-        Err(outcome) => return outcome,
+        Err(outcome) => {
+            steps::hold(agent, rollout, &progress, record);
+            return outcome;
+        }
     };
     if routing != rollout.routing {
         return PhaseOutcome::RollBack(RollbackReason::RoutingChanged);

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use crate::api::gateway::FIELD as GATEWAY_FIELD;
 use crate::api::istio::HOSTS;
 use crate::api::names;
 use crate::cluster::{ClusterError, ClusterReader};
@@ -129,7 +130,7 @@ pub(crate) async fn observe(
         }
     };
     let ReferencedObjects { packs, providers, tool_registries, analyses, peers, routes } = found;
-    let uses_gateway = live.at(gateway::FIELD).is_some() || gateway::in_use(&state, None).is_some();
+    let uses_gateway = live.at(GATEWAY_FIELD).is_some() || gateway::in_use(&state, None).is_some();
     let endpoints = if uses_gateway { track_endpoints(cluster, &agent).await? } else { None };
     let mut eval_worker = None;
     if let Some(workspace) = workspace_of(cluster, namespace).await? {
@@ -380,7 +381,7 @@ fn is_needed(key: &ObjectKey, agent: &AgentKey, live: &Object) -> bool {
     }
     let has_candidate = live.at("/spec/rollout/candidate").is_some();
     if key.kind == Kind::SERVICE && key.name != agent.name {
-        return has_candidate && live.at(gateway::FIELD).is_some();
+        return has_candidate && live.at(GATEWAY_FIELD).is_some();
     }
     let is_candidates = key.kind == Kind::DEPLOYMENT && key.name == names::candidate_deployment(&agent.name);
     !is_candidates || has_candidate

@@ -9,7 +9,8 @@ use crate::report::AgentView;
 const PAUSED: &str = "[{setWeight: 10}, {pause: {duration: 5m}}, {setWeight: 50}, {pause: {duration: 5m}}]";
 const OWN: &str = "{gateway: {parentRefs: [{name: edge}]}}";
 const OF_USER: &str = "{gateway: {httpRoute: {name: web}}}";
-const WITH_HEADERS: &str = "{gateway: {httpRoute: {name: web}}, previewHeader: {name: X-Preview, value: yes-please}}
+const WITH_HEADERS: &str = "{gateway: {httpRoute: {name: web, copyNamedRules: true}},
+      previewHeader: {name: X-Preview, value: yes-please}}
     stickySession: {hashOn: X-User, pinVersion: true}";
 
 /// A route as the API server stores it, with filters in no alphabetical order, and a rule for
@@ -311,6 +312,7 @@ fn routes_that_cannot_be_split_start_no_rollout() {
             "in rule \"chat\" of HTTPRoute prod/web, only the Service agent",
         ),
         ("/0/backendRefs/0/filters/0/requestHeaderModifier/set/0/name", json!("X-Omnia-Variant"), "Serin sets it"),
+        ("/0/matches", json!(vec![&chat["matches"][0]; 32]), "would need 129 matches"),
         ("", json!(vec![chat; 5]), "would need 20 rules"),
     ] {
         let mut route = route("web");
@@ -395,4 +397,53 @@ fn a_renamed_rule_is_restored_and_delivers_nothing() {
     assert_eq!((test.backends("web")[0].as_str(), test.delivered()), ("agent 1", 0));
     test.withdraw_candidate(routing);
     assert_eq!(test.objects_of_rollout(), 0);
+}
+
+#[test]
+fn a_named_rule_gets_no_copies_without_a_confirmation() {
+    let unconfirmed = WITH_HEADERS.replace(", copyNamedRules: true", "");
+    let test = with_route(&unconfirmed);
+    test.assert_not_enforced("", "set trafficRouting.gateway.httpRoute.copyNamedRules to true");
+    assert_eq!((test.writes_of_routes(), test.objects_of_rollout()), (0, 0));
+
+    // The rule gets its name during the rollout. Its pause does not count meanwhile.
+    let unnamed = route("web").to_string().replace(r#""name":"chat","#, "");
+    let mut test = started(&unconfirmed, |test| test.write("prod/route.json", &unnamed));
+    assert_eq!((test.delivered(), test.backends("web").len()), (10, 5));
+    test.cluster.set_admission(Box::new(|it| {
+        let rules = items(&it.spec()["rules"]);
+        assert!(!it.is_of(&Kind::HTTP_ROUTE) || rules.len() == 2 || rules[0]["name"].is_null(), "{it:?}");
+        Ok(())
+    }));
+    test.write("prod/route.json", &route("web").to_string());
+    test.fetch();
+    test.run_for(3600);
+    assert_eq!((test.route_spec("web"), test.commits("roll back")), (route("web")["spec"].take(), 0));
+    assert!(test.message().contains("copyNamedRules"), "{}", test.message());
+
+    test.cluster.set_admission(Box::new(|_| Ok(())));
+    test.write(AGENT, &format!("{}    trafficRouting: {WITH_HEADERS}\n", agent("2.0.0", PAUSED)));
+    test.fetch();
+    test.run_for(60);
+    assert_eq!((test.delivered(), test.backends("web").len()), (10, 5));
+}
+
+/// NGINX Gateway Fabric fails the requests of a backend that has a filter.
+#[test]
+fn weights_and_cohorts_need_no_filters_on_backends() {
+    let mut plain = route("web");
+    plain["spec"]["rules"][0]["backendRefs"][0].as_object_mut().unwrap().remove("filters");
+    for (routing, name, rules) in [(OWN, "agent-rollout", 1), (WITH_HEADERS, "web", 5)] {
+        let routing = routing.replace("{gateway: {", "{gateway: {backendFilters: false, ");
+        let mut test = started(&routing, |test| test.write("prod/route.json", &plain.to_string()));
+        let (spec, before) = (test.route_spec(name), test.writes_of_routes());
+        assert_eq!((test.delivered(), test.backends(name).len()), (10, rules));
+        assert!(items(&spec["rules"]).iter().all(|rule| !rule["backendRefs"].to_string().contains("filters")));
+        test.resync();
+        test.run_for(30);
+        assert_eq!(test.writes_of_routes(), before);
+        test.run_for(900);
+        assert_eq!((test.promoted().0, test.route_spec("web")), (1, plain["spec"].clone()));
+        assert_eq!(test.backends(name)[0], "agent 1");
+    }
 }

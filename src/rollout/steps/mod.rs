@@ -91,6 +91,14 @@ pub(crate) fn run(
     pods::hold_if_unstable(agent, record, outcome)
 }
 
+/// The current step cannot run. If it is a pause, only time with its weight counts.
+pub(crate) fn hold(agent: &AgentContext<'_>, rollout: &ActiveRollout, progress: &StepProgress, record: &mut PodRecord) {
+    let step = rollout.steps.get(progress.steps_done).and_then(Step::read);
+    if matches!(step, Some(Step::Pause(Pause::For(_)))) && !pause::is_delivered(agent, rollout, record) {
+        record.pause_stopped.stop(agent.now);
+    }
+}
+
 /// Done when the candidate has the pods of its step, and the Service and the routes can reach them.
 fn check_delivery(
     agent: &AgentContext<'_>,

@@ -44,7 +44,7 @@ pub(super) fn run(
 
 /// Whether a candidate that has its pods gets its weight. While they fail again and again, they do
 /// not.
-fn is_delivered(agent: &AgentContext<'_>, rollout: &ActiveRollout, record: &PodRecord) -> bool {
+pub(super) fn is_delivered(agent: &AgentContext<'_>, rollout: &ActiveRollout, record: &PodRecord) -> bool {
     let desired = rollout.desired_weight(agent.total_replicas()).unwrap_or_default();
     let is_routed = agent.routes.is_some_and(|routes| routes.weight == Some(desired));
     record.repeated_failures().is_none() && (is_routed || !rollout.routing.implementation().has_routes())

@@ -25,8 +25,8 @@ pub(super) const ROUTINGS: [&str; 6] = [
      stableSubset: stable, candidateSubset: canary}}}\n    stickySession: {hashOn: x-user}\n",
     "    trafficRouting: {previewHeader: {name: x-try, value: it}}\n    stickySession: {hashOn: x-user, pinVersion: true}\n",
     "    trafficRouting: {gateway: {parentRefs: [{name: edge}]}}\n",
-    "    trafficRouting: {gateway: {httpRoute: {name: web}}, previewHeader: {name: x-try, value: it}}\n    \
-     stickySession: {hashOn: x-user, pinVersion: true}\n",
+    "    trafficRouting: {gateway: {httpRoute: {name: web, copyNamedRules: true}},\n      \
+     previewHeader: {name: x-try, value: it}}\n    stickySession: {hashOn: x-user, pinVersion: true}\n",
 ];
 
 /// What the pods run: Omnia's images, the same with a sign-in, or a container of the user. A change

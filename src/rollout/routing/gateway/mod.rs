@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
-use crate::api::gateway::{added_rules, set_header};
+use crate::api::gateway::{FIELD, SplitForm, added_rules, set_header};
 use crate::api::names::{self, TRACK_SERVICE_LABEL};
 use crate::api::split::{Split, VARIANT_HEADER};
 use crate::api::{AgentRuntime, GatewayRouting, GatewaySpec};
@@ -24,9 +24,6 @@ use crate::rollout::routing::{LiveRoutes, RouteChanges, RoutedAgent, Router, Rou
 use crate::rollout::state::RolloutState;
 use crate::workload::{AgentSide, Facades, owned_by, render_track_service};
 use acceptance::Acceptance;
-
-/// The field of an agent that asks for this router.
-pub(crate) const FIELD: &str = "/spec/rollout/trafficRouting/gateway";
 
 /// The field of an EndpointSlice with the name of its Service.
 pub(crate) const SERVICE_OF_SLICE: &str = "/metadata/labels/kubernetes.io~1service-name";
@@ -76,7 +73,7 @@ pub(super) fn problem(world: &World, spec: &AgentRuntime, routing: &GatewayRouti
     let (agent, headers) = (world.agent.agent_key(), &spec.rollout.as_ref()?.headers);
     routing.http_route.as_ref()?;
     match find(&world.agent, routing, world.objects()) {
-        Some(route) => routing.problem(&agent, route, headers),
+        Some(route) => routing.problem(&agent, route, headers, SplitForm::of_agent(&world.agent)),
         None => Some(format!("{} not found", key_of(&agent, routing))),
     }
 }
@@ -138,8 +135,9 @@ impl Router for GatewayApi {
         let live = routing.and_then(|routing| find(&world.agent, routing, world.objects()));
         let is_more = Some(split.weight) > agent.routes.and_then(|routes| routes.weight);
         let stage = if is_more && live.is_some() { Stage::GiveWeight } else { Stage::TakeWeight };
+        let form = SplitForm::of_agent(&world.agent);
         let with_split = |mut route: Object| {
-            routing.into_iter().for_each(|routing| routing.set_split(&agent.key, &mut route, split));
+            routing.into_iter().for_each(|routing| routing.set_split(&agent.key, &mut route, split, form));
             (stage, route)
         };
         if routing.is_some_and(|routing| routing.http_route.is_none()) {
@@ -170,7 +168,12 @@ impl Router for GatewayApi {
         let routing = in_use(agent.state, agent.spec).filter(|routing| routing.http_route.is_some());
         let released = routing.and_then(|routing| {
             let mut route = Object::clone(find(agent.object, routing, world.objects())?);
-            routing.set_split(&agent.object.agent_key(), &mut route, &Split::default());
+            routing.set_split(
+                &agent.object.agent_key(),
+                &mut route,
+                &Split::default(),
+                SplitForm::of_agent(agent.object),
+            );
             Some(route)
         });
         released.into_iter().collect()
@@ -198,7 +201,9 @@ fn own_route(agent: &AgentContext<'_>, live: Option<&Arc<Object>>) -> Option<Obj
     let port = Facades::of(&agent.world.agent)?.port();
     let mut route = owned_by(&agent.world.agent, &key_of(&agent.key, &GatewayRouting::default()))?;
     let mut backend = json!({"group": "", "kind": "Service", "name": agent.key.name, "port": port, "weight": 1});
-    set_header(&mut backend, VARIANT_HEADER, Some(AgentSide::Stable.omnia_variant()));
+    if SplitForm::of_agent(&agent.world.agent).has_backend_filters {
+        set_header(&mut backend, VARIANT_HEADER, Some(AgentSide::Stable.omnia_variant()));
+    }
     let rule = json!({"matches": [{"path": {"type": "PathPrefix", "value": "/"}}], "backendRefs": [backend]});
     route.set(&["spec"], json!({"parentRefs": parents.into_iter().map(parent).collect::<Value>(), "rules": [rule]}));
     if hostnames.as_array().is_some_and(|hostnames| !hostnames.is_empty()) {

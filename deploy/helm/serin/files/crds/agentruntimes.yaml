@@ -409,12 +409,18 @@ spec:
                               maxItems: 16
                               x-kubernetes-list-type: atomic
                               items: { type: string, maxLength: 253, pattern: '^(\*\.)?[a-z0-9]([-.a-z0-9]*[a-z0-9])?$' }
+                            backendFilters:
+                              description: Set it to false for a gateway without filters on backends. Requests then lack the header x-omnia-variant. Defaults to true.
+                              type: boolean
                             httpRoute:
                               description: Your HTTPRoute. Serin changes it during a rollout, and restores it at the end.
                               type: object
                               required: [name]
                               properties:
                                 name: { type: string, minLength: 1, maxLength: 253, description: The name of the object. }
+                                copyNamedRules:
+                                  description: Confirms that no policy targets a rule of the agent by its name. Rules with a name need it for pinVersion and previewHeader.
+                                  type: boolean
                                 rules:
                                   description: Names of the rules to split. Defaults to all whose backend is the agent's Service.
                                   type: array
