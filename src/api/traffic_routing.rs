@@ -18,6 +18,7 @@ impl SpecReader {
         let mode = self.choice(format!("{PATH}.mode"), routing.get("mode"), &modes);
         let istio = non_null(routing, "/istio").map(IstioRouting::read);
         let gateway = non_null(routing, "/gateway").map(GatewaySpec::read);
+        let has_timeout = non_null(routing, "/gateway/timeout").is_some();
         if let Some(GatewaySpec { routing, parents, hostnames }) = &gateway {
             let problems = [
                 (mode.is_some() || istio.is_some(), "cannot be used with `mode` or `istio`; remove that field"),
@@ -26,6 +27,7 @@ impl SpecReader {
                     parents.is_empty() && !hostnames.is_empty(),
                     "`hostnames` needs `parentRefs`; your own route keeps its hosts",
                 ),
+                (parents.is_empty() && has_timeout, "`timeout` needs `parentRefs`; set `timeouts` in your own route"),
             ];
             if let Some((_, problem)) = problems.into_iter().find(|(applies, _)| *applies) {
                 self.error(format!("{PATH}.gateway"), problem);

@@ -24,7 +24,7 @@ struct AddedField {
     complete: fn(&mut Object),
 }
 
-static ADDED_FIELDS: [AddedField; 13] = [
+static ADDED_FIELDS: [AddedField; 14] = [
     AddedField {
         kind: Kind::AGENT_RUNTIME,
         path: "spec.framework.standalone",
@@ -37,6 +37,7 @@ static ADDED_FIELDS: [AddedField; 13] = [
     AddedField::new(Kind::AGENT_RUNTIME, "spec.rollout.trafficRouting.gateway"),
     AddedField::new(Kind::AGENT_RUNTIME, "spec.rollout.trafficRouting.gateway.backendFilters"),
     AddedField::new(Kind::AGENT_RUNTIME, "spec.rollout.trafficRouting.gateway.httpRoute.copyNamedRules"),
+    AddedField::new(Kind::AGENT_RUNTIME, "spec.rollout.trafficRouting.gateway.timeout"),
     AddedField::new(Kind::AGENT_RUNTIME, "spec.rollout.trafficRouting.previewHeader"),
     AddedField::new(Kind::ROLLOUT_ANALYSIS, "spec.metrics.initialDelay"),
     AddedField::new(Kind::ROLLOUT_ANALYSIS, "spec.metrics.dryRun"),

@@ -22,6 +22,9 @@ use marks::{
 /// The field of an agent.
 pub(crate) const FIELD: &str = "/spec/rollout/trafficRouting/gateway";
 
+/// Its field with the timeout of Serin's own route.
+pub(crate) const TIMEOUT: &str = "/spec/rollout/trafficRouting/gateway/timeout";
+
 /// The API allows 16 rules with 128 matches in all, and weights of up to a million.
 const MAX_RULES: usize = 16;
 const MAX_MATCHES: usize = 128;

@@ -447,3 +447,18 @@ fn weights_and_cohorts_need_no_filters_on_backends() {
         assert_eq!(test.backends(name)[0], "agent 1");
     }
 }
+
+#[test]
+fn each_rule_of_serins_route_has_the_timeout() {
+    let routing =
+        "{gateway: {parentRefs: [{name: edge}], timeout: 10m}}\n    stickySession: {hashOn: a, pinVersion: true}";
+    let timeouts = |test: &AgentTest| -> Vec<Value> {
+        items(&test.route_spec("agent-rollout")["rules"]).iter().map(|it| it["timeouts"]["request"].clone()).collect()
+    };
+    let mut test = started(routing, |_| {});
+    assert_eq!(timeouts(&test), ["10m"; 3]);
+    test.withdraw_candidate(routing);
+    assert_eq!(timeouts(&test), ["10m"]);
+    test.withdraw_candidate(OWN);
+    assert_eq!(timeouts(&test), [Value::Null]);
+}

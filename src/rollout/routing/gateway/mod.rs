@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
-use crate::api::gateway::{FIELD, SplitForm, added_rules, set_header};
+use crate::api::gateway::{FIELD, SplitForm, TIMEOUT, added_rules, set_header};
 use crate::api::names::{self, TRACK_SERVICE_LABEL};
 use crate::api::split::{Split, VARIANT_HEADER};
 use crate::api::{AgentRuntime, GatewayRouting, GatewaySpec};
@@ -189,9 +189,12 @@ fn why_not_followed(agent: &AgentContext<'_>, route: &Object) -> Option<String> 
 /// The route of Serin before its split, with the defaults of the API. If the spec no longer has it,
 /// the `live` one keeps its parents until the rollout has ended.
 fn own_route(agent: &AgentContext<'_>, live: Option<&Arc<Object>>) -> Option<Object> {
-    let (parents, hostnames) = match of_spec(&agent.spec).filter(|spec| spec.routing.http_route.is_none()) {
-        Some(spec) => (spec.parents.clone(), Value::from(spec.hostnames.clone())),
-        None => (live?.spec()["parentRefs"].as_array()?.clone(), live?.spec()["hostnames"].clone()),
+    let (parents, hostnames, timeout) = match of_spec(&agent.spec).filter(|spec| spec.routing.http_route.is_none()) {
+        Some(spec) => (spec.parents.clone(), Value::from(spec.hostnames.clone()), agent.world.agent.at(TIMEOUT)),
+        None => {
+            let timeout = live?.at("/spec/rules/0/timeouts/request");
+            (live?.spec()["parentRefs"].as_array()?.clone(), live?.spec()["hostnames"].clone(), timeout)
+        }
     };
     let parent = |mut parent: Value| {
         parent["group"] = Kind::HTTP_ROUTE.group.as_ref().into();
@@ -204,7 +207,10 @@ fn own_route(agent: &AgentContext<'_>, live: Option<&Arc<Object>>) -> Option<Obj
     if SplitForm::of_agent(&agent.world.agent).has_backend_filters {
         set_header(&mut backend, VARIANT_HEADER, Some(AgentSide::Stable.omnia_variant()));
     }
-    let rule = json!({"matches": [{"path": {"type": "PathPrefix", "value": "/"}}], "backendRefs": [backend]});
+    let mut rule = json!({"matches": [{"path": {"type": "PathPrefix", "value": "/"}}], "backendRefs": [backend]});
+    if let Some(timeout) = timeout {
+        rule["timeouts"] = json!({"request": timeout});
+    }
     route.set(&["spec"], json!({"parentRefs": parents.into_iter().map(parent).collect::<Value>(), "rules": [rule]}));
     if hostnames.as_array().is_some_and(|hostnames| !hostnames.is_empty()) {
         route.set(&["spec", "hostnames"], hostnames);

@@ -409,6 +409,10 @@ spec:
                               maxItems: 16
                               x-kubernetes-list-type: atomic
                               items: { type: string, maxLength: 253, pattern: '^(\*\.)?[a-z0-9]([-.a-z0-9]*[a-z0-9])?$' }
+                            timeout:
+                              description: How long a request through that HTTPRoute may take, such as 10m, or 0s for no limit. Defaults to the timeout of the gateway.
+                              type: string
+                              pattern: '^([0-9]{1,5}(h|m|s|ms)){1,4}$'
                             backendFilters:
                               description: Set it to false for a gateway without filters on backends. Requests then lack the header x-omnia-variant. Defaults to true.
                               type: boolean
