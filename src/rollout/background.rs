@@ -130,7 +130,8 @@ pub(super) fn watch(
     if analyses.is_empty() && agent.is_synced() {
         *recorded = None;
     }
-    if analyses.is_empty() || !is_on_trial(rollout) || recorded.is_none() && !has_traffic {
+    // Requests that a gateway has failed say nothing about the candidate.
+    if analyses.is_empty() || !is_on_trial(rollout) || agent.is_split_refused() || recorded.is_none() && !has_traffic {
         return (outcome, Wait::default());
     }
     let progress = recorded.get_or_insert(BackgroundProgress { since: agent.now, metrics: Vec::new(), problem: None });

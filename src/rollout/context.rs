@@ -12,6 +12,7 @@ use crate::object::{Kind, Object, ObjectKey, short_hash};
 use crate::rollout::freeze::{ActiveFreeze, active_freeze};
 use crate::rollout::input::{AgentOrigin, DecisionProgress, GitView, World};
 use crate::rollout::pods::{self, Pod, PodRecord, time};
+use crate::rollout::routing::gateway::GatewayRecord;
 use crate::rollout::routing::{LiveRoutes, ROUTERS, Replicas, RoutedAgent, RoutingMode, SeenRoutes};
 use crate::rollout::state::{ActiveRollout, ObservedRoutes, RolloutState};
 use crate::rollout::version::{AgentVersion, read_versions};
@@ -94,6 +95,8 @@ pub(crate) struct AgentContext<'a> {
     pub(crate) is_candidate_hidden: bool,
     /// Since when the routes are as they are.
     pub(crate) observed_routes: Option<ObservedRoutes>,
+    /// What the parents of its HTTPRoute have said against it.
+    pub(crate) gateway: GatewayRecord,
 }
 
 impl<'a> AgentContext<'a> {
@@ -114,7 +117,7 @@ impl<'a> AgentContext<'a> {
         let seen = SeenRoutes::read(RoutedAgent { object: agent, state: &state, spec: Some(&spec) }, world.objects());
         let routes = seen.routes;
         let observed_routes = observed_routes(world, seen, state.routes.as_ref(), now);
-        Ok(Self {
+        let agent = Self {
             world,
             now,
             candidate,
@@ -125,12 +128,14 @@ impl<'a> AgentContext<'a> {
             pod_record: PodRecord::read(world.agent_rollout()),
             is_candidate_hidden: isolation::hides_candidate(agent, &world.live),
             observed_routes,
+            gateway: GatewayRecord::default(),
             routes,
             state,
             key,
             uid,
             spec,
-        })
+        };
+        Ok(Self { gateway: GatewayRecord::observe(&agent), ..agent })
     }
 
     /// The AgentRollout of this agent.
@@ -199,6 +204,16 @@ impl<'a> AgentContext<'a> {
         // A watch reports the acceptance.
         let unknown = self.routes.filter(|routes| !routes.is_accepted).map(|_| after(self.now, ACCEPTANCE_RETRY));
         (self.now < effective_at).then_some(effective_at).or(unknown)
+    }
+
+    /// Whether the routes have been as they are for longer than a change takes.
+    pub(crate) fn have_routes_propagated(&self) -> bool {
+        self.observed_routes.as_ref().is_some_and(|routes| self.now >= after(routes.since, PROPAGATION_TIME))
+    }
+
+    /// Whether the gateway has refused the split of this rollout, so that stable has all traffic.
+    pub(crate) fn is_split_refused(&self) -> bool {
+        self.gateway.why_refused().is_some()
     }
 
     /// Whether the proxies can reach all available pods.

@@ -81,6 +81,7 @@ fn plan_record(agent: &AgentContext<'_>, next: &Transition, plan: &mut Plan) -> 
         let recorded = live.at("/status").unwrap_or(&Value::Null);
         let mut desired = state.to_status();
         next.pods.add_to(&mut desired);
+        agent.gateway.add_to(&mut desired);
         scaling::add_scale_status(agent, &mut desired);
         // Fields that somebody else added are removed, but an empty state is no reason for a write.
         let is_empty = recorded.is_null() && *state == RolloutState::default() && agent.spec.autoscaling.is_none();

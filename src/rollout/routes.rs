@@ -27,6 +27,9 @@ pub(crate) fn are_held(agent: &AgentContext<'_>, rollout: Option<&ActiveRollout>
 /// What the routes have to say. `None`: the agent needs no routes.
 pub(crate) fn split(agent: &AgentContext<'_>, rollout: Option<&ActiveRollout>) -> Option<Split> {
     let weight = weight(agent, rollout)?;
+    if agent.is_split_refused() {
+        return Some(Split::default());
+    }
     let Some((rollout, spec)) = rollout.zip(agent.rollout_spec()) else {
         return Some(Split { weight, rules: Vec::new() });
     };
@@ -92,6 +95,7 @@ pub(crate) fn promoting(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> De
     let is_complete = agent.world.deployments_are_current && agent.has_all_stable_pods(replicas.stable);
     // Without routes, nothing can move the traffic, so the promotion goes on.
     let is_serving = agent.routes.is_some()
+        && !agent.is_split_refused()
         && (agent.effective_weight() != Some(Weight::FULL) || wait_for_connections(agent, rollout).is_some());
     DeploymentTargets {
         stable: if has_old_template(agent) && is_serving {

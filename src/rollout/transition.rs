@@ -325,6 +325,7 @@ fn awaiting_promotion(
     }
     let needed = agent.replicas(rollout).candidate;
     let outcome = match steps::pods::check(agent, rollout, needed, since, &mut pods, record) {
+        StepOutcome::Done if agent.is_split_refused() => StepOutcome::Waiting(WaitReason::SplitRefused.into()),
         StepOutcome::Done => steps::pods::hold_if_unstable(agent, record, StepOutcome::Done),
         outcome => outcome,
     };

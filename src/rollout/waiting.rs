@@ -62,6 +62,8 @@ pub(crate) enum WaitReason {
     ScaleDown { version: &'static str, needed: u32 },
     /// Routes that split the traffic.
     Routes,
+    /// A person, because the gateway has refused the split.
+    SplitRefused,
     /// A Service that hides the candidate, or no longer does.
     Service { hides: bool },
     /// The end of open connections to the old pods of this version.
@@ -165,6 +167,7 @@ impl WaitReason {
             | Self::Undecided { .. }
             | Self::SpecChanged { .. }
             | Self::HistoryGap(_)
+            | Self::SplitRefused
             | Self::Unsupported(_)
             | Self::CannotStart(_)
             | Self::CrdMissing
@@ -254,6 +257,7 @@ impl fmt::Display for WaitReason {
                 write!(f, "waiting for {version} to scale down to {}", counted(needed, "pod"))
             }
             Self::Routes => f.write_str("waiting for the routes to change"),
+            Self::SplitRefused => f.write_str("stable has all traffic"),
             Self::Service { hides: true } => f.write_str("waiting for the Service to select only the pods of stable"),
             Self::Service { hides: false } => {
                 f.write_str("waiting for the Service to select the pods of the candidate")

@@ -1,6 +1,7 @@
 //! The controller of a gateway, and the EndpointSlices that it needs.
 //!
-//! Every Gateway exists and accepts every route. Only the Services of tracks get EndpointSlices.
+//! Every Gateway exists and accepts every route, unless a test says otherwise. Only the
+//! Services of tracks get EndpointSlices.
 
 use std::sync::Arc;
 
@@ -36,7 +37,8 @@ pub(super) fn sync(state: &mut ClusterState, now: Timestamp) {
     }
     for route in &routes {
         let condition = |kind| json!({"type": kind, "status": "True", "observedGeneration": route.generation()});
-        let conditions = ["Accepted", "ResolvedRefs"].map(condition);
+        let mut conditions = ["Accepted", "ResolvedRefs"].map(condition).to_vec();
+        state.gateway_rule.inspect(|rule| rule(route, &mut conditions));
         let parents = items(&route.spec()["parentRefs"]).iter();
         let parents: Value = parents.map(|parent| json!({"parentRef": parent, "conditions": conditions})).collect();
         let mut accepted = Object::clone(route);

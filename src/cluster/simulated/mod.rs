@@ -148,6 +148,12 @@ impl SimulatedCluster {
         self.state.lock().is_gateway_running = is_running;
     }
 
+    /// Lets that controller answer in another way.
+    #[cfg(test)]
+    pub(crate) fn set_gateway_rule(&self, rule: store::GatewayRule) {
+        self.state.lock().gateway_rule = Some(rule);
+    }
+
     /// Sets the admission of all objects.
     pub fn set_admission(&self, admission: Admission) {
         self.state.lock().admission = Some(admission);

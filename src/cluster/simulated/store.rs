@@ -44,6 +44,9 @@ struct WatchNotification {
     is_own: bool,
 }
 
+/// Changes the conditions with which the gateway answers a route.
+pub(super) type GatewayRule = fn(&Object, &mut Vec<Value>);
+
 /// The state of the cluster.
 pub(super) struct ClusterState {
     pub(super) objects: BTreeMap<ObjectKey, Stored>,
@@ -53,6 +56,7 @@ pub(super) struct ClusterState {
     pub(super) dirty: BTreeMap<ObjectKey, Timestamp>,
     pub(super) is_garbage_due: bool,
     pub(super) is_gateway_running: bool,
+    pub(super) gateway_rule: Option<GatewayRule>,
     pub(super) not_served: BTreeSet<Kind>,
     pub(super) unwatched: BTreeSet<Kind>,
     pub(super) admission: Option<Admission>,
@@ -83,6 +87,7 @@ impl ClusterState {
             dirty: BTreeMap::new(),
             is_garbage_due: false,
             is_gateway_running: true,
+            gateway_rule: None,
             not_served: BTreeSet::new(),
             unwatched: BTreeSet::new(),
             admission: None,

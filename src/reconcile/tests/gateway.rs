@@ -273,9 +273,13 @@ fn each_parent_has_to_accept_the_route_and_a_refusal_is_shown() {
     );
     let refusal = json!({"status": "False", "reason": "NotAllowedByListeners", "message": "no"});
     assert!(
-        matches!(report(refusal), (0, why) if why.contains("prod/inner refuses HTTPRoute prod/web: NotAllowedByListeners: no;"))
+        matches!(report(refusal.clone()), (0, why) if why.contains("prod/inner refuses HTTPRoute prod/web: NotAllowedByListeners: no;"))
     );
+    // Serin has restored the route. The objection stays, so the split is not its cause.
+    report(refusal);
     let unresolved = json!({"type": "ResolvedRefs", "status": "False", "reason": "BackendNotFound"});
+    report(unresolved.clone());
+    report(unresolved.clone());
     assert_eq!(
         report(unresolved),
         (10, "prod/inner cannot use a backend of HTTPRoute prod/web: BackendNotFound".to_owned())
@@ -461,4 +465,101 @@ fn each_rule_of_serins_route_has_the_timeout() {
     assert_eq!(timeouts(&test), ["10m"]);
     test.withdraw_candidate(OWN);
     assert_eq!(timeouts(&test), [Value::Null]);
+}
+
+/// The gateway objects with this condition to a route whose first rule is split.
+fn object_to_split(route: &Object, conditions: &mut Vec<Value>, kind: &str, status: &str) {
+    if items(&route.spec()["rules"][0]["backendRefs"]).len() > 1 {
+        conditions.retain(|it| it["type"] != kind);
+        conditions.push(json!({"type": kind, "status": status, "reason": "UnsupportedValue", "message": "not here"}));
+    }
+}
+
+#[test]
+fn a_split_that_the_gateway_objects_to_is_undone_at_once_and_not_written_again() {
+    let gateways: [fn(&Object, &mut Vec<Value>); 3] = [
+        |route, conditions| object_to_split(route, conditions, "Accepted", "False"),
+        |route, conditions| object_to_split(route, conditions, "ResolvedRefs", "False"),
+        |route, conditions| object_to_split(route, conditions, "PartiallyInvalid", "True"),
+    ];
+    for gateway in gateways {
+        for (routing, name, writes) in [(OWN, "agent-rollout", 3), (OF_USER, "web", 2), (WITH_HEADERS, "web", 2)] {
+            let mut test = started(&format!("{routing}\n    rollback: {{mode: automatic}}"), |test| {
+                test.cluster.set_gateway_rule(gateway);
+                test.create("kubectl", route("web"));
+            });
+            assert_eq!((test.backends(name)[0].as_str(), test.delivered()), ("agent 1", 0));
+            test.restart();
+            test.run_for(3600);
+            assert_eq!((test.route_spec("web"), test.writes_of_routes()), (route("web")["spec"].take(), writes));
+            assert_eq!(
+                (test.commits("roll back"), test.commits("promote"), test.health().0),
+                (0, 0, AgentHealth::Degraded)
+            );
+            let message = test.message();
+            assert!(
+                message.contains("has restored the route") && message.contains("UnsupportedValue: not here"),
+                "{message}"
+            );
+        }
+    }
+}
+
+#[test]
+fn a_refused_split_is_tried_again_after_a_change_of_the_routing() {
+    let mut test = started(OWN, |test| {
+        test.cluster.set_gateway_rule(|route, conditions| {
+            if route.spec()["rules"][0]["backendRefs"].to_string().contains("filters") {
+                object_to_split(route, conditions, "ResolvedRefs", "False");
+            }
+        });
+    });
+    assert!(test.message().ends_with("set trafficRouting.gateway.backendFilters to false"), "{}", test.message());
+    let routing = OWN.replace("{gateway: {", "{gateway: {backendFilters: false, ");
+    test.write(AGENT, &format!("{}    trafficRouting: {routing}\n", agent("2.0.0", PAUSED)));
+    test.fetch();
+    test.run_for(900);
+    assert_eq!(test.promoted().0, 1);
+}
+
+#[test]
+fn a_promotion_in_git_ends_although_the_gateway_refuses_its_weight() {
+    let mut test = started(OF_USER, |test| {
+        test.create("kubectl", route("web"));
+        test.cluster.set_gateway_rule(|route, conditions| {
+            if route.spec()["rules"][0]["backendRefs"][0]["weight"] == 0 {
+                object_to_split(route, conditions, "Accepted", "False");
+            }
+        });
+    });
+    test.run_for(900);
+    assert_eq!((test.promoted().0, test.objects_of_rollout(), test.health().0), (1, 0, AgentHealth::Healthy));
+    assert_eq!(test.route_spec("web"), route("web")["spec"]);
+}
+
+#[test]
+fn a_missing_backend_of_another_rule_holds_no_rollout_and_dropped_rules_do() {
+    let mut test = started(OF_USER, |test| {
+        test.create("kubectl", route("web"));
+        test.cluster.set_gateway_rule(|_, conditions| conditions[1]["status"] = "False".into());
+    });
+    test.run_for(300);
+    assert_eq!((test.delivered(), test.writes_of_routes()), (50, 2));
+
+    let test = started(OF_USER, |test| {
+        test.create("kubectl", route("web"));
+        test.cluster.set_gateway_rule(|_, all| all.push(json!({"type": "PartiallyInvalid", "status": "True"})));
+    });
+    test.assert_not_enforced("gateway", "prod/edge ignores a part of HTTPRoute prod/web");
+    assert_eq!(test.writes_of_routes(), 0);
+}
+
+/// As Linkerd does.
+#[test]
+fn a_parent_need_not_report_the_generation() {
+    let mut test = started(OWN, |test| {
+        test.cluster.set_gateway_rule(|_, all| all.iter_mut().for_each(|it| it["observedGeneration"] = Value::Null));
+    });
+    test.run_for(900);
+    assert_eq!(test.promoted().0, 1);
 }

@@ -114,7 +114,10 @@ fn check_delivery(
     if hides != agent.is_candidate_hidden {
         return StepOutcome::Waiting(WaitReason::Service { hides }.into());
     }
-    pods::check(agent, rollout, needed.candidate, progress.step_started_at, &mut progress.pods, record)
+    match pods::check(agent, rollout, needed.candidate, progress.step_started_at, &mut progress.pods, record) {
+        StepOutcome::Done if agent.is_split_refused() => StepOutcome::Waiting(WaitReason::SplitRefused.into()),
+        outcome => outcome,
+    }
 }
 
 /// The candidate's pods at the start of a step. The first step and each `setWeight` need new pods.

@@ -6,6 +6,7 @@
 //! seconds, pods, Service.
 
 mod acceptance;
+mod refusal;
 
 use std::sync::Arc;
 
@@ -17,13 +18,14 @@ use crate::api::split::{Split, VARIANT_HEADER};
 use crate::api::{AgentRuntime, GatewayRouting, GatewaySpec};
 use crate::ids::{AgentKey, Weight};
 use crate::object::{Kind, Object, ObjectKey};
-use crate::rollout::context::{AgentContext, PROPAGATION_TIME};
+use crate::rollout::context::AgentContext;
 use crate::rollout::input::World;
 use crate::rollout::plan::Stage;
 use crate::rollout::routing::{LiveRoutes, RouteChanges, RoutedAgent, Router, RouterKind, RoutingMode, SeenRoutes};
 use crate::rollout::state::RolloutState;
 use crate::workload::{AgentSide, Facades, owned_by, render_track_service};
-use acceptance::Acceptance;
+use acceptance::{ObjectionKind, is_followed, objections};
+pub(crate) use refusal::GatewayRecord;
 
 /// The field of an EndpointSlice with the name of its Service.
 pub(crate) const SERVICE_OF_SLICE: &str = "/metadata/labels/kubernetes.io~1service-name";
@@ -99,7 +101,7 @@ impl Router for GatewayApi {
         let key = agent.object.agent_key();
         let seen = in_use(agent.state, agent.spec).and_then(|routing| {
             let route = find(agent.object, routing, objects.iter().copied())?;
-            let (weight, is_accepted) = (routing.weight(&key, route)?, Acceptance::of(&key, route).is_followed());
+            let (weight, is_accepted) = (routing.weight(&key, route)?, is_followed(&key, route));
             let routes = LiveRoutes { weight: Some(weight), added: added_rules(&key, route), is_accepted };
             Some(SeenRoutes { routes: Some(routes), content: vec![json!([weight, is_accepted])] })
         });
@@ -146,7 +148,7 @@ impl Router for GatewayApi {
             changes.obsolete.push(key_of(&agent.key, &GatewayRouting::default()));
             changes.edited.extend(live.map(|route| with_split(Object::clone(route))));
         }
-        changes.problem = live.and_then(|route| why_not_followed(agent, route));
+        changes.problem = live.and_then(|route| why_not_followed(agent, route, form));
         let is_unused = live.is_none()
             || agent.routes.is_none()
             || agent.effective_weight() == Some(Weight::ZERO) && agent.routes.is_some_and(|it| !it.added.has_preview);
@@ -180,10 +182,25 @@ impl Router for GatewayApi {
     }
 }
 
-/// Why the parents do not follow a route, if that lasts longer than any change takes.
-fn why_not_followed(agent: &AgentContext<'_>, route: &Object) -> Option<String> {
-    agent.observed_routes.as_ref().filter(|it| agent.now.duration_since(it.since) >= PROPAGATION_TIME)?;
-    Acceptance::of(&agent.key, route).into_problem()
+/// Why the parents do not follow a route. Anything but a refused split is reported only if it lasts
+/// longer than a change takes.
+fn why_not_followed(agent: &AgentContext<'_>, route: &Object, form: SplitForm) -> Option<String> {
+    let filters = match form.has_backend_filters {
+        true => "; if the gateway has no filters on backends, set trafficRouting.gateway.backendFilters to false",
+        false => "",
+    };
+    if let Some(why) = agent.gateway.why_refused() {
+        return Some(format!("{why}{filters}"));
+    }
+    let worst = objections(&agent.key, route).into_iter().max_by_key(|objection| objection.kind)?;
+    let is_own = route.is_controlled_by(&agent.uid);
+    let hint = match worst.kind {
+        ObjectionKind::Silent => "; check that the Gateway exists, and that its controller runs",
+        ObjectionKind::Refused => "; check `allowedRoutes` and `hostname` of its listeners",
+        ObjectionKind::SomeBackend | ObjectionKind::SomeRules | ObjectionKind::OwnBackend => "",
+    };
+    let filters = if is_own && worst.kind != ObjectionKind::Silent { filters } else { "" };
+    agent.have_routes_propagated().then(|| format!("{}{hint}{filters}", worst.text))
 }
 
 /// The route of Serin before its split, with the defaults of the API. If the spec no longer has it,

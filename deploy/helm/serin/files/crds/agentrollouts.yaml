@@ -210,6 +210,10 @@ spec:
                   description: The failures of pods, the time that they have cost, and the room in a quota. Not set while all pods are healthy.
                   type: object
                   x-kubernetes-preserve-unknown-fields: true
+                gateway:
+                  description: What the parents of the HTTPRoute have said against it during the rollout. Not set for a healthy route.
+                  type: object
+                  x-kubernetes-preserve-unknown-fields: true
                 routes:
                   description: The routes that split the traffic.
                   type: object

@@ -1,0 +1,90 @@
+//! Splits that make a route worse than it was: `status.gateway` of an AgentRollout.
+//!
+//! An objection that a route does not have without the split may mean that all its requests fail.
+//! So Serin restores the route at once. If the objection stays, it was not caused by the split,
+//! and the rollout goes on. Otherwise the rollout waits until its routing changes.
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::acceptance::{ObjectionKind, objections};
+use super::{find, in_use};
+use crate::api::gateway::FIELD as GATEWAY;
+use crate::ids::Weight;
+use crate::object::short_hash;
+use crate::rollout::context::AgentContext;
+
+/// The field in the status of an AgentRollout.
+const FIELD: &str = "gateway";
+
+/// What the parents have said against the route during a rollout. Empty for a healthy route.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(crate) struct GatewayRecord {
+    /// The objections that the route has without a split.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    known: Vec<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    refusal: Option<Refusal>,
+}
+
+/// An objection that came with a split.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct Refusal {
+    /// A hash of the rollout and of all that the split depends on, except for the weight.
+    routing: String,
+    objection: String,
+}
+
+impl GatewayRecord {
+    /// The record of the AgentRollout, with what the parents say now.
+    pub(crate) fn observe(agent: &AgentContext<'_>) -> Self {
+        let (Some(rollout), Some(routing)) = (&agent.state.active, in_use(&agent.state, None)) else {
+            return Self::default();
+        };
+        let recorded = agent.agent_rollout().and_then(|object| object.at("/status")?.get(FIELD));
+        let mut record = recorded.and_then(|recorded| Self::deserialize(recorded).ok()).unwrap_or_default();
+        let Some((route, live)) = find(&agent.world.agent, routing, agent.world.objects()).zip(agent.routes) else {
+            return record;
+        };
+        // The spec says all about the route of Serin.
+        let rules = routing.http_route.as_ref().map(|_| routing.own_rules(&agent.key, route));
+        let spec = &agent.world.agent;
+        let headers =
+            ["/spec/rollout/stickySession", "/spec/rollout/trafficRouting/previewHeader"].map(|it| spec.at(it));
+        let inputs = json!([rollout.id, spec.at(GATEWAY), headers, route.spec()["parentRefs"], rules]);
+        let routing = short_hash(inputs.to_string().as_bytes());
+        record.refusal.take_if(|refusal| refusal.routing != routing);
+
+        let (silent, said): (Vec<_>, Vec<_>) =
+            objections(&agent.key, route).into_iter().partition(|it| it.kind == ObjectionKind::Silent);
+        let said: Vec<String> = said.into_iter().map(|objection| objection.text).collect();
+        if live.weight > Some(Weight::ZERO) || live.added.has_preview {
+            // Some gateways object to a Service without pods. The candidate then loses its weight.
+            let new =
+                said.into_iter().find(|it| !record.known.contains(it)).filter(|_| agent.candidate_available() > 0);
+            record.refusal = record.refusal.or(new.map(|objection| Refusal { routing, objection }));
+        } else if silent.is_empty() && (record.refusal.is_none() || agent.have_routes_propagated()) {
+            // Without `observedGeneration`, only time tells that this is about the restored route.
+            record.refusal.take_if(|refusal| said.contains(&refusal.objection));
+            record.known = said;
+        }
+        record
+    }
+
+    /// Why the route stays without a split. `None`: it can have one.
+    pub(crate) fn why_refused(&self) -> Option<String> {
+        let Refusal { objection, .. } = self.refusal.as_ref()?;
+        Some(format!(
+            "Serin has restored the route, because with the split, {objection}; to try again, change the rule or \
+             trafficRouting, or start a new rollout"
+        ))
+    }
+
+    /// Adds the record to the status of an AgentRollout.
+    pub(crate) fn add_to(&self, status: &mut Value) {
+        if *self != Self::default() {
+            status[FIELD] = serde_json::to_value(self).expect("the record has only string keys");
+        }
+    }
+}
