@@ -121,6 +121,7 @@ async fn examine(
         agents.extend(server.list(&Kind::AGENT_RUNTIME, namespace).await.unwrap_or_default());
     }
     let unused = routers::check(server, &agents, checks).await?;
+    checks.extend(super::gateways::check(server, &agents).await);
     for (tenant, needed) in rights::needed_rights(settings, server.default_namespace(), &added, &unused) {
         let missing = match &tenant {
             Some(tenant) => missing(&server.as_user(tenant), &needed).await,

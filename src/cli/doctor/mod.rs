@@ -6,6 +6,7 @@
 mod cluster;
 mod conversations;
 mod crds;
+mod gateways;
 mod images;
 mod report;
 mod repository;

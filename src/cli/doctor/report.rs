@@ -22,8 +22,9 @@ pub(super) enum CheckResult {
 /// One check. Scripts read it with `-o json`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(super) struct DoctorCheck {
-    /// What is checked: `cluster`, `clock`, `crds`, `rights`, `sessions`, `conversations`,
-    /// `credentials`, `git read`, `git push`, `clusters`, `manifests`, `webhook` or `images`.
+    /// What is checked: `cluster`, `clock`, `crds`, `gateway`, `rights`, `sessions`,
+    /// `conversations`, `credentials`, `git read`, `git push`, `clusters`, `manifests`, `webhook`
+    /// or `images`.
     pub(super) check: &'static str,
     pub(super) result: CheckResult,
     pub(super) message: String,

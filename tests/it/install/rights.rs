@@ -29,13 +29,16 @@ type Permission = (String, String, String);
 const ACCOUNT: &str = "system:serviceaccount:serin:serin";
 
 /// The permissions that the test cannot observe.
-const UNOBSERVED: [(&str, &str, &str); 8] = [
+const UNOBSERVED: [(&str, &str, &str); 10] = [
     // An admission plugin requires them. `e2e_ordinary` has the adoption, which needs `delete`.
     ("omnia.altairalabs.ai", "agentruntimes/finalizers", "update"),
     ("", "services", "delete"),
     ("", "serviceaccounts", "delete"),
     ("rbac.authorization.k8s.io", "roles", "delete"),
     ("rbac.authorization.k8s.io", "rolebindings", "delete"),
+    // Only `serin doctor` uses them.
+    ("gateway.networking.k8s.io", "gateways", "get"),
+    ("gateway.networking.k8s.io", "gatewayclasses", "get"),
     // Leases are not in the audit log. Without these, nobody leads.
     ("coordination.k8s.io", "leases", "get"),
     ("coordination.k8s.io", "leases", "create"),
