@@ -5,7 +5,7 @@
 //! |---|---|
 //! | more than `failureLimit` of the last `count` measurements of one have failed | is rolled back; without `rollback.mode: automatic`, it waits until that is over |
 //! | one has an error | does not go on to the next step while the candidate has traffic |
-//! | one has no measurement or no verdict yet | is not promoted |
+//! | one has no measurement or no verdict yet, or its last measurement has failed | is not promoted |
 
 use std::mem;
 
@@ -72,6 +72,11 @@ impl WatchedMetric {
 
     fn is_failing(&self, metric: &Metric) -> bool {
         !metric.is_dry_run && self.failures.len() > metric.failure_limit as usize
+    }
+
+    /// Whether the last measurement has failed. With a verdict, all samples together count instead.
+    fn has_just_failed(&self, metric: &Metric) -> bool {
+        !metric.is_dry_run && metric.verdict.is_none() && self.failures.last() == Some(&self.record.taken())
     }
 
     /// Whether no measurement follows. Samples that cost nothing are watched until the promotion.
@@ -149,7 +154,10 @@ pub(super) fn watch(
             }
             Some(waiting)
         }
-        None => wait.reason.clone().or(findings.open.filter(|_| is_promotion)).filter(|_| has_traffic),
+        None => {
+            let without_evidence = wait.reason.clone().or(findings.open.filter(|_| is_promotion));
+            without_evidence.filter(|_| has_traffic).or(findings.last_failure.filter(|_| is_promotion))
+        }
     };
     let outcome = match (outcome, hold) {
         (outcome @ PhaseOutcome::Restart, _) | (outcome, None) => outcome,
@@ -170,6 +178,8 @@ struct Findings {
     failure: Option<(String, bool)>,
     /// What the first metric that decides still needs.
     open: Option<WaitReason>,
+    /// The first metric whose last measurement has failed, within its `failureLimit`.
+    last_failure: Option<WaitReason>,
 }
 
 impl BackgroundProgress {
@@ -211,6 +221,9 @@ impl BackgroundProgress {
                     let is_event = !agent.rolls_back_automatically();
                     let fact = Fact::AnalysisFailed { rollout, template, message, is_event };
                     measuring.facts.extend(Some(fact).filter(|_| !was_failing));
+                }
+                if watched.has_just_failed(metric) {
+                    findings.last_failure.get_or_insert_with(|| WaitReason::PassingMeasurement(metric.name.clone()));
                 }
                 if findings.open.is_none() && !metric.is_dry_run {
                     findings.open = watched.open_question(agent, metric);

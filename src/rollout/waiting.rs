@@ -83,6 +83,8 @@ pub(crate) enum WaitReason {
     Undecided { message: String, resume: Option<String>, is_in_git: bool },
     /// The first measurement of this metric of the background analysis.
     FirstMeasurement(String),
+    /// A measurement of this metric of the background analysis that passes, after a failed one.
+    PassingMeasurement(String),
     /// The result of the push of its promotion. The steps have changed since.
     PromotionPushed,
     /// A person, because the spec has changed since the start of the rollout.
@@ -183,6 +185,7 @@ impl WaitReason {
             | Self::Service { .. }
             | Self::Samples(_)
             | Self::FirstMeasurement(_)
+            | Self::PassingMeasurement(_)
             | Self::Connections(_)
             | Self::DeploymentWatch
             | Self::NotSynced
@@ -297,6 +300,9 @@ impl fmt::Display for WaitReason {
                 )
             }
             Self::FirstMeasurement(metric) => write!(f, "waiting for the first measurement of {metric}"),
+            Self::PassingMeasurement(metric) => {
+                write!(f, "waiting for a measurement of {metric} that passes; the last one has failed")
+            }
             Self::PromotionPushed => f.write_str(
                 "waiting for the result of the promotion's push; the changed steps apply only if the push failed",
             ),

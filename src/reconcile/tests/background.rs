@@ -133,3 +133,18 @@ fn a_missing_template_holds_the_rollout() {
     assert!(test.message().contains("RolloutAnalysis \"other\" not found"), "{}", test.message());
     assert_eq!(test.promoted(), (0, "1.0.0".to_owned()));
 }
+
+#[test]
+fn no_promotion_follows_a_failed_measurement() {
+    let metric = "name: errors, interval: 10s, count: 3, failureLimit: 1, initialDelay: 10s";
+    let (mut test, _) = rollout(&[metric], STEPS, QUALITY, |_, _| Some(0.0));
+    test.run_for(120);
+    assert_eq!((test.commits("promote"), test.commits("roll back")), (0, 1));
+
+    let metric = "name: errors, interval: 10m, count: 3, failureLimit: 1";
+    let (mut test, log) = rollout(&[metric], STEPS, QUALITY, |_, number| Some(f64::from(number > 1)));
+    test.run_for(120);
+    assert!(test.message().ends_with("errors that passes; the last one has failed"), "{}", test.message());
+    test.run_for(600);
+    assert_eq!((test.commits("promote"), log.lock().len()), (1, 2));
+}
