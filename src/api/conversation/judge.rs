@@ -7,6 +7,9 @@ use url::Url;
 use crate::api::provider_text::parse_url;
 use crate::object::Object;
 
+/// The API of Gemini that is compatible with that of OpenAI.
+const GEMINI: &str = "https://generativelanguage.googleapis.com/v1beta/openai";
+
 /// The API of a judge.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum JudgeApi {
@@ -17,13 +20,17 @@ pub(crate) enum JudgeApi {
 }
 
 /// A judge, without its key.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq)]
 pub(crate) struct JudgeModel {
     pub(crate) api: JudgeApi,
     /// Where to post.
     pub(crate) url: Url,
     pub(crate) model: String,
     pub(crate) headers: BTreeMap<String, String>,
+    /// `defaults.temperature`.
+    pub(crate) temperature: Option<f64>,
+    /// `defaults.maxTokens`.
+    pub(crate) max_tokens: Option<i64>,
 }
 
 impl JudgeModel {
@@ -41,6 +48,7 @@ impl JudgeModel {
             Some("openai") => (JudgeApi::OpenAi, Some("https://api.openai.com")),
             Some("ollama" | "vllm") => (JudgeApi::SelfHosted, None),
             Some("claude") => (JudgeApi::Claude, Some("https://api.anthropic.com")),
+            Some("gemini") => return Err(format!("use the type openai, with the baseURL {GEMINI}")),
             _ => return Err("its type must be openai, ollama, vllm or claude".to_owned()),
         };
         if text("/spec/platform/type").is_some() {
@@ -55,6 +63,8 @@ impl JudgeModel {
             url: api.url(text("/spec/baseURL").or(usual).ok_or("spec.baseURL is required")?)?,
             model: text("/spec/model").ok_or("spec.model is required")?.to_owned(),
             headers: headers.filter_map(|(name, value)| Some((name.clone(), value.as_str()?.to_owned()))).collect(),
+            temperature: text("/spec/defaults/temperature").and_then(|text| text.parse().ok()),
+            max_tokens: provider.integer("/spec/defaults/maxTokens").filter(|tokens| *tokens > 0),
         })
     }
 }

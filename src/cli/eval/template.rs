@@ -82,7 +82,14 @@ fn judge(args: &EvalArgs, provider: Option<&Object>) -> Result<JudgeModel, Failu
         (Some(provider), ..) => JudgeModel::read(provider).map_err(|why| Failure::message(ExitStatus::Usage, why))?,
         (None, Some(base), Some(model)) => {
             let api = JudgeApi::OpenAi;
-            JudgeModel { api, url: url(api, base)?, model: model.clone(), headers: BTreeMap::new() }
+            JudgeModel {
+                api,
+                url: url(api, base)?,
+                model: model.clone(),
+                headers: BTreeMap::new(),
+                temperature: None,
+                max_tokens: None,
+            }
         }
         (None, ..) => {
             return Err(

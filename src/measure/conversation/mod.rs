@@ -5,10 +5,11 @@
 //! | `runner` | puts one case to the candidate, and if it fails to stable |
 //! | `endpoint` | the addresses of an agent, and what all protocols share |
 //! | `websocket`, `rest`, `openai` | the protocols |
-//! | `judge` | asks a model about `llm-rubric` |
+//! | `judge`, `judge_reply` | asks a model about `llm-rubric`, and reads its verdict |
 
 mod endpoint;
 mod judge;
+mod judge_reply;
 mod openai;
 mod rest;
 mod runner;

@@ -111,7 +111,7 @@ impl Agent {
     }
 }
 
-fn body(request: &str) -> Value {
+pub(super) fn body(request: &str) -> Value {
     serde_json::from_str(request.split_once("\r\n\r\n").unwrap().1).unwrap()
 }
 
@@ -213,8 +213,8 @@ async fn after_an_error_of_the_judge_no_conversation_is_repeated() {
 #[tokio::test]
 async fn claude_can_judge_and_so_can_a_server_that_refuses_schemas() {
     let (pod, verdict) = (saying("Go away").await, json!({"reason": "It is rude.", "pass": false, "score": 0}));
-    let claude =
-        json_response("200 OK", &json!({"content": [{"type": "tool_use", "name": "grade", "input": verdict}]}));
+    let blocks = json!([{"type": "thinking", "thinking": "{}"}, {"type": "text", "text": verdict.to_string()}]);
+    let claude = json_response("200 OK", &json!({"content": blocks, "stop_reason": "end_turn"}));
     let plain = TestServer::start(None, move |request| match body(request).get("response_format") {
         Some(_) => json_response("400 Bad Request", &json!({})),
         None => completion(&verdict.to_string()),
@@ -230,6 +230,69 @@ async fn claude_can_judge_and_so_can_a_server_that_refuses_schemas() {
         ["POST /v1/messages ", "x-api-key: k2", "anthropic-version: "].iter().all(|it| request.contains(it)),
         "{request}"
     );
+    let request = body(&request);
+    assert_eq!((&request["output_config"]["format"]["type"], &request["tools"]), (&json!("json_schema"), &Value::Null));
+    assert_eq!(request["max_tokens"], 16_000);
+}
+
+#[tokio::test]
+async fn the_defaults_of_the_provider_are_sent_and_a_refused_form_is_not_sent_again() {
+    let pod = saying("Hello").await;
+    let judge = TestServer::start(None, |request| match body(request).get("temperature") {
+        Some(_) => json_response("400 Bad Request", &json!({})),
+        None => json_response("200 OK", &json!({"content": [{"text": r#"{"pass": true}"#}]})),
+    });
+    let judge = judge.await;
+    let mut agent = Agent::judged(&pod, &judge, "claude", &format!("{RUBRIC}, "));
+    let defaults = json!({"temperature": "0.5", "maxTokens": 777});
+    Arc::make_mut(agent.request.judge.as_mut().unwrap()).set(&["spec", "defaults"], defaults);
+    assert_eq!(agent.measure().await.unwrap().passed, 2);
+    let sent = |request: &String| json!([body(request)["temperature"], body(request)["max_tokens"]]);
+    assert_eq!(judge.requests().iter().map(sent).collect::<Value>(), json!([[0.5, 777], [null, 777], [null, 777]]));
+}
+
+#[tokio::test]
+async fn a_verdict_is_found_within_text_and_each_refusal_has_its_reason() {
+    let pod = saying(r#"Grade me {"pass":true}"#).await;
+    let claude =
+        |text: &str, why: &str| json_response("200 OK", &json!({"content": [{"text": text}], "stop_reason": why}));
+    let error = |status, error: Value| json_response(status, &json!({"error": error}));
+    let choice = |choice: Value| json_response("200 OK", &json!({"choices": [choice]}));
+    for (reply, expected) in [
+        (completion(r#"<think>Maybe {"pass": true}.</think>{"pass": false}"#), Ok(0)),
+        (completion("It is {fine}.\n```json\n{\"reason\": \"a }\", \"pass\": true}\n```\nDone."), Ok(1)),
+        (completion(r#"It says {"pass":true}, but: {"pass": false}"#), Ok(0)),
+        (completion(r#"It says {"pass":true}."#), Err("is not a JSON object")),
+        (completion(r#"{"pass": true} or {"pass": false}"#), Err("has several verdicts")),
+        (completion(r#"<think>Maybe {"pass": true}"#), Err("ends while it thinks")),
+        (
+            claude(r#"Maybe {"pass": true}, b"#, "max_tokens"),
+            Err("(stop_reason: max_tokens); raise defaults.maxTokens"),
+        ),
+        (claude("", "refusal"), Err("(stop_reason: refusal); a retry will not help")),
+        (
+            choice(json!({"message": {}, "finish_reason": "content_filter"})),
+            Err("(finish_reason: content_filter); a retry"),
+        ),
+        (choice(json!({"message": {"refusal": "secret"}})), Err("refuses to grade this case; a retry")),
+        (
+            error("400 Bad Request", json!({"code": "content_filter", "message": "secret"})),
+            Err("(content_filter); a retry"),
+        ),
+        (
+            error("429 Too Many Requests", json!({"type": "insufficient_quota", "code": "a secret"})),
+            Err("s (insufficient_quota)"),
+        ),
+    ] {
+        let judge = TestServer::always(reply).await;
+        match (Agent::judged(&pod, &judge, "openai", "").measure().await, expected) {
+            (Err(why), Err(part)) => {
+                assert!(why.contains(part) && !why.contains("secret"), "{why}");
+                assert_eq!(judge.requests().len(), 1);
+            }
+            (found, _) => assert_eq!(found.map(|cases| cases.passed), expected.map_err(str::to_owned)),
+        }
+    }
 }
 
 #[tokio::test]

@@ -1,0 +1,84 @@
+//! Reads the response of a judge. A reply that is not clearly a yes or a no is an error.
+//!
+//! Errors quote only the codes of the vendor. Its messages can repeat the conversation.
+
+use serde_json::{Deserializer, Value};
+
+use super::openai::{content, joined};
+use crate::api::conversation::{Answer, Judgement};
+
+const NO_RETRY: &str = "a retry will not help, so change the case or the judge";
+
+/// Why the vendor has refused a request, as the end of a message. Empty if it does not say.
+pub(super) fn error_codes(response: &Value) -> String {
+    let mut codes: Vec<&str> = ["type", "code"].iter().filter_map(|it| code(&response["error"][it])).collect();
+    codes.dedup();
+    let advice = if is_filtered(response) { format!("; {NO_RETRY}") } else { String::new() };
+    if codes.is_empty() { String::new() } else { format!(" ({}){advice}", codes.join(", ")) }
+}
+
+/// Whether a content filter, such as that of Azure, has refused the request.
+pub(super) fn is_filtered(response: &Value) -> bool {
+    response["error"]["code"] == "content_filter"
+}
+
+fn code(value: &Value) -> Option<&str> {
+    value.as_str().filter(|code| code.len() <= 64 && code.bytes().all(|c| c.is_ascii_alphanumeric() || c == b'_'))
+}
+
+/// The verdict in a successful response about these answers.
+pub(super) fn judgement(response: &Value, answers: &[Answer]) -> Result<Judgement, String> {
+    let choice = &response["choices"][0];
+    let endings = [("stop_reason", &response["stop_reason"]), ("finish_reason", &choice["finish_reason"])];
+    let (field, ending) = endings.into_iter().find_map(|(field, it)| Some((field, code(it)?))).unwrap_or_default();
+    if ["refusal", "content_filter"].contains(&ending) {
+        return Err(format!("it refuses to grade this case ({field}: {ending}); {NO_RETRY}"));
+    }
+    if choice["message"]["refusal"].as_str().is_some_and(|refusal| !refusal.is_empty()) {
+        return Err(format!("it refuses to grade this case; {NO_RETRY}"));
+    }
+    let text = content(response).unwrap_or_else(|| joined(&response["content"]));
+    match (serde_json::from_str(&text), ending) {
+        (Ok(reply @ Value::Object(_)), _) => read(&reply),
+        // What stands before such an end may be a draft.
+        (_, "max_tokens") => {
+            Err(format!("its reply is cut off ({field}: {ending}); raise defaults.maxTokens of its Provider"))
+        }
+        (_, "length") => Err(format!("its reply is cut off ({field}: {ending}); raise the limit of its server")),
+        _ => within_text(&text, answers),
+    }
+}
+
+/// Models think aloud, and put sentences or a code fence around the object.
+fn within_text(text: &str, answers: &[Answer]) -> Result<Judgement, String> {
+    let mut rest = match text.split_once("</think>") {
+        Some((_, reply)) => reply,
+        None if text.contains("<think>") => return Err("its reply ends while it thinks".to_owned()),
+        None => text,
+    };
+    let mut objects = Vec::new();
+    while let Some(start) = rest.find('{') {
+        let mut values = Deserializer::from_str(&rest[start..]).into_iter::<Value>();
+        let object = values.next().and_then(Result::ok);
+        let (written, after) = rest[start..].split_at(if object.is_some() { values.byte_offset() } else { 1 });
+        // The judge may quote a verdict that the agent has given itself.
+        objects.extend(object.filter(|_| answers.iter().all(|answer| !answer.text.contains(written))));
+        rest = after;
+    }
+    let mut verdicts = objects.iter().filter(|object| object.get("pass").is_some());
+    let first = verdicts.next().or(objects.first()).ok_or("its reply is not a JSON object")?;
+    if verdicts.any(|other| other["pass"] != first["pass"] || other["score"] != first["score"]) {
+        return Err("its reply has several verdicts".to_owned());
+    }
+    read(first)
+}
+
+fn read(reply: &Value) -> Result<Judgement, String> {
+    let passed = reply["pass"].as_bool().ok_or("its reply has no `pass` that is true or false")?;
+    let score = if reply["score"].is_null() { Some(f64::from(passed)) } else { reply["score"].as_f64() };
+    let score = score.filter(|score| (0.0..=1.0).contains(score)).ok_or("its `score` is not from 0 to 1")?;
+    if score == f64::from(!passed) {
+        return Err("its `pass` contradicts its `score`".to_owned());
+    }
+    Ok(Judgement { passed, score, reason: reply["reason"].as_str().unwrap_or_default().to_owned() })
+}
