@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde_json::Value;
 
 use super::field::{MAX_QUOTED, TestField, TestsError};
-use super::pattern;
+use super::pattern::{Dialect, Pattern, is_space};
 use super::variables::{TestVariables, within_limit};
 use crate::spelling::did_you_mean;
 use crate::text::{one_line, shorten};
@@ -61,7 +61,7 @@ enum Expectation {
     Contains { values: Vec<String>, needs_all: bool, ignores_case: bool },
     Equals(String),
     EqualsJson(Value),
-    Matches(String),
+    Matches(String, Pattern),
     IsJson,
     Latency(Duration),
     Rubric { text: String, threshold: Option<f64> },
@@ -108,8 +108,9 @@ impl Assertion {
             "equals" => Expectation::Equals(variables.fill(&value)?),
             "regex" => {
                 let text = not_empty(&value)?;
-                pattern::compile(&text).map_err(|why| value.error(why))?;
-                Expectation::Matches(text)
+                let dialect = if variables.are_of_promptfoo() { Dialect::JavaScript } else { Dialect::Extended };
+                let pattern = Pattern::read(&text, dialect).map_err(|why| value.error(why))?;
+                Expectation::Matches(text, pattern)
             }
             "is-json" if value.is_set() => return Err(value.error("schemas are not supported").hint("remove `value`")),
             "is-json" => Expectation::IsJson,
@@ -144,7 +145,7 @@ impl Assertion {
     /// # Errors
     /// If the answer cannot be graded.
     pub(crate) fn grade(&self, answer: &Answer, judgement: Option<Judgement>) -> Result<Grade, String> {
-        let text = if self.trims { answer.text.trim() } else { &answer.text };
+        let text = if self.trims { answer.text.trim_matches(is_space) } else { &answer.text };
         let is_met = match &self.expectation {
             Expectation::Contains { values, needs_all, ignores_case } => {
                 let fold = |text: &str| if *ignores_case { text.to_lowercase() } else { text.to_owned() };
@@ -154,9 +155,8 @@ impl Assertion {
             }
             Expectation::Equals(value) => text == value,
             Expectation::EqualsJson(value) => serde_json::from_str(text).is_ok_and(|json| is_same_json(&json, value)),
-            Expectation::Matches(pattern) => {
-                let found = pattern::compile(pattern)?.is_match(text);
-                found.map_err(|_| format!("{self} takes too long; simplify it"))?
+            Expectation::Matches(_, pattern) => {
+                pattern.is_in(text).ok_or_else(|| format!("{self} takes too long; simplify it"))?
             }
             Expectation::IsJson => serde_json::from_str::<Value>(text).is_ok(),
             Expectation::Latency(limit) => answer.latency <= *limit,
@@ -177,7 +177,9 @@ impl Assertion {
         let quoted = |text: &String| format!("\"{text}\"");
         match &self.expectation {
             Expectation::Contains { values, .. } => values.iter().map(quoted).collect::<Vec<_>>().join(", "),
-            Expectation::Equals(text) | Expectation::Matches(text) | Expectation::Rubric { text, .. } => quoted(text),
+            Expectation::Equals(text) | Expectation::Matches(text, _) | Expectation::Rubric { text, .. } => {
+                quoted(text)
+            }
             Expectation::EqualsJson(value) => value.to_string(),
             Expectation::IsJson => String::new(),
             Expectation::Latency(limit) => format!("{}ms", limit.as_millis()),
@@ -218,7 +220,12 @@ fn read_values(
         Value::String(text) if text.contains('"') => {
             return Err(field.error("quotes are not supported in one string of values").hint("write a list"));
         }
-        _ => read(field)?.split(',').map(str::trim).filter(|value| !value.is_empty()).map(str::to_owned).collect(),
+        _ => read(field)?
+            .split(',')
+            .map(|it| it.trim_matches(is_space))
+            .filter(|value| !value.is_empty())
+            .map(str::to_owned)
+            .collect(),
     };
     if !(1..=MAX_VALUES).contains(&values.len()) {
         return Err(field.error(format!("must have from 1 to {MAX_VALUES} values")));

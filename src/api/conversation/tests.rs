@@ -44,6 +44,8 @@ fn each_assertion_and_its_negation_mean_what_they_do_in_promptfoo() {
         ("is-json", "weight: 2", "[1]", "```json\n[1]\n```"),
         ("regex", r"value: '^(?!sorry)\d+ days$'", "5 days", "5 days\n"),
         ("regex", r"value: '\d'", "1", "٣"),
+        ("regex", r"value: '^[\d\s-()]{0,2000}a{,2}.$'", "(1-2)a{,2}!", "(1-2)a{,2}\r"),
+        ("regex", r"value: '(?i)\Aa\p{So}.\z'", "A😀😀", "Ab😀"),
         ("regex", r"value: '\bcaf\b'", "café", "cafe"),
         ("regex", r"value: '(\w)\1[[&]\/\<[^]'", "aa[/<\n", "ab[/<\n"),
     ] {

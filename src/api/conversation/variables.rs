@@ -58,6 +58,11 @@ impl TestVariables {
         Ok(all)
     }
 
+    /// Whether the test has the form of promptfoo. It then gets the same verdict, or is refused.
+    pub(super) fn are_of_promptfoo(&self) -> bool {
+        self.values.is_some()
+    }
+
     /// The value of the only variable.
     pub(super) fn single(&self) -> Option<&String> {
         self.values.as_ref().filter(|values| values.len() == 1)?.values().next()
