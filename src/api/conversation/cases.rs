@@ -198,8 +198,9 @@ impl<'a> CaseReader<'a> {
 
     fn with_vars(&mut self, test: &TestField<'a>) -> Result<(), TestsError> {
         test.only(&[&TEST_FIELDS[..], &["turns"]].concat())?;
-        let is_disabled = |level: &TestField<'_>| level.value["options"]["disableVarExpansion"] == true;
-        let expands_lists = !is_disabled(test) && !is_disabled(&self.default);
+        let options = [test.get("options")?, self.default.get("options")?];
+        let options = options.iter().find(|options| options.value.get("disableVarExpansion").is_some());
+        let expands_lists = !options.map_or(Ok(false), |options| options.get("disableVarExpansion")?.flag())?;
         let levels = [self.default.get("vars")?, test.get("vars")?];
         let id_of = |level: &TestField<'a>| level.get("metadata")?.get("conversationId");
         let id = Some(id_of(test)?).filter(TestField::is_set).map_or_else(|| id_of(&self.default), Ok)?;
@@ -279,11 +280,11 @@ fn message(
 ) -> Result<String, TestsError> {
     let Some(prompt) = prompt else {
         let hint = "write `turns`, or one variable in `vars`, or add `prompts` to the file";
-        return variables.single().cloned().ok_or_else(|| test.error("the test has no message").hint(hint));
+        return variables.single().ok_or_else(|| test.error("the test has no message").hint(hint));
     };
     let hint = "the agent has its own prompt; write only the message of the user, such as \"{{question}}\"";
     let text = if prompt.value.is_object() { prompt.get("raw")? } else { prompt.clone() };
-    let message = variables.fill(&text).map_err(|error| match text.text() {
+    let message = variables.fill_prompt(&text).map_err(|error| match text.text() {
         Ok(_) => error,
         Err(_) => error.hint(hint),
     })?;
@@ -294,7 +295,8 @@ fn message(
     if !written.contains("{{") && (is_name || test.get("vars")?.is_set()) {
         return Err(text.error("the prompt uses no variable; files and scripts are not loaded").hint(hint));
     }
-    if serde_json::from_str::<Value>(&message).is_ok_and(|json| json[0].get("role").is_some()) {
+    let is_json_history = serde_json::from_str::<Value>(&message).is_ok_and(|json| json[0].get("role").is_some());
+    if is_json_history || message.trim_start().starts_with("- role:") {
         return Err(text.error("a history of messages cannot be sent to a running agent").hint(hint));
     }
     Ok(message)

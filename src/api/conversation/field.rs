@@ -131,6 +131,11 @@ impl<'a> TestField<'a> {
         }
     }
 
+    /// A boolean that may be missing.
+    pub(super) fn flag(&self) -> Result<bool, TestsError> {
+        self.value.as_bool().or((!self.is_set()).then_some(false)).ok_or_else(|| self.error("expected a boolean"))
+    }
+
     /// A number from 0 to `most` that may be missing.
     pub(super) fn number(&self, most: f64) -> Result<Option<f64>, TestsError> {
         let number = self.value.as_f64().filter(|number| (0.0..=most).contains(number));

@@ -6,6 +6,7 @@
 //! | `assertion` | what an answer has to meet |
 //! | `pattern` | regular expressions of JavaScript |
 //! | `variables` | `vars` and `{{name}}` of promptfoo |
+//! | `prompt_json` | prompts that are JSON |
 //! | `field` | a value with its file and path, for errors |
 //! | `judge` | the Provider that grades answers |
 
@@ -14,6 +15,7 @@ mod cases;
 mod field;
 mod judge;
 mod pattern;
+mod prompt_json;
 #[cfg(test)]
 mod tests;
 mod variables;

@@ -100,7 +100,7 @@ tests:
             "refund (When): When",
             "refund (How long): How long",
             "I am Ann: I am Ann | Who am I",
-            r#"["a","b"]: ["a","b"]"#,
+            "a,b: a,b",
             r#"{{q}}: {{q}} | {"a":1}"#,
             "included: more",
             "included (2): again",

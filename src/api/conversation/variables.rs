@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 
 use super::field::{MAX_QUOTED, TestField, TestsError};
+use super::prompt_json::PromptJson;
 use crate::spelling::did_you_mean;
 use crate::text::{one_line, shorten};
 
@@ -14,11 +15,17 @@ pub(super) const MAX_TEXT_BYTES: usize = 16 * 1024;
 /// The maximum number of variables of a test.
 const MAX_VARIABLES: usize = 50;
 
+/// What starts or ends a template in Nunjucks, besides `{{`.
+const OTHER_TAGS: [&str; 3] = ["{%", "{#", "#}"];
+
+/// The words that name no variable there.
+const KEYWORDS: [&str; 5] = ["true", "false", "none", "null", "not"];
+
 /// The values for the texts of one test.
 #[derive(Clone, Default)]
 pub(super) struct TestVariables {
     /// `None`: the texts are no templates.
-    values: Option<BTreeMap<String, String>>,
+    values: Option<BTreeMap<String, Value>>,
     /// The values that came from lists. They tell the cases of one test apart.
     pub(super) chosen: Vec<String>,
 }
@@ -48,9 +55,9 @@ impl TestVariables {
                 return Err(field.error(format!("the lists in `vars` make more than {most} cases")));
             }
             let values = items.iter().map(value_of).collect::<Result<Vec<_>, _>>()?;
-            let with = |(mut known, value): (Self, &String)| {
+            let with = |(mut known, value): (Self, &Value)| {
                 known.values.get_or_insert_default().insert(name.to_owned(), value.clone());
-                known.chosen.extend(is_expanded.then(|| shorten(&one_line(value), MAX_QUOTED)));
+                known.chosen.extend(is_expanded.then(|| shorten(&one_line(&as_json(value)), MAX_QUOTED)));
                 known
             };
             all = all.iter().flat_map(|known| values.iter().map(|value| (known.clone(), value))).map(with).collect();
@@ -63,48 +70,85 @@ impl TestVariables {
         self.values.is_some()
     }
 
-    /// The value of the only variable.
-    pub(super) fn single(&self) -> Option<&String> {
-        self.values.as_ref().filter(|values| values.len() == 1)?.values().next()
+    /// The value of the only variable. An object is the input of a function.
+    pub(super) fn single(&self) -> Option<String> {
+        self.values.as_ref().filter(|values| values.len() == 1)?.values().next().map(as_json)
     }
 
     /// The text of a field, with the values in the place of `{{name}}`.
     pub(super) fn fill(&self, field: &TestField<'_>) -> Result<String, TestsError> {
+        self.fill_text(field, &field.text()?)
+    }
+
+    /// The same for a prompt. In one that is JSON, the values are escaped.
+    pub(super) fn fill_prompt(&self, field: &TestField<'_>) -> Result<String, TestsError> {
         let text = within_limit(field, field.text()?)?;
+        match serde_json::from_str::<PromptJson>(&text) {
+            Ok(json) => within_limit(field, json.filled(&|text| self.fill_text(field, text))?),
+            Err(_) => self.fill(field),
+        }
+    }
+
+    /// The same for `text`, which is a part of `field`.
+    pub(super) fn fill_text(&self, field: &TestField<'_>, text: &str) -> Result<String, TestsError> {
+        let text = within_limit(field, text.to_owned())?;
         let Some(values) = &self.values else { return Ok(text) };
         let unsupported = || field.error("unsupported template").hint("only `{{name}}` of a variable is replaced");
-        if text.contains("{%") {
+        if OTHER_TAGS.iter().any(|tag| text.contains(tag)) {
             return Err(unsupported());
         }
         let (mut filled, mut rest) = (String::new(), text.as_str());
         while let Some((before, inside)) = rest.split_once("{{") {
             let (name, after) = inside.split_once("}}").ok_or_else(unsupported)?;
-            let name = name.trim();
-            let value =
-                values.get(name).ok_or_else(|| match name.chars().all(|c| c.is_alphanumeric() || c == '_') {
-                    true => TestsError {
-                        hint: did_you_mean(name, values.keys().map(String::as_str)),
-                        ..field.error(format!("a test has no variable {:?}", shorten(name, MAX_QUOTED)))
-                    },
-                    false => unsupported(),
-                })?;
-            filled = within_limit(field, filled + before + value)?;
+            let name = Some(name.trim()).filter(|name| is_name(name)).ok_or_else(unsupported)?;
+            let quoted = || shorten(name, MAX_QUOTED);
+            let value = values.get(name).ok_or_else(|| TestsError {
+                hint: did_you_mean(name, values.keys().map(String::as_str)),
+                ..field.error(format!("a test has no variable {:?}", quoted()))
+            })?;
+            let value = printed(value).ok_or_else(|| {
+                let why =
+                    format!("the variable {:?} has an object, which promptfoo writes as `[object Object]`", quoted());
+                field.error(why).hint("write its JSON in quotes")
+            })?;
+            filled = within_limit(field, filled + before + &value)?;
             rest = after;
         }
         within_limit(field, filled + rest)
     }
 }
 
-fn value_of(field: &TestField<'_>) -> Result<String, TestsError> {
-    let text = match field.value {
-        Value::Bool(_) | Value::Array(_) | Value::Object(_) => return within_limit(field, field.value.to_string()),
-        Value::Null | Value::Number(_) | Value::String(_) => field.text()?,
-    };
+fn is_name(word: &str) -> bool {
+    word.chars().all(|c| c.is_alphanumeric() || c == '_')
+        && !word.chars().all(|c| c.is_ascii_digit())
+        && !KEYWORDS.contains(&word)
+}
+
+/// A value as JavaScript turns it into a string. `None`: it has an object.
+fn printed(value: &Value) -> Option<String> {
+    match value {
+        Value::Object(_) => None,
+        Value::Array(items) => Some(items.iter().map(printed).collect::<Option<Vec<_>>>()?.join(",")),
+        Value::Null => Some(String::new()),
+        Value::Bool(_) | Value::Number(_) | Value::String(_) => Some(as_json(value)),
+    }
+}
+
+fn as_json(value: &Value) -> String {
+    value.as_str().map_or_else(|| value.to_string(), str::to_owned)
+}
+
+fn value_of(field: &TestField<'_>) -> Result<Value, TestsError> {
+    if !field.value.is_string() && field.is_set() {
+        return within_limit(field, field.value.to_string()).map(|_| field.value.clone());
+    }
+    let text = within_limit(field, field.text()?)?;
     // promptfoo would replace it, also by variables of its process.
-    if text.contains("{{") {
+    if text.contains("{{") || OTHER_TAGS.iter().any(|tag| text.contains(tag)) {
         return Err(field.error("a variable must not have a template").hint("write the text itself"));
     }
-    within_limit(field, text)
+    // promptfoo drops the line break that a block of YAML ends with.
+    Ok(text.strip_suffix('\n').unwrap_or(&text).into())
 }
 
 pub(super) fn within_limit(field: &TestField<'_>, text: String) -> Result<String, TestsError> {
