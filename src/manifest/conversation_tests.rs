@@ -16,6 +16,7 @@ use super::node::Node;
 use super::parse::parse_yaml_1_2;
 use super::references::{ELSEWHERE, FileFields, about_field, add_positions, ignores, names_beside, of_kind};
 use super::source_text::Position;
+use super::unquoted;
 
 const NO_JUDGE: &str = "`llm-rubric` needs a judge";
 
@@ -54,7 +55,11 @@ fn read_config_map(config_map: &Object, key: &str) -> Result<Vec<TestCase>, Vec<
         if [".csv", ".jsonl", ".js", ".ts", ".py"].iter().any(|ending| key.ends_with(ending)) {
             return Err(error("only YAML and JSON are supported"));
         }
-        parse_yaml_1_2(text).map_err(|found| found.into_iter().map(in_file).collect())
+        let node = parse_yaml_1_2(text).and_then(|node| match unquoted::check(&node, text) {
+            found if found.is_empty() => Ok(node),
+            found => Err(found),
+        });
+        node.map_err(|found| found.into_iter().map(in_file).collect())
     };
     let mut nodes = BTreeMap::from([(key.to_owned(), parse(key)?)]);
     let main = nodes[key].clone().into_value();

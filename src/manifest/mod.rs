@@ -56,6 +56,7 @@ mod source_text;
 mod standalone;
 mod syntax_error;
 mod unbuilt;
+mod unquoted;
 mod validate;
 
 #[cfg(test)]

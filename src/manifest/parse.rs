@@ -227,7 +227,7 @@ fn correct_scalars(node: &mut Node, lines: &Lines<'_>) {
     }
 }
 
-fn word_at<'a>(lines: &Lines<'a>, at: Position) -> &'a str {
+pub(super) fn word_at<'a>(lines: &Lines<'a>, at: Position) -> &'a str {
     // Finding a column takes time in proportion to it, which adds up in minified files.
     const MAX_COLUMN: u32 = 2_000;
     if at.column > MAX_COLUMN {

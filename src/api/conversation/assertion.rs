@@ -3,6 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
+use serde::de::IgnoredAny;
 use serde_json::Value;
 
 use super::field::{MAX_QUOTED, TestField, TestsError};
@@ -96,14 +97,17 @@ impl Assertion {
         let not_empty = |field: &TestField<'_>| {
             Some(variables.fill(field)?).filter(|text| !text.is_empty()).ok_or_else(|| field.error("must not be empty"))
         };
+        let needs_string = ["regex", "llm-rubric"].contains(&kind) || kind.ends_with("-any") || kind.ends_with("-all");
+        if needs_string && value.value.is_number() && variables.are_of_promptfoo() {
+            return Err(value.error("expected a string, got a number").hint("write it in quotes"));
+        }
         let expectation = match kind {
             "contains" | "icontains" => Expectation::contains(kind, vec![not_empty(&value)?]),
             "contains-any" | "contains-all" | "icontains-any" | "icontains-all" => {
                 Expectation::contains(kind, read_values(&value, not_empty)?)
             }
             "equals" if value.value.is_object() || value.value.is_array() => {
-                within_limit(&value, value.value.to_string())?;
-                Expectation::EqualsJson(value.value.clone())
+                Expectation::EqualsJson(read_json(&value, variables)?)
             }
             "equals" => Expectation::Equals(variables.fill(&value)?),
             "regex" => {
@@ -158,7 +162,7 @@ impl Assertion {
             Expectation::Matches(_, pattern) => {
                 pattern.is_in(text).ok_or_else(|| format!("{self} takes too long; simplify it"))?
             }
-            Expectation::IsJson => serde_json::from_str::<Value>(text).is_ok(),
+            Expectation::IsJson => serde_json::from_str::<IgnoredAny>(text).is_ok(),
             Expectation::Latency(limit) => answer.latency <= *limit,
             Expectation::Rubric { threshold, .. } => judgement
                 .as_ref()
@@ -209,6 +213,19 @@ pub(super) fn read_transform(parent: &TestField<'_>) -> Result<bool, TestsError>
     }
 }
 
+/// The value of `equals` that is an object or a list. Only the items of a list have variables.
+fn read_json(field: &TestField<'_>, variables: &TestVariables) -> Result<Value, TestsError> {
+    let text = within_limit(field, field.value.to_string())?;
+    if variables.are_of_promptfoo() && ["\"file://", "\"$ref\":"].iter().any(|it| text.contains(it)) {
+        return Err(field
+            .error("files and references are not supported within a value")
+            .hint("write the value itself"));
+    }
+    let fill =
+        |item: &Value| item.as_str().map_or(Ok(item.clone()), |it| variables.fill_text(field, it).map(Value::from));
+    field.value.as_array().map_or(Ok(field.value.clone()), |items| items.iter().map(fill).collect())
+}
+
 /// A list, or one string with commas.
 fn read_values(
     field: &TestField<'_>,
@@ -217,7 +234,7 @@ fn read_values(
     let values: Vec<String> = match field.value {
         Value::Array(items) if items.len() > MAX_VALUES => Vec::new(),
         Value::Array(_) => field.items()?.iter().map(read).collect::<Result<_, _>>()?,
-        Value::String(text) if text.contains('"') => {
+        Value::String(_) if read(field)?.contains('"') => {
             return Err(field.error("quotes are not supported in one string of values").hint("write a list"));
         }
         _ => read(field)?
@@ -241,10 +258,12 @@ fn unknown_type(field: &TestField<'_>, kind: &str) -> TestsError {
     field.error(format!("unsupported assertion {:?}{why}", shorten(kind, MAX_QUOTED))).hint(hint)
 }
 
-/// As in JavaScript, 1 equals 1.0.
+/// As in JavaScript, 1 equals 1.0, and 0 is not -0.
 fn is_same_json(one: &Value, other: &Value) -> bool {
     match (one, other) {
-        (Value::Number(one), Value::Number(other)) => one.as_f64() == other.as_f64(),
+        (Value::Number(one), Value::Number(other)) => {
+            one.as_f64().map(f64::to_bits) == other.as_f64().map(f64::to_bits)
+        }
         (Value::Array(one), Value::Array(other)) => {
             one.len() == other.len() && one.iter().zip(other).all(|(one, other)| is_same_json(one, other))
         }

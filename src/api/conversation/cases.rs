@@ -7,6 +7,7 @@ use serde_json::Value;
 
 use super::assertion::{Assertion, Grade, read_transform};
 use super::field::{MAX_QUOTED, TestField, TestsError};
+use super::file_options;
 use super::variables::{TestVariables, within_limit};
 use crate::text::{one_line, shorten};
 
@@ -24,7 +25,7 @@ const MAX_ALL_BYTES: usize = 2 << 20;
 const MAX_ERRORS: usize = 50;
 
 /// The fields of a file. Those after the first three change no test. `providers` and `targets` can
-/// have keys, and are never read.
+/// have keys, and are never quoted.
 const FILE_FIELDS: [&str; 16] = [
     "tests",
     "prompts",
@@ -61,6 +62,8 @@ pub(crate) struct TestTurn {
     pub(crate) assertions: Vec<Assertion>,
     /// If set, the mean of the scores by weight decides.
     threshold: Option<f64>,
+    /// Whether the answer begins with the `reasoning_content` of a chat completion.
+    pub(crate) shows_thinking: bool,
 }
 
 impl TestCase {
@@ -123,13 +126,9 @@ pub(crate) fn read_file(name: &str, files: &BTreeMap<String, Value>) -> Result<V
         }
         let default = root.get("defaultTest")?;
         default.only(&TEST_FIELDS)?;
-        for options in ["evaluateOptions", "commandLineOptions"] {
-            let repeat = root.get(options)?.get("repeat")?;
-            if repeat.is_set() && repeat.value != 1 {
-                return Err(repeat.error("tests are not repeated").hint("set `count` or `verdict` of the metric"));
-            }
-        }
-        Ok((CaseReader::new(default, root.get("prompts")?.one_or_more()?), list, tests))
+        file_options::check(&root)?;
+        let reader = CaseReader::new(default, root.get("prompts")?.one_or_more()?);
+        Ok((CaseReader { shows_thinking: file_options::shows_thinking(root.value), ..reader }, list, tests))
     };
     let (reader, list, tests) = outline().map_err(|error| vec![error])?;
     reader.read(&list, &tests)
@@ -139,6 +138,7 @@ struct CaseReader<'a> {
     /// `defaultTest`.
     default: TestField<'a>,
     prompts: Vec<TestField<'a>>,
+    shows_thinking: bool,
     cases: Vec<TestCase>,
     /// The index of the case, by `conversationId` and the index of the prompt.
     conversations: BTreeMap<(String, usize), usize>,
@@ -149,7 +149,16 @@ struct CaseReader<'a> {
 
 impl<'a> CaseReader<'a> {
     fn new(default: TestField<'a>, prompts: Vec<TestField<'a>>) -> Self {
-        Self { default, prompts, cases: Vec::new(), conversations: BTreeMap::new(), turns: 0, assertions: 0, bytes: 0 }
+        Self {
+            default,
+            prompts,
+            shows_thinking: false,
+            cases: Vec::new(),
+            conversations: BTreeMap::new(),
+            turns: 0,
+            assertions: 0,
+            bytes: 0,
+        }
     }
 
     /// Reads `tests`, which come from `list`.
@@ -236,23 +245,37 @@ impl<'a> CaseReader<'a> {
         if message.trim().is_empty() {
             return Err(own.error("the message must not be empty"));
         }
-        let (mut trims, mut threshold, mut fields) = (false, None, Vec::new());
+        let (mut trims, mut limit, mut fields) = (false, None, Vec::new());
         for level in [&self.default, own] {
             let options = level.get("options")?;
             // `provider` is the judge of promptfoo.
             options.only(&["transform", "disableVarExpansion", "provider"])?;
             trims |= read_transform(&options)?;
-            threshold = level.get("threshold")?.number(1.0)?.or(threshold);
+            limit = Some(level.get("threshold")?).filter(TestField::is_set).or(limit);
             fields.extend(level.get("assert")?.items()?);
         }
+        let threshold = limit.as_ref().map_or(Ok(None), |limit| limit.number(1.0))?;
         (self.turns, self.assertions) = (self.turns + 1, self.assertions + fields.len());
         if fields.len() > MAX_ASSERTIONS {
             return Err(too_many(&own.get("assert")?, MAX_ASSERTIONS, "assertions"));
         }
         let assertions = fields.iter().map(|field| Assertion::read(field, variables, trims));
         let assertions = assertions.collect::<Result<Vec<_>, _>>()?;
+        if let Some(field) = limit.filter(|_| variables.are_of_promptfoo() && !assertions.is_empty()) {
+            if threshold == Some(0.0) {
+                return Err(field.error("in promptfoo, each answer meets the threshold 0").hint("remove it"));
+            }
+            if assertions.iter().all(|assertion| assertion.weight == 0.0) {
+                return Err(field.error("no answer meets it, because all weights are 0").hint("remove it"));
+            }
+        }
         self.bytes += message.len() + assertions.iter().map(Assertion::bytes).sum::<usize>();
-        Ok(TestTurn { message, assertions, threshold })
+        Ok(TestTurn {
+            message,
+            assertions,
+            threshold,
+            shows_thinking: self.shows_thinking && variables.are_of_promptfoo(),
+        })
     }
 
     /// `chosen` tells the case from the others of its test.

@@ -7,12 +7,14 @@
 //! | `pattern` | regular expressions of JavaScript |
 //! | `variables` | `vars` and `{{name}}` of promptfoo |
 //! | `prompt_json` | prompts that are JSON |
+//! | `file_options` | the settings of promptfoo that can change a verdict |
 //! | `field` | a value with its file and path, for errors |
 //! | `judge` | the Provider that grades answers |
 
 mod assertion;
 mod cases;
 mod field;
+mod file_options;
 mod judge;
 mod pattern;
 mod prompt_json;

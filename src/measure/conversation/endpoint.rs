@@ -128,12 +128,12 @@ impl AgentEndpoint {
             ChatProtocol::OpenAi => Session::OpenAi(openai::ChatHistory::new(&self.settings.model)),
         };
         let mut answers = Vec::new();
-        for TestTurn { message, .. } in turns {
+        for turn @ TestTurn { message, .. } in turns {
             let start = Instant::now();
             let text = match &mut session {
                 Session::WebSocket(session) => session.say(message).await?,
                 Session::Rest => rest::call(&line, message).await?,
-                Session::OpenAi(history) => history.say(&line, message).await?,
+                Session::OpenAi(history) => history.say(&line, turn).await?,
             };
             answers.push(Answer { text: within_limit(text)?, latency: start.elapsed() });
         }

@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 
 use super::endpoint::Line;
+use crate::api::conversation::TestTurn;
 
 /// The messages of a conversation so far.
 pub(super) struct ChatHistory {
@@ -15,12 +16,20 @@ impl ChatHistory {
         Self { model: model.to_owned(), messages: Vec::new() }
     }
 
-    pub(super) async fn say(&mut self, line: &Line<'_>, message: &str) -> Result<String, String> {
-        self.messages.push(json!({"role": "user", "content": message}));
-        let response = line.post(json!({"model": self.model, "messages": self.messages}).to_string()).await?;
+    pub(super) async fn say(&mut self, line: &Line<'_>, turn: &TestTurn) -> Result<String, String> {
+        self.messages.push(json!({"role": "user", "content": turn.message}));
+        let request = json!({"model": self.model, "messages": self.messages, "stream": false});
+        let response = line.post(request.to_string()).await?;
         let answer = content(&response).ok_or("the response is not a chat completion; check the protocol")?;
+        let message = &response["choices"][0]["message"];
+        if answer.trim().is_empty() && !message["tool_calls"][0].is_null() {
+            return Err("the agent asks its caller to run a tool, and Serin runs none".to_owned());
+        }
         self.messages.push(json!({"role": "assistant", "content": answer}));
-        Ok(answer)
+        let is_shown = |thinking: &&str| turn.shows_thinking && !thinking.is_empty() && !answer.trim().is_empty();
+        let thinking =
+            ["reasoning", "reasoning_content"].into_iter().filter_map(|it| message[it].as_str()).filter(is_shown);
+        Ok(thinking.fold(answer.clone(), |answer, thinking| format!("Thinking: {thinking}\n\n{answer}")))
     }
 }
 
