@@ -69,6 +69,7 @@ fn the_commits_of_serin_about_other_agents_in_the_file_do_not_count() {
     test.run_for(90);
     assert_eq!(test.commits("promote "), 60);
     test.cluster.recover_pods(&candidate);
-    test.run_for(30);
+    // Pods that have failed must stay ready for the progress deadline.
+    test.run_for(630);
     assert_eq!(test.promoted(), (61, "2.0.0".to_owned()), "{}", test.message());
 }

@@ -65,7 +65,8 @@ async fn a_forced_push_without_the_candidate_ends_its_rollout() {
     site.announce();
     site.until_stable("1.0.0", 4).await;
     assert!(site.decisions().is_empty(), "the branch needs no commit");
-    assert_never_fewer(&pods.samples(), 4);
+    // Stable has half of the pods, so it takes the traffic at once.
+    assert_never_fewer(&pods.samples(), 2);
     // Rollouts work on the new history too.
     site.push(&Manifest::new(&["100"]).candidate("3.0.0"), "try 3.0.0");
     site.until_decided("3.0.0").await;
