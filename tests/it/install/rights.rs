@@ -235,7 +235,8 @@ async fn the_role_has_exactly_the_permissions_that_serin_uses() {
     .await;
     let pod = plane.client_as(format!("system:serviceaccount:{namespace}:support-agent-facade")).await;
     let secrets: kube::Api<k8s_openapi::api::core::v1::Secret> = kube::Api::namespaced(pod, &namespace);
-    assert!(secrets.get("claude-key").await.is_ok());
+    // The authorizer reads roles from a cache.
+    until("the pods can read their key", || async { secrets.get("claude-key").await.is_ok() }).await;
     assert!(secrets.get("another").await.is_err() && secrets.list(&kube::api::ListParams::default()).await.is_err());
 
     let candidate = "\n  rollout:\n    candidate: { promptPackRef: { name: support-pack, version: 1.1.0 } }\n";
