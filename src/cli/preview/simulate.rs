@@ -267,15 +267,20 @@ impl<'a> Run<'a> {
     }
 
     /// Runs the passes that are due. Stops at the start of a rollback, which takes no simulated
-    /// time and would have no row. A rollout that starts again has rows of its own.
+    /// time and would have no row. If the rollout starts again, that is of interest only if stable
+    /// needs pods back.
     fn settle(&mut self) {
-        let is_rolling_back =
-            |simulation: &Simulation| match active_rollout(simulation, self.push.agent).map(|it| it.phase) {
-                Some(Phase::RollingBack { reason }) => {
-                    !matches!(reason, RollbackReason::Superseded | RollbackReason::RoutingChanged)
-                }
-                _ => false,
-            };
+        let agent = self.push.agent;
+        let lacks_pods = |simulation: &Simulation| {
+            let stable = simulation.cluster.live(&ObjectKey::new(Kind::DEPLOYMENT, &agent.namespace, &agent.name));
+            stable.is_some_and(|it| it.integer("/status/availableReplicas") < it.integer("/spec/replicas"))
+        };
+        let is_rolling_back = |simulation: &Simulation| match active_rollout(simulation, agent).map(|it| it.phase) {
+            Some(Phase::RollingBack { reason: RollbackReason::Superseded | RollbackReason::RoutingChanged }) => {
+                lacks_pods(simulation)
+            }
+            phase => matches!(phase, Some(Phase::RollingBack { .. })),
+        };
         let has_begun = is_rolling_back(&self.simulation);
         self.simulation.settle_until(|simulation| !has_begun && is_rolling_back(simulation));
     }
