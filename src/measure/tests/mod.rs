@@ -1,6 +1,7 @@
 mod arena_eval;
 mod conversation;
 mod prometheus_servers;
+mod promptfoo;
 mod server;
 
 use std::collections::BTreeMap;
