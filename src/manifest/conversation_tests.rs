@@ -1,6 +1,6 @@
 //! Reads test conversations from the files of a ConfigMap, and checks them with their lines.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::api::conversation::{JudgeModel, TestCase, TestSource, TestsError, included_files, read_file, read_inline};
 use crate::api::{AgentRuntime, ConversationQuery, Rollout, RolloutAnalysis};
@@ -10,7 +10,7 @@ use crate::spelling::did_you_mean;
 
 use super::analysis_template::metrics_of_step;
 use super::assemble::Desired;
-use super::diagnostic::{CheckRule, Diagnostic};
+use super::diagnostic::{CheckRule, Diagnostic, MAX_DIAGNOSTICS};
 use super::embedded_file::place_in_config_map;
 use super::node::Node;
 use super::parse::parse_yaml_1_2;
@@ -32,8 +32,10 @@ pub(crate) fn read_cases(query: &ConversationQuery, config_map: Option<&Object>)
             read_inline("tests", tests).map_err(|errors| format!("invalid {}: {}", errors[0].path, errors[0].why))?
         }
         (TestSource::ConfigMap { name, .. }, None) => return Err(format!("ConfigMap {name:?} not found")),
-        (TestSource::ConfigMap { name, key }, Some(config_map)) => read_config_map(config_map, key)
-            .map_err(|found| format!("invalid tests in ConfigMap {name:?}: {}", found[0]))?,
+        (TestSource::ConfigMap { name, key }, Some(config_map)) => {
+            let invalid = |found: Vec<Diagnostic>| format!("invalid tests in ConfigMap {name:?}: {}", found[0]);
+            read_config_map(config_map, key).map_err(invalid)?.0
+        }
     };
     if lacks_judge(query, &cases) { Err(format!("{NO_JUDGE}; {JUDGE_HINT}")) } else { Ok(cases) }
 }
@@ -46,8 +48,9 @@ fn file_text<'a>(config_map: &'a Object, key: &str) -> Option<&'a str> {
     config_map.at("/data")?.get(key)?.as_str()
 }
 
-/// Reads the file `key`. Each diagnostic has the key of its file, and its position in that file.
-fn read_config_map(config_map: &Object, key: &str) -> Result<Vec<TestCase>, Vec<Diagnostic>> {
+/// Reads the cases in the file `key`, and the warnings about them. Each diagnostic has the key of
+/// its file, and its position in that file.
+fn read_config_map(config_map: &Object, key: &str) -> Result<(Vec<TestCase>, Vec<Diagnostic>), Vec<Diagnostic>> {
     let parse = |key: &str| {
         let in_file = |found: Diagnostic| Diagnostic { file: TreePath::new(key), ..found };
         let error = |message| vec![in_file(Diagnostic::new(Position::START, CheckRule::InvalidField, "", message))];
@@ -67,13 +70,26 @@ fn read_config_map(config_map: &Object, key: &str) -> Result<Vec<TestCase>, Vec<
         nodes.insert(other.to_owned(), parse(other)?);
     }
     let files = nodes.iter().map(|(key, node)| (key.clone(), node.clone().into_value())).collect();
-    let located =
-        |error: TestsError| Diagnostic { file: TreePath::new(&error.file), ..diagnostic(&nodes[&error.file], error) };
-    read_file(key, &files).map_err(|errors| errors.into_iter().map(located).collect())
+    let located = |rule, error: TestsError| Diagnostic {
+        file: TreePath::new(&error.file),
+        ..diagnostic(&nodes[&error.file], rule, error)
+    };
+    match read_file(key, &files) {
+        Ok(cases) => {
+            let found = warnings(&cases).map(|warning| located(CheckRule::Suspicious, warning)).collect();
+            Ok((cases, found))
+        }
+        Err(errors) => Err(errors.into_iter().map(|error| located(CheckRule::InvalidField, error)).collect()),
+    }
 }
 
-fn diagnostic(root: &Node, TestsError { path, why, hint, .. }: TestsError) -> Diagnostic {
-    Diagnostic { hint, ..root.diagnostic(CheckRule::InvalidField, &path, why) }
+/// One test can make many cases.
+fn warnings(cases: &[TestCase]) -> impl Iterator<Item = TestsError> + use<> {
+    cases.iter().filter_map(TestCase::warning).collect::<BTreeSet<_>>().into_iter().take(MAX_DIAGNOSTICS)
+}
+
+fn diagnostic(root: &Node, rule: CheckRule, TestsError { path, why, hint, .. }: TestsError) -> Diagnostic {
+    Diagnostic { hint, ..root.diagnostic(rule, &path, why) }
 }
 
 /// Checks the tests in a template. `path` is that of `query` in the document `root`.
@@ -83,8 +99,8 @@ pub(super) fn check_inline(query: &ConversationQuery, path: &str, root: &Node) -
         Ok(cases) if lacks_judge(query, &cases) => {
             vec![root.diagnostic(CheckRule::MissingField, path, NO_JUDGE).hint(JUDGE_HINT)]
         }
-        Ok(_) => Vec::new(),
-        Err(errors) => errors.into_iter().map(|error| diagnostic(root, error)).collect(),
+        Ok(cases) => warnings(&cases).map(|warning| diagnostic(root, CheckRule::Suspicious, warning)).collect(),
+        Err(errors) => errors.into_iter().map(|error| diagnostic(root, CheckRule::InvalidField, error)).collect(),
     }
 }
 
@@ -151,12 +167,12 @@ fn check_config_map(
         return Vec::new();
     }
     let found = match read_config_map(&config_map, file) {
-        Ok(cases) if lacks_judge(query, &cases) => {
+        Ok((cases, _)) if lacks_judge(query, &cases) => {
             report(CheckRule::MissingField, "", NO_JUDGE.to_owned(), Some(JUDGE_HINT));
             return Vec::new();
         }
-        Ok(_) => return Vec::new(),
-        Err(found) => found,
+        Ok((_, found)) if found.is_empty() => return found,
+        Ok((_, found)) | Err(found) => found,
     };
     let contents = read(&manifest.file);
     let fields = contents.as_deref().and_then(|contents| FileFields::read(&manifest.file, contents));

@@ -53,6 +53,8 @@ pub(crate) struct TestCase {
     /// One line that no other case has.
     pub(crate) name: String,
     pub(crate) turns: Vec<TestTurn>,
+    /// The warning if no turn has an assertion, at the first test of the case.
+    unchecked: TestsError,
 }
 
 /// A message, and what its answer has to meet.
@@ -64,9 +66,18 @@ pub(crate) struct TestTurn {
     threshold: Option<f64>,
     /// Whether the answer begins with the `reasoning_content` of a chat completion.
     pub(crate) shows_thinking: bool,
+    /// The warning for assertions that are indented too far.
+    misplaced: Option<TestsError>,
 }
 
 impl TestCase {
+    /// Why the case passes answers that its author may not expect to.
+    pub(crate) fn warning(&self) -> Option<TestsError> {
+        let is_checked = self.turns.iter().flat_map(|turn| &turn.assertions).any(|assertion| assertion.weight > 0.0);
+        let misplaced = self.turns.iter().find_map(|turn| turn.misplaced.clone());
+        misplaced.or_else(|| (!is_checked).then(|| self.unchecked.clone()))
+    }
+
     pub(crate) fn needs_judge(&self) -> bool {
         self.turns.iter().flat_map(|turn| &turn.assertions).any(|assertion| assertion.rubric().is_some())
     }
@@ -270,7 +281,14 @@ impl<'a> CaseReader<'a> {
             }
         }
         self.bytes += message.len() + assertions.iter().map(Assertion::bytes).sum::<usize>();
+        let mut variables_named_assert = [own, &self.default]
+            .into_iter()
+            .filter_map(|level| level.get("vars").ok()?.get("assert").ok().filter(TestField::is_set));
+        let misplaced = variables_named_assert.next().map(|field| {
+            field.error("this is a variable, so it checks nothing").hint("indent `assert` as far as `vars`")
+        });
         Ok(TestTurn {
+            misplaced,
             message,
             assertions,
             threshold,
@@ -290,7 +308,8 @@ impl<'a> CaseReader<'a> {
         let taken: BTreeSet<&String> = self.cases.iter().map(|case| &case.name).collect();
         let mut names = std::iter::once(title.clone()).chain((2..).map(|number| format!("{title} ({number})")));
         let name = names.find(|name| !taken.contains(name)).unwrap_or_default();
-        self.cases.push(TestCase { name, turns });
+        let unchecked = test.error("the case has no assertion that counts, so each answer passes").hint("add `assert`");
+        self.cases.push(TestCase { name, turns, unchecked });
         Ok(())
     }
 }

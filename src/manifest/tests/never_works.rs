@@ -160,3 +160,32 @@ fn hosts_and_subsets_that_istio_cannot_use_are_reported() {
         assert_finding(&[agent("shop", "bot", json!({"rollout": rollout}))], start);
     }
 }
+
+#[test]
+fn a_case_that_checks_nothing_is_a_warning() {
+    let template = |conversation: Value| {
+        let metric = json!({
+            "name": "m", "interval": "1m", "count": 1, "successCondition": "result[0] >= 1",
+            "provider": {"conversation": conversation},
+        });
+        json!({
+            "apiVersion": "omnia.altairalabs.ai/v1alpha1", "kind": "RolloutAnalysis", "spec": {"metrics": [metric]},
+            "metadata": {"name": "a", "annotations": {"serin.dev/ignore-warnings": "single-failure"}},
+        })
+    };
+    let (check, unchecked) = (json!([{"type": "contains", "value": "a"}]), "warning: the case has no assertion");
+    let turn = |assert: &Value| json!({"vars": {"q": "a"}, "metadata": {"conversationId": "c"}, "assert": assert});
+    for (tests, start) in [
+        (json!([{"vars": {"q": ["a", "b"]}}]), unchecked),
+        (json!([{"vars": {"q": "a"}, "assert": [{"type": "contains", "value": "a", "weight": 0}]}]), unchecked),
+        (json!([{"turns": [{"message": "a"}]}]), unchecked),
+        (json!([{"vars": {"q": "a", "assert": check}, "assert": check}]), "warning: this is a variable"),
+        (json!([turn(&json!([])), turn(&check)]), ""),
+    ] {
+        let file = json!({"prompts": ["{{q}}"], "tests": tests}).to_string();
+        let config_map =
+            json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "t"}, "data": {"t.yaml": file}});
+        assert_finding(&[template(json!({"testsFrom": {"configMap": "t", "key": "t.yaml"}})), config_map], start);
+    }
+    assert_finding(&[template(json!({"tests": [{"turns": [{"message": "a"}]}]}))], unchecked);
+}
