@@ -20,6 +20,7 @@ pub(crate) mod placeholders;
 pub mod prompt_pack;
 pub(crate) mod promql;
 pub(crate) mod provider_text;
+pub(crate) mod references;
 pub mod rollout_analysis;
 pub(crate) mod several_series;
 pub(crate) mod split;
