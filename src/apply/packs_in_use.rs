@@ -12,6 +12,7 @@ use crate::api::candidate::pack_refs;
 use crate::api::names::APPLIED_ANNOTATION;
 use crate::api::prompt_pack::{PromptPack, resolve_pack};
 use crate::apply::managed_fields::owned_fields;
+use crate::apply::objects_in_use::keep_objects_in_use;
 use crate::apply::plan::{SkippedObject, SyncPlan};
 use crate::ids::{AgentKey, TreePath};
 use crate::object::{FieldManager, Kind, Object, ObjectKey, Part};
@@ -146,10 +147,10 @@ pub fn publish_command(directory: &TreePath) -> String {
 }
 
 /// Takes changes and deletions of PromptPack versions that agents use out of a plan. They move to
-/// `pack_edits` and `kept`.
+/// `pack_edits` and `kept`, as do the deletions of other objects that pods read.
 ///
-/// `live` are the live objects that the plan changes, and the PromptPacks and agents beside them.
-/// `directory` has the manifests.
+/// `live` are the live objects that the plan changes, and the agents, PromptPacks, Providers and
+/// ToolRegistries beside them. `directory` has the manifests.
 pub fn refuse_pack_edits(plan: &mut SyncPlan, live: &[Arc<Object>], directory: &TreePath) {
     refuse_pack_edits_with(plan, live, &publish_command(directory));
 }
@@ -158,13 +159,17 @@ pub fn refuse_pack_edits(plan: &mut SyncPlan, live: &[Arc<Object>], directory: &
 pub(crate) fn refuse_pack_edits_with(plan: &mut SyncPlan, live: &[Arc<Object>], command: &str) {
     let deleted: BTreeSet<&ObjectKey> = plan.deletes.iter().map(|(key, _)| key).collect();
     let staying = live.iter().filter(|object| !object.is_of(&Kind::AGENT_RUNTIME) || !deleted.contains(&object.key()));
-    let in_use = PacksInUse::among(&staying.cloned().collect::<Vec<_>>(), &deleted);
+    let staying: Vec<Arc<Object>> = staying.cloned().collect();
+    let in_use = PacksInUse::among(&staying, &deleted);
     let kept = &mut plan.kept;
     plan.deletes.retain(|(key, _)| {
         let Some(pack) = in_use.get(key) else { return true };
         kept.push(SkippedObject { key: key.clone(), why: pack.why_kept() });
         false
     });
+    if !plan.deletes.is_empty() {
+        keep_objects_in_use(plan, &staying);
+    }
     let live: BTreeMap<ObjectKey, &Arc<Object>> = live.iter().map(|object| (object.key(), object)).collect();
     let edits = &mut plan.pack_edits;
     plan.applies.retain(|apply| {

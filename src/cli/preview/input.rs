@@ -7,6 +7,7 @@ use std::sync::Arc;
 use jiff::{SignedDuration, Timestamp};
 
 use crate::api::AgentRuntime;
+use crate::apply::{ObjectsInUse, PackInUse};
 use crate::cli::check::{behind_note, commit_before};
 use crate::cli::common::connect::repository_failure;
 use crate::cli::common::published_packs::used_by;
@@ -22,7 +23,7 @@ use crate::cluster::simulated::with_defaults;
 use crate::git::checkout::Checkout;
 use crate::ids::{AgentKey, CommitSha};
 use crate::manifest::{Diagnostic, POLICY_FILE};
-use crate::object::{Object, ObjectKey};
+use crate::object::{Kind, Object, ObjectKey};
 use crate::reconcile::agent::reference_index::Referent;
 use crate::reconcile::source::SourceOptions;
 use crate::report::AgentStatus;
@@ -189,7 +190,7 @@ impl PreviewInput {
         );
 
         let mut changes = changes(&before, &after);
-        notes.extend(keep_packs_in_use(&mut changes, &before, &after));
+        notes.extend(keep_objects_in_use(&mut changes, &before, &after));
         let deleted = changes.iter().filter(|(_, change)| **change == Change::Deleted).map(|(key, _)| key.clone());
         let prune_stop = after.prune_stop(deleted.collect()).await?;
         notes.extend(prune_stop.clone());
@@ -365,8 +366,8 @@ fn affected_agents(
     affected
 }
 
-/// Serin deletes no version of a prompt pack that agents use. Returns which ones stay.
-fn keep_packs_in_use(
+/// Serin deletes no object that the agents still name after the push. Returns which ones stay.
+fn keep_objects_in_use(
     changes: &mut BTreeMap<ObjectKey, Change>,
     before: &PreviewedManifests,
     after: &PreviewedManifests,
@@ -376,8 +377,12 @@ fn keep_packs_in_use(
         return Vec::new();
     }
     let in_use = used_by(&after.loaded.desired, &before.loaded.desired);
+    let gone =
+        deleted.iter().filter(|(key, _)| key.kind != Kind::AGENT_RUNTIME).filter_map(|(key, _)| before.object(key));
+    let objects: Vec<_> = gone.chain(after.loaded.desired.objects.values().map(|it| it.object())).collect();
+    let others = ObjectsInUse::among(&objects, |_| false);
     let kept = deleted.iter_mut().filter_map(|(key, change)| {
-        let why = in_use.get(key)?.why_kept();
+        let why = in_use.get(key).map(PackInUse::why_kept).or_else(|| others.why_kept(key))?;
         **change = Change::Refused;
         Some(format!("{key} is not deleted: {why}"))
     });

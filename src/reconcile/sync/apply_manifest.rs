@@ -49,7 +49,7 @@ impl Controller {
             let live = self.get(key).await?;
             let rollouts = self.rollout_fields([key]).await?;
             let mut plan = self.plan_one(source, &loaded, manifest.object(), live.as_slice(), &rollouts);
-            self.refuse_pack_edits(source, &mut plan).await?;
+            self.protect_objects_in_use(source, &mut plan).await?;
             let Applied { is_complete, failure } = self.apply_plan(leading, source, &loaded, &plan).await?;
             if let Some(error) = failure {
                 return Err(error);

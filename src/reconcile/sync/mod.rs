@@ -14,8 +14,8 @@ use jiff::SignedDuration;
 
 use crate::api::names::OMITTED_FIELDS_ANNOTATION;
 use crate::apply::{
-    CONFIRM_PRUNE, Prune, RolloutFields, SkippedObject, SourceViews, SyncPlan, plan_sync, refuse_pack_edits_with,
-    stop_large_prune, with_omitted_fields,
+    CONFIRM_PRUNE, ObjectsInUse, Prune, RolloutFields, SkippedObject, SourceViews, SyncPlan, plan_sync,
+    refuse_pack_edits_with, stop_large_prune, with_omitted_fields,
 };
 use crate::cluster::ClusterError;
 use crate::ids::{AgentKey, SourceName};
@@ -49,7 +49,7 @@ impl Controller {
             Some(before) => self.plan_changes(&mut reader, source, before, &loaded).await?,
             None => self.plan_everything(&mut reader, source, &loaded).await?,
         };
-        self.refuse_pack_edits(source, &mut plan).await?;
+        self.protect_objects_in_use(source, &mut plan).await?;
         let is_news = self.stop_large_prune(source, &loaded, &mut plan).await?;
         self.metrics.sync.set_objects(&source.options.name, "not_owned", plan.refused.len());
         let unread = self.report_unread(source, &loaded, reader, &mut plan);
@@ -167,21 +167,31 @@ impl Controller {
         Ok(is_news)
     }
 
-    /// Takes changes and deletions of PromptPack versions that agents use out of a plan.
-    pub(super) async fn refuse_pack_edits(&self, source: &Source, plan: &mut SyncPlan) -> Result<(), PassError> {
-        let changed =
-            plan.applies.iter().filter(|apply| apply.expect != Expect::Absent).map(|apply| apply.object.key());
-        let changed = changed.chain(plan.deletes.iter().map(|(key, _)| key.clone()));
-        let changed: Vec<ObjectKey> =
-            changed.filter(|key| [Kind::CONFIG_MAP, Kind::PROMPT_PACK].contains(&key.kind)).collect();
+    /// Takes changes of PromptPack versions, and deletions of any objects, out of a plan if agents
+    /// use them.
+    pub(super) async fn protect_objects_in_use(&self, source: &Source, plan: &mut SyncPlan) -> Result<(), PassError> {
+        let is_of_pack = |key: &ObjectKey| [Kind::CONFIG_MAP, Kind::PROMPT_PACK].contains(&key.kind);
+        let edited = plan.applies.iter().filter(|apply| apply.expect != Expect::Absent).map(|apply| apply.object.key());
+        let deleted = plan.deletes.iter().map(|(key, _)| key.clone());
+        let deleted = deleted.filter(|key| is_of_pack(key) || ObjectsInUse::may_have(&key.kind));
+        let changed: Vec<ObjectKey> = edited.filter(is_of_pack).chain(deleted).collect();
         let mut live = Vec::new();
-        for key in &changed {
+        for key in changed.iter().filter(|key| is_of_pack(key)) {
             live.extend(self.get(key).await?);
         }
-        let namespaces: BTreeSet<&str> = changed.iter().map(|key| key.namespace.as_str()).collect();
-        for namespace in namespaces {
-            for kind in [Kind::PROMPT_PACK, Kind::AGENT_RUNTIME] {
-                match self.cluster.list(&kind, Some(namespace)).await {
+        let mut namespaces: BTreeSet<String> = changed.iter().map(|key| key.namespace.clone()).collect();
+        let mut kinds = vec![Kind::PROMPT_PACK, Kind::AGENT_RUNTIME];
+        if !changed.iter().all(is_of_pack) {
+            // Agents in other namespaces can name a Provider or a ToolRegistry, and so its Secret.
+            let in_git =
+                source.loaded().into_iter().flat_map(|it| it.desired.objects.keys().cloned().collect::<Vec<_>>());
+            let known = self.status.cache.keys().into_iter().chain(in_git.filter_map(|key| key.as_agent()));
+            namespaces.extend(known.map(|agent| agent.namespace));
+            kinds.extend([Kind::PROVIDER, Kind::TOOL_REGISTRY]);
+        }
+        for namespace in &namespaces {
+            for kind in &kinds {
+                match self.cluster.list(kind, Some(namespace)).await {
                     Err(ClusterError::NotServed { .. }) => {}
                     listed => live.extend(listed?),
                 }

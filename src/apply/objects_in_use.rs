@@ -1,0 +1,57 @@
+//! Keeps the objects that the pods of live agents read, although git no longer has them.
+//!
+//! The live spec has the last good version until a rollout has ended. So a generated ConfigMap with
+//! the hash of its old content, or a renamed Provider, stays as long as stable needs it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use crate::api::names::EDIT_ANNOTATION;
+use crate::api::references::{FIELDS, ReadBy, read_by_pods};
+use crate::apply::plan::{SkippedObject, SyncPlan};
+use crate::ids::AgentKey;
+use crate::object::{Kind, Object, ObjectKey};
+
+/// The agents that need each object, themselves or through a Provider or a ToolRegistry.
+pub(crate) struct ObjectsInUse(BTreeMap<ObjectKey, BTreeSet<AgentKey>>);
+
+impl ObjectsInUse {
+    /// Whether pods can need an object of this kind.
+    pub(crate) fn may_have(kind: &Kind) -> bool {
+        FIELDS.iter().any(|field| field.target == *kind && field.reader == ReadBy::Pods)
+    }
+
+    /// Finds them among `objects`. An optional object counts only for an agent that `is_changing`.
+    /// Otherwise its deletion is the change that its author wants.
+    pub(crate) fn among(objects: &[Arc<Object>], is_changing: impl Fn(&Object) -> bool) -> Self {
+        let by_key: BTreeMap<ObjectKey, &Arc<Object>> = objects.iter().map(|object| (object.key(), object)).collect();
+        let mut found: BTreeMap<ObjectKey, BTreeSet<AgentKey>> = BTreeMap::new();
+        for agent in objects.iter().filter(|object| object.is_of(&Kind::AGENT_RUNTIME)) {
+            for named in read_by_pods(agent, agent.namespace()).filter(|it| !it.is_optional || is_changing(agent)) {
+                let indirect = by_key.get(&named.key).into_iter().flat_map(|it| read_by_pods(it, it.namespace()));
+                for key in indirect.map(|reference| reference.key).chain([named.key]) {
+                    found.entry(key).or_default().insert(agent.agent_key());
+                }
+            }
+        }
+        Self(found)
+    }
+
+    /// Why an object cannot be deleted. `None`: it can.
+    pub(crate) fn why_kept(&self, key: &ObjectKey) -> Option<String> {
+        let agents: Vec<String> = self.0.get(key)?.iter().map(ToString::to_string).collect();
+        Some(format!("it is in use by {}", agents.join(", ")))
+    }
+}
+
+/// Moves the deletions of objects that the `staying` live objects need to `kept`.
+pub(super) fn keep_objects_in_use(plan: &mut SyncPlan, staying: &[Arc<Object>]) {
+    let applied: BTreeSet<ObjectKey> = plan.applies.iter().map(|apply| apply.object.key()).collect();
+    let is_changing = |agent: &Object| applied.contains(&agent.key()) || agent.annotation(EDIT_ANNOTATION).is_some();
+    let (in_use, kept) = (ObjectsInUse::among(staying, is_changing), &mut plan.kept);
+    plan.deletes.retain(|(key, _)| {
+        let why = in_use.why_kept(key);
+        kept.extend(why.clone().map(|why| SkippedObject { key: key.clone(), why }));
+        why.is_none()
+    });
+}
