@@ -106,7 +106,7 @@
 //! | When do samples decide a verdict? | `api/verdict` |
 //! | What does a test conversation check, and when is it an error? | `api/conversation`, and `measure/conversation/runner.rs` |
 //! | Why does no user reach a candidate during its tests? | `rollout/isolation.rs` |
-//! | What if a rollback returns to a pack that was deleted? | `decision/lost_pack.rs` |
+//! | What if a rollback returns to an object that was deleted? | `apply/objects_in_use.rs`, then `decision/lost_objects.rs` |
 //! | Which file of an overlay gets a decision? | `kustomize/write_back.rs` |
 //! | Why does production wait for staging? | `rollout/after.rs` |
 //! | When is an answer of Prometheus partial? | `measure/prometheus.rs` |

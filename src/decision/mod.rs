@@ -11,7 +11,7 @@
 
 pub mod by_hand;
 pub mod edit;
-pub(crate) mod lost_pack;
+pub(crate) mod lost_objects;
 pub mod publish_pack;
 pub(crate) mod request;
 

@@ -20,6 +20,7 @@
 //! | `write_back` | turns an edit of a built file into edits of the overlay, and proves them |
 //! | `own_files`, `hiding` | the two places for such an edit |
 //! | `new_pack` | adds a version of a PromptPack |
+//! | `restore` | brings back an object that a rollback needs |
 
 mod build;
 mod builder;
@@ -32,6 +33,7 @@ mod new_pack;
 mod origins;
 mod own_files;
 mod program;
+mod restore;
 #[cfg(test)]
 mod tests;
 mod write_back;

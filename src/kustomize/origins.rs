@@ -17,7 +17,7 @@ use crate::object::Object;
 const PATCHES: [&str; 3] = ["patchesStrategicMerge", "patches", "patchesJson6902"];
 
 /// The length of the hash in the name of a generated object.
-const HASH_CHARS: usize = 10;
+pub(super) const HASH_CHARS: usize = 10;
 
 /// The name under which the text of an inline patch is parsed.
 pub(super) const INLINE: &str = "inline.yaml";

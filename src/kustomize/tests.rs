@@ -14,6 +14,7 @@ use crate::manifest::{Diagnostic, Position};
 use crate::object::ObjectKey;
 
 const OWN: &str = "prod/kustomization.yaml";
+const REFERENCES: &str = include_str!("../../examples/kustomize/base/references.yaml");
 const HEAD: &str = "apiVersion: omnia.altairalabs.ai/v1alpha1\nkind: AgentRuntime\nmetadata:\n  name: a\n";
 const SPEC: &str = "spec:
   framework: {image: example.com/agent:1}
@@ -305,4 +306,26 @@ fn a_finding_is_at_the_document_that_sets_its_field() {
     };
     let fields = ["spec.promptPackRef.version", "spec.promptPackRef.name", "spec.rollout.steps[0]", ""];
     assert_eq!(fields.map(place), ["prod/p.yaml:7", "base/a.yaml:7", "base/a.yaml:9", "base/a.yaml:1"]);
+}
+
+#[test]
+#[ignore = "needs kustomize"]
+fn a_generated_secret_of_two_agents_gets_its_earlier_content_and_loses_it_in_a_retry() {
+    let agent = format!("{HEAD}{SPEC}  podOverrides: {{extraEnvFrom: [{{secretRef: {{name: key}}}}]}}\n");
+    let with_key = |key: &str| {
+        let own = format!(
+            "resources: [../base, b.yaml]\nnamePrefix: x-\nconfigurations: [r.yaml]\n\
+             secretGenerator: [{{name: key, literals: [KEY={key}]}}]\n"
+        );
+        let other = agent.replace("name: a\n", "name: b\n");
+        overlay(&[(OWN, &own), ("base/a.yaml", &agent), ("prod/b.yaml", &other), ("prod/r.yaml", REFERENCES)])
+    };
+    let files = |overlay: &Overlay, part: &str| -> BTreeMap<TreePath, Vec<u8>> {
+        let texts = overlay.build.texts().filter(|(path, _)| path.as_str().contains(part));
+        texts.map(|(path, text)| (path.clone(), text.to_vec())).collect()
+    };
+    let (good, bad) = (with_key("good"), with_key("bad"));
+    let rolled_back = bad.write(&files(&good, "Secret").into_iter().chain(files(&good, "x-a")).collect()).unwrap();
+    assert_eq!(files(&rolled_back, ""), files(&good, ""));
+    assert_eq!(rolled_back.write(&files(&bad, "x-a")).unwrap().edits_since(&bad), BTreeMap::new());
 }

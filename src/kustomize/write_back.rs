@@ -3,18 +3,19 @@
 //! Invariant: only files below the directory of the source change, and a build of the result
 //! differs in exactly the intended fields.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use serde_json::{Map, Value};
 
-use super::build::{Build, objects};
+use super::build::{Build, BuiltFile, objects};
 use super::builder::Builder;
 use super::hiding::{self, HidingPatch};
 use super::inputs::{BuildInputs, directory_of, join, relative};
 use super::origins::{ObjectOrigin, Spot, below};
 use super::own_files::{FieldChanges, Lists, Setter, changes, put, slot};
 use crate::api::prompt_pack::PromptPack;
+use crate::api::references::read_by_pods;
 use crate::decision::any_decision;
 use crate::decision::edit::Blocked;
 use crate::ids::TreePath;
@@ -74,7 +75,8 @@ impl Overlay {
 
     /// Writes the new contents of built files. Any other file becomes a resource of the overlay.
     pub(crate) fn write(&self, edits: &BTreeMap<TreePath, Vec<u8>>) -> Result<Self, WriteFailure> {
-        edits.iter().try_fold(self.clone(), |overlay, (path, text)| match overlay.build.object(path) {
+        let (restored, edits) = self.with_restored(edits)?;
+        edits.iter().try_fold(restored, |overlay, (path, text)| match overlay.build.object(path) {
             Some(old) => overlay.change(path, &old, objects(path, text).first().unwrap_or(&old)),
             None => overlay.add(path.as_str().rsplit('/').next().unwrap_or_default(), text),
         })
@@ -173,7 +175,7 @@ impl Overlay {
 
     /// Builds `inputs`, and checks that only the file at `path` changes, to `intended`.
     fn proven(&self, inputs: BuildInputs, path: &TreePath, intended: &Value) -> Result<Self, WriteFailure> {
-        let after = self.rebuilt(inputs, Some(path), 0)?;
+        let after = self.rebuilt(inputs, &[path], 0)?;
         let found = after.build.object(path).as_ref().map(comparable).unwrap_or_default();
         match changes("", &found, intended, Lists::ByItem).into_keys().next() {
             None => Ok(after),
@@ -184,19 +186,31 @@ impl Overlay {
         }
     }
 
-    /// Builds `inputs`, and checks that no file but `changed` changes, and that `added` are new.
+    /// Builds `inputs`, and checks that only the `changed` files change, and that `added` are new.
+    /// Other objects may follow a generated one among them to its new name.
     pub(super) fn rebuilt(
         &self,
         inputs: BuildInputs,
-        changed: Option<&TreePath>,
+        changed: &[&TreePath],
         added: usize,
     ) -> Result<Self, WriteFailure> {
         let build = self.builder.build(inputs).map_err(WriteFailure::Machine)?;
         if let Some(failure) = &build.failure {
             return Err(self.blocked(format!("after the edit, {}", failure.message)).into());
         }
-        let mut others = self.build.files.iter().filter(|(path, _)| Some(*path) != changed);
-        if let Some((other, _)) = others.find(|(path, file)| build.files.get(*path) != Some(file)) {
+        let names = |path: &&TreePath| Some((self.build.object(path)?, build.object(build.namesake(path)?)?));
+        let renamed: Vec<(Object, Object)> =
+            changed.iter().filter_map(names).filter(|(a, b)| a.name() != b.name()).collect();
+        let has_followed = |path: &TreePath, text: &[u8]| {
+            let rename = |text: String, (old, new): &(Object, Object)| text.replace(old.name(), new.name());
+            let expected = renamed.iter().fold(String::from_utf8_lossy(text).into_owned(), rename);
+            build.text(path).is_some_and(|text| **text == *expected.as_bytes())
+        };
+        let mut others = self.build.files.iter().filter(|(path, _)| !changed.contains(path));
+        let differs = |(path, file): &(&TreePath, &BuiltFile)| {
+            build.files.get(*path) != Some(file) && !has_followed(path, &file.text)
+        };
+        if let Some((other, _)) = others.find(differs) {
             let other = self.build.object(other).map(|object| object.key().to_string()).unwrap_or_default();
             return Err(self.blocked(format!("the edit would also change {other}")).into());
         }
@@ -207,7 +221,7 @@ impl Overlay {
     }
 
     /// Adds a file with new objects to the resources of the overlay.
-    fn add(&self, name: &str, text: &[u8]) -> Result<Self, WriteFailure> {
+    pub(super) fn add(&self, name: &str, text: &[u8]) -> Result<Self, WriteFailure> {
         let mut inputs = self.build.inputs.clone();
         let path = join(&inputs.root, name);
         match inputs.files.insert(path.clone(), text.into()) {
@@ -220,7 +234,7 @@ impl Overlay {
 
     /// Builds `inputs`, which add objects. A new PromptPack must find a new ConfigMap.
     pub(super) fn with_new_objects(&self, inputs: BuildInputs, added: usize) -> Result<Self, WriteFailure> {
-        let after = self.rebuilt(inputs, None, added)?;
+        let after = self.rebuilt(inputs, &[], added)?;
         let new = after.build.files.keys().filter(|path| !self.build.files.contains_key(*path));
         let new: Vec<Object> = new.filter_map(|path| after.build.object(path)).collect();
         let has_content = new.iter().any(|object| object.is_of(&Kind::CONFIG_MAP));
@@ -235,24 +249,38 @@ impl Overlay {
         Blocked { file: self.build.inputs.own_kustomization(), line: None, why }
     }
 
-    fn patches_of(&self, origin: &ObjectOrigin) -> Vec<HidingPatch> {
+    pub(super) fn patches_of(&self, origin: &ObjectOrigin) -> Vec<HidingPatch> {
         hiding::patches_of(self.build.hiding_patches(), &self.build.inputs, origin)
     }
 
-    /// An object as it is without the patches of Serin. One build serves all objects.
-    fn without_patches(&self, path: &TreePath) -> Result<Option<Value>, WriteFailure> {
-        if self.build.bare.get().is_none() {
-            let mut inputs = self.build.inputs.clone();
-            hiding::replace(&mut inputs, self.build.hiding_patches(), Vec::new())?;
-            let bare = self.builder.build(inputs).map_err(WriteFailure::Machine)?;
-            self.build.bare.get_or_init(|| bare);
+    /// The build without the patches of Serin.
+    pub(super) fn bare(&self) -> Result<&Arc<Build>, WriteFailure> {
+        if let Some(bare) = self.build.bare.get() {
+            return Ok(bare);
         }
-        Ok(self.build.bare.get().and_then(|bare| bare.object(path)).as_ref().map(comparable))
+        let mut inputs = self.build.inputs.clone();
+        hiding::replace(&mut inputs, self.build.hiding_patches(), Vec::new())?;
+        let bare = self.builder.build(inputs).map_err(WriteFailure::Machine)?;
+        Ok(self.build.bare.get_or_init(|| bare))
     }
 
-    fn patches_at(&self, path: &TreePath) -> Vec<HidingPatch> {
-        let object = (!self.build.hiding_patches().is_empty()).then(|| self.build.object(path)).flatten();
-        object.and_then(|it| self.build.origin(&it)).map(|origin| self.patches_of(origin)).unwrap_or_default()
+    /// An object as it is without the patches of Serin. One build serves all objects.
+    pub(super) fn without_patches(&self, path: &TreePath) -> Result<Option<Value>, WriteFailure> {
+        let build = if self.build.hiding_patches().is_empty() { &self.build } else { self.bare()? };
+        Ok(build.namesake(path).and_then(|path| build.object(path)).as_ref().map(comparable))
+    }
+
+    /// The patches of Serin for an object and for those that it names, each with the built file.
+    fn patches_at<'a>(&'a self, path: &'a TreePath) -> Vec<(&'a TreePath, HidingPatch)> {
+        let Some(object) = (!self.build.hiding_patches().is_empty()).then(|| self.build.object(path)).flatten() else {
+            return Vec::new();
+        };
+        let named = read_by_pods(&object, object.namespace()).filter_map(|it| self.build.file_of(&it.key));
+        let patches = |path: &'a TreePath| {
+            let origin = self.build.object(path).and_then(|it| self.build.origin(&it));
+            origin.into_iter().flat_map(|origin| self.patches_of(origin)).map(move |patch| (path, patch))
+        };
+        named.chain([path]).collect::<BTreeSet<_>>().into_iter().flat_map(patches).collect()
     }
 }
 
@@ -265,26 +293,32 @@ impl Overlay {
 
     /// The fields in which patches of Serin hide a value of the base. Builds nothing.
     pub(crate) fn hidden_fields(&self, path: &TreePath) -> Vec<String> {
-        let hidden = self.patches_at(path).into_iter().flat_map(|patch| patch.hidden);
-        hidden.filter(|(_, value)| !value.is_null()).map(|(field, _)| dotted(&field)).collect()
+        let fields = |(of, patch): (&TreePath, HidingPatch)| {
+            let other = self.build.object(of).filter(|_| of != path);
+            let place = other.map(|it| format!(" in {} {}", it.kind().kind, it.name())).unwrap_or_default();
+            let hidden = patch.hidden.into_iter().filter(|(_, value)| !value.is_null());
+            hidden.map(move |(field, _)| dotted(&field) + &place)
+        };
+        self.patches_at(path).into_iter().flat_map(fields).collect()
     }
 
     /// Removes the patches whose hidden values the base no longer has. Returns the agent without
     /// them too. `None`: there are none.
     pub(crate) fn follow_base(&self, path: &TreePath) -> Result<Option<(Self, Object)>, WriteFailure> {
-        let mut patches = self.patches_at(path);
-        if patches.is_empty() {
-            return Ok(None);
+        let (mut patches, mut changed) = (Vec::new(), vec![path]);
+        for (of, patch) in self.patches_at(path) {
+            let Some(base) = self.without_patches(of)? else { continue };
+            if patch.hidden.iter().any(|(field, hidden)| base.pointer(field).unwrap_or(&Value::Null) != hidden) {
+                patches.push(patch);
+                changed.push(of);
+            }
         }
-        let Some(base) = self.without_patches(path)? else { return Ok(None) };
-        let has_moved = |(field, hidden): (&String, &Value)| base.pointer(field).unwrap_or(&Value::Null) != hidden;
-        patches.retain(|patch| patch.hidden.iter().any(has_moved));
         if patches.is_empty() {
             return Ok(None);
         }
         let mut inputs = self.build.inputs.clone();
         hiding::replace(&mut inputs, &patches, Vec::new())?;
-        let after = self.rebuilt(inputs, Some(path), 0)?;
+        let after = self.rebuilt(inputs, &changed, 0)?;
         Ok(after.build.object(path).map(|agent| (after, agent)))
     }
 

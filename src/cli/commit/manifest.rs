@@ -3,7 +3,6 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::api::Version;
 use crate::cli::commit::clone::{FileContents, UserClone, not_ready};
 use crate::cli::common::connect::repository_failure;
 use crate::cli::common::overlay::{with_build_hint, write_failure};
@@ -12,7 +11,7 @@ use crate::cli::exit::Failure;
 use crate::cluster::simulated::with_defaults;
 use crate::decision::by_hand::{ManualEdit, ManualOutcome, title};
 use crate::decision::edit::{Blocked, find_object};
-use crate::decision::lost_pack::{LostObject, NeededPack, file_for_overlay};
+use crate::decision::lost_objects::{LostObject, NeededObject, edits_of_overlay};
 use crate::git::checkout::Checkout;
 use crate::ids::{AgentKey, BlobId, CommitSha, TreePath};
 use crate::manifest::{Schemas, has_invalid_candidate};
@@ -103,8 +102,7 @@ impl AgentManifest {
         let Some(overlay) = &self.loaded.overlay else { return Ok(None) };
         let built = overlay.build.text(&self.path).map(|text| (self.path.clone(), text.to_vec()));
         let mut edits = self.edit(&built.into_iter().collect(), edit, &[])?;
-        let restored = (!lost.is_empty()).then(|| file_for_overlay(lost, self.default_namespace()));
-        edits.extend(restored.transpose().map_err(|blocked| not_ready(blocked.to_string()))?);
+        edits.extend(edits_of_overlay(lost, self.default_namespace()).map_err(|it| not_ready(it.to_string()))?);
         Ok(Some(overlay.write(&edits).map_err(|failure| write_failure(&failure))?.edits_since(overlay)))
     }
 
@@ -161,15 +159,23 @@ impl AgentManifest {
         Err(not_ready(why).hint("to return to it, edit the manifest"))
     }
 
-    /// The parts of its pack that git lacks after an edit that rolls back.
-    pub(super) async fn lost_pack(&mut self, clone: &UserClone, edit: &ManualEdit) -> Result<Vec<LostObject>, Failure> {
-        let reference = Version::references_of(edit.agent.spec()).pack_ref();
-        let pack = NeededPack { namespace: self.agent.namespace.clone(), reference };
-        if edit.outcome != ManualOutcome::RolledBack || !pack.is_missing(&self.loaded.desired) {
-            return Ok(Vec::new());
+    /// The objects that git lacks after an edit that rolls back, and notes about them.
+    pub(super) async fn lost_objects(
+        &mut self,
+        clone: &UserClone,
+        edit: &ManualEdit,
+    ) -> Result<(Vec<LostObject>, Vec<String>), Failure> {
+        let (mut lost, mut notes) = (Vec::new(), Vec::new());
+        for needed in NeededObject::by_rollback(&self.object, &edit.agent, &self.agent.namespace) {
+            if edit.outcome == ManualOutcome::RolledBack && needed.is_missing(&self.loaded.desired) {
+                self.deepen(clone).await?;
+                let found =
+                    self.source.lost_objects(&self.loaded, &self.path, &needed).await.map_err(repository_failure)?;
+                notes.extend((!found.is_empty()).then(|| format!("the commit also restores {needed}")));
+                lost.extend(found);
+            }
         }
-        self.deepen(clone).await?;
-        self.source.lost_objects(&self.loaded, &self.path, &pack).await.map_err(repository_failure)
+        Ok((lost, notes))
     }
 
     /// Gets the whole history of a shallow clone. Returns whether there is more of it now.

@@ -55,7 +55,7 @@ What happens to traffic, as soon as Serin fetches the commit:
 
 By default, Serin fetches once a minute. To follow the effect, run serin wait.
 
-The commit changes the manifest, and a rollback restores a deleted pack. It is made by your own git,
+The commit changes the manifest, and a rollback restores deleted objects. It is made by your own git,
 with your settings, keys and hooks.";
 
 /// How often a commit is made again after somebody else has pushed first.
@@ -300,10 +300,8 @@ pub(crate) fn run(
         }
         planned.edit.annotate(SystemClock.now(), agent.progress().as_ref());
         let message = agent.commit_message(&planned.edit, args.commit.message.as_deref());
-        let lost = manifest.lost_pack(&clone, &planned.edit).await?;
-        planned
-            .notes
-            .extend((!lost.is_empty()).then(|| format!("the commit also restores {}", pack(&planned.edit.agent))));
+        let (lost, notes) = manifest.lost_objects(&clone, &planned.edit).await?;
+        planned.notes.extend(notes);
         Ok::<_, Failure>((manifest, cluster, planned, message, lost, agent.progress().map(|it| it.rollout)))
     })?;
     let in_overlay = manifest.edit_overlay(&planned.edit, &lost)?;

@@ -58,7 +58,7 @@ impl EditedFiles<'_> {
             return set(QueueState::Pending(why), Made::Held);
         }
         let mut noted = decision.clone();
-        match self.restore_pack(decision, file, &mut edits).await? {
+        match self.restore_objects(decision, file, &mut edits).await? {
             Ok(restored) => noted.step_log.extend(restored),
             Err(why) => return blocked(why.to_string()),
         }

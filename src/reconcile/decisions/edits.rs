@@ -2,15 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use crate::api::PromptPackRef;
 use crate::api::prompt_pack::{PromptPack, resolve_pack};
 use crate::apply::{is_same_version, tracked_by};
-use crate::decision::lost_pack::{LostObject, NeededPack, file_for_overlay};
+use crate::decision::edit::find_object;
+use crate::decision::lost_objects::{LostObject, NeededObject, edits_of_overlay};
 use crate::decision::{Blocked, Decision, Outcome, Planned, needs_history, plan, with_history};
 use crate::git::RepositoryError;
 use crate::ids::TreePath;
 use crate::kustomize::{Overlay, WriteFailure, blocking};
-use crate::object::{Kind, Object};
+use crate::object::{Kind, Object, ObjectKey};
 use crate::reconcile::agent::observe::PACK_NAME;
 use crate::reconcile::source::manifest_history::recent_manifests;
 use crate::reconcile::source::{LoadedCommit, Source};
@@ -28,7 +28,7 @@ pub(crate) struct EditedFiles<'a> {
     overlay: Option<Overlay>,
     /// The files that were read or edited.
     contents: FileEdits,
-    /// The results of searches for packs, by namespace and reference. Many agents can share a pack.
+    /// The results of searches in the history, by namespace and title. Agents can share an object.
     lost: BTreeMap<(String, String), Vec<LostObject>>,
 }
 
@@ -88,58 +88,80 @@ impl<'a> EditedFiles<'a> {
         Ok(with_history(decision, planned, &recent_manifests(source, &decision.agent, &loaded.commit).await?))
     }
 
-    /// Adds the pack that a rollback returns to, if git has lost it. Returns a line about it for
-    /// the commit message.
-    pub(super) async fn restore_pack(
+    /// Adds the objects that a rollback returns to, if git has lost them. Returns lines about them
+    /// for the commit message.
+    pub(super) async fn restore_objects(
         &mut self,
         decision: &Decision,
         file: &TreePath,
         edits: &mut FileEdits,
-    ) -> Result<Result<Option<String>, Blocked>, PassError> {
+    ) -> Result<Result<Vec<String>, Blocked>, PassError> {
+        let (agent, namespace) = (&decision.agent, &self.source.options.rules.default_namespace);
+        let key = ObjectKey::agent(agent);
         let is_rollback = matches!(decision.outcome, Outcome::RolledBack(_) | Outcome::Reverted(_));
-        let reference = PromptPackRef::read(&decision.baseline["promptPackRef"]).filter(|_| is_rollback);
-        let Some(reference) = reference else { return Ok(Ok(None)) };
-        let pack = NeededPack { namespace: decision.agent.namespace.clone(), reference };
-        let key = (pack.namespace.clone(), pack.reference.to_string());
-        if !self.lost.contains_key(&key) && self.is_kept_by_cluster(&pack).await? {
-            self.lost.insert(key.clone(), self.source.lost_objects(self.loaded, file, &pack).await?);
+        let after = edits.get(file).filter(|_| is_rollback).and_then(|it| find_object(file, it, &key, namespace).ok());
+        let manifests = self.loaded.desired.objects.get(&key).zip(after);
+        let needs = manifests
+            .map(|(before, after)| NeededObject::by_rollback(&before.object(), after.object(), &agent.namespace));
+        let mut notes = Vec::new();
+        for needed in needs.into_iter().flatten() {
+            let key = (agent.namespace.clone(), needed.to_string());
+            if !self.lost.contains_key(&key) && self.is_kept_by_cluster(&needed).await? {
+                self.lost.insert(key.clone(), self.source.lost_objects(self.loaded, file, &needed).await?);
+            }
+            let lost = self.lost.get(&key).cloned().unwrap_or_default();
+            match self.restore(lost, edits).await? {
+                Ok(is_new) => notes.extend(is_new.then(|| needed.restored())),
+                Err(blocked) => return Ok(Err(blocked)),
+            }
         }
-        let (namespace, mut note) = (&self.source.options.rules.default_namespace, None);
-        let lost = self.lost.get(&key).cloned().unwrap_or_default();
-        if self.overlay.is_some() && !lost.is_empty() {
-            return Ok(file_for_overlay(&lost, namespace).map(|file| {
-                edits.extend([file]);
-                Some(pack.restored())
-            }));
+        Ok(Ok(notes))
+    }
+
+    /// Adds the `lost` objects to `edits`. Returns whether no earlier rollback has restored them.
+    async fn restore(
+        &mut self,
+        lost: Vec<LostObject>,
+        edits: &mut FileEdits,
+    ) -> Result<Result<bool, Blocked>, RepositoryError> {
+        let (namespace, mut is_new) = (&self.source.options.rules.default_namespace, false);
+        if self.overlay.is_some() {
+            return Ok(edits_of_overlay(&lost, namespace).map(|files| edits.extend(files)).map(|()| !lost.is_empty()));
         }
         for lost in lost {
             let unedited = self.read(&lost.file).await?;
             let before = edits.get(&lost.file).map(Vec::as_slice).or(unedited);
             match lost.restore(before, namespace) {
-                // An earlier rollback has restored it.
                 Ok(after) if Some(after.as_slice()) == before => {}
                 Ok(after) => {
                     edits.insert(lost.file, after);
-                    note = Some(pack.restored());
+                    is_new = true;
                 }
                 Err(blocked) => return Ok(Err(blocked)),
             }
         }
-        Ok(Ok(note))
+        Ok(Ok(is_new))
     }
 
-    /// Whether a part of the pack is in the cluster only because an agent uses it: this source has
-    /// applied it, and no longer has it. Other packs need no search in the history.
-    async fn is_kept_by_cluster(&self, pack: &NeededPack) -> Result<bool, PassError> {
-        let NeededPack { namespace, reference } = pack;
-        let versions =
-            self.controller.cluster.list_where(&Kind::PROMPT_PACK, namespace, PACK_NAME, &reference.name).await?;
-        let Ok(pack) = resolve_pack(&versions, namespace, reference) else { return Ok(false) };
+    /// Whether a part of it is in the cluster only because an agent uses it: this source has
+    /// applied it, and no longer has it. Other objects need no search in the history.
+    async fn is_kept_by_cluster(&self, needed: &NeededObject) -> Result<bool, PassError> {
         let is_kept = |live: &Object| {
             let manifest = self.loaded.desired.objects.get(&live.key());
             tracked_by(live) == Some(self.source.options.name.as_str())
                 && manifest.is_none_or(|manifest| !is_same_version(live, &manifest.object()))
         };
+        let (namespace, reference) = match needed {
+            NeededObject::Pack { namespace, reference } => (namespace, reference),
+            // Serin may have no right to read a kind that git has never had.
+            NeededObject::Object(key) if !self.source.options.rules.kinds.iter().any(|it| it.matches(&key.kind)) => {
+                return Ok(false);
+            }
+            NeededObject::Object(key) => return Ok(self.controller.get(key).await?.is_some_and(|live| is_kept(&live))),
+        };
+        let versions =
+            self.controller.cluster.list_where(&Kind::PROMPT_PACK, namespace, PACK_NAME, &reference.name).await?;
+        let Ok(pack) = resolve_pack(&versions, namespace, reference) else { return Ok(false) };
         let content = match PromptPack::content_of(pack) {
             Some(key) => self.controller.get(&key).await?,
             None => None,

@@ -10,7 +10,7 @@ mod loaded;
 pub(crate) mod manifest_history;
 mod overlay;
 mod own_commits;
-mod pack_history;
+mod object_history;
 mod remote;
 mod status;
 mod tree;

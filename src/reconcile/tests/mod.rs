@@ -14,7 +14,7 @@ mod gateway;
 mod history;
 mod little_room;
 mod lost_cluster;
-mod lost_pack;
+mod lost_objects;
 mod manifests;
 mod missing_pods;
 mod pack_edits;

@@ -1,5 +1,6 @@
 //! Sources that are built, and directories that should be.
 
+use super::lost_objects::{provider, reading};
 use super::*;
 use crate::cluster::simulated::PodBehaviour;
 use crate::git_host::{MergeMethod, RequestPolicy, RequestUse};
@@ -132,6 +133,76 @@ fn a_pack_that_the_base_has_lost_comes_back_in_the_overlay_and_a_new_cluster_sta
     // The base may get it back.
     test.push_base(&edited("1.0.0"), &["1.0.0"]);
     assert_eq!((test.commits("let "), test.health().0), (1, AgentHealth::Healthy), "{:?}", test.health());
+}
+
+impl AgentTest {
+    /// Pushes a base that generates the settings of the agent, and has one Provider.
+    fn push_generator(&mut self, literals: &str, model: &str) {
+        let kustomization = format!(
+            "resources: [agent.yaml, packs.yaml, provider.yaml]\nconfigurations: [references.yaml]\n\
+             configMapGenerator: [{{name: settings, namespace: prod, literals: [{literals}]}}]\n"
+        );
+        let files = [
+            ("kustomization", kustomization),
+            ("agent", reading("settings", model)),
+            ("provider", provider(model)),
+            ("references", include_str!("../../../examples/kustomize/base/references.yaml").to_owned()),
+        ];
+        self.commit(files.map(|(name, text)| (TreePath::new(format!("base/{name}.yaml")), Some(text.into()))).into());
+        self.0.fetch();
+    }
+
+    /// The data of the live ConfigMaps with settings.
+    fn settings(&self) -> Vec<String> {
+        let live = |name: String| self.live(Kind::CONFIG_MAP, &name).unwrap().at("/data").unwrap().to_string();
+        let mut all: Vec<String> = self.names_of(&Kind::CONFIG_MAP, "settings").into_iter().map(live).collect();
+        all.sort();
+        all
+    }
+}
+
+#[test]
+#[ignore = "needs kustomize"]
+fn a_rollback_gives_a_generator_its_last_good_content_until_the_base_moves_on() {
+    let mut test = AgentTest::of_overlays(&[("prod", OVERLAY)], &agent("", ROLLOUT));
+    test.push_generator("MODE=slow, OLD=1", "small");
+    test.run_for(900);
+    test.fail_candidates();
+    test.push_generator("MODE=fast, NEW=1", "small");
+    test.run_for(10);
+    let (good, bad) = (r#"{"MODE":"slow","OLD":"1"}"#, r#"{"MODE":"fast","NEW":"1"}"#);
+    assert_eq!(test.settings(), [bad, good]);
+    test.run_for(200);
+    assert_eq!((test.commits("roll back"), test.settings()), (1, vec![good.to_owned()]), "{}", test.message());
+    assert!(test.message().contains("hides data.MODE in ConfigMap settings-"), "{}", test.message());
+    assert!(!test.file(OWN).contains("AgentRuntime"), "{}", test.file(OWN));
+
+    test.cluster.lose_everything();
+    test.restart();
+    test.run_for(60);
+    assert_eq!((test.settings(), test.health().0), (vec![good.to_owned()], AgentHealth::Healthy));
+    test.cluster.set_pod_script(Box::new(|_, _| PodBehaviour::ReadyAfter(SignedDuration::ZERO)));
+    test.push_generator("MODE=fair", "small");
+    test.run_for(900);
+    assert_eq!((test.settings(), test.file(OWN).as_str()), (vec![r#"{"MODE":"fair"}"#.to_owned()], OVERLAY));
+}
+
+#[test]
+#[ignore = "needs kustomize"]
+fn a_provider_that_the_base_has_lost_comes_back_with_its_prefix() {
+    let overlay = format!("{OVERLAY}namePrefix: x-\n");
+    let mut test = AgentTest::of_overlays(&[("prod", &overlay)], &agent("", ROLLOUT));
+    test.push_generator("A=1", "small");
+    test.run_for(900);
+    test.fail_candidates();
+    test.push_generator("A=1", "large");
+    test.run_for(200);
+    test.cluster.lose_everything();
+    test.restart();
+    test.run_for(60);
+    assert_eq!(test.names_of(&Kind::PROVIDER, ""), ["x-large", "x-small"], "{}", test.file(OWN));
+    let agent = test.live(Kind::AGENT_RUNTIME, "x-agent").unwrap();
+    assert_eq!(agent.text("/spec/providers/0/providerRef/name"), Some("x-small"));
 }
 
 #[test]

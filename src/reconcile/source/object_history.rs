@@ -1,37 +1,36 @@
-//! Finds a deleted pack in earlier commits, for the rollback that needs it again.
+//! Finds a deleted object in earlier commits, for the rollback that needs it again.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::decision::lost_pack::{LostObject, NeededPack};
+use crate::decision::lost_objects::{LostObject, NeededObject};
 use crate::encoding::decode_lossy;
 use crate::git::{LastChange, RepositoryError};
 use crate::ids::{BlobId, CommitSha, TreePath};
 use crate::manifest::{assemble, load_file};
-use crate::object::Kind;
 use crate::reconcile::source::{LoadedCommit, Source};
 
-/// Around how many changes of the agent's file the pack is searched. Usually the commit before the
+/// Around how many changes of the agent's file an object is searched. Usually the commit before the
 /// last one has it.
 const MAX_CHANGES: usize = 20;
 
 impl Source {
-    /// The objects of `pack` that `loaded` lacks. `file` has the agent that names it.
+    /// The objects of `needed` that `loaded` lacks. `file` has the agent that names it.
     pub(crate) async fn lost_objects(
         &self,
         loaded: &LoadedCommit,
         file: &TreePath,
-        pack: &NeededPack,
+        needed: &NeededObject,
     ) -> Result<Vec<LostObject>, RepositoryError> {
-        let mut next = pack.is_missing(&loaded.desired).then(|| loaded.commit.clone());
+        let mut next = needed.is_missing(&loaded.desired).then(|| loaded.commit.clone());
         for _ in 0..MAX_CHANGES {
             let Some(from) = next else { break };
             let Some(LastChange { commit, parent }) = self.last_change_of(&from, file).await? else { break };
             for commit in [commit].iter().chain(&parent) {
-                let files = self.files_with_packs(loaded, commit).await?;
+                let files = self.files_with(needed, loaded, commit).await?;
                 let load =
                     |(path, text): (&TreePath, &Arc<[u8]>)| load_file(path, text, &self.options.rules, &self.schemas);
-                let lost = pack.lost_objects(&loaded.desired, &assemble(files.iter().map(load)), &files);
+                let lost = needed.lost_objects(&loaded.desired, &assemble(files.iter().map(load)), &files);
                 if !lost.is_empty() {
                     return Ok(lost);
                 }
@@ -50,9 +49,10 @@ impl Source {
         self.tree.last_change(from, file, None).await
     }
 
-    /// The files of an earlier commit that differ from `loaded`, and may have a part of a pack.
-    async fn files_with_packs(
+    /// The files of an earlier commit that differ from `loaded`, and may have a part of `needed`.
+    async fn files_with(
         &self,
+        needed: &NeededObject,
         loaded: &LoadedCommit,
         commit: &CommitSha,
     ) -> Result<BTreeMap<TreePath, Arc<[u8]>>, RepositoryError> {
@@ -65,14 +65,8 @@ impl Source {
         let (paths, blobs): (Vec<TreePath>, Vec<BlobId>) = changed.unzip();
         let limit = u64::try_from(self.options.rules.max_file_bytes).unwrap_or(u64::MAX);
         let contents = self.tree.read(&blobs, limit).await?;
-        let may_have_pack = |text: &Arc<[u8]>| {
-            [Kind::PROMPT_PACK, Kind::CONFIG_MAP].iter().any(|kind| decode_lossy(text).contains(&*kind.kind))
-        };
-        Ok(paths
-            .into_iter()
-            .zip(contents)
-            .filter_map(|(path, text)| Some((path, text.filter(may_have_pack)?)))
-            .collect())
+        let may_have_it = |text: &Arc<[u8]>| needed.kinds().iter().any(|kind| decode_lossy(text).contains(&*kind.kind));
+        Ok(paths.into_iter().zip(contents).filter_map(|(path, text)| Some((path, text.filter(may_have_it)?))).collect())
     }
 }
 
@@ -116,7 +110,7 @@ mod tests {
         let source = Source::new(source("main", ""), mirror, Arc::clone(&SCHEMAS));
         let loaded = source.load(&tip).await.unwrap();
         let reference = PromptPackRef { name: "p".to_owned(), version: Some("1.0.0".to_owned()), track: None };
-        let pack = NeededPack { namespace: "default".to_owned(), reference };
+        let pack = NeededObject::Pack { namespace: "default".to_owned(), reference };
         assert_eq!(source.lost_objects(&loaded, &TreePath::new("all.yaml"), &pack).await.unwrap().len(), 1);
     }
 }

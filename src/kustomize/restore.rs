@@ -1,0 +1,101 @@
+//! Gives an overlay an object of an earlier build back, under the same name.
+//!
+//! The name of a generated object has a hash of its content. So a patch of Serin gives it its
+//! earlier content, and `kustomize` changes all references to it, as it would after a revert.
+
+use std::collections::BTreeMap;
+
+use serde_json::{Value, json};
+
+use super::build::{Build, objects, path_of};
+use super::hiding;
+use super::origins::{HASH_CHARS, Spot, text};
+use super::own_files::{Lists, changes};
+use super::write_back::{Overlay, WriteFailure};
+use crate::api::references::read_by_pods;
+use crate::decision::edit::render_object;
+use crate::ids::TreePath;
+use crate::object::Object;
+
+impl Build {
+    /// The built file `path`, or else the one that its generator makes in this build.
+    pub(super) fn namesake(&self, path: &TreePath) -> Option<&TreePath> {
+        let without_hash = |path: &TreePath| {
+            let (rest, hash) = path.as_str().strip_suffix(".yaml")?.rsplit_once('-')?;
+            (hash.len() == HASH_CHARS).then(|| rest.to_owned())
+        };
+        let is_generated =
+            |path: &&TreePath| self.object(path).and_then(|it| self.origin(&it)).is_some_and(|it| it.is_generated());
+        self.files.get_key_value(path).map(|(path, _)| path).or_else(|| {
+            let wanted = without_hash(path)?;
+            self.files.keys().filter(|other| without_hash(other).as_ref() == Some(&wanted)).find(is_generated)
+        })
+    }
+}
+
+impl Overlay {
+    /// Brings back the built files among `edits` that this build lacks, and the generated objects
+    /// that they name and that a patch of Serin hides. Returns the other edits too.
+    pub(super) fn with_restored(
+        &self,
+        edits: &BTreeMap<TreePath, Vec<u8>>,
+    ) -> Result<(Self, BTreeMap<TreePath, Vec<u8>>), WriteFailure> {
+        let (mut overlay, mut others, mut wanted) = (self.clone(), edits.clone(), Vec::new());
+        for (path, text) in edits {
+            let is_built = |object: &Object| path_of(&self.build.inputs.root, &object.key()) == *path;
+            let Some(object) = objects(path, text).pop().filter(is_built) else { continue };
+            if self.build.text(path).is_none() {
+                others.remove(path);
+                wanted.push((path.clone(), object));
+                continue;
+            }
+            let missing = read_by_pods(&object, object.namespace()).filter(|it| self.build.file_of(&it.key).is_none());
+            for reference in missing.filter(|_| !self.build.hiding_patches().is_empty()) {
+                let bare = self.bare()?;
+                wanted.extend(bare.file_of(&reference.key).and_then(|path| Some((path.clone(), bare.object(path)?))));
+            }
+        }
+        for (path, object) in wanted {
+            overlay = match overlay.build.namesake(&path).and_then(|now| Some((now, overlay.build.object(now)?))) {
+                Some((now, _)) if *now == path => continue,
+                Some((now, current)) => {
+                    for text in others.values_mut() {
+                        *text = String::from_utf8_lossy(text).replace(current.name(), object.name()).into_bytes();
+                    }
+                    overlay.regenerated(now, &current, &object)?
+                }
+                None => overlay.with_copy_of(&object)?,
+            };
+            if overlay.build.text(&path).is_none() {
+                return Err(self.blocked(format!("no edit of the overlay restores {}", object.key())).into());
+            }
+        }
+        Ok((overlay, others))
+    }
+
+    /// Lets the generator of the `current` object in `path` make the content of `wanted`.
+    fn regenerated(&self, path: &TreePath, current: &Object, wanted: &Object) -> Result<Self, WriteFailure> {
+        let content = |object: &Value| {
+            let map = |field: &str| object[field].as_object().cloned().unwrap_or_default();
+            json!({"data": map("data"), "binaryData": map("binaryData")})
+        };
+        let unknown = || self.blocked(format!("cannot find the generator of {}", current.key()));
+        let (origin, base) = self.build.origin(current).zip(self.without_patches(path)?).ok_or_else(unknown)?;
+        let to_hide = changes("", &content(&base), &content(&wanted.clone().into_value()), Lists::Whole);
+        let mut inputs = self.build.inputs.clone();
+        hiding::replace(&mut inputs, &self.patches_of(origin), hiding::entries(current, origin, &base, to_hide))?;
+        self.rebuilt(inputs, &[path], 0)
+    }
+
+    /// Adds a built object as a resource, without the prefix and the suffix of the overlay.
+    fn with_copy_of(&self, object: &Object) -> Result<Self, WriteFailure> {
+        let own = Spot::new(&self.build.kustomization(), 0, "").read(&self.build.inputs);
+        let name = object.name().strip_prefix(text(&own["namePrefix"])).unwrap_or(object.name());
+        let name = name.strip_suffix(text(&own["nameSuffix"])).unwrap_or(name);
+        let mut copy = object.clone();
+        copy.set(&["metadata", "name"], name);
+        let file = format!("{}-{name}-restored.yaml", object.kind().kind.to_lowercase());
+        let header = "# Serin has restored this object for a rollback. Delete it before another file gets it again.\n";
+        self.add(&file, format!("{header}{}", render_object(&copy.into_value())).as_bytes())
+    }
+}
