@@ -122,6 +122,9 @@ impl<'a> Setter<'a> {
             Self::JsonPatch(spot) => inputs.edit(spot, |patch| write_operation(patch, pointer, new)),
             Self::Image(spot) => inputs.edit(spot, |entry| {
                 let [name, tag, digest] = image_parts(text(new));
+                // Renovate writes the digest into `newTag`.
+                let is_in_tag = text(&entry["newTag"]).contains('@') && !tag.is_empty();
+                let (tag, digest) = if is_in_tag { (&text(new)[name.len() + 1..], "") } else { (tag, digest) };
                 let is_renamed = entry["name"] != name || entry.get("newName").is_some();
                 for (field, value) in
                     [("/newName", if is_renamed { name } else { "" }), ("/newTag", tag), ("/digest", digest)]
@@ -164,17 +167,29 @@ fn write_operation(patch: &mut Value, pointer: &str, new: &Value) {
 
 /// The entry of `images` that has made an image.
 fn image_entry(inputs: &BuildInputs, image: &str) -> Option<Spot> {
-    let (file, [name, tag, digest]) = (inputs.own_kustomization(), image_parts(image));
+    let file = inputs.own_kustomization();
     let has_made = |entry: &Value| {
-        let has = |field: &str, value: &str| entry.get(field).is_some_and(|it| it == value);
-        entry.get("newName").unwrap_or(&entry["name"]) == name && (has("newTag", tag) || has("digest", digest))
+        entry.get("newName").unwrap_or(&entry["name"]) == image_parts(image)[0]
+            && entry.get("newTag").or(entry.get("digest")).is_some()
+            && with_entry(image, entry) == image
     };
     let index = Spot::new(&file, 0, "/images").read(inputs).as_array()?.iter().rposition(has_made)?;
     Some(Spot::new(&file, 0, format!("/images/{index}")))
 }
 
+/// An image after an entry of `images` for it.
+pub(super) fn with_entry(image: &str, entry: &Value) -> String {
+    let [name, old_tag, old_digest] = image_parts(image);
+    let (tag, digest) = match (text(&entry["newTag"]), text(&entry["digest"])) {
+        ("", "") => (old_tag, old_digest),
+        new => new,
+    };
+    let part = |sign: &str, part: &str| if part.is_empty() { String::new() } else { format!("{sign}{part}") };
+    format!("{}{}{}", entry["newName"].as_str().unwrap_or(name), part(":", tag), part("@", digest))
+}
+
 /// The name, the tag and the digest of an image. A missing part is empty.
-fn image_parts(image: &str) -> [&str; 3] {
+pub(super) fn image_parts(image: &str) -> [&str; 3] {
     let (image, digest) = image.split_once('@').unwrap_or((image, ""));
     let (name, tag) = image.rsplit_once(':').filter(|(_, tag)| !tag.contains('/')).unwrap_or((image, ""));
     [name, tag, digest]

@@ -268,6 +268,10 @@ fn an_image_is_written_to_images_unless_another_agent_has_it_too() {
     let images = ("prod/i.yaml", "images: [{kind: AgentRuntime, path: spec/framework/image}]");
     let rollback = json!({"spec": {"framework": {"image": "example.com/agent:v1"}}});
     assert_eq!(written(&[(OWN, own), images], &rollback), format!("== {OWN}\n{}", own.replace("v2", "v1")));
+    let (old, new) = (format!("v1@sha256:{}", "a".repeat(64)), format!("v2@sha256:{}", "b".repeat(64)));
+    let pinned = json!({"spec": {"framework": {"image": format!("example.com/agent:{old}")}}});
+    let text = written(&[(OWN, &own.replace("v2", &new)), images], &pinned);
+    assert_eq!(text.replace('"', ""), format!("== {OWN}\n{}", own.replace("v2", &old)));
     let (own, other) =
         (own.replace("../base", "../base, b.yaml"), format!("{HEAD}{SPEC}").replace("name: a\n", "name: b\n"));
     let refusal = written(&[(OWN, &own), images, ("prod/b.yaml", &other)], &rollback);
