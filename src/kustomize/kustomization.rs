@@ -149,9 +149,9 @@ fn items<'v>(field: &str, value: &'v Value) -> impl Iterator<Item = (String, &'v
     found.into_iter()
 }
 
-/// Whether an entry of `patchesStrategicMerge` is the patch itself. A URL has no line break.
+/// Whether an entry of `patchesStrategicMerge` is the patch itself. Neither form is a URL.
 pub(super) fn is_inline(entry: &Value) -> bool {
-    entry.as_str().is_some_and(|text| text.contains('\n'))
+    entry.as_str().is_some_and(|text| text.contains('\n') || text.starts_with('{'))
 }
 
 /// The key and the path of an entry in `files` of a generator: `key=path`, or only the path.

@@ -333,3 +333,15 @@ fn a_generated_secret_of_two_agents_gets_its_earlier_content_and_loses_it_in_a_r
     assert_eq!(files(&rolled_back, ""), files(&good, ""));
     assert_eq!(rolled_back.write(&files(&bad, "x-a")).unwrap().edits_since(&bad), BTreeMap::new());
 }
+
+#[test]
+#[ignore = "needs kustomize"]
+fn build_metadata_and_a_patch_on_one_line_stop_no_decision() {
+    let patch = "{apiVersion: omnia.altairalabs.ai/v1alpha1, kind: AgentRuntime, metadata: {name: b, labels: {a: b}}}";
+    let own = format!(
+        "resources: [../base, b.yaml]\nbuildMetadata: [transformerAnnotations]\npatchesStrategicMerge: ['{patch}']\n"
+    );
+    let other = format!("{HEAD}{SPEC}").replace("name: a\n", "name: b\n");
+    let text = written(&[(OWN, &own), ("prod/b.yaml", &other)], &version("2.0.0"));
+    assert!(text.contains("version: 2.0.0"), "{text}");
+}

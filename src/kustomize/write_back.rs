@@ -23,6 +23,9 @@ use crate::object::{Kind, Object};
 
 const ANNOTATIONS: &str = "/metadata/annotations";
 
+/// With `buildMetadata`, this annotation of each object lists all patches.
+const TRANSFORMATIONS: &str = "alpha.config.kubernetes.io/transformations";
+
 /// The fields of a kustomization that act after `patches`, or change how they are merged.
 const AFTER_PATCHES: [&str; 5] = ["patchesJson6902", "images", "replacements", "vars", "openapi"];
 
@@ -204,7 +207,7 @@ impl Overlay {
         let has_followed = |path: &TreePath, text: &[u8]| {
             let rename = |text: String, (old, new): &(Object, Object)| text.replace(old.name(), new.name());
             let expected = renamed.iter().fold(String::from_utf8_lossy(text).into_owned(), rename);
-            build.text(path).is_some_and(|text| **text == *expected.as_bytes())
+            objects(path, expected.as_bytes()).first().map(comparable) == build.object(path).as_ref().map(comparable)
         };
         let mut others = self.build.files.iter().filter(|(path, _)| !changed.contains(path));
         let differs = |(path, file): &(&TreePath, &BuiltFile)| {
@@ -356,10 +359,11 @@ fn overlaps(field: &str, others: &FieldChanges) -> bool {
     others.keys().any(|other| below(other, field).or(below(field, other)).is_some())
 }
 
-/// An object without nulls, and with a map of annotations.
+/// An object without nulls and without [`TRANSFORMATIONS`], and with a map of annotations.
 fn comparable(object: &Object) -> Value {
     let mut object = object.clone();
     object.remove_nulls();
+    object.remove_annotation(TRANSFORMATIONS);
     let mut value = object.into_value();
     if value.pointer(ANNOTATIONS).is_none() {
         *slot(&mut value, ANNOTATIONS) = Map::new().into();
