@@ -15,7 +15,7 @@ pub(crate) const IMAGE_FIELDS: [&str; 2] = ["spec/framework/image", "spec/facade
 
 /// Who reads the object that a field names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Reader {
+pub(crate) enum ReadBy {
     /// A version cannot run without it.
     Pods,
     /// Only a rollout needs it, or nothing does at the start of a pod.
@@ -29,7 +29,7 @@ pub(crate) struct ReferenceField {
     /// As kustomize writes it: with slashes, and without the indexes of lists.
     pub(crate) path: String,
     pub(crate) target: Kind,
-    pub(crate) reader: Reader,
+    pub(crate) reader: ReadBy,
 }
 
 /// What one field of an object names.
@@ -45,7 +45,7 @@ pub(crate) struct Reference {
 
 /// All fields that name an object by `metadata.name`. `promptPackRef` names `spec.packName`.
 pub(crate) static FIELDS: LazyLock<Vec<ReferenceField>> = LazyLock::new(|| {
-    use Reader::{Others, Pods};
+    use ReadBy::{Others, Pods};
     let (map, secret) = (&Kind::CONFIG_MAP, &Kind::SECRET);
     let claim = &Kind::from_api_version("v1", "PersistentVolumeClaim");
     let gateway = &Kind { kind: "Gateway".into(), ..Kind::HTTP_ROUTE };
@@ -131,7 +131,7 @@ pub(crate) static FIELDS: LazyLock<Vec<ReferenceField>> = LazyLock::new(|| {
 /// The objects that `object` names, if it is in `namespace`.
 pub(crate) fn references(object: &Object, namespace: &str) -> Vec<Reference> {
     let of_field = |field: &'static ReferenceField| {
-        texts_at(object, &field.path).into_iter().map(move |FieldText { place, text, parent }| Reference {
+        texts_at(object, &field.path).into_iter().map(move |FieldText { place, text, parent, .. }| Reference {
             place,
             key: ObjectKey::new(field.target.clone(), parent["namespace"].as_str().unwrap_or(namespace), text),
             is_optional: parent["optional"] == true,
@@ -143,23 +143,26 @@ pub(crate) fn references(object: &Object, namespace: &str) -> Vec<Reference> {
 
 /// Those of the [`references`] that pods read.
 pub(crate) fn read_by_pods(object: &Object, namespace: &str) -> impl Iterator<Item = Reference> + use<> {
-    references(object, namespace).into_iter().filter(|reference| reference.field.reader == Reader::Pods)
+    references(object, namespace).into_iter().filter(|reference| reference.field.reader == ReadBy::Pods)
 }
 
-/// The images that an agent sets, each after its field.
-pub(crate) fn images(agent: &Object) -> impl Iterator<Item = (String, &str)> {
-    IMAGE_FIELDS.iter().flat_map(|path| texts_at(agent, path)).map(|found| (found.place, found.text))
+/// The images that an agent sets.
+pub(crate) fn images(agent: &Object) -> impl Iterator<Item = FieldText<'_>> {
+    IMAGE_FIELDS.iter().flat_map(|path| texts_at(agent, path))
 }
 
 /// A string in an object.
-struct FieldText<'a> {
-    place: String,
-    text: &'a str,
+pub(crate) struct FieldText<'a> {
+    /// As in [`ReferenceField`].
+    pub(crate) path: &'a str,
+    /// As in [`Reference`].
+    pub(crate) place: String,
+    pub(crate) text: &'a str,
     parent: &'a Value,
 }
 
 /// The strings at a path below `spec`, in all items of the lists on the way.
-fn texts_at<'a>(object: &'a Object, path: &str) -> Vec<FieldText<'a>> {
+fn texts_at<'a>(object: &'a Object, path: &'a str) -> Vec<FieldText<'a>> {
     let (keys, last) = path.rsplit_once('/').unwrap_or_default();
     let mut parents = vec![("spec".to_owned(), object.spec())];
     for key in keys.split('/').skip(1) {
@@ -174,6 +177,7 @@ fn texts_at<'a>(object: &'a Object, path: &str) -> Vec<FieldText<'a>> {
     }
     let text = |(place, parent): (String, &'a Value)| {
         Some(FieldText {
+            path,
             text: parent[last].as_str().filter(|it| !it.is_empty())?,
             place: format!("{place}.{last}"),
             parent,

@@ -80,7 +80,7 @@ impl Build {
     }
 
     /// The position of the part of a value, or of its closest parent.
-    fn position(&self, spot: &Spot, part: &str) -> Option<Position> {
+    pub(super) fn position(&self, spot: &Spot, part: &str) -> Option<Position> {
         let contents = self.inputs.files.get(&spot.file).or_else(|| self.text(&spot.file))?;
         let documents = read_documents(&spot.file, contents).ok()?;
         let part = if spot.inline.is_some() { "" } else { part };

@@ -17,6 +17,7 @@
 //! | `build`, `builder` | the output, and the builds that are kept |
 //! | `history` | the built files of earlier commits |
 //! | `origins`, `findings` | which documents make an object, and where a diagnostic belongs |
+//! | `no_effect` | what a kustomization says in vain |
 //! | `write_back` | turns an edit of a built file into edits of the overlay, and proves them |
 //! | `own_files`, `hiding` | the two places for such an edit |
 //! | `new_pack` | adds a version of a PromptPack |
@@ -30,6 +31,7 @@ mod history;
 mod inputs;
 mod kustomization;
 mod new_pack;
+mod no_effect;
 mod origins;
 mod own_files;
 mod program;
@@ -41,4 +43,5 @@ mod write_back;
 pub(crate) use builder::blocking;
 pub(crate) use history::BuiltCommits;
 pub(crate) use inputs::resolve;
+pub(crate) use no_effect::StaleReference;
 pub(crate) use write_back::{Overlay, WriteFailure};

@@ -83,6 +83,11 @@ impl ObjectOrigin {
         &self.ids[0].0
     }
 
+    /// Whether it has had this name in a kustomization.
+    pub(super) fn was_named(&self, name: &str) -> bool {
+        self.ids.iter().any(|(it, _)| it == name)
+    }
+
     /// The name and the namespace that it has for the patches of the source's kustomization.
     pub(super) fn id_in_overlay(&self) -> &(String, String) {
         &self.ids[self.ids.len().saturating_sub(2)]
@@ -103,7 +108,10 @@ impl Origins {
     }
 
     pub(super) fn find(&self, object: &Object) -> Option<&ObjectOrigin> {
-        let is_it = |origin: &&ObjectOrigin| origin.kind == object.kind().kind && origin.id().1 == object.namespace();
+        // A kustomization gives no namespace to a cluster-scoped object.
+        let is_it = |origin: &&ObjectOrigin| {
+            origin.kind == object.kind().kind && [origin.id().1.as_str(), ""].contains(&object.namespace())
+        };
         let named = |name: &str| self.0.get(name)?.iter().find(is_it);
         let without_hash = object.name().rsplit_once('-').filter(|(_, hash)| hash.len() == HASH_CHARS);
         named(object.name()).or_else(|| named(without_hash?.0).filter(|origin| origin.is_generated()))
@@ -164,7 +172,11 @@ fn visit(inputs: &BuildInputs, directory: &TreePath, objects: &mut Vec<ObjectOri
     }
     for object in objects {
         let (name, namespace) = object.id();
-        let name = format!("{}{name}{}", text(&fields["namePrefix"]), text(&fields["nameSuffix"]));
+        let name = match object.kind.as_str() {
+            "Namespace" => fields["namespace"].as_str().unwrap_or(name).to_owned(),
+            "CustomResourceDefinition" | "APIService" => name.clone(),
+            _ => format!("{}{name}{}", text(&fields["namePrefix"]), text(&fields["nameSuffix"])),
+        };
         let namespace = fields["namespace"].as_str().unwrap_or(namespace).to_owned();
         object.ids.push((name, namespace));
     }

@@ -14,7 +14,7 @@ use super::diagnostic::{CheckRule, Diagnostic, MAX_DIAGNOSTICS};
 use super::embedded_file::place_in_config_map;
 use super::node::Node;
 use super::parse::parse_yaml_1_2;
-use super::references::{ELSEWHERE, FileFields, about_field, add_positions, ignores, names_beside, of_kind};
+use super::references::{ELSEWHERE, FileFields, about_field, add_positions, ignores, names_beside, not_found, of_kind};
 use super::source_text::Position;
 use super::unquoted;
 
@@ -129,8 +129,7 @@ pub(super) fn check_references(
                 let field = if is_judge { ".judge.providerRef.name" } else { ".testsFrom.configMap" };
                 let (beside, name) = (names_beside(desired, &wanted), wanted.name.as_str());
                 if !beside.is_empty() && !beside.contains(&name) {
-                    let message = format!("{} {name:?} not found in namespace {:?}", wanted.kind.kind, key.namespace);
-                    let hint = did_you_mean(name, beside);
+                    let (message, hint) = (not_found(&wanted), did_you_mean(name, beside));
                     report(CheckRule::UnresolvedReference, field, message, Some(hint.as_deref().unwrap_or(ELSEWHERE)));
                 }
                 let judge = desired.objects.get(&wanted).filter(|_| is_judge);

@@ -9,6 +9,7 @@ use crate::spelling::nearest;
 
 use super::diagnostic::{CheckRule, Diagnostic};
 use super::node::{Content, Node, quote};
+use super::rules::Rules;
 
 const IGNORE_IT: &str = "if this file is not a manifest, add it to .serinignore";
 
@@ -72,9 +73,12 @@ pub(super) fn names_our_group(root: &Node) -> bool {
 }
 
 /// The warning for a document that SOPS has encrypted.
-pub(super) fn encrypted(root: &Node) -> Option<Diagnostic> {
+pub(super) fn encrypted(root: &Node, rules: &Rules) -> Option<Diagnostic> {
     let entry = root.entry("sops").filter(|entry| entry.value.is_set("mac") || entry.value.is_set("lastmodified"))?;
     let message = "the document is encrypted with SOPS, and Serin cannot decrypt it";
     let warning = Diagnostic::new(entry.key_at, CheckRule::Suspicious, "sops", message);
-    Some(warning.hint("apply it with another tool and add it to .serinignore, or use a SealedSecret or ExternalSecret"))
+    Some(warning.hint(format!(
+        "apply it with another tool and {}, or use a SealedSecret or ExternalSecret",
+        rules.how_to_skip()
+    )))
 }

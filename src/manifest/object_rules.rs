@@ -203,10 +203,10 @@ fn check_kind(root: &Node, kind: &Kind, rules: &Rules, schemas: &Schemas) -> Opt
     if CLUSTER_SCOPED.contains(&(&kind.group, &kind.kind)) {
         let message = format!("{kind} is cluster-scoped, which is not supported");
         let error = root.diagnostic(CheckRule::Unsupported, "kind", message);
-        let hint = "apply it with kubectl, and add this file to .serinignore";
+        let hint = format!("apply it with kubectl, and {}", rules.how_to_skip());
         return Some(error.hint(match &*kind.group {
             POLICY_GROUP => format!("{hint}; Serin evaluates the policies in {POLICY_FILE}"),
-            _ => hint.to_owned(),
+            _ => hint,
         }));
     }
     let kinds: Vec<&str> = schemas.kinds_of(&kind.group).collect();

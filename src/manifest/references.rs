@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::api::names::IGNORE_ANNOTATION;
-use crate::api::prompt_pack::{PromptPack, is_same_version, resolve_pack};
+use crate::api::prompt_pack::{is_same_version, resolve_pack};
 use crate::api::{AgentRuntime, PromptPackRef, ProviderRef, Rollout, RolloutAnalysis};
 use crate::ids::TreePath;
 use crate::object::{Kind, Object, ObjectKey};
@@ -55,15 +55,6 @@ pub fn check_references(
             let diagnostic = about_field(key, manifest, CheckRule::Suspicious, "spec.version", message);
             found.push(diagnostic.hint("agents use only one of them; choose another version"));
         }
-        if let Some(content) =
-            PromptPack::content_of(&pack).filter(|it| is_checked(key) && !desired.objects.contains_key(it))
-        {
-            let field = "spec.source.configMapRef.name";
-            found.extend(renamed(desired, &content, field).map(|hint| {
-                let message = format!("ConfigMap {:?} not found in namespace {:?}", content.name, content.namespace);
-                about_field(key, manifest, CheckRule::UnresolvedReference, field, message).hint(hint)
-            }));
-        }
         beside.push(pack);
     }
     let kind = Kind::ROLLOUT_ANALYSIS;
@@ -92,22 +83,15 @@ pub fn check_references(
                         true => "the rollout would wait at this step",
                         false => "the rollout would wait for it",
                     };
-                    let (field, wanted) = (
-                        format!("{field}.templateName"),
-                        ObjectKey::new(kind.clone(), &key.namespace, &analysis.template),
-                    );
-                    let renamed = renamed(desired, &wanted, &field);
-                    warn(field, message, renamed.as_deref().unwrap_or(hint));
+                    warn(format!("{field}.templateName"), message, hint);
                 }
             }
         }
         for (field, wanted) in object_references(&agent, &key.namespace) {
             let beside = names_beside(desired, &wanted);
             if !beside.is_empty() && !beside.contains(&wanted.name.as_str()) {
-                let ObjectKey { kind, namespace, name } = &wanted;
-                let hint = renamed(desired, &wanted, &field).or_else(|| did_you_mean(name, beside));
-                let message = format!("{} {name:?} not found in namespace {namespace:?}", kind.kind);
-                warn(field, message, &hint.unwrap_or_else(|| ELSEWHERE.to_owned()));
+                let hint = did_you_mean(&wanted.name, beside);
+                warn(field, not_found(&wanted), &hint.unwrap_or_else(|| ELSEWHERE.to_owned()));
             }
         }
         let name = agent.prompt_pack_ref.name.clone();
@@ -212,19 +196,15 @@ pub fn rejected_before(key: &ObjectKey, manifest: &Manifest, message: String) ->
     (!is_ignored).then(|| warning.hint("use another version, unless you want to try this one again"))
 }
 
-/// The hint for a reference in `field` that `kustomize` has not changed with the name of its
-/// object. `None`: none of the names `beside` is that with a prefix, a suffix or a hash.
-fn renamed(desired: &Desired, wanted: &ObjectKey, field: &str) -> Option<String> {
-    let beside = if desired.is_built { names_beside(desired, wanted) } else { Vec::new() };
-    let found = beside.iter().filter(|name| name.contains(&wanted.name)).min_by_key(|name| name.len());
-    let found = found.filter(|found| **found != wanted.name)?;
-    let path = field.split(['[', ']']).step_by(2).collect::<String>().replace('.', "/");
-    let owner = if wanted.kind == Kind::CONFIG_MAP { Kind::PROMPT_PACK } else { Kind::AGENT_RUNTIME };
-    Some(format!(
-        "kustomize has renamed it to {found:?}, and does not know this reference; add a file to `configurations` with \
-         `nameReference: [{{kind: {}, fieldSpecs: [{{kind: {}, path: {path}}}]}}]`",
-        wanted.kind.kind, owner.kind
-    ))
+/// The warning that a field of an object names one that does not exist, unless an annotation turns
+/// it off.
+pub(crate) fn unresolved(desired: &Desired, key: &ObjectKey, field: &str, wanted: &ObjectKey) -> Option<Diagnostic> {
+    let warning = about_field(key, desired.objects.get(key)?, CheckRule::UnresolvedReference, field, not_found(wanted));
+    Some(warning).filter(|warning| !ignores(desired, warning))
+}
+
+pub(super) fn not_found(ObjectKey { kind, namespace, name }: &ObjectKey) -> String {
+    format!("{} {name:?} not found in namespace {namespace:?}", kind.kind)
 }
 
 /// The hint for an object without a manifest.

@@ -70,6 +70,14 @@ impl Default for Rules {
 }
 
 impl Rules {
+    /// How to keep a manifest away from Serin, for a hint.
+    pub(super) fn how_to_skip(&self) -> &'static str {
+        match self.build {
+            Some(_) => "take it out of `resources` of its kustomization",
+            None => "add this file to .serinignore",
+        }
+    }
+
     /// Whether `kind` is allowed. AgentRollouts never are, because only Serin writes them.
     pub fn grants_kind(&self, kind: &Kind) -> bool {
         !KindRule::one(&Kind::AGENT_ROLLOUT).matches(kind) && self.kinds.iter().any(|rule| rule.matches(kind))

@@ -179,7 +179,7 @@ fn check(tree: &WorkingTree, paths: &[PathBuf], options: &SourceOptions) -> Resu
     findings.extend(check_policies(&policies, desired, None, read));
     if let Some(loaded) = &files.built {
         let (changed, others): (Vec<_>, Vec<_>) = desired.objects.keys().partition(has_changed);
-        findings.extend(check_overlay(loaded, changed.into_iter().chain(others).cloned()));
+        check_overlay(loaded, changed.into_iter().chain(others).cloned(), &mut findings);
         findings = findings.into_iter().map(|finding| loaded.locate(finding)).collect();
     }
     findings.extend(desired.diagnostics.iter().cloned());

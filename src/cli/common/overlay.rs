@@ -9,8 +9,8 @@ use crate::cli::common::connect::repository_failure;
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::git::Repository as _;
 use crate::git::checkout::Checkout;
-use crate::kustomize::WriteFailure;
-use crate::manifest::{CheckRule, Diagnostic, FileFields};
+use crate::kustomize::{StaleReference, WriteFailure};
+use crate::manifest::{CheckRule, Diagnostic, FileFields, add_positions, unresolved};
 use crate::object::ObjectKey;
 use crate::reconcile::source::{LoadedCommit, Source, SourceOptions};
 use crate::simulation::SCHEMAS;
@@ -26,9 +26,28 @@ pub(crate) fn load_checkout(checkout: Checkout, options: &SourceOptions) -> Resu
     loaded.now_or_never().expect("a clone answers at once").map_err(repository_failure)
 }
 
-/// Warns of those `agents` whose decisions cannot be written to the overlay.
-pub(crate) fn check_overlay(loaded: &LoadedCommit, agents: impl Iterator<Item = ObjectKey>) -> Vec<Diagnostic> {
-    let Some(overlay) = &loaded.overlay else { return Vec::new() };
+/// Adds warnings about what the overlay says in vain, and about those `agents` whose decisions
+/// cannot be written to it. They replace what is `found` about the same references.
+pub(crate) fn check_overlay(
+    loaded: &LoadedCommit,
+    agents: impl Iterator<Item = ObjectKey>,
+    found: &mut Vec<Diagnostic>,
+) {
+    let Some(overlay) = &loaded.overlay else { return };
+    for StaleReference { file, reference, hint } in overlay.build.stale_references() {
+        let Some((key, _)) = loaded.desired.objects.iter().find(|(_, manifest)| manifest.file == file) else {
+            continue;
+        };
+        let mut wanted = reference.key;
+        if wanted.namespace.is_empty() {
+            wanted.namespace.clone_from(&key.namespace);
+        }
+        found.retain(|other| other.file != file || other.field != reference.place);
+        let mut warning = Vec::from_iter(unresolved(&loaded.desired, key, &reference.place, &wanted));
+        add_positions(&mut warning, |path| Some(overlay.build.text(path)?.to_vec()));
+        found.extend(warning.pop().map(|warning| warning.hint(hint)));
+    }
+    found.extend(overlay.entries_without_effect());
     let manifests = agents.filter_map(|key| Some((loaded.desired.objects.get(&key)?, key)));
     let with_steps = manifests.filter(|(manifest, _)| manifest.object().at("/spec/rollout").is_some());
     let warnings = with_steps.take(MAX_TRIED).filter_map(|(manifest, key)| {
@@ -37,7 +56,7 @@ pub(crate) fn check_overlay(loaded: &LoadedCommit, agents: impl Iterator<Item = 
         let warning = FileFields::diagnostic(None, &key, manifest, CheckRule::Suspicious, "", message);
         Some(warning.hint("a rollback takes the traffic away, but a person has to commit it"))
     });
-    warnings.collect()
+    found.extend(warnings);
 }
 
 /// The failure of a command whose edit cannot be written.

@@ -76,6 +76,6 @@ pub(super) fn warnings(
     let mut rejected: Vec<Diagnostic> = rejected.collect();
     add_positions(&mut rejected, read);
     found.extend(rejected);
-    found.extend(check_overlay(&after.loaded, agents.iter().map(ObjectKey::agent)));
+    check_overlay(&after.loaded, agents.iter().map(ObjectKey::agent), &mut found);
     found
 }

@@ -98,6 +98,51 @@ fn findings_are_at_the_files_that_people_edit() {
 }
 
 #[test]
+#[ignore = "needs kustomize"]
+fn what_an_overlay_says_has_an_effect_or_check_says_that_it_has_none() {
+    let clone = example();
+    let agent = "  framework: {type: custom, image: registry.example.com/bot:1.0}\n  \
+                 podOverrides: {extraEnvFrom: [{secretRef: {name: key}}, {secretRef: {name: ke}}]}\n";
+    clone.write("prod/assistant.yaml", &(clone.read("prod/assistant.yaml") + agent));
+    clone.write("prod/namespace.yaml", "apiVersion: v1\nkind: Namespace\nmetadata: {name: other}\n");
+    let (own, shipped) = (clone.read("prod/kustomization.yaml"), clone.read("base/references.yaml"));
+    let only_packs =
+        "nameReference: [{kind: ConfigMap, fieldSpecs: [{kind: PromptPack, path: spec/source/configMapRef/name}]}]";
+    let check = |configuration: &str, own: &str| {
+        clone.write("base/references.yaml", configuration);
+        clone.write("prod/kustomization.yaml", own);
+        run(&clone, "check prod --allow-kind Secret --allow-kind ConfigMap --allow-kind *.omnia.altairalabs.ai").stdout
+    };
+    let patch = |target: &str| {
+        format!("  - {{target: {target}, patch: '{{kind: A, metadata: {{name: a, labels: {{c: d}}}}}}'}}")
+    };
+    for (line, expected, is_mended) in [
+        ("images: [{name: registry.example.com/bot, newTag: '2.0'}]", "path: spec/framework/image}]`", true),
+        (
+            "images: [{name: registry.example.com/bot, newName: other}]",
+            "which keeps registry.example.com/bot:1.0",
+            true,
+        ),
+        ("secretGenerator: [{name: key, literals: [A=b]}]", "kustomize has renamed it to \"key-", true),
+        (
+            "images: [{name: bot, newTag: '2.0'}]",
+            "prod/kustomization.yaml:6:10: warning: the entry has no effect",
+            false,
+        ),
+        (&patch("{kind: AgentRuntime, labelSelector: a=b}"), "its target selects no object", false),
+    ] {
+        let (without, with) =
+            (check(only_packs, &format!("{own}{line}\n")), check(&shipped, &format!("{own}{line}\n")));
+        assert!(without.contains(expected) && without.matches("warning: ").count() == 1, "{line}: {without}");
+        assert_eq!(with.contains("warning: "), !is_mended, "{line}: {with}");
+    }
+    let said = check(&shipped, &format!("{own}{}\n", patch("{kind: AgentRuntime}")));
+    assert!(!said.contains("warning: "), "{said}");
+    let said = check(&shipped, &own.replace("  - ../base\n", "  - ../base\n  - namespace.yaml\n"));
+    assert!(said.starts_with("prod/namespace.yaml:2:") && said.contains("take it out of `resources`"), "{said}");
+}
+
+#[test]
 fn a_missing_program_is_named() {
     let (directory, programs) = (scratch("overlay"), scratch("programs"));
     std::fs::write(directory.join("kustomization.yaml"), "resources: []").unwrap();
