@@ -240,7 +240,7 @@ pub struct Diagnostic {
 
 impl Diagnostic {
     /// A diagnostic about one document. The loader adds the file, the object and the source line.
-    pub(super) fn new(
+    pub(crate) fn new(
         position: Position,
         rule: CheckRule,
         field: impl Into<String>,

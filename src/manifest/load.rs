@@ -191,7 +191,7 @@ impl<'a> Loader<'a> {
         let is_secret = contains_secret(root);
         self.has_secret |= is_secret;
         self.hides_source = is_secret || self.has_secret && may_contain_secret(document.text);
-        if let Some(warning) = foreign::encrypted(root) {
+        if let Some(warning) = foreign::encrypted(root, self.rules) {
             self.report(warning);
         }
         if let Some(error) = marker(&self.file.path, root) {

@@ -37,6 +37,7 @@ mod list;
 mod load;
 mod look_alikes;
 mod names;
+mod never_resolved;
 mod node;
 mod object_rules;
 mod omnia_images;

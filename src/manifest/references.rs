@@ -24,7 +24,7 @@ use super::node::Node;
 use super::pack::check_packs;
 use super::parse::{ParseBudget, parse_document};
 use super::source_text::{Lines, Position, Snippet};
-use super::{queries, routes};
+use super::{never_resolved, queries, routes};
 
 /// The versions of each pack, by namespace and `spec.packName`.
 pub(super) type PacksByName = BTreeMap<(String, String), Vec<Arc<Object>>>;
@@ -62,6 +62,9 @@ pub fn check_references(
     for (key, manifest) in of_kind(desired, &Kind::AGENT_RUNTIME).filter(|(key, _)| is_checked(key)) {
         let Ok(agent) = AgentRuntime::read(&manifest.object()) else { continue };
         found.extend(routes::check(desired, key, manifest, &agent));
+        for (field, message, hint) in never_resolved::check(&manifest.object()) {
+            found.push(about_field(key, manifest, CheckRule::Suspicious, &field, message).hint(hint));
+        }
         let mut warn = |field: String, message: String, hint: &str| {
             found.push(about_field(key, manifest, CheckRule::UnresolvedReference, &field, message).hint(hint));
         };

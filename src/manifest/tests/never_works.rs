@@ -189,3 +189,25 @@ fn a_case_that_checks_nothing_is_a_warning() {
     }
     assert_finding(&[template(json!({"tests": [{"turns": [{"message": "a"}]}]}))], unchecked);
 }
+
+#[test]
+fn images_names_and_variables_that_no_node_resolves_are_warnings() {
+    let image = |image: &str| json!({"framework": {"type": "custom", "image": image}});
+    let variable = |value: &str| json!({"runtime": {"extraEnv": [{"name": "A", "value": value}]}});
+    for (fields, start) in [
+        (image("${REGISTRY}/bot:1.0"), "warning: invalid image"),
+        (image("example.com/Bot:1.0"), "warning: invalid image"),
+        (image("https://example.com/bot"), "warning: invalid image"),
+        (image(&format!("Example.com:5000/a/b__c:V1.0-x@sha256:{}", "a".repeat(64))), ""),
+        (json!({"context": {"type": "redis", "storeRef": {"name": "${STORE}"}}}), "warning: no Secret can have"),
+        (variable("$(A)/more"), "warning: `$(A)` stays"),
+        (variable("$$(A) $(B)"), ""),
+    ] {
+        let mut agent = json!({
+            "apiVersion": "omnia.altairalabs.ai/v1alpha1", "kind": "AgentRuntime", "metadata": {"name": "a"},
+            "spec": {"promptPackRef": {"name": "p", "version": "1.0.0"}, "facades": [{"type": "websocket"}]},
+        });
+        json_patch::merge(&mut agent["spec"], &fields);
+        assert_finding(&[agent], start);
+    }
+}
