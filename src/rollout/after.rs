@@ -4,11 +4,12 @@
 //! Invariant: evidence only lets a rollout start. People who can push to a status branch can forge
 //! it, so it skips no step. A rollback and a return to a proven version never ask for it.
 
-use jiff::{SignedDuration, Timestamp};
+use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::api::duration::{after, elapsed, render_duration};
 use crate::api::prompt_pack::canonical_version;
+use crate::ids::Digest;
 use crate::rollout::context::AgentContext;
 use crate::rollout::state::RolloutState;
 use crate::rollout::version::AgentVersion;
@@ -30,6 +31,16 @@ pub(crate) struct ReleaseRun {
     #[serde(flatten)]
     release: Release,
     since: Timestamp,
+}
+
+/// A release that stable no longer runs, or that has failed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct PastRelease {
+    #[serde(flatten)]
+    release: Release,
+    /// Its longest run, in seconds. `None`: it was rolled back.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    ran: Option<i64>,
 }
 
 /// What is known of the agent that `rollout.after` names.
@@ -67,17 +78,46 @@ impl Release {
 
 /// Records what stable runs with all its pods. No agent knows whether another one waits for it.
 pub(crate) fn record_release(agent: &AgentContext<'_>, state: &mut RolloutState) {
-    let release = Release::of(agent, &agent.stable);
-    let is_known = state.release_runs().pop().flatten().is_some_and(|run| run.release == release);
-    if agent.is_synced() && agent.rollout_spec().is_some() && !is_known {
-        state.note_release(&ReleaseRun { release, since: agent.now });
+    let (release, mut runs) = (Release::of(agent, &agent.stable), state.release_runs());
+    let is_known = runs.last().and_then(Option::as_ref).is_some_and(|run| run.release == release);
+    if !agent.is_synced() || agent.rollout_spec().is_none() || is_known {
+        return;
     }
+    let mut since = agent.now;
+    runs.retain(Option::is_some);
+    match runs.pop().flatten() {
+        // Only providers, tools or variables have changed.
+        Some(before) if before.release == release => since = before.since,
+        Some(ReleaseRun { release, since }) => {
+            let earlier = state.past_releases().into_iter().find(|past| past.release == release).and_then(|it| it.ran);
+            note_past(state, PastRelease { release, ran: Some(elapsed(since, agent.now).as_secs()).max(earlier) });
+        }
+        None => {}
+    }
+    state.note_release(&ReleaseRun { release, since });
+}
+
+/// Records that the candidate with this digest is rejected.
+pub(crate) fn record_rejection(agent: &AgentContext<'_>, state: &mut RolloutState, digest: &Digest) {
+    let candidate = agent.candidate.as_ref().filter(|candidate| candidate.digest == *digest);
+    let release = candidate.map(|it| Release::of(agent, it)).filter(|it| *it != Release::of(agent, &agent.stable));
+    release.into_iter().for_each(|release| note_past(state, PastRelease { release, ran: None }));
+}
+
+fn note_past(state: &mut RolloutState, past: PastRelease) {
+    let mut all = state.past_releases();
+    all.retain(|other| other.release != past.release);
+    all.push(past);
+    state.set_past_releases(all);
 }
 
 /// Why the candidate still waits for the earlier stage. `None`: it does not.
 pub(crate) fn why_held(agent: &AgentContext<'_>, candidate: &AgentVersion) -> Option<WaitReason> {
     let rule = agent.rollout_spec()?.after.as_ref()?;
     let (release, other) = (Release::of(agent, candidate), rule.describe(&agent.key));
+    if release == Release::of(agent, &agent.stable) {
+        return None;
+    }
     let held = |why: String, until| {
         Some(WaitReason::EarlierStage { message: format!("{} not started: {why}", release.title()), until })
     };
@@ -89,30 +129,25 @@ pub(crate) fn why_held(agent: &AgentContext<'_>, candidate: &AgentVersion) -> Op
         EarlierStage::Read { state: Ok(state), again_at } => (state, *again_at),
     };
     let runs: Vec<ReleaseRun> = state.release_runs().into_iter().flatten().collect();
-    let Some(index) = runs.iter().rposition(|run| run.release == release) else {
-        let has_failed = state.rejected.last().is_some_and(|rejected| is_of_pack(&rejected.candidate.title, &release));
-        let detail = match runs.last() {
-            Some(run) if has_failed && run.release.pack != release.pack => "; it was rolled back there".to_owned(),
-            Some(run) => format!("; it runs {}", run.release.title()),
-            None => "; it has no steps, or not all of its pods".to_owned(),
-        };
-        return held(waiting + &detail, Some(again_at));
-    };
-    let (since, replaced_at) = (runs[index].since, runs.get(index + 1).map(|next| next.since));
-    let ran = elapsed(since, replaced_at.unwrap_or(agent.now)).max(SignedDuration::ZERO);
-    let (soak, end) = (render_duration(rule.soak), after(since, rule.soak));
-    match replaced_at {
-        _ if ran >= rule.soak => None,
-        Some(_) => held(format!("{other} has replaced it before it ran there for {soak}"), Some(again_at)),
-        None => {
+    let past = state.past_releases().into_iter().find(|past| past.release == release).map(|past| past.ran);
+    let soak = render_duration(rule.soak);
+    // 0.2.0 records only these runs, and no past releases.
+    let before = runs.first().zip(runs.get(1)).filter(|(run, _)| run.release == release);
+    let ran = past.unwrap_or_else(|| before.map(|(run, next)| elapsed(run.since, next.since).as_secs()));
+    if ran.is_some_and(|ran| ran.max(0) >= rule.soak.as_secs()) {
+        return None;
+    }
+    let why = match runs.last() {
+        Some(run) if run.release == release => {
+            let end = after(run.since, rule.soak);
             let why =
                 format!("waiting until {}, when {other} has run it for {soak}", end.strftime("%Y-%m-%dT%H:%M:%SZ"));
-            held(why, Some(end.min(again_at)))
+            return held(why, Some(end.min(again_at))).filter(|_| agent.now < end && !rule.soak.is_zero());
         }
-    }
-}
-
-/// Whether the title of a candidate begins with the pack of a release. Only for a message.
-fn is_of_pack(title: &str, release: &Release) -> bool {
-    title.strip_prefix(&release.pack).is_some_and(|rest| rest.is_empty() || rest.starts_with([' ', ',']))
+        _ if ran.is_some() => format!("{other} has replaced it before it ran there for {soak}"),
+        _ if past.is_some() => format!("{waiting}; it was rolled back there"),
+        Some(run) => format!("{waiting}; it runs {}", run.release.title()),
+        None => format!("{waiting}; it has no steps, or not all of its pods"),
+    };
+    held(why, Some(again_at))
 }

@@ -19,7 +19,7 @@ use crate::api::prompt_pack::canonical_version;
 use crate::api::version::has_steps;
 use crate::ids::{CommitSha, Digest, RolloutId};
 use crate::object::Object;
-use crate::rollout::after::ReleaseRun;
+use crate::rollout::after::{PastRelease, ReleaseRun};
 use crate::rollout::state::{Promotion, RejectedCandidate, RolloutState};
 
 /// The versions that an agent can return to without a rollout: the current one, and the one before.
@@ -37,6 +37,12 @@ const BEFORE_CANDIDATE: &str = "beforeCandidate";
 
 /// The key in a proven version for what stable has run of it. Earlier CRDs accept any key there.
 const RELEASE: &str = "release";
+
+/// The key in the last proven version for the releases before it.
+const PAST_RELEASES: &str = "pastReleases";
+
+/// Each takes about 100 bytes in each status that is written.
+const MAX_PAST_RELEASES: usize = 100;
 
 /// What a commit means for a rejection.
 pub(crate) enum RejectionUpdate {
@@ -68,6 +74,7 @@ impl RolloutState {
     /// Records that stable runs this version, or is about to. If it returns to the version from
     /// before, the one that it leaves is no longer proven.
     pub(crate) fn prove(&mut self, version: &Version, namespace: &str) {
+        let past = self.proven.last_mut().and_then(|last| last.as_object_mut()?.remove(PAST_RELEASES));
         let known = self.proven_versions().iter().position(|proven| proven.is_same(version, namespace));
         // After a return to the version from before, it runs anew.
         let current = self.proven.last().filter(|_| known == self.proven.len().checked_sub(1)).cloned();
@@ -79,6 +86,7 @@ impl RolloutState {
                 known.get(key).into_iter().for_each(|pods| entry[key] = pods.clone());
             }
         }
+        past.into_iter().for_each(|past| entry[PAST_RELEASES] = past);
         self.proven.push(with_release_of(entry, &current.unwrap_or_default()));
         drop_oldest(&mut self.proven, MAX_PROVEN);
     }
@@ -106,6 +114,16 @@ impl RolloutState {
     /// Records what stable runs of the last proven version.
     pub(crate) fn note_release(&mut self, run: &ReleaseRun) {
         self.proven.last_mut().into_iter().for_each(|last| last[RELEASE] = json!(run));
+    }
+
+    /// The releases that stable no longer runs, and those that have failed, oldest first.
+    pub(crate) fn past_releases(&self) -> Vec<PastRelease> {
+        self.proven.last().and_then(|last| Vec::deserialize(&last[PAST_RELEASES]).ok()).unwrap_or_default()
+    }
+
+    pub(crate) fn set_past_releases(&mut self, mut past: Vec<PastRelease>) {
+        drop_oldest(&mut past, MAX_PAST_RELEASES);
+        self.proven.last_mut().into_iter().for_each(|last| last[PAST_RELEASES] = json!(past));
     }
 
     /// Takes the pods of a state that has none, as 0.1.0 wrote it, from the `live` agent.
@@ -139,8 +157,9 @@ impl RolloutState {
     }
 
     /// Replaces or forgets each proven version.
-    pub(crate) fn change_proven(&mut self, change: impl FnMut(Version) -> Option<Version>) {
-        self.proven = self.proven.iter().map(Version::read).filter_map(change).map(|it| it.to_value()).collect();
+    pub(crate) fn change_proven(&mut self, mut change: impl FnMut(Version) -> Option<Version>) {
+        let changed = |entry: &Value| Some(with_release_of(change(Version::read(entry))?.to_value(), entry));
+        self.proven = self.proven.iter().filter_map(changed).collect();
     }
 }
 
@@ -232,7 +251,9 @@ impl RolloutState {
 }
 
 fn with_release_of(mut entry: Value, earlier: &Value) -> Value {
-    earlier.get(RELEASE).into_iter().for_each(|release| entry[RELEASE] = release.clone());
+    for key in [RELEASE, PAST_RELEASES] {
+        earlier.get(key).into_iter().for_each(|value| entry[key] = value.clone());
+    }
     entry
 }
 

@@ -20,6 +20,7 @@
 
 use crate::decision::RollbackReason;
 use crate::ids::CommitSha;
+use crate::rollout::after;
 use crate::rollout::context::AgentContext;
 use crate::rollout::fact::Fact;
 use crate::rollout::input::{AgentOrigin, GitView};
@@ -45,6 +46,7 @@ pub(crate) fn roll_back(
     if reason.is_failure() || is_reverted {
         let left = on_edit::left_in_place(agent, &next.state).filter(|_| reason.is_failure());
         let detail = [detail].into_iter().chain(left).collect::<Vec<_>>().join("; ");
+        after::record_rejection(agent, &mut next.state, &rollout.candidate.digest);
         next.state.reject(RejectedCandidate {
             rollout: rollout.id.clone(),
             candidate: rollout.candidate.clone(),
@@ -139,6 +141,7 @@ fn record_revert(agent: &AgentContext<'_>, next: &mut Transition, promotion: Pro
     let Promotion { rollout, candidate, from: _ } = promotion;
     let (reason, title) = (RollbackReason::PromotionReverted, candidate.title.clone());
     if agent.candidate.is_some() {
+        after::record_rejection(agent, &mut next.state, &candidate.digest);
         next.state.reject(RejectedCandidate {
             rollout: rollout.clone(),
             candidate,

@@ -80,6 +80,50 @@ fn a_version_that_has_failed_or_was_replaced_too_early_does_not_start() {
 }
 
 #[test]
+fn a_version_counts_after_staging_has_moved_on() {
+    let after = "\n    after: {name: early, soak: 1m}";
+    let mut test = AgentTest::in_stages("{name: early, soak: 1m}");
+    for version in ["2.0.0", "3.0.0", "4.0.0", "5.0.0"] {
+        test.write(&format!("prod/pack-{version}.yaml"), &pack("prod", version));
+        test.push_edit("early", version, "");
+        test.run_for(120);
+    }
+    test.restart();
+    test.push_edit("agent", "2.0.0", after);
+    test.run_for(30);
+    assert_eq!(test.promoted().1, "2.0.0", "{}", test.message());
+}
+
+#[test]
+fn the_reason_for_a_wait_is_true_for_each_field_of_a_version() {
+    let mut test = AgentTest::alone(ROLLOUT);
+    test.remove(&[AGENT]);
+    test.fetch();
+    test.run_for(60);
+    let push = |test: &mut AgentTest, name: &str, tag: u32, value: u32| {
+        let rollout =
+            format!("{ROLLOUT}\n    after: {{name: early}}\n  framework: {{type: custom, image: 'bot:{tag}'}}");
+        let manifest = agent_named(name, "", &rollout)
+            + &format!("  podOverrides: {{extraEnv: [{{name: A, value: '{value}'}}]}}\n");
+        let manifest = manifest.replace("metadata:\n", "metadata:\n  annotations: {serin.dev/on-edit: rollout-all}\n");
+        test.write(&format!("prod/{name}.yaml"), &manifest);
+        test.fetch();
+        test.run_for(700);
+    };
+    push(&mut test, "early", 2, 0);
+    push(&mut test, "agent", 1, 0);
+    // Staging has never run this image, and variables do not count.
+    push(&mut test, "agent", 1, 1);
+    assert_eq!(test.started(), Some(1), "{}", test.message());
+    test.fail_candidates();
+    push(&mut test, "early", 3, 0);
+    push(&mut test, "agent", 3, 1);
+    assert!(test.message().ends_with("; it was rolled back there"), "{}", test.message());
+    push(&mut test, "agent", 4, 1);
+    assert!(test.message().ends_with("; it runs pack 1.0.0 with bot:2"), "{}", test.message());
+}
+
+#[test]
 fn the_evidence_of_another_cluster_is_its_status_branch() {
     let after = "{cluster: staging, name: early}";
     let mut test = AgentTest::in_stages(after);
