@@ -15,6 +15,9 @@ use crate::ids::{BranchName, CommitSha};
 const BLOCKING_RULES: [&str; 5] =
     ["merge_queue", "pull_request", "required_deployments", "required_status_checks", "update"];
 
+/// GitHub does not say which rule blocks a merge.
+const BLOCKED: &str = "a review or a check is missing, or a signature for the rule required_signatures";
+
 pub(super) struct GitHub {
     api: Api,
     owner: String,
@@ -24,6 +27,12 @@ impl GitHub {
     pub(super) fn new(settings: &HostSettings) -> Self {
         let owner = settings.repository.split('/').next().unwrap_or_default().to_owned();
         Self { api: settings.api(format!("{}/repos/{}", api_root(settings), settings.repository)), owner }
+    }
+
+    /// Whether a ruleset accepts only verified commits on a branch.
+    pub(super) async fn requires_signatures(&self, branch: &BranchName) -> Result<bool, HostError> {
+        let path = format!("/rules/branches/{}?per_page=100", escaped(branch.as_str()));
+        Ok(self.api.list(&path, |rule| Some(rule["type"] == "required_signatures")).await?.contains(&true))
     }
 }
 
@@ -144,7 +153,8 @@ impl GitHost for GitHub {
             // With `unstable`, only checks fail that are not required.
             "clean" | "has_hooks" | "unstable" => None,
             "behind" => Some(MergeObstacle::Behind),
-            "blocked" => Some(MergeObstacle::Other("a review or a check is missing".to_owned())),
+            "blocked" => Some(MergeObstacle::Other(BLOCKED.to_owned())),
+            "unknown" => Some(MergeObstacle::undecided()),
             state => Some(MergeObstacle::Other(format!("its state is {state}"))),
         })
     }
@@ -171,7 +181,9 @@ impl GitHost for GitHub {
         status: &CommitStatus,
         url: Option<&str>,
     ) -> Result<(), HostError> {
-        self.api.post_status(commit, status, url, "error").await
+        // GitHub refuses a description with characters of four bytes.
+        let description = status.description.replace(|c: char| c.len_utf8() == 4, "");
+        self.api.post_status(commit, &CommitStatus { description, ..status.clone() }, url, "error").await
     }
 
     async fn request_of(&self, commit: &CommitSha) -> Result<Option<u64>, HostError> {

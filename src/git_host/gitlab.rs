@@ -1,26 +1,39 @@
 //! GitLab.
 
+use std::collections::BTreeMap;
+
 use async_trait::async_trait;
+use parking_lot::Mutex;
 use reqwest::Method;
 use serde_json::{Value, json};
 
 use super::api::{self, Api, escaped, unexpected};
 use super::{
-    CommitState, CommitStatus, GitHost, HostError, HostSettings, MergeMethod, MergeObstacle, PullRequest, RequestState,
-    RequestText,
+    CommitState, CommitStatus, GitHost, HostError, HostFault, HostSettings, MergeMethod, MergeObstacle, PullRequest,
+    RequestState, RequestText,
 };
 use crate::ids::{BranchName, CommitSha};
 
-pub(super) struct GitLab(Api);
+const MAY_NOT_MERGE: &str =
+    "the user of Serin may not merge into this branch; give it a role that may, such as Maintainer";
+
+pub(super) struct GitLab {
+    api: Api,
+    /// The branch of the commits that get a status. `None`: GitLab chooses one.
+    branch: Option<BranchName>,
+    /// The pipeline that has the running status of a commit. A newer one must not get its end.
+    pipelines: Mutex<BTreeMap<CommitSha, u64>>,
+}
 
 impl GitLab {
-    pub(super) fn new(settings: &HostSettings) -> Self {
-        Self(settings.api(settings.below(&format!("api/v4/projects/{}", escaped(&settings.repository)))))
+    pub(super) fn new(settings: &HostSettings, branch: Option<BranchName>) -> Self {
+        let api = settings.api(settings.below(&format!("api/v4/projects/{}", escaped(&settings.repository))));
+        Self { api, branch, pipelines: Mutex::default() }
     }
 
     async fn requests(&self, base: &BranchName, query: &str) -> Result<Vec<PullRequest>, HostError> {
         let path = format!("/merge_requests?target_branch={}&{query}&per_page=100", escaped(base.as_str()));
-        self.0.list(&path, read_request).await
+        self.api.list(&path, read_request).await
     }
 }
 
@@ -41,7 +54,7 @@ fn read_request(found: &Value) -> Option<PullRequest> {
 #[async_trait]
 impl GitHost for GitLab {
     async fn may_push(&self, branch: &BranchName) -> Result<Option<bool>, HostError> {
-        Ok(self.0.get(&format!("/repository/branches/{}", escaped(branch.as_str()))).await?["can_push"].as_bool())
+        Ok(self.api.get(&format!("/repository/branches/{}", escaped(branch.as_str()))).await?["can_push"].as_bool())
     }
 
     async fn open_requests(&self, base: &BranchName) -> Result<Vec<PullRequest>, HostError> {
@@ -60,19 +73,20 @@ impl GitHost for GitLab {
         RequestText { title, body }: &RequestText,
     ) -> Result<PullRequest, HostError> {
         let new = json!({"source_branch": branch, "target_branch": base, "title": title, "description": body});
-        read_request(&self.0.write(Method::POST, "/merge_requests", new).await?).ok_or_else(unexpected)
+        read_request(&self.api.write(Method::POST, "/merge_requests", new).await?).ok_or_else(unexpected)
     }
 
     async fn close_request(&self, number: u64, body: &str) -> Result<(), HostError> {
         let change = json!({"state_event": "close", "description": body});
-        self.0.write(Method::PUT, &format!("/merge_requests/{number}"), change).await.map(drop)
+        self.api.write(Method::PUT, &format!("/merge_requests/{number}"), change).await.map(drop)
     }
 
     async fn merge_obstacle(&self, number: u64) -> Result<Option<MergeObstacle>, HostError> {
-        let found = self.0.get(&format!("/merge_requests/{number}")).await?;
+        let found = self.api.get(&format!("/merge_requests/{number}")).await?;
         Ok(match found["detailed_merge_status"].as_str().ok_or_else(unexpected)? {
             "mergeable" => None,
             "need_rebase" => Some(MergeObstacle::Behind),
+            "checking" | "unchecked" | "preparing" | "approvals_syncing" => Some(MergeObstacle::undecided()),
             status => Some(MergeObstacle::Other(format!("its status is {status}"))),
         })
     }
@@ -90,7 +104,13 @@ impl GitHost for GitLab {
         if is_squash {
             merge["squash_commit_message"] = message.into();
         }
-        self.0.merge(Method::PUT, &format!("/merge_requests/{number}/merge"), merge).await
+        match self.api.merge(Method::PUT, &format!("/merge_requests/{number}/merge"), merge).await {
+            // With an expired token, the next call fails too.
+            Err(HostError { fault: HostFault::Refused(401), .. }) => {
+                Ok(Some(MergeObstacle::Other(MAY_NOT_MERGE.to_owned())))
+            }
+            answer => answer,
+        }
     }
 
     async fn set_status(&self, commit: &CommitSha, status: &CommitStatus) -> Result<(), HostError> {
@@ -109,27 +129,37 @@ impl GitHost for GitLab {
             CommitState::Pending => "running",
             CommitState::Failure => "failed",
         };
-        let mut status = json!({"name": status.context, "state": state, "description": status.description});
-        url.iter().for_each(|url| status["target_url"] = json!(url));
-        match self.0.write(Method::POST, &format!("/statuses/{commit}"), status).await {
+        let mut body = json!({"name": status.context, "state": state, "description": status.description});
+        url.iter().for_each(|url| body["target_url"] = json!(url));
+        self.branch.iter().for_each(|branch| body["ref"] = json!(branch));
+        let known = self.pipelines.lock().remove(commit);
+        known.iter().for_each(|pipeline| body["pipeline_id"] = json!(pipeline));
+        let (pipeline, result) = match self.api.write(Method::POST, &format!("/statuses/{commit}"), body).await {
+            Ok(written) => (written["pipeline_id"].as_u64().filter(|_| status.state == CommitState::Pending), Ok(())),
             // It has this state already.
-            Err(error) if error.why.contains("Cannot transition status") => Ok(()),
-            written => written.map(drop),
-        }
+            Err(error) if error.why.contains("Cannot transition status") => (known, Ok(())),
+            // Somebody has deleted the pipeline.
+            Err(error) if error.fault == HostFault::Refused(404) && known.is_some() => {
+                return self.set_linked_status(commit, status, url).await;
+            }
+            Err(error) => (known, Err(error)),
+        };
+        self.pipelines.lock().extend(pipeline.map(|pipeline| (commit.clone(), pipeline)));
+        result
     }
 
     async fn request_of(&self, commit: &CommitSha) -> Result<Option<u64>, HostError> {
         let merged = |found: &Value| found["iid"].as_u64().filter(|_| found["state"] == "merged");
         let path = format!("/repository/commits/{commit}/merge_requests?per_page=100");
-        Ok(self.0.list(&path, merged).await?.into_iter().min())
+        Ok(self.api.list(&path, merged).await?.into_iter().min())
     }
 
     async fn comments(&self, number: u64) -> Result<Vec<(u64, String)>, HostError> {
-        self.0.list(&format!("/merge_requests/{number}/notes?sort=asc&per_page=100"), api::comment).await
+        self.api.list(&format!("/merge_requests/{number}/notes?sort=asc&per_page=100"), api::comment).await
     }
 
     async fn write_comment(&self, number: u64, id: Option<u64>, text: &str) -> Result<u64, HostError> {
         let notes = format!("/merge_requests/{number}/notes");
-        self.0.comment(&notes, id.map(|id| (Method::PUT, format!("{notes}/{id}"))), text).await
+        self.api.comment(&notes, id.map(|id| (Method::PUT, format!("{notes}/{id}"))), text).await
     }
 }

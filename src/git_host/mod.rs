@@ -78,6 +78,8 @@ impl HostSettings {
     /// If the address does not name a repository on a host.
     pub fn new(kind: HostKind, repo: &RepoAddress, url: Option<Url>, access: Access) -> Result<Self, String> {
         let server = repo.web_server().ok_or("a repository on this machine has no git host")?;
+        // These hosts serve only ssh, on the port 443.
+        let server = server.replace("//ssh.github.com", "//github.com").replace("//altssh.gitlab.com", "//gitlab.com");
         let mut url = url.map_or_else(|| Url::parse(&server), Ok).map_err(|error| error.to_string())?;
         let below = repo.path().strip_prefix(&format!("{}/", url.path().trim_matches('/')));
         let mut repository = below.unwrap_or(repo.path());
@@ -94,11 +96,21 @@ impl HostSettings {
 
     /// A client of the API. It connects with its first call.
     pub fn client(&self) -> Arc<dyn GitHost> {
+        self.client_for(None)
+    }
+
+    /// The same for statuses of the commits on this branch.
+    pub(crate) fn client_for(&self, branch: Option<BranchName>) -> Arc<dyn GitHost> {
         match self.kind {
             HostKind::GitHub => Arc::new(github::GitHub::new(self)),
-            HostKind::GitLab => Arc::new(gitlab::GitLab::new(self)),
+            HostKind::GitLab => Arc::new(gitlab::GitLab::new(self, branch)),
             HostKind::Gitea => Arc::new(gitea::Gitea::new(self)),
         }
+    }
+
+    /// Whether GitHub is known to accept only verified commits on a branch.
+    pub(crate) async fn requires_signatures(&self, branch: &BranchName) -> bool {
+        self.kind == HostKind::GitHub && github::GitHub::new(self).requires_signatures(branch).await == Ok(true)
     }
 
     /// Issues the tokens of the app, if there is one.
@@ -194,6 +206,13 @@ pub enum MergeObstacle {
     Behind,
     /// Anything else, in the words of the host.
     Other(String),
+}
+
+impl MergeObstacle {
+    /// The host computes in the background whether it can merge, and will know in a moment.
+    pub(crate) fn undecided() -> Self {
+        Self::Other("the git host is still checking it".to_owned())
+    }
 }
 
 /// What the page of a commit shows about its rollouts.
@@ -312,6 +331,10 @@ pub trait GitHost: Send + Sync + 'static {
 mod tests {
     use std::path::Path;
 
+    use parking_lot::Mutex;
+    use reqwest::StatusCode;
+    use serde_json::{Value, json};
+
     use super::*;
 
     #[test]
@@ -323,6 +346,7 @@ mod tests {
         };
         use HostKind::{GitHub, GitLab, Gitea};
         assert_eq!(found(GitHub, "git@github.com:a/b.git", None), "https://api.github.com a/b");
+        assert_eq!(found(GitHub, "ssh://git@ssh.github.com:443/a/b.git", None), "https://api.github.com a/b");
         assert_eq!(found(GitHub, "https://acme.ghe.com/a/b", None), "https://api.acme.ghe.com a/b");
         assert_eq!(found(GitHub, "ssh://git@git.example:22/a/b", None), "https://git.example/api/v3 a/b");
         assert_eq!(found(Gitea, "http://git.example:3000/git/a/b", None), "http://git.example:3000/git/api/v3 a/b");
@@ -332,5 +356,54 @@ mod tests {
         assert_eq!(found(GitLab, "git@git.example:a/b", url), "https://web.example/lab/api/v3 a/b");
         assert!(found(Gitea, "https://git.example/b", None).starts_with("expected OWNER/NAME"));
         assert!(found(Gitea, "/srv/a/b", None).contains("on this machine"));
+    }
+
+    /// A client for the branch `main` of a server that gives these answers, and the bodies it got.
+    async fn scripted(kind: HostKind, answers: Vec<(u16, Value)>) -> (Arc<dyn GitHost>, Arc<Mutex<Vec<Value>>>) {
+        let bodies = Arc::new(Mutex::new(Vec::new()));
+        let seen = Arc::clone(&bodies);
+        let answer = move |body: String| {
+            let mut seen = seen.lock();
+            let (status, answer) = &answers[seen.len()];
+            seen.push(serde_json::from_str::<Value>(&body).unwrap_or_default());
+            std::future::ready((StatusCode::from_u16(*status).unwrap(), answer.to_string()))
+        };
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let repo =
+            RepoAddress::parse(&format!("http://a:b@{}/a/b", listener.local_addr().unwrap()), Path::new("/")).unwrap();
+        tokio::spawn(axum::serve(listener, axum::Router::new().fallback(answer)).into_future());
+        let mut access = Access::default();
+        repo.add_credentials(&mut access);
+        (HostSettings::new(kind, &repo, None, access).unwrap().client_for(Some(BranchName::new("main"))), bodies)
+    }
+
+    fn status(state: CommitState) -> CommitStatus {
+        CommitStatus { context: "serin/a".to_owned(), state, description: "ä\u{1f600}b".to_owned() }
+    }
+
+    #[tokio::test]
+    async fn gitlab_ends_a_status_in_its_pipeline_and_a_missing_role_is_an_obstacle() {
+        let (created, none) = (json!({"pipeline_id": 7}), Value::Null);
+        let checking = json!({"detailed_merge_status": "checking"});
+        let answers = [(201, &created), (409, &none), (404, &none), (201, &created), (200, &checking), (401, &none)];
+        let (host, bodies) = scripted(HostKind::GitLab, answers.map(|(code, it)| (code, it.clone())).into()).await;
+        let commit = CommitSha::new("c");
+        host.set_status(&commit, &status(CommitState::Pending)).await.unwrap();
+        host.set_status(&commit, &status(CommitState::Success)).await.unwrap_err();
+        host.set_status(&commit, &status(CommitState::Success)).await.unwrap();
+        let sent: Value = bodies.lock().iter().map(|body| json!([body["ref"], body["pipeline_id"]])).collect();
+        assert_eq!(sent, json!([["main", null], ["main", 7], ["main", 7], ["main", null]]));
+        assert_eq!(host.merge_obstacle(1).await, Ok(Some(MergeObstacle::undecided())));
+        let refused = host.merge(1, &commit, MergeMethod::Merge, &RequestText::default()).await;
+        assert!(matches!(&refused, Ok(Some(MergeObstacle::Other(why))) if why.contains("Maintainer")), "{refused:?}");
+    }
+
+    #[tokio::test]
+    async fn github_gets_no_emoji_and_may_not_know_yet_whether_it_can_merge() {
+        let answers = vec![(201, json!({})), (200, json!({"mergeable_state": "unknown"}))];
+        let (host, bodies) = scripted(HostKind::GitHub, answers).await;
+        host.set_status(&CommitSha::new("c"), &status(CommitState::Failure)).await.unwrap();
+        assert_eq!(bodies.lock()[0]["description"], "äb");
+        assert_eq!(host.merge_obstacle(1).await, Ok(Some(MergeObstacle::undecided())));
     }
 }

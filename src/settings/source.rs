@@ -15,6 +15,7 @@ use super::problem::SettingProblem;
 use super::resolve::{Resolver, SettingsUse};
 use super::validated::{ClusterAccess, Settings, SourceSettings, WebhookSecret};
 use crate::git::{Access, Author, RepoAddress, Revision};
+use crate::git_host::HostKind;
 use crate::ids::ClusterName;
 use crate::manifest::{DEFAULT_OWN_NAMESPACE, Namespaces, Rules};
 
@@ -151,6 +152,13 @@ fn resolve_source(
     // Commands that read a clone have no use for the host.
     let has_host = resolver.usage == SettingsUse::Daemon || resolver.usage == SettingsUse::Repository && repo.is_http();
     let host = has_host.then(|| resolve_host(resolver, given_for_host, &repo, &access)).flatten();
+    let is_merged_by_github =
+        host.as_ref().is_some_and(|(it, policy)| it.kind == HostKind::GitHub && policy.merge.is_some());
+    if let Some(signers) = given.get(ALLOWED_SIGNERS).filter(|_| is_merged_by_github && allowed_signers.is_some()) {
+        let message =
+            "GitHub signs no merge with an ssh key, so `allowedSignersFile` would refuse those of `host.merge`";
+        resolver.problems.push(SettingProblem::new(&signers.origin, message));
+    }
     let access = Access { signing_key, allowed_signers, ..access };
     Some(SourceSettings {
         name: name?,

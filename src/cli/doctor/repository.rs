@@ -104,6 +104,14 @@ async fn check_pushes(
         let rejection = published.and_then(|published| published.push_rejection.as_ref());
         if let Some((host, policy)) = &source.host {
             checks.push(check_host(&about, branch, host.client().may_push(branch).await, policy.when));
+            if (source.access.signing_key.is_none() || host.app.is_some()) && host.requires_signatures(branch).await {
+                // The user of Serin may be allowed to bypass the rule.
+                let message =
+                    format!("{about}{branch} has the rule required_signatures, and Serin makes no verified commits");
+                let hint =
+                    "use the token of a user, its key in `signingKeyFile`, and its verified address in `author.email`";
+                checks.push(DoctorCheck::unknown("git push", message, hint));
+            }
             return checks;
         }
         checks.push(match (rejection, source.repo.local_path()) {

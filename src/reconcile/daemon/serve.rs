@@ -124,7 +124,8 @@ impl DaemonProcess {
             new.commit_prefix.clone_from(&source.commit_prefix);
             new.host = source.host.as_ref().map(|(host, policy)| {
                 let allowance = allowances.entry(&host.url).or_insert_with(|| Arc::new(Allowance::new(host.kind)));
-                SourceHost::new(host.kind, host.client(), *policy, Arc::clone(allowance))
+                let branch = new.decided_directory().map(|directory| directory.branch);
+                SourceHost::new(host.kind, host.client_for(branch), *policy, Arc::clone(allowance))
             });
             sources.push(Arc::new(new));
         }
