@@ -1,6 +1,6 @@
 //! A git host for a simulated repository. It squashes what it merges.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use async_trait::async_trait;
@@ -49,6 +49,8 @@ struct State {
     /// When Serin has called, and whether to write.
     calls: Vec<(Timestamp, bool)>,
     requires_tip: bool,
+    /// The requests whose merge it has checked, each with the tip. `None`: it knows at once.
+    checked: Option<BTreeSet<(u64, Option<CommitSha>)>>,
 }
 
 impl SimulatedHost {
@@ -65,6 +67,12 @@ impl SimulatedHost {
     /// From now on, only branches on the tip of the base can be merged.
     pub fn require_tip(&self) {
         self.state.lock().requires_tip = true;
+    }
+
+    /// From now on, the first question about a merge into a new tip gets no answer.
+    #[cfg(test)]
+    pub(crate) fn check_in_background(&self) {
+        self.state.lock().checked = Some(BTreeSet::new());
     }
 
     /// All pull requests, oldest first.
@@ -194,6 +202,10 @@ impl GitHost for SimulatedHost {
 
     async fn merge_obstacle(&self, number: u64) -> Result<Option<MergeObstacle>, HostError> {
         let is_approved = self.call(false, || self.change(number, |it| it.is_approved))?;
+        let tip = self.repository.tip(&self.base);
+        if self.state.lock().checked.as_mut().is_some_and(|checked| checked.insert((number, tip))) {
+            return Ok(Some(MergeObstacle::undecided()));
+        }
         Ok((!is_approved).then(|| MergeObstacle::Other("a review is missing".to_owned())))
     }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use parking_lot::Mutex;
 
 use crate::decision::request::{RequestKey, first_attempt};
@@ -65,6 +65,8 @@ pub(super) struct OpenRequest {
     pub(super) branch: Option<CheckedBranch>,
     /// What the host has said against its merge, and for which config commit.
     pub(super) obstacle: Option<(Option<MergeObstacle>, CommitSha)>,
+    /// The time until the next question while the host is undecided, and its end.
+    pub(super) recheck: Option<(SignedDuration, Timestamp)>,
 }
 
 #[derive(Clone, Debug)]
@@ -77,8 +79,13 @@ pub(super) struct CheckedBranch {
 }
 
 impl RequestStage {
+    /// When to ask an undecided host again.
+    pub(super) fn recheck_at(&self) -> Option<Timestamp> {
+        if let Self::Open(open) = self { open.recheck.map(|(_, at)| at) } else { None }
+    }
+
     pub(super) fn open(request: PullRequest, branch: Option<CheckedBranch>) -> Self {
-        Self::Open(Box::new(OpenRequest { request, branch, obstacle: None }))
+        Self::Open(Box::new(OpenRequest { request, branch, obstacle: None, recheck: None }))
     }
 }
 

@@ -180,7 +180,7 @@ impl<'a> RequestPass<'a> {
         let due = due.filter(|decision| source.takes_request(decision));
         let mut due: BTreeMap<RequestKey, Decision> = due.map(|it| (RequestKey::of(&it), it)).collect();
         due.values().for_each(|decision| self.host.book.add(decision));
-        let (mut needs, mut next_grace) = (Vec::new(), None);
+        let (mut needs, mut next_look) = (Vec::new(), None);
         for (key, entry) in &mut self.host.book.0.lock().entries {
             let decision = due.remove(key);
             if decision.is_none() && std::mem::take(&mut entry.is_merging) {
@@ -191,10 +191,13 @@ impl<'a> RequestPass<'a> {
             // A promotion is wanted as long as the state says so.
             let grace = if key.promotion().is_some() { SignedDuration::ZERO } else { GRACE };
             let need = match (decision, entry.unwanted_since.map(|since| after(since, grace))) {
-                (Some(decision), _) => Need::Decision(Box::new(decision)),
+                (Some(decision), _) => {
+                    next_look = next_look.into_iter().chain(entry.stage.recheck_at().filter(|at| *at > now)).min();
+                    Need::Decision(Box::new(decision))
+                }
                 (None, Some(end)) if end <= now => Need::Closing,
                 (None, end) => {
-                    next_grace = next_grace.into_iter().chain(end).min();
+                    next_look = next_look.into_iter().chain(end).min();
                     Need::Watching
                 }
             };
@@ -203,7 +206,7 @@ impl<'a> RequestPass<'a> {
                 needs.push((self.urgency(key, entry, &need), last, key.clone(), need));
             }
         }
-        next_grace.into_iter().for_each(|at| self.again_at(at));
+        next_look.into_iter().for_each(|at| self.again_at(at));
         needs.sort_by_key(|(urgency, last, ..)| (*urgency, *last));
         needs.into_iter().map(|(urgency, _, key, need)| (urgency, key, need)).collect()
     }
@@ -213,6 +216,7 @@ impl<'a> RequestPass<'a> {
         match need {
             Need::Watching => is_current || !matches!(entry.stage, RequestStage::Unknown),
             Need::Closing => is_current && entry.refusal.is_some(),
+            Need::Decision(_) if entry.stage.recheck_at().is_some_and(|at| at <= self.now()) => false,
             Need::Decision(_) => {
                 is_current && (entry.refusal.is_some() || !matches!(entry.stage, RequestStage::Missing))
             }

@@ -25,6 +25,11 @@ use crate::telemetry::event;
 /// then was undone by another commit, and gets a new request.
 const MERGE_LAG: SignedDuration = SignedDuration::from_secs(60);
 
+/// The shortest and the longest time until an undecided host is asked again. Each merge makes it
+/// check all other requests.
+const FIRST_RECHECK: SignedDuration = SignedDuration::from_secs(2);
+const LAST_RECHECK: SignedDuration = SignedDuration::from_mins(5);
+
 impl RequestPass<'_> {
     /// Brings a request as far as it gets now. Without a `decision`, only looks for it.
     pub(super) async fn serve(
@@ -163,6 +168,7 @@ impl RequestPass<'_> {
         urgency: Urgency,
     ) -> Result<Option<MergeMethod>, Interruption> {
         let (name, tip, method) = (open.request.branch.clone(), self.loaded.commit.clone(), self.host.policy.merge);
+        let last_wait = open.recheck.take().map(|(wait, _)| wait);
         let is_checked = |it: &CheckedBranch| it.head == open.request.head && it.manifest == self.manifest_of(decision);
         if !open.branch.as_ref().is_some_and(is_checked) {
             open.branch = self.write_branch(decision, &name, false).await?;
@@ -174,6 +180,11 @@ impl RequestPass<'_> {
         let obstacle = self.call(HostCall::Read, urgency)?.merge_obstacle(open.request.number).await?;
         if obstacle == Some(MergeObstacle::Behind) {
             open.branch = self.write_branch(decision, &name, true).await?;
+        }
+        if method.is_some() && obstacle == Some(MergeObstacle::undecided()) {
+            let wait = last_wait.map_or(FIRST_RECHECK, |wait| (wait * 2).min(LAST_RECHECK));
+            open.recheck = Some((wait, self.now() + wait));
+            self.again_at(self.now() + wait);
         }
         let method = method.filter(|_| obstacle.is_none());
         if method.is_none() {
@@ -262,10 +273,14 @@ impl RequestPass<'_> {
     }
 
     pub(super) async fn close_strays(&mut self) -> Result<(), Interruption> {
-        let strays = std::mem::take(&mut self.host.book.0.lock().strays);
+        let (strays, mut result) = (std::mem::take(&mut self.host.book.0.lock().strays), Ok(()));
         for request in strays {
-            self.call(HostCall::Write, Urgency::OtherDecision)?.close_request(request.number, WITHDRAWN).await?;
+            let closed = self.call(HostCall::Write, Urgency::OtherDecision)?.close_request(request.number, WITHDRAWN);
+            match closed.await.map_err(Interruption::from) {
+                Err(refused @ Interruption::Refused(_)) => result = Err(refused),
+                closed => closed?,
+            }
         }
-        Ok(())
+        result
     }
 }

@@ -299,3 +299,15 @@ fn a_rollback_goes_before_the_promotions_that_wait_for_the_limits_of_github() {
     let writes: Vec<_> = it.host.calls().into_iter().filter(|(_, is_write)| *is_write).map(|(at, _)| at).collect();
     assert!(writes.windows(81).all(|calls| calls[80].duration_since(calls[0]).as_secs() >= 60));
 }
+
+#[test]
+fn a_host_that_is_still_checking_is_asked_again_without_a_fetch() {
+    let mut it = HostTest::proposing(Some(MergeMethod::Squash));
+    it.host.check_in_background();
+    it.host.approve(1);
+    it.test.fetch();
+    it.test.run_for(1);
+    assert_eq!(it.requests(), ["Open promote"]);
+    it.test.run_for(4);
+    assert_eq!(it.requests(), ["Merged promote"]);
+}
