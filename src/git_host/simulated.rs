@@ -18,6 +18,9 @@ use crate::ids::{BranchName, CommitSha};
 /// The fault of one call, and whether the call has its effect before it.
 pub type HostFaults = Box<dyn FnMut() -> Option<(HostFault, bool)> + Send>;
 
+/// The HTTP status with which a commit status is refused.
+type StatusRefusals = Box<dyn FnMut(&CommitStatus) -> Option<u16> + Send>;
+
 /// A pull request with all that the host knows about it.
 #[derive(Clone, Debug)]
 pub struct SimulatedRequest {
@@ -49,6 +52,7 @@ struct State {
     /// When Serin has called, and whether to write.
     calls: Vec<(Timestamp, bool)>,
     requires_tip: bool,
+    status_refusals: Option<StatusRefusals>,
     /// The requests whose merge it has checked, each with the tip. `None`: it knows at once.
     checked: Option<BTreeSet<(u64, Option<CommitSha>)>>,
 }
@@ -73,6 +77,11 @@ impl SimulatedHost {
     #[cfg(test)]
     pub(crate) fn check_in_background(&self) {
         self.state.lock().checked = Some(BTreeSet::new());
+    }
+
+    #[cfg(test)]
+    pub(crate) fn refuse_statuses(&self, refusals: StatusRefusals) {
+        self.state.lock().status_refusals = Some(refusals);
     }
 
     /// All pull requests, oldest first.
@@ -226,6 +235,9 @@ impl GitHost for SimulatedHost {
     }
 
     async fn set_status(&self, commit: &CommitSha, status: &CommitStatus) -> Result<(), HostError> {
+        if let Some(code) = self.state.lock().status_refusals.as_mut().and_then(|refusals| refusals(status)) {
+            return Err(HostError { fault: HostFault::Refused(code), why: "the status is refused".to_owned() });
+        }
         self.call(true, || Some(self.state.lock().statuses.insert(commit.clone(), status.clone()))).map(drop)
     }
 

@@ -9,7 +9,7 @@ use jiff::{SignedDuration, Timestamp};
 use super::GIT_HOST;
 use super::board::PostedCommit;
 use crate::git_host::allowance::{HostCall, Urgency};
-use crate::git_host::{CommitState, HostError, HostFault};
+use crate::git_host::{CommitState, GitHost, HostError, HostFault};
 use crate::ids::{AgentKey, CommitSha, RolloutId, TreePath};
 use crate::reconcile::leader::Leading;
 use crate::reconcile::source::Source;
@@ -25,6 +25,10 @@ use crate::telemetry::event;
 /// How long changes are collected.
 pub(super) const DELAY: SignedDuration = SignedDuration::from_secs(2);
 
+/// After so many statuses of a commit, the steps are left out. GitHub accepts 1000, and the last
+/// one must be the result.
+const MAX_STATUSES: usize = 200;
+
 /// Why a commit is not posted to its end.
 enum NotPosted {
     Failed(HostError),
@@ -36,6 +40,11 @@ impl From<HostError> for NotPosted {
     fn from(error: HostError) -> Self {
         Self::Failed(error)
     }
+}
+
+/// Whether the same call would be refused again. With 409, GitLab is writing another status.
+fn is_final(error: &HostError) -> bool {
+    matches!(error.fault, HostFault::Refused(status) if status != 401 && status != 409)
 }
 
 impl Controller {
@@ -64,8 +73,8 @@ impl Controller {
             board.posted.insert(commit.clone(), posted);
             match outcome {
                 // For example, the token lacks a scope. The next change is tried again.
-                Err(NotPosted::Failed(HostError { fault: HostFault::Refused(status), why })) if status != 401 => {
-                    event::host::not_shown(&source.options.name, commit, &why);
+                Err(NotPosted::Failed(error)) if is_final(&error) => {
+                    event::host::not_shown(&source.options.name, commit, &error.why);
                 }
                 Err(NotPosted::Failed(error)) => {
                     board.mark(commit);
@@ -110,18 +119,48 @@ impl Controller {
         lines: &[RolloutLine],
         posted: &mut PostedCommit,
     ) -> Result<(), NotPosted> {
-        let cluster = &self.options.cluster_name;
-        let call = |call| {
-            host.allowance
-                .spend(call, Urgency::Information, self.clock.now())
-                .map(|()| &host.api)
-                .map_err(NotPosted::Until)
-        };
-        if let Some(status) = commit_status(cluster, lines).filter(|status| posted.status.as_ref() != Some(status)) {
-            let url = deciding_line(lines).and_then(|line| self.telling.link(&line.agent, Some(&line.rollout)));
-            call(HostCall::Write)?.set_linked_status(commit, &status, url.as_deref()).await?;
-            posted.status = Some(status);
+        match self.post_status(host, commit, lines, posted).await {
+            // A role can allow comments, and no statuses.
+            Err(NotPosted::Failed(error)) if is_final(&error) => {
+                self.post_comment(host, commit, posted).await.and(Err(error.into()))
+            }
+            Ok(()) => self.post_comment(host, commit, posted).await,
+            failed => failed,
         }
+    }
+
+    /// The host, for one call that its limits allow.
+    fn call<'a>(&self, host: &'a SourceHost, call: HostCall) -> Result<&'a dyn GitHost, NotPosted> {
+        host.allowance.spend(call, Urgency::Information, self.clock.now()).map_err(NotPosted::Until)?;
+        Ok(&*host.api)
+    }
+
+    async fn post_status(
+        &self,
+        host: &SourceHost,
+        commit: &CommitSha,
+        lines: &[RolloutLine],
+        posted: &mut PostedCommit,
+    ) -> Result<(), NotPosted> {
+        let Some(mut status) = commit_status(&self.options.cluster_name, lines) else { return Ok(()) };
+        if status.state == CommitState::Pending && posted.statuses >= MAX_STATUSES {
+            "in progress".clone_into(&mut status.description);
+        }
+        if posted.status.as_ref() != Some(&status) {
+            let url = deciding_line(lines).and_then(|line| self.telling.link(&line.agent, Some(&line.rollout)));
+            self.call(host, HostCall::Write)?.set_linked_status(commit, &status, url.as_deref()).await?;
+            (posted.status, posted.statuses) = (Some(status), posted.statuses + 1);
+        }
+        Ok(())
+    }
+
+    async fn post_comment(
+        &self,
+        host: &SourceHost,
+        commit: &CommitSha,
+        posted: &mut PostedCommit,
+    ) -> Result<(), NotPosted> {
+        let (cluster, call) = (&self.options.cluster_name, |call| self.call(host, call));
         if posted.request.is_none() {
             posted.request = Some(call(HostCall::Read)?.request_of(commit).await?);
         }

@@ -42,6 +42,8 @@ pub(super) struct BoardRow {
 #[derive(Clone, Default)]
 pub(super) struct PostedCommit {
     pub(super) status: Option<CommitStatus>,
+    /// How many statuses it has got.
+    pub(super) statuses: usize,
     /// Its pull request, once the host was asked.
     pub(super) request: Option<Option<u64>>,
     pub(super) comment: String,

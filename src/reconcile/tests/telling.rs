@@ -152,3 +152,19 @@ fn an_outcome_survives_a_crash_with_its_id_and_a_recipient_that_is_down_delays_n
     let attempts = down.attempts.lock();
     assert!(attempts.len() > 1 && attempts.iter().all(|(it, _)| it.id == attempts[0].0.id));
 }
+
+#[test]
+fn a_refused_status_stops_no_comment_and_a_conflict_is_tried_again() {
+    for (refusal, state) in [(403, CommitState::Pending), (409, CommitState::Failure)] {
+        let (mut test, host, commit) = AgentTest::merging();
+        let mut is_refused = false;
+        host.refuse_statuses(Box::new(move |status| {
+            let is_first = status.state == CommitState::Failure && !std::mem::replace(&mut is_refused, true);
+            is_first.then_some(refusal)
+        }));
+        test.miss_deadline();
+        test.run_for(60);
+        assert_eq!(host.status(&commit).unwrap().state, state);
+        assert!(host.requests()[0].comments[0].contains("rolled back: "), "{refusal}");
+    }
+}
