@@ -9,6 +9,7 @@ use reqwest::redirect::{Action, Attempt, Policy};
 use reqwest::{Client, ClientBuilder, Response, Url};
 use rustls::ClientConfig;
 
+use crate::clock::{Clock as _, SystemClock};
 use crate::tls;
 
 const AGENT: &str = concat!("serin/", env!("CARGO_PKG_VERSION"));
@@ -16,7 +17,7 @@ const AGENT: &str = concat!("serin/", env!("CARGO_PKG_VERSION"));
 const MAX_REDIRECTS: usize = 10;
 
 /// The longest wait that a server can ask for.
-const MAX_RETRY_AFTER: Duration = Duration::from_secs(3600);
+pub(crate) const MAX_RETRY_AFTER: Duration = Duration::from_secs(3600);
 
 /// A client with these settings for TLS, which follows redirects within one server.
 pub(crate) fn builder(mut tls: ClientConfig) -> ClientBuilder {
@@ -47,7 +48,12 @@ pub(crate) fn number(headers: &HeaderMap, name: &str) -> Option<u64> {
 
 /// The wait that a server asks for: by `Retry-After`, or else `seconds`.
 pub(crate) fn retry_after(headers: &HeaderMap, seconds: Option<u64>) -> Option<Duration> {
-    number(headers, RETRY_AFTER.as_str()).or(seconds).map(|seconds| Duration::from_secs(seconds).min(MAX_RETRY_AFTER))
+    let until_date = || {
+        let date = jiff::fmt::rfc2822::parse(headers.get(RETRY_AFTER)?.to_str().ok()?).ok()?;
+        Some(u64::try_from(date.timestamp().duration_since(SystemClock.now()).as_secs() + 1).unwrap_or_default())
+    };
+    let seconds = number(headers, RETRY_AFTER.as_str()).or_else(until_date).or(seconds);
+    seconds.map(|seconds| Duration::from_secs(seconds).min(MAX_RETRY_AFTER))
 }
 
 /// Other servers get no request: the settings or a template must say who is asked.

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use hmac::{Hmac, KeyInit as _, Mac as _};
-use reqwest::Url;
 use reqwest::header::CONTENT_TYPE;
 use reqwest::redirect::Policy;
+use reqwest::{StatusCode, Url};
 use sha2::Sha256;
 
 use super::{DeliveryError, Notification, NotificationSender, RecipientSettings};
@@ -55,11 +55,35 @@ impl NotificationSender for HttpSender {
         if status.is_success() {
             return Ok(());
         }
+        if status == StatusCode::GONE {
+            // The Secret can get a new URL at any time, so this is not the last attempt.
+            let why = format!("HTTP status {status}; the recipient no longer exists, so replace its URL or remove it");
+            return Err(DeliveryError { retry_after: Some(http::MAX_RETRY_AFTER), ..failed(why) });
+        }
         // The body may quote the URL.
         Err(DeliveryError {
             retry_after: http::retry_after(response.headers(), None),
             is_refusal: matches!(status.as_u16(), 400 | 413 | 422),
             ..failed(format!("HTTP status {status}"))
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use jiff::fmt::rfc2822::DateTimePrinter;
+    use reqwest::header::{HeaderMap, RETRY_AFTER};
+
+    use super::*;
+    use crate::clock::{Clock as _, SystemClock};
+
+    #[test]
+    fn retry_after_can_be_a_date() {
+        let wait = |seconds: i64| {
+            let date = SystemClock.now() + jiff::SignedDuration::from_secs(seconds);
+            let date = DateTimePrinter::new().timestamp_to_rfc9110_string(&date).unwrap();
+            http::retry_after(&HeaderMap::from_iter([(RETRY_AFTER, date.parse().unwrap())]), None)
+        };
+        assert_eq!((wait(-60), wait(7200)), (Some(Duration::ZERO), Some(http::MAX_RETRY_AFTER)));
     }
 }

@@ -112,6 +112,10 @@ fn check_manifests(source: &SourceStatus) -> Option<DoctorCheck> {
 /// Checks the URL of a recipient, without sending it anything.
 fn check_recipient(recipient: &RecipientSettings) -> DoctorCheck {
     match HttpSender(recipient.clone()).url() {
+        Ok(url) if url.host_str().is_some_and(|host| host.ends_with("webhook.office.com")) => {
+            let message = format!("{}: the URL is that of a connector, which Teams has retired", recipient.name);
+            DoctorCheck::unknown("notification", message, "create a workflow in Teams, and use its URL")
+        }
         Ok(_) => DoctorCheck::ok("notification", recipient.name.clone()),
         Err(why) => {
             DoctorCheck::failed("notification", format!("{}: {why}", recipient.name), "it must contain only the URL")
