@@ -13,7 +13,14 @@ use crate::object::Object;
 
 /// The Deployments of earlier releases for the inputs of `rendered`, the newest first.
 pub(crate) fn earlier_deployments(rendered: &Object) -> Vec<Object> {
-    of_0_1_0(rendered).into_iter().collect()
+    of_0_2_0(rendered).into_iter().chain(of_0_1_0(rendered)).collect()
+}
+
+/// `None` for an agent with Omnia's images, whose Deployment is the same.
+fn of_0_2_0(rendered: &Object) -> Option<Object> {
+    let mut deployment = rendered.at("/spec/template/spec/enableServiceLinks").map(|_| rendered.clone())?;
+    remove(deployment.fields_mut().get_mut("spec")?.pointer_mut("/template/spec")?, "enableServiceLinks");
+    Some(deployment)
 }
 
 /// `None` for a standalone agent, which that release cannot run.

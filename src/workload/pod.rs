@@ -100,7 +100,9 @@ pub(super) fn render_template(inputs: &Inputs<'_>, labels: Map<String, Value>) -
     };
     let pod = object([
         ("serviceAccountName", Some(service_account(inputs.agent, inputs.settings)?.into())),
-        ("automountServiceAccountToken", own_container.map(|_| false.into())),
+        ("automountServiceAccountToken", own_container.as_ref().map(|_| false.into())),
+        // Each Service would add `NAME_PORT=tcp://...`, on which programs such as vLLM fail.
+        ("enableServiceLinks", own_container.map(|_| false.into())),
         ("securityContext", Some(security_context())),
         ("terminationGracePeriodSeconds", Some(facades.grace_period_seconds().into())),
         ("containers", Some(containers.into())),
