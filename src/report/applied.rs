@@ -20,6 +20,9 @@ pub(crate) struct SourceRecord {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) build: Option<BuildTool>,
     pub(crate) default_namespace: String,
+    /// The setting `onEdit`, unless it has its default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) on_edit: Option<String>,
     /// The kind of its git host, for the commands.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) host: Option<String>,
@@ -40,6 +43,9 @@ pub(crate) struct SourceRecord {
 }
 
 impl SourceRecord {
+    /// The key in the ConfigMap of the sources. It has their records by name, without a commit.
+    pub(crate) const KEY: &str = "settings.json";
+
     /// What is wrong with the source, apart from the manifests of agents.
     pub(crate) fn warnings(&self, name: &SourceName) -> Vec<String> {
         let refused =

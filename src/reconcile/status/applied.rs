@@ -9,6 +9,7 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use parking_lot::Mutex;
 
+use crate::api::version::OnEdit;
 use crate::ids::{AgentKey, SourceName};
 use crate::reconcile::source::{LoadedCommit, MAX_NAMED, Source};
 use crate::reconcile::{Controller, Task};
@@ -95,7 +96,7 @@ impl Controller {
     }
 }
 
-fn record_of(source: &Source, loaded: Option<&LoadedCommit>) -> SourceRecord {
+pub(super) fn record_of(source: &Source, loaded: Option<&LoadedCommit>) -> SourceRecord {
     let refused = loaded.into_iter().flat_map(|loaded| {
         source.unapplied_manifests(loaded).into_iter().enumerate().map(move |(index, key)| {
             let why = (index < MAX_NAMED).then(|| source.why_unapplied(loaded, &key)).flatten();
@@ -108,6 +109,7 @@ fn record_of(source: &Source, loaded: Option<&LoadedCommit>) -> SourceRecord {
         path: source.options.root.clone(),
         build: source.options.rules.build,
         default_namespace: source.options.rules.default_namespace.clone(),
+        on_edit: Some(source.options.rules.on_edit).filter(|it| *it != OnEdit::Apply).map(|it| it.as_str().to_owned()),
         host: source.host.as_ref().map(|host| host.kind.as_str().to_owned()),
         commit_prefix: source.commit_prefix.clone(),
         commit: loaded.map(|loaded| loaded.commit.clone()),

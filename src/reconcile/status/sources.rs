@@ -3,12 +3,16 @@
 
 use jiff::Timestamp;
 
+use serde_json::{Value, json};
+
+use super::applied::record_of;
 use crate::api::names::{SOURCES_LABEL, sources_config};
 use crate::manifest::Namespaces;
 use crate::object::{Apply, Expect, FieldManager, Kind, Object, ObjectKey, Part};
 use crate::reconcile::leader::Leading;
 use crate::reconcile::source::{MAX_NAMED, Source};
 use crate::reconcile::{Controller, PassError, Task};
+use crate::report::applied::SourceRecord;
 use crate::report::{FormatVersion, SourceStatus, SourcesStatus, UnappliedManifest};
 use crate::rollout::freeze::active_freeze;
 
@@ -87,6 +91,8 @@ impl Controller {
         let mut object = Object::bare(&key);
         object.set(&["metadata", "labels", SOURCES_LABEL.0], SOURCES_LABEL.1);
         object.set(&["data", SourcesStatus::KEY], status.to_yaml());
+        let records = self.sources.iter().map(|source| (source.options.name.as_str(), json!(record_of(source, None))));
+        object.set(&["data", SourceRecord::KEY], records.collect::<Value>().to_string());
         let live = self.cluster.get(&key).await?;
         if live.as_ref().is_none_or(|live| live.at("/data") != object.at("/data")) {
             let expect = Expect::of(live.as_deref());
