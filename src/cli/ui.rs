@@ -21,7 +21,6 @@ use crate::clock::SystemClock;
 use crate::cluster::ClusterReader;
 use crate::cluster::api_server::{ApiServer, WatchedKind};
 use crate::git::Repository;
-use crate::git::checkout::MAIN_BRANCH;
 use crate::ids::BranchName;
 use crate::object::Kind;
 use crate::settings::{Environment, GivenSettings, setting_flags};
@@ -49,7 +48,7 @@ const SLOW_FETCH: Duration = Duration::from_secs(30);
 #[derive(Clone, Debug, clap::Args)]
 #[command(args(setting_flags("status")))]
 #[command(mut_arg("repo", |arg| arg.help(REPO_HELP)))]
-#[command(mut_arg("branch", |arg| arg.help("Config branch, whose prompts and commits are shown [default: main]")))]
+#[command(mut_arg("branch", |arg| arg.help("Config branch, whose prompts and commits are shown [default: the one that Serin follows]")))]
 #[command(mut_arg("cluster-name", |arg| arg.help("Cluster whose status branch is read")))]
 #[command(mut_arg("status-branch", |arg| arg.help("Status branch [default: the only branch below serin/status/]")))]
 pub struct UiArgs {
@@ -116,8 +115,7 @@ async fn serve(args: &UiArgs, given: &GivenSettings, environment: &Environment) 
     if args.from_git || given.text("sources[].repo").is_some() {
         let found = StatusBranchReader::find(given, environment).await?;
         place = found.branch.to_string();
-        let config = BranchName::new(given.text("sources[].branch").unwrap_or(MAIN_BRANCH));
-        let (branch, mirror) = follow_git(found, config, Arc::clone(&report))?;
+        let (branch, mirror) = follow_git(found, Arc::clone(&report))?;
         (branches, _mirror) = (vec![branch], mirror);
     }
     let reader = PageReader::new(place, cluster, branches, report, Arc::new(SystemClock));
@@ -146,10 +144,9 @@ async fn follow_serin(server: ApiServer, selection: Selection, report: SharedRep
 /// Starts to fetch. Returns the status branch, and the mirror that must outlive it.
 fn follow_git(
     found: StatusBranchReader,
-    config: BranchName,
     report: SharedReport,
 ) -> Result<(HistoryBranch, Option<CommandMirror>), Failure> {
-    let (tip, status) = (found.tip().clone(), found.branch.clone());
+    let (tip, status, config) = (found.tip().clone(), found.branch.clone(), found.config_branch);
     let (repository, address, mirror): (Arc<dyn Repository>, _, _) = match found.repository {
         StatusRepository::Clone(clone) => {
             let (root, remote) = (clone.root().to_owned(), clone.remote_of(config.as_str()));

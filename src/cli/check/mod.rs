@@ -20,6 +20,7 @@ use clap::ValueEnum;
 
 pub(crate) use crate::cli::check::before::{behind_note, commit_before};
 use crate::cli::check::files::CheckedFiles;
+use crate::cli::common::followed::{PATH, Reach, with_followed};
 use crate::cli::common::overlay::check_overlay;
 use crate::cli::common::paint::Paint;
 use crate::cli::common::source::find_source;
@@ -122,12 +123,19 @@ pub fn run(args: &CheckArgs, given: GivenSettings, environment: &Environment) ->
     let tree = WorkingTree::around(here).map_err(unreadable)?;
     // An empty variable counts as not set.
     let config = config.as_deref().filter(|config| !config.is_empty());
+    let given = match (config, &paths[..]) {
+        (None, [] | [_]) if !paths.iter().any(|path| is_stdin(path)) => {
+            with_followed(&given, environment, paths.first().map(PathBuf::as_path), Reach::Clone)
+        }
+        _ => given,
+    };
     // The settings require a repository. It is not used.
     let given = if config.is_none() { given.with("sources[].repo", ".") } else { given };
+    let has_directory = config.is_some() || given.text(PATH).is_some();
     let settings = load(config, given, environment, SettingsUse::Files).map_err(Failure::usage)?.settings;
     let source = find_source(&settings.sources, source.as_deref())?;
     let paths = match &paths[..] {
-        [] if config.is_some() => vec![tree.root().join(source.path.as_str())],
+        [] if has_directory => vec![tree.root().join(source.path.as_str())],
         [] => vec![here.clone()],
         paths => paths.iter().map(|path| if is_stdin(path) { path.clone() } else { here.join(path) }).collect(),
     };

@@ -80,19 +80,24 @@ impl UserClone {
         branch: BranchName,
         depth: CloneDepth,
     ) -> Result<Self, Failure> {
-        let root = std::env::temp_dir().join(format!("serin-commit-{}", std::process::id()));
-        // Nobody else may write to it: git runs the hooks of a clone.
-        DirBuilder::new().mode(0o700).create(&root).map_err(|error| {
-            Failure::message(ExitStatus::Internal, format!("cannot create {}: {error}", root.display()))
-        })?;
-        let temporary = Some(TemporaryDirectory(root.clone()));
+        let temporary = temporary_directory()?;
+        let root = temporary.0.clone();
         let mut clone = user_git(here, &["clone", "--quiet", "--single-branch", "--origin", "origin"]);
         clone.args(["--branch", branch.as_str()]);
         if depth == CloneDepth::Tip {
             clone.arg("--depth=1");
         }
         read_git(clone.arg("--").arg(repository).arg(&root)).map_err(unavailable)?;
-        Ok(Self { root, upstream: Some(Upstream { remote: "origin".to_owned(), branch }), temporary })
+        Ok(Self { root, upstream: Some(Upstream { remote: "origin".to_owned(), branch }), temporary: Some(temporary) })
+    }
+
+    /// The same without any branch, to fetch some.
+    pub(crate) fn empty(repository: &str) -> Result<Self, Failure> {
+        let temporary = temporary_directory()?;
+        let clone = Self { root: temporary.0.clone(), upstream: None, temporary: Some(temporary) };
+        clone.read(&["init", "--quiet"])?;
+        clone.read(&["remote", "add", "--", clone.remote(), repository])?;
+        Ok(clone)
     }
 
     /// Fetches the history that a shallow clone lacks. Returns whether it has got any.
@@ -124,7 +129,7 @@ impl UserClone {
     }
 
     /// The address of the remote repository. Empty if there is none.
-    pub(super) fn address(&self) -> String {
+    pub(crate) fn address(&self) -> String {
         self.read(&["remote", "get-url", self.remote()]).unwrap_or_default()
     }
 
@@ -137,7 +142,7 @@ impl UserClone {
     }
 
     /// The branch that gets the commit.
-    pub(super) fn branch(&self) -> Result<String, Failure> {
+    pub(crate) fn branch(&self) -> Result<String, Failure> {
         read_git(&mut self.git(&["symbolic-ref", "--short", "HEAD"])).map_err(|_| {
             let branch = self.upstream.as_ref().map_or("BRANCH", |upstream| upstream.branch.as_str());
             not_ready("no branch is checked out (detached HEAD)".to_owned()).hint(&format!("run git switch {branch}"))
@@ -369,6 +374,16 @@ impl UserClone {
 /// A path as an argument of git: the name of a file may contain `*`.
 fn literal(path: &TreePath) -> String {
     format!(":(literal){path}")
+}
+
+fn temporary_directory() -> Result<TemporaryDirectory, Failure> {
+    let root = std::env::temp_dir().join(format!("serin-commit-{}", std::process::id()));
+    // Nobody else may write to it: git runs the hooks of a clone.
+    let created = DirBuilder::new().mode(0o700).create(&root);
+    created.map_err(|error| {
+        Failure::message(ExitStatus::Internal, format!("cannot create {}: {error}", root.display()))
+    })?;
+    Ok(TemporaryDirectory(root))
 }
 
 /// The clone is in a state in which nothing can be committed.

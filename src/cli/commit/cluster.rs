@@ -3,15 +3,13 @@
 //! Each cluster notes on its status branch which directories it decides about. A commit anywhere
 //! else has no effect on its rollouts.
 
-use std::path::Path;
-
 use crate::cli::commit::clone::{CloneDepth, UserClone, not_ready};
 use crate::cli::commit::status_branches::{ClusterRecords, named_branch, status_patterns};
+use crate::cli::common::source::is_same_repository;
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::cli::output::print_note;
 use crate::cli::status::{AgentInCluster, live_agent, status_on_branch};
 use crate::clock::{Clock, SystemClock};
-use crate::git::RepoAddress;
 use crate::ids::{AgentKey, BranchName, ClusterName, CommitSha, TreePath};
 use crate::report::applied::SourceRecord;
 use crate::report::{AgentStatus, ClusterRecord, DecidedDirectory, SourceStatus};
@@ -226,12 +224,6 @@ fn describe(ClusterRecord { cluster, decides, .. }: &ClusterRecord) -> String {
         [] => format!("cluster {cluster} commits no promotions to this repository"),
         places => format!("cluster {cluster} commits promotions only {}", places.join(" and ")),
     }
-}
-
-/// Whether two addresses can name the same repository. It may have one for https and one for ssh.
-fn is_same_repository(a: &str, b: &str) -> bool {
-    let [a, b] = [a, b].map(|address| RepoAddress::parse(address, Path::new("/")));
-    matches!((a, b), (Ok(a), Ok(b)) if a.has_path_of(&b))
 }
 
 #[cfg(test)]

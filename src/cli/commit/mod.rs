@@ -25,6 +25,7 @@ use crate::cli::commit::clone::PushOutcome;
 use crate::cli::commit::manifest::AgentManifest;
 use crate::cli::commit::request::HostOfClone;
 use crate::cli::common::connect::repository_failure;
+use crate::cli::common::followed::{Reach, with_followed};
 use crate::cli::common::paint::Paint;
 use crate::cli::common::selection::Selection;
 use crate::cli::common::signals::StopSignals;
@@ -34,7 +35,7 @@ use crate::clock::{Clock as _, SystemClock};
 use crate::decision::by_hand::{ManualEdit, ManualOutcome, Progress, pack, title};
 use crate::decision::request::{abort_branch, change_branch};
 use crate::encoding::decode_lossy;
-use crate::git::checkout::Checkout;
+use crate::git::checkout::{Checkout, MAIN_BRANCH};
 use crate::git::with_prefix;
 use crate::ids::{AgentKey, BranchName, CommitSha, RolloutId, TreePath};
 use crate::object::Object;
@@ -70,7 +71,7 @@ const AGAIN: &str = "run the command again";
 #[derive(Clone, Debug, Default, clap::Args)]
 #[command(args(setting_flags("commit")))]
 #[command(mut_arg("repo", |arg| arg.help("Repository to commit to, without a clone of yours: a URL or a path")))]
-#[command(mut_arg("branch", |arg| arg.help("Branch that Serin follows [default: main]")))]
+#[command(mut_arg("branch", |arg| arg.help("Branch that Serin follows [default: as the status branch says, or main]")))]
 #[command(mut_arg("path", |arg| arg.help(
     "Directory with the manifests [default: the current directory, or the whole repository with --repo]"
 )))]
@@ -270,6 +271,7 @@ pub(crate) fn run(
     plan: fn(&AgentInGit) -> Result<PlannedCommit, Failure>,
 ) -> Result<ExitStatus, Failure> {
     let selection = Selection::parse(Some(&args.agent), args.namespace.as_deref())?;
+    let given = &with_followed(given, environment, None, Reach::GitAndCluster);
     let (clone, tip) = args.commit.open_clone(given, environment, depth)?;
     let given = in_clone(given, &clone, environment)?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(Failure::internal)?;
@@ -352,7 +354,7 @@ impl CommitFlags {
         depth: CloneDepth,
     ) -> Result<(UserClone, CommitSha), Failure> {
         let here = &environment.current_dir;
-        let branch = BranchName::new(given.text("sources[].branch").unwrap_or("main"));
+        let branch = BranchName::new(given.text("sources[].branch").unwrap_or(MAIN_BRANCH));
         let clone = match given.text("sources[].repo") {
             _ if self.no_push => UserClone::around(here, None)?,
             Some(repository) => UserClone::temporary(repository, here, branch, depth)?,

@@ -2,6 +2,7 @@
 
 pub(super) mod connect;
 pub mod exit;
+pub(super) mod followed;
 pub(super) mod live_objects;
 pub(crate) mod manifest_files;
 pub mod output;

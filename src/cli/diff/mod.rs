@@ -13,6 +13,7 @@ mod report;
 #[cfg(test)]
 mod tests;
 
+use std::path::Path;
 use std::sync::Arc;
 
 use clap::ValueEnum;
@@ -20,6 +21,7 @@ use clap::ValueEnum;
 use crate::api::version::{OnEdit, skipped_edit};
 use crate::apply::{RolloutFields, refuse_pack_edits, tracked_by};
 use crate::cli::common::connect::{connection_of, with_cluster_timeout};
+use crate::cli::common::followed::{Reach, with_followed};
 use crate::cli::common::live_objects::LiveObjects;
 use crate::cli::common::paint::Paint;
 use crate::cli::common::source::on_edit_note;
@@ -92,6 +94,10 @@ pub enum DiffFormat {
 /// If the settings are invalid, or the manifests or the cluster cannot be read.
 pub fn run(args: DiffArgs, given: GivenSettings, environment: &Environment) -> Result<ExitStatus, Failure> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(Failure::internal)?;
+    let given = match args.config.as_deref().filter(|config| !config.is_empty()) {
+        Some(_) => given,
+        None => with_followed(&given, environment, args.directory.as_deref().map(Path::new), Reach::MirrorAndCluster),
+    };
     let output = args.output;
     let report = runtime.block_on(async {
         let input = DiffInput::read(args, given, environment).await?;

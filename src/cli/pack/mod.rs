@@ -13,6 +13,7 @@ use crate::cli::commit::{
     CloneDepth, CommitFlags, DecidingCluster, DuringFreeze, ManualCommit, find_live_agent, not_ready, print_diff,
 };
 use crate::cli::common::connect::repository_failure;
+use crate::cli::common::followed::{Reach, with_followed};
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::cli::output::print_note;
 use crate::cli::pack::content::PACK_FILE;
@@ -60,7 +61,7 @@ pub enum PackCommand {
 #[derive(Clone, Debug, Default, clap::Args)]
 #[command(args(setting_flags("publish")))]
 #[command(mut_arg("repo", |arg| arg.help("Repository to commit to, without a clone of yours: a URL or a path")))]
-#[command(mut_arg("branch", |arg| arg.help("Branch that Serin follows [default: main]")))]
+#[command(mut_arg("branch", |arg| arg.help("Branch that Serin follows [default: as the status branch says, or main]")))]
 #[command(mut_arg("path", |arg| arg.help(
     "Directory with the manifests [default: DIR, or the current directory if DIR is a pack]"
 )))]
@@ -105,6 +106,9 @@ pub struct PublishArgs {
 /// If there is nothing to publish, or the commit cannot be made or pushed.
 pub fn run(args: &PackArgs, given: &GivenSettings, environment: &Environment) -> Result<ExitStatus, Failure> {
     let PackCommand::Publish(args) = &args.command;
+    let is_content = content::is_pack(&environment.current_dir.join(&args.directory));
+    let manifests = Some(args.directory.as_path()).filter(|_| !is_content && given.text("sources[].repo").is_none());
+    let given = &with_followed(given, environment, manifests, Reach::GitAndCluster);
     let (clone, base) = args.commit.open_clone(given, environment, CloneDepth::All)?;
     let checkout = Checkout::find(clone.root()).map_err(repository_failure)?;
     if checkout.head().as_ref() != Some(&base) {

@@ -10,6 +10,7 @@ use crate::api::AgentRuntime;
 use crate::apply::{ObjectsInUse, PackInUse};
 use crate::cli::check::{behind_note, commit_before};
 use crate::cli::common::connect::repository_failure;
+use crate::cli::common::followed::PATH;
 use crate::cli::common::published_packs::used_by;
 use crate::cli::common::source::{on_edit_note, source_of};
 use crate::cli::exit::{ExitStatus, Failure};
@@ -98,6 +99,8 @@ impl PreviewedSource {
         }
         let config = args.config.as_deref().filter(|config| !config.is_empty());
         let of_clone = given.clone().with("sources[].repo", root.display().to_string());
+        // It is the directory of the source, if the user has named none.
+        let directory = given.text(PATH).map_or(directory, |path| root.join(path));
         let path = clone.path_of(&directory).unwrap_or_default();
         let in_directory = of_clone.clone().with("sources[].path", path);
         let given = if config.is_some() { given } else { &in_directory };
@@ -168,7 +171,7 @@ impl PreviewInput {
         let parsed = last.map_or(&*before, |last| &last.after);
         let after = PreviewedManifests::load(Arc::new(after), &source.options, Some(parsed)).await?;
         notes.extend(policy_note(&before, &after));
-        let is_live = given.first_flag(|key| ["kubernetes.context", "kubernetes.kubeconfig"].contains(&key)).is_some();
+        let is_live = super::is_live(given);
         let in_git = Arc::clone(&before);
         let mut known = if is_live {
             let live = LiveManifests::read(&after.loaded, &source, given, environment).await?;

@@ -22,6 +22,7 @@ use clap::ValueEnum;
 use indicatif::{ProgressBar, ProgressStyle};
 use rayon::iter::{IntoParallelIterator as _, ParallelIterator as _};
 
+use crate::cli::common::followed::{Reach, with_followed};
 use crate::cli::common::paint::Paint;
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::cli::output::{print_note, print_result, to_json, to_yaml};
@@ -104,6 +105,11 @@ pub enum PreviewFormat {
 /// # Errors
 /// If the settings or a revision are invalid, or the manifests cannot be read.
 pub fn run(args: &PreviewArgs, given: &GivenSettings, environment: &Environment) -> Result<ExitStatus, Failure> {
+    let reach = if is_live(given) { Reach::GitAndCluster } else { Reach::Git };
+    let given = &match args.config.as_deref().filter(|config| !config.is_empty()) {
+        Some(_) => given.clone(),
+        None => with_followed(given, environment, args.directory.as_deref().map(Path::new), reach),
+    };
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(Failure::internal)?;
     if args.watch {
         return runtime.block_on(watch::run(args, given, environment));
@@ -205,4 +211,9 @@ fn planned_push<'a>(
         pause_left: input.known.pauses.get(agent).copied(),
         at: input.time_for(agent),
     }
+}
+
+/// Whether the manifests are compared with a cluster.
+fn is_live(given: &GivenSettings) -> bool {
+    given.first_flag(|key| ["kubernetes.context", "kubernetes.kubeconfig"].contains(&key)).is_some()
 }

@@ -12,6 +12,7 @@ use crate::cluster::ClusterReader as _;
 use crate::cluster::api_server::{ApiServer, ApiServerOptions};
 use crate::ids::{AgentKey, CommitSha};
 use crate::object::ObjectKey;
+use crate::report::applied::SourceRecord;
 use crate::report::{AgentStatus, AgentView, SourceStatus};
 use crate::settings::{Environment, GivenSettings};
 
@@ -43,6 +44,20 @@ pub(crate) async fn live_agent(
         Ok(AgentInCluster { status, source: serin.source_of(&live).cloned() })
     })
     .await
+}
+
+/// The sources in the cluster that follow a repository. Empty if it cannot be read.
+pub(crate) async fn sources_in_cluster(
+    repository: &str,
+    given: &GivenSettings,
+    environment: &Environment,
+) -> Vec<SourceRecord> {
+    let read = with_cluster_timeout(async {
+        let (connection, options) = (connection(given, environment), ApiServerOptions::watching(Vec::new()));
+        let server = ApiServer::connect(&connection, options).await.map_err(Failure::unavailable)?;
+        Ok(SerinStates::read(&server, &Selection::parse(None, None)?).await.records_of(repository))
+    });
+    read.await.unwrap_or_default()
 }
 
 /// The status branch, as a clone knows it.

@@ -36,7 +36,9 @@ use crate::text::render_columns;
 pub use crate::report::{
     AgentPods, AgentView, DecisionView, NextEvent, PodCounts, StepState, StepView, UnreadyPod, agent_views,
 };
-pub(crate) use current::{AgentInCluster, BranchStatuses, live_agent, status_on_branch, statuses_on_branch};
+pub(crate) use current::{
+    AgentInCluster, BranchStatuses, live_agent, sources_in_cluster, status_on_branch, statuses_on_branch,
+};
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -53,7 +55,7 @@ const REPO_HELP: &str =
 #[derive(Clone, Debug, Default, clap::Args)]
 #[command(args(setting_flags("status")))]
 #[command(mut_arg("repo", |arg| arg.help(REPO_HELP)))]
-#[command(mut_arg("branch", |arg| arg.help("Config branch, whose commits are shown [default: main]")))]
+#[command(mut_arg("branch", |arg| arg.help("Config branch, whose commits are shown [default: the one that Serin follows]")))]
 #[command(mut_arg("cluster-name", |arg| arg.help("Cluster whose status branch is read")))]
 #[command(mut_arg("status-branch", |arg| arg.help("Status branch [default: the only branch below serin/status/]")))]
 pub struct StatusArgs {

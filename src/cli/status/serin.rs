@@ -1,7 +1,7 @@
 //! Whether Serin works, and what it cannot apply: the state of its sources, and its Lease. Without
 //! them, an agent would look healthy although a push has no effect.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::join_all;
 use jiff::Timestamp;
@@ -9,13 +9,15 @@ use jiff::Timestamp;
 use crate::api::names::{SOURCE_LABEL, SOURCES_LABEL, sources_config};
 use crate::chain::Chain;
 use crate::cli::common::selection::Selection;
+use crate::cli::common::source::is_same_repository;
 use crate::clock::{Clock, SystemClock};
 use crate::cluster::api_server::ApiServer;
 use crate::cluster::{ClusterError, ClusterReader as _};
-use crate::ids::AgentKey;
+use crate::ids::{AgentKey, SourceName};
 use crate::manifest::Namespaces;
 use crate::object::{Kind, Object, ObjectKey};
 use crate::reconcile::leader::unheld_since;
+use crate::report::applied::SourceRecord;
 use crate::report::times::absolute;
 use crate::report::{AgentStatus, SourceStatus, SourcesStatus, missing_agents, problem_of};
 
@@ -34,6 +36,8 @@ struct SerinState {
     /// The namespace of its Lease.
     namespace: String,
     sources: SourcesStatus,
+    /// How it reads each source. Empty before 0.3.0.
+    records: BTreeMap<SourceName, SourceRecord>,
     /// Since when it does not run.
     stopped_at: Option<Timestamp>,
 }
@@ -98,6 +102,14 @@ impl SerinStates {
         self.found.iter().flat_map(|state| &state.sources.sources)
     }
 
+    /// The records of the sources that follow a repository.
+    pub(super) fn records_of(&self, repository: &str) -> Vec<SourceRecord> {
+        let sources =
+            self.found.iter().flat_map(|state| state.sources.sources.iter().map(move |source| (state, source)));
+        let following = sources.filter(|(_, source)| is_same_repository(&source.repository, repository));
+        following.filter_map(|(state, source)| state.records.get(&source.name).cloned()).collect()
+    }
+
     /// The agents in git that are not in the cluster.
     pub(super) fn missing_agents(&self, live: &[AgentKey]) -> Vec<AgentStatus> {
         missing_agents(self.sources(), |agent| live.contains(agent))
@@ -124,7 +136,13 @@ impl SerinState {
     fn new(config: &Object, lease: Option<&Object>, now: Timestamp) -> Option<Self> {
         let sources = SourcesStatus::from_yaml(config.at("/data")?[SourcesStatus::KEY].as_str()?)?;
         let stopped_at = lease.and_then(|lease| unheld_since(lease, now));
-        Some(Self { namespace: config.namespace().to_owned(), sources, stopped_at })
+        let records = config.at("/data")?[SourceRecord::KEY].as_str().and_then(|it| serde_json::from_str(it).ok());
+        Some(Self {
+            namespace: config.namespace().to_owned(),
+            sources,
+            records: records.unwrap_or_default(),
+            stopped_at,
+        })
     }
 
     fn warnings(&self) -> Vec<String> {

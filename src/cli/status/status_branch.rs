@@ -8,6 +8,7 @@ use serde::de::DeserializeOwned;
 
 use crate::chain::Chain;
 use crate::cli::common::connect::{CommandMirror, command_mirror, repository_failure};
+use crate::cli::common::followed::{BRANCH, followed_branch};
 use crate::cli::common::selection::Selection;
 use crate::cli::common::user_git::{read_git, user_git};
 use crate::cli::exit::{ExitStatus, Failure};
@@ -31,6 +32,8 @@ const MAX_BYTES: u64 = 4 << 20;
 pub(crate) struct StatusBranchReader {
     pub(crate) repository: StatusRepository,
     pub(crate) branch: BranchName,
+    /// The branch that Serin follows.
+    pub(crate) config_branch: BranchName,
     tip: CommitSha,
     statuses: BTreeMap<AgentKey, AgentStatus>,
     /// The agents whose status cannot be read, and why. They are not deleted.
@@ -70,7 +73,22 @@ impl StatusBranchReader {
 
     /// Finds the branch.
     pub(crate) async fn find(given: &GivenSettings, environment: &Environment) -> Result<Self, Failure> {
-        let config_branch = given.text("sources[].branch").map(BranchName::new);
+        let found = Self::find_as_given(given, environment).await?;
+        let (files, is_given) = (found.repository.files(), given.text(BRANCH).is_some());
+        if is_given && files.fetch_branch(&found.config_branch).await.map_err(repository_failure)?.is_none() {
+            let message = format!("branch {} not found in {}", found.config_branch, files.address());
+            return Err(Failure::message(ExitStatus::NotFound, message));
+        }
+        let Some(followed) = followed_branch(files, &found.branch).await.filter(|_| !is_given) else {
+            return Ok(found);
+        };
+        // A mirror is for one config branch.
+        drop(found);
+        Self::find_as_given(&given.clone().with(BRANCH, followed), environment).await
+    }
+
+    async fn find_as_given(given: &GivenSettings, environment: &Environment) -> Result<Self, Failure> {
+        let config_branch = BranchName::new(given.text(BRANCH).unwrap_or(MAIN_BRANCH));
         let has_cluster_name = given.text("clusterName").is_some();
         let named = given.text("statusBranch.name").map(BranchName::new);
         let repo = given.text("sources[].repo").unwrap_or(".").to_owned();
@@ -96,15 +114,10 @@ impl StatusBranchReader {
         let Some(tip) = repository.files().fetch_branch(&branch).await.map_err(repository_failure)? else {
             return Err(branch_not_found(&repository, &branch).await);
         };
-        if let Some(branch) = config_branch
-            && repository.files().fetch_branch(&branch).await.map_err(repository_failure)?.is_none()
-        {
-            let message = format!("branch {branch} not found in {}", repository.files().address());
-            return Err(Failure::message(ExitStatus::NotFound, message));
-        }
         Ok(Self {
             repository,
             branch,
+            config_branch,
             tip,
             statuses: BTreeMap::new(),
             unreadable: BTreeMap::new(),

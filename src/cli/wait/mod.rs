@@ -13,9 +13,11 @@ use tokio::time::Instant;
 
 use crate::cli::commit::status_branches::{named_branch, status_patterns};
 use crate::cli::commit::{CloneDepth, UserClone};
+use crate::cli::common::followed::{Reach, with_followed};
 use crate::cli::common::selection::Selection;
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::cli::output::{print_note, print_result};
+use crate::git::checkout::MAIN_BRANCH;
 use crate::ids::{BranchName, CommitSha, TreePath};
 use crate::report::ClusterRecord;
 use crate::report::applied::SourceRecord;
@@ -45,7 +47,7 @@ const SLOWEST_POLL: Duration = Duration::from_secs(10);
 #[derive(Clone, Debug, clap::Args)]
 #[command(args(setting_flags("wait")))]
 #[command(mut_arg("repo", |arg| arg.help("Repository to read, without a clone of yours: a URL or a path")))]
-#[command(mut_arg("branch", |arg| arg.help("With --repo: branch whose tip is HEAD [default: main]")))]
+#[command(mut_arg("branch", |arg| arg.help("With --repo: branch whose tip is HEAD [default: the one that Serin follows]")))]
 #[command(mut_arg("cluster-name", |arg| arg.help("Cluster to wait for [default: all that apply the commit]")))]
 #[command(mut_arg("status-branch", |arg| arg.help("Status branch to read [default: all below serin/status/]")))]
 pub struct WaitArgs {
@@ -85,7 +87,11 @@ fn parse_timeout(text: &str) -> Result<Duration, String> {
 pub fn run(args: &WaitArgs, given: &GivenSettings, environment: &Environment) -> Result<ExitStatus, Failure> {
     let (started, here) = (Instant::now(), &environment.current_dir);
     let selection = Selection::parse(args.agent.as_deref(), args.namespace.as_deref())?;
-    let branch = BranchName::new(given.text("sources[].branch").unwrap_or("main"));
+    // In a clone, the commit says which sources count.
+    let given = &given
+        .text("sources[].repo")
+        .map_or_else(|| given.clone(), |_| with_followed(given, environment, None, Reach::Git));
+    let branch = BranchName::new(given.text("sources[].branch").unwrap_or(MAIN_BRANCH));
     let clone = match given.text("sources[].repo") {
         Some(repository) => UserClone::temporary(repository, here, branch, CloneDepth::All)?,
         None => UserClone::around(here, Some(branch))?,

@@ -243,6 +243,38 @@ fn a_commit_that_no_cluster_follows_is_refused() {
 }
 
 #[test]
+fn the_commands_take_the_settings_of_the_source_from_the_status_branch() {
+    let team = Team::new().with_cluster("prod", "{branch: live, path: prod}");
+    let serin = team.colleague();
+    serin.git(&["switch", "--quiet", "serin/status/prod"]);
+    serin.write("_sources/a.yaml", "version: 1\nbranch: live\npath: prod\ndefaultNamespace: shop\n");
+    serin.commit("status");
+    serin.git(&["push", "--quiet", "origin", "serin/status/prod"]);
+    team.clone.git(&["switch", "--quiet", "--create", "live"]);
+    team.clone.write(FILE, &with_candidate().replace("  namespace: shop\n", ""));
+    team.clone.write("other/broken.yaml", "a: [");
+    team.clone.commit("leave the namespace out");
+    team.clone.git(&["push", "--quiet", "origin", "live"]);
+
+    let (main, address) = (team.tip(), format!("file://{}", team.server.display()));
+    for repo in [&[][..], &["--repo", &address]] {
+        let output = team.serin(&[&["abort", "shop/assistant", "--dry-run"], repo].concat());
+        assert!(
+            output.code == 0 && output.stderr.contains("Serin follows branch live, path prod"),
+            "{}",
+            output.stderr
+        );
+    }
+    assert!(
+        !team.serin(&["check"]).stdout.contains("broken.yaml")
+            && team.serin(&["check", "."]).stdout.contains("broken.yaml")
+    );
+    assert_eq!(team.serin(&["abort", "shop/assistant", "--yes"]).code, 0);
+    assert!(team.on_server(&["log", "-1", "--format=%s", "live"]).starts_with("roll back shop/assistant"));
+    assert_eq!(team.tip(), main);
+}
+
+#[test]
 fn a_pull_request_may_go_to_any_branch() {
     let team = Team::new().with_cluster("prod", "{branch: production, path: prod}");
     team.clone.git(&["switch", "--quiet", "--create", "stop"]);

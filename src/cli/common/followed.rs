@@ -1,0 +1,231 @@
+//! What Serin follows in a repository. Commands take the settings of that source from its status
+//! branch or from the cluster, unless flags or variables set them.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use crate::cli::commit::status_branches::{named_branch, status_patterns};
+use crate::cli::commit::{CloneDepth, UserClone};
+use crate::cli::common::connect::command_mirror;
+use crate::cli::output::print_note;
+use crate::cli::status::sources_in_cluster;
+use crate::clock::{Clock as _, SystemClock};
+use crate::git::Repository;
+use crate::git::checkout::{Checkout, MAIN_BRANCH};
+use crate::ids::{BranchName, TreePath};
+use crate::report::ClusterRecord;
+use crate::report::applied::SourceRecord;
+use crate::settings::{Environment, GivenSettings, SettingsUse, load};
+use crate::status_branch::{CLUSTER, DEFAULT_PREFIX, SOURCES, parse};
+
+const REPO: &str = "sources[].repo";
+pub(crate) const BRANCH: &str = "sources[].branch";
+pub(crate) const PATH: &str = "sources[].path";
+
+/// Serin writes no larger records.
+const MAX_BYTES: u64 = 4 << 20;
+
+/// Where a command may look. The cluster is asked only if git has no record.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Reach {
+    /// The status branches that the clone has.
+    Clone,
+    /// Also those that the user's own git can fetch.
+    Git,
+    /// Also the cluster.
+    GitAndCluster,
+    /// The same for a command that reads `--repo` with the credentials in its flags.
+    MirrorAndCluster,
+}
+
+/// Where a command runs.
+#[derive(Debug, Default)]
+struct Place {
+    /// The directory in the repository. `None`: it is not known to be in it.
+    directory: Option<TreePath>,
+    /// Whether the user has named it, so that it must stay.
+    is_named: bool,
+    checked_out: Option<BranchName>,
+}
+
+/// The settings `given`, and those of the source that has `directory`, by default the current one.
+/// What cannot be read has its default.
+pub(crate) fn with_followed(
+    given: &GivenSettings,
+    environment: &Environment,
+    directory: Option<&Path>,
+    reach: Reach,
+) -> GivenSettings {
+    let Ok(runtime) = tokio::runtime::Builder::new_current_thread().enable_all().build() else { return given.clone() };
+    let (here, named) = (&environment.current_dir, given.text(PATH).map(|path| TreePath::new(path.trim_matches('/'))));
+    let mut place = Place { is_named: named.is_some() || directory.is_some(), directory: named, checked_out: None };
+    let (mut records, address) = match given.text(REPO).filter(|_| directory.is_none()) {
+        Some(repository) => {
+            place.directory.get_or_insert_with(|| TreePath::new(""));
+            (runtime.block_on(in_repository(repository, given, environment, reach)), repository.to_owned())
+        }
+        None => {
+            let directory = directory.map_or_else(|| here.clone(), |directory| here.join(directory));
+            let inside = if directory.is_file() { directory.parent().unwrap_or(here) } else { &directory };
+            let (Ok(checkout), Ok(clone)) = (Checkout::find(inside), UserClone::around(inside, None)) else {
+                return given.clone();
+            };
+            place.directory.get_or_insert_with(|| TreePath::new(checkout.path_of(&directory).unwrap_or_default()));
+            place.checked_out = clone.branch().ok().map(BranchName::new);
+            (runtime.block_on(in_clone(&clone, given, reach)), clone.address())
+        }
+    };
+    if records.is_empty() && matches!(reach, Reach::GitAndCluster | Reach::MirrorAndCluster) {
+        records = runtime.block_on(sources_in_cluster(&address, given, environment));
+    }
+    let mut taken = settings_of(&records, given.text(BRANCH), &place);
+    taken.retain(|(key, _)| given.text(key).is_none());
+    let given = taken.iter().fold(given.clone(), |given, (key, value)| given.with(key, value));
+    // These decide which files count.
+    let shown = taken.iter().filter(|(key, _)| [BRANCH, PATH].contains(key));
+    let shown: Vec<String> =
+        shown.map(|(key, value)| format!("{} {value}", key.trim_start_matches("sources[]."))).collect();
+    if !shown.is_empty() {
+        print_note(&format!("note: Serin follows {}", shown.join(", ")));
+    }
+    given
+}
+
+/// The config branch of all sources on a status branch, unless it is the default.
+pub(crate) async fn followed_branch(repository: &dyn Repository, status_branch: &BranchName) -> Option<String> {
+    let records = on_branch(repository, status_branch).await?;
+    settings_of(&records, None, &Place::default()).pop().map(|(_, branch)| branch)
+}
+
+/// The settings on which all sources agree that a command in this place can mean, without defaults.
+fn settings_of(records: &[SourceRecord], branch: Option<&str>, place: &Place) -> Vec<(&'static str, String)> {
+    let has_branch =
+        |record: &&SourceRecord| branch.is_none_or(|it| record.branch.as_ref().is_some_and(|own| own.as_str() == it));
+    let mut records: Vec<&SourceRecord> = records.iter().filter(has_branch).collect();
+    let mut prefer = |is_meant: &dyn Fn(&SourceRecord) -> bool| {
+        let is_found = records.iter().any(|record| is_meant(record));
+        records.retain(|record| !is_found || is_meant(record));
+        is_found
+    };
+    let is_in_source = place.directory.as_ref().is_some_and(|it| prefer(&|record| record.path.overlaps(it)));
+    prefer(&|record| Some(&record.path) == place.directory.as_ref());
+    prefer(&|record| record.branch == place.checked_out);
+    let agreed = |value: fn(&SourceRecord) -> Option<String>| {
+        let mut values: BTreeSet<Option<String>> = records.iter().map(|record| value(record)).collect();
+        values.pop_first().filter(|_| values.is_empty()).flatten()
+    };
+    let mut found = vec![(BRANCH, agreed(|it| Some(it.branch.as_ref()?.to_string())).filter(|it| it != MAIN_BRANCH))];
+    if let Some(directory) = place.directory.as_ref().map(TreePath::as_str).filter(|_| is_in_source) {
+        let (path, build) =
+            (agreed(|it| Some(it.path.to_string())), agreed(|it| it.build.map(|_| "kustomize".to_owned())));
+        // A part of plain manifests can be read by itself, and a part of an overlay cannot.
+        let moved = path
+            .clone()
+            .filter(|path| !place.is_named && path != directory && (build.is_some() || path.len() > directory.len()));
+        found.extend([
+            ("sources[].build", build.filter(|_| moved.is_some() || path.as_deref() == Some(directory))),
+            (PATH, moved),
+            (
+                "sources[].defaultNamespace",
+                agreed(|it| Some(it.default_namespace.clone())).filter(|it| it != "default"),
+            ),
+            ("sources[].onEdit", agreed(|it| it.on_edit.clone())),
+        ]);
+    }
+    found.into_iter().filter_map(|(key, value)| Some((key, value?))).collect()
+}
+
+async fn in_repository(
+    address: &str,
+    given: &GivenSettings,
+    environment: &Environment,
+    reach: Reach,
+) -> Vec<SourceRecord> {
+    let local = environment.current_dir.join(address);
+    if local.is_dir() {
+        return in_directory(&local, given).await.unwrap_or_default();
+    }
+    if reach != Reach::MirrorAndCluster {
+        let Ok(clone) = UserClone::empty(address) else { return Vec::new() };
+        return in_clone(&clone, given, reach).await;
+    }
+    let settings = load(None, given.clone(), environment, SettingsUse::Repository).map(|loaded| loaded.settings);
+    let Some(remote) = settings.ok().and_then(|it| command_mirror(&it.sources[0], &it).ok()) else { return Vec::new() };
+    on_status_branches(remote.mirror.as_ref(), given).await
+}
+
+/// These settings rarely change, so a clone that has them fetches nothing.
+async fn in_clone(clone: &UserClone, given: &GivenSettings, reach: Reach) -> Vec<SourceRecord> {
+    let read = async || in_directory(clone.root(), given).await.unwrap_or_default();
+    let fetch = || clone.fetch_branches(&status_patterns(named_branch(given).as_ref()), CloneDepth::Tip).is_ok();
+    match read().await {
+        none if none.is_empty() && reach != Reach::Clone && fetch() => read().await,
+        records => records,
+    }
+}
+
+async fn in_directory(repository: &Path, given: &GivenSettings) -> Option<Vec<SourceRecord>> {
+    let checkout = Checkout::find(repository).ok()?;
+    // Without a chosen commit, it can read the working tree instead of a branch.
+    let (_, any) = checkout.branches("").ok()?.pop_first()?;
+    Some(on_status_branches(&checkout.at(any.as_str()).ok()?, given).await)
+}
+
+/// The records of the cluster that the flags name, or else of all clusters.
+async fn on_status_branches(repository: &dyn Repository, given: &GivenSettings) -> Vec<SourceRecord> {
+    let branches = match named_branch(given) {
+        Some(named) => vec![named],
+        None => repository.list_branches(DEFAULT_PREFIX).await.unwrap_or_default(),
+    };
+    let mut records = Vec::new();
+    for branch in branches {
+        records.extend(on_branch(repository, &branch).await.unwrap_or_default());
+    }
+    records
+}
+
+/// `None`: the branch cannot be read, or its cluster no longer runs.
+async fn on_branch(repository: &dyn Repository, branch: &BranchName) -> Option<Vec<SourceRecord>> {
+    let tip = repository.fetch_branch(branch).await.ok()??;
+    let cluster = repository.blob_at(&tip, &TreePath::new(CLUSTER)).await.ok()??;
+    let sources = repository.snapshot(&tip, &TreePath::new(SOURCES.trim_end_matches('/'))).await.ok()?;
+    let blobs: Vec<_> = [cluster].into_iter().chain(sources.files.values().cloned()).collect();
+    let mut files = repository.read(&blobs, MAX_BYTES).await.ok()?.into_iter();
+    let cluster: ClusterRecord = parse(&files.next()??).ok()?;
+    cluster.is_active(SystemClock.now()).then(|| files.filter_map(|file| parse(&file?).ok()).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_command_gets_the_settings_on_which_the_sources_in_its_place_agree() {
+        let record = |branch: &str, path: &str, build: Option<&str>| -> SourceRecord {
+            let record =
+                json!({"version": 1, "branch": branch, "path": path, "build": build, "defaultNamespace": "shop"});
+            serde_json::from_value(record).unwrap()
+        };
+        let found = |records: &[SourceRecord], directory: &str, is_named: bool| {
+            let place = Place {
+                directory: Some(TreePath::new(directory)),
+                is_named,
+                checked_out: Some(BranchName::new("next")),
+            };
+            settings_of(records, None, &place).into_iter().map(|(_, value)| value).collect::<Vec<_>>().join(" ")
+        };
+        let overlay = [record("live", "prod", Some("kustomize"))];
+        assert_eq!(found(&overlay, "", false), "live kustomize prod shop");
+        assert_eq!(found(&overlay, "prod/patches", false), "live kustomize prod shop");
+        assert_eq!(found(&overlay, "prod", true), "live kustomize shop");
+        assert_eq!(found(&overlay, "", true), "live shop");
+        assert_eq!(found(&overlay, "base", true), "live");
+        let plain = [record("main", "prod", None), record("main", "staging", None)];
+        assert_eq!(found(&plain, "", false), "shop");
+        assert_eq!(found(&plain, "prod/team", false), "shop");
+        assert_eq!(found(&[record("live", "", None), record("next", "", None)], "", false), "next shop");
+        assert_eq!(found(&[record("live", "", None), record("main", "", None)], "", false), "shop");
+    }
+}
