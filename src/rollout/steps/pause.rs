@@ -5,6 +5,7 @@
 
 use crate::api::duration::{after, elapsed};
 use crate::api::{Pause, names};
+use crate::ids::RolloutId;
 use crate::rollout::context::AgentContext;
 use crate::rollout::input::AgentOrigin;
 use crate::rollout::pods::PodRecord;
@@ -36,10 +37,17 @@ pub(super) fn run(
             StepOutcome::Waiting(Wait { until: Some(until), ..Wait::default() })
         }
         Pause::Indefinite => {
-            let other = found.map(str::to_owned);
+            let other = found.filter(|found| !is_used(found, &rollout.id, progress.number())).map(str::to_owned);
             StepOutcome::Waiting(WaitReason::Resume { value, other, is_in_git }.into())
         }
     }
+}
+
+/// Whether a value is for an earlier step or rollout. It stays in the manifest after its pause.
+fn is_used(value: &str, rollout: &RolloutId, step: usize) -> bool {
+    let Some((id, Ok(number))) = value.rsplit_once('@').map(|(id, it)| (id, it.parse::<usize>())) else { return false };
+    // An id begins with its time.
+    id.starts_with(|c: char| c.is_ascii_digit()) && (id, number) < (rollout.as_str(), step)
 }
 
 /// Whether a candidate that has its pods gets its weight. While they fail again and again, they do
