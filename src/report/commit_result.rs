@@ -2,6 +2,7 @@
 
 use serde_json::Value;
 
+use crate::api::names::{PROMOTE_ANNOTATION, RESUME_ANNOTATION};
 use crate::api::version::{FIELDS, OnEdit, VersionField};
 use crate::api::{ConditionType, Reason, Version};
 use crate::object::{Object, ObjectKey};
@@ -54,6 +55,9 @@ impl CommittedChange {
             let why = if refused.message.is_empty() { "`serin diff` shows why" } else { &refused.message };
             return ChangeResult::Failed(format!("not applied: {why}"));
         }
+        if let Some(result) = later.status.as_ref().and_then(|status| self.result_of_steered(status)) {
+            return result;
+        }
         match (&later.manifest, &later.status, &later.record.not_deleted) {
             (None, _, Some(why)) => ChangeResult::Failed(format!("not deleted: {why}")),
             (None, Some(_), None) => ChangeResult::Pending("being deleted".to_owned()),
@@ -63,6 +67,18 @@ impl CommittedChange {
             (Some(_), None, _) if self.key.as_agent().is_some() => ChangeResult::Pending("being created".to_owned()),
             (Some(_), None, _) => ChangeResult::Live("applied".to_owned()),
         }
+    }
+
+    /// The result of the rollout that the commit resumes or promotes with an annotation.
+    fn result_of_steered(&self, status: &AgentStatus) -> Option<ChangeResult> {
+        let (before, after) = self.before.as_ref().zip(self.after.as_ref())?;
+        let changed = |name: &str| after.annotation(name).filter(|value| before.annotation(name) != Some(value));
+        let id = changed(PROMOTE_ANNOTATION).or_else(|| changed(RESUME_ANNOTATION))?.split('@').next()?;
+        if status.rollout.as_ref().is_some_and(|rollout| rollout.id.as_str() == id) {
+            return Some(ChangeResult::Pending(status.message.clone()));
+        }
+        let last = status.last_outcome.as_ref().filter(|last| last.rollout.as_str() == id)?;
+        Some(verdict(&last.candidate, last.outcome, &last.reason, None).unwrap_or(ChangeResult::Replaced))
     }
 
     /// The fields that the commit has changed in the version that the agent is to end up with.
@@ -88,22 +104,33 @@ impl CommittedChange {
             let last = status.last_outcome.as_ref().filter(|last| last.rollout == history.rollout);
             let end = history.outcome.map(|outcome| (outcome, &history.reason));
             let candidate = &history.candidate;
-            match end.or(last.map(|last| (last.outcome, &last.reason))) {
-                None if status.rollout.as_ref().is_some_and(|rollout| rollout.id == history.rollout) => {
-                    return Some(ChangeResult::Pending(format!("{candidate}: {}", status.message)));
-                }
-                Some((RolloutOutcome::Promoted, _)) => {
-                    return Some(ChangeResult::Live(format!("promoted {candidate}")));
-                }
-                Some((outcome, reason)) if !outcome.is_replacement(reason.as_deref()) => {
-                    let why: Vec<&str> = reason.iter().chain(&history.detail).map(String::as_str).collect();
-                    return Some(ChangeResult::Failed(format!("rolled back {candidate}: {}", why.join(": "))));
-                }
-                Some(_) | None => {}
+            let end = end.or(last.map(|last| (last.outcome, &last.reason)));
+            if end.is_none() && status.rollout.as_ref().is_some_and(|rollout| rollout.id == history.rollout) {
+                return Some(ChangeResult::Pending(format!("{candidate}: {}", status.message)));
+            }
+            if let Some(result) =
+                end.and_then(|(outcome, reason)| verdict(candidate, outcome, reason, history.detail.as_ref()))
+            {
+                return Some(result);
             }
         }
         None
     }
+}
+
+/// What the end of a rollout says about its version. `None`: it was replaced.
+fn verdict(
+    candidate: &str,
+    outcome: RolloutOutcome,
+    reason: &Option<String>,
+    detail: Option<&String>,
+) -> Option<ChangeResult> {
+    if outcome == RolloutOutcome::Promoted {
+        return Some(ChangeResult::Live(format!("promoted {candidate}")));
+    }
+    let why: Vec<&str> = reason.iter().chain(detail).map(String::as_str).collect();
+    let failed = ChangeResult::Failed(format!("rolled back {candidate}: {}", why.join(": ")));
+    (!outcome.is_replacement(reason.as_deref())).then_some(failed)
 }
 
 /// The result of a change that the manifest of an agent still has, and that no rollout has decided.
@@ -163,5 +190,36 @@ fn keeps(before: &Value, after: &Value, now: &Value) -> bool {
             names.filter(|name| before[name] != after[name]).all(|name| keeps(&before[name], &after[name], &now[name]))
         }
         _ => after == now,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_commit_that_resumes_a_rollout_has_its_result() {
+        let before = Object::bare(&ObjectKey::new(crate::object::Kind::AGENT_RUNTIME, "shop", "bot"));
+        let mut after = before.clone();
+        after.set(&["metadata", "annotations", RESUME_ANNOTATION], "r-1@2");
+        let change = CommittedChange { key: before.key(), before: Some(before), after: Some(after.clone()) };
+        let record =
+            serde_json::from_value(serde_json::json!({"version": 1, "path": "", "defaultNamespace": "a"})).unwrap();
+        let result = |fields: &str| {
+            let status =
+                serde_saphyr::from_str(&format!("{{version: 1, agent: {{namespace: shop, name: bot}}, {fields}}}"));
+            let (manifest, status) = (Some(after.clone()), Some(status.unwrap()));
+            change.result(&LaterState { record: &record, manifest, is_hidden: false, status, rollouts: Vec::new() })
+        };
+        let active = "phase: stepping, message: step 3, rollout: {id: r-1, steps: 4, desiredWeight: 25, deliveredWeight: 25, \
+                      candidateVersion: v2, startedAt: '2026-01-01T00:00:00Z'}";
+        assert_eq!(result(active), ChangeResult::Pending("step 3".to_owned()));
+        let ended = |outcome: &str| {
+            result(&format!(
+                "phase: idle, lastOutcome: {{rollout: r-1, candidate: v2, at: '2026-01-01T00:00:00Z', outcome: {outcome}}}"
+            ))
+        };
+        assert_eq!(ended("promoted"), ChangeResult::Live("promoted v2".to_owned()));
+        assert_eq!(ended("rolled-back, reason: why"), ChangeResult::Failed("rolled back v2: why".to_owned()));
     }
 }
