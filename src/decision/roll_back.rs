@@ -29,7 +29,7 @@ pub enum RollbackReason {
     RoutingChanged,
     /// A person closed the pull request of its promotion.
     Declined,
-    /// A person opened a pull request that aborts it.
+    /// A person ran `serin abort`, or opened a pull request that aborts it.
     Aborted,
     /// A reason that only a later version of Serin knows. After a downgrade, its candidates must
     /// stay rejected.
@@ -55,6 +55,11 @@ impl RollbackReason {
             Self::PodUnhealthy | Self::AnalysisFailed | Self::Declined | Self::Aborted | Self::Unknown => true,
             Self::Withdrawn | Self::Superseded | Self::PromotionReverted | Self::RoutingChanged => false,
         }
+    }
+
+    /// Whether another rollout follows, so that this is no verdict on the version.
+    pub(crate) fn is_replacement(self) -> bool {
+        matches!(self, Self::Superseded | Self::RoutingChanged)
     }
 
     /// The value of the metric label `reason`.
@@ -83,7 +88,7 @@ impl fmt::Display for RollbackReason {
             Self::PromotionReverted => "its promotion was reverted",
             Self::RoutingChanged => "the traffic routing has changed",
             Self::Declined => "its promotion was declined",
-            Self::Aborted => "a pull request has aborted it",
+            Self::Aborted => "a person has aborted it",
             Self::Unknown => "unknown reason",
         })
     }

@@ -35,10 +35,10 @@ impl RolloutOutcome {
     /// Whether a later commit has ended the rollout, without a verdict on its version. `reason` is
     /// that of a rollback, as the status branch has it.
     pub(crate) fn is_replacement(self, reason: Option<&str>) -> bool {
-        let replacing = [RollbackReason::Superseded, RollbackReason::RoutingChanged];
+        let mut replacing = RollbackReason::ALL.into_iter().filter(|it| it.is_replacement());
         match self {
             Self::Promoted => false,
-            Self::RolledBack => replacing.iter().any(|it| reason == Some(&it.to_string())),
+            Self::RolledBack => replacing.any(|it| reason == Some(&it.to_string())),
             Self::Restarted | Self::AgentDeleted => true,
         }
     }
@@ -262,7 +262,7 @@ impl RolloutHistory {
                 self.reason = Some(reason.to_string());
                 self.detail = report.state.rejection_by(&self.rollout).map(|rejected| rejected.detail.clone());
                 // After a failure, Serin commits the rollback later. Otherwise, a person did.
-                self.decision_commit = config_commit.cloned().filter(|_| !reason.is_failure());
+                self.decision_commit = config_commit.cloned().filter(|_| !reason.is_failure() || self.detail.is_none());
             }
         }
         self.credit_edit();

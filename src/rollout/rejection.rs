@@ -43,7 +43,9 @@ pub(crate) fn roll_back(
 ) {
     let is_in_spec = agent.candidate.as_ref().is_some_and(|it| it.digest == rollout.candidate.digest);
     let is_reverted = reason == RollbackReason::PromotionReverted && is_in_spec;
-    if reason.is_failure() || is_reverted {
+    // The commit of an abort has already removed the version.
+    let is_removed = reason == RollbackReason::Aborted && !is_in_spec;
+    if reason.is_failure() && !is_removed || is_reverted {
         let left = on_edit::left_in_place(agent, &next.state).filter(|_| reason.is_failure());
         let detail = [detail].into_iter().chain(left).collect::<Vec<_>>().join("; ");
         after::record_rejection(agent, &mut next.state, &rollout.candidate.digest);

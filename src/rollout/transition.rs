@@ -125,8 +125,10 @@ fn remembered_pods(agent: &AgentContext<'_>, next: &Transition) -> PodRecord {
 /// The API server refuses the new state, so the rollout stays in the recorded one. Only a rollback
 /// that follows from the spec goes on: each evaluation decides it again.
 fn without_record(agent: &AgentContext<'_>, next: Transition, why: &str) -> Transition {
-    let phase = next.state.active.as_ref().map(|rollout| &rollout.phase);
-    let follows_from_spec = matches!(phase, Some(Phase::RollingBack { reason }) if !reason.is_failure());
+    let follows_from_spec = next.state.active.as_ref().is_some_and(|rollout| match rollout.phase {
+        Phase::RollingBack { reason } => !reason.is_failure() || next.state.rejection_by(&rollout.id).is_none(),
+        Phase::Stepping(_) | Phase::AwaitingPromotion { .. } | Phase::Promoting => false,
+    });
     let state = if follows_from_spec { next.state } else { agent.state.clone() };
     let waiting = Some(WaitReason::NotRecorded(Some(why.to_owned())));
     Transition::to(state, agent.pod_record.clone(), waiting)
@@ -389,7 +391,11 @@ fn routing_of_candidate(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> Re
             agent.routing_mode().map_err(|why| PhaseOutcome::Stay(WaitReason::Unsupported(why).into()))
         }
         Some(candidate) if candidate != stable => Err(PhaseOutcome::RollBack(RollbackReason::Superseded)),
-        Some(_) | None => Err(PhaseOutcome::RollBack(RollbackReason::Withdrawn)),
+        Some(_) | None => {
+            let mut vetoes = agent.world.vetoes.iter().filter(|veto| veto.rollout == rollout.id);
+            let is_aborted = vetoes.any(|veto| veto.reason == RollbackReason::Aborted);
+            Err(PhaseOutcome::RollBack(if is_aborted { RollbackReason::Aborted } else { RollbackReason::Withdrawn }))
+        }
     }
 }
 
@@ -465,7 +471,7 @@ fn finish(agent: &AgentContext<'_>, next: &mut Transition, rollout: ActiveRollou
     };
     let rejected = next.state.rejection_by(&id).filter(|_| rolled_back.is_some());
     let detail = rejected.map(|rejected| rejected.detail.clone()).filter(|detail| !detail.is_empty());
-    let is_withdrawn = rolled_back == Some(RollbackReason::Withdrawn);
+    let is_withdrawn = matches!(rolled_back, Some(RollbackReason::Withdrawn | RollbackReason::Aborted));
     let detail = detail.or_else(|| on_edit::left_in_place(agent, &next.state).filter(|_| is_withdrawn));
     let warnings = MetricSummary::warnings(rejected.map_or(&metrics, |rejected| &rejected.metrics));
     let detail = detail.into_iter().chain(warnings).collect::<Vec<_>>().join("; ");

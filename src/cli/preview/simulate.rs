@@ -15,8 +15,8 @@ use crate::cli::preview::metric::PreviewedMetric;
 use crate::cli::status::AgentView;
 use crate::clock::Clock;
 use crate::cluster::simulated::PodBehaviour;
+use crate::decision::BACKGROUND_STEP;
 use crate::decision::edit::ObjectInFile;
-use crate::decision::{BACKGROUND_STEP, RollbackReason};
 use crate::git::simulated::LoggedCommit;
 use crate::ids::{AgentKey, CommitSha, TreePath, Weight};
 use crate::manifest::{KindRule, Rules};
@@ -276,9 +276,7 @@ impl<'a> Run<'a> {
             stable.is_some_and(|it| it.integer("/status/availableReplicas") < it.integer("/spec/replicas"))
         };
         let is_rolling_back = |simulation: &Simulation| match active_rollout(simulation, agent).map(|it| it.phase) {
-            Some(Phase::RollingBack { reason: RollbackReason::Superseded | RollbackReason::RoutingChanged }) => {
-                lacks_pods(simulation)
-            }
+            Some(Phase::RollingBack { reason }) if reason.is_replacement() => lacks_pods(simulation),
             phase => matches!(phase, Some(Phase::RollingBack { .. })),
         };
         let has_begun = is_rolling_back(&self.simulation);

@@ -1,12 +1,15 @@
 //! Finds the commit that has last changed an agent, because several commits can arrive in one
 //! fetch.
 
+use crate::decision::RollbackReason;
+use crate::decision::by_hand::ManualOutcome;
 use crate::git::RepositoryError;
 use crate::ids::{AgentKey, CommitSha};
 use crate::object::Object;
 use crate::reconcile::Controller;
 use crate::reconcile::source::Source;
 use crate::reconcile::source::manifest_history::ManifestHistory;
+use crate::rollout::{Fact, Veto};
 
 impl Controller {
     /// The commit that has last changed the spec of the agent `live`. Its manifest was applied from
@@ -33,6 +36,22 @@ impl Controller {
             }
         }
     }
+}
+
+/// The veto of `serin abort`, if its commit has withdrawn the version that the `facts` roll back.
+pub(super) async fn abort_in_git(source: &Source, agent: &AgentKey, tip: &CommitSha, facts: &[Fact]) -> Option<Veto> {
+    let rollout = facts.iter().find_map(|fact| match fact {
+        Fact::RolledBack { rollout, reason: RollbackReason::Withdrawn, .. } => Some(rollout.clone()),
+        _ => None,
+    })?;
+    // Only the reason depends on it, so an error does not end the pass.
+    let commit = search(source, agent, tip).await.ok()??;
+    let trailer = async |name| source.repository.trailer(&commit, name, "").await.ok().flatten();
+    // Only the commits of Serin name a cluster.
+    let is_abort = trailer("Rollout-Outcome").await? == ManualOutcome::RolledBack.as_str()
+        && trailer("Rollout-Agent").await? == agent.to_string()
+        && trailer("Rollout-Cluster").await.is_none();
+    is_abort.then(|| Veto { rollout, reason: RollbackReason::Aborted, url: commit.short().to_owned() })
 }
 
 /// The newest commit that has changed the manifest of an agent, and not only other agents in the

@@ -106,7 +106,13 @@ impl Controller {
             world.overlay = source.overlay_view(loaded, &world).await;
         }
         let now = self.clock.now();
-        let evaluation = evaluate(&world, now);
+        let mut evaluation = evaluate(&world, now);
+        if let Some((source, loaded)) = &managing
+            && let Some(abort) = last_change::abort_in_git(source, agent, &loaded.commit, &evaluation.facts).await
+        {
+            world.vetoes.push(abort);
+            evaluation = evaluate(&world, now);
+        }
 
         // 3. Take back a decision that is no longer due. If its push has begun, the engine has to
         //    know that before anything else is written.

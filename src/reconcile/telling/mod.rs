@@ -14,6 +14,7 @@ use jiff::Timestamp;
 use parking_lot::Mutex;
 use url::Url;
 
+use crate::decision::RollbackReason;
 use crate::ids::{AgentKey, CommitSha, RolloutId};
 use crate::notification::{Notification, NotificationEvent};
 use crate::object::Object;
@@ -121,7 +122,9 @@ impl Controller {
         for recipient in &self.telling.recipients {
             for outcome in untold.iter().filter(|outcome| lacks(outcome, &recipient.name)) {
                 let notification = self.of_outcome(&agent, outcome);
-                if recipient.filter.has_event(notification.event) {
+                // The rollout that follows is the news.
+                let is_replaced = outcome.result.rolled_back.is_some_and(RollbackReason::is_replacement);
+                if recipient.filter.has_event(notification.event) && !is_replaced {
                     recipient.add(notification, &self.metrics);
                 } else {
                     self.telling.confirm(&agent, outcome.receipt(&recipient.name));

@@ -168,3 +168,27 @@ fn a_refused_status_stops_no_comment_and_a_conflict_is_tried_again() {
         assert!(host.requests()[0].comments[0].contains("rolled back: "), "{refusal}");
     }
 }
+
+#[test]
+fn an_abort_is_told_as_one_and_a_replaced_rollout_is_no_rollback() {
+    let (mut test, inbox) = (AgentTest::alone(TIMED), Arc::new(Inbox::default()));
+    test.tell("all", NotificationFilter::default(), &inbox);
+    test.write("prod/pack-3.0.0.yaml", &pack("prod", "3.0.0"));
+    test.run_for(20);
+    for version in ["2.0.0", "3.0.0"] {
+        test.push_candidate(version, TIMED);
+        test.run_for(60);
+    }
+    assert_eq!(inbox.events(), ["started", "started"]);
+    let message = "roll back\n\nRollout-Agent: prod/agent\nRollout-Outcome: rolled-back\n";
+    let without = [(TreePath::new(AGENT), Some(agent("", TIMED).into_bytes()))];
+    test.repository.person("A Person").commit(&test.branch, without.into(), message);
+    test.write("prod/README.md", "a later commit");
+    test.fetch();
+    test.run_for(60);
+    assert_eq!(inbox.attempts.lock()[2].0.detail, "a person has aborted it");
+    assert_eq!((test.commits("roll back"), test.health().0), (1, AgentHealth::Healthy));
+    test.push_candidate("3.0.0", TIMED);
+    test.run_for(60);
+    assert_eq!(inbox.events(), ["started", "started", "rolled-back", "started"]);
+}
