@@ -95,6 +95,14 @@ pub struct StepView {
     pub completed_at: Option<Timestamp>,
 }
 
+impl StepView {
+    /// The number of the step at which a rollout was rolled back. The steps after it did not start.
+    pub(crate) fn stopped(steps: &[Self], outcome: Option<RolloutOutcome>) -> Option<usize> {
+        let first = steps.iter().find(|step| step.state == StepState::Skipped);
+        first.filter(|_| outcome == Some(RolloutOutcome::RolledBack)).map(|step| step.step)
+    }
+}
+
 /// A promotion or a rollback.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]

@@ -6,7 +6,8 @@ use jiff::Timestamp;
 
 use crate::decision::step_label;
 use crate::report::times::{absolute, moment, span};
-use crate::report::{AgentView, DecisionView, MetricHistory, PodCounts, StepState, StepView};
+use crate::report::{AgentView, DecisionView, MetricHistory, PodCounts, RolloutOutcome, StepState, StepView};
+use crate::rollout::PhaseName;
 use crate::rollout::conversations::QuotedAnswers;
 use crate::rollout::measurement::{MetricRecord, TakenMeasurement};
 use crate::text::{counted, one_line, render_columns, without_controls};
@@ -31,7 +32,12 @@ pub(super) fn render_page(view: &AgentView, now: Timestamp) -> String {
     section("PODS THAT ARE NOT READY", render_columns(&pods.collect::<Vec<_>>()));
     let is_active = view.status.rollout.is_some();
     let title = if is_active { "STEPS" } else { "STEPS OF THE LAST ROLLOUT" };
-    section(title, render_columns(&view.steps.iter().map(|step| step_cells(step, now)).collect::<Vec<_>>()));
+    let outcome = match view.status.phase {
+        PhaseName::RollingBack => Some(RolloutOutcome::RolledBack),
+        _ => view.status.last_outcome.as_ref().filter(|_| !is_active).map(|last| last.outcome),
+    };
+    let stopped = StepView::stopped(&view.steps, outcome);
+    section(title, render_columns(&view.steps.iter().map(|step| step_cells(step, stopped, now)).collect::<Vec<_>>()));
     let measurements: Vec<_> = view.metrics.iter().flat_map(measurement_rows).collect();
     section("MEASUREMENTS", render_columns(&measurements));
     let warnings: Vec<_> = view.metrics.iter().flat_map(warning_rows).collect();
@@ -133,8 +139,9 @@ fn weight(view: &AgentView) -> Option<String> {
     Some(format!("{}% desired, {}% delivered", rollout.desired_weight, rollout.delivered_weight))
 }
 
-fn step_cells(step: &StepView, now: Timestamp) -> [String; 4] {
+fn step_cells(step: &StepView, stopped: Option<usize>, now: Timestamp) -> [String; 4] {
     let mark = match step.state {
+        _ if stopped == Some(step.step) => "✗",
         StepState::Done => "✓",
         StepState::Current => "▸",
         StepState::Pending | StepState::Skipped => " ",
@@ -145,6 +152,7 @@ fn step_cells(step: &StepView, now: Timestamp) -> [String; 4] {
         _ => String::new(),
     };
     let entered = match (step.state, step.entered_at) {
+        _ if stopped == Some(step.step) => "stopped here".to_owned(),
         (StepState::Skipped, _) => "skipped".to_owned(),
         (_, entered) => entered.map(absolute).unwrap_or_default(),
     };

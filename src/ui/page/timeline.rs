@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 
 use crate::report::times::span;
-use crate::report::{AgentHealth, AgentView, RolloutHistory, RolloutOutcome, StepState, StepView};
+use crate::report::{AgentHealth, AgentView, RolloutHistory, StepState, StepView};
 use crate::rollout::PhaseName;
 use crate::ui::page::StateBadge;
 
@@ -30,12 +30,11 @@ pub(super) fn step_look(step: &StepView, health: &AgentHealth) -> &'static str {
 pub(super) fn timeline(rollout: &RolloutHistory, active: Option<&AgentView>, now: Timestamp) -> Vec<TimelineNode> {
     let steps = active.map_or_else(|| rollout.step_views(), |view| view.steps.clone());
     let health = active.map_or(AgentHealth::Healthy, |view| view.health);
-    let is_rolled_back = rollout.outcome == Some(RolloutOutcome::RolledBack);
-    let stopped = steps.iter().position(|step| is_rolled_back && step.state == StepState::Skipped);
-    let node = |(index, step): (usize, &StepView)| {
+    let stopped = StepView::stopped(&steps, rollout.outcome);
+    let node = |step: &StepView| {
         let time = |until: Timestamp| step.entered_at.map(|entered| span(until.duration_since(entered)));
         let (look, note) = match step.state {
-            _ if stopped == Some(index) => ("bad", "stopped here".to_owned()),
+            _ if stopped == Some(step.step) => ("bad", "stopped here".to_owned()),
             StepState::Done => {
                 ("good", step.completed_at.and_then(time).map_or("done".into(), |it| format!("took {it}")))
             }
@@ -57,5 +56,5 @@ pub(super) fn timeline(rollout: &RolloutHistory, active: Option<&AgentView>, now
         None => (StateBadge { look: "later", label: "Promotion" }, "not started".to_owned()),
     };
     let end = TimelineNode { look, title: label.to_owned(), note, is_current: is_promoting };
-    steps.iter().enumerate().map(node).chain([end]).collect()
+    steps.iter().map(node).chain([end]).collect()
 }
