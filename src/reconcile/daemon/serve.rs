@@ -27,6 +27,7 @@ use crate::reconcile::daemon::{Daemon, StopReason};
 use crate::reconcile::leader::{Elector, HolderIdentity, Leadership};
 use crate::reconcile::source::host::SourceHost;
 use crate::reconcile::source::{Source, SourceOptions};
+use crate::reconcile::sync::live_reader::PARTLY_WATCHED;
 use crate::reconcile::telling::Recipient;
 use crate::reconcile::{Controller, ControllerOptions};
 use crate::rollout::{ROUTERS, RouterKind};
@@ -303,7 +304,7 @@ fn watched() -> Vec<WatchedKind> {
     // Without the right to read them, only the agents that refer to them fail.
     let referred =
         [Kind::ROLLOUT_ANALYSIS, Kind::PROVIDER, Kind::TOOL_REGISTRY].map(|kind| WatchedKind::all(kind).optional());
-    let labelled = [Kind::DEPLOYMENT, Kind::SERVICE, Kind::SERVICE_ACCOUNT, Kind::ROLE, Kind::ROLE_BINDING];
+    let labelled = PARTLY_WATCHED.into_iter().filter(|kind| !kind.is_secret());
     let ours = |kind| WatchedKind::labelled(kind, names::MANAGED_BY_LABEL);
     let credentials = WatchedKind::labelled(Kind::SECRET, names::CREDENTIALS_LABEL).optional();
     let packs = WatchedKind::all(Kind::PROMPT_PACK).indexed_by(PACK_NAME);
@@ -320,7 +321,7 @@ fn watched() -> Vec<WatchedKind> {
         .chain(referred)
         .chain(routes)
         .chain(scaling)
-        .chain(labelled.into_iter().map(ours))
+        .chain(labelled.map(ours))
         .chain([packs, pods, credentials, workspaces])
         .collect()
 }

@@ -14,6 +14,7 @@ use crate::object::{Kind, Object, ObjectKey};
 use crate::reconcile::agent::observe::PACK_NAME;
 use crate::reconcile::source::manifest_history::recent_manifests;
 use crate::reconcile::source::{LoadedCommit, Source};
+use crate::reconcile::sync::live_reader::live_object;
 use crate::reconcile::{Controller, PassError};
 
 /// The new contents of files.
@@ -154,10 +155,12 @@ impl<'a> EditedFiles<'a> {
         let (namespace, reference) = match needed {
             NeededObject::Pack { namespace, reference } => (namespace, reference),
             // Serin may have no right to read a kind that git has never had.
-            NeededObject::Object(key) if !self.source.options.rules.kinds.iter().any(|it| it.matches(&key.kind)) => {
+            NeededObject::Object(key) if !self.source.options.rules.allows_kind(&key.kind) => {
                 return Ok(false);
             }
-            NeededObject::Object(key) => return Ok(self.controller.get(key).await?.is_some_and(|live| is_kept(&live))),
+            NeededObject::Object(key) => {
+                return Ok(live_object(&*self.controller.cluster, key).await?.is_some_and(|live| is_kept(&live)));
+            }
         };
         let versions =
             self.controller.cluster.list_where(&Kind::PROMPT_PACK, namespace, PACK_NAME, &reference.name).await?;

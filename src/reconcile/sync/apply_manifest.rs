@@ -16,6 +16,7 @@ use crate::object::{Apply, Expect, Kind, MergePatch, Object, ObjectKey, Part};
 use crate::reconcile::leader::Leading;
 use crate::reconcile::source::{LoadedCommit, Source};
 use crate::reconcile::sync::REFUSED_RETRY;
+use crate::reconcile::sync::live_reader::live_object;
 use crate::reconcile::sync::policies::PolicyReview;
 use crate::reconcile::{Controller, NextTasks, PassError, Task};
 use crate::telemetry::{SyncVerb, event};
@@ -46,7 +47,7 @@ impl Controller {
             let Some(loaded) = source.loaded() else { continue };
             // The manifest may have another API version.
             let Some((key, manifest)) = loaded.desired.objects.get_key_value(key) else { continue };
-            let live = self.get(key).await?;
+            let live = live_object(&*self.cluster, key).await?;
             let rollouts = self.rollout_fields([key]).await?;
             let mut plan = self.plan_one(source, &loaded, manifest.object(), live.as_slice(), &rollouts);
             self.protect_objects_in_use(source, &mut plan).await?;
@@ -315,7 +316,7 @@ impl Controller {
         }
         let key = apply.object.key();
         let stored = cluster.preview(apply).await?;
-        let live = cluster.get(&key).await?;
+        let live = live_object(cluster, &key).await?;
         let review = PolicyReview::of(&loaded.policies, cluster, &stored, live.as_deref()).await;
         review.notes.iter().for_each(|note| event::source::policy_note(&source.options.name, &key, note));
         let place = || loaded.place_of(&key).map(|(file, line)| format!("{file}:{line}"));
@@ -376,7 +377,7 @@ impl Controller {
 /// Applies a manifest. Takes the fields of earlier tools over first, so that it can remove them.
 async fn take_over_and_apply(cluster: &dyn Cluster, apply: &Apply) -> Result<Arc<Object>, ClusterError> {
     if apply.expect != Expect::Absent
-        && let Some(live) = cluster.get(&apply.object.key()).await?
+        && let Some(live) = live_object(cluster, &apply.object.key()).await?
         && let Some(patch) = take_earlier_fields(&live).and_then(|patch| MergePatch::of(&live, Part::Main, patch))
     {
         cluster.patch(&patch).await?;

@@ -5,10 +5,31 @@ use std::sync::Arc;
 
 use futures::future::try_join_all;
 
+use crate::api::names::SOURCE_LABEL;
 use crate::apply::tracked_by;
 use crate::cluster::{ClusterError, ClusterReader};
+use crate::ids::SourceName;
 use crate::manifest::{KindRule, Namespaces, Rules};
 use crate::object::{Kind, Object, ObjectKey};
+
+/// The kinds of which Serin watches only the objects of agents. A source can have others.
+pub(crate) const PARTLY_WATCHED: [Kind; 6] =
+    [Kind::DEPLOYMENT, Kind::SERVICE, Kind::SERVICE_ACCOUNT, Kind::ROLE, Kind::ROLE_BINDING, Kind::SECRET];
+
+/// The live object of a manifest.
+pub(crate) async fn live_object(
+    cluster: &dyn ClusterReader,
+    key: &ObjectKey,
+) -> Result<Option<Arc<Object>>, ClusterError> {
+    if PARTLY_WATCHED.contains(&key.kind) { cluster.get_unfiltered(key).await } else { cluster.get(key).await }
+}
+
+fn listed_in(namespaces: &Namespaces) -> Vec<Option<&str>> {
+    match namespaces {
+        Namespaces::Any => vec![None],
+        Namespaces::Only(names) => names.iter().map(|name| Some(name.as_str())).collect(),
+    }
+}
 
 /// The reads of one sync.
 pub(super) struct LiveReader<'a> {
@@ -46,6 +67,22 @@ impl<'a> LiveReader<'a> {
         Ok(Vec::new())
     }
 
+    /// The keys of the objects of `source` of a kind that is [`PARTLY_WATCHED`].
+    pub(crate) async fn hidden_keys(
+        &self,
+        kind: &Kind,
+        source: &SourceName,
+        namespaces: &Namespaces,
+    ) -> Vec<ObjectKey> {
+        let (mut keys, label) = (Vec::new(), (SOURCE_LABEL, source.as_str()));
+        for namespace in listed_in(namespaces) {
+            // A source may allow a kind that it has never used, and that Serin may not list.
+            let listed = self.cluster.list_labelled_from_cache(kind, namespace, label).await.unwrap_or_default();
+            keys.extend(listed.iter().map(|object| object.key()));
+        }
+        keys
+    }
+
     /// Those of the objects that exist and can be read.
     ///
     /// # Errors
@@ -56,7 +93,7 @@ impl<'a> LiveReader<'a> {
             // Each request without an answer takes its whole time limit.
             let answer = match self.unanswered(&key.kind) {
                 Some(error) => Err(error.clone()),
-                None => self.cluster.get(key).await,
+                None => live_object(self.cluster, key).await,
             };
             match answer {
                 Ok(object) => live.extend(object),
@@ -92,10 +129,7 @@ pub(crate) async fn of_unused_kinds(
     rules: &Rules,
     synced: &BTreeSet<Kind>,
 ) -> Vec<Arc<Object>> {
-    let namespaces = match &rules.namespaces {
-        Namespaces::Any => vec![None],
-        Namespaces::Only(names) => names.iter().map(|name| Some(name.as_str())).collect(),
-    };
+    let namespaces = listed_in(&rules.namespaces);
     let mut found = Vec::new();
     for rule in &rules.kinds {
         if let KindRule::Kind { group, kind } = rule

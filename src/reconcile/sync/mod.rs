@@ -23,7 +23,7 @@ use crate::object::{Expect, Kind, Object, ObjectKey};
 use crate::reconcile::leader::Leading;
 use crate::reconcile::source::{LoadedCommit, Source, SourceOptions};
 use crate::reconcile::sync::apply_manifest::Applied;
-use crate::reconcile::sync::live_reader::{LiveReader, of_unused_kinds};
+use crate::reconcile::sync::live_reader::{LiveReader, PARTLY_WATCHED, of_unused_kinds};
 use crate::reconcile::{Controller, NextTasks, PassError, Task};
 use crate::rollout::on_edit::rolls_out_edits;
 use crate::rollout::{ClusterManifest, RolloutState, fields_of_rollouts};
@@ -212,6 +212,9 @@ impl Controller {
         let (kinds, rules) = (synced_kinds(loaded), &source.options.rules);
         for kind in &kinds {
             keys.extend(reader.keys(kind, &rules.namespaces).await?);
+        }
+        for kind in PARTLY_WATCHED.iter().filter(|kind| rules.allows_kind(kind)) {
+            keys.extend(reader.hidden_keys(kind, &source.options.name, &rules.namespaces).await);
         }
         keys.extend(of_unused_kinds(&*self.cluster, rules, &kinds).await.iter().map(|object| object.key()));
         let keys: Vec<ObjectKey> = keys.into_iter().collect();

@@ -75,3 +75,54 @@ async fn a_change_of_the_base_reaches_production_only_through_staging() {
     assert!(pods.samples().iter().all(|pods| !pods.versions.contains_key("1.2.0")));
     assert_eq!((state(&prod).await["startedRollouts"].take(), staging.decisions().len()), (2.into(), 2));
 }
+
+#[tokio::test]
+#[ignore = "needs a control plane"]
+async fn generated_secrets_are_applied_restored_and_pruned() {
+    let site = Site::empty().await;
+    site.allow_secrets().await;
+    let clone = &site.clone;
+    let replacements =
+        [("shop-staging", site.namespace.as_str()), ("cluster: staging", &format!("cluster: {}", site.namespace))];
+    copy_example(clone, &replacements);
+    let push = |token: &str| {
+        let patch = "{kind: A, metadata: {name: a}, spec: {podOverrides: {extraEnvFrom: [{secretRef: {name: token}}]}, \
+                     rollout: {steps: [{setWeight: 50}, {pause: {}}]}}}";
+        clone.pull();
+        let old = clone.read("staging/kustomization.yaml");
+        let text = match old.split_once("TOKEN=") {
+            Some((before, after)) => format!("{before}TOKEN={token}{}", &after[1..]),
+            None => format!(
+                "{old}secretGenerator: [{{name: token, literals: [TOKEN={token}]}}]\n\
+                 patches:\n  - target: {{kind: AgentRuntime}}\n    patch: '{patch}'\n"
+            ),
+        };
+        clone.push_file("staging/kustomization.yaml", &text, token);
+    };
+    let until_tokens = async |expected: &[&str]| {
+        site.until("the Secrets are as expected", || async {
+            let secrets = site.list("secrets").await;
+            let mut tokens: Vec<&str> = secrets.iter().filter_map(|it| it["data"]["TOKEN"].as_str()).collect();
+            tokens.sort_unstable();
+            tokens == expected
+        })
+        .await;
+    };
+    push("a");
+    let repo = format!("--repo={}", site.repo());
+    let kinds = "--allow-kind=Secret,ConfigMap,*.omnia.altairalabs.ai";
+    site.start_with_flags(&[&repo, "--path=staging", "--build=kustomize", "--poll-interval=1s", kinds]).await;
+    site.until_stable("1.0.0", 2).await;
+    push("b");
+    site.until_resumable().await;
+    until_tokens(&["YQ==", "Yg=="]).await;
+
+    let kubeconfig = site.plane.kubeconfig(User::Admin).display().to_string();
+    let aborted = serin_in(clone.directory(), &["abort", "assistant", "--yes", "--kubeconfig", &kubeconfig]);
+    assert!(aborted.code == 0 && aborted.stderr.contains("also restores Secret"), "{}", aborted.stderr);
+    until_tokens(&["YQ=="]).await;
+    push("c");
+    let preview = serin_in(clone.directory(), &["preview"]);
+    assert!(!preview.stdout.contains("not allowed"), "{}", preview.stdout);
+    until_tokens(&["YQ==", "Yw=="]).await;
+}

@@ -63,6 +63,15 @@ pub(crate) async fn grant(plane: &ControlPlane, namespace: &str) {
 }
 
 impl Site {
+    /// Grants the rights to apply and to prune Secrets.
+    pub(crate) async fn allow_secrets(&self) {
+        let rule = json!({"apiGroups": [""], "resources": ["secrets"], "verbs": ["*"]});
+        let role = json!({"metadata": {"name": "secrets"}, "rules": [rule]});
+        self.plane.create(&format!("{RBAC}/namespaces/{}/roles", self.namespace), &role).await;
+        bind(self.plane, &self.namespace, "Role", "secrets").await;
+        self.until("the API server has noticed", || self.may("delete", "/secrets")).await;
+    }
+
     /// Removes the rights to write `resources` (`group/plural`).
     pub(crate) async fn take_write_rights(&self, resources: &[&str]) {
         self.reduce_rights(resources, &READ).await;
