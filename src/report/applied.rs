@@ -23,6 +23,11 @@ pub(crate) struct SourceRecord {
     /// The setting `onEdit`, unless it has its default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) on_edit: Option<String>,
+    /// The settings `kinds` and `serviceAccounts` with commas, unless they have their defaults.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) kinds: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) service_accounts: Option<String>,
     /// The kind of its git host, for the commands.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) host: Option<String>,

@@ -96,6 +96,18 @@ impl GivenSettings {
         self
     }
 
+    /// The same for a list, whose items are separated by commas.
+    #[must_use]
+    pub(crate) fn with_items(self, key: &str, text: &str) -> Self {
+        let mut given = self.with(key, text);
+        if let Some(values) = given.0.get_mut(key).filter(|_| Setting::named(key).is_list()) {
+            let origin = values[0].origin.clone();
+            *values =
+                text.split(',').map(|item| GivenValue { text: item.to_owned(), origin: origin.clone() }).collect();
+        }
+        given
+    }
+
     /// The text that was given for `key`.
     pub fn text(&self, key: &str) -> Option<&str> {
         self.get(key).map(|value| value.text.as_str())

@@ -14,7 +14,7 @@ use crate::decision::edit::{Blocked, find_object};
 use crate::decision::lost_objects::{LostObject, NeededObject, edits_of_overlay};
 use crate::git::checkout::Checkout;
 use crate::ids::{AgentKey, BlobId, CommitSha, TreePath};
-use crate::manifest::{Schemas, has_invalid_candidate};
+use crate::manifest::{KindRule, Schemas, has_invalid_candidate};
 use crate::object::{Object, ObjectKey};
 use crate::policy::{Request, Verdict};
 use crate::reconcile::source::manifest_history::restore_proven_pods;
@@ -42,7 +42,9 @@ impl AgentManifest {
         environment: &Environment,
     ) -> Result<Self, Failure> {
         let settings = load(None, given.clone(), environment, SettingsUse::Files).map_err(Failure::usage)?.settings;
-        let options = SourceOptions::new(&settings.sources[0], &settings);
+        let mut options = SourceOptions::new(&settings.sources[0], &settings);
+        // A kind that Serin allows must not keep a rollback from restoring objects.
+        options.rules.kinds = vec![KindRule::Any];
         let (directory, default_namespace) = (options.root.clone(), options.rules.default_namespace.clone());
         let (source, loaded) = open(root, &commit, options).await?;
 

@@ -45,6 +45,8 @@ struct Place {
     directory: Option<TreePath>,
     /// Whether the user has named it, so that it must stay.
     is_named: bool,
+    /// Whether it has a kustomization, as the base of the sources does.
+    has_kustomization: bool,
     checked_out: Option<BranchName>,
 }
 
@@ -58,7 +60,7 @@ pub(crate) fn with_followed(
 ) -> GivenSettings {
     let Ok(runtime) = tokio::runtime::Builder::new_current_thread().enable_all().build() else { return given.clone() };
     let (here, named) = (&environment.current_dir, given.text(PATH).map(|path| TreePath::new(path.trim_matches('/'))));
-    let mut place = Place { is_named: named.is_some() || directory.is_some(), directory: named, checked_out: None };
+    let mut place = Place { is_named: named.is_some() || directory.is_some(), directory: named, ..Place::default() };
     let (mut records, address) = match given.text(REPO).filter(|_| directory.is_none()) {
         Some(repository) => {
             place.directory.get_or_insert_with(|| TreePath::new(""));
@@ -71,6 +73,8 @@ pub(crate) fn with_followed(
                 return given.clone();
             };
             place.directory.get_or_insert_with(|| TreePath::new(checkout.path_of(&directory).unwrap_or_default()));
+            let own = place.directory.as_ref().map(|it| checkout.root().join(it.as_str()).join("kustomization.yaml"));
+            place.has_kustomization = own.is_some_and(|file| file.is_file());
             place.checked_out = clone.branch().ok().map(BranchName::new);
             (runtime.block_on(in_clone(&clone, given, reach)), clone.address())
         }
@@ -80,7 +84,7 @@ pub(crate) fn with_followed(
     }
     let mut taken = settings_of(&records, given.text(BRANCH), &place);
     taken.retain(|(key, _)| given.text(key).is_none());
-    let given = taken.iter().fold(given.clone(), |given, (key, value)| given.with(key, value));
+    let given = taken.iter().fold(given.clone(), |given, (key, value)| given.with_items(key, value));
     // These decide which files count.
     let shown = taken.iter().filter(|(key, _)| [BRANCH, PATH].contains(key));
     let shown: Vec<String> =
@@ -115,21 +119,22 @@ fn settings_of(records: &[SourceRecord], branch: Option<&str>, place: &Place) ->
         values.pop_first().filter(|_| values.is_empty()).flatten()
     };
     let mut found = vec![(BRANCH, agreed(|it| Some(it.branch.as_ref()?.to_string())).filter(|it| it != MAIN_BRANCH))];
-    if let Some(directory) = place.directory.as_ref().map(TreePath::as_str).filter(|_| is_in_source) {
-        let (path, build) =
-            (agreed(|it| Some(it.path.to_string())), agreed(|it| it.build.map(|_| "kustomize".to_owned())));
+    let (path, build) = (agreed(|it| Some(it.path.to_string())), agreed(|it| it.build.map(|_| "kustomize".to_owned())));
+    let is_base = !is_in_source && place.has_kustomization && build.is_some();
+    if let Some(directory) = place.directory.as_ref().map(TreePath::as_str).filter(|_| is_in_source || is_base) {
         // A part of plain manifests can be read by itself, and a part of an overlay cannot.
-        let moved = path
-            .clone()
-            .filter(|path| !place.is_named && path != directory && (build.is_some() || path.len() > directory.len()));
+        let is_meant = |path: &String| path != directory && (build.is_some() || path.len() > directory.len());
+        let moved = path.clone().filter(|path| is_in_source && !place.is_named && is_meant(path));
         found.extend([
-            ("sources[].build", build.filter(|_| moved.is_some() || path.as_deref() == Some(directory))),
+            ("sources[].build", build.filter(|_| is_base || moved.is_some() || path.as_deref() == Some(directory))),
             (PATH, moved),
             (
                 "sources[].defaultNamespace",
                 agreed(|it| Some(it.default_namespace.clone())).filter(|it| it != "default"),
             ),
             ("sources[].onEdit", agreed(|it| it.on_edit.clone())),
+            ("sources[].kinds", agreed(|it| it.kinds.clone())),
+            ("sources[].serviceAccounts", agreed(|it| it.service_accounts.clone())),
         ]);
     }
     found.into_iter().filter_map(|(key, value)| Some((key, value?))).collect()
@@ -209,9 +214,11 @@ mod tests {
             serde_json::from_value(record).unwrap()
         };
         let found = |records: &[SourceRecord], directory: &str, is_named: bool| {
+            let has_kustomization = directory == "base";
             let place = Place {
                 directory: Some(TreePath::new(directory)),
                 is_named,
+                has_kustomization,
                 checked_out: Some(BranchName::new("next")),
             };
             settings_of(records, None, &place).into_iter().map(|(_, value)| value).collect::<Vec<_>>().join(" ")
@@ -221,7 +228,8 @@ mod tests {
         assert_eq!(found(&overlay, "prod/patches", false), "live kustomize prod shop");
         assert_eq!(found(&overlay, "prod", true), "live kustomize shop");
         assert_eq!(found(&overlay, "", true), "live shop");
-        assert_eq!(found(&overlay, "base", true), "live");
+        assert_eq!(found(&overlay, "base", false), "live kustomize shop");
+        assert_eq!(found(&overlay, "other", true), "live");
         let plain = [record("main", "prod", None), record("main", "staging", None)];
         assert_eq!(found(&plain, "", false), "shop");
         assert_eq!(found(&plain, "prod/team", false), "shop");

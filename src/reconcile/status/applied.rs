@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 
 use crate::api::version::OnEdit;
 use crate::ids::{AgentKey, SourceName};
+use crate::manifest::Rules;
 use crate::reconcile::source::{LoadedCommit, MAX_NAMED, Source};
 use crate::reconcile::{Controller, Task};
 use crate::report::FormatVersion;
@@ -103,7 +104,11 @@ pub(super) fn record_of(source: &Source, loaded: Option<&LoadedCommit>) -> Sourc
             RefusedObject { object: key.to_string(), message: shorten(&why.unwrap_or_default(), MAX_CHARS) }
         })
     });
+    let rules = &source.options.rules;
+    let kinds = || rules.kinds.iter().map(ToString::to_string).collect::<Vec<_>>().join(",");
     SourceRecord {
+        kinds: (rules.kinds != Rules::default().kinds).then(kinds),
+        service_accounts: Some(rules.service_accounts.join(",")).filter(|accounts| !accounts.is_empty()),
         version: FormatVersion,
         branch: source.options.branch.clone(),
         path: source.options.root.clone(),
