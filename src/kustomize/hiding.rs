@@ -28,6 +28,13 @@ pub(super) struct HidingPatch {
     pub(super) hidden: FieldChanges,
 }
 
+impl HidingPatch {
+    /// Whether it hides the version in the spec, or the content of a generated object.
+    pub(super) fn is_of_version(&self) -> bool {
+        self.hidden.keys().all(|field| below(field, PARTS[0]).or(below(field, "/metadata")).is_none())
+    }
+}
+
 /// All patches of Serin.
 pub(super) fn all_patches(inputs: &BuildInputs) -> Vec<HidingPatch> {
     let entries = Spot::new(&inputs.own_kustomization(), 0, "/patches").read(inputs);

@@ -151,6 +151,10 @@ impl Overlay {
                 None => drop(to_hide.insert(field.clone(), written(&field, value))),
             }
         }
+        // A patch of a generated object has changed its name in `old`.
+        if self.patches_at(path).iter().any(|(of, _)| *of != path) {
+            base = self.without_patches(path)?.unwrap_or(base);
+        }
         hiding::replace(&mut inputs, &earlier, hiding::entries(old, origin, &base, to_hide))?;
         Ok((inputs, intended))
     }
@@ -308,14 +312,19 @@ impl Overlay {
     /// Removes the patches whose hidden values the base no longer has. Returns the agent without
     /// them too. `None`: there are none.
     pub(crate) fn follow_base(&self, path: &TreePath) -> Result<Option<(Self, Object)>, WriteFailure> {
-        let (mut patches, mut changed) = (Vec::new(), vec![path]);
-        for (of, patch) in self.patches_at(path) {
+        let (own, mut moved) = (self.patches_at(path), Vec::new());
+        let version = self.patches_of_version(&own, path);
+        for (of, patch) in own.iter().chain(&version) {
             let Some(base) = self.without_patches(of)? else { continue };
             if patch.hidden.iter().any(|(field, hidden)| base.pointer(field).unwrap_or(&Value::Null) != hidden) {
-                patches.push(patch);
-                changed.push(of);
+                moved.push((*of, patch.clone()));
             }
         }
+        if moved.iter().any(|it| version.contains(it)) {
+            moved.extend(version);
+        }
+        let (mut changed, patches): (Vec<_>, Vec<_>) = moved.into_iter().unzip();
+        changed.push(path);
         if patches.is_empty() {
             return Ok(None);
         }
@@ -323,6 +332,19 @@ impl Overlay {
         hiding::replace(&mut inputs, &patches, Vec::new())?;
         let after = self.rebuilt(inputs, &changed, 0)?;
         Ok(after.build.object(path).map(|agent| (after, agent)))
+    }
+
+    /// The patches that hide one failed version together: those of the generated objects among
+    /// `own`, and those of the versions of all agents that name one.
+    fn patches_of_version<'a>(
+        &'a self,
+        own: &[(&TreePath, HidingPatch)],
+        path: &TreePath,
+    ) -> Vec<(&'a TreePath, HidingPatch)> {
+        let generated: Vec<&TreePath> = own.iter().map(|(of, _)| *of).filter(|of| *of != path).collect();
+        let sharing = self.build.files.keys().filter(|_| !generated.is_empty()).map(|other| self.patches_at(other));
+        let sharing = sharing.filter(|patches| patches.iter().any(|(of, _)| generated.contains(of)));
+        sharing.flatten().filter(|(_, patch)| patch.is_of_version()).collect()
     }
 
     /// Tries an edit as the end of a rollout would make it. `agent` is the manifest with the

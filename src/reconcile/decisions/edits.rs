@@ -82,7 +82,12 @@ impl<'a> EditedFiles<'a> {
     pub(super) async fn plan(&mut self, decision: &Decision, file: &TreePath) -> Result<Planned, RepositoryError> {
         let (source, loaded) = (self.source, self.loaded);
         let text = self.read(file).await?.unwrap_or_default();
-        let planned = plan(decision, file, text, &source.options.rules.default_namespace);
+        let mut planned = plan(decision, file, text, &source.options.rules.default_namespace);
+        // The rollback of another agent in this push may have restored an object that both name.
+        let fetched = loaded.overlay.as_ref().and_then(|overlay| overlay.build.text(file));
+        if let (Planned::Void { .. }, Some(fetched)) = (&planned, fetched) {
+            planned = plan(decision, file, fetched, &source.options.rules.default_namespace);
+        }
         if !needs_history(decision, &planned) {
             return Ok(planned);
         }

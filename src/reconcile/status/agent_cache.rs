@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 
 use crate::api::ConditionType;
 use crate::api::names::EDIT_ANNOTATION;
-use crate::decision::Decision;
+use crate::decision::{Decision, Outcome};
 use crate::ids::{AgentKey, CommitSha, RolloutId, SourceName, TreePath};
 use crate::object::{Object, ObjectKey, short_hash};
 use crate::reconcile::source::LoadedCommit;
@@ -274,7 +274,8 @@ impl AgentCache {
     pub(crate) fn add_commit(&self, decision: &Decision, commit: &CommitSha, now: Timestamp) {
         let mut agents = self.0.lock();
         let known = agents.live.entry(decision.agent.clone()).or_default();
-        known.unseen_decision = Some(commit.clone());
+        // The removal of a patch can leave the spec as it is.
+        known.unseen_decision = (decision.outcome != Outcome::FollowsBase).then(|| commit.clone());
         let Some(rollout) = &decision.rollout else { return };
         known.history_of(&decision.agent, rollout, &decision.title, now).add_commit(commit);
         known.is_unpublished = true;

@@ -189,6 +189,40 @@ fn a_rollback_gives_a_generator_its_last_good_content_until_the_base_moves_on() 
 
 #[test]
 #[ignore = "needs kustomize"]
+fn an_edit_of_a_shared_generator_and_of_two_agents_is_hidden_and_revealed_as_a_whole() {
+    let mut test = AgentTest::of_overlays(&[("prod", OVERLAY)], &agent("", ROLLOUT));
+    let push = |test: &mut AgentTest, literals: &str, model: &str, names: &str| {
+        test.push_generator(literals, model);
+        let one = reading("settings", model).replace("extraEnvFrom: [", &format!("extraEnvFrom: [{names}"));
+        test.write("base/agent.yaml", &format!("{one}---\n{}", one.replace("name: agent\n", "name: other\n")));
+        test.fetch();
+        test.run_for(900);
+    };
+    let models = |test: &AgentTest| {
+        let agent = |name| test.live(Kind::AGENT_RUNTIME, name).unwrap();
+        ["agent", "other"].map(|name| agent(name).text("/spec/providers/0/providerRef/name").unwrap().to_owned())
+    };
+    push(&mut test, "MODE=slow", "small", "");
+    test.fail_candidates();
+    let more = "{secretRef: {name: more}}, ";
+    push(&mut test, "MODE=fast", "large", more);
+    assert_eq!(
+        (test.commits("roll back"), test.commits("let "), models(&test)),
+        (2, 0, ["small"; 2].map(String::from))
+    );
+    assert_eq!(test.settings(), [r#"{"MODE":"slow"}"#]);
+
+    test.cluster.set_pod_script(Box::new(|_, _| PodBehaviour::ReadyAfter(SignedDuration::ZERO)));
+    push(&mut test, "MODE=fair", "large", more);
+    assert_eq!(
+        (models(&test), test.settings()),
+        (["large"; 2].map(String::from), vec![r#"{"MODE":"fair"}"#.to_owned()])
+    );
+    assert!(!test.file(OWN).contains("patches"), "{}", test.file(OWN));
+}
+
+#[test]
+#[ignore = "needs kustomize"]
 fn a_provider_that_the_base_has_lost_comes_back_with_its_prefix() {
     let overlay = format!("{OVERLAY}namePrefix: x-\n");
     let mut test = AgentTest::of_overlays(&[("prod", &overlay)], &agent("", ROLLOUT));
