@@ -8,6 +8,7 @@ use super::build::Build;
 use super::inputs::{BuildInputs, directory_of, resolve};
 use super::kustomization::key_and_path;
 use super::origins::{ObjectOrigin, Spot, text};
+use super::own_files::image_entry;
 use crate::decision::edit::read_documents;
 use crate::ids::TreePath;
 use crate::manifest::{Desired, Diagnostic, Position, is_manifest, pointer_of};
@@ -34,6 +35,10 @@ impl Build {
         let namespace = Spot::new(&self.inputs.own_kustomization(), 0, "/namespace");
         if pointer == "/metadata/namespace" && !namespace.read(&self.inputs).is_null() {
             return self.moved(diagnostic, namespace.file.clone(), self.position(&namespace, ""));
+        }
+        let image = object.text(&pointer).filter(|_| pointer.ends_with("/image"));
+        if let Some(entry) = image.and_then(|image| image_entry(&self.inputs, image)) {
+            return self.moved(diagnostic, entry.file.clone(), self.position(&entry, ""));
         }
         let is_identity = ["", "/apiVersion", "/kind", "/metadata/name"].contains(&pointer.as_str());
         let mut patches = origin.patches.iter().rev().filter(|_| !is_identity);
@@ -108,6 +113,11 @@ pub(super) fn failure_of(inputs: &BuildInputs, why: &str) -> Diagnostic {
             Diagnostic::of_file(&inputs.own_kustomization(), Position::START, format!("the build has failed: {why}"));
         if why.contains("cannot unmarshal number") {
             return error.hint("put the number in quotes, as in `newTag: \"1.10\"`");
+        }
+        let restored = inputs.files.keys().map(TreePath::as_str).filter(|path| path.ends_with("-restored.yaml"));
+        let restored = restored.collect::<Vec<_>>().join(" or ");
+        if !restored.is_empty() && ["ID conflict", "already registered id"].iter().any(|it| why.contains(it)) {
+            return error.hint(format!("if git has an object of {restored} again, delete that file and its entry"));
         }
         error.hint(format!("try it with `kustomize build ./{}`", inputs.root))
     })

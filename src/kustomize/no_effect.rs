@@ -30,7 +30,8 @@ impl Overlay {
         if self.build.failure.is_some() {
             return Vec::new();
         }
-        [self.build.unset_images(), self.build.unused_images(), self.unused_patches()].concat()
+        [self.build.unset_images(), self.build.unused_images(), self.build.unused_generators(), self.unused_patches()]
+            .concat()
     }
 
     /// The build tells: a probe before each patch marks the objects that its target selects.
@@ -125,6 +126,21 @@ impl Build {
                 .hint("write the name as in the manifest, with its registry and without its tag")
         };
         unused.map(warning).collect()
+    }
+
+    /// The generated objects that nothing names. With its hash, nothing outside of the build can.
+    fn unused_generators(&self) -> Vec<Diagnostic> {
+        let unused = self.objects().filter_map(|(path, object)| {
+            let origin = self.origin(&object).filter(|it| it.is_generated() && !it.was_named(object.name()))?;
+            // A reference that has not followed it has its own warning.
+            let names = [object.name(), &format!(": {}\n", origin.declared_name())].map(str::to_owned);
+            let is_named = |text: &[u8]| names.iter().any(|name| String::from_utf8_lossy(text).contains(name));
+            self.texts().all(|(other, text)| other == path || !is_named(text)).then(|| {
+                let message = format!("the generator has no effect, because nothing names {}", origin.declared_name());
+                self.warning(&origin.declared, &message).hint("correct its name or the reference, or remove it")
+            })
+        });
+        unused.collect()
     }
 
     fn images_in(&self, kustomization: &TreePath) -> Vec<(Spot, Value)> {

@@ -166,7 +166,7 @@ fn write_operation(patch: &mut Value, pointer: &str, new: &Value) {
 }
 
 /// The entry of `images` that has made an image.
-fn image_entry(inputs: &BuildInputs, image: &str) -> Option<Spot> {
+pub(super) fn image_entry(inputs: &BuildInputs, image: &str) -> Option<Spot> {
     let file = inputs.own_kustomization();
     let has_made = |entry: &Value| {
         entry.get("newName").unwrap_or(&entry["name"]) == image_parts(image)[0]

@@ -129,6 +129,7 @@ fn what_an_overlay_says_has_an_effect_or_check_says_that_it_has_none() {
             "prod/kustomization.yaml:6:10: warning: the entry has no effect",
             false,
         ),
+        ("secretGenerator: [{name: kye, literals: [A=b]}]", "nothing names kye", false),
         (&patch("{kind: AgentRuntime, labelSelector: a=b}"), "its target selects no object", false),
     ] {
         let (without, with) =
@@ -138,6 +139,8 @@ fn what_an_overlay_says_has_an_effect_or_check_says_that_it_has_none() {
     }
     let said = check(&shipped, &format!("{own}{}\n", patch("{kind: AgentRuntime}")));
     assert!(!said.contains("warning: "), "{said}");
+    let said = check(&shipped, &format!("{own}images: [{{name: registry.example.com/bot, newTag: '${{TAG}}'}}]\n"));
+    assert!(said.starts_with("prod/kustomization.yaml:6:10: warning: spec.framework.image: invalid image"), "{said}");
     let said = check(&shipped, &own.replace("  - ../base\n", "  - ../base\n  - namespace.yaml\n"));
     assert!(said.starts_with("prod/namespace.yaml:2:") && said.contains("take it out of `resources`"), "{said}");
 }
