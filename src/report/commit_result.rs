@@ -61,6 +61,8 @@ impl CommittedChange {
         match (&later.manifest, &later.status, &later.record.not_deleted) {
             (None, _, Some(why)) => ChangeResult::Failed(format!("not deleted: {why}")),
             (None, Some(_), None) => ChangeResult::Pending("being deleted".to_owned()),
+            // It stays in the cluster while an agent needs it.
+            (None, None, None) if self.key.as_agent().is_none() => ChangeResult::Live("removed from git".to_owned()),
             (None, None, None) => ChangeResult::Live("removed".to_owned()),
             _ if later.is_hidden => ChangeResult::Pending("waiting for Serin to remove its patch".to_owned()),
             (Some(manifest), Some(status), _) => result_of_agent(manifest, status, &fields),

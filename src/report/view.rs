@@ -268,6 +268,11 @@ impl AgentView {
                 None => self.steps.push(step.into()),
             }
         }
+        if self.status.rollout.is_none() {
+            let is_missing = |step: &StepView| self.steps.iter().all(|known| known.step != step.step);
+            let others: Vec<StepView> = history.step_views().into_iter().filter(is_missing).collect();
+            self.steps.extend(others);
+        }
         self.steps.sort_by_key(|step| step.step);
     }
 

@@ -73,3 +73,18 @@ pub(crate) fn with_build_hint(failure: Failure, directory: &Path, options: &Sour
     let is_overlay = options.rules.build.is_none() && directory.join("kustomization.yaml").is_file();
     if is_overlay { failure.hint("if Serin builds this directory, add --build kustomize") } else { failure }
 }
+
+/// The notes that Serin will remove patches, so that agents change although the build does not.
+pub(crate) fn revealing_notes(loaded: &LoadedCommit) -> Vec<String> {
+    let Some(overlay) = &loaded.overlay else { return Vec::new() };
+    let agents = loaded.desired.objects.iter().filter_map(|(key, manifest)| Some((key.as_agent()?, &manifest.file)));
+    let hidden = agents.filter(|(_, file)| overlay.has_patches(file)).take(MAX_TRIED);
+    let revealed = hidden.filter(|(_, file)| matches!(overlay.follow_base(file), Ok(Some(_))));
+    let note = |(agent, _)| {
+        let file = overlay.build.kustomization();
+        format!(
+            "Serin will remove its patch in {file}, and {agent} then gets the values of the base; to see that, remove it"
+        )
+    };
+    revealed.map(note).collect()
+}

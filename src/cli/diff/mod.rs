@@ -23,6 +23,7 @@ use crate::apply::{RolloutFields, refuse_pack_edits, tracked_by};
 use crate::cli::common::connect::{connection_of, with_cluster_timeout};
 use crate::cli::common::followed::{Reach, with_followed};
 use crate::cli::common::live_objects::LiveObjects;
+use crate::cli::common::overlay::revealing_notes;
 use crate::cli::common::paint::Paint;
 use crate::cli::common::source::on_edit_note;
 use crate::cli::diff::entry::{DiffEntry, SyncAction, entries};
@@ -102,6 +103,7 @@ pub fn run(args: DiffArgs, given: GivenSettings, environment: &Environment) -> R
     let report = runtime.block_on(async {
         let input = DiffInput::read(args, given, environment).await?;
         input.loaded.desired.diagnostics.iter().for_each(|problem| print_note(&render_problem(problem)));
+        revealing_notes(&input.loaded).iter().for_each(|note| print_note(note));
         let connection = connection_of(&input.settings.cluster)?;
         let cluster = ApiServer::connect(&connection, ApiServerOptions::watching(Vec::new()));
         compare(&cluster.await.map_err(Failure::unavailable)?, input, &SystemClock).await

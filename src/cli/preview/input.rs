@@ -11,6 +11,7 @@ use crate::apply::{ObjectsInUse, PackInUse};
 use crate::cli::check::{behind_note, commit_before};
 use crate::cli::common::connect::repository_failure;
 use crate::cli::common::followed::PATH;
+use crate::cli::common::overlay::revealing_notes;
 use crate::cli::common::published_packs::used_by;
 use crate::cli::common::source::{on_edit_note, source_of};
 use crate::cli::exit::{ExitStatus, Failure};
@@ -185,6 +186,7 @@ impl PreviewInput {
         } else {
             KnownAgents::on_branch(&source, environment, last.map(|last| &last.known)).await
         };
+        notes.extend(revealing_notes(&after.loaded));
         notes.extend(known.note.clone());
         notes.extend(on_edit_note(&before.loaded.desired, |agent| known.statuses.get(agent).map(AgentStatus::on_edit)));
         notes.extend(after.loaded.policies.note());

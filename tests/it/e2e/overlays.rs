@@ -121,8 +121,16 @@ async fn generated_secrets_are_applied_restored_and_pruned() {
     let aborted = serin_in(clone.directory(), &["abort", "assistant", "--yes", "--kubeconfig", &kubeconfig]);
     assert!(aborted.code == 0 && aborted.stderr.contains("also restores Secret"), "{}", aborted.stderr);
     until_tokens(&["YQ=="]).await;
-    push("c");
+    let next = clone.read("staging/kustomization.yaml");
+    clone.write("staging/kustomization.yaml", &next.replace("TOKEN=b", "TOKEN=c"));
     let preview = serin_in(clone.directory(), &["preview"]);
-    assert!(!preview.stdout.contains("not allowed"), "{}", preview.stdout);
+    assert!(
+        preview.code == 0 && preview.stderr.contains("will remove its patch"),
+        "{}{}",
+        preview.stdout,
+        preview.stderr
+    );
+    clone.write("staging/kustomization.yaml", &next);
+    push("c");
     until_tokens(&["YQ==", "Yw=="]).await;
 }
