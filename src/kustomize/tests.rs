@@ -345,3 +345,19 @@ fn build_metadata_and_a_patch_on_one_line_stop_no_decision() {
     let text = written(&[(OWN, &own), ("prod/b.yaml", &other)], &version("2.0.0"));
     assert!(text.contains("version: 2.0.0"), "{text}");
 }
+
+#[test]
+#[ignore = "needs kustomize"]
+fn the_patch_for_the_secret_of_a_provider_belongs_to_its_agents() {
+    let provider = "apiVersion: omnia.altairalabs.ai/v1alpha1\nkind: Provider\nmetadata: {name: small}\n\
+                    spec: {credential: {secretRef: {name: key}}}\n";
+    let own =
+        "resources: [../base, p.yaml]\nconfigurations: [r.yaml]\nsecretGenerator: [{name: key, literals: [K=old]}]\n";
+    let with = |own: &str| overlay(&[(OWN, own), ("prod/p.yaml", provider), ("prod/r.yaml", REFERENCES)]);
+    let (old, new) = (with(own), with(&own.replace("K=old", "K=new")));
+    let secret = old.build.texts().filter(|(path, _)| path.as_str().contains("Secret"));
+    let hidden = new.write(&secret.map(|(path, text)| (path.clone(), text.to_vec())).collect()).unwrap();
+    let text = String::from_utf8(hidden.edits_since(&new).remove(&TreePath::new(OWN)).unwrap()).unwrap();
+    let rotated = with(&text.replace("K=new", "K=newer"));
+    assert!(rotated.follow_base(&agent_file(&rotated)).unwrap().is_some());
+}

@@ -282,7 +282,12 @@ impl Overlay {
         let Some(object) = (!self.build.hiding_patches().is_empty()).then(|| self.build.object(path)).flatten() else {
             return Vec::new();
         };
-        let named = read_by_pods(&object, object.namespace()).filter_map(|it| self.build.file_of(&it.key));
+        let files_named_by =
+            |object: Object| read_by_pods(&object, object.namespace()).filter_map(|it| self.build.file_of(&it.key));
+        let direct: Vec<&TreePath> = files_named_by(object).collect();
+        // A restored Provider can name a generated Secret.
+        let named =
+            direct.iter().filter_map(|path| self.build.object(path)).flat_map(files_named_by).chain(direct.clone());
         let patches = |path: &'a TreePath| {
             let origin = self.build.object(path).and_then(|it| self.build.origin(&it));
             origin.into_iter().flat_map(|origin| self.patches_of(origin)).map(move |patch| (path, patch))
