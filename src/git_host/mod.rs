@@ -358,8 +358,8 @@ mod tests {
         assert!(found(Gitea, "/srv/a/b", None).contains("on this machine"));
     }
 
-    /// A client for the branch `main` of a server that gives these answers, and the bodies it got.
-    async fn scripted(kind: HostKind, answers: Vec<(u16, Value)>) -> (Arc<dyn GitHost>, Arc<Mutex<Vec<Value>>>) {
+    /// The settings for a server that gives these answers, and the bodies that it has got.
+    async fn scripted(kind: HostKind, answers: Vec<(u16, Value)>) -> (HostSettings, Arc<Mutex<Vec<Value>>>) {
         let bodies = Arc::new(Mutex::new(Vec::new()));
         let seen = Arc::clone(&bodies);
         let answer = move |body: String| {
@@ -374,7 +374,7 @@ mod tests {
         tokio::spawn(axum::serve(listener, axum::Router::new().fallback(answer)).into_future());
         let mut access = Access::default();
         repo.add_credentials(&mut access);
-        (HostSettings::new(kind, &repo, None, access).unwrap().client_for(Some(BranchName::new("main"))), bodies)
+        (HostSettings::new(kind, &repo, None, access).unwrap(), bodies)
     }
 
     fn status(state: CommitState) -> CommitStatus {
@@ -387,7 +387,7 @@ mod tests {
         let checking = json!({"detailed_merge_status": "checking"});
         let answers = [(201, &created), (409, &none), (404, &none), (201, &created), (200, &checking), (401, &none)];
         let (host, bodies) = scripted(HostKind::GitLab, answers.map(|(code, it)| (code, it.clone())).into()).await;
-        let commit = CommitSha::new("c");
+        let (host, commit) = (host.client_for(Some(BranchName::new("main"))), CommitSha::new("c"));
         host.set_status(&commit, &status(CommitState::Pending)).await.unwrap();
         host.set_status(&commit, &status(CommitState::Success)).await.unwrap_err();
         host.set_status(&commit, &status(CommitState::Success)).await.unwrap();
@@ -402,8 +402,17 @@ mod tests {
     async fn github_gets_no_emoji_and_may_not_know_yet_whether_it_can_merge() {
         let answers = vec![(201, json!({})), (200, json!({"mergeable_state": "unknown"}))];
         let (host, bodies) = scripted(HostKind::GitHub, answers).await;
+        let host = host.client();
         host.set_status(&CommitSha::new("c"), &status(CommitState::Failure)).await.unwrap();
         assert_eq!(bodies.lock()[0]["description"], "äb");
         assert_eq!(host.merge_obstacle(1).await, Ok(Some(MergeObstacle::undecided())));
+    }
+
+    #[tokio::test]
+    async fn the_rule_for_signatures_is_found_among_others() {
+        let answers = vec![(200, json!([{"type": "pull_request"}, {"type": "required_signatures"}])), (200, json!([]))];
+        let (settings, _) = scripted(HostKind::GitHub, answers).await;
+        assert!(settings.requires_signatures(&BranchName::new("main")).await);
+        assert!(!settings.requires_signatures(&BranchName::new("next")).await);
     }
 }

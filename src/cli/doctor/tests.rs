@@ -180,3 +180,22 @@ async fn an_agent_without_a_ready_pod_gets_no_hint_at_the_network() {
     let expected = DoctorCheck::unknown("conversations", "shop/bot: the tests are valid, but no pod is ready", hint);
     assert_eq!(super::conversations::check(&cluster, &[None], &[Arc::new(agent)]).await, [expected]);
 }
+
+#[test]
+fn the_url_of_a_retired_connector_of_teams_is_a_warning() {
+    let result = |url: &str| {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, url).unwrap();
+        let recipient = crate::notification::RecipientSettings {
+            name: "team".to_owned(),
+            kind: crate::notification::RecipientKind::Teams,
+            url: crate::git::SecretLocation::File(file.path().to_owned()),
+            secret: None,
+            ca_file: None,
+            filter: crate::notification::NotificationFilter::default(),
+        };
+        super::check_recipient(&recipient).result
+    };
+    assert_eq!(result("https://example.webhook.office.com/a"), super::report::CheckResult::Unknown);
+    assert_eq!(result("https://workflows.example.com/a"), super::report::CheckResult::Ok);
+}

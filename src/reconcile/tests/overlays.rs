@@ -356,3 +356,16 @@ fn nothing_new_below_a_kustomization_or_a_chart_is_applied_unless_it_is_ignored(
         assert_eq!(test.main_source().status().not_applied, []);
     }
 }
+
+#[test]
+#[ignore = "needs kustomize"]
+fn the_removal_of_a_patch_that_changes_nothing_is_not_credited_with_the_next_rollout() {
+    let mut test = AgentTest::of_overlays(&[("prod", OVERLAY)], &edited("1.0.0"));
+    let packs = ["1.0.0", "1.0.9", "2.0.0"];
+    test.push_base(&edited("1.0.9"), &packs);
+    test.push_base(&edited("1.0.0"), &packs);
+    assert_eq!(test.commits("let "), 1);
+    test.push_base(&edited("2.0.0"), &packs);
+    let history = test.controller.status.cache.history(&AgentKey::new("prod", "agent")).unwrap();
+    assert_eq!(history.config_commit, test.repository.tip(&test.branch));
+}

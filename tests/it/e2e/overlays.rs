@@ -134,3 +134,22 @@ async fn generated_secrets_are_applied_restored_and_pruned() {
     push("c");
     until_tokens(&["YQ==", "Yw=="]).await;
 }
+
+#[tokio::test]
+#[ignore = "needs a control plane"]
+async fn without_a_status_branch_a_command_learns_the_overlay_from_the_cluster() {
+    let site = Site::empty().await;
+    copy_example(&site.clone, &[("shop-staging", &site.namespace)]);
+    let repo = format!("--repo={}", site.repo());
+    site.start_with_flags(&[&repo, "--path=staging", "--build=kustomize", "--no-status-branch"]).await;
+    site.until_stable("1.0.0", 2).await;
+    let kubeconfig = site.plane.kubeconfig(User::Admin).display().to_string();
+    let has_record =
+        || async { site.list("configmaps").await.iter().any(|it| it["data"]["settings.json"].is_string()) };
+    site.until("Serin has published its sources", has_record).await;
+    site.clone.git(&["remote", "set-url", "origin", &site.repo()]);
+    let diff =
+        serin_in(site.clone.directory(), &["diff", "--kubeconfig", &kubeconfig, "--allow-namespace", &site.namespace]);
+    let said = diff.stdout + &diff.stderr;
+    assert!(said.contains("Serin follows path staging") && said.contains("no differences"), "{said}");
+}
