@@ -106,8 +106,13 @@ impl SerinStates {
     pub(super) fn records_of(&self, repository: &str) -> Vec<SourceRecord> {
         let sources =
             self.found.iter().flat_map(|state| state.sources.sources.iter().map(move |source| (state, source)));
-        let following = sources.filter(|(_, source)| is_same_repository(&source.repository, repository));
-        following.filter_map(|(state, source)| state.records.get(&source.name).cloned()).collect()
+        let mut following: Vec<_> =
+            sources.filter(|(_, source)| is_same_repository(&source.repository, repository)).collect();
+        // Another server can have a repository with the same path.
+        if following.iter().any(|(_, source)| source.repository == repository) {
+            following.retain(|(_, source)| source.repository == repository);
+        }
+        following.into_iter().filter_map(|(state, source)| state.records.get(&source.name).cloned()).collect()
     }
 
     /// The agents in git that are not in the cluster.
