@@ -19,8 +19,11 @@ pub(crate) const PREVIEW: &str = "preview";
 /// The name of the rule for the users of the candidate.
 const COHORT: &str = "cohort";
 
+/// The name of the rule for all other users.
+const OTHERS: &str = "others";
+
 /// The names of all rules.
-pub(crate) const RULE_NAMES: [&str; 3] = [PREVIEW, COHORT, "others"];
+pub(crate) const RULE_NAMES: [&str; 3] = [PREVIEW, COHORT, OTHERS];
 
 /// How the expression of a cohort begins in Serin 0.2.0.
 const SCATTERED_START: &str = "^.*(";
@@ -105,7 +108,7 @@ impl HeaderRouting {
         if let Some(header) = self.user_header.as_ref().filter(|_| weight != Weight::ZERO && weight != Weight::FULL) {
             let cohort = if added.has_scattered_cohort { scattered_cohort } else { cohort };
             rules.push(rule(COHORT, header, cohort(rollout, weight), true, true));
-            rules.push(rule(RULE_NAMES[2], header, "^.+$".to_owned(), true, false));
+            rules.push(rule(OTHERS, header, "^.+$".to_owned(), true, false));
         }
         Split { weight, rules }
     }

@@ -22,7 +22,7 @@ impl ObjectsInUse {
     }
 
     /// Finds them among `objects`. An optional object counts only for an agent that `is_changing`.
-    /// Otherwise its deletion is the change that its author wants.
+    /// For any other agent, deleting an optional object is an intended change.
     pub(crate) fn among(objects: &[Arc<Object>], is_changing: impl Fn(&Object) -> bool) -> Self {
         let by_key: BTreeMap<ObjectKey, &Arc<Object>> = objects.iter().map(|object| (object.key(), object)).collect();
         let mut found: BTreeMap<ObjectKey, BTreeSet<AgentKey>> = BTreeMap::new();

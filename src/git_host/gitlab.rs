@@ -21,7 +21,8 @@ pub(super) struct GitLab {
     api: Api,
     /// The branch of the commits that get a status. `None`: GitLab chooses one.
     branch: Option<BranchName>,
-    /// The pipeline that has the running status of a commit. A newer one must not get its end.
+    /// The pipeline that has the running status of a commit. The final status goes to the same
+    /// pipeline, even if the commit has a newer one by then.
     pipelines: Mutex<BTreeMap<CommitSha, u64>>,
 }
 
@@ -105,7 +106,7 @@ impl GitHost for GitLab {
             merge["squash_commit_message"] = message.into();
         }
         match self.api.merge(Method::PUT, &format!("/merge_requests/{number}/merge"), merge).await {
-            // With an expired token, the next call fails too.
+            // GitLab answers 401 if the user may not merge. The next call reports an expired token.
             Err(HostError { fault: HostFault::Refused(401), .. }) => {
                 Ok(Some(MergeObstacle::Other(MAY_NOT_MERGE.to_owned())))
             }

@@ -149,7 +149,7 @@ fn items<'v>(field: &str, value: &'v Value) -> impl Iterator<Item = (String, &'v
     found.into_iter()
 }
 
-/// Whether an entry of `patchesStrategicMerge` is the patch itself. Neither form is a URL.
+/// Whether an entry of `patchesStrategicMerge` is the patch itself, and not the name of a file.
 pub(super) fn is_inline(entry: &Value) -> bool {
     entry.as_str().is_some_and(|text| text.contains('\n') || text.starts_with('{'))
 }

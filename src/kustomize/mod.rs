@@ -17,7 +17,7 @@
 //! | `build`, `builder` | the output, and the builds that are kept |
 //! | `history` | the built files of earlier commits |
 //! | `origins`, `findings` | which documents make an object, and where a diagnostic belongs |
-//! | `no_effect` | what a kustomization says in vain |
+//! | `no_effect` | entries of a kustomization that have no effect |
 //! | `write_back` | turns an edit of a built file into edits of the overlay, and proves them |
 //! | `own_files`, `hiding` | the two places for such an edit |
 //! | `new_pack` | adds a version of a PromptPack |

@@ -1,5 +1,5 @@
-//! Finds what a kustomization says in vain. `kustomize` knows no field of a custom resource, and
-//! ignores an entry of `images` or a target that matches nothing.
+//! Finds entries of a kustomization that have no effect. `kustomize` knows no field of a custom
+//! resource, and ignores an entry of `images` or a target that matches nothing.
 
 use serde_json::{Value, json};
 
@@ -34,7 +34,8 @@ impl Overlay {
             .concat()
     }
 
-    /// The build tells: a probe before each patch marks the objects that its target selects.
+    /// Finds patches that select no object. It builds a copy of the kustomization in which a probe
+    /// before each patch marks the objects that its target selects.
     fn unused_patches(&self) -> Vec<Diagnostic> {
         let (file, mut inputs) = (self.build.kustomization(), self.build.inputs.clone());
         let (mut own, mut probed) = (Spot::new(&file, 0, "").read(&inputs), Vec::new());

@@ -81,8 +81,7 @@ pub(crate) use object_rules::{is_config_map_key, propose_all_kinds};
 pub(crate) use omnia_images::check_images;
 pub(crate) use pack::{ACCEPT_INVALID_PACK, PackCheck, has_invalid_candidate, place_in_manifest};
 pub(crate) use parse::{ParseBudget, check_keys, parse_document, parse_strings};
-pub(crate) use references::FileFields;
-pub(crate) use references::unresolved;
+pub(crate) use references::{FileFields, unresolved};
 pub use references::{add_positions, changed_in_use, check_references, rejected_before};
 pub use rules::{BuildTool, DEFAULT_MAX_FILE_BYTES, DEFAULT_OWN_NAMESPACE, KindRule, Namespaces, Rules};
 

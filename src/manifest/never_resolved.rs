@@ -30,11 +30,11 @@ pub(super) fn check(agent: &Object) -> Vec<(String, String, &'static str)> {
     let names = references(agent, "").into_iter().filter(|reference| reference.key.name.contains("${"));
     let names = names
         .map(|it| (it.place, format!("no {} can have the name {:?}", it.key.kind.kind, it.key.name), NO_SUBSTITUTION));
-    invalid.chain(names).chain(own_references(agent)).collect()
+    invalid.chain(names).chain(self_references(agent)).collect()
 }
 
 /// Variables such as `PATH: $(PATH):/more`.
-fn own_references(agent: &Object) -> impl Iterator<Item = (String, String, &'static str)> {
+fn self_references(agent: &Object) -> impl Iterator<Item = (String, String, &'static str)> {
     VARIABLES.into_iter().flat_map(move |parent| {
         let variables = agent.spec()[parent]["extraEnv"].as_array().into_iter().flatten().enumerate();
         variables.filter_map(move |(i, variable): (usize, &Value)| {

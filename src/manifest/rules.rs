@@ -70,10 +70,6 @@ impl Default for Rules {
 }
 
 impl Rules {
-    pub(crate) fn allows_kind(&self, kind: &Kind) -> bool {
-        self.kinds.iter().any(|rule| rule.matches(kind))
-    }
-
     /// How to keep a manifest away from Serin, for a hint.
     pub(super) fn how_to_skip(&self) -> &'static str {
         match self.build {

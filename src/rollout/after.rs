@@ -78,14 +78,13 @@ impl Release {
 
 /// Records what stable runs with all its pods. No agent knows whether another one waits for it.
 pub(crate) fn record_release(agent: &AgentContext<'_>, state: &mut RolloutState) {
-    let (release, mut runs) = (Release::of(agent, &agent.stable), state.release_runs());
+    let (release, runs) = (Release::of(agent, &agent.stable), state.release_runs());
     let is_known = runs.last().and_then(Option::as_ref).is_some_and(|run| run.release == release);
     if !agent.is_synced() || agent.rollout_spec().is_none() || is_known {
         return;
     }
     let mut since = agent.now;
-    runs.retain(Option::is_some);
-    match runs.pop().flatten() {
+    match runs.into_iter().flatten().next_back() {
         // Only providers, tools or variables have changed.
         Some(before) if before.release == release => since = before.since,
         Some(ReleaseRun { release, since }) => {

@@ -213,7 +213,7 @@ impl<'a> AgentContext<'a> {
 
     /// Whether the gateway has refused the split of this rollout, so that stable has all traffic.
     pub(crate) fn is_split_refused(&self) -> bool {
-        self.gateway.why_refused().is_some()
+        self.gateway.is_refused()
     }
 
     /// Whether the proxies can reach all available pods.

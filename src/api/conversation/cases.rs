@@ -71,7 +71,7 @@ pub(crate) struct TestTurn {
 }
 
 impl TestCase {
-    /// Why the case passes answers that its author may not expect to.
+    /// A warning if the case accepts more answers than its author probably intends.
     pub(crate) fn warning(&self) -> Option<TestsError> {
         let is_checked = self.turns.iter().flat_map(|turn| &turn.assertions).any(|assertion| assertion.weight > 0.0);
         let misplaced = self.turns.iter().find_map(|turn| turn.misplaced.clone());
@@ -256,23 +256,23 @@ impl<'a> CaseReader<'a> {
         if message.trim().is_empty() {
             return Err(own.error("the message must not be empty"));
         }
-        let (mut trims, mut limit, mut fields) = (false, None, Vec::new());
+        let (mut trims, mut threshold_field, mut fields) = (false, None, Vec::new());
         for level in [&self.default, own] {
             let options = level.get("options")?;
             // `provider` is the judge of promptfoo.
             options.only(&["transform", "disableVarExpansion", "provider"])?;
             trims |= read_transform(&options)?;
-            limit = Some(level.get("threshold")?).filter(TestField::is_set).or(limit);
+            threshold_field = Some(level.get("threshold")?).filter(TestField::is_set).or(threshold_field);
             fields.extend(level.get("assert")?.items()?);
         }
-        let threshold = limit.as_ref().map_or(Ok(None), |limit| limit.number(1.0))?;
+        let threshold = threshold_field.as_ref().map_or(Ok(None), |field| field.number(1.0))?;
         (self.turns, self.assertions) = (self.turns + 1, self.assertions + fields.len());
         if fields.len() > MAX_ASSERTIONS {
             return Err(too_many(&own.get("assert")?, MAX_ASSERTIONS, "assertions"));
         }
         let assertions = fields.iter().map(|field| Assertion::read(field, variables, trims));
         let assertions = assertions.collect::<Result<Vec<_>, _>>()?;
-        if let Some(field) = limit.filter(|_| variables.are_of_promptfoo() && !assertions.is_empty()) {
+        if let Some(field) = threshold_field.filter(|_| variables.are_of_promptfoo() && !assertions.is_empty()) {
             if threshold == Some(0.0) {
                 return Err(field.error("in promptfoo, each answer meets the threshold 0").hint("remove it"));
             }

@@ -57,7 +57,7 @@ impl TestVariables {
             let values = items.iter().map(value_of).collect::<Result<Vec<_>, _>>()?;
             let with = |(mut known, value): (Self, &Value)| {
                 known.values.get_or_insert_default().insert(name.to_owned(), value.clone());
-                known.chosen.extend(is_expanded.then(|| shorten(&one_line(&as_json(value)), MAX_QUOTED)));
+                known.chosen.extend(is_expanded.then(|| shorten(&one_line(&plain_text(value)), MAX_QUOTED)));
                 known
             };
             all = all.iter().flat_map(|known| values.iter().map(|value| (known.clone(), value))).map(with).collect();
@@ -72,7 +72,7 @@ impl TestVariables {
 
     /// The value of the only variable. An object is the input of a function.
     pub(super) fn single(&self) -> Option<String> {
-        self.values.as_ref().filter(|values| values.len() == 1)?.values().next().map(as_json)
+        self.values.as_ref().filter(|values| values.len() == 1)?.values().next().map(plain_text)
     }
 
     /// The text of a field, with the values in the place of `{{name}}`.
@@ -130,11 +130,11 @@ fn printed(value: &Value) -> Option<String> {
         Value::Object(_) => None,
         Value::Array(items) => Some(items.iter().map(printed).collect::<Option<Vec<_>>>()?.join(",")),
         Value::Null => Some(String::new()),
-        Value::Bool(_) | Value::Number(_) | Value::String(_) => Some(as_json(value)),
+        Value::Bool(_) | Value::Number(_) | Value::String(_) => Some(plain_text(value)),
     }
 }
 
-fn as_json(value: &Value) -> String {
+fn plain_text(value: &Value) -> String {
     value.as_str().map_or_else(|| value.to_string(), str::to_owned)
 }
 

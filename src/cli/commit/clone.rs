@@ -91,7 +91,7 @@ impl UserClone {
         Ok(Self { root, upstream: Some(Upstream { remote: "origin".to_owned(), branch }), temporary: Some(temporary) })
     }
 
-    /// The same without any branch, to fetch some.
+    /// A temporary clone without branches. The caller fetches those that it needs.
     pub(crate) fn empty(repository: &str) -> Result<Self, Failure> {
         let temporary = temporary_directory()?;
         let clone = Self { root: temporary.0.clone(), upstream: None, temporary: Some(temporary) };

@@ -43,7 +43,7 @@ impl AgentManifest {
     ) -> Result<Self, Failure> {
         let settings = load(None, given.clone(), environment, SettingsUse::Files).map_err(Failure::usage)?.settings;
         let mut options = SourceOptions::new(&settings.sources[0], &settings);
-        // A kind that Serin allows must not keep a rollback from restoring objects.
+        // The cluster may allow more kinds than the default, and a rollback restores those too.
         options.rules.kinds = vec![KindRule::Any];
         let (directory, default_namespace) = (options.root.clone(), options.rules.default_namespace.clone());
         let (source, loaded) = open(root, &commit, options).await?;
@@ -168,8 +168,11 @@ impl AgentManifest {
         edit: &ManualEdit,
     ) -> Result<(Vec<LostObject>, Vec<String>), Failure> {
         let (mut lost, mut notes) = (Vec::new(), Vec::new());
+        if edit.outcome != ManualOutcome::RolledBack {
+            return Ok((lost, notes));
+        }
         for needed in NeededObject::by_rollback(&self.object, &edit.agent, &self.agent.namespace) {
-            if edit.outcome == ManualOutcome::RolledBack && needed.is_missing(&self.loaded.desired) {
+            if needed.is_missing(&self.loaded.desired) {
                 self.deepen(clone).await?;
                 let found =
                     self.source.lost_objects(&self.loaded, &self.path, &needed).await.map_err(repository_failure)?;

@@ -26,8 +26,8 @@ pub(crate) fn load_checkout(checkout: Checkout, options: &SourceOptions) -> Resu
     loaded.now_or_never().expect("a clone answers at once").map_err(repository_failure)
 }
 
-/// Adds warnings about what the overlay says in vain, and about those `agents` whose decisions
-/// cannot be written to it. They replace what is `found` about the same references.
+/// Adds warnings about overlay entries that have no effect, and about those `agents` whose
+/// decisions cannot be written to it. They replace what is `found` about the same references.
 pub(crate) fn check_overlay(
     loaded: &LoadedCommit,
     agents: impl Iterator<Item = ObjectKey>,

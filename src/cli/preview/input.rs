@@ -100,7 +100,7 @@ impl PreviewedSource {
         }
         let config = args.config.as_deref().filter(|config| !config.is_empty());
         let of_clone = given.clone().with("sources[].repo", root.display().to_string());
-        // It is the directory of the source, if the user has named none.
+        // If the user has named no directory, `given` has the path of the followed source.
         let directory = given.text(PATH).map_or(directory, |path| root.join(path));
         let path = clone.path_of(&directory).unwrap_or_default();
         let in_directory = of_clone.clone().with("sources[].path", path);

@@ -59,9 +59,9 @@ pub(super) fn render_page(view: &AgentView, now: Timestamp) -> String {
     });
     // After an abort, `serin retry` starts the aborted candidate.
     let last = view.status.last_outcome.as_ref().filter(|last| last.outcome == RolloutOutcome::RolledBack);
-    let is_retried =
+    let retry_starts_rejected =
         last.zip(view.status.state.as_ref()).is_none_or(|(it, state)| state.rejection_by(&it.rollout).is_some());
-    let hint = if is_retried { " (serin retry starts the last one again)" } else { "" };
+    let hint = if retry_starts_rejected { " (serin retry starts the last one again)" } else { "" };
     section(&format!("REJECTED CANDIDATES{hint}"), render_columns(&rejected.collect::<Vec<_>>()));
     let conditions = view.status.conditions.iter().map(|condition| {
         [

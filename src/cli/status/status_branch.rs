@@ -74,12 +74,15 @@ impl StatusBranchReader {
     /// Finds the branch.
     pub(crate) async fn find(given: &GivenSettings, environment: &Environment) -> Result<Self, Failure> {
         let found = Self::find_as_given(given, environment).await?;
-        let (files, is_given) = (found.repository.files(), given.text(BRANCH).is_some());
-        if is_given && files.fetch_branch(&found.config_branch).await.map_err(repository_failure)?.is_none() {
-            let message = format!("branch {} not found in {}", found.config_branch, files.address());
-            return Err(Failure::message(ExitStatus::NotFound, message));
+        let files = found.repository.files();
+        if given.text(BRANCH).is_some() {
+            if files.fetch_branch(&found.config_branch).await.map_err(repository_failure)?.is_none() {
+                let message = format!("branch {} not found in {}", found.config_branch, files.address());
+                return Err(Failure::message(ExitStatus::NotFound, message));
+            }
+            return Ok(found);
         }
-        let Some(followed) = followed_branch(files, &found.branch).await.filter(|_| !is_given) else {
+        let Some(followed) = followed_branch(files, &found.branch).await else {
             return Ok(found);
         };
         // A mirror is for one config branch.

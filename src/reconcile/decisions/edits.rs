@@ -160,7 +160,7 @@ impl<'a> EditedFiles<'a> {
         let (namespace, reference) = match needed {
             NeededObject::Pack { namespace, reference } => (namespace, reference),
             // Serin may have no right to read a kind that git has never had.
-            NeededObject::Object(key) if !self.source.options.rules.allows_kind(&key.kind) => {
+            NeededObject::Object(key) if !self.source.options.rules.grants_kind(&key.kind) => {
                 return Ok(false);
             }
             NeededObject::Object(key) => {

@@ -65,7 +65,7 @@ pub(super) struct OpenRequest {
     pub(super) branch: Option<CheckedBranch>,
     /// What the host has said against its merge, and for which config commit.
     pub(super) obstacle: Option<(Option<MergeObstacle>, CommitSha)>,
-    /// The time until the next question while the host is undecided, and its end.
+    /// While the host is undecided: the current delay between checks, and the time of the next one.
     pub(super) recheck: Option<(SignedDuration, Timestamp)>,
 }
 

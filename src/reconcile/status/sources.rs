@@ -2,7 +2,6 @@
 //! the Lease, in `/readyz`, in a metric and on the status branch. Nothing reads it back.
 
 use jiff::Timestamp;
-
 use serde_json::{Value, json};
 
 use super::applied::record_of;

@@ -213,7 +213,7 @@ impl Controller {
         for kind in &kinds {
             keys.extend(reader.keys(kind, &rules.namespaces).await?);
         }
-        for kind in PARTLY_WATCHED.iter().filter(|kind| rules.allows_kind(kind)) {
+        for kind in PARTLY_WATCHED.iter().filter(|kind| rules.grants_kind(kind)) {
             keys.extend(reader.hidden_keys(kind, &source.options.name, &rules.namespaces).await);
         }
         keys.extend(of_unused_kinds(&*self.cluster, rules, &kinds).await.iter().map(|object| object.key()));

@@ -122,7 +122,7 @@ impl Controller {
         for recipient in &self.telling.recipients {
             for outcome in untold.iter().filter(|outcome| lacks(outcome, &recipient.name)) {
                 let notification = self.of_outcome(&agent, outcome);
-                // The rollout that follows is the news.
+                // A replaced rollout gets no message: the start of its successor is announced.
                 let is_replaced = outcome.result.rolled_back.is_some_and(RollbackReason::is_replacement);
                 if recipient.filter.has_event(notification.event) && !is_replaced {
                     recipient.add(notification, &self.metrics);

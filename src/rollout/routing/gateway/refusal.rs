@@ -47,7 +47,7 @@ impl GatewayRecord {
         let Some((route, live)) = find(&agent.world.agent, routing, agent.world.objects()).zip(agent.routes) else {
             return record;
         };
-        // The spec says all about the route of Serin.
+        // A route that Serin creates follows from the spec, so only a user's route adds rules.
         let rules = routing.http_route.as_ref().map(|_| routing.own_rules(&agent.key, route));
         let spec = &agent.world.agent;
         let headers =
@@ -70,6 +70,10 @@ impl GatewayRecord {
             record.known = said;
         }
         record
+    }
+
+    pub(crate) fn is_refused(&self) -> bool {
+        self.refusal.is_some()
     }
 
     /// Why the route stays without a split. `None`: it can have one.
