@@ -89,7 +89,7 @@ fn promote_edit(agent: &AgentInGit, candidate: &str) -> Result<ManualEdit, Failu
 mod tests {
     use super::*;
     use crate::cli::commit::tests::{agent, agent_at, edited_agent, effect};
-    use crate::rollout::freeze::ActiveFreeze;
+    use crate::rollout::input::freeze::ActiveFreeze;
 
     #[test]
     fn an_annotation_ends_the_rollout_of_an_edit() {

@@ -8,7 +8,7 @@ use async_trait::async_trait;
 use super::{Credentials, FinishedConversations, MetricSource, SessionApi, connections};
 use crate::api::MetricQuery;
 use crate::object::Object;
-use crate::rollout::measurement::{MeasuredQuantity, MeasuredValue, MeasurementRequest};
+use crate::rollout::input::measurement::{MeasuredQuantity, MeasuredValue, MeasurementRequest};
 use crate::workload::AgentSide;
 
 /// The surroundings of the agent that is measured. Each error is a text for people.

@@ -15,7 +15,7 @@ use super::client::HttpClient;
 use super::{Explanations, Observation, SessionApi, parse_value};
 use crate::api::provider_text::parse_url;
 use crate::api::verdict::Samples;
-use crate::rollout::measurement::{MeasuredDetails, MeasuredValue};
+use crate::rollout::input::measurement::{MeasuredDetails, MeasuredValue};
 use crate::text::{counted, one_line, without_controls};
 
 /// How long one request may take.

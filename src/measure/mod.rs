@@ -26,11 +26,12 @@ mod tests;
 mod web;
 
 use async_trait::async_trait;
+use client::HttpClient;
 use jiff::Timestamp;
 
 use crate::api::MetricQuery;
 use crate::ids::MetricValue;
-use crate::rollout::measurement::{MeasuredDetails, MeasuredQuantity, MeasuredValue, MeasurementRequest};
+use crate::rollout::input::measurement::{MeasuredDetails, MeasuredQuantity, MeasuredValue, MeasurementRequest};
 use crate::text::{one_line, shorten};
 
 pub use access::MeasurementAccess;
@@ -40,8 +41,6 @@ pub use conversation::{FailedAnswers, FinishedConversations};
 pub use credentials::Credentials;
 pub(crate) use places::Places;
 pub use simulated::{AnswerScript, MetricScript, SimulatedMetrics};
-
-use client::HttpClient;
 
 /// The maximum length of errors and warnings. They end up in statuses and commit messages.
 const MAX_TEXT: usize = 300;

@@ -11,7 +11,7 @@ use crate::api::provider_text::parse_url;
 use crate::api::several_series::SeveralSeries;
 use crate::api::verdict::Samples;
 use crate::ids::MetricValue;
-use crate::rollout::measurement::{MeasuredDetails, MeasuredValue};
+use crate::rollout::input::measurement::{MeasuredDetails, MeasuredValue};
 
 /// The default of web metrics.
 const TIMEOUT: Duration = Duration::from_secs(30);

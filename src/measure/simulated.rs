@@ -13,7 +13,7 @@ use crate::ids::MetricValue;
 use crate::measure::access::value_alone;
 use crate::measure::conversation::{CaseRunner, Comparison, Respondent, hold};
 use crate::measure::{Credentials, FailedAnswers, MeasurementAccess, MetricSource, Observation, Places, SessionApi};
-use crate::rollout::measurement::{MeasuredDetails, MeasuredQuantity, MeasuredValue, MeasurementRequest};
+use crate::rollout::input::measurement::{MeasuredDetails, MeasuredQuantity, MeasuredValue, MeasurementRequest};
 use crate::workload::AgentSide;
 
 /// Decides the result of each measurement.

@@ -38,8 +38,15 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use agent::AgentMemory;
+use failures::Failures;
 use futures::stream::BoxStream;
 use jiff::{SignedDuration, Timestamp};
+use leader::{GuardedCluster, Leading, NotLeading};
+use source::Source;
+use source::all::Sources;
+use status::StatusMemory;
+use telling::Telling;
 
 use crate::api::duration::after;
 use crate::chain::Chain;
@@ -52,17 +59,9 @@ use crate::manifest::Namespaces;
 use crate::measure::MetricSource;
 use crate::notification::DeliveryError;
 use crate::object::{Kind, ObjectKey};
-use crate::rollout::freeze::Freeze;
+use crate::rollout::input::freeze::Freeze;
 use crate::telemetry::{Metrics, event};
 use crate::workload::WorkloadSettings;
-
-use agent::AgentMemory;
-use failures::Failures;
-use leader::{GuardedCluster, Leading, NotLeading};
-use source::Source;
-use source::all::Sources;
-use status::StatusMemory;
-use telling::Telling;
 
 pub use daemon::{queue, serve};
 

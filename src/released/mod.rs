@@ -5,14 +5,5 @@
 //! re-exported at its old path, and no other code uses it. The functions here only call the working
 //! code.
 
+pub(crate) mod rollout;
 pub mod world;
-
-use jiff::Timestamp;
-
-use crate::rollout::{Evaluation, engine};
-
-/// Decides what to do about one agent.
-#[must_use]
-pub fn evaluate(world: &world::World, now: Timestamp) -> Evaluation {
-    engine::evaluate(&world.clone().into_successor(), now)
-}

@@ -5,16 +5,15 @@ use std::sync::Arc;
 
 use crate::ids::{AgentKey, Digest};
 use crate::object::{Kind, Object, ObjectKey};
-use crate::rollout::after::EarlierStage;
-use crate::rollout::freeze::Freeze;
-use crate::rollout::untold::Audience;
+use crate::rollout::input::freeze::Freeze;
+use crate::rollout::input::world::{Audience, EarlierStage};
 use crate::rollout::{Measurement, RolloutState, input};
 use crate::workload::WorkloadSettings;
 
-pub use crate::rollout::input::{
-    AgentOrigin, CandidateRemoval, DecisionProgress, GitView, ManifestStatus, MovedBase, OverlayView,
-    SigningKeysResult, Veto, WriteRefusal,
+pub use crate::rollout::input::git::{
+    AgentOrigin, CandidateRemoval, DecisionProgress, GitView, ManifestStatus, MovedBase, OverlayView, Veto,
 };
+pub use crate::rollout::input::world::{SigningKeysResult, WriteRefusal};
 
 /// One agent, the objects that it refers to, and the objects that it runs as.
 #[derive(Clone, Debug)]
@@ -130,7 +129,7 @@ macro_rules! convert {
 impl World {
     /// An agent in a cluster with all CRDs and no other objects.
     pub fn new(agent: Arc<Object>, origin: AgentOrigin, settings: Arc<WorkloadSettings>) -> Self {
-        let world = input::World::new(agent, origin, settings);
+        let world = input::world::World::new(agent, origin, settings);
         convert!(world into Self { unready_pods: world.pods })
     }
 
@@ -149,7 +148,7 @@ impl World {
         self.peers.iter().find(|peer| peer.agent_key() == *agent)
     }
 
-    pub(super) fn into_successor(self) -> input::World {
-        convert!(self into input::World { pods: self.unready_pods })
+    pub(super) fn into_successor(self) -> input::world::World {
+        convert!(self into input::world::World { pods: self.unready_pods })
     }
 }

@@ -10,7 +10,7 @@ use crate::api::several_series::SeveralSeries;
 use crate::decision::RollbackReason;
 use crate::ids::{AgentKey, CommitSha, RolloutId, Weight};
 use crate::report::{FormatVersion, RolloutStart, StepState, StepView};
-use crate::rollout::measurement::MetricRecord;
+use crate::rollout::state::measurements::MetricRecord;
 use crate::rollout::{Fact, RolloutReport};
 
 /// How many measurements of a metric the history has. It is a file in git, and each measurement

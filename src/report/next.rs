@@ -6,7 +6,7 @@ use serde::Serialize;
 use crate::api::duration::after;
 use crate::api::{AgentRuntime, Pause, RollbackMode, Step};
 use crate::object::Object;
-use crate::rollout::pods::PodRecord;
+use crate::rollout::state::pods::PodRecord;
 use crate::rollout::state::{PodProgress, StepProgress};
 use crate::rollout::{Deployment, Phase, RolloutState, RoutingMode, progress_deadline};
 use crate::workload::AgentSide;

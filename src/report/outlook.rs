@@ -133,8 +133,8 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::rollout::freeze::ActiveFreeze;
-    use crate::rollout::waiting::WaitReason;
+    use crate::rollout::input::freeze::ActiveFreeze;
+    use crate::rollout::rules::waiting::WaitReason;
 
     const START: &str = "2026-01-08T10:00:00Z";
 

@@ -9,7 +9,8 @@ use serde::Serialize;
 use crate::api::names::{AGENT_LABEL, TRACK_LABEL};
 use crate::object::{Kind, Object};
 use crate::rollout::Deployment;
-use crate::rollout::pods::{Pod, is_unready, why_failing, with_restarts};
+use crate::rollout::input::pod::{Pod, is_unready, why_failing};
+use crate::rollout::state::stability::with_restarts;
 use crate::workload::AgentSide;
 
 /// The numbers of pods of an agent.

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::ids::{AgentKey, BranchName, ClusterName, CommitSha, SourceName};
 use crate::report::times::absolute;
 use crate::report::{AgentStatus, FormatVersion};
-use crate::rollout::freeze::ActiveFreeze;
+use crate::rollout::input::freeze::ActiveFreeze;
 
 /// How many manifests of a source a warning names.
 const MAX_NAMED: usize = 3;

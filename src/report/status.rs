@@ -12,7 +12,7 @@ use crate::decision::MetricSummary;
 use crate::ids::{AgentKey, CommitSha, RolloutId, Weight};
 use crate::object::Object;
 use crate::report::{FormatVersion, RolloutOutcome};
-use crate::rollout::on_edit::rolls_out_edits;
+use crate::rollout::rules::on_edit::rolls_out_edits;
 use crate::rollout::state::{PodProgress, RolloutResult, StepProgress};
 use crate::rollout::{ActiveRollout, Phase, PhaseName, RolloutReport, RolloutState};
 

@@ -21,8 +21,8 @@ use crate::report::{
     AgentHealth, AgentStatus, LastOutcome, MetricHistory, RolloutHistory, RolloutOutcome, RolloutStatus,
     add_measurements,
 };
-use crate::rollout::background::BackgroundProgress;
-use crate::rollout::pods::PodRecord;
+use crate::rollout::state::background::BackgroundProgress;
+use crate::rollout::state::pods::PodRecord;
 use crate::rollout::{
     ActiveRollout, Deployment, Phase, PhaseName, RolloutReport, RolloutState, RoutedAgent, RouterKind, SeenRoutes,
     hides_candidate, own_deployments, reaching_users,

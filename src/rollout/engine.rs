@@ -1,25 +1,25 @@
 //! One evaluation: the next state of the rollout, and the writes that follow from it.
 
 use jiff::{SignedDuration, Timestamp};
-use serde_json::{Value, json};
 
 use crate::api::duration::after;
 use crate::api::{FieldError, TrafficMode};
-use crate::apply::owned_fields;
-use crate::object::{FieldManager, MergePatch, Object, ObjectKey, Part, merge_patch_between};
-use crate::rollout::context::{AgentContext, own_deployments};
-use crate::rollout::input::World;
-use crate::rollout::isolation::{hides_candidate, reaching_users};
-use crate::rollout::plan::{Plan, PlannedWrite, Stage, Write};
-use crate::rollout::report::{self, RolloutReport};
-use crate::rollout::routing::{RoutedAgent, RoutingMode, SeenRoutes};
-use crate::rollout::state::{ActiveRollout, RolloutState};
-use crate::rollout::transition::Transition;
-use crate::rollout::workloads::{self, apply};
-use crate::rollout::{
-    Evaluation, adoption, decision, omnia_operator, pods, replicas, scaling, status, transition, user_objects,
-};
-use crate::workload;
+use crate::rollout::Evaluation;
+use crate::rollout::input::context::AgentContext;
+use crate::rollout::input::deployment::own_deployments;
+use crate::rollout::input::routes::{hides_candidate, reaching_users};
+use crate::rollout::input::world::World;
+use crate::rollout::plan::Plan;
+use crate::rollout::routing::{self, RoutedAgent, SeenRoutes};
+use crate::rollout::rules::waiting::Awaited;
+use crate::rollout::rules::{decision, pods, replicas, transition};
+use crate::rollout::state::ActiveRollout;
+use crate::rollout::state::routing::RoutingMode;
+use crate::rollout::status;
+use crate::rollout::status::report::{self, RolloutReport};
+use crate::rollout::writes::omnia_operator::{self, Handover};
+use crate::rollout::writes::record::{commit_or_patch, plan_record, plan_status};
+use crate::rollout::writes::{adoption, autoscaler, user_objects, workloads};
 
 /// How often the labels of a namespace are read while a rollout depends on them.
 const NAMESPACE_RETRY: SignedDuration = SignedDuration::from_mins(1);
@@ -29,11 +29,15 @@ pub(crate) fn evaluate(world: &World, now: Timestamp) -> Evaluation {
     if world.agent.is_terminating() {
         return being_deleted(world);
     }
-    if let Some(evaluation) = omnia_operator::evaluate(world, now).or_else(|| adoption::evaluate(world, now)) {
+    if let Some(evaluation) = beside_operator(world, now) {
         return evaluation;
     }
+    if let Some(plan) = adoption::plan(world) {
+        let report = report_at_rest(world, "adopting objects of the agent that have no owner".to_owned());
+        return Evaluation { plan, report, wake_at: Some(now), ..Evaluation::default() };
+    }
     let agent = match AgentContext::read(world, now) {
-        Ok(agent) => agent,
+        Ok(agent) => routing::observe(agent),
         Err(errors) => return invalid_spec(world, &errors, now),
     };
     let next = transition::next(&agent);
@@ -44,7 +48,7 @@ pub(crate) fn evaluate(world: &World, now: Timestamp) -> Evaluation {
     let targets = replicas::targets(&agent, rollout, &next.pods);
     let problems = workloads::plan(&agent, &next.state, targets, &mut plan);
     let decision = decision::due(&agent, &next);
-    let decision = decision.and_then(|decision| decision::commit_or_patch(&agent, decision, &mut plan));
+    let decision = decision.and_then(|decision| commit_or_patch(&agent, decision, &mut plan));
     let problem = problems.routes.as_ref().filter(|_| rollout.is_some()).or(problems.candidate.as_ref());
     let report = report::report(&agent, &next, decision.as_ref(), problem);
     plan_status(world, status::render(&agent, &next, &report, &problems), &mut plan);
@@ -52,7 +56,7 @@ pub(crate) fn evaluate(world: &World, now: Timestamp) -> Evaluation {
     // The state can be recorded as soon as the AgentRollout exists.
     let record_at = is_missing.then_some(agent.now);
     let namespace_check = depends_on_namespace(&agent, rollout).then(|| after(agent.now, NAMESPACE_RETRY));
-    let autoscaler_check = scaling::failure(&agent).and_then(Result::err);
+    let autoscaler_check = autoscaler::failure(&agent).and_then(Result::err);
     let pod_check = pods::next_change(&agent, &next.pods);
     let wake_at = [record_at, next.wake_at, agent.routes_effective_at(), namespace_check, autoscaler_check, pod_check];
     let wake_at = wake_at.into_iter().flatten().min();
@@ -65,68 +69,19 @@ fn depends_on_namespace(agent: &AgentContext<'_>, rollout: Option<&ActiveRollout
     let mode = agent.rollout_spec().and_then(|spec| spec.traffic_routing.as_ref()?.mode);
     agent.world.serves_istio
         && (rollout.is_some_and(|rollout| rollout.routing == RoutingMode::Mesh)
-            || mode == Some(TrafficMode::Mesh) && agent.routing_mode() != Ok(RoutingMode::Mesh))
+            || mode == Some(TrafficMode::Mesh) && agent.routing != Ok(RoutingMode::Mesh))
 }
 
-/// Plans the write of the state to the AgentRollout. Returns whether the AgentRollout has to be
-/// created first.
-fn plan_record(agent: &AgentContext<'_>, next: &Transition, plan: &mut Plan) -> bool {
-    let state = &next.state;
-    let key = ObjectKey::agent_rollout(&agent.key);
-    let refusals = [agent.world.refused_applies.get(&key), agent.world.refused_deletes.get(&key)];
-    if !agent.world.serves_agent_rollouts || refusals.into_iter().flatten().any(|refused| !refused.is_due) {
-        return false;
+/// The evaluation of an agent that the Omnia operator manages. `None`: Serin does.
+fn beside_operator(world: &World, now: Timestamp) -> Option<Evaluation> {
+    let mut plan = Plan::default();
+    let Handover { message, wake_at, is_contested } = omnia_operator::plan(world, now, &mut plan)?;
+    let mut report = report_at_rest(world, message.clone());
+    if is_contested {
+        plan_status(world, status::render_contested(world, &message, now), &mut plan);
+        (report.waiting_for, report.awaited) = (Some(message), Some(Awaited::Person));
     }
-    if let Some(live) = agent.agent_rollout() {
-        let recorded = live.at("/status").unwrap_or(&Value::Null);
-        let mut desired = state.to_status();
-        next.pods.add_to(&mut desired);
-        agent.gateway.add_to(&mut desired);
-        scaling::add_scale_status(agent, &mut desired);
-        // Fields that somebody else added are removed, but an empty state is no reason for a write.
-        let is_empty = recorded.is_null() && *state == RolloutState::default() && agent.spec.autoscaling.is_none();
-        if *state != agent.state || !is_empty && *recorded != desired {
-            let patch = json!({"status": merge_patch_between(recorded, &desired)});
-            if let Some(patch) = MergePatch::of(live, Part::Status, patch) {
-                plan.add(Stage::Record, Write::Patch(Box::new(patch)));
-            }
-        } else if let Some(patch) = scaling::prepare_scale(agent, live) {
-            plan.add(Stage::Record, Write::Patch(Box::new(patch)));
-        }
-        return false;
-    }
-    if let Some(foreign) = agent.world.live_at(&key) {
-        // It is a copy, or that of a deleted agent with the same name.
-        if let Some(uid) = foreign.uid().filter(|_| !foreign.is_terminating()) {
-            plan.add(Stage::Record, Write::Delete(key, uid));
-        }
-    } else if let Some(mut object) = workload::owned_by(&agent.world.agent, &key) {
-        if agent.spec.autoscaling.is_some() {
-            object.set(&["spec", "replicas"], agent.total_replicas());
-        }
-        plan.add(Stage::Record, apply(object, None, Part::Main));
-    }
-    !plan.is_empty()
-}
-
-/// Plans the write of the status of the AgentRuntime.
-pub(super) fn plan_status(world: &World, mut status: Object, plan: &mut Plan) {
-    let agent = world.agent.as_ref();
-    for field in &world.unknown_fields {
-        if status.at(&format!("/{}", field.replace('.', "/"))).is_some() {
-            status.set(&field.split('.').collect::<Vec<_>>(), Value::Null);
-        }
-    }
-    status.remove_nulls();
-    if world.refused_applies.get(&agent.key()).is_some_and(|refused| !refused.is_due) {
-        return;
-    }
-    if owned_fields(agent, FieldManager::Rollout, Part::Status) != status {
-        // After a change of the spec, a person looks at the status. Then the write cannot wait.
-        let observed = agent.integer("/status/observedGeneration");
-        let can_wait = observed.is_none_or(|observed| observed == agent.generation());
-        plan.push(PlannedWrite { stage: Stage::Status, write: apply(status, Some(agent), Part::Status), can_wait });
-    }
+    Some(Evaluation { plan, report, wake_at, ..Evaluation::default() })
 }
 
 /// Kubernetes deletes the objects that the agent owns. Those of the user get their values back.
@@ -150,7 +105,7 @@ fn invalid_spec(world: &World, errors: &[FieldError], now: Timestamp) -> Evaluat
 }
 
 /// The report on an agent whose rollout is not evaluated.
-pub(super) fn report_at_rest(world: &World, message: String) -> RolloutReport {
+fn report_at_rest(world: &World, message: String) -> RolloutReport {
     let state = world.recorded_state();
     let deployments = own_deployments(&world.agent, &world.live);
     let routes =

@@ -6,8 +6,8 @@ use crate::api::{Step, SuccessCondition};
 use crate::decision::RollbackReason;
 use crate::ids::{RolloutId, Uid, Weight};
 use crate::object::{EventRecord, EventType, ObjectKey};
-use crate::rollout::measurement::TakenMeasurement;
 use crate::rollout::state::StepPosition;
+use crate::rollout::state::measurements::TakenMeasurement;
 
 /// Something that happened to a rollout. The engine reports each fact once.
 #[derive(Clone, Debug, PartialEq, Eq)]

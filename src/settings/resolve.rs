@@ -25,7 +25,7 @@ use crate::git_host::HostSettings;
 use crate::ids::ClusterName;
 use crate::manifest::Namespaces;
 use crate::measure::{Explanations, FailedAnswers, MetadataServices};
-use crate::rollout::freeze::{Freeze, FreezeWindow};
+use crate::rollout::input::freeze::{Freeze, FreezeWindow};
 use crate::status_branch::DEFAULT_PREFIX;
 
 /// What the settings are used for. Commands need less than the daemon.

@@ -8,7 +8,7 @@ use crate::git::{Access, Revision};
 use crate::ids::{BranchName, CommitSha};
 use crate::manifest::{KindRule, Namespaces, OnEdit};
 use crate::object::Kind;
-use crate::rollout::freeze::active_freeze;
+use crate::rollout::input::freeze::active_freeze;
 
 fn environment() -> Environment {
     Environment { current_dir: "/here".into(), home: Some("/home/ann".into()), ..Environment::default() }

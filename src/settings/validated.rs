@@ -17,7 +17,7 @@ use crate::measure::{Explanations, FailedAnswers, MetadataServices};
 use crate::notification::RecipientSettings;
 use crate::object::short_hash;
 use crate::policy::PolicyFile;
-use crate::rollout::freeze::Freeze;
+use crate::rollout::input::freeze::Freeze;
 use crate::workload::MeshUse;
 
 /// How far a fetch may be moved from its interval, in percent either way, so that many daemons do

@@ -21,7 +21,7 @@ use crate::ids::{AgentKey, MetricValue, TreePath, Weight};
 use crate::kustomize::resolve;
 use crate::manifest::{Desired, Rules, assemble, is_manifest, load_file};
 use crate::object::{Kind, Object, ObjectKey};
-use crate::rollout::measurement::{MeasuredValue, MeasurementRequest};
+use crate::rollout::input::measurement::{MeasuredValue, MeasurementRequest};
 use crate::simulation::scenario::{Component, Event, Lost, MetricEvent, Move, Push, Resumed, Scenario, WrittenFile};
 use crate::simulation::timeline::{Timeline, images, is_candidate_hidden, pack_version, routed_weight};
 use crate::simulation::{RESYNC, SCHEMAS, Simulation, source};

@@ -439,6 +439,7 @@ fn one_file_changes_what_is_known_about_versions() {
     let change =
         Regex::new(&format!(r"state{lists}( = |\.(push|retain|clear|drain|truncate|\w+_mut))|&mut \S+{lists}\b"))
             .unwrap();
-    let others = sources().into_iter().filter(|source| !source.is_test() && source.path != "rollout/known_versions.rs");
+    let others =
+        sources().into_iter().filter(|source| !source.is_test() && source.path != "rollout/state/known_versions.rs");
     assert_eq!(others.flat_map(|source| source.find(&change)).collect::<Vec<_>>(), [""; 0]);
 }

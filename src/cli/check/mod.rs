@@ -18,7 +18,6 @@ use std::sync::Arc;
 
 use clap::ValueEnum;
 
-pub(crate) use crate::cli::check::before::{behind_note, commit_before};
 use crate::cli::check::files::CheckedFiles;
 use crate::cli::common::followed::{PATH, Reach, with_followed};
 use crate::cli::common::overlay::check_overlay;
@@ -35,8 +34,10 @@ use crate::manifest::{
 use crate::object::ObjectKey;
 use crate::policy::{Policies, PolicyFile, check_policies};
 use crate::reconcile::source::SourceOptions;
-use crate::rollout::freeze::{FREEZE_FILE, Freeze, WRONG_FREEZE_FILES};
+use crate::rollout::input::freeze::{FREEZE_FILE, Freeze, WRONG_FREEZE_FILES};
 use crate::settings::{Environment, GivenSettings, SettingsUse, load, setting_flags};
+
+pub(crate) use crate::cli::check::before::{behind_note, commit_before};
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:

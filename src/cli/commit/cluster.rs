@@ -13,7 +13,7 @@ use crate::clock::{Clock, SystemClock};
 use crate::ids::{AgentKey, BranchName, ClusterName, CommitSha, TreePath};
 use crate::report::applied::SourceRecord;
 use crate::report::{AgentStatus, ClusterRecord, DecidedDirectory, SourceStatus};
-use crate::rollout::freeze::{ActiveFreeze, FREEZE_FILE, Freeze, active_freeze};
+use crate::rollout::input::freeze::{ActiveFreeze, FREEZE_FILE, Freeze, active_freeze};
 use crate::settings::{Environment, GivenSettings};
 
 /// The cluster that decides about a file, as far as it is known.

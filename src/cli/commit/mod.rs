@@ -40,8 +40,9 @@ use crate::git::with_prefix;
 use crate::ids::{AgentKey, BranchName, CommitSha, RolloutId, TreePath};
 use crate::object::Object;
 use crate::report::{AgentStatus, RolloutStatus};
-use crate::rollout::freeze::ActiveFreeze;
-use crate::rollout::{ClusterManifest, EditStage, PhaseName, RolloutState, remembered};
+use crate::rollout::input::freeze::ActiveFreeze;
+use crate::rollout::rules::remembered;
+use crate::rollout::{ClusterManifest, EditStage, PhaseName, RolloutState};
 use crate::settings::{Environment, GivenSettings, setting_flags};
 
 pub(crate) use clone::{CloneDepth, FileContents, UserClone, not_ready};

@@ -41,7 +41,7 @@ use crate::object::{Kind, Object, ObjectKey};
 use crate::reconcile::sync::live_reader::of_unused_kinds;
 use crate::reconcile::sync::{UNREADABLE, plan_whole, synced_kinds};
 use crate::report::AgentCondition;
-use crate::rollout::on_edit::rolls_out_edits;
+use crate::rollout::rules::on_edit::rolls_out_edits;
 use crate::settings::{Environment, GivenSettings, setting_flags};
 
 pub(crate) const EXAMPLES: &str = "\

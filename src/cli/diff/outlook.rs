@@ -24,7 +24,7 @@ use crate::reconcile::daemon::serve::workload_settings;
 use crate::reconcile::source::LoadedCommit;
 use crate::reconcile::sync::synced_kinds;
 use crate::rollout::engine::evaluate;
-use crate::rollout::input::World;
+use crate::rollout::input::world::World;
 use crate::rollout::{
     AgentOrigin, ClusterManifest, DecisionProgress, Evaluation, Fact, GitView, ManifestStatus, RolloutState,
     RoutingMode, Write,

@@ -12,8 +12,9 @@ use crate::cluster::ClusterReader;
 use crate::measure::{FinishedConversations, HttpMetricSource, MeasurementAccess as _, MetadataServices, conversation};
 use crate::object::{Kind, Object, ObjectKey};
 use crate::reconcile::agent::access::AgentAccess;
-use crate::rollout::conversations::{ConversationRequest, queries_of};
-use crate::rollout::pods::is_unready;
+use crate::rollout::input::measurement::ConversationRequest;
+use crate::rollout::input::pod::is_unready;
+use crate::rollout::rules::conversations::queries_of;
 use crate::settings::Environment;
 use crate::workload::AgentSide;
 

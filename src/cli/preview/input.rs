@@ -29,7 +29,7 @@ use crate::object::{Kind, Object, ObjectKey};
 use crate::reconcile::agent::reference_index::Referent;
 use crate::reconcile::source::SourceOptions;
 use crate::report::AgentStatus;
-use crate::rollout::remembered;
+use crate::rollout::rules::remembered;
 use crate::settings::{Environment, GivenSettings, SettingsUse, load};
 use crate::simulation::FileTexts;
 

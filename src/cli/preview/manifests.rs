@@ -18,7 +18,7 @@ use crate::reconcile::agent::reference_index::{AgentReferences, Referent};
 use crate::reconcile::source::manifest_history::restore_proven_pods;
 use crate::reconcile::source::{LoadedCommit, Source, SourceOptions};
 use crate::rollout::RolloutState;
-use crate::rollout::conversations::inputs_of;
+use crate::rollout::rules::conversations::inputs_of;
 use crate::simulation::{FileTexts, SCHEMAS};
 
 /// The manifests of a commit, of the working tree, or of a cluster.

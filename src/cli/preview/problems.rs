@@ -17,7 +17,7 @@ use crate::object::{Kind, ObjectKey};
 use crate::policy::check_policies;
 use crate::report::AgentStatus;
 use crate::rollout::ClusterManifest;
-use crate::rollout::on_edit::rolls_out_edits;
+use crate::rollout::rules::on_edit::rolls_out_edits;
 
 /// The errors in all files, and what policies say about the changes.
 pub(super) async fn errors(

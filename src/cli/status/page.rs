@@ -8,8 +8,8 @@ use crate::decision::step_label;
 use crate::report::times::{absolute, moment, span};
 use crate::report::{AgentView, DecisionView, MetricHistory, PodCounts, RolloutOutcome, StepState, StepView};
 use crate::rollout::PhaseName;
-use crate::rollout::conversations::QuotedAnswers;
-use crate::rollout::measurement::{MetricRecord, TakenMeasurement};
+use crate::rollout::state::cases::QuotedAnswers;
+use crate::rollout::state::measurements::{MetricRecord, TakenMeasurement};
 use crate::text::{counted, one_line, render_columns, without_controls};
 
 /// How many pods, measurements of a metric, decisions and rejected candidates are shown. `-o json`

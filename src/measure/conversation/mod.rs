@@ -32,9 +32,10 @@ use crate::api::verdict::Samples;
 use crate::ids::MetricValue;
 use crate::manifest::read_cases;
 use crate::object::{Object, short_hash};
-use crate::rollout::conversations::{ConversationRequest, FailedCase, TestedCases};
-use crate::rollout::measurement::{MAX_FAILED_CASES, MeasuredDetails, MeasuredValue, MeasurementTarget};
-use crate::rollout::pods::is_unready;
+use crate::rollout::input::measurement::{ConversationRequest, MeasuredDetails, MeasuredValue, MeasurementTarget};
+use crate::rollout::input::pod::is_unready;
+use crate::rollout::state::cases::{FailedCase, TestedCases};
+use crate::rollout::state::measurements::MAX_FAILED_CASES;
 use crate::workload::{AgentSide, credential_secret, secret_key};
 
 pub(crate) use endpoint::{AgentEndpoint, EndpointSettings, Respondent};

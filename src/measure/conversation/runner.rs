@@ -6,7 +6,7 @@ use parking_lot::Mutex;
 
 use super::{FailedAnswers, Judge, Respondent};
 use crate::api::conversation::{Answer, Grade, TestCase};
-use crate::rollout::conversations::{FailedCase, QuotedAnswers, StableResult};
+use crate::rollout::state::cases::{FailedCase, QuotedAnswers, StableResult};
 use crate::text::{one_line, shorten, without_controls};
 use crate::workload::AgentSide;
 

@@ -18,8 +18,10 @@ use crate::api::conversation::ChatProtocol;
 use crate::ids::{AgentKey, RolloutId};
 use crate::measure::{FailedAnswers, FinishedConversations, MeasurementAccess, MetricSource as _, SessionApi};
 use crate::object::{Kind, Object, ObjectKey};
-use crate::rollout::conversations::{ConversationRequest, TestedCases};
-use crate::rollout::measurement::{MeasuredQuantity, MeasurementRequest, MeasurementTarget};
+use crate::rollout::input::measurement::{
+    ConversationRequest, MeasuredQuantity, MeasurementRequest, MeasurementTarget,
+};
+use crate::rollout::state::cases::TestedCases;
 use crate::workload::AgentSide;
 
 const REFUND: &str = "{description: refund, turns: [{message: money, assert: [{type: icontains, value: 5 days}]}]}";

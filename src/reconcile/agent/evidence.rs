@@ -13,8 +13,7 @@ use crate::reconcile::Controller;
 use crate::reconcile::agent::remembered_state::read_status;
 use crate::reconcile::source::Source;
 use crate::rollout::RolloutState;
-use crate::rollout::after::EarlierStage;
-use crate::rollout::input::World;
+use crate::rollout::input::world::{EarlierStage, World};
 use crate::status_branch::DEFAULT_PREFIX;
 
 /// How often an agent of the same cluster is looked at. That takes no request.

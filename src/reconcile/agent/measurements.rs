@@ -14,8 +14,8 @@ use std::sync::Arc;
 use futures::channel::mpsc::{UnboundedReceiver, UnboundedSender, unbounded};
 use futures::channel::oneshot;
 use futures::future::select;
-use futures::stream::BoxStream;
-use futures::{FutureExt, StreamExt, stream};
+use futures::stream::{self, BoxStream};
+use futures::{FutureExt, StreamExt};
 use jiff::Timestamp;
 use parking_lot::Mutex;
 
@@ -24,7 +24,7 @@ use crate::cluster::ClusterReader;
 use crate::ids::AgentKey;
 use crate::measure::{FinishedConversations, MetricSource, Observation, Places};
 use crate::reconcile::agent::access::AgentAccess;
-use crate::rollout::measurement::{MeasuredDetails, Measurement, MeasurementRequest};
+use crate::rollout::input::measurement::{MeasuredDetails, Measurement, MeasurementRequest};
 use crate::telemetry::{Metrics, event};
 
 /// How many measurements of one namespace are taken at the same time. The others wait, so that a

@@ -28,7 +28,7 @@ use crate::reconcile::source::Source;
 use crate::reconcile::sync::REFUSED_RETRY;
 use crate::reconcile::{Controller, NextTasks, PassError, Task};
 use crate::rollout::engine::evaluate;
-use crate::rollout::input::World;
+use crate::rollout::input::world::World;
 use crate::rollout::{AgentOrigin, ClusterManifest, DecisionProgress, GitView, RolloutState, is_contested};
 use crate::telemetry::event;
 

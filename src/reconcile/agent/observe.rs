@@ -14,9 +14,9 @@ use crate::reconcile::agent::reference_index::{AgentReferences, Referent};
 use crate::reconcile::agent::refused_writes::WriteKind;
 use crate::reconcile::source::Source;
 use crate::reconcile::{Controller, PassError, Task};
-use crate::rollout::conversations::needed_inputs;
-use crate::rollout::input::World;
+use crate::rollout::input::world::World;
 use crate::rollout::routing::gateway;
+use crate::rollout::rules::conversations::needed_inputs;
 use crate::rollout::{AgentOrigin, ROUTERS, RolloutState, needed_pack_contents};
 use crate::workload::{self, AgentSide, MeshUse, WorkloadSettings};
 

@@ -11,7 +11,7 @@ use crate::reconcile::agent::reference_index::AgentReferences;
 use crate::reconcile::source::manifest_history::{Removal, removal_since};
 use crate::reconcile::source::{LoadedCommit, Source};
 use crate::reconcile::{Controller, PassError};
-use crate::rollout::input::World;
+use crate::rollout::input::world::World;
 use crate::rollout::{AgentOrigin, ClusterManifest, GitView, ManifestStatus, RolloutState};
 
 /// The fields of a [`World`] that come from git.

@@ -11,8 +11,9 @@ use crate::ids::AgentKey;
 use crate::object::{Kind, Object};
 use crate::reconcile::Controller;
 use crate::reconcile::agent::reference_index::Referent;
-use crate::rollout::input::World;
-use crate::rollout::pods::{self, PodRecord};
+use crate::rollout::input::world::World;
+use crate::rollout::rules::pods;
+use crate::rollout::state::pods::PodRecord;
 
 /// The field of a pod with the name of its agent.
 pub(crate) const AGENT_OF_POD: &str = "/metadata/labels/app.kubernetes.io~1instance";

@@ -14,8 +14,9 @@ use crate::reconcile::source::{LoadedCommit, Source};
 use crate::reconcile::status::MAX_FILE_BYTES;
 use crate::reconcile::{Controller, PassError};
 use crate::report::AgentStatus;
+use crate::rollout::RolloutState;
+use crate::rollout::rules::remembered;
 use crate::rollout::state::recorded_state;
-use crate::rollout::{RolloutState, remembered};
 use crate::status_branch::{parse, status_path};
 
 impl Controller {

@@ -13,7 +13,7 @@ use crate::ids::AgentKey;
 use crate::object::Object;
 use crate::reconcile::{Controller, Task};
 use crate::rollout::SigningKeysResult;
-use crate::rollout::input::World;
+use crate::rollout::input::world::World;
 
 /// The field of an AgentRuntime with the issuer.
 const ISSUER: &str = "/spec/externalAuth/oidc/issuer";

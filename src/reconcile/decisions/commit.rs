@@ -12,7 +12,7 @@ use crate::reconcile::PassError;
 use crate::reconcile::decisions::edits::{EditedFiles, FileEdits};
 use crate::reconcile::decisions::outbox::QueueState;
 use crate::reconcile::source::SourceOptions;
-use crate::rollout::freeze::active_freeze;
+use crate::rollout::input::freeze::active_freeze;
 use crate::telemetry::event;
 
 /// What becomes of a decision. Without a commit, the outbox has the reason.

@@ -15,7 +15,7 @@ use crate::decision::Decision;
 use crate::ids::{CommitSha, SourceName};
 use crate::reconcile::leader::Leading;
 use crate::reconcile::{Controller, PassError};
-use crate::rollout::input::World;
+use crate::rollout::input::world::World;
 use crate::rollout::{Fact, RolloutReport};
 
 const RECEIVERS: [&dyn Receiver; 4] =

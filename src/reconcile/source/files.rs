@@ -17,7 +17,7 @@ use crate::reconcile::source::file_loader::{Copies, FileLoader};
 use crate::reconcile::source::history::HistoryReader;
 use crate::reconcile::source::tree::ManifestTree;
 use crate::reconcile::source::{LoadedCommit, SourceOptions};
-use crate::rollout::freeze::{FREEZE_FILE, Freeze, WRONG_FREEZE_FILES};
+use crate::rollout::input::freeze::{FREEZE_FILE, Freeze, WRONG_FREEZE_FILES};
 
 /// The largest file `.serin/freeze` that is read.
 const MAX_FREEZE_BYTES: u64 = 64 << 10;

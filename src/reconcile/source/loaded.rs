@@ -8,7 +8,7 @@ use crate::kustomize::Overlay;
 use crate::manifest::{Desired, Diagnostic};
 use crate::object::{Object, ObjectKey};
 use crate::policy::Policies;
-use crate::rollout::freeze::Freeze;
+use crate::rollout::input::freeze::Freeze;
 
 /// The manifests of one commit.
 pub struct LoadedCommit {

@@ -19,9 +19,15 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use files::Files;
+use host::SourceHost;
 use jiff::{SignedDuration, Timestamp};
+use overlay::OverlayViews;
+use own_commits::OwnCommits;
 use parking_lot::Mutex;
+use remote::RemoteState;
 use tokio::sync::watch;
+use tree::ManifestTree;
 
 use crate::apply::{SkippedObject, SyncPlan, publish_command};
 use crate::decision::Decision;
@@ -36,15 +42,8 @@ use crate::reconcile::sync::state::SyncState;
 use crate::reconcile::sync::unapplied::UnappliedObjects;
 use crate::report::DecidedDirectory;
 use crate::rollout::DecisionProgress;
-use crate::rollout::freeze::Freeze;
+use crate::rollout::input::freeze::Freeze;
 use crate::settings::{Settings, SourceSettings};
-
-use files::Files;
-use host::SourceHost;
-use overlay::OverlayViews;
-use own_commits::OwnCommits;
-use remote::RemoteState;
-use tree::ManifestTree;
 
 pub(crate) use files::FetchGuard;
 pub use loaded::LoadedCommit;

@@ -9,7 +9,7 @@ use crate::ids::{AgentKey, BlobId};
 use crate::kustomize::{WriteFailure, blocking};
 use crate::object::ObjectKey;
 use crate::reconcile::source::{LoadedCommit, Source};
-use crate::rollout::input::World;
+use crate::rollout::input::world::World;
 use crate::rollout::{MovedBase, OverlayView};
 
 /// The last view of each agent that has needed builds, with what it was made for. `None`: the

@@ -13,7 +13,7 @@ use crate::reconcile::source::{MAX_NAMED, Source};
 use crate::reconcile::{Controller, PassError, Task};
 use crate::report::applied::SourceRecord;
 use crate::report::{FormatVersion, SourceStatus, SourcesStatus, UnappliedManifest};
-use crate::rollout::freeze::active_freeze;
+use crate::rollout::input::freeze::active_freeze;
 
 impl Controller {
     /// What people should know about the sources.

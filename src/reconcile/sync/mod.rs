@@ -25,7 +25,7 @@ use crate::reconcile::source::{LoadedCommit, Source, SourceOptions};
 use crate::reconcile::sync::apply_manifest::Applied;
 use crate::reconcile::sync::live_reader::{LiveReader, PARTLY_WATCHED, of_unused_kinds};
 use crate::reconcile::{Controller, NextTasks, PassError, Task};
-use crate::rollout::on_edit::rolls_out_edits;
+use crate::rollout::rules::on_edit::rolls_out_edits;
 use crate::rollout::{ClusterManifest, RolloutState, fields_of_rollouts};
 use crate::telemetry::{SyncVerb, event};
 

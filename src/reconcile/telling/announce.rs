@@ -18,7 +18,7 @@ use crate::reconcile::status::read_files;
 use crate::reconcile::{Controller, NextTasks, PassError, Task};
 use crate::report::RolloutHistory;
 use crate::report::commit_page::{RolloutLine, comment, comment_mark, commit_status, deciding_line};
-use crate::rollout::untold::OutcomeReceipt;
+use crate::rollout::state::untold::OutcomeReceipt;
 use crate::status_branch::parse;
 use crate::telemetry::event;
 

@@ -21,7 +21,8 @@ use crate::object::Object;
 use crate::reconcile::source::Source;
 use crate::reconcile::{Controller, Task};
 use crate::report::commit_page::RolloutLine;
-use crate::rollout::untold::{Audience, OutcomeReceipt, UntoldOutcome};
+use crate::rollout::input::world::Audience;
+use crate::rollout::state::untold::{OutcomeReceipt, UntoldOutcome};
 use crate::rollout::{Awaited, RolloutReport};
 use crate::ui::page::rollout_url;
 

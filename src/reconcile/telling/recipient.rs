@@ -13,7 +13,7 @@ use crate::notification::{
 };
 use crate::reconcile::leader::Leading;
 use crate::reconcile::{Controller, NextTasks, PassError, Task};
-use crate::rollout::untold::OutcomeReceipt;
+use crate::rollout::state::untold::OutcomeReceipt;
 use crate::telemetry::{Metrics, event};
 
 /// How many notifications wait. Then the oldest one that is no outcome is dropped. An outcome that

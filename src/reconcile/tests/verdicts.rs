@@ -6,7 +6,7 @@ use super::*;
 use crate::api::MetricQuery;
 use crate::ids::MetricValue;
 use crate::rollout::MeasuredValue;
-use crate::rollout::measurement::MeasuredQuantity;
+use crate::rollout::input::measurement::MeasuredQuantity;
 
 const STEP: &str = "[{setWeight: 50}, {analysis: {templateName: quality}}]";
 

@@ -12,119 +12,73 @@
 
 pub(crate) mod gateway;
 pub(crate) mod istio;
-mod replica_weighted;
 mod router;
-mod unrouted;
 
-use serde::{Deserialize, Serialize};
+use jiff::Timestamp;
+use serde_json::Value;
 
-use crate::api::{AgentRuntime, GatewayRouting, IstioRouting, TrafficMode};
-use crate::ids::Weight;
-use crate::rollout::input::World;
+use crate::api::{AgentRuntime, TrafficMode};
+use crate::object::short_hash;
+use crate::rollout::input::context::AgentContext;
+use crate::rollout::input::routes::hides_candidate;
+use crate::rollout::input::world::World;
+use crate::rollout::routing::gateway::GatewayRecord;
+use crate::rollout::routing::istio::{external, mesh};
+use crate::rollout::state::ObservedRoutes;
 
-use istio::{external, mesh};
-pub(crate) use router::{LiveRoutes, ROUTERS, RouteChanges, RoutedAgent, Router, RouterKind, SeenRoutes};
+pub use crate::rollout::state::routing::{Replicas, RoutingMode};
+pub(crate) use router::{ROUTERS, RouteChanges, RoutedAgent, Router, RouterKind, SeenRoutes};
 
-/// The routing mode of a rollout. If the mode changes, the rollout is rolled back and starts again.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub enum RoutingMode {
-    /// Istio objects of Serin split the traffic.
-    Mesh,
-    /// These Istio objects of the user split the traffic.
-    External(IstioRouting),
-    /// This HTTPRoute of Gateway API splits the traffic.
-    Gateway(GatewayRouting),
-    /// The ratio of pods is the weight.
-    ReplicaWeighted,
-    /// The spec has no `trafficRouting`, so weights have no effect.
-    Unrouted,
+/// Adds what the routers know about an agent.
+pub(crate) fn observe(mut agent: AgentContext<'_>) -> AgentContext<'_> {
+    let (world, state) = (agent.world, &agent.state);
+    let seen = SeenRoutes::read(RoutedAgent { object: &world.agent, state, spec: Some(&agent.spec) }, world.objects());
+    agent.routes = seen.routes;
+    agent.observed_routes = observed_routes(world, seen, agent.state.routes.as_ref(), agent.now);
+    agent.routing = choose(world, &agent.spec);
+    agent.routers_know_pods = ROUTERS.iter().all(|router| router.knows_pods(&agent));
+    agent.route_record = GatewayRecord::observe(&agent).into();
+    agent
 }
 
-/// How many pods each version needs.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Replicas {
-    /// Pods of the candidate.
-    pub candidate: u32,
-    /// Pods of stable.
-    pub stable: u32,
-}
-
-/// What the engine needs to know about a routing mode.
-pub(crate) trait Routing {
-    /// How many pods each version needs for `weight`, if the agent has `total` pods. `weight` is
-    /// `None` before the first `setWeight`.
-    fn replicas(&self, total: u32, weight: Option<Weight>) -> Replicas;
-
-    /// The value of `status.rollout.trafficRoutingMode`.
-    fn name(&self) -> Option<&'static str>;
-
-    /// Whether routes split the traffic.
-    fn has_routes(&self) -> bool;
-}
-
-impl RoutingMode {
-    /// The mode for `spec.rollout.trafficRouting`.
-    ///
-    /// # Errors
-    /// Why the traffic cannot be split as the spec says.
-    pub(crate) fn of(world: &World, spec: &AgentRuntime) -> Result<Self, String> {
-        let Some(routing) = spec.rollout.as_ref().and_then(|rollout| rollout.traffic_routing.as_ref()) else {
-            return Ok(Self::Unrouted);
-        };
-        if let Some(spec_of_gateway) = &routing.gateway {
-            let routing = &spec_of_gateway.routing;
-            return gateway::problem(world, spec, routing).map_or_else(|| Ok(Self::Gateway(routing.clone())), Err);
-        }
-        if let Some(istio) = routing.external() {
-            return external::problem(world, istio).map_or_else(|| Ok(Self::External(istio.clone())), Err);
-        }
-        match routing.mode {
-            Some(TrafficMode::External) => Err("mode external requires trafficRouting.istio".to_owned()),
-            Some(TrafficMode::Mesh) | None if mesh::why_unavailable(world, spec).is_none() => Ok(Self::Mesh),
-            Some(TrafficMode::Mesh | TrafficMode::ReplicaWeighted) | None => Ok(Self::ReplicaWeighted),
-        }
+/// The mode for `spec.rollout.trafficRouting`.
+///
+/// # Errors
+/// Why the traffic cannot be split as the spec says.
+fn choose(world: &World, spec: &AgentRuntime) -> Result<RoutingMode, String> {
+    let Some(routing) = spec.rollout.as_ref().and_then(|rollout| rollout.traffic_routing.as_ref()) else {
+        return Ok(RoutingMode::Unrouted);
+    };
+    if let Some(spec_of_gateway) = &routing.gateway {
+        let routing = &spec_of_gateway.routing;
+        return gateway::problem(world, spec, routing).map_or_else(|| Ok(RoutingMode::Gateway(routing.clone())), Err);
     }
-
-    /// Whether traffic reaches the candidate without the Service of the agent. That Service then
-    /// selects only stable.
-    pub(crate) fn bypasses_service(&self) -> bool {
-        matches!(self, Self::Gateway(_))
+    if let Some(istio) = routing.external() {
+        return external::problem(world, istio).map_or_else(|| Ok(RoutingMode::External(istio.clone())), Err);
     }
-
-    /// The candidate's share while the routes are missing. `None`: the Service reaches all pods.
-    pub(crate) fn weight_without_routes(&self) -> Option<Weight> {
-        self.bypasses_service().then_some(Weight::ZERO)
-    }
-
-    /// The implementation of the mode.
-    pub(crate) fn implementation(&self) -> &'static dyn Routing {
-        match self {
-            Self::Mesh => &Routed("mesh"),
-            Self::External(_) => &Routed("external"),
-            Self::Gateway(_) => &Routed("gateway"),
-            Self::ReplicaWeighted => &replica_weighted::ReplicaWeighted,
-            Self::Unrouted => &unrouted::Unrouted,
-        }
+    match routing.mode {
+        Some(TrafficMode::External) => Err("mode external requires trafficRouting.istio".to_owned()),
+        Some(TrafficMode::Mesh) | None if mesh::why_unavailable(world, spec).is_none() => Ok(RoutingMode::Mesh),
+        Some(TrafficMode::Mesh | TrafficMode::ReplicaWeighted) | None => Ok(RoutingMode::ReplicaWeighted),
     }
 }
 
-/// A mode with routes, and its name.
-struct Routed(&'static str);
-
-impl Routing for Routed {
-    /// Stable keeps all its pods.
-    fn replicas(&self, total: u32, weight: Option<Weight>) -> Replicas {
-        // At weight 0, an analysis can test the candidate without traffic.
-        let candidate = weight.unwrap_or(Weight::ZERO).pods_at_least(total).max(1);
-        Replicas { candidate, stable: total }
+/// Finds out since when the routes of an agent are as they are. `None`: it has none.
+fn observed_routes(
+    world: &World,
+    seen: SeenRoutes,
+    recorded: Option<&ObservedRoutes>,
+    now: Timestamp,
+) -> Option<ObservedRoutes> {
+    let mut routes = seen.content;
+    if routes.is_empty() {
+        return None;
     }
-
-    fn name(&self) -> Option<&'static str> {
-        Some(self.0)
-    }
-
-    fn has_routes(&self) -> bool {
-        true
-    }
+    // Proxies also need time to learn which pods the Service selects.
+    routes.extend(hides_candidate(&world.agent, &world.live).then_some(Value::Null));
+    routes.extend(seen.routes.filter(|routes| routes.added.has_preview).map(|_| Value::from(true)));
+    let revision = short_hash(&serde_json::to_vec(&routes).expect("maps with string keys"));
+    // If the clock was set back, the recorded time says nothing.
+    let recorded = recorded.filter(|recorded| recorded.revision == revision && recorded.since <= now);
+    Some(recorded.cloned().unwrap_or(ObservedRoutes { revision, since: now }))
 }

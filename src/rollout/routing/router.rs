@@ -5,14 +5,15 @@ use std::sync::Arc;
 use serde_json::Value;
 
 use crate::api::AgentRuntime;
-use crate::api::split::{AddedRules, Split};
-use crate::ids::Weight;
+use crate::api::split::Split;
 use crate::object::{Kind, Object, ObjectKey};
-use crate::rollout::context::AgentContext;
-use crate::rollout::input::World;
+use crate::rollout::input::context::AgentContext;
+use crate::rollout::input::routes::LiveRoutes;
+use crate::rollout::input::world::World;
 use crate::rollout::plan::Stage;
-use crate::rollout::routing::{RoutingMode, gateway, istio};
+use crate::rollout::routing::{gateway, istio};
 use crate::rollout::state::RolloutState;
+use crate::rollout::state::routing::RoutingMode;
 
 /// All kinds of routes. If an agent has several, as after a change of its mode, the first counts.
 pub(crate) static ROUTERS: [&dyn Router; 2] = [&istio::Istio, &gateway::GatewayApi];
@@ -33,17 +34,6 @@ pub(crate) struct RoutedAgent<'a> {
     pub(crate) state: &'a RolloutState,
     /// `None`: only the routes of the rollout in progress count, and those of Serin.
     pub(crate) spec: Option<&'a AgentRuntime>,
-}
-
-/// The live routes of an agent.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct LiveRoutes {
-    /// The candidate's share. `None`: the traffic is spread evenly over all pods.
-    pub(crate) weight: Option<Weight>,
-    /// Their rules for headers.
-    pub(crate) added: AddedRules,
-    /// Whether the proxies have accepted them, if they tell.
-    pub(crate) is_accepted: bool,
 }
 
 /// The live routes, and the parts of their objects that they depend on.
@@ -126,17 +116,5 @@ impl SeenRoutes {
         let objects: Vec<&Arc<Object>> = objects.filter(|it| it.namespace() == agent.object.namespace()).collect();
         let mut seen = ROUTERS.iter().map(|router| router.read(agent, &objects));
         seen.find(|seen| seen.routes.is_some() || !seen.content.is_empty()).unwrap_or_default()
-    }
-}
-
-impl LiveRoutes {
-    /// Routes with this weight and nothing else.
-    pub(crate) fn with(weight: Option<Weight>) -> Self {
-        Self { weight, added: AddedRules::default(), is_accepted: true }
-    }
-
-    /// The share that is delivered for certain.
-    pub(crate) fn delivered(self) -> Option<Weight> {
-        if self.is_accepted { self.weight } else { Some(Weight::ZERO) }
     }
 }

@@ -7,19 +7,20 @@ use serde_json::{Value, json};
 
 use crate::api::{ConditionType, Reason, Standalone};
 use crate::object::Object;
-use crate::rollout::context::AgentContext;
-use crate::rollout::input::{AgentOrigin, GitView, ManifestStatus, World};
-use crate::rollout::on_edit::{self, EditStage};
-use crate::rollout::pods::{missing, room};
-use crate::rollout::report::RolloutReport;
+use crate::rollout::input::context::AgentContext;
+use crate::rollout::input::git::{AgentOrigin, EditStage, GitView, ManifestStatus};
+use crate::rollout::input::version::{AgentVersion, UnresolvedReference};
+use crate::rollout::input::world::World;
 use crate::rollout::routing::ROUTERS;
+use crate::rollout::rules::pods::{missing, room};
+use crate::rollout::rules::transition::Transition;
+use crate::rollout::rules::waiting::WaitReason;
+use crate::rollout::rules::{on_edit, pack_content};
 use crate::rollout::state::Phase;
+use crate::rollout::status::report::RolloutReport;
 use crate::rollout::status::unsupported::unsupported_fields;
-use crate::rollout::transition::Transition;
-use crate::rollout::version::{AgentVersion, UnresolvedReference};
-use crate::rollout::waiting::WaitReason;
-use crate::rollout::workloads::WorkloadErrors;
-use crate::rollout::{pack_content, scaling};
+use crate::rollout::writes::autoscaler;
+use crate::rollout::writes::workloads::WorkloadErrors;
 
 /// A condition without its transition time.
 pub(super) struct Condition {
@@ -153,7 +154,7 @@ pub(super) fn conditions(
     if agent.spec.autoscaling.is_some() {
         let kind = ConditionType::AutoscalingReady;
         let is_scaling = || Condition::is_true(kind, Reason::Scaling, "the autoscaler is up to date");
-        let failure = || Some(Condition::is_false(kind, Reason::ScalingFailed, scaling::failure(agent)?.ok()?));
+        let failure = || Some(Condition::is_false(kind, Reason::ScalingFailed, autoscaler::failure(agent)?.ok()?));
         conditions.push(problem(kind).or_else(failure).unwrap_or_else(is_scaling));
     }
     conditions.extend(missing::to_report(agent, &next.pods).map(|missing| {
@@ -231,7 +232,7 @@ fn summary(agent: &AgentContext<'_>, next: &Transition, conditions: &[Condition]
 
 /// Why the traffic is not split as the spec says, or not for certain.
 pub(super) fn why_degraded(agent: &AgentContext<'_>, problems: &WorkloadErrors) -> Option<String> {
-    let of_mode = || match agent.routing_mode() {
+    let of_mode = || match agent.routing.clone() {
         Err(why) => Some(why),
         Ok(mode) => ROUTERS.iter().find_map(|router| router.why_uncertain(agent, &mode)),
     };

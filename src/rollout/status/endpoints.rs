@@ -5,7 +5,7 @@ use serde_json::{Map, Value, json};
 
 use crate::api::names::service_host;
 use crate::object::Kind;
-use crate::rollout::context::AgentContext;
+use crate::rollout::input::context::AgentContext;
 use crate::workload::{A2aAddress, A2aClient, Facades, ManagementPorts, a2a_clients, peer_url};
 
 /// The fields of the status that this file renders.

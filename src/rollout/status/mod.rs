@@ -3,22 +3,23 @@
 
 mod conditions;
 mod endpoints;
+pub(crate) mod report;
 mod unsupported;
 
+use conditions::{Condition, conditions, not_reconciled, synced, why_degraded};
 use jiff::Timestamp;
 use serde_json::{Map, Value, json};
 
 use crate::api::{ConditionType, FieldError, Reason};
 use crate::apply::owned_fields;
 use crate::object::{FieldManager, Object, Part};
-use crate::rollout::context::{AgentContext, Deployment};
-use crate::rollout::input::World;
-use crate::rollout::report::RolloutReport;
+use crate::rollout::input::context::AgentContext;
+use crate::rollout::input::deployment::Deployment;
+use crate::rollout::input::world::World;
+use crate::rollout::rules::transition::Transition;
 use crate::rollout::state::{ActiveRollout, Phase, StepProgress};
-use crate::rollout::transition::Transition;
-use crate::rollout::workloads::WorkloadErrors;
-
-use conditions::{Condition, conditions, not_reconciled, synced, why_degraded};
+use crate::rollout::status::report::RolloutReport;
+use crate::rollout::writes::workloads::WorkloadErrors;
 
 pub(crate) use conditions::why_not_synced;
 
@@ -74,9 +75,9 @@ fn rollout(report: &RolloutReport, degraded: Option<&str>) -> Option<Value> {
     let ActiveRollout { started_at, candidate, routing, phase, .. } = rollout;
     status["candidateVersion"] = candidate.version.clone().into();
     status["startedAt"] = started_at.to_string().into();
-    if let Some(mode) = routing.implementation().name() {
+    if let Some(mode) = routing.name() {
         status["trafficRoutingMode"] = mode.into();
-        status["trafficWeightEnforced"] = (routing.implementation().has_routes() && degraded.is_none()).into();
+        status["trafficWeightEnforced"] = (routing.has_routes() && degraded.is_none()).into();
     }
     if let Some(done) = rollout.steps_done() {
         // The API counts steps from 0.

@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use crate::api::{Standalone, names};
-use crate::rollout::input::World;
+use crate::rollout::input::world::World;
 use crate::workload::service_group;
 
 /// The fields of the spec that have no effect with Serin, each with what to do instead.

@@ -5,7 +5,7 @@ use crate::api::several_series::SeveralSeries;
 use crate::decision::{RollbackReason, commit_message};
 use crate::ids::{ClusterName, MetricValue};
 use crate::report::AgentStatus;
-use crate::rollout::measurement::{MeasuredQuantity, MeasuredValue, Measurement};
+use crate::rollout::input::measurement::{MeasuredQuantity, MeasuredValue, Measurement};
 use crate::rollout::{Phase, RolloutReport};
 
 /// A bench whose metrics can be measured.

@@ -6,7 +6,7 @@ use super::{Bench, step};
 use crate::decision::{Outcome, RollbackReason};
 use crate::ids::CommitSha;
 use crate::rollout::Fact;
-use crate::rollout::input::{AgentOrigin, ManifestStatus};
+use crate::rollout::input::git::{AgentOrigin, ManifestStatus};
 
 fn paused() -> Bench {
     let mut bench = Bench::with_candidate(json!({

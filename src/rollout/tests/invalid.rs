@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::Bench;
 use crate::object::{Kind, Object};
 use crate::rollout::engine::evaluate;
-use crate::rollout::input::World;
+use crate::rollout::input::world::World;
 
 /// The JSON pointer of each field in a value.
 fn places(value: &Value, path: &str, found: &mut Vec<String>) {

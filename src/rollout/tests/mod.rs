@@ -37,7 +37,8 @@ use crate::decision::Decision;
 use crate::ids::CommitSha;
 use crate::object::{Apply, Kind, Object, ObjectKey, Part};
 use crate::rollout::engine::evaluate;
-use crate::rollout::input::{AgentOrigin, DecisionProgress, GitView, ManifestStatus, World};
+use crate::rollout::input::git::{AgentOrigin, DecisionProgress, GitView, ManifestStatus};
+use crate::rollout::input::world::World;
 use crate::rollout::{Evaluation, Fact, RolloutState, StepPosition, Write};
 use crate::workload::WorkloadSettings;
 

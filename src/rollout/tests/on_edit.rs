@@ -8,8 +8,8 @@ use crate::decision::{Outcome, RollbackReason};
 use crate::ids::RolloutId;
 use crate::object::Object;
 use crate::rollout::RolloutState;
-use crate::rollout::input::{AgentOrigin, DecisionProgress};
-use crate::rollout::on_edit::{ClusterManifest, EditStage, PendingEdit, was_in_git};
+use crate::rollout::input::git::{AgentOrigin, DecisionProgress, EditStage, PendingEdit};
+use crate::rollout::rules::on_edit::{ClusterManifest, was_in_git};
 use crate::rollout::tests::Bench;
 
 fn versions(pack: &str) -> Value {

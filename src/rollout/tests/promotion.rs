@@ -6,7 +6,7 @@ use super::{Bench, step};
 use crate::decision::Outcome;
 use crate::ids::RolloutId;
 use crate::object::Kind;
-use crate::rollout::input::{AgentOrigin, DecisionProgress};
+use crate::rollout::input::git::{AgentOrigin, DecisionProgress};
 use crate::rollout::{Fact, Phase, PhaseName};
 
 fn at_the_end(steps: Value) -> Bench {

@@ -8,10 +8,9 @@ use super::Bench;
 use crate::api::names;
 use crate::decision::{Outcome, RollbackReason};
 use crate::object::{Kind, Object, ObjectKey};
-use crate::rollout::CandidateRemoval;
 use crate::rollout::engine::evaluate;
-use crate::rollout::input::DecisionProgress;
-use crate::rollout::{Evaluation, Fact, PhaseName, Write, WriteRefusal};
+use crate::rollout::input::git::DecisionProgress;
+use crate::rollout::{CandidateRemoval, Evaluation, Fact, PhaseName, Write, WriteRefusal};
 
 fn automatic(cooldown: &str) -> Bench {
     Bench::with_candidate(json!({

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::Bench;
-use crate::rollout::input::{AgentOrigin, ManifestStatus};
+use crate::rollout::input::git::{AgentOrigin, ManifestStatus};
 use crate::rollout::{Fact, Plan};
 
 const WHY: &str = "agent.yaml:14:9: spec.rollout.steps[0].setWeight: must be at most 100";

@@ -7,8 +7,8 @@ use crate::api::PackTrack;
 use crate::api::names::LAST_ROLLED_BACK_ANNOTATION;
 use crate::decision::{Decision, Outcome};
 use crate::object::Object;
-use crate::rollout::freeze::Freeze;
-use crate::rollout::input::DecisionProgress;
+use crate::rollout::input::freeze::Freeze;
+use crate::rollout::input::git::DecisionProgress;
 use crate::rollout::{Awaited, Fact};
 
 /// An agent on version 1.0.0 that watches the channel `stable`, which has these versions.

@@ -8,7 +8,7 @@ use super::Bench;
 use crate::api::names::{APPLIED_ANNOTATION, KEPT_TEMPLATE_ANNOTATION};
 use crate::apply::{add_hash, hash_of, owned_fields};
 use crate::object::{FieldManager, Kind, Object, Part};
-use crate::rollout::workloads::apply;
+use crate::rollout::writes::workloads::apply;
 use crate::workload::earlier_deployments;
 
 /// The Deployment that the first release applies instead of `live`, without its hash.

@@ -9,7 +9,7 @@ use crate::cluster::ClusterError;
 use crate::decision::RollbackReason;
 use crate::ids::{AgentKey, RolloutId, Weight};
 use crate::object::ObjectKey;
-use crate::rollout::measurement::TakenMeasurement;
+use crate::rollout::state::measurements::TakenMeasurement;
 use crate::rollout::{Awaited, StepPosition};
 use crate::telemetry::Metrics;
 

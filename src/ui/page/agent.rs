@@ -12,7 +12,7 @@ use crate::report::change::VersionChange;
 use crate::report::outlook::AgentOutlook;
 use crate::report::{AgentView, PodCounts, RolloutHistory, RolloutOutcome, StepState, StepView};
 use crate::rollout::PhaseName;
-use crate::rollout::conversations::{FailedCase, StableResult};
+use crate::rollout::state::cases::{FailedCase, StableResult};
 use crate::ui::page::diff::{DiffPiece, diff_pieces, part_label};
 use crate::ui::page::links::{TextPiece, agent_path, message_pieces, rollout_path, subject_pieces};
 use crate::ui::page::plot::MetricPlot;

@@ -5,7 +5,7 @@ use jiff::Timestamp;
 use crate::api::{Evidence, Standing, SuccessCondition};
 use crate::decision::BACKGROUND_STEP;
 use crate::report::{AgentView, MetricHistory};
-use crate::rollout::measurement::{MetricRecord, TakenMeasurement};
+use crate::rollout::state::measurements::{MetricRecord, TakenMeasurement};
 use crate::ui::page::StateBadge;
 
 /// The area of the values in the picture. `plot.html` has the same numbers.

@@ -10,6 +10,7 @@ mod refusal;
 
 use std::sync::Arc;
 
+use acceptance::{ObjectionKind, is_followed, objections};
 use serde_json::{Value, json};
 
 use crate::api::gateway::{FIELD, SplitForm, TIMEOUT, added_rules, set_header};
@@ -18,13 +19,15 @@ use crate::api::split::{Split, VARIANT_HEADER};
 use crate::api::{AgentRuntime, GatewayRouting, GatewaySpec};
 use crate::ids::{AgentKey, Weight};
 use crate::object::{Kind, Object, ObjectKey};
-use crate::rollout::context::AgentContext;
-use crate::rollout::input::World;
+use crate::rollout::input::context::AgentContext;
+use crate::rollout::input::routes::LiveRoutes;
+use crate::rollout::input::world::World;
 use crate::rollout::plan::Stage;
-use crate::rollout::routing::{LiveRoutes, RouteChanges, RoutedAgent, Router, RouterKind, RoutingMode, SeenRoutes};
+use crate::rollout::routing::{RouteChanges, RoutedAgent, Router, RouterKind, SeenRoutes};
 use crate::rollout::state::RolloutState;
+use crate::rollout::state::routing::RoutingMode;
 use crate::workload::{AgentSide, Facades, owned_by, render_track_service};
-use acceptance::{ObjectionKind, is_followed, objections};
+
 pub(crate) use refusal::GatewayRecord;
 
 /// The field of an EndpointSlice with the name of its Service.
@@ -189,7 +192,7 @@ fn why_not_followed(agent: &AgentContext<'_>, route: &Object, form: SplitForm) -
         true => "; if the gateway has no filters on backends, set trafficRouting.gateway.backendFilters to false",
         false => "",
     };
-    if let Some(why) = agent.gateway.why_refused() {
+    if let Some(why) = &agent.route_record.refusal {
         return Some(format!("{why}{filters}"));
     }
     let worst = objections(&agent.key, route).into_iter().max_by_key(|objection| objection.kind)?;

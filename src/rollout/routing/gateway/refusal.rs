@@ -5,14 +5,15 @@
 //! and the rollout goes on. Otherwise the rollout waits until its routing changes.
 
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::acceptance::{ObjectionKind, objections};
 use super::{find, in_use};
 use crate::api::gateway::FIELD as GATEWAY;
 use crate::ids::Weight;
 use crate::object::short_hash;
-use crate::rollout::context::AgentContext;
+use crate::rollout::input::context::AgentContext;
+use crate::rollout::input::routes::RouteRecord;
 
 /// The field in the status of an AgentRollout.
 const FIELD: &str = "gateway";
@@ -71,24 +72,16 @@ impl GatewayRecord {
         }
         record
     }
+}
 
-    pub(crate) fn is_refused(&self) -> bool {
-        self.refusal.is_some()
-    }
-
-    /// Why the route stays without a split. `None`: it can have one.
-    pub(crate) fn why_refused(&self) -> Option<String> {
-        let Refusal { objection, .. } = self.refusal.as_ref()?;
-        Some(format!(
-            "Serin has restored the route, because with the split, {objection}; to try again, change the rule or \
-             trafficRouting, or start a new rollout"
-        ))
-    }
-
-    /// Adds the record to the status of an AgentRollout.
-    pub(crate) fn add_to(&self, status: &mut Value) {
-        if *self != Self::default() {
-            status[FIELD] = serde_json::to_value(self).expect("the record has only string keys");
-        }
+impl From<GatewayRecord> for RouteRecord {
+    fn from(record: GatewayRecord) -> Self {
+        let refusal = record.refusal.as_ref().map(|Refusal { objection, .. }| {
+            format!(
+                "Serin has restored the route, because with the split, {objection}; to try again, change the rule or \
+                 trafficRouting, or start a new rollout"
+            )
+        });
+        Self { stored: (record != GatewayRecord::default()).then(|| (FIELD, json!(record))), refusal }
     }
 }

@@ -9,10 +9,10 @@ use crate::api::istio::{HOSTS, is_for_mesh, is_rule_of, not_the_service};
 use crate::api::names::{TRACK_LABEL, is_service_of, service_host};
 use crate::api::{AgentRuntime, IstioRouting};
 use crate::object::{Kind, Object};
-use crate::rollout::input::World;
-use crate::rollout::routing::RoutingMode;
+use crate::rollout::input::world::World;
 use crate::rollout::routing::istio::rivals;
 use crate::rollout::state::RolloutState;
+use crate::rollout::state::routing::RoutingMode;
 use crate::workload::AgentSide;
 
 /// The routes of the user that may send traffic to the candidate: those of the rollout, and those

@@ -1,7 +1,7 @@
 //! Whether Istio gives the pods of an agent a sidecar, by the rules of its injector.
 
 use crate::object::Object;
-use crate::rollout::input::World;
+use crate::rollout::input::world::World;
 
 const INJECT: &str = "sidecar.istio.io/inject";
 const REVISION: &str = "istio.io/rev";

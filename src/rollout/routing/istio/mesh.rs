@@ -11,9 +11,9 @@ use crate::api::split::{Split, VARIANT_HEADER};
 use crate::api::{AgentRuntime, IstioRouting, MeshRouting, TrafficMode};
 use crate::ids::Weight;
 use crate::object::{Kind, Object, ObjectKey};
-use crate::rollout::context::AgentContext;
-use crate::rollout::input::World;
-use crate::rollout::routing::LiveRoutes;
+use crate::rollout::input::context::AgentContext;
+use crate::rollout::input::routes::LiveRoutes;
+use crate::rollout::input::world::World;
 use crate::rollout::routing::istio::{injection, rivals};
 use crate::workload::{AgentSide, Facades, MeshUse, owned_by};
 

@@ -12,11 +12,13 @@ use crate::api::istio::{HOSTS, added_rules};
 use crate::api::split::Split;
 use crate::api::{HeaderRouting, IstioRouting};
 use crate::object::{Kind, Object, ObjectKey};
-use crate::rollout::context::AgentContext;
-use crate::rollout::input::World;
+use crate::rollout::input::context::AgentContext;
+use crate::rollout::input::routes::LiveRoutes;
+use crate::rollout::input::world::World;
 use crate::rollout::plan::Stage;
-use crate::rollout::routing::{LiveRoutes, RouteChanges, RoutedAgent, Router, RouterKind, RoutingMode, SeenRoutes};
+use crate::rollout::routing::{RouteChanges, RoutedAgent, Router, RouterKind, SeenRoutes};
 use crate::rollout::state::RolloutState;
+use crate::rollout::state::routing::RoutingMode;
 
 pub(crate) use user_objects::replaced_load_balancer;
 
@@ -32,7 +34,7 @@ impl Router for Istio {
 
     fn references(&self, agent: &Object, state: &RolloutState) -> Vec<ObjectKey> {
         let of_spec = agent.at("/spec/rollout/trafficRouting/istio").map(IstioRouting::read);
-        let routings = of_spec.into_iter().chain(state.external_routes().into_iter().cloned());
+        let routings = of_spec.into_iter().chain(external::in_use(state, None).into_iter().cloned());
         let named = routings.flat_map(|it| {
             [(Kind::VIRTUAL_SERVICE, it.virtual_service), (Kind::DESTINATION_RULE, it.destination_rule)]
         });
@@ -74,7 +76,7 @@ impl Router for Istio {
     }
 
     fn edits_user_objects(&self, state: &RolloutState) -> bool {
-        state.load_balancer.is_some() || !state.external_routes().is_empty()
+        state.load_balancer.is_some() || !external::in_use(state, None).is_empty()
     }
 
     fn release(&self, world: &World, agent: RoutedAgent<'_>) -> Vec<Object> {

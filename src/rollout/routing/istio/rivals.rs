@@ -4,7 +4,7 @@
 use crate::api::istio::{HOSTS, is_for_mesh};
 use crate::api::names::service_of_host;
 use crate::object::Object;
-use crate::rollout::input::World;
+use crate::rollout::input::world::World;
 
 /// The VirtualServices that the agent does not own, and that are for one of these hosts.
 pub(super) fn of<'a>(world: &'a World, hosts: &[&str]) -> impl Iterator<Item = &'a Object> {

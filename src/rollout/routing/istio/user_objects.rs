@@ -10,11 +10,12 @@ use crate::api::split::Split;
 use crate::api::{AgentRuntime, IstioRouting};
 use crate::ids::{AgentKey, Weight};
 use crate::object::{Kind, Object};
-use crate::rollout::context::AgentContext;
-use crate::rollout::input::World;
+use crate::rollout::input::context::AgentContext;
+use crate::rollout::input::world::World;
 use crate::rollout::plan::Stage;
+use crate::rollout::routing::RoutedAgent;
 use crate::rollout::routing::istio::external;
-use crate::rollout::routing::{RoutedAgent, RoutingMode};
+use crate::rollout::state::routing::RoutingMode;
 use crate::rollout::state::{ReplacedLoadBalancer, RolloutState};
 
 /// The load balancer that `stickySession` replaces, to be recorded before the first change. It
@@ -88,7 +89,7 @@ pub(super) fn released(world: &World, RoutedAgent { state, spec, .. }: RoutedAge
     };
     let replaced = state.load_balancer.clone().or_else(of_spec);
     let changes = Changes {
-        routings: spec.map_or_else(|| state.external_routes(), |spec| writable(world, state, spec)),
+        routings: spec.map_or_else(|| external::in_use(state, None), |spec| writable(world, state, spec)),
         split: Some(&Split::default()),
         load_balancer: replaced.as_ref().map(|replaced| (replaced, false)),
     };
@@ -98,7 +99,7 @@ pub(super) fn released(world: &World, RoutedAgent { state, spec, .. }: RoutedAge
 /// The routes in which Serin sets weights: those that it has changed, and those of the spec if they
 /// are valid. Otherwise, an agent could name the routes of another application.
 fn writable<'a>(world: &World, state: &'a RolloutState, spec: &'a AgentRuntime) -> Vec<&'a IstioRouting> {
-    let changed = state.external_routes();
+    let changed = external::in_use(state, None);
     let mut routings = external::in_use(state, Some(spec));
     routings.retain(|routing| changed.contains(routing) || external::problem(world, routing).is_none());
     routings

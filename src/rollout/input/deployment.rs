@@ -1,0 +1,129 @@
+//! The live Deployments of an agent.
+
+use std::sync::Arc;
+
+use jiff::Timestamp;
+
+use crate::api::names;
+use crate::ids::{Digest, Uid, Weight};
+use crate::object::{Kind, Object, ObjectKey};
+use crate::rollout::input::pod::time;
+
+/// The fields of a live Deployment that the engine uses.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Deployment {
+    pub(crate) uid: Uid,
+    /// The version that its pod template runs.
+    pub(crate) digest: Option<Digest>,
+    /// `spec.replicas`.
+    pub(crate) desired: u32,
+    /// `status.replicas`.
+    pub(crate) pods: u32,
+    /// `status.availableReplicas`.
+    pub(crate) available: u32,
+    /// `status.readyReplicas`.
+    pub(crate) ready: u32,
+    /// `status.updatedReplicas`: pods of the newest template.
+    pub(crate) updated: u32,
+    /// Whether the status is about the newest spec.
+    pub(crate) is_observed: bool,
+    /// Whether Kubernetes reports `ProgressDeadlineExceeded`.
+    pub(crate) has_exceeded_deadline: bool,
+    /// The condition `ReplicaFailure`.
+    pub(crate) refusal: Option<PodRefusal>,
+    pub(crate) is_terminating: bool,
+}
+
+/// The API server refuses the pods of a Deployment, for example because of a quota.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct PodRefusal {
+    pub(crate) why: String,
+    pub(crate) since: Timestamp,
+}
+
+impl Deployment {
+    pub(crate) fn read(object: &Arc<Object>) -> Self {
+        // The API allows an `int32`, so sums do not overflow.
+        let pods =
+            |pointer| object.integer(pointer).and_then(|n| i32::try_from(n).ok()).and_then(|n| u32::try_from(n).ok());
+        let count = |pointer| pods(pointer).unwrap_or(0);
+        let replica_failure = object.condition("ReplicaFailure").filter(|condition| condition["status"] == "True");
+        Self {
+            uid: object.uid().unwrap_or_else(|| Uid::new("")),
+            digest: object.annotation(names::VERSION_ANNOTATION).map(Digest::new),
+            desired: pods("/spec/replicas").unwrap_or(1),
+            pods: count("/status/replicas"),
+            available: count("/status/availableReplicas"),
+            ready: count("/status/readyReplicas"),
+            updated: count("/status/updatedReplicas"),
+            is_observed: object.integer("/status/observedGeneration").unwrap_or(0) >= object.generation(),
+            has_exceeded_deadline: object.condition("Progressing").is_some_and(|condition| {
+                condition["status"] == "False" && condition["reason"] == "ProgressDeadlineExceeded"
+            }),
+            refusal: replica_failure.map(|condition| PodRefusal {
+                why: condition["message"].as_str().unwrap_or_default().to_owned(),
+                since: time(&condition["lastTransitionTime"]).unwrap_or(Timestamp::MIN),
+            }),
+            is_terminating: object.is_terminating(),
+        }
+    }
+
+    /// Whether a quota has no room for its pods.
+    pub(crate) fn is_over_quota(&self) -> bool {
+        self.refusal.as_ref().is_some_and(|refusal| refusal.why.contains("exceeded quota"))
+    }
+
+    /// Whether it waits for pods of its newest template.
+    pub(crate) fn lacks_pods(&self) -> bool {
+        self.available < self.desired || self.updated < self.desired || self.available < self.pods
+    }
+
+    /// How many available pods run `digest` for certain. During a rolling update, each pod of an
+    /// old template may be an available one.
+    pub(crate) fn available_of(&self, digest: &Digest) -> u32 {
+        if self.digest.as_ref() != Some(digest) || !self.is_observed {
+            return 0;
+        }
+        self.available.saturating_sub(self.pods.saturating_sub(self.updated))
+    }
+
+    /// Whether it has exactly the desired pods, all of them available and running `digest`.
+    pub(crate) fn is_complete(&self, digest: &Digest) -> bool {
+        self.digest.as_ref() == Some(digest)
+            && self.is_observed
+            && self.updated == self.desired
+            && self.pods == self.desired
+            && self.available == self.desired
+    }
+}
+
+/// The Deployments of stable and of the candidate in `live`, if `agent` owns them.
+pub(crate) fn own_deployments(agent: &Object, live: &[Arc<Object>]) -> [Option<Deployment>; 2] {
+    [agent.name().to_owned(), names::candidate_deployment(agent.name())].map(|name| {
+        let key = ObjectKey::new(Kind::DEPLOYMENT, agent.namespace(), name);
+        let found = live.iter().find(|object| object.is_named_by(&key));
+        found.filter(|object| agent.uid().is_some_and(|uid| object.is_controlled_by(&uid))).map(Deployment::read)
+    })
+}
+
+/// The share of traffic that reaches available pods with `version`, the one of the candidate.
+/// During a promotion, pods of `stable` run it too. `routed` is the share that routes give to the
+/// candidate. Without routes, all pods get the same share.
+pub(crate) fn delivered_weight(
+    stable: Option<&Deployment>,
+    candidate: Option<&Deployment>,
+    version: &Digest,
+    routed: Option<Weight>,
+) -> Weight {
+    let promoted = stable.map_or(0, |stable| stable.available_of(version));
+    let on_old_version = stable.map_or(0, |stable| stable.available) - promoted;
+    let of_candidate = candidate.map_or(0, |candidate| candidate.available);
+    match routed.map(Weight::percent) {
+        None => Weight::from_pods(of_candidate + promoted, on_old_version),
+        Some(routed) => {
+            let of_stable = Weight::from_pods(promoted, on_old_version).percent();
+            let to_candidate = if of_candidate > 0 { routed } else { 0 };
+            Weight::new((to_candidate + (100 - routed) * of_stable / 100).into()).unwrap_or(Weight::FULL)
+        }
+    }
+}

@@ -1,0 +1,122 @@
+//! Measurements: the engine asks for those that are due, and finds their results in the next
+//! `World`.
+
+use std::sync::Arc;
+
+use jiff::Timestamp;
+
+use crate::api::conversation::ChatProtocol;
+use crate::api::verdict::Samples;
+use crate::api::{ConversationQuery, MetricQuery};
+use crate::decision::BACKGROUND_STEP;
+use crate::ids::{AgentKey, MetricValue, RolloutId};
+use crate::object::Object;
+use crate::rollout::state::cases::TestedCases;
+use crate::rollout::state::measurements::TemplateVersion;
+use crate::workload::AgentSide;
+
+/// Identifies a measurement. The engine ignores results for other targets.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MeasurementTarget {
+    /// The rollout.
+    pub rollout: RolloutId,
+    /// The name of the metric.
+    pub metric: String,
+    /// The place in an `analysis`. `None` if the measurement belongs to no step.
+    pub run: Option<AnalysisRun>,
+}
+
+impl MeasurementTarget {
+    /// Whether a request for `other` replaces one for this target. The analyses in the background
+    /// run beside each other and beside the steps, and their metrics can have the same names.
+    pub(crate) fn is_replaced_by(&self, other: &Self) -> bool {
+        fn in_background(target: &MeasurementTarget) -> Option<&TemplateVersion> {
+            target.run.as_ref().filter(|run| run.step == BACKGROUND_STEP).map(|run| &run.template)
+        }
+        self.metric == other.metric && in_background(self) == in_background(other)
+    }
+}
+
+/// A place in an `analysis` step.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AnalysisRun {
+    /// The number of the step, from 1. The background analysis has 0.
+    pub step: usize,
+    /// The template.
+    pub template: TemplateVersion,
+    /// How many runs of the analysis have failed before.
+    pub failed_runs: u32,
+    /// How many measurements of the metric this run has already.
+    pub taken: u32,
+}
+
+/// A measurement that is due.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MeasurementRequest {
+    /// Identifies the measurement.
+    pub target: MeasurementTarget,
+    /// The time of the attempt without a value that it repeats.
+    pub repeats: Option<Timestamp>,
+    /// What to measure.
+    pub quantity: MeasuredQuantity,
+}
+
+/// What a measurement is about.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum MeasuredQuantity {
+    /// A metric of a template.
+    Metric {
+        /// Where the value comes from, with all arguments replaced.
+        query: MetricQuery,
+        /// The name of the Secret with credentials for the query, in the agent's namespace.
+        credentials: Option<String>,
+    },
+    /// The open connections of the pods of one version.
+    Connections(AgentSide),
+    /// A metric with the provider `conversation`.
+    Conversations(Box<ConversationRequest>),
+}
+
+/// The conversations of one measurement.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ConversationRequest {
+    pub(crate) agent: AgentKey,
+    pub(crate) query: ConversationQuery,
+    pub(crate) protocol: ChatProtocol,
+    /// The ConfigMap with the tests.
+    pub(crate) config_map: Option<Arc<Object>>,
+    /// The Provider of the judge.
+    pub(crate) judge: Option<Arc<Object>>,
+    /// How many cases to draw at random. `None`: each case runs once.
+    pub(crate) draws: Option<u32>,
+}
+
+/// A result of a [`MeasurementRequest`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Measurement {
+    /// What was measured.
+    pub target: MeasurementTarget,
+    /// When the measurement was requested.
+    pub at: Timestamp,
+    /// The value, or why there is none.
+    pub result: Result<MeasuredValue, String>,
+    /// What is behind the value.
+    pub details: MeasuredDetails,
+}
+
+/// What some providers know besides the value.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct MeasuredDetails {
+    /// For a `verdict`: all samples so far, or of conversations only the new ones.
+    pub(crate) samples: Option<Samples>,
+    pub(crate) cases: Option<TestedCases>,
+}
+
+/// The value of a metric at one time.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MeasuredValue {
+    /// The value.
+    pub value: MetricValue,
+    /// What the server says about a doubtful result.
+    pub warnings: Vec<String>,
+}

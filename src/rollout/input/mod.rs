@@ -1,0 +1,12 @@
+//! What was observed about one agent. `world` has it as the shell has read it, and `context` has it
+//! parsed, with all references resolved.
+
+pub(crate) mod context;
+pub(crate) mod deployment;
+pub(crate) mod freeze;
+pub(crate) mod git;
+pub(crate) mod measurement;
+pub(crate) mod pod;
+pub(crate) mod routes;
+pub(crate) mod version;
+pub(crate) mod world;

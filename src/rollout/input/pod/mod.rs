@@ -1,0 +1,285 @@
+//! The state of one pod, and how its containers have ended.
+
+#[cfg(test)]
+mod tests;
+
+use jiff::{SignedDuration, Timestamp};
+use serde_json::Value;
+
+use crate::api::AgentRuntime;
+use crate::api::duration::{after, elapsed};
+use crate::api::names::{self, TRACK_LABEL};
+use crate::object::{Kind, Object};
+use crate::rollout::input::world::World;
+use crate::rollout::state::{Phase, PodProgress, RolloutState};
+use crate::text::one_line;
+use crate::workload::AgentSide;
+
+/// How long the kubelet may need to report that a container has ended.
+const REPORTING_DELAY: SignedDuration = SignedDuration::from_secs(5);
+
+/// A shorter loss of readiness is no failed probe, because the next probe comes later. A busy
+/// kubelet can overwrite the first readiness of a pod with an older status for a moment.
+const SHORTEST_OUTAGE: SignedDuration = SignedDuration::from_secs(2);
+
+/// The exit codes after SIGKILL and SIGTERM.
+const KILLED: [i64; 2] = [137, 143];
+
+/// A pod of an agent.
+pub(crate) struct Pod<'a> {
+    pub(crate) object: &'a Object,
+    pub(crate) side: AgentSide,
+    pub(crate) state: PodState,
+    /// When it got this state. For a pod that has never been ready, when it was created.
+    pub(crate) since: Timestamp,
+    /// The largest `restartCount` of its containers.
+    pub(crate) restarts: u32,
+}
+
+/// The state of a pod.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum PodState {
+    /// No node has room for it.
+    Unschedulable,
+    /// It has never been ready.
+    Starting,
+    Ready,
+    /// It was ready, and now one of its containers is not.
+    Down,
+    /// It is not ready although its containers are, as on a node that does not answer.
+    Unreachable,
+    /// It was deleted or evicted, and its containers stop.
+    Terminating,
+    /// The kubelet has evicted it, because it has used more storage than its limit allows.
+    OverLimit,
+}
+
+/// The end of a container.
+pub(crate) struct ContainerExit {
+    pub(crate) at: Option<Timestamp>,
+    pub(crate) is_by_probe: bool,
+    /// Such as `container runtime was killed by its liveness probe`. Without the last message of
+    /// the container, which may have anything in it.
+    pub(crate) words: String,
+}
+
+impl<'a> Pod<'a> {
+    /// Reads a pod. `None`: it has ended, and that says nothing about its version.
+    pub(crate) fn read(object: &'a Object, now: Timestamp) -> Option<Self> {
+        let side = [AgentSide::Stable, AgentSide::Candidate]
+            .into_iter()
+            .find(|side| object.label(TRACK_LABEL) == Some(side.label()))?;
+        let has_ended = matches!(object.text("/status/phase"), Some("Failed" | "Succeeded"));
+        let is_over_limit = exceeded_limit(object).is_some();
+        if has_ended && !is_over_limit || end_of_termination(object).is_some_and(|end| now >= end) {
+            return None;
+        }
+        let changed = |condition| time(&object.condition(condition)?["lastTransitionTime"]);
+        // The kubelet reports both conditions for the first time together.
+        let initialized = changed("Initialized").or_else(|| object.at("/status/startTime").and_then(time));
+        let was_ready = changed("Ready").zip(initialized).is_some_and(|(ready, initialized)| ready > initialized);
+        let is = |condition, status: &str| object.condition(condition).is_some_and(|it| it["status"] == status);
+        let state = if is_over_limit {
+            PodState::OverLimit
+        } else if object.is_terminating() || is("DisruptionTarget", "True") && !is("Ready", "True") {
+            PodState::Terminating
+        } else if is("Ready", "True") {
+            PodState::Ready
+        } else if is("PodScheduled", "False") {
+            PodState::Unschedulable
+        } else if !was_ready {
+            PodState::Starting
+        } else if unready_containers(object).next().is_some() {
+            PodState::Down
+        } else {
+            PodState::Unreachable
+        };
+        let since = match state {
+            PodState::Unschedulable | PodState::Starting | PodState::Terminating | PodState::OverLimit => {
+                created(object)
+            }
+            PodState::Ready | PodState::Down | PodState::Unreachable => {
+                changed("Ready").unwrap_or_else(|| created(object))
+            }
+        };
+        let restarts = containers(object).filter_map(|container| container["restartCount"].as_u64()).max();
+        let pod = Self { object, side, state, since, restarts: restarts.and_then(|n| n.try_into().ok()).unwrap_or(0) };
+        let is_short = state == PodState::Down && now.duration_since(since).abs() < SHORTEST_OUTAGE;
+        Some(if is_short && pod.exit().is_none() { Self { state: PodState::Ready, ..pod } } else { pod })
+    }
+
+    /// When a pod that has just lost its readiness counts as down.
+    pub(crate) fn down_at(&self) -> Option<Timestamp> {
+        (self.state == PodState::Ready && is_unready(self.object)).then(|| after(self.since, SHORTEST_OUTAGE))
+    }
+
+    /// The same pod, if all pods that existed at `all_ready_at` were ready then. The conditions of
+    /// a pod do not show that after the kubelet has initialized it again.
+    pub(crate) fn knowing(self, all_ready_at: Option<Timestamp>) -> Self {
+        let was_ready = self.state == PodState::Starting && all_ready_at.is_some_and(|at| self.since <= at);
+        let lost_at = self.object.condition("Ready").and_then(|ready| time(&ready["lastTransitionTime"]));
+        match lost_at.filter(|_| was_ready && unready_containers(self.object).next().is_some()) {
+            Some(since) => Self { state: PodState::Down, since, ..self },
+            None => self,
+        }
+    }
+
+    /// When a terminating pod no longer counts, even if its node never confirms its end.
+    pub(crate) fn end_of_termination(&self) -> Option<Timestamp> {
+        end_of_termination(self.object)
+    }
+
+    /// The last end of a container. For a pod that is not ready, only one that has caused or
+    /// followed its loss of readiness.
+    pub(crate) fn exit(&self) -> Option<ContainerExit> {
+        if let Some(why) = exceeded_limit(self.object) {
+            let words = format!("a pod was evicted: {}", one_line(why).trim_end_matches('.'));
+            return Some(ContainerExit { at: None, is_by_probe: false, words });
+        }
+        let is_relevant = |container: &&Value| {
+            let started = container.pointer("/state/running/startedAt").and_then(time);
+            self.state == PodState::Ready
+                || container["ready"] != true && started.is_none_or(|at| after(at, REPORTING_DELAY) >= self.since)
+        };
+        let exits = containers(self.object).filter(is_relevant).filter_map(|container| self.exit_of(container));
+        exits.max_by_key(|exit| exit.at)
+    }
+
+    fn exit_of(&self, container: &Value) -> Option<ContainerExit> {
+        // An init container that has done its work is ready.
+        let now = container.pointer("/state/terminated").filter(|_| container["ready"] != true);
+        let end = now.or_else(|| container.pointer("/lastState/terminated"))?;
+        let (name, reason) = (container["name"].as_str()?, end["reason"].as_str().unwrap_or("Error"));
+        let probe = self.killing_probe(name, end).filter(|_| reason != "OOMKilled");
+        let words = match probe {
+            Some(probe) => format!("container {name} was killed by its {probe} probe"),
+            None => format!("container {name} has ended with exit code {} ({reason})", end["exitCode"]),
+        };
+        Some(ContainerExit { at: time(&end["finishedAt"]), is_by_probe: probe.is_some(), words })
+    }
+
+    /// The probe that has made the kubelet end a container. Only Events say so, and they are not
+    /// reliable. But a crash ends a ready container, and a probe one that has not been ready for
+    /// some time.
+    fn killing_probe(&self, container: &str, end: &Value) -> Option<&'static str> {
+        let spec = self.object.spec()["containers"].as_array()?.iter().find(|it| it["name"] == container)?;
+        let is_starting = self.state == PodState::Starting && spec["startupProbe"].is_object();
+        let name = if is_starting { "startup" } else { "liveness" };
+        let probe = spec.get(format!("{name}Probe"))?;
+        let (code, finished) = (end["exitCode"].as_i64()?, time(&end["finishedAt"])?);
+        let [failures, period] = [("failureThreshold", 3), ("periodSeconds", 10)]
+            .map(|(field, default)| probe[field].as_i64().unwrap_or(default));
+        let shortest = SignedDuration::from_secs((failures - 1).saturating_mul(period));
+        let had_time = time(&end["startedAt"]).is_some_and(|started| elapsed(started, finished) >= shortest);
+        let is_killed = match self.state {
+            // A program that handles SIGTERM ends with 0.
+            PodState::Down => KILLED.contains(&code) || code == 0 && had_time,
+            PodState::Starting => (KILLED.contains(&code) || code == 0) && had_time,
+            PodState::Unschedulable
+            | PodState::Ready
+            | PodState::Unreachable
+            | PodState::Terminating
+            | PodState::OverLimit => false,
+        };
+        (is_killed && finished > self.since).then_some(name)
+    }
+
+    /// Why a pod is down whose containers all run.
+    pub(crate) fn failed_probe(&self) -> String {
+        let name = unready_containers(self.object).find_map(|container| container["name"].as_str());
+        format!("container {} has failed its readiness probe", name.unwrap_or_default())
+    }
+
+    /// The image that the kubelet cannot pull, and why.
+    pub(crate) fn failed_pull(&self) -> Option<(&'a str, &'a str)> {
+        // The kubelet alternates between these reasons.
+        let is_failing = |container: &&Value| {
+            ["ErrImagePull", "ImagePullBackOff"].iter().any(|reason| container["state"]["waiting"]["reason"] == *reason)
+        };
+        let container = unready_containers(self.object).find(is_failing)?;
+        let message = container["state"]["waiting"]["message"].as_str();
+        Some((container["image"].as_str().unwrap_or_default(), message.unwrap_or_default()))
+    }
+
+    /// Whether its containers have been started, and it is not ready.
+    pub(crate) fn runs_unready(&self) -> bool {
+        let has_run = |container: &Value| {
+            container["state"].get("waiting").is_none_or(|waiting| waiting["reason"] == "CrashLoopBackOff")
+        };
+        matches!(self.state, PodState::Starting | PodState::Down) && unready_containers(self.object).any(has_run)
+    }
+}
+
+/// Why the kubelet has evicted a pod, if it was for a limit of the pod and not for its node.
+fn exceeded_limit(pod: &Object) -> Option<&str> {
+    let is_evicted = pod.text("/status/reason") == Some("Evicted") && pod.condition("DisruptionTarget").is_none();
+    pod.text("/status/message").filter(|message| is_evicted && message.contains("limit"))
+}
+
+/// Whether a pod should be ready, and is not.
+pub(crate) fn is_unready(pod: &Object) -> bool {
+    !pod.is_terminating() && pod.condition("Ready").is_none_or(|ready| ready["status"] != "True")
+}
+
+/// The state of a container, or the condition, that keeps a pod from running. It has a `reason`.
+/// `None`: the pod is starting.
+pub(crate) fn why_failing(pod: &Object) -> Option<&Value> {
+    // Containers that wait for others say `PodInitializing` or `ContainerCreating`.
+    let is_failure = |state: &&Value| {
+        !["PodInitializing", "ContainerCreating", "Completed"].iter().any(|reason| state["reason"] == *reason)
+    };
+    let states = ["/state/waiting", "/state/terminated", "/lastState/terminated"];
+    let failed =
+        states.iter().find_map(|state| unready_containers(pod).filter_map(|it| it.pointer(state)).find(is_failure));
+    failed.or_else(|| pod.condition("PodScheduled").filter(|scheduled| scheduled["status"] == "False"))
+}
+
+/// The same time as for a quota: one more grace period after `deletionTimestamp`.
+fn end_of_termination(pod: &Object) -> Option<Timestamp> {
+    let grace = SignedDuration::from_secs(pod.integer("/metadata/deletionGracePeriodSeconds").unwrap_or(0));
+    Some(after(pod.at("/metadata/deletionTimestamp").and_then(time)?, grace))
+}
+
+/// The statuses of all containers.
+fn containers(pod: &Object) -> impl Iterator<Item = &Value> {
+    let lists = ["/status/initContainerStatuses", "/status/containerStatuses"].into_iter();
+    lists.filter_map(|list| pod.at(list)?.as_array()).flatten()
+}
+
+fn unready_containers(pod: &Object) -> impl Iterator<Item = &Value> {
+    containers(pod).filter(|container| container["ready"] != true)
+}
+
+pub(super) fn created(object: &Object) -> Timestamp {
+    object.at("/metadata/creationTimestamp").and_then(time).unwrap_or(Timestamp::MIN)
+}
+
+/// A time of Kubernetes.
+pub(crate) fn time(value: &Value) -> Option<Timestamp> {
+    value.as_str()?.parse().ok()
+}
+
+/// The pods of a world, with what their own status does not show.
+pub(super) fn read_pods<'a>(
+    world: &'a World,
+    spec: &AgentRuntime,
+    state: &RolloutState,
+    now: Timestamp,
+) -> Option<Vec<Pod<'a>>> {
+    // A step that adds no pods has begun with ready ones.
+    let all_ready_at = state.active.as_ref().zip(spec.rollout.as_ref()).and_then(|(rollout, spec)| {
+        let Phase::Stepping(progress) = &rollout.phase else { return None };
+        let has_its_pods = PodProgress::initial(&spec.steps, progress.steps_done) == PodProgress::Available;
+        rollout.completed_at.last().copied().filter(|_| has_its_pods)
+    });
+    let deployment = world.live(&Kind::DEPLOYMENT, &names::candidate_deployment(world.agent.name()));
+    let in_context = |pod: Pod<'a>| match pod.side {
+        AgentSide::Stable => pod,
+        // The garbage collector has not reached this pod of an earlier candidate yet.
+        AgentSide::Candidate if deployment.is_none_or(|it| created(pod.object) < created(it)) => {
+            Pod { state: PodState::Terminating, ..pod }
+        }
+        AgentSide::Candidate => pod.knowing(all_ready_at),
+    };
+    Some(world.pods.as_ref()?.iter().filter_map(|pod| Pod::read(pod, now)).map(in_context).collect())
+}

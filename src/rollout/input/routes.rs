@@ -1,0 +1,61 @@
+//! What the live routes and the Service of an agent send to its candidate.
+
+use std::sync::Arc;
+
+use serde_json::Value;
+
+use crate::api::names::{BESIDE_GATEWAY_ANNOTATION, TRACK_LABEL};
+use crate::api::split::AddedRules;
+use crate::ids::Weight;
+use crate::object::{Kind, Object, ObjectKey};
+use crate::workload::AgentSide;
+
+/// The live routes of an agent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct LiveRoutes {
+    /// The candidate's share. `None`: the traffic is spread evenly over all pods.
+    pub(crate) weight: Option<Weight>,
+    /// Their rules for headers.
+    pub(crate) added: AddedRules,
+    /// Whether the proxies have accepted them, if they tell.
+    pub(crate) is_accepted: bool,
+}
+
+impl LiveRoutes {
+    /// Routes with this weight and nothing else.
+    pub(crate) fn with(weight: Option<Weight>) -> Self {
+        Self { weight, added: AddedRules::default(), is_accepted: true }
+    }
+
+    /// The share that is delivered for certain.
+    pub(crate) fn delivered(self) -> Option<Weight> {
+        if self.is_accepted { self.weight } else { Some(Weight::ZERO) }
+    }
+}
+
+/// What a router has learnt from its proxies during a rollout.
+#[derive(Default)]
+pub(crate) struct RouteRecord {
+    /// A field for the status of the AgentRollout, and its value.
+    pub(crate) stored: Option<(&'static str, Value)>,
+    /// Why the routes stay without a split, so that stable has all traffic.
+    pub(crate) refusal: Option<String>,
+}
+
+/// Whether the Service of `agent`, which is among `live`, keeps all users from the candidate.
+pub(crate) fn hides_candidate(agent: &Object, live: &[Arc<Object>]) -> bool {
+    narrowed_service(agent, live).is_some_and(|service| service.annotation(BESIDE_GATEWAY_ANNOTATION).is_none())
+}
+
+/// The Service of `agent`, if it selects only stable.
+pub(crate) fn narrowed_service<'a>(agent: &Object, live: &'a [Arc<Object>]) -> Option<&'a Arc<Object>> {
+    let key = ObjectKey::new(Kind::SERVICE, agent.namespace(), agent.name());
+    let service = live.iter().find(|object| object.is_named_by(&key));
+    let service = service.filter(|service| agent.uid().is_some_and(|uid| service.is_controlled_by(&uid)));
+    service.filter(|it| it.spec()["selector"][TRACK_LABEL] == AgentSide::Stable.label())
+}
+
+/// The routes that decide what users get. A hidden candidate gets nothing, whatever they say.
+pub(crate) fn reaching_users(routes: Option<LiveRoutes>, is_hidden: bool) -> Option<LiveRoutes> {
+    if is_hidden { Some(LiveRoutes::with(Some(Weight::ZERO))) } else { routes }
+}

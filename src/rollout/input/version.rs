@@ -1,0 +1,184 @@
+//! A [`Version`] of an agent with its PromptPack, Providers and ToolRegistry in a cluster.
+//!
+//! Its digest also has the version of the pack that a track selects. The engine compares digests to
+//! see whether a rollout is needed, whether the candidate changed or was rejected, and whether it
+//! was promoted.
+
+use std::sync::Arc;
+
+use serde_json::Value;
+
+use crate::api::{DEFAULT_ROLE, PackTrack, PromptPackRef, ProviderRef, Reason, ToolRegistryRef, Version, prompt_pack};
+use crate::ids::Digest;
+use crate::object::Object;
+use crate::rollout::input::git::{AgentOrigin, GitView};
+use crate::rollout::input::world::World;
+use crate::rollout::state::CandidateVersion;
+
+/// A version of an agent, with its references resolved.
+#[derive(Clone, Debug)]
+pub(crate) struct AgentVersion {
+    pub(crate) written: Version,
+    pub(crate) digest: Digest,
+    title: String,
+    /// The image of a candidate that has another one than stable.
+    pub(crate) image: Option<String>,
+    pub(crate) pack_ref: PromptPackRef,
+    /// The version as the pack writes it, or as pinned if there is no such pack.
+    pub(crate) pack_version: Option<String>,
+    pub(crate) pack: Result<Arc<Object>, UnresolvedReference>,
+    pub(crate) providers: Result<Vec<NamedProvider>, UnresolvedReference>,
+    pub(crate) registry_ref: Option<ToolRegistryRef>,
+    /// `None` without a reference, or if the CRD is not installed.
+    pub(crate) registry: Result<Option<Arc<Object>>, UnresolvedReference>,
+}
+
+/// A Provider with its name in the spec. Without an object if the CRD is not installed: the name is
+/// then passed to the pods unchecked.
+pub(crate) type NamedProvider = (String, Option<Arc<Object>>);
+
+/// A reference to an object that does not exist or cannot be used.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct UnresolvedReference {
+    pub(crate) reason: Reason,
+    pub(crate) message: String,
+}
+
+/// The two versions that the engine works with: that of stable, and the one on trial.
+pub(crate) fn read_versions(world: &World) -> (AgentVersion, Option<AgentVersion>) {
+    let live = world.agent.as_ref();
+    let references = Version::references_of(live.spec());
+    let stable = match &world.origin {
+        AgentOrigin::Git(GitView { synced: Some(_), manifest: Some(manifest), .. }) => {
+            references.with_pods_of(&Version::of(manifest))
+        }
+        AgentOrigin::Git(_) => Version::of_live(live),
+        AgentOrigin::ByHand => references,
+    };
+    let candidate = match &world.origin {
+        AgentOrigin::Git(_) => stable.on_trial_in(live),
+        AgentOrigin::ByHand => stable.with_candidate_of(live),
+    };
+    let mut stable = AgentVersion::resolve(world, stable);
+    let mut candidate = candidate.map(|candidate| AgentVersion::resolve(world, candidate));
+    let (old, namespace) = (stable.pinned(), live.namespace());
+    let new = candidate.as_ref().map(AgentVersion::pinned);
+    stable.title = old.title_beside(new.as_ref().unwrap_or(&old), namespace);
+    if let Some((candidate, new)) = candidate.as_mut().zip(new) {
+        (candidate.title, candidate.image) = (new.title(&old, namespace), new.other_image(&old));
+    }
+    (stable, candidate)
+}
+
+impl AgentVersion {
+    /// What the state records about this version as a candidate.
+    pub(crate) fn to_candidate(&self) -> CandidateVersion {
+        let PromptPackRef { name, version, track } = &self.pack_ref;
+        let label = version.as_deref().or(track.map(PackTrack::as_str)).unwrap_or(name);
+        CandidateVersion {
+            digest: self.digest.clone(),
+            title: self.title(),
+            version: self.image.as_ref().map_or_else(|| label.to_owned(), |image| format!("{label} ({image})")),
+            pinned_version: version.clone(),
+        }
+    }
+
+    /// Finds the objects that a version refers to. The result has no title.
+    pub(crate) fn resolve(world: &World, written: Version) -> Self {
+        let (namespace, pack_ref, registry_ref) = (world.agent.namespace(), written.pack_ref(), written.registry_ref());
+        let pack = prompt_pack::resolve_pack(&world.packs, namespace, &pack_ref);
+        let found = pack.as_ref().ok().and_then(|pack| pack.text("/spec/version"));
+        let pack_version = found.or(pack_ref.version.as_deref()).map(str::to_owned);
+        let pack = match pack {
+            Ok(pack) => usable_pack(pack),
+            Err(error) => Err(UnresolvedReference { reason: error.reason(), message: error.to_string() }),
+        };
+        let providers = written.provider_refs().into_iter().map(|reference| {
+            let provider = world.providers.as_ref().map(|live| provider(live, namespace, &reference)).transpose()?;
+            Ok((reference.name, provider))
+        });
+        Self {
+            digest: written.clone().pinned_to(pack_version.as_deref()).digest(namespace),
+            title: String::new(),
+            image: None,
+            pack_ref,
+            pack_version,
+            pack,
+            providers: providers.collect(),
+            registry: registry_ref.as_ref().map_or(Ok(None), |reference| registry(world, reference)),
+            registry_ref,
+            written,
+        }
+    }
+
+    fn pinned(&self) -> Version {
+        self.written.clone().pinned_to(self.pack_version.as_deref())
+    }
+
+    /// Its name for people, such as `support-pack 2.0.0` or `image bot:1.4 (was 1.3)`.
+    pub(crate) fn title(&self) -> String {
+        self.title.clone()
+    }
+
+    /// The first reference that cannot be used.
+    pub(crate) fn unresolved(&self) -> Option<&UnresolvedReference> {
+        let (pack, providers, registry) = (self.pack.as_ref(), self.providers.as_ref(), self.registry.as_ref());
+        pack.err().or(providers.err()).or(registry.err())
+    }
+}
+
+/// Refuses a pack that its own controller found to be invalid.
+pub(crate) fn usable_pack(pack: &Arc<Object>) -> Result<Arc<Object>, UnresolvedReference> {
+    match prompt_pack::PromptPack::read(pack).rejected {
+        Some(message) => Err(UnresolvedReference { reason: Reason::PromptPackInvalid, message }),
+        None => Ok(Arc::clone(pack)),
+    }
+}
+
+fn provider(
+    live: &[Arc<Object>],
+    own_namespace: &str,
+    reference: &ProviderRef,
+) -> Result<Arc<Object>, UnresolvedReference> {
+    let (name, namespace) = (&reference.provider, reference.namespace.as_deref().unwrap_or(own_namespace));
+    let unresolved = |reason, problem: &str| {
+        Err(UnresolvedReference { reason, message: format!("Provider {namespace}/{name} {problem}") })
+    };
+    let Some(provider) = live.iter().find(|live| live.name() == name && live.namespace() == namespace) else {
+        let problem =
+            if namespace == own_namespace { "not found" } else { "not found, or Serin has no Role to read it" };
+        return unresolved(Reason::ProviderNotFound, problem);
+    };
+    if let Some(phase) = provider.text("/status/phase").filter(|phase| !phase.is_empty() && *phase != "Ready") {
+        return unresolved(Reason::ProviderNotReady, &format!("is not ready: its phase is {phase}"));
+    }
+    let role = provider.text("/spec/role").unwrap_or(DEFAULT_ROLE);
+    let required = reference.role.as_deref().unwrap_or(DEFAULT_ROLE);
+    if role != required {
+        return unresolved(Reason::RoleMismatch, &format!("must have the role {required}, got {role}"));
+    }
+    let capabilities = provider.at("/spec/capabilities").and_then(Value::as_array);
+    let has = |required: &str| capabilities.is_some_and(|list| list.iter().any(|it| it.as_str() == Some(required)));
+    match reference.required_capabilities.iter().find(|required| !has(required)) {
+        Some(missing) => unresolved(Reason::CapabilityMismatch, &format!("does not have the capability {missing}")),
+        None => Ok(Arc::clone(provider)),
+    }
+}
+
+fn registry(world: &World, reference: &ToolRegistryRef) -> Result<Option<Arc<Object>>, UnresolvedReference> {
+    let (name, namespace) = (&reference.name, world.agent.namespace());
+    if reference.namespace.as_deref().is_some_and(|other| other != namespace) {
+        return Err(UnresolvedReference {
+            reason: Reason::ToolRegistryCrossNamespace,
+            message: format!("ToolRegistry {name} must be in the namespace of the agent, {namespace}"),
+        });
+    }
+    let Some(live) = &world.tool_registries else { return Ok(None) };
+    match live.iter().find(|live| live.name() == name && live.namespace() == namespace) {
+        Some(registry) => Ok(Some(Arc::clone(registry))),
+        None => Err(UnresolvedReference {
+            reason: Reason::ToolRegistryNotFound,
+            message: format!("ToolRegistry {namespace}/{name} not found"),
+        }),
+    }
+}

@@ -1,0 +1,223 @@
+//! The input of the engine: everything that was observed about one agent.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use jiff::Timestamp;
+
+use crate::ids::{AgentKey, Digest};
+use crate::object::{Kind, Object, ObjectKey};
+use crate::rollout::input::freeze::Freeze;
+use crate::rollout::input::git::{AgentOrigin, OverlayView, Veto};
+use crate::rollout::input::measurement::Measurement;
+use crate::rollout::state::untold::OutcomeReceipt;
+use crate::rollout::state::{RolloutState, belongs_to};
+use crate::workload::WorkloadSettings;
+
+/// One agent, the objects that it refers to, and the objects that it runs as.
+#[derive(Clone, Debug)]
+pub(crate) struct World {
+    /// The live AgentRuntime.
+    pub(crate) agent: Arc<Object>,
+    /// Where its spec comes from.
+    pub(crate) origin: AgentOrigin,
+    /// The PromptPacks in its namespace.
+    pub(crate) packs: Vec<Arc<Object>>,
+    /// The ConfigMaps with the packs of the stable version and of the versions that may start.
+    pub(crate) pack_contents: Vec<Arc<Object>>,
+    /// The names of those PromptPacks that were deleted in git. They stay in the cluster as long as
+    /// an agent uses them. `None`: a source of these PromptPacks is not loaded yet.
+    pub(crate) deleted_packs: Option<BTreeSet<String>>,
+    /// The Providers that the spec or the candidate refers to. `None` if the CRD is not installed.
+    pub(crate) providers: Option<Vec<Arc<Object>>>,
+    /// The digests of the credentials of these Providers, by Secret. Secrets that Serin cannot read
+    /// are missing.
+    pub(crate) credentials: BTreeMap<ObjectKey, Digest>,
+    /// The other agents that the agent calls.
+    pub(crate) peers: Vec<Arc<Object>>,
+    /// The ToolRegistries that the spec or the candidate refers to. `None` if the CRD is not
+    /// installed.
+    pub(crate) tool_registries: Option<Vec<Arc<Object>>>,
+    /// The RolloutAnalysis templates that the steps refer to, by name. An error says why a template
+    /// cannot be used now. `None` if the CRD is not installed.
+    pub(crate) analyses: Option<BTreeMap<String, Result<Arc<Object>, String>>>,
+    /// The ConfigMaps and Providers that the test conversations of a candidate name, if they exist.
+    /// An error says why one cannot be used now.
+    pub(crate) test_inputs: BTreeMap<ObjectKey, Result<Arc<Object>, String>>,
+    /// Whether the CRDs of Istio's VirtualServices and DestinationRules are installed, and Serin
+    /// may read them.
+    pub(crate) serves_istio: bool,
+    /// Whether Serin can read HTTPRoutes and EndpointSlices. Only known if the agent needs them.
+    pub(crate) serves_gateway: bool,
+    /// The EndpointSlices of the Services of its tracks.
+    pub(crate) endpoints: Vec<Arc<Object>>,
+    /// Whether the CRD of KEDA's ScaledObjects is installed.
+    pub(crate) serves_keda: bool,
+    /// The namespace of the agent. `None` if no decision needs it, or if Serin may not read it.
+    pub(crate) namespace: Option<Arc<Object>>,
+    /// The routes and other objects of the user that the agent refers to for its traffic.
+    pub(crate) user_objects: Vec<Arc<Object>>,
+    /// All VirtualServices for the hosts whose traffic Istio may split for the agent.
+    pub(crate) host_routes: Vec<Arc<Object>>,
+    /// The pods of both versions. `None` if no decision needs them, or if Serin may not read them.
+    pub(crate) pods: Option<Vec<Arc<Object>>>,
+    /// The error of a read or write for the agent that has been failing for a minute. No decision
+    /// depends on it.
+    pub(crate) failure: Option<String>,
+    /// Why the history of the manifest cannot be searched back to the last step. The promotion may
+    /// be in that part, and its revert.
+    pub(crate) history_gap: Option<String>,
+    /// What its overlay means for it, if its source is built.
+    pub(crate) overlay: OverlayView,
+    /// What is known of the agent that `rollout.after` names.
+    pub(crate) earlier_stage: EarlierStage,
+    /// What can hold its rollouts.
+    pub(crate) freezes: Vec<Freeze>,
+    /// The rollouts that people have stopped with a pull request.
+    pub(crate) vetoes: Vec<Veto>,
+    /// Who has to learn how its rollouts end.
+    pub(crate) audience: Audience,
+    /// The last measurement of each metric, as far as a step has requested it.
+    pub(crate) measurements: Vec<Measurement>,
+    /// The live objects with the names that the agent needs, whoever owns them. The AgentRollout is
+    /// one of them.
+    pub(crate) live: Vec<Arc<Object>>,
+    /// What the status branch remembers of the state, if the AgentRollout has none that can be
+    /// read.
+    pub(crate) remembered: RolloutState,
+    /// Whether the CRD of AgentRollouts is installed.
+    pub(crate) serves_agent_rollouts: bool,
+    /// Whether the Deployments in `live` and the `pods` are up to date.
+    pub(crate) deployments_are_current: bool,
+    /// The objects that the API server refused to create or update.
+    pub(crate) refused_applies: BTreeMap<ObjectKey, WriteRefusal>,
+    /// The objects that the API server refused to delete.
+    pub(crate) refused_deletes: BTreeMap<ObjectKey, WriteRefusal>,
+    /// The fields of the agent's status that the installed CRD does not have, such as
+    /// `status.rollout.analysis`.
+    pub(crate) unknown_fields: BTreeSet<String>,
+    /// The completed steps, one line each, for the commit message. No decision depends on it.
+    pub(crate) step_log: Vec<String>,
+    /// The signing keys of the OIDC issuer that the agent accepts. `None` without one, or if they
+    /// are not known yet.
+    pub(crate) signing_keys: Option<SigningKeysResult>,
+    /// The eval worker that the service group of the agent needs and does not have, or why none can
+    /// run.
+    pub(crate) missing_eval_worker: Option<Result<Object, String>>,
+    /// Images and other settings of the workloads.
+    pub(crate) settings: Arc<WorkloadSettings>,
+}
+
+impl World {
+    /// An agent in a cluster with all CRDs and no other objects.
+    pub(crate) fn new(agent: Arc<Object>, origin: AgentOrigin, settings: Arc<WorkloadSettings>) -> Self {
+        Self {
+            agent,
+            origin,
+            packs: Vec::new(),
+            pack_contents: Vec::new(),
+            deleted_packs: Some(BTreeSet::new()),
+            providers: Some(Vec::new()),
+            credentials: BTreeMap::new(),
+            peers: Vec::new(),
+            tool_registries: Some(Vec::new()),
+            analyses: Some(BTreeMap::new()),
+            test_inputs: BTreeMap::new(),
+            serves_istio: true,
+            serves_gateway: true,
+            endpoints: Vec::new(),
+            serves_keda: true,
+            namespace: None,
+            user_objects: Vec::new(),
+            host_routes: Vec::new(),
+            pods: None,
+            failure: None,
+            history_gap: None,
+            overlay: OverlayView::default(),
+            earlier_stage: EarlierStage::Unread,
+            freezes: Vec::new(),
+            vetoes: Vec::new(),
+            audience: Audience::default(),
+            measurements: Vec::new(),
+            live: Vec::new(),
+            remembered: RolloutState::default(),
+            serves_agent_rollouts: true,
+            deployments_are_current: true,
+            refused_applies: BTreeMap::new(),
+            refused_deletes: BTreeMap::new(),
+            unknown_fields: BTreeSet::new(),
+            step_log: Vec::new(),
+            signing_keys: None,
+            missing_eval_worker: None,
+            settings,
+        }
+    }
+
+    /// The live object with this kind and name in the agent's namespace.
+    pub(crate) fn live(&self, kind: &Kind, name: &str) -> Option<&Arc<Object>> {
+        self.live.iter().find(|object| object.is_of(kind) && object.name() == name)
+    }
+
+    /// The live object with this key.
+    pub(crate) fn live_at(&self, key: &ObjectKey) -> Option<&Arc<Object>> {
+        self.live.iter().find(|object| object.is_named_by(key))
+    }
+
+    /// The live objects of the agent, and those of the user that it refers to.
+    pub(crate) fn objects(&self) -> impl Iterator<Item = &Arc<Object>> {
+        self.live.iter().chain(&self.user_objects)
+    }
+
+    /// The AgentRollout of the agent.
+    pub(crate) fn agent_rollout(&self) -> Option<&Object> {
+        let live = self.live_at(&ObjectKey::agent_rollout(&self.agent.agent_key()))?;
+        Some(live.as_ref()).filter(|live| belongs_to(live, &self.agent))
+    }
+
+    /// The recorded state of the agent's rollouts.
+    pub(crate) fn recorded_state(&self) -> RolloutState {
+        RolloutState::read_or(&self.agent, self.agent_rollout(), &self.remembered)
+    }
+
+    /// Another agent that the agent calls.
+    pub(crate) fn peer(&self, agent: &AgentKey) -> Option<&Arc<Object>> {
+        self.peers.iter().find(|peer| peer.namespace() == agent.namespace && peer.name() == agent.name)
+    }
+}
+
+/// A JSON Web Key Set, or why it is not known.
+pub type SigningKeysResult = Result<Arc<str>, String>;
+
+/// A write that the API server refused.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct WriteRefusal {
+    /// The error message of the API server.
+    pub why: String,
+    /// Whether it is time for a retry.
+    pub is_due: bool,
+}
+
+/// What is known of the agent that `rollout.after` names.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum EarlierStage {
+    /// Nobody has asked for it.
+    Unread,
+    /// It is this agent, so a base can have the field for all its overlays.
+    Itself,
+    /// Serin has looked for it.
+    Read {
+        /// Its state, or why that is not known.
+        state: Result<Box<RolloutState>, String>,
+        /// When Serin looks again.
+        again_at: Timestamp,
+    },
+}
+
+/// Who has to learn the outcomes of an agent.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Audience {
+    /// The names of the recipients.
+    pub names: Vec<String>,
+    /// The deliveries that the state may not have yet.
+    pub told: BTreeSet<OutcomeReceipt>,
+}

@@ -1,0 +1,107 @@
+//! Staging before production: with `rollout.after`, a candidate starts only after another agent has
+//! run the same release.
+//!
+//! Invariant: evidence only lets a rollout start. People who can push to a status branch can forge
+//! it, so it skips no step. A rollback and a return to a proven version never ask for it.
+
+use crate::api::duration::{after, elapsed, render_duration};
+use crate::api::prompt_pack::canonical_version;
+use crate::ids::Digest;
+use crate::rollout::input::context::AgentContext;
+use crate::rollout::input::version::AgentVersion;
+use crate::rollout::input::world::EarlierStage;
+use crate::rollout::rules::waiting::WaitReason;
+use crate::rollout::state::RolloutState;
+use crate::rollout::state::releases::{PastRelease, Release, ReleaseRun};
+
+impl Release {
+    fn of(agent: &AgentContext<'_>, version: &AgentVersion) -> Self {
+        let number = canonical_version(version.pack_version.as_deref().unwrap_or_default());
+        let whole = version.written.clone().or_pods_in(agent.world.agent.spec());
+        let images = whole.images().map(|image| image.rsplit('/').next().unwrap_or(image).to_owned());
+        Self { pack: format!("{} {number}", version.pack_ref.name), images: images.collect() }
+    }
+
+    fn title(&self) -> String {
+        if self.images.is_empty() {
+            self.pack.clone()
+        } else {
+            format!("{} with {}", self.pack, self.images.join(" and "))
+        }
+    }
+}
+
+/// Records what stable runs with all its pods. No agent knows whether another one waits for it.
+pub(crate) fn record_release(agent: &AgentContext<'_>, state: &mut RolloutState) {
+    let (release, runs) = (Release::of(agent, &agent.stable), state.release_runs());
+    let is_known = runs.last().and_then(Option::as_ref).is_some_and(|run| run.release == release);
+    if !agent.is_synced() || agent.rollout_spec().is_none() || is_known {
+        return;
+    }
+    let mut since = agent.now;
+    match runs.into_iter().flatten().next_back() {
+        // Only providers, tools or variables have changed.
+        Some(before) if before.release == release => since = before.since,
+        Some(ReleaseRun { release, since }) => {
+            let earlier = state.past_releases().into_iter().find(|past| past.release == release).and_then(|it| it.ran);
+            note_past(state, PastRelease { release, ran: Some(elapsed(since, agent.now).as_secs()).max(earlier) });
+        }
+        None => {}
+    }
+    state.note_release(&ReleaseRun { release, since });
+}
+
+/// Records that the candidate with this digest is rejected.
+pub(crate) fn record_rejection(agent: &AgentContext<'_>, state: &mut RolloutState, digest: &Digest) {
+    let candidate = agent.candidate.as_ref().filter(|candidate| candidate.digest == *digest);
+    let release = candidate.map(|it| Release::of(agent, it)).filter(|it| *it != Release::of(agent, &agent.stable));
+    release.into_iter().for_each(|release| note_past(state, PastRelease { release, ran: None }));
+}
+
+fn note_past(state: &mut RolloutState, past: PastRelease) {
+    let mut all = state.past_releases();
+    all.retain(|other| other.release != past.release);
+    all.push(past);
+    state.set_past_releases(all);
+}
+
+/// Why the candidate still waits for the earlier stage. `None`: it does not.
+pub(crate) fn why_held(agent: &AgentContext<'_>, candidate: &AgentVersion) -> Option<WaitReason> {
+    let rule = agent.rollout_spec()?.after.as_ref()?;
+    let (release, other) = (Release::of(agent, candidate), rule.describe(&agent.key));
+    if release == Release::of(agent, &agent.stable) {
+        return None;
+    }
+    let held = |why: String, until| {
+        Some(WaitReason::EarlierStage { message: format!("{} not started: {why}", release.title()), until })
+    };
+    let waiting = format!("waiting for {other} to promote it");
+    let (state, again_at) = match &agent.world.earlier_stage {
+        EarlierStage::Itself => return None,
+        EarlierStage::Unread => return held(waiting, None),
+        EarlierStage::Read { state: Err(why), again_at } => return held(format!("{waiting}: {why}"), Some(*again_at)),
+        EarlierStage::Read { state: Ok(state), again_at } => (state, *again_at),
+    };
+    let runs: Vec<ReleaseRun> = state.release_runs().into_iter().flatten().collect();
+    let past = state.past_releases().into_iter().find(|past| past.release == release).map(|past| past.ran);
+    let soak = render_duration(rule.soak);
+    // 0.2.0 records only these runs, and no past releases.
+    let before = runs.first().zip(runs.get(1)).filter(|(run, _)| run.release == release);
+    let ran = past.unwrap_or_else(|| before.map(|(run, next)| elapsed(run.since, next.since).as_secs()));
+    if ran.is_some_and(|ran| ran.max(0) >= rule.soak.as_secs()) {
+        return None;
+    }
+    let why = match runs.last() {
+        Some(run) if run.release == release => {
+            let end = after(run.since, rule.soak);
+            let why =
+                format!("waiting until {}, when {other} has run it for {soak}", end.strftime("%Y-%m-%dT%H:%M:%SZ"));
+            return held(why, Some(end.min(again_at))).filter(|_| agent.now < end && !rule.soak.is_zero());
+        }
+        _ if ran.is_some() => format!("{other} has replaced it before it ran there for {soak}"),
+        _ if past.is_some() => format!("{waiting}; it was rolled back there"),
+        Some(run) => format!("{waiting}; it runs {}", run.release.title()),
+        None => format!("{waiting}; it has no steps, or not all of its pods"),
+    };
+    held(why, Some(again_at))
+}

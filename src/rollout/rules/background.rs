@@ -1,0 +1,231 @@
+//! `spec.rollout.backgroundAnalysis`: measures from the candidate's first traffic until its
+//! promotion is in git, whatever the steps wait for.
+//!
+//! | The metrics | The rollout |
+//! |---|---|
+//! | more than `failureLimit` of the last `count` measurements of one have failed | is rolled back; without `rollback.mode: automatic`, it waits until that is over |
+//! | one has an error | does not go on to the next step while the candidate has traffic |
+//! | one has no measurement or no verdict yet, or its last measurement has failed | is not promoted |
+
+use std::mem;
+
+use crate::api::duration::after;
+use crate::api::rollout_analysis::check_background;
+use crate::api::{AnalysisStep, Metric, Standing};
+use crate::decision::{BACKGROUND_STEP, RollbackReason};
+use crate::ids::Weight;
+use crate::object::Object;
+use crate::rollout::fact::Fact;
+use crate::rollout::input::context::AgentContext;
+use crate::rollout::input::measurement::AnalysisRun;
+use crate::rollout::rules::measuring::{
+    self, FoundTemplate, MIN_INTERVAL, Measuring, NextMeasurement, RETRY, Reading, find_template, new_record,
+    with_findings,
+};
+use crate::rollout::rules::steps::CandidateFailure;
+use crate::rollout::rules::transition::{PhaseOutcome, Transition};
+use crate::rollout::rules::waiting::{Wait, WaitReason};
+use crate::rollout::state::background::{BackgroundProgress, WatchedMetric};
+use crate::rollout::state::{ActiveRollout, Phase, RolloutState};
+
+impl WatchedMetric {
+    fn count(&mut self, metric: &Metric, has_passed: bool) {
+        let number = self.record.taken();
+        self.failures.extend((!has_passed).then_some(number));
+        self.failures.retain(|failed| number.saturating_sub(*failed) < metric.count);
+        if self.failures.len() > metric.failure_limit as usize + 1 {
+            self.failures.remove(0);
+        }
+    }
+
+    fn is_failing(&self, metric: &Metric) -> bool {
+        !metric.is_dry_run && self.failures.len() > metric.failure_limit as usize
+    }
+
+    /// Whether the last measurement has failed. With a verdict, all samples together count instead.
+    fn has_just_failed(&self, metric: &Metric) -> bool {
+        !metric.is_dry_run && metric.verdict.is_none() && self.failures.last() == Some(&self.record.taken())
+    }
+
+    /// Whether no measurement follows. Samples that cost nothing are watched until the promotion.
+    fn has_ended(&self, metric: &Metric) -> bool {
+        metric.query.conversation().is_some() && self.record.evidence().is_some_and(|it| !it.standing.is_open())
+    }
+
+    /// Why the metric does not allow a promotion yet.
+    fn open_question(&self, agent: &AgentContext<'_>, metric: &Metric) -> Option<WaitReason> {
+        if self.record.taken() == 0 {
+            return Some(WaitReason::FirstMeasurement(metric.name.clone()));
+        }
+        let (rule, evidence) = (metric.verdict.as_ref()?, self.record.evidence()?);
+        let message = measuring::progress(metric, rule, evidence);
+        if evidence.standing == Standing::Held {
+            return Some(WaitReason::Undecided { message, resume: None, is_in_git: agent.is_in_git() });
+        }
+        evidence.standing.is_open().then_some(WaitReason::Samples(message))
+    }
+}
+
+/// Whether the measurements of the state `before` still count in the state `next`.
+pub(super) fn goes_on(before: &RolloutState, next: &RolloutState) -> bool {
+    before.rollout() == next.rollout() && next.active.as_ref().is_some_and(is_on_trial)
+}
+
+fn is_on_trial(rollout: &ActiveRollout) -> bool {
+    match rollout.phase {
+        Phase::Stepping(_) | Phase::AwaitingPromotion { .. } => true,
+        Phase::Promoting | Phase::RollingBack { .. } => false,
+    }
+}
+
+/// Measures what is due. Returns what becomes of the `outcome` of the phase, and what the
+/// measurements wait for.
+pub(super) fn watch(
+    agent: &AgentContext<'_>,
+    rollout: &ActiveRollout,
+    outcome: PhaseOutcome,
+    next: &mut Transition,
+) -> (PhaseOutcome, Wait) {
+    let is_promotion = match outcome {
+        PhaseOutcome::Stay(_) | PhaseOutcome::StartStep(_) | PhaseOutcome::Restart => false,
+        PhaseOutcome::CommitPromotion | PhaseOutcome::ProveEdit => true,
+        PhaseOutcome::Promote
+        | PhaseOutcome::RollBack(_)
+        | PhaseOutcome::Fail(_)
+        | PhaseOutcome::Finish
+        | PhaseOutcome::Vetoed(_) => {
+            return (outcome, Wait::default());
+        }
+    };
+    let analyses = agent.rollout_spec().map(|spec| spec.background_analysis.as_slice()).unwrap_or_default();
+    let has_traffic = agent.delivered_weight(rollout) > Weight::ZERO;
+    let recorded = &mut next.state.background;
+    if analyses.is_empty() && agent.is_synced() {
+        *recorded = None;
+    }
+    // Requests that a gateway has failed say nothing about the candidate.
+    if analyses.is_empty() || !is_on_trial(rollout) || agent.is_split_refused() || recorded.is_none() && !has_traffic {
+        return (outcome, Wait::default());
+    }
+    let progress = recorded.get_or_insert(BackgroundProgress { since: agent.now, metrics: Vec::new(), problem: None });
+    progress.since = progress.since.min(agent.now);
+    let (findings, wait) = progress.measure(agent, rollout, analyses, &mut next.facts);
+
+    let is_final = matches!(rollout.phase, Phase::AwaitingPromotion { .. }) && agent.may_be_promoted(rollout);
+    let hold = match findings.failure {
+        Some((message, is_stopped)) => {
+            let is_in_git = agent.is_in_git();
+            let waiting = WaitReason::AnalysisFailed { message: message.clone(), is_stopped, is_in_git };
+            if agent.rolls_back_automatically() && !is_final {
+                let failure = CandidateFailure { reason: RollbackReason::AnalysisFailed, detail: message, waiting };
+                return (PhaseOutcome::Fail(failure), Wait::default());
+            }
+            Some(waiting)
+        }
+        None => {
+            let without_evidence = wait.reason.clone().or(findings.open.filter(|_| is_promotion));
+            without_evidence.filter(|_| has_traffic).or(findings.last_failure.filter(|_| is_promotion))
+        }
+    };
+    let outcome = match (outcome, hold) {
+        (outcome @ PhaseOutcome::Restart, _) | (outcome, None) => outcome,
+        // What the step waits for comes first, until the agent is degraded.
+        (PhaseOutcome::Stay(step), Some(hold)) => {
+            let reason = if hold.problem().is_some() { Some(hold) } else { step.reason.or(Some(hold)) };
+            PhaseOutcome::Stay(Wait { reason, ..step })
+        }
+        (_, Some(hold)) => PhaseOutcome::Stay(hold.into()),
+    };
+    (outcome, wait)
+}
+
+/// What the metrics say about the candidate.
+#[derive(Default)]
+struct Findings {
+    /// The first metric that fails with its condition, and whether its measurements have ended.
+    failure: Option<(String, bool)>,
+    /// What the first metric that decides still needs.
+    open: Option<WaitReason>,
+    /// The first metric whose last measurement has failed, within its `failureLimit`.
+    last_failure: Option<WaitReason>,
+}
+
+impl BackgroundProgress {
+    fn measure(
+        &mut self,
+        agent: &AgentContext<'_>,
+        rollout: &ActiveRollout,
+        analyses: &[AnalysisStep],
+        facts: &mut Vec<Fact>,
+    ) -> (Findings, Wait) {
+        let mut measuring = Measuring::new(agent, &rollout.id, self.problem.as_ref(), facts);
+        let (mut findings, mut known, mut are_all_found) = (Findings::default(), mem::take(&mut self.metrics), true);
+        for analysis in analyses {
+            let found =
+                find_template(agent, analysis).and_then(|found| check_background(&found.metrics).map(|()| found));
+            let Ok(FoundTemplate { object: template, version, metrics }) =
+                found.map_err(|why| measuring.note_problem(why))
+            else {
+                measuring.wake_at(after(agent.now, RETRY));
+                are_all_found = false;
+                continue;
+            };
+            // Two analyses can use one template with other arguments.
+            let version = version.with(&analysis.arguments);
+            for metric in &metrics {
+                let index = known.iter().position(|it| it.template == version && it.record.name == metric.name);
+                let mut watched = index.map(|index| known.remove(index)).unwrap_or_else(|| WatchedMetric {
+                    template: version.clone(),
+                    record: new_record(metric),
+                    failures: Vec::new(),
+                });
+                let was_failing = watched.is_failing(metric);
+                self.read(&mut measuring, template, metric, &mut watched);
+                if watched.is_failing(metric) {
+                    let message = with_findings(&failure(metric), Some(&watched.record));
+                    findings.failure.get_or_insert_with(|| (message.clone(), watched.has_ended(metric)));
+                    let (rollout, template) = (rollout.id.clone(), analysis.template.clone());
+                    // A rollback has an Event of its own.
+                    let is_event = !agent.rolls_back_automatically();
+                    let fact = Fact::AnalysisFailed { rollout, template, message, is_event };
+                    measuring.facts.extend(Some(fact).filter(|_| !was_failing));
+                }
+                if watched.has_just_failed(metric) {
+                    findings.last_failure.get_or_insert_with(|| WaitReason::PassingMeasurement(metric.name.clone()));
+                }
+                if findings.open.is_none() && !metric.is_dry_run {
+                    findings.open = watched.open_question(agent, metric);
+                }
+                self.metrics.extend(Some(watched).filter(|watched| watched.record.taken() > 0));
+            }
+        }
+        // A template that is missing for a moment does not lose its failures.
+        self.metrics.extend(known.into_iter().filter(|_| !are_all_found).take(MAX_KEPT));
+        (findings, measuring.finish(&mut self.problem))
+    }
+
+    fn read(&self, measuring: &mut Measuring<'_>, template: &Object, metric: &Metric, watched: &mut WatchedMetric) {
+        if watched.has_ended(metric) {
+            return;
+        }
+        let taken = watched.record.taken();
+        let run = AnalysisRun { step: BACKGROUND_STEP, template: watched.template.clone(), failed_runs: 0, taken };
+        let (delay, retry) = (metric.initial_delay, metric.interval.clamp(MIN_INTERVAL, RETRY));
+        let next = NextMeasurement { template, metric, run, since: self.since, delay, retry };
+        if let Reading::Taken(taken) = measuring.read(next, &mut watched.record) {
+            watched.count(metric, taken.passed);
+        }
+    }
+}
+
+/// How many metrics of missing templates stay in the state.
+const MAX_KEPT: usize = 100;
+
+/// Without the value, so that equal failures have equal messages.
+fn failure(Metric { name, condition, count, failure_limit, .. }: &Metric) -> String {
+    let how_often = match failure_limit {
+        0 => String::new(),
+        limit => format!(", in {} of its last {count} measurements", limit.saturating_add(1)),
+    };
+    format!("{name} does not meet {condition} in the background{how_often}")
+}

@@ -1,0 +1,89 @@
+//! What test conversations need besides their template.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use crate::api::placeholders::BuiltInArguments;
+use crate::api::{AgentRuntime, ConversationQuery, Evidence, Metric, Rollout, RolloutAnalysis};
+use crate::object::{Object, ObjectKey};
+use crate::rollout::input::context::AgentContext;
+use crate::rollout::input::measurement::ConversationRequest;
+use crate::rollout::input::version::{AgentVersion, read_versions};
+use crate::rollout::input::world::World;
+use crate::rollout::rules::measuring::built_in_arguments;
+
+/// How many cases one measurement of a metric with a `verdict` draws. More would go on long after
+/// the verdict is clear, and fewer would need many intervals.
+const DRAWS: u32 = 20;
+
+impl ConversationRequest {
+    /// The next conversations of `metric`. `before` is what its samples have shown so far.
+    ///
+    /// # Errors
+    /// What is missing, for people.
+    pub(super) fn new(
+        agent: &AgentContext<'_>,
+        metric: &Metric,
+        query: &ConversationQuery,
+        before: Option<Evidence>,
+    ) -> Result<Self, String> {
+        let find = |key: ObjectKey| {
+            let missing = || Err(format!("{} {:?} not found", key.kind.kind, key.name));
+            agent.world.test_inputs.get(&key).cloned().unwrap_or_else(missing)
+        };
+        let judge = query.judge_provider(&agent.key.namespace);
+        let is_used_by = |version: &AgentVersion| {
+            let mut providers = version.providers.iter().flatten().filter_map(|(_, provider)| provider.as_ref());
+            providers.any(|provider| judge.as_ref().is_some_and(|judge| provider.is_named_by(judge)))
+        };
+        if agent.candidate.as_ref().is_some_and(is_used_by) && !is_used_by(&agent.stable) {
+            return Err("the judge is the Provider that this rollout tries; name another one".to_owned());
+        }
+        let drawn = before.map_or(0, |evidence| u32::try_from(evidence.samples).unwrap_or(u32::MAX));
+        Ok(Self {
+            agent: agent.key.clone(),
+            query: query.clone(),
+            protocol: query.protocol_of(&agent.world.agent)?,
+            config_map: query.config_map(&agent.key.namespace).map(find).transpose()?,
+            judge: judge.map(find).transpose()?,
+            draws: metric.verdict.as_ref().map(|rule| rule.max_samples.saturating_sub(drawn).min(DRAWS)),
+        })
+    }
+}
+
+/// The ConfigMaps and Providers that the conversations of a candidate need. None at rest.
+pub(crate) fn needed_inputs(world: &World) -> BTreeSet<ObjectKey> {
+    let template = |name: &str| world.analyses.as_ref()?.get(name)?.clone().ok();
+    let mut templates = world.analyses.iter().flat_map(|all| all.values()).flatten();
+    if !templates.any(|template| ConversationQuery::is_in(template)) {
+        return BTreeSet::new();
+    }
+    let (key, (stable, candidate)) = (world.agent.agent_key(), read_versions(world));
+    let inputs = |candidate| inputs_of(&world.agent, template, built_in_arguments(&key, &stable, Some(candidate)));
+    candidate.as_ref().map(inputs).unwrap_or_default()
+}
+
+/// The ConfigMaps and Providers that the conversations of `agent` name. `template` finds a
+/// RolloutAnalysis.
+pub(crate) fn inputs_of(
+    agent: &Object,
+    template: impl Fn(&str) -> Option<Arc<Object>>,
+    built_in: BuiltInArguments<'_>,
+) -> BTreeSet<ObjectKey> {
+    let queries = queries_of(agent, template, built_in);
+    queries.iter().flat_map(|query| query.references(agent.namespace())).collect()
+}
+
+/// The conversations in the analyses of `agent`, with their arguments.
+pub(crate) fn queries_of(
+    agent: &Object,
+    template: impl Fn(&str) -> Option<Arc<Object>>,
+    built_in: BuiltInArguments<'_>,
+) -> Vec<ConversationQuery> {
+    let rollout = AgentRuntime::read(agent).ok().and_then(|agent| agent.rollout);
+    let metrics = rollout.iter().flat_map(Rollout::analyses).filter_map(|(_, step)| {
+        let template = template(&step.template).filter(|template| ConversationQuery::is_in(template))?;
+        RolloutAnalysis::read(&template).ok()?.resolve_with(&step.arguments, built_in).ok()
+    });
+    metrics.flatten().filter_map(|metric| metric.query.conversation().cloned()).collect()
+}

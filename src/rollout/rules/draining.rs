@@ -1,0 +1,71 @@
+//! Open connections of the pods that a promotion replaces.
+//!
+//! Agents speak WebSocket. Routes move only new connections, and the removal of a pod ends the
+//! others in the middle of a sentence. So a promotion waits until the old pods have none, up to a
+//! limit. A rollback does not wait. Without routes, the Service sends new connections to all pods,
+//! so waiting would not help.
+
+use jiff::{SignedDuration, Timestamp};
+
+use crate::api::duration::{after, parse_duration};
+use crate::api::names::DRAIN_TIMEOUT_ANNOTATION;
+use crate::object::{EventRecord, EventType};
+use crate::rollout::fact::Fact;
+use crate::rollout::input::context::{AgentContext, PROPAGATION_TIME};
+use crate::rollout::input::measurement::{MeasuredQuantity, MeasurementRequest, MeasurementTarget};
+use crate::rollout::input::world::World;
+use crate::rollout::rules::waiting::{Wait, WaitReason};
+use crate::rollout::state::{ActiveRollout, Phase};
+use crate::workload::AgentSide;
+
+/// How long a promotion waits by default.
+const DEFAULT_TIMEOUT: SignedDuration = SignedDuration::from_mins(10);
+
+/// How often the connections are counted.
+const INTERVAL: SignedDuration = SignedDuration::from_secs(5);
+
+/// What the removal of the pods of `side` waits for. `None`: they can go.
+pub(crate) fn wait(agent: &AgentContext<'_>, rollout: &ActiveRollout, side: AgentSide) -> Option<Wait> {
+    let routed = agent.observed_routes.as_ref().filter(|_| rollout.phase == Phase::Promoting)?;
+    let end = after(routed.since, timeout(agent));
+    let target = MeasurementTarget {
+        rollout: rollout.id.clone(),
+        metric: format!("open connections of {}", side.omnia_variant()),
+        run: None,
+    };
+    let last = agent.world.measurements.iter().find(|measurement| measurement.target == target);
+    // Until the proxies follow the routes, there are new connections.
+    let count = last.filter(|count| count.at >= after(routed.since, PROPAGATION_TIME) && count.at <= agent.now);
+    let next = match count.map(|count| &count.result) {
+        _ if agent.now >= end => return None,
+        // The pods cannot be reached: nobody knows when to go on.
+        Some(Err(_)) => return None,
+        Some(Ok(open)) if open.value.get() <= 0.0 => return None,
+        Some(Ok(_)) => after(count?.at, INTERVAL),
+        None => agent.now,
+    };
+    let request =
+        MeasurementRequest { target, repeats: last.map(|last| last.at), quantity: MeasuredQuantity::Connections(side) };
+    let measurements = if next <= agent.now { vec![request] } else { Vec::new() };
+    let until: Option<Timestamp> = Some(if measurements.is_empty() { next.min(end) } else { end });
+    Some(Wait { reason: Some(WaitReason::Connections(side)), until, measurements })
+}
+
+fn timeout(agent: &AgentContext<'_>) -> SignedDuration {
+    let written = agent.edited_object().annotation(DRAIN_TIMEOUT_ANNOTATION);
+    written.and_then(|text| parse_duration(text).ok()).unwrap_or(DEFAULT_TIMEOUT)
+}
+
+/// The Event for a promotion that has just ended, if it could not count connections.
+pub(crate) fn uncounted_event(world: &World, facts: &[Fact]) -> Option<EventRecord> {
+    let is_promoted = |id| facts.iter().any(|fact| matches!(fact, Fact::Promoted { rollout, .. } if rollout == id));
+    let mut counts = world.measurements.iter().filter(|it| it.target.run.is_none() && is_promoted(&it.target.rollout));
+    let why = counts.find_map(|count| count.result.as_ref().err())?;
+    Some(EventRecord {
+        about: world.agent.key(),
+        uid: world.agent.uid()?,
+        event_type: EventType::Warning,
+        reason: "ConnectionsNotCounted",
+        message: format!("the promotion has not waited for open connections: {why}"),
+    })
+}

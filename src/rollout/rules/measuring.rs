@@ -1,0 +1,279 @@
+//! What `analysis` steps and the background analysis share: they ask for the measurements that are
+//! due, and read the results in a later evaluation.
+//!
+//! A measurement without a value is an error. It is repeated, and never counts as failed: the fault
+//! may be that of the server that measures.
+
+use jiff::{SignedDuration, Timestamp};
+
+use crate::api::duration::after;
+use crate::api::names::CREDENTIALS_ANNOTATION;
+use crate::api::placeholders::BuiltInArguments;
+use crate::api::verdict::Samples;
+use crate::api::{AnalysisStep, Evidence, FieldError, Metric, MetricQuery, RolloutAnalysis, VerdictRule};
+use crate::ids::{AgentKey, RolloutId};
+use crate::object::Object;
+use crate::rollout::fact::Fact;
+use crate::rollout::input::context::AgentContext;
+use crate::rollout::input::measurement::{
+    AnalysisRun, ConversationRequest, MeasuredQuantity, MeasuredValue, Measurement, MeasurementRequest,
+    MeasurementTarget,
+};
+use crate::rollout::input::version::AgentVersion;
+use crate::rollout::rules::waiting::{Wait, WaitReason};
+use crate::rollout::state::AnalysisProblem;
+use crate::rollout::state::cases::TestedCases;
+use crate::rollout::state::measurements::{MetricRecord, TakenMeasurement, TemplateVersion};
+use crate::text::has_same_words;
+
+/// The wait after an error.
+pub(super) const RETRY: SignedDuration = SignedDuration::from_secs(30);
+
+/// The longest wait after an error of test conversations. It doubles until then, because each
+/// attempt costs money.
+const MAX_RETRY: SignedDuration = SignedDuration::from_mins(10);
+
+/// The shortest time between two measurements of a metric.
+pub(super) const MIN_INTERVAL: SignedDuration = SignedDuration::from_secs(1);
+
+/// How many measurements of a metric the state shows. The history has more.
+const MAX_SHOWN: usize = 5;
+
+/// How long measurements may have no result until the agent counts as degraded.
+const PROBLEM_DEADLINE: SignedDuration = SignedDuration::from_mins(10);
+
+/// The warning of a failed measurement of a metric with `dryRun`.
+const DRY_RUN: &str = "failed, and ignored because of dryRun";
+
+/// One evaluation of some metrics.
+pub(super) struct Measuring<'a> {
+    agent: &'a AgentContext<'a>,
+    rollout: &'a RolloutId,
+    pub(super) facts: &'a mut Vec<Fact>,
+    /// Why a metric that decides has no value.
+    problem: Option<String>,
+    /// Since when the recorded problem exists.
+    problem_since: Option<Timestamp>,
+    /// Whether such a metric waits for its answer.
+    awaits_answer: bool,
+    wait: Wait,
+}
+
+/// The next measurement of a metric.
+pub(super) struct NextMeasurement<'a> {
+    pub(super) template: &'a Object,
+    pub(super) metric: &'a Metric,
+    pub(super) run: AnalysisRun,
+    /// When the analysis began.
+    pub(super) since: Timestamp,
+    /// The time before the first measurement.
+    pub(super) delay: SignedDuration,
+    /// How long to wait after an error.
+    pub(super) retry: SignedDuration,
+}
+
+/// What has become of the next measurement.
+pub(super) enum Reading {
+    Taken(TakenMeasurement),
+    /// Its last attempt had no value.
+    Error,
+    /// It is not due, or has no answer yet.
+    Open,
+}
+
+impl<'a> Measuring<'a> {
+    pub(super) fn new(
+        agent: &'a AgentContext<'a>,
+        rollout: &'a RolloutId,
+        recorded: Option<&AnalysisProblem>,
+        facts: &'a mut Vec<Fact>,
+    ) -> Self {
+        let problem_since = recorded.map(|problem| problem.since);
+        Self { agent, rollout, facts, problem: None, problem_since, awaits_answer: false, wait: Wait::default() }
+    }
+
+    /// Adds the result of the next measurement to `record`. Without a result, requests it once it
+    /// is due.
+    pub(super) fn read(&mut self, next: NextMeasurement<'_>, record: &mut MetricRecord) -> Reading {
+        let NextMeasurement { template, metric, run, since, delay, retry } = next;
+        let (now, step, interval) = (self.agent.now, run.step, metric.interval.max(MIN_INTERVAL));
+        // If the clock was set back, the last measurement counts as taken now.
+        record.last.last_mut().into_iter().for_each(|last| last.at = last.at.min(now));
+        let target = MeasurementTarget { rollout: self.rollout.clone(), metric: metric.name.clone(), run: Some(run) };
+        let result = self.agent.world.measurements.iter().find(|result| result.target == target);
+        let before = record.evidence();
+        if metric.verdict.is_some() && record.taken() > 0 && before.is_none() {
+            // The API server has dropped it, so the samples would never add up.
+            self.note_problem(
+                "the installed CRD of AgentRollouts has no `evidence`; update it, and restart the rollout".to_owned(),
+            );
+            return Reading::Error;
+        }
+        let (due, repeats) = match result.map(|result| (result.at, judge(metric, result, before))) {
+            Some((at, Ok(taken))) => {
+                let taken = TakenMeasurement { at: at.min(now), ..taken };
+                self.report(template, metric, step, &taken);
+                let cases = taken.cases.clone().map(TestedCases::without_answers);
+                record.add(TakenMeasurement { warnings: Vec::new(), cases, ..taken.clone() }, MAX_SHOWN);
+                self.wake_at(after(taken.at, interval));
+                return Reading::Taken(taken);
+            }
+            Some((at, Err(why))) => {
+                if !metric.is_dry_run {
+                    self.note_problem(format!("{}: {why}", metric.name));
+                }
+                let lasted = self.problem_since.filter(|_| metric.query.conversation().is_some());
+                let retry = lasted.map_or(retry, |since| at.duration_since(since).min(MAX_RETRY).max(retry));
+                // If the clock was set back, the retry is due.
+                (if at > now { now } else { after(at, retry) }, Some(at))
+            }
+            None => {
+                // A share has no samples at the start.
+                let is_share = matches!(metric.query, MetricQuery::PrometheusShare { .. });
+                let first_at = after(since, if is_share { delay.max(interval) } else { delay });
+                (record.last.last().map_or(first_at, |last| after(last.at, interval)), None)
+            }
+        };
+        if due > now {
+            self.wake_at(due);
+        } else {
+            let quantity = match metric.query.conversation() {
+                // `find_template` has reported an error.
+                Some(query) => ConversationRequest::new(self.agent, metric, query, before)
+                    .ok()
+                    .map(|request| MeasuredQuantity::Conversations(Box::new(request))),
+                None => {
+                    let credentials = template.annotation(CREDENTIALS_ANNOTATION).map(str::to_owned);
+                    Some(MeasuredQuantity::Metric { query: metric.query.after(now.duration_since(since)), credentials })
+                }
+            };
+            self.wait.measurements.extend(quantity.map(|quantity| MeasurementRequest { target, repeats, quantity }));
+            self.awaits_answer |= !metric.is_dry_run;
+        }
+        if repeats.is_some() { Reading::Error } else { Reading::Open }
+    }
+
+    fn report(&mut self, template: &Object, metric: &Metric, step: usize, measurement: &TakenMeasurement) {
+        self.facts.push(Fact::Measured {
+            rollout: self.rollout.clone(),
+            template: template.name().to_owned(),
+            step,
+            metric: metric.name.clone(),
+            query: metric.query.describe(),
+            condition: metric.condition.clone(),
+            measurement: measurement.clone(),
+        });
+    }
+
+    pub(super) fn note_problem(&mut self, why: String) {
+        self.problem.get_or_insert(why);
+    }
+
+    pub(super) fn wake_at(&mut self, at: Timestamp) {
+        self.wait.until = Some(self.wait.until.map_or(at, |known| known.min(at)));
+    }
+
+    /// Updates the recorded problem, and returns the requests and the time of the next one.
+    pub(super) fn finish(self, recorded: &mut Option<AnalysisProblem>) -> Wait {
+        *recorded = match self.problem {
+            Some(why) => Some(update_problem(self.agent, recorded, why)),
+            // Without an answer, the problem may still exist.
+            None => recorded.take().filter(|_| self.awaits_answer),
+        };
+        Wait { reason: recorded.as_ref().map(|problem| problem.to_wait_reason(self.agent.now)), ..self.wait }
+    }
+}
+
+/// What a result counts as. `before` is what the samples have shown until then.
+fn judge(metric: &Metric, result: &Measurement, before: Option<Evidence>) -> Result<TakenMeasurement, String> {
+    let MeasuredValue { value, mut warnings } = result.result.clone()?;
+    let (value, passed, evidence) = match &metric.verdict {
+        None => (value, metric.condition.is_met_by(value), None),
+        Some(rule) => {
+            let samples = result.details.samples.clone().ok_or("a verdict needs scores from 0 to 1")?;
+            let earlier = before.filter(|_| metric.query.conversation().is_some());
+            let earlier = earlier.and_then(|it| Samples::of_share(it.mean.get(), it.samples as f64));
+            let evidence = rule.weigh(&samples.and(&earlier.unwrap_or_default()), before.map(|it| it.standing));
+            let evidence = evidence.ok_or("there are no samples yet")?;
+            (evidence.mean, !rule.fails(evidence.standing), Some(evidence))
+        }
+    };
+    warnings.extend((metric.is_dry_run && !passed).then(|| DRY_RUN.to_owned()));
+    Ok(TakenMeasurement { at: result.at, value, passed, warnings, evidence, cases: result.details.cases.clone() })
+}
+
+/// The name of a metric with a verdict, and what its samples show.
+pub(super) fn progress(metric: &Metric, rule: &VerdictRule, evidence: Evidence) -> String {
+    let limit =
+        if evidence.standing.is_open() { format!("; at most {} samples", rule.max_samples) } else { String::new() };
+    format!("{}: {evidence} ({}{limit})", metric.name, metric.condition)
+}
+
+/// The message of a failure, with the samples or the cases that have led to it.
+pub(super) fn with_findings(message: &str, record: Option<&MetricRecord>) -> String {
+    record.and_then(MetricRecord::findings).map_or_else(|| message.to_owned(), |found| format!("{message}: {found}"))
+}
+
+/// The record of a metric before its first measurement.
+pub(super) fn new_record(metric: &Metric) -> MetricRecord {
+    MetricRecord::new(&metric.name, &metric.query.describe(), &metric.condition.to_string())
+}
+
+/// The template of an analysis.
+pub(super) struct FoundTemplate<'a> {
+    pub(super) object: &'a Object,
+    /// It also changes with the tests in ConfigMaps.
+    pub(super) version: TemplateVersion,
+    /// With the arguments.
+    pub(super) metrics: Vec<Metric>,
+}
+
+/// Finds the template of an analysis, and all that its conversations need.
+pub(super) fn find_template<'a>(agent: &'a AgentContext<'_>, step: &AnalysisStep) -> Result<FoundTemplate<'a>, String> {
+    let templates = agent.world.analyses.as_ref().ok_or("RolloutAnalysis CRD not installed (EE feature)")?;
+    let name = &step.template;
+    let template = templates.get(name).ok_or_else(|| format!("RolloutAnalysis {name:?} not found"))?;
+    let template = template.as_ref().map_err(String::clone)?;
+    let analysis = RolloutAnalysis::read(template).map_err(|errors| {
+        let errors = errors.iter().map(FieldError::to_string).collect::<Vec<_>>().join("; ");
+        format!("invalid RolloutAnalysis {name:?}: {errors}")
+    })?;
+    let built_in = built_in_arguments(&agent.key, &agent.stable, agent.candidate.as_ref());
+    let metrics = analysis.resolve_with(&step.arguments, built_in);
+    let metrics = metrics.map_err(|why| format!("invalid arguments for RolloutAnalysis {name:?}: {why}"))?;
+    let mut version = TemplateVersion::of(template);
+    for (metric, query) in metrics.iter().filter_map(|metric| Some((metric, metric.query.conversation()?))) {
+        let request = ConversationRequest::new(agent, metric, query, None);
+        if let Some(tests) = request.map_err(|why| format!("{}: {why}", metric.name))?.config_map {
+            version = version.with(tests.at("/data"));
+        }
+    }
+    Ok(FoundTemplate { object: template, version, metrics })
+}
+
+pub(super) fn built_in_arguments<'a>(
+    agent: &'a AgentKey,
+    stable: &'a AgentVersion,
+    candidate: Option<&'a AgentVersion>,
+) -> BuiltInArguments<'a> {
+    BuiltInArguments {
+        agent: Some(agent),
+        candidate_version: candidate.and_then(|candidate| candidate.pack_version.as_deref()),
+        stable_version: stable.pack_version.as_deref(),
+    }
+}
+
+/// The problem with this message. It keeps its start, and also its old message if only numbers and
+/// ids have changed, because each change costs writes.
+fn update_problem(agent: &AgentContext<'_>, before: &Option<AnalysisProblem>, message: String) -> AnalysisProblem {
+    let Some(before) = before else { return AnalysisProblem { since: agent.now, message } };
+    let message = if has_same_words(&before.message, &message) { before.message.clone() } else { message };
+    AnalysisProblem { since: before.since.min(agent.now), message }
+}
+
+impl AnalysisProblem {
+    fn to_wait_reason(&self, now: Timestamp) -> WaitReason {
+        let is_overdue = now.duration_since(self.since) >= PROBLEM_DEADLINE;
+        WaitReason::CannotMeasure { message: self.message.clone(), since: self.since, is_overdue }
+    }
+}

@@ -1,0 +1,42 @@
+//! The rules: what happens next in a rollout, and how many pods and how much traffic each version
+//! gets.
+//!
+//! | Question | File |
+//! |---|---|
+//! | When does a rollout go to its next phase? What if the spec changes? | `transition` |
+//! | Why does a candidate not start? | `start`, `after`, `pack_content`, `rejection`, `settled` |
+//! | When does a new pack version become the candidate? | `trigger` |
+//! | When is a step done? | `steps`, with one file for each kind |
+//! | When does an analysis pass? | `steps/analysis`, `background`, `measuring`, `conversations` |
+//! | What if pods fail, do not start, or have no room? | `pods`, then `steps/pods` |
+//! | How is an edit of the spec rolled out and reverted? | `on_edit` |
+//! | Which change is committed? | `decision` |
+//! | How many pods and how much traffic does each version get? | `replicas`, `routes`, `draining` |
+//! | When does stable take the traffic back? | `rollback` |
+//! | Why does no user reach a candidate during its tests? | `isolation` |
+//! | Which versions count as proven after the state was lost? | `remembered` |
+//! | How is an outcome told at least once? | `untold` |
+//! | What does an agent wait for? | `waiting` |
+
+mod after;
+mod background;
+pub(crate) mod conversations;
+pub(crate) mod decision;
+pub(crate) mod draining;
+pub(crate) mod isolation;
+mod measuring;
+pub(crate) mod on_edit;
+pub(crate) mod pack_content;
+pub(crate) mod pods;
+mod rejection;
+pub(crate) mod remembered;
+pub(crate) mod replicas;
+mod rollback;
+pub(crate) mod routes;
+mod settled;
+mod start;
+pub(crate) mod steps;
+pub(crate) mod transition;
+mod trigger;
+mod untold;
+pub(crate) mod waiting;

@@ -1,0 +1,68 @@
+//! Invalid packs. Pods with one become ready, and then fail each message.
+//!
+//! A version with an invalid pack does not start beside a stable version with a valid one. If
+//! stable has one, the agent is degraded until a rollout starts.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use crate::api::candidate::pack_refs;
+use crate::api::prompt_pack::{PACK_FILE, PromptPack, is_newer_version, resolve_pack};
+use crate::manifest::{ACCEPT_INVALID_PACK, Diagnostic, PackCheck};
+use crate::object::{Object, ObjectKey};
+use crate::rollout::input::context::AgentContext;
+use crate::rollout::state::RolloutState;
+use crate::text::{one_line, shorten};
+
+/// A field of a pack can have a path of any length.
+const MAX_FIELD_CHARS: usize = 200;
+
+/// The ConfigMaps with the pack of stable, and with those among `packs` that may start. None during
+/// a rollout.
+pub(crate) fn needed_pack_contents(agent: &Object, state: &RolloutState, packs: &[Arc<Object>]) -> BTreeSet<ObjectKey> {
+    let references = if state.active.is_none() { pack_refs(agent) } else { Vec::new() };
+    let selected: Vec<_> = references.iter().filter_map(|it| resolve_pack(packs, agent.namespace(), it).ok()).collect();
+    let stable = selected.first().and_then(|pack| pack.text("/spec/version")).unwrap_or_default();
+    let is_newer = |pack: &&Arc<Object>| is_newer_version(pack.text("/spec/version").unwrap_or_default(), stable);
+    let has_trigger = agent.at("/spec/rollout/trigger").is_some();
+    let newer = packs.iter().filter(|pack| has_trigger && !selected.is_empty() && is_newer(pack));
+    selected.iter().copied().chain(newer).filter_map(|pack| PromptPack::content_of(pack)).collect()
+}
+
+/// Why a version with this PromptPack must not start. `None` also if the pack of stable is invalid:
+/// then the runtime is newer than the rules, or the agent does not answer anyway.
+pub(crate) fn why_refused(agent: &AgentContext<'_>, pack: &Object) -> Option<String> {
+    let check = PackCheck::of_agent(agent.edited_object())?;
+    let (key, stable) =
+        (PromptPack::content_of(pack)?, content(agent, &PromptPack::content_of(agent.stable.pack.as_ref().ok()?)?)?);
+    let why = match content(agent, &key) {
+        Some(_) => why_invalid(agent, pack)?,
+        // It can arrive after its PromptPack, and must not escape the check.
+        None => with_way_out(&format!("{key} not found; create it")),
+    };
+    check.of_config_map(stable).is_empty().then_some(why)
+}
+
+/// Why the runtime cannot answer with this PromptPack.
+pub(crate) fn why_invalid(agent: &AgentContext<'_>, pack: &Object) -> Option<String> {
+    let key = PromptPack::content_of(pack)?;
+    let problems = PackCheck::of_agent(agent.edited_object())?.of_config_map(content(agent, &key)?);
+    // A misspelt field is also a missing one, and only the former has a hint.
+    let problem = problems.iter().find(|problem| problem.hint.is_some()).or(problems.first())?;
+    Some(with_way_out(&format!("invalid pack in {key}: {}", describe(problem))))
+}
+
+fn content<'a>(agent: &AgentContext<'a>, key: &ObjectKey) -> Option<&'a Arc<Object>> {
+    agent.world.pack_contents.iter().find(|object| object.is_named_by(key))
+}
+
+fn with_way_out(why: &str) -> String {
+    format!("{why}, or annotate the agent with {ACCEPT_INVALID_PACK}")
+}
+
+fn describe(Diagnostic { position, field, message, hint, .. }: &Diagnostic) -> String {
+    let field = if field.is_empty() { String::new() } else { format!("{}: ", shorten(field, MAX_FIELD_CHARS)) };
+    let place = if message.starts_with(PACK_FILE) { String::new() } else { format!("{PACK_FILE}:{}: ", position.line) };
+    let hint = hint.as_ref().map(|hint| format!(" ({})", shorten(hint, MAX_FIELD_CHARS))).unwrap_or_default();
+    one_line(&format!("{place}{field}{message}{hint}; publish a corrected version"))
+}

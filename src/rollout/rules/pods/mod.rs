@@ -1,0 +1,45 @@
+//! What the pods of an agent show that their Deployments do not.
+//!
+//! | File | Contents |
+//! |---|---|
+//! | `stability` | pods that fail after they were ready |
+//! | `missing` | why a version does not get its pods |
+//! | `room` | how many pods fit into a quota |
+
+pub(crate) mod missing;
+pub(crate) mod room;
+mod stability;
+
+use jiff::Timestamp;
+
+use crate::api::duration::after;
+use crate::rollout::input::context::AgentContext;
+use crate::rollout::input::deployment::{Deployment, own_deployments};
+use crate::rollout::input::pod::Pod;
+use crate::rollout::input::world::World;
+use crate::rollout::state::pods::PodRecord;
+use crate::workload::AgentSide;
+
+/// When the passing of time changes what the pods mean.
+pub(crate) fn next_change(agent: &AgentContext<'_>, record: &PodRecord) -> Option<Timestamp> {
+    let deadline = agent.progress_deadline();
+    let versions = [(AgentSide::Candidate, &record.candidate), (AgentSide::Stable, &record.stable)];
+    let unstable = versions.into_iter().filter_map(|(side, pods)| Some((side, pods.instability.as_ref()?)));
+    let times = unstable.flat_map(|(side, it)| [it.end(side, deadline), Some(after(it.since, deadline))]);
+    times
+        .chain(agent.all_pods().map(Pod::down_at))
+        .chain([missing::next_change(agent), room::next_change(agent, record)])
+        .flatten()
+        .filter(|at| *at > agent.now)
+        .min()
+}
+
+/// Whether the engine needs [`World::pods`]. It does not for an agent at rest with all its pods.
+pub(crate) fn are_needed(world: &World) -> bool {
+    let [stable, candidate] = own_deployments(&world.agent, &world.live);
+    let recorded = world.agent_rollout();
+    candidate.is_some()
+        || stable.as_ref().is_some_and(Deployment::lacks_pods)
+        || missing::were_failing(&world.agent)
+        || recorded.is_some_and(|it| it.at("/status/active").or(it.at("/status/pods")).is_some())
+}

@@ -1,0 +1,105 @@
+//! Asks only for as many pods as fit into a quota.
+//!
+//! A quota counts a pod until it has terminated. A ReplicaSet whose pods are refused retries after
+//! a delay that grows to 1000 seconds, and does not notice when room becomes free. So after a
+//! refusal, a version grows only as fast as pods of the agent leave.
+
+use jiff::Timestamp;
+
+use crate::rollout::input::context::AgentContext;
+use crate::rollout::input::deployment::Deployment;
+use crate::rollout::input::pod::PodState;
+use crate::rollout::rules::replicas::{DeploymentTarget, DeploymentTargets};
+use crate::rollout::rules::routes;
+use crate::rollout::state::ActiveRollout;
+use crate::rollout::state::pods::PodRecord;
+use crate::workload::AgentSide;
+
+/// How many pods of the agent fit. `None`: no limit is known, or no pod of the agent will leave.
+pub(crate) fn measure(agent: &AgentContext<'_>) -> Option<u32> {
+    let recorded = agent.pod_record.room;
+    if agent.pods.is_none() {
+        return recorded.filter(|_| !agent.world.deployments_are_current);
+    }
+    let pods = taking_room(agent);
+    if agent.candidate_deployment.is_none() && !is_any_terminating(agent) {
+        None
+    } else if deployments(agent).any(Deployment::is_over_quota) {
+        Some(pods)
+    } else {
+        recorded.filter(|room| pods <= *room)
+    }
+}
+
+/// When a terminating pod stops counting, even if it stays.
+pub(crate) fn next_change(agent: &AgentContext<'_>, record: &PodRecord) -> Option<Timestamp> {
+    record.room.and_then(|_| agent.all_pods().filter_map(|pod| pod.end_of_termination()).min())
+}
+
+/// Whether a version lacks pods because no node or no quota has room for them.
+pub(crate) fn is_lacking(agent: &AgentContext<'_>, record: &PodRecord, side: AgentSide) -> bool {
+    record.room.is_some()
+        || agent.deployment(side).is_some_and(Deployment::is_over_quota)
+        || agent.pods_of(side).any(|pod| pod.state == PodState::Unschedulable)
+}
+
+/// Whether stable may have asked for fewer pods than the agent needs.
+pub(crate) fn limits_stable(agent: &AgentContext<'_>, record: &PodRecord) -> bool {
+    record.room.is_some() && !agent.has_all_stable_pods(agent.total_replicas())
+}
+
+/// Lowers the targets to the pods that fit.
+pub(crate) fn limit(
+    agent: &AgentContext<'_>,
+    rollout: Option<&ActiveRollout>,
+    record: &PodRecord,
+    targets: DeploymentTargets,
+) -> DeploymentTargets {
+    let Some(room) = record.room.filter(|_| agent.pods.is_some()) else { return targets };
+    let free = room.saturating_sub(taking_room(agent));
+    let shrinks = |side, target: DeploymentTarget| present(agent, side) > target.replicas();
+    let is_changing = is_any_terminating(agent)
+        || deployments(agent).any(|it| !it.is_observed || it.available < it.pods)
+        || shrinks(AgentSide::Stable, targets.stable)
+        || shrinks(AgentSide::Candidate, targets.candidate);
+    // If nothing frees room, one more pod finds out whether there is any, or shows the refusal.
+    let more = if is_changing { free } else { free.max(1) };
+    let is_idle = rollout.is_some_and(|rollout| routes::replaces_in_place(agent, rollout));
+    let limit = |side, target: DeploymentTarget| match agent.deployment(side) {
+        // In a rolling update, fewer replicas would remove old pods that still serve.
+        Some(live) if live.updated < live.pods && !(is_idle && side == AgentSide::Stable) => target,
+        live => {
+            let accepted = live.filter(|live| !live.is_over_quota()).map_or(0, |live| live.desired);
+            target.at_most(accepted.max(present(agent, side) + more))
+        }
+    };
+    DeploymentTargets {
+        stable: limit(AgentSide::Stable, targets.stable),
+        candidate: limit(AgentSide::Candidate, targets.candidate),
+        // Each pod that leaves is room for the next one.
+        scale_down_can_wait: false,
+    }
+}
+
+/// The pods of a version that are not terminating. One of the two watches may be behind.
+fn present(agent: &AgentContext<'_>, side: AgentSide) -> u32 {
+    count(agent.pods_of(side).filter(|pod| !matches!(pod.state, PodState::Terminating | PodState::OverLimit)))
+        .max(agent.deployment(side).map_or(0, |deployment| deployment.pods))
+}
+
+/// The pods that count for a quota.
+fn taking_room(agent: &AgentContext<'_>) -> u32 {
+    count(agent.all_pods().filter(|pod| pod.state != PodState::OverLimit))
+}
+
+fn is_any_terminating(agent: &AgentContext<'_>) -> bool {
+    agent.all_pods().any(|pod| pod.state == PodState::Terminating)
+}
+
+fn deployments<'a>(agent: &'a AgentContext<'_>) -> impl Iterator<Item = &'a Deployment> {
+    agent.stable_deployment.iter().chain(&agent.candidate_deployment)
+}
+
+fn count<T>(items: impl Iterator<Item = T>) -> u32 {
+    items.fold(0, |count, _| count + 1)
+}

@@ -1,0 +1,165 @@
+//! Starts rollbacks, and decides how long a candidate stays rejected.
+//!
+//! A candidate is rejected if it fails, or if its promotion is reverted. It does not start again
+//! (`start`) until a person changes it, or removes it and adds it again. Each synced commit decides
+//! about each rejection by the first row that applies:
+//!
+//! | The manifest | The rejection |
+//! |---|---|
+//! | has the version as its candidate, and an earlier commit has removed it | ends |
+//! | has the version as its candidate | stays |
+//! | is in a commit from before the rollback | stays |
+//! | has the version as an edit that waits for the candidate | stays |
+//! | has a candidate with the track that has selected the version | stays |
+//! | has the version in the spec again, after a revert of its promotion | stays |
+//! | does not have the version | stays, and notes the first such commit as the removal |
+//!
+//! A removal between two fetches counts too, unless it is the promotion whose revert has rejected
+//! the version. One that a force push has undone does not count. For an agent that is not in git,
+//! all rejections end when it has no candidate.
+
+use crate::decision::RollbackReason;
+use crate::ids::CommitSha;
+use crate::rollout::fact::Fact;
+use crate::rollout::input::context::AgentContext;
+use crate::rollout::input::git::{AgentOrigin, GitView};
+use crate::rollout::input::version::AgentVersion;
+use crate::rollout::rules::transition::Transition;
+use crate::rollout::rules::{after, on_edit};
+use crate::rollout::state::known_versions::RejectionUpdate;
+use crate::rollout::state::{ActiveRollout, Phase, Promotion, RejectedCandidate, RolloutResult};
+
+/// Starts the rollback of a rollout, and rejects the candidate if it failed or its promotion was
+/// reverted.
+///
+/// `detail` is a sentence for the commit message.
+pub(crate) fn roll_back(
+    agent: &AgentContext<'_>,
+    next: &mut Transition,
+    mut rollout: ActiveRollout,
+    reason: RollbackReason,
+    detail: String,
+) {
+    let is_in_spec = agent.candidate.as_ref().is_some_and(|it| it.digest == rollout.candidate.digest);
+    let is_reverted = reason == RollbackReason::PromotionReverted && is_in_spec;
+    // The commit of an abort has already removed the version.
+    let is_removed = reason == RollbackReason::Aborted && !is_in_spec;
+    if reason.is_failure() && !is_removed || is_reverted {
+        let left = on_edit::left_in_place(agent, &next.state).filter(|_| reason.is_failure());
+        let detail = [detail].into_iter().chain(left).collect::<Vec<_>>().join("; ");
+        after::record_rejection(agent, &mut next.state, &rollout.candidate.digest);
+        next.state.reject(RejectedCandidate {
+            rollout: rollout.id.clone(),
+            candidate: rollout.candidate.clone(),
+            reason,
+            detail,
+            metrics: next.state.measurements_of(&rollout),
+            at: agent.now,
+            commit: agent.world.origin.synced().cloned(),
+            removed_by: None,
+        });
+    }
+    if rollout.phase == Phase::Promoting && reason == RollbackReason::Superseded {
+        // The promotion is in git, so a person can still revert it.
+        let (from, candidate) = (rollout.stable.clone(), rollout.candidate.clone());
+        next.state.add_promotion(Promotion { rollout: rollout.id.clone(), from, candidate });
+    }
+    let title = rollout.candidate.title.clone();
+    next.facts.push(Fact::RolledBack { rollout: rollout.id.clone(), title, reason });
+    rollout.phase = Phase::RollingBack { reason };
+    next.state.active = Some(rollout);
+}
+
+/// Updates the rejected candidates from the newest commit: allows those that a person added again,
+/// and rejects the candidate of a reverted promotion.
+pub(crate) fn update_rejections(agent: &AgentContext<'_>, next: &mut Transition) {
+    let candidate = agent.candidate.as_ref().map(|candidate| &candidate.digest);
+    let is_idle = next.state.active.is_none();
+    match &agent.world.origin {
+        AgentOrigin::Git(git @ GitView { synced: Some(synced), .. }) => {
+            next.state.update_rejections(|rejected| follow_commit(agent, git, synced, rejected));
+        }
+        // The next candidate is one that a person adds. A trigger does not set a version twice.
+        AgentOrigin::ByHand if candidate.is_none() && is_idle => {
+            next.state.update_rejections(|_| RejectionUpdate::Ends);
+        }
+        AgentOrigin::Git(_) | AgentOrigin::ByHand => {}
+    }
+    if is_idle && agent.is_synced() {
+        // If the candidate was an edit of the spec, its revert leaves no candidate.
+        let is_revert = |promotion: &Promotion| candidate.is_none_or(|found| *found == promotion.candidate.digest);
+        let reverted = next.state.undo_promotions_from(&agent.stable.digest).into_iter().rfind(is_revert);
+        reverted.into_iter().for_each(|promotion| record_revert(agent, next, promotion));
+    }
+}
+
+/// The table at the top of this file.
+fn follow_commit(
+    agent: &AgentContext<'_>,
+    git: &GitView,
+    synced: &CommitSha,
+    rejected: &RejectedCandidate,
+) -> RejectionUpdate {
+    let was_reverted = rejected.reason == RollbackReason::PromotionReverted;
+    let unseen = git.removals.get(&rejected.rollout).filter(|removal| !(removal.is_reverted_promotion && was_reverted));
+    let removed_by = unseen.map(|removal| removal.commit.clone()).or_else(|| rejected.removed_by.clone());
+    let removal = removed_by.as_ref().filter(|commit| git.ancestors.contains(*commit));
+    let (version, commit) = (&rejected.candidate, rejected.commit.clone());
+    let candidate = agent.candidate.as_ref();
+    if candidate.is_some_and(|candidate| candidate.digest == version.digest) {
+        if removal.is_some_and(|commit| commit != synced) {
+            return RejectionUpdate::Ends;
+        }
+        let commit = agent.world.origin.on_branch(commit.unwrap_or_else(|| synced.clone()));
+        return RejectionUpdate::Stays { commit: Some(commit), removed_by };
+    }
+    // Git servers sometimes return an older commit. It can look like the revert of a promotion.
+    let is_older = commit.as_ref().is_some_and(|commit| !git.ancestors.contains(commit));
+    let waits = || {
+        on_edit::waiting_edit(agent)
+            .is_some_and(|edit| AgentVersion::resolve(agent.world, edit).digest == version.digest)
+    };
+    // An edit of the pods only inherits the track of stable.
+    let has_its_track = version.pinned_version.is_none()
+        && candidate.is_some_and(|candidate| {
+            candidate.to_candidate().version == version.version && candidate.written.has_pods_of(&agent.stable.written)
+        });
+    let is_promoted_again = was_reverted && version.digest == agent.stable.digest;
+    let is_removal = removal.is_none() && !(is_older || waits() || has_its_track || is_promoted_again);
+    RejectionUpdate::Stays { commit, removed_by: if is_removal { Some(synced.clone()) } else { removed_by } }
+}
+
+/// Whether a person has reverted the promotion of a rollout before the engine saw that promotion.
+pub(crate) fn is_promotion_reverted(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> bool {
+    let AgentOrigin::Git(git) = &agent.world.origin else { return false };
+    git.removals.get(&rollout.id).is_some_and(|removal| removal.is_reverted_promotion)
+}
+
+/// A person reverted a promotion. If that puts the candidate back into the manifest, it must not
+/// start again.
+fn record_revert(agent: &AgentContext<'_>, next: &mut Transition, promotion: Promotion) {
+    let Promotion { rollout, candidate, from: _ } = promotion;
+    let (reason, title) = (RollbackReason::PromotionReverted, candidate.title.clone());
+    if agent.candidate.is_some() {
+        after::record_rejection(agent, &mut next.state, &candidate.digest);
+        next.state.reject(RejectedCandidate {
+            rollout: rollout.clone(),
+            candidate,
+            reason,
+            detail: "It was promoted, and the commit of the promotion was reverted.".to_owned(),
+            metrics: Vec::new(),
+            at: agent.now,
+            commit: agent.world.origin.synced().cloned(),
+            removed_by: None,
+        });
+    }
+    let (rolled_back, at) = (Some(reason), agent.now);
+    next.state.last_result = Some(RolloutResult {
+        rollout: rollout.clone(),
+        candidate: title.clone(),
+        rolled_back,
+        detail: String::new(),
+        at,
+    });
+    next.facts.push(Fact::RolledBack { rollout, title, reason });
+}

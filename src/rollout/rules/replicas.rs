@@ -1,0 +1,218 @@
+//! Decides how many pods stable and the candidate get now.
+//!
+//! Traffic only reaches available pods, and a version loses pods only after its traffic. If both
+//! versions share the pods of an agent, stable gives up one pod for each available candidate pod,
+//! and gets it back at once if that pod fails. `rollback` has the rules for the way back.
+
+use crate::rollout::input::context::AgentContext;
+use crate::rollout::input::deployment::Deployment;
+use crate::rollout::rules::pods::room;
+use crate::rollout::rules::{isolation, rollback, routes};
+use crate::rollout::state::pods::PodRecord;
+use crate::rollout::state::routing::Replicas;
+use crate::rollout::state::{ActiveRollout, Phase};
+
+/// What happens to a Deployment.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum DeploymentTarget {
+    /// It gets the template of the spec and this number of pods.
+    Update { replicas: u32 },
+    /// It keeps its template and gets this number of pods.
+    Scale { replicas: u32 },
+    /// It is deleted.
+    Delete,
+}
+
+impl DeploymentTarget {
+    /// The number of pods.
+    pub(crate) fn replicas(self) -> u32 {
+        match self {
+            Self::Update { replicas } | Self::Scale { replicas } => replicas,
+            Self::Delete => 0,
+        }
+    }
+
+    /// The same with at most `limit` pods.
+    pub(crate) fn at_most(self, limit: u32) -> Self {
+        match self {
+            Self::Update { replicas } => Self::Update { replicas: replicas.min(limit) },
+            Self::Scale { replicas } => Self::Scale { replicas: replicas.min(limit) },
+            Self::Delete => Self::Delete,
+        }
+    }
+}
+
+/// What happens to both Deployments.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct DeploymentTargets {
+    pub(crate) stable: DeploymentTarget,
+    pub(crate) candidate: DeploymentTarget,
+    /// Whether a scale-down can wait a few seconds. By then more pods of the other version are
+    /// available, so one write removes several pods. It cannot wait longer: a full cluster has no
+    /// room for more of them until then.
+    pub(crate) scale_down_can_wait: bool,
+}
+
+/// How many pods each version needs for the desired weight.
+pub(crate) fn needed(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> Replicas {
+    let total = agent.total_replicas();
+    if isolation::is_due(agent, rollout) {
+        return Replicas { candidate: 1, stable: total };
+    }
+    rollout.routing.replicas(total, rollout.desired_weight(total))
+}
+
+/// Decides what happens to the Deployments of an agent.
+pub(crate) fn targets(
+    agent: &AgentContext<'_>,
+    rollout: Option<&ActiveRollout>,
+    record: &PodRecord,
+) -> DeploymentTargets {
+    let targets = match rollout {
+        Some(rollout) => targets_of_rollout(agent, rollout, record),
+        None => targets_without_rollout(agent, record),
+    };
+    let targets = isolation::keep_hidden(agent, rollout, routes::keep_routed_pods(agent, rollout, targets));
+    room::limit(agent, rollout, record, targets)
+}
+
+/// Stable gets another version only from a spec that is known to be the one in git.
+fn targets_without_rollout(agent: &AgentContext<'_>, record: &PodRecord) -> DeploymentTargets {
+    let mut targets = back_to_stable(agent, rollback::room_for_candidate(agent, record));
+    let running = agent.stable_deployment.as_ref().and_then(|stable| stable.digest.as_ref());
+    if !agent.is_synced() && running.is_some_and(|running| *running != agent.stable.digest) {
+        targets.stable = DeploymentTarget::Scale { replicas: agent.total_replicas() };
+    }
+    targets
+}
+
+fn targets_of_rollout(agent: &AgentContext<'_>, rollout: &ActiveRollout, record: &PodRecord) -> DeploymentTargets {
+    let has_routes = rollout.routing.has_routes();
+    let targets = match rollout.phase {
+        Phase::Stepping(_) | Phase::AwaitingPromotion { .. } if has_routes => routes::stepping(agent, rollout),
+        Phase::Stepping(_) | Phase::AwaitingPromotion { .. } => stepping(agent, rollout, record),
+        Phase::Promoting if has_routes => routes::promoting(agent, rollout),
+        Phase::Promoting => promoting(agent, rollout),
+        Phase::RollingBack { .. } if rollback::takes_traffic(agent, rollout) => back_to_stable(agent, 0),
+        Phase::RollingBack { .. } => back_to_stable(agent, rollback::room_for_candidate(agent, record)),
+    };
+    if agent.is_synced() { targets } else { keep_versions(agent, rollout, targets) }
+}
+
+/// The live spec is not the one in git, so a rollout keeps the versions that it has.
+fn keep_versions(agent: &AgentContext<'_>, rollout: &ActiveRollout, targets: DeploymentTargets) -> DeploymentTargets {
+    let spec = Some(&agent.stable.digest);
+    let (stable, candidate) = match rollout.phase {
+        Phase::Promoting => (&rollout.candidate.digest, spec),
+        _ => (&rollout.stable, agent.candidate.as_ref().map(|candidate| &candidate.digest)),
+    };
+    let keep = |target, is_same: bool| match target {
+        DeploymentTarget::Update { replicas } if !is_same => DeploymentTarget::Scale { replicas },
+        target => target,
+    };
+    DeploymentTargets {
+        stable: keep(targets.stable, spec == Some(stable)),
+        candidate: keep(targets.candidate, candidate == Some(&rollout.candidate.digest)),
+        ..targets
+    }
+}
+
+fn stepping(agent: &AgentContext<'_>, rollout: &ActiveRollout, record: &PodRecord) -> DeploymentTargets {
+    let total = agent.total_replicas();
+    let needed = needed(agent, rollout);
+    let desired = agent.candidate_deployment.as_ref().map_or(0, |deployment| deployment.desired);
+    let available = agent.candidate_available();
+    let candidate = if desired > needed.candidate {
+        not_replaced(agent, total, desired, available).max(needed.candidate)
+    } else {
+        needed.candidate
+    };
+    // Pods that fail again and again replace none of stable.
+    let stable = if record.repeated_failures().is_some() { total } else { stable_replicas(agent, needed, total) };
+    DeploymentTargets {
+        stable: DeploymentTarget::Update { replicas: stable },
+        candidate: DeploymentTarget::Update { replicas: candidate },
+        scale_down_can_wait: available < needed.candidate,
+    }
+}
+
+/// First the candidate gets all pods, and stable scales down. Then stable gets the new template.
+/// The candidate gives up one pod for each that stable gets, and is deleted when stable is
+/// complete. So the agent always has enough pods, and a full cluster has room for them.
+fn promoting(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> DeploymentTargets {
+    let total = agent.total_replicas();
+    let stable = agent.stable_deployment.as_ref();
+    // While the Deployment watch is failing, stable may not be complete any more. A candidate that
+    // is already without pods is deleted anyway.
+    let is_scaled_to_zero = agent.candidate_deployment.as_ref().is_some_and(|candidate| candidate.desired == 0);
+    let is_current = is_scaled_to_zero || agent.world.deployments_are_current;
+    if is_current && agent.has_all_stable_pods(total) {
+        return DeploymentTargets {
+            stable: DeploymentTarget::Update { replicas: total },
+            candidate: DeploymentTarget::Delete,
+            scale_down_can_wait: false,
+        };
+    }
+    let needed = needed(agent, rollout);
+    let available = agent.candidate_available();
+    let is_scaled_down = |stable: &Deployment| {
+        available >= needed.candidate
+            && stable.is_observed
+            && stable.desired <= needed.stable
+            && stable.pods <= needed.stable
+    };
+    if let Some(stable) = stable
+        && stable.digest.as_ref() != Some(&agent.stable.digest)
+        && !is_scaled_down(stable)
+    {
+        return DeploymentTargets {
+            stable: DeploymentTarget::Scale { replicas: stable_replicas(agent, needed, total) },
+            candidate: DeploymentTarget::Update { replicas: needed.candidate },
+            scale_down_can_wait: available < needed.candidate,
+        };
+    }
+    let is_known = agent.world.deployments_are_current && stable.is_none_or(|stable| stable.is_observed);
+    let candidate = match &agent.candidate_deployment {
+        Some(candidate) if !is_known => candidate.desired,
+        // It keeps a pod until stable is complete.
+        _ => needed.candidate.min(total.saturating_sub(new_stable_pods(agent)).max(1)),
+    };
+    DeploymentTargets {
+        stable: DeploymentTarget::Update { replicas: total },
+        candidate: DeploymentTarget::Update { replicas: candidate },
+        scale_down_can_wait: true,
+    }
+}
+
+/// Stable gets all its pods at once. The candidate loses unavailable pods at once, and the others
+/// as stable replaces them. It keeps `at_most` pods.
+fn back_to_stable(agent: &AgentContext<'_>, at_most: u32) -> DeploymentTargets {
+    let total = agent.total_replicas();
+    let deployment = agent.candidate_deployment.as_ref();
+    let left = deployment.map_or(0, |it| not_replaced(agent, total, it.desired, it.available).min(at_most));
+    DeploymentTargets {
+        stable: DeploymentTarget::Update { replicas: total },
+        candidate: if left == 0 { DeploymentTarget::Delete } else { DeploymentTarget::Scale { replicas: left } },
+        scale_down_can_wait: false,
+    }
+}
+
+/// The pods of stable during a rollout: its own share, and one for each missing candidate pod.
+fn stable_replicas(agent: &AgentContext<'_>, needed: Replicas, total: u32) -> u32 {
+    let missing = needed.candidate.saturating_sub(agent.candidate_available());
+    let replicas = needed.stable.saturating_add(missing).min(total);
+    // An old status may count candidate pods that are about to terminate, so stable keeps its pods.
+    let is_current = agent.candidate_deployment.as_ref().is_none_or(|candidate| candidate.is_observed);
+    let present = agent.stable_deployment.as_ref().map_or(0, |stable| stable.desired);
+    if is_current { replicas } else { replicas.max(present.min(total)) }
+}
+
+/// How many available candidate pods stable has not replaced yet.
+fn not_replaced(agent: &AgentContext<'_>, total: u32, desired: u32, available: u32) -> u32 {
+    desired.min(available).min(total.saturating_sub(new_stable_pods(agent)))
+}
+
+/// How many available pods stable has with the version in the spec.
+fn new_stable_pods(agent: &AgentContext<'_>) -> u32 {
+    agent.stable_deployment.as_ref().map_or(0, |stable| stable.available_of(&agent.stable.digest))
+}

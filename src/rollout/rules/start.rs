@@ -1,0 +1,178 @@
+//! Decides whether a candidate starts, and starts its rollout.
+
+use jiff::SignedDuration;
+use serde_json::Value;
+
+use crate::api::{Version, names};
+use crate::ids::RolloutId;
+use crate::object::ObjectKey;
+use crate::rollout::fact::Fact;
+use crate::rollout::input::context::AgentContext;
+use crate::rollout::input::git::{AgentOrigin, DecisionProgress, EditStage};
+use crate::rollout::input::version::AgentVersion;
+use crate::rollout::rules::pods::missing;
+use crate::rollout::rules::transition::{Transition, at_step};
+use crate::rollout::rules::waiting::WaitReason;
+use crate::rollout::rules::{after, on_edit, pack_content, settled};
+use crate::rollout::state::{ActiveRollout, OF_CANDIDATE, OF_EDIT, RejectedCandidate, RolloutState, StableVersion};
+use crate::workload::AgentSide;
+
+/// The interval of evaluations while the CRD of AgentRollouts is missing. Its installation changes
+/// no object.
+pub(crate) const CRD_RETRY: SignedDuration = SignedDuration::from_secs(30);
+
+/// Starts a rollout if the spec has a candidate and nothing prevents it.
+pub(crate) fn start_if_ready(agent: &AgentContext<'_>, next: &mut Transition) {
+    if is_decided_elsewhere(agent) && !on_edit::is_candidate_edit(agent) {
+        let has_trigger = agent.rollout_spec().is_some_and(|rollout| rollout.trigger.is_some());
+        next.waiting = (agent.candidate.is_some() || has_trigger).then_some(WaitReason::DecidedElsewhere);
+        return;
+    }
+    let Some(candidate) = &agent.candidate else { return };
+    if candidate.digest == agent.stable.digest {
+        if on_edit::is_candidate_edit(agent) {
+            // Git says the same in another way, for example with a track instead of a version.
+            on_edit::prove_candidate(agent, &mut next.state);
+            next.wake_at = Some(agent.now);
+        }
+        return;
+    }
+    next.waiting = why_not_started(agent, &next.state, candidate);
+    match &next.waiting {
+        None => start_unchecked(agent, next, None),
+        Some(WaitReason::CrdMissing) => next.wake_at = agent.now.checked_add(CRD_RETRY).ok(),
+        Some(WaitReason::Frozen { freeze, .. }) => next.wake_at = freeze.until,
+        Some(WaitReason::EarlierStage { until, .. }) => next.wake_at = *until,
+        Some(_) => {}
+    }
+}
+
+/// Whether the agent has rollouts, and another cluster decides about them.
+fn is_decided_elsewhere(agent: &AgentContext<'_>) -> bool {
+    let AgentOrigin::Git(git) = &agent.world.origin else { return false };
+    git.decision == DecisionProgress::Elsewhere && agent.rollout_spec().is_some()
+}
+
+/// Records the version of stable once all its pods are available.
+pub(crate) fn record_stable(agent: &AgentContext<'_>, state: &mut RolloutState) {
+    let AgentVersion { digest, pack_version, .. } = &agent.stable;
+    // During a rollout, stable has only a part of the pods. Without one, it needs all of them: the
+    // state of a rollout may have been lost.
+    let needed = if state.active.is_some() { 1 } else { agent.total_replicas() };
+    let has_all_pods = agent.stable_deployment.as_ref().is_some_and(|it| it.desired >= needed);
+    // The first version is recorded only if it is the one in git. Only then can it be proven.
+    let may_record = state.stable.is_some() || agent.is_synced();
+    if !may_record || !agent.is_stable_complete() || !has_all_pods {
+        return;
+    }
+    if state.stable.as_ref().is_none_or(|stable| stable.digest != *digest) {
+        state.stable = Some(StableVersion { digest: digest.clone(), version: pack_version.clone() });
+    }
+    on_edit::prove_spec(agent, state);
+    after::record_release(agent, state);
+}
+
+/// Why the candidate does not start. `None` if it does.
+fn why_not_started(agent: &AgentContext<'_>, state: &RolloutState, candidate: &AgentVersion) -> Option<WaitReason> {
+    // 1. The state of the rollout can be recorded.
+    if !agent.world.serves_agent_rollouts {
+        return Some(WaitReason::CrdMissing);
+    }
+    if agent.agent_rollout().is_none() {
+        let refused = agent.world.refused_applies.get(&ObjectKey::agent_rollout(&agent.key));
+        return Some(WaitReason::NotRecorded(refused.map(|refused| refused.why.clone())));
+    }
+    // 2. The live spec is that of the manifest in git.
+    if !agent.is_synced() {
+        return Some(WaitReason::NotSynced);
+    }
+    // 3. The candidate was not rejected, and the spec did not already have it. `rejection` and
+    //    `settled` decide that.
+    if let Some(RejectedCandidate { rollout, candidate, reason, .. }) = state.rejection(&candidate.digest) {
+        if on_edit::is_candidate_edit(agent) {
+            return Some(WaitReason::EditRejected {
+                agent: agent.key.clone(),
+                title: candidate.title.clone(),
+                stable: agent.stable.title(),
+                is_read_only: agent.world.origin.is_read_only(),
+            });
+        }
+        let (rollout, title) = (rollout.clone(), candidate.title.clone());
+        return Some(WaitReason::Rejected { rollout, title, reason: *reason, is_in_git: agent.is_in_git() });
+    }
+    if settled::is_settled(agent, state) {
+        return Some(WaitReason::Settled { title: candidate.title() });
+    }
+    // 4. Serin supports the routing mode.
+    if let Err(why) = agent.routing.clone() {
+        return Some(WaitReason::CannotStart(why));
+    }
+    // 5. The name of the candidate's Deployment is free.
+    if let Some(why) = agent.name_conflict(&names::candidate_deployment(&agent.key.name)) {
+        return Some(WaitReason::CannotStart(why));
+    }
+    // 6. The PromptPack, the Providers and the ToolRegistry can be used.
+    if let Some(unresolved) = candidate.unresolved() {
+        return Some(WaitReason::CannotStart(unresolved.message.clone()));
+    }
+    // 7. Some version of stable was complete once.
+    if state.stable.is_none() {
+        let missing = missing::of_version(agent, AgentSide::Stable).filter(|it| it.is_lasting(agent.now));
+        let candidate = missing.map(|_| candidate.title());
+        return Some(WaitReason::FirstDeployment { candidate, is_in_git: agent.is_in_git() });
+    }
+    // 8. The Deployment of an earlier rollout is deleted, so all traffic is on stable.
+    if agent.candidate_deployment.is_some() {
+        return Some(WaitReason::EarlierCandidate);
+    }
+    // 9. The runtime can answer with the pack.
+    if let Some(why) = candidate.pack.as_ref().ok().and_then(|pack| pack_content::why_refused(agent, pack)) {
+        return Some(WaitReason::CannotStart(why));
+    }
+    // 10. The earlier stage has run it.
+    if let Some(held) = after::why_held(agent, candidate) {
+        return Some(held);
+    }
+    // 11. There is no freeze.
+    agent.freeze().map(|freeze| WaitReason::Frozen { freeze, candidate: Some(candidate.title()) })
+}
+
+/// Starts a rollout without checks. If the steps of a rollout have changed, the new one `replaces`
+/// it.
+pub(crate) fn start_unchecked(agent: &AgentContext<'_>, next: &mut Transition, replaces: Option<&ActiveRollout>) {
+    let (Some(candidate), Ok(routing)) = (&agent.candidate, agent.routing.clone()) else { return };
+    next.state.started_rollouts = next.state.started_rollouts.saturating_add(1);
+    let id = RolloutId::of(agent.now, &candidate.digest, next.state.started_rollouts);
+    next.facts.push(Fact::Started {
+        rollout: id.clone(),
+        title: candidate.title(),
+        replaces: replaces.map(|rollout| rollout.id.clone()),
+    });
+    next.wake_at = Some(agent.now);
+    next.state.active = Some(ActiveRollout {
+        id,
+        started_at: agent.now,
+        candidate: candidate.to_candidate(),
+        stable: agent.stable.digest.clone(),
+        baseline: match replaces {
+            Some(rollout) => rollout.baseline.clone(),
+            None => {
+                let edit = on_edit::pending_edit(agent).map(|edit| edit.stage);
+                baseline(agent.stable_as_edited(), candidate.written.clone(), edit)
+            }
+        },
+        steps: agent.steps_as_written().to_vec(),
+        completed_at: Vec::new(),
+        routing,
+        metrics: Vec::new(),
+        phase: at_step(agent, 0),
+    });
+}
+
+/// The [`ActiveRollout::baseline`] of a rollout of `version`.
+fn baseline(stable: Version, version: Version, edit: Option<EditStage>) -> Value {
+    let mut baseline = stable.without_pods().to_value();
+    let key = if edit == Some(EditStage::Candidate) { OF_EDIT } else { OF_CANDIDATE };
+    baseline[key] = version.without_values().to_value();
+    baseline
+}

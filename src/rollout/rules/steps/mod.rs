@@ -1,0 +1,121 @@
+//! Steps: one file for each kind decides when a step is done. `pods` is the check that all kinds
+//! share.
+//!
+//! To add a kind:
+//!
+//! 1. Add a variant to [`Step`] and its name to [`Step::KINDS`]. Parse it beside them, and add it
+//!    to the CRD in `deploy/helm/serin/files/crds`.
+//! 2. Add a file here. The compiler finds most places that have to consider the new kind. To find
+//!    the others, search for `Step::`. Until the kind works, refuse it in `rollout/start.rs` and
+//!    `manifest/agent.rs`.
+//! 3. What the step needs to know, such as measurements, becomes a field of the
+//!    `World`, which `reconcile/agent/observe.rs` fills. If it comes from another object,
+//!    `reconcile/agent/reference_index.rs` wakes the agent when it changes.
+//!    A step that acts outside of the cluster asks for it with a
+//!    `MeasurementRequest`, which may be carried out twice.
+//! 4. What it has to remember becomes a field of a successor of [`StepProgress`] (`released`), with
+//!    a default: a state without the field must stay readable.
+//! 5. If the step can fail in a new way, add a [`RollbackReason`], and a [`WaitReason`] with its
+//!    condition reason.
+
+pub(crate) mod analysis;
+mod pause;
+pub(crate) mod pods;
+mod set_weight;
+
+use crate::api::{Pause, Step};
+use crate::decision::RollbackReason;
+use crate::rollout::fact::Fact;
+use crate::rollout::input::context::AgentContext;
+use crate::rollout::rules::waiting::{Wait, WaitReason};
+use crate::rollout::rules::{isolation, replicas};
+use crate::rollout::state::pods::PodRecord;
+use crate::rollout::state::routing::Replicas;
+use crate::rollout::state::{ActiveRollout, PodProgress, StepProgress};
+
+/// The result of a step.
+pub(crate) enum StepOutcome {
+    /// The step is done.
+    Done,
+    /// The step is not done yet.
+    Waiting(Wait),
+    /// The candidate failed. If `rollback.mode` is `automatic`, the rollback starts. Otherwise the
+    /// rollout stays at this step.
+    Failed(CandidateFailure),
+}
+
+/// How the candidate failed.
+pub(crate) struct CandidateFailure {
+    /// The reason of the rollback.
+    pub(crate) reason: RollbackReason,
+    /// What was expected, and what was observed: a sentence for the commit message.
+    pub(crate) detail: String,
+    /// What the status says if there is no rollback.
+    pub(crate) waiting: WaitReason,
+}
+
+/// Runs the current step and updates its progress. Every kind of step needs available pods of the
+/// candidate.
+pub(crate) fn run(
+    agent: &AgentContext<'_>,
+    rollout: &ActiveRollout,
+    step: &Step,
+    progress: &mut StepProgress,
+    record: &mut PodRecord,
+    facts: &mut Vec<Fact>,
+) -> StepOutcome {
+    let needed = replicas::needed(agent, rollout);
+    let had_pods = progress.steps_done > 0 || progress.pods == PodProgress::Available;
+    let delivery = check_delivery(agent, rollout, needed, progress, record);
+    if !matches!(delivery, StepOutcome::Done) {
+        if had_pods && matches!(step, Step::Pause(Pause::For(_))) {
+            record.pause_stopped.stop(agent.now);
+        }
+        return delivery;
+    }
+    // Remember that all pods were available. A `setWeight` ends soon, so it saves this write.
+    if !matches!(step, Step::SetWeight(_)) {
+        progress.pods = PodProgress::Available;
+    }
+    let outcome = match step {
+        Step::SetWeight(weight) => set_weight::run(agent, rollout, needed, *weight),
+        Step::Pause(pause) => {
+            // A first step begins without pods.
+            if !had_pods && !record.pause_stopped.is_stopped() && *pause != Pause::Indefinite {
+                progress.step_started_at = agent.now;
+            }
+            pause::run(agent, rollout, progress, record, *pause)
+        }
+        Step::Analysis(analysis) => analysis::run(agent, rollout, analysis, progress, facts),
+    };
+    pods::hold_if_unstable(agent, record, outcome)
+}
+
+/// The current step cannot run. If it is a pause, only time with its weight counts.
+pub(crate) fn hold(agent: &AgentContext<'_>, rollout: &ActiveRollout, progress: &StepProgress, record: &mut PodRecord) {
+    let step = rollout.steps.get(progress.steps_done).and_then(Step::read);
+    if matches!(step, Some(Step::Pause(Pause::For(_)))) && !pause::is_delivered(agent, rollout, record) {
+        record.pause_stopped.stop(agent.now);
+    }
+}
+
+/// Done when the candidate has the pods of its step, and the Service and the routes can reach them.
+fn check_delivery(
+    agent: &AgentContext<'_>,
+    rollout: &ActiveRollout,
+    needed: Replicas,
+    progress: &mut StepProgress,
+    record: &mut PodRecord,
+) -> StepOutcome {
+    if rollout.routing.has_routes() && !agent.routes.is_some_and(|routes| routes.is_accepted) {
+        return StepOutcome::Waiting(WaitReason::Routes.into());
+    }
+    let hides = isolation::must_hide(agent, Some(rollout));
+    if hides != agent.is_candidate_hidden {
+        return StepOutcome::Waiting(WaitReason::Service { hides }.into());
+    }
+    match pods::check(agent, rollout, needed.candidate, progress.step_started_at, &mut progress.pods, record) {
+        StepOutcome::Done if agent.is_split_refused() => StepOutcome::Waiting(WaitReason::SplitRefused.into()),
+        outcome => outcome,
+    }
+}

@@ -1,0 +1,197 @@
+//! Checks that enough pods of the candidate are available and stay so, and applies the progress
+//! deadline.
+//!
+//! Kubernetes applies the deadline only until a Deployment is complete for the first time, and so
+//! misses pods that fail during a long pause.
+
+use jiff::{SignedDuration, Timestamp};
+
+use crate::api::duration::{after, elapsed, render_duration};
+use crate::api::names::candidate_deployment;
+use crate::decision::RollbackReason;
+use crate::object::{Kind, ObjectKey};
+use crate::rollout::input::context::AgentContext;
+use crate::rollout::input::pod::{Pod, PodState};
+use crate::rollout::rules::pods::{self, room};
+use crate::rollout::rules::steps::{CandidateFailure, StepOutcome};
+use crate::rollout::rules::waiting::{OtherFault, Wait, WaitReason};
+use crate::rollout::state::pods::PodRecord;
+use crate::rollout::state::{ActiveRollout, PodProgress};
+use crate::text::counted;
+use crate::workload::AgentSide;
+
+/// Checks the candidate's pods. Done when at least `needed` pods are available.
+pub(crate) fn check(
+    agent: &AgentContext<'_>,
+    rollout: &ActiveRollout,
+    needed: u32,
+    started_at: Timestamp,
+    progress: &mut PodProgress,
+    record: &mut PodRecord,
+) -> StepOutcome {
+    let deployment = agent.candidate_deployment.as_ref();
+    let deployment = deployment.filter(|deployment| deployment.digest.as_ref() == Some(&rollout.candidate.digest));
+    let available = deployment.map_or(0, |deployment| deployment.available);
+    let allowed = agent.progress_deadline();
+    // If Serin was down since the start of the step, these pods may not be requested yet.
+    let is_requested = deployment.is_some_and(|deployment| deployment.desired >= needed);
+    let requested_at = if is_requested { started_at } else { agent.now };
+    *progress = match *progress {
+        before if available < needed => missing(before, available, started_at, requested_at, allowed, agent.now),
+        PodProgress::Starting => PodProgress::Starting,
+        PodProgress::Available | PodProgress::Missing { .. } => PodProgress::Available,
+    };
+    let has_fault = available < needed || record.candidate.instability.is_some();
+    if let Some(fault) = other_fault(agent, rollout, record).filter(|_| has_fault) {
+        record.deadline_stopped.stop(agent.now);
+        let waiting = StepOutcome::Waiting(WaitReason::OtherFault(fault).into());
+        return if available < needed { waiting } else { StepOutcome::Done };
+    }
+    if let Some(stopped) = record.deadline_stopped.resume(agent.now) {
+        let later = |since| after(since, stopped).min(agent.now);
+        record.candidate.instability.iter_mut().for_each(|instability| instability.since = later(instability.since));
+        match progress {
+            PodProgress::Missing { since, .. } => *since = later(*since),
+            _ if available < needed => *progress = PodProgress::Missing { available, since: later(requested_at) },
+            PodProgress::Starting | PodProgress::Available => {}
+        }
+    }
+    if let Some(instability) = record.repeated_failures().filter(|it| it.is_overdue(allowed, agent.now)) {
+        let (failures, is_in_git) = (instability.to_string(), agent.is_in_git());
+        return StepOutcome::Failed(CandidateFailure {
+            reason: RollbackReason::PodUnhealthy,
+            detail: format!("the candidate was still unstable after {}; {failures}", render_duration(allowed)),
+            waiting: WaitReason::CalmOverdue { failures, deadline: allowed, is_in_git },
+        });
+    }
+    if available >= needed {
+        return StepOutcome::Done;
+    }
+    let due = progress.deadline(started_at, allowed);
+    // Kubernetes also counts the time in which the deadline was stopped.
+    let has_exceeded = deployment.is_some_and(|it| it.has_exceeded_deadline) && due <= after(requested_at, allowed);
+    if has_exceeded && *progress == PodProgress::Starting {
+        // No evaluation is scheduled after a failure, so the progress is recorded now.
+        *progress = PodProgress::Missing { available, since: requested_at };
+    }
+    if has_exceeded || agent.now >= due {
+        return StepOutcome::Failed(overdue(agent, needed, available));
+    }
+    StepOutcome::Waiting(Wait { until: Some(due), ..WaitReason::CandidatePods { needed }.into() })
+}
+
+/// No step ends and nothing is promoted while the candidate is unstable.
+pub(crate) fn hold_if_unstable(agent: &AgentContext<'_>, record: &PodRecord, outcome: StepOutcome) -> StepOutcome {
+    let Some(instability) = &record.candidate.instability else { return outcome };
+    let needed = instability.calm_needed(AgentSide::Candidate, agent.progress_deadline());
+    let of_stable = if record.stable.instability.is_some() { "; pods of stable have failed too" } else { "" };
+    let calm = WaitReason::Calm { needed, failures: format!("{instability}{of_stable}") };
+    match outcome {
+        StepOutcome::Done => StepOutcome::Waiting(calm.into()),
+        StepOutcome::Waiting(wait) => {
+            // What a person has to know comes first.
+            let reason = wait.reason.filter(|reason| reason.awaited().is_some()).or(Some(calm));
+            StepOutcome::Waiting(Wait { reason, ..wait })
+        }
+        failed @ StepOutcome::Failed(_) => failed,
+    }
+}
+
+/// Why missing or failing pods are not the fault of the candidate.
+fn other_fault(agent: &AgentContext<'_>, rollout: &ActiveRollout, record: &PodRecord) -> Option<OtherFault> {
+    let pods = || agent.pods_of(AgentSide::Candidate);
+    let fails_at_run_time = record.candidate.instability.is_some() || pods().any(Pod::runs_unready);
+    if fails_at_run_time && record.stable.is_stable_failing(agent) {
+        return Some(OtherFault::Shared);
+    }
+    // A step that adds pods may ask for more than any node has.
+    let had_room =
+        rollout.steps_done().is_some_and(|done| PodProgress::initial(agent.steps(), done) == PodProgress::Available);
+    let is_disrupted = pods().any(|pod| pod.state == PodState::Unreachable)
+        || had_room && room::is_lacking(agent, record, AgentSide::Candidate);
+    let has_own_fault = record.repeated_failures().is_some() || pods().any(Pod::runs_unready);
+    (is_disrupted && !has_own_fault).then_some(OtherFault::Disruption)
+}
+
+/// The failure of a candidate that does not get its pods.
+fn overdue(agent: &AgentContext<'_>, needed: u32, available: u32) -> CandidateFailure {
+    let (expected, deadline) = (counted(needed, "available pod"), agent.progress_deadline());
+    let key = ObjectKey::new(Kind::DEPLOYMENT, &agent.key.namespace, candidate_deployment(&agent.key.name));
+    let overdue = format!(
+        "expected {expected} of the candidate, got {available}, without progress for {}",
+        render_duration(deadline)
+    );
+    let detail = match (agent.world.refused_applies.get(&key), pods::missing::of_version(agent, AgentSide::Candidate)) {
+        (Some(refusal), _) => format!("the API server rejects the Deployment of the candidate: {}", refusal.why),
+        (None, Some(missing)) => format!("{overdue}; {}", missing.message(None)),
+        (None, None) => format!("{overdue}."),
+    };
+    CandidateFailure {
+        reason: RollbackReason::PodUnhealthy,
+        detail,
+        waiting: WaitReason::CandidatePodsOverdue { needed, deadline, is_in_git: agent.is_in_git() },
+    }
+}
+
+/// The new progress while some pods are missing.
+fn missing(
+    before: PodProgress,
+    available: u32,
+    started_at: Timestamp,
+    requested_at: Timestamp,
+    allowed: SignedDuration,
+    now: Timestamp,
+) -> PodProgress {
+    match before {
+        // The clock was set back.
+        PodProgress::Starting if started_at > now => PodProgress::Missing { available, since: now },
+        // Most pods are available soon. Recording their progress earlier would only cost writes.
+        PodProgress::Starting if elapsed(started_at, now) <= allowed / 4 => PodProgress::Starting,
+        PodProgress::Starting => PodProgress::Missing { available, since: requested_at },
+        PodProgress::Available => PodProgress::Missing { available, since: now },
+        PodProgress::Missing { available: before, since } if available > before || since > now => {
+            PodProgress::Missing { available: available.max(before), since: now }
+        }
+        PodProgress::Missing { .. } => before,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const ALLOWED: SignedDuration = SignedDuration::from_secs(100);
+
+    fn at(second: i64) -> Timestamp {
+        Timestamp::from_second(1_000_000 + second).unwrap()
+    }
+
+    fn after(before: PodProgress, available: u32, second: i64) -> PodProgress {
+        missing(before, available, at(0), at(0), ALLOWED, at(second))
+    }
+
+    #[test]
+    fn the_progress_of_new_pods_is_recorded_after_a_quarter_of_the_deadline() {
+        assert_eq!(after(PodProgress::Starting, 1, 25), PodProgress::Starting);
+        assert_eq!(after(PodProgress::Starting, 1, 26), PodProgress::Missing { available: 1, since: at(0) });
+    }
+
+    #[test]
+    fn each_new_pod_restarts_the_deadline_and_a_failed_one_does_not() {
+        let before = PodProgress::Missing { available: 1, since: at(0) };
+        assert_eq!(after(before, 2, 90), PodProgress::Missing { available: 2, since: at(90) });
+        assert_eq!(after(before, 0, 90), before);
+    }
+
+    #[test]
+    fn pods_that_fail_later_get_the_whole_deadline() {
+        assert_eq!(after(PodProgress::Available, 1, 7_000), PodProgress::Missing { available: 1, since: at(7_000) });
+    }
+
+    #[test]
+    fn a_clock_that_is_set_back_does_not_extend_the_deadline() {
+        let since_now = PodProgress::Missing { available: 0, since: at(0) };
+        assert_eq!(missing(PodProgress::Starting, 0, at(1_000), at(1_000), ALLOWED, at(0)), since_now);
+        assert_eq!(after(PodProgress::Missing { available: 0, since: at(1_000) }, 0, 0), since_now);
+    }
+}

@@ -1,0 +1,490 @@
+//! Decides the next state of the rollout.
+//!
+//! Each [`Phase`] has its rules in a function here. [`next`] turns their outcome into the new
+//! state. An evaluation changes the phase at most once, and the new state is recorded before
+//! anything else follows from it. So a crash at any time is harmless: the next evaluation either
+//! decides the same again or continues from the recorded state.
+
+use jiff::{SignedDuration, Timestamp};
+
+use crate::api::duration::{after, elapsed};
+use crate::api::{Step, Version};
+use crate::decision::{MetricSummary, RollbackReason};
+use crate::ids::{CommitSha, Weight};
+use crate::object::ObjectKey;
+use crate::rollout::fact::Fact;
+use crate::rollout::input::context::AgentContext;
+use crate::rollout::input::git::Veto;
+use crate::rollout::input::measurement::MeasurementRequest;
+use crate::rollout::routing::istio::replaced_load_balancer;
+use crate::rollout::rules::pods::room;
+use crate::rollout::rules::steps::{self, CandidateFailure, StepOutcome};
+use crate::rollout::rules::waiting::{Wait, WaitReason};
+use crate::rollout::rules::{
+    background, on_edit, rejection, replicas, rollback, routes, settled, start, trigger, untold,
+};
+use crate::rollout::state::pods::PodRecord;
+use crate::rollout::state::routing::RoutingMode;
+use crate::rollout::state::{ActiveRollout, Phase, PodProgress, Promotion, RolloutResult, RolloutState, StepProgress};
+use crate::workload::AgentSide;
+
+/// The interval of evaluations while the Deployment watch is failing. Its recovery changes no
+/// object, so nothing else triggers an evaluation.
+pub(crate) const WATCH_RETRY: SignedDuration = SignedDuration::from_secs(3);
+
+/// The next state, and what the caller has to know about it.
+pub(crate) struct Transition {
+    /// The state to record.
+    pub(crate) state: RolloutState,
+    /// What to record about the pods.
+    pub(crate) pods: PodRecord,
+    /// What the agent waits for. `None` if it only waits for time, or for nothing.
+    pub(crate) waiting: Option<WaitReason>,
+    /// When to evaluate again, if no object changes before.
+    pub(crate) wake_at: Option<Timestamp>,
+    /// Whether the promotion of the candidate has to be committed now.
+    pub(crate) is_promotion_due: bool,
+    /// Measurements to take.
+    pub(crate) measurements: Vec<MeasurementRequest>,
+    /// What happened, once `state` is recorded.
+    pub(crate) facts: Vec<Fact>,
+}
+
+impl Transition {
+    fn to(state: RolloutState, pods: PodRecord, waiting: Option<WaitReason>) -> Self {
+        Self {
+            state,
+            pods,
+            waiting,
+            wake_at: None,
+            is_promotion_due: false,
+            measurements: Vec::new(),
+            facts: Vec::new(),
+        }
+    }
+}
+
+/// What follows from the rules of a phase.
+pub(crate) enum PhaseOutcome {
+    /// The rollout stays in its phase.
+    Stay(Wait),
+    /// The step with this index starts. After the last step, the rollout awaits its promotion.
+    StartStep(usize),
+    /// A new rollout of the same candidate starts at the first step.
+    Restart,
+    /// All steps are done. Serin commits the promotion.
+    CommitPromotion,
+    /// All steps are done. The candidate is an edit in git, so no commit is needed: its versions
+    /// count as proven.
+    ProveEdit,
+    /// The spec has the candidate's version: the promotion starts.
+    Promote,
+    /// The rollback starts, because the candidate or the routing is another one now.
+    RollBack(RollbackReason),
+    /// The rollback starts, because the candidate failed.
+    Fail(CandidateFailure),
+    /// The rollback starts, because a person has asked for it on the git host.
+    Vetoed(Veto),
+    /// The promotion or the rollback is complete.
+    Finish,
+}
+
+/// Decides the next state.
+pub(crate) fn next(agent: &AgentContext<'_>) -> Transition {
+    let mut next = decide(agent);
+    if !background::goes_on(&agent.state, &next.state) {
+        next.state.background = None;
+    }
+    next.pods = remembered_pods(agent, &next);
+    untold::update(agent, &mut next);
+    next.state.routes.clone_from(&agent.observed_routes);
+    next.state.load_balancer = replaced_load_balancer(agent, &next.state);
+    let refused = agent.world.refused_applies.get(&ObjectKey::agent_rollout(&agent.key));
+    match refused.filter(|refused| !refused.is_due) {
+        Some(refused) if next.state != agent.state => without_record(agent, next, &refused.why),
+        Some(_) | None => next,
+    }
+}
+
+/// The part of the record about the pods that matters in the next phase.
+fn remembered_pods(agent: &AgentContext<'_>, next: &Transition) -> PodRecord {
+    let at_rest = PodRecord { room: next.pods.room, ..PodRecord::default() };
+    let Some(rollout) = &next.state.active else { return at_rest };
+    match rollout.phase {
+        Phase::Stepping(_) | Phase::AwaitingPromotion { .. } if next.state.rollout() == agent.state.rollout() => {
+            next.pods.clone()
+        }
+        // A rollout that starts again keeps its pods.
+        Phase::Stepping(_) | Phase::AwaitingPromotion { .. } => {
+            PodRecord { candidate: next.pods.candidate.clone(), stable: next.pods.stable.clone(), ..at_rest }
+        }
+        Phase::Promoting => at_rest,
+        Phase::RollingBack { .. } => {
+            PodRecord { rollback_waits_since: rollback::waits_since(agent, rollout, &next.pods), ..at_rest }
+        }
+    }
+}
+
+/// The API server refuses the new state, so the rollout stays in the recorded one. Only a rollback
+/// that follows from the spec goes on: each evaluation decides it again.
+fn without_record(agent: &AgentContext<'_>, next: Transition, why: &str) -> Transition {
+    let follows_from_spec = next.state.active.as_ref().is_some_and(|rollout| match rollout.phase {
+        Phase::RollingBack { reason } => !reason.is_failure() || next.state.rejection_by(&rollout.id).is_none(),
+        Phase::Stepping(_) | Phase::AwaitingPromotion { .. } | Phase::Promoting => false,
+    });
+    let state = if follows_from_spec { next.state } else { agent.state.clone() };
+    let waiting = Some(WaitReason::NotRecorded(Some(why.to_owned())));
+    Transition::to(state, agent.pod_record.clone(), waiting)
+}
+
+fn decide(agent: &AgentContext<'_>) -> Transition {
+    let pods = PodRecord { room: room::measure(agent), ..agent.pod_record.clone() };
+    let mut next = Transition::to(agent.state.clone(), pods, None);
+    rejection::update_rejections(agent, &mut next);
+    on_edit::note_return(agent, &mut next.state);
+    settled::update(agent, &mut next.state);
+    trigger::update_used_versions(agent, &mut next.state);
+    let phase = next.state.active.as_ref().map(|rollout| &rollout.phase);
+    if matches!(phase, None | Some(Phase::Stepping(_) | Phase::AwaitingPromotion { .. })) {
+        start::record_stable(agent, &mut next.state);
+    }
+    let Some(mut rollout) = next.state.active.take() else {
+        start::start_if_ready(agent, &mut next);
+        trigger::look_for_version(agent, &mut next);
+        return next;
+    };
+    if matches!(rollout.phase, Phase::Stepping(_) | Phase::AwaitingPromotion { .. }) {
+        next.pods.candidate.update(agent, AgentSide::Candidate, rollout.started_at);
+        next.pods.stable.update(agent, AgentSide::Stable, rollout.started_at);
+    }
+    let outcome = match rollout.phase.clone() {
+        Phase::Stepping(progress) => stepping(agent, &mut rollout, progress, &mut next.pods, &mut next.facts),
+        Phase::AwaitingPromotion { since, commit, pods } => {
+            awaiting_promotion(agent, &mut rollout, since, commit, pods, &mut next.pods)
+        }
+        Phase::Promoting => promoting(agent, &rollout),
+        Phase::RollingBack { .. } => rolling_back(agent, &rollout, &next.pods),
+    };
+    let (outcome, watch) = background::watch(agent, &rollout, outcome, &mut next);
+    let outcome = held_by(agent, &outcome).map_or(outcome, PhaseOutcome::Stay);
+    let outcome = veto(agent, &rollout).map_or(outcome, PhaseOutcome::Vetoed);
+    // After any change, the next evaluation follows at once.
+    next.wake_at = Some(agent.now);
+    match outcome {
+        PhaseOutcome::Stay(Wait { reason, until, measurements }) => {
+            (next.waiting, next.wake_at, next.measurements) = (reason, until, measurements);
+            next.state.active = Some(rollout);
+        }
+        PhaseOutcome::CommitPromotion => {
+            (next.is_promotion_due, next.wake_at) = (true, None);
+            next.state.active = Some(rollout);
+        }
+        PhaseOutcome::StartStep(index) => {
+            next.facts.extend(completed_step(agent, &rollout));
+            if let Phase::Stepping(_) = rollout.phase {
+                rollout.completed_at.push(agent.now);
+            }
+            rollout.metrics = rollout.all_metrics();
+            rollout.phase = at_step(agent, index);
+            next.state.active = Some(rollout);
+        }
+        PhaseOutcome::Restart => start::start_unchecked(agent, &mut next, Some(&rollout)),
+        PhaseOutcome::ProveEdit => {
+            on_edit::prove_candidate(agent, &mut next.state);
+            next.state.active = Some(rollout);
+        }
+        PhaseOutcome::Promote => {
+            on_edit::prove_promoted(agent, &mut next.state, &rollout);
+            next.facts.push(Fact::PromotionStarted { rollout: rollout.id.clone() });
+            rollout.phase = Phase::Promoting;
+            next.state.active = Some(rollout);
+        }
+        PhaseOutcome::RollBack(reason) => rejection::roll_back(agent, &mut next, rollout, reason, String::new()),
+        PhaseOutcome::Fail(CandidateFailure { reason, detail, .. }) => {
+            let detail = format!("{}: {detail}", place(&rollout));
+            rejection::roll_back(agent, &mut next, rollout, reason, detail);
+        }
+        PhaseOutcome::Vetoed(Veto { reason, url, .. }) => {
+            let detail = format!("{}: stopped by a person in {url}", place(&rollout));
+            rejection::roll_back(agent, &mut next, rollout, reason, detail);
+        }
+        PhaseOutcome::Finish => finish(agent, &mut next, rollout),
+    }
+    next.measurements.extend(watch.measurements);
+    next.wake_at = next.wake_at.into_iter().chain(watch.until).min();
+    next
+}
+
+/// What holds an outcome for now: a freeze, or a live spec that differs from git. Anybody may have
+/// written that spec.
+fn held_by(agent: &AgentContext<'_>, outcome: &PhaseOutcome) -> Option<Wait> {
+    let freeze = match outcome {
+        PhaseOutcome::StartStep(_) | PhaseOutcome::Restart => agent.freeze(),
+        PhaseOutcome::ProveEdit | PhaseOutcome::Promote | PhaseOutcome::RollBack(_) => None,
+        PhaseOutcome::Stay(_)
+        | PhaseOutcome::CommitPromotion
+        | PhaseOutcome::Fail(_)
+        | PhaseOutcome::Vetoed(_)
+        | PhaseOutcome::Finish => {
+            return None;
+        }
+    };
+    freeze.map(Wait::from).or_else(|| (!agent.is_synced()).then(|| WaitReason::NotSynced.into()))
+}
+
+/// The veto against a candidate that is still on trial, and whose promotion is not in git.
+fn veto(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> Option<Veto> {
+    let veto = agent.world.vetoes.iter().find(|veto| veto.rollout == rollout.id)?;
+    let is_on_trial = match rollout.phase {
+        Phase::Stepping(_) => true,
+        Phase::AwaitingPromotion { .. } => !agent.may_be_promoted(rollout),
+        Phase::Promoting | Phase::RollingBack { .. } => false,
+    };
+    let is_in_spec = agent.candidate.as_ref().is_some_and(|it| it.digest == rollout.candidate.digest);
+    (is_on_trial && is_in_spec && agent.stable.digest != rollout.candidate.digest).then(|| veto.clone())
+}
+
+/// A step is in progress.
+fn stepping(
+    agent: &AgentContext<'_>,
+    rollout: &mut ActiveRollout,
+    mut progress: StepProgress,
+    record: &mut PodRecord,
+    facts: &mut Vec<Fact>,
+) -> PhaseOutcome {
+    let routing = match routing_of_candidate(agent, rollout) {
+        Ok(routing) => routing,
+        Err(outcome) => {
+            steps::hold(agent, rollout, &progress, record);
+            return outcome;
+        }
+    };
+    if routing != rollout.routing {
+        return PhaseOutcome::RollBack(RollbackReason::RoutingChanged);
+    }
+    let must_restart = have_steps_changed(agent, rollout, progress.steps_done);
+    if must_restart && agent.freeze().is_none() {
+        return PhaseOutcome::Restart;
+    }
+    if !must_restart {
+        follow_spec(agent, rollout);
+    }
+    // During a freeze, the old step goes on instead of a restart, so that a failure is noticed.
+    let step = rollout.steps.get(progress.steps_done).and_then(Step::read);
+    let Some(step) = step else { return PhaseOutcome::Restart };
+    // If the clock was set back, the step counts as started now.
+    progress.step_started_at = progress.step_started_at.min(agent.now);
+    let outcome = steps::run(agent, rollout, &step, &mut progress, record, facts);
+    let next_step = progress.steps_done.saturating_add(1);
+    rollout.phase = Phase::Stepping(progress);
+    let spec_changed = has_baseline_changed(agent, rollout).then(|| spec_changed(agent, rollout));
+    match outcome {
+        StepOutcome::Waiting(wait) => PhaseOutcome::Stay(Wait { reason: spec_changed.or(wait.reason), ..wait }),
+        StepOutcome::Done | StepOutcome::Failed(_) if !agent.world.deployments_are_current => {
+            wait_for_deployments(agent)
+        }
+        StepOutcome::Done => match spec_changed {
+            Some(reason) => PhaseOutcome::Stay(reason.into()),
+            None => PhaseOutcome::StartStep(next_step),
+        },
+        StepOutcome::Failed(failure) if agent.rolls_back_automatically() => PhaseOutcome::Fail(failure),
+        StepOutcome::Failed(failure) => PhaseOutcome::Stay(failure.waiting.into()),
+    }
+}
+
+/// All steps are done. The promotion is due, or on its way to git.
+fn awaiting_promotion(
+    agent: &AgentContext<'_>,
+    rollout: &mut ActiveRollout,
+    since: Timestamp,
+    commit: Option<CommitSha>,
+    mut pods: PodProgress,
+    record: &mut PodRecord,
+) -> PhaseOutcome {
+    let routing = match routing_of_candidate(agent, rollout) {
+        Ok(routing) => routing,
+        Err(outcome) => return outcome,
+    };
+    if rejection::is_promotion_reverted(agent, rollout) {
+        return PhaseOutcome::RollBack(RollbackReason::PromotionReverted);
+    }
+    // Until git answers, nothing may contradict a promotion that may be on the branch.
+    let may_be_promoted = agent.may_be_promoted(rollout);
+    let has_new_steps = rollout.steps != agent.steps_as_written();
+    if routing != rollout.routing || has_new_steps && agent.freeze().is_none() {
+        if may_be_promoted {
+            return PhaseOutcome::Stay(WaitReason::PromotionPushed.into());
+        }
+        if routing != rollout.routing {
+            return PhaseOutcome::RollBack(RollbackReason::RoutingChanged);
+        }
+        let steps_done = rollout.steps.len();
+        if have_steps_changed(agent, rollout, steps_done) {
+            return PhaseOutcome::Restart;
+        }
+        follow_spec(agent, rollout);
+        return PhaseOutcome::StartStep(steps_done);
+    }
+    if !has_new_steps {
+        follow_spec(agent, rollout);
+    }
+    let needed = replicas::needed(agent, rollout).candidate;
+    let outcome = match steps::pods::check(agent, rollout, needed, since, &mut pods, record) {
+        StepOutcome::Done if agent.is_split_refused() => StepOutcome::Waiting(WaitReason::SplitRefused.into()),
+        StepOutcome::Done => steps::pods::hold_if_unstable(agent, record, StepOutcome::Done),
+        outcome => outcome,
+    };
+    let commit = commit.map(|commit| agent.world.origin.on_branch(commit));
+    rollout.phase = Phase::AwaitingPromotion { since, commit, pods };
+    match outcome {
+        StepOutcome::Waiting(wait) => PhaseOutcome::Stay(wait),
+        StepOutcome::Done | StepOutcome::Failed(_) if !agent.world.deployments_are_current => {
+            wait_for_deployments(agent)
+        }
+        StepOutcome::Done if has_baseline_changed(agent, rollout) => {
+            PhaseOutcome::Stay(spec_changed(agent, rollout).into())
+        }
+        StepOutcome::Done => match agent.freeze() {
+            Some(freeze) => PhaseOutcome::Stay(freeze.into()),
+            None if on_edit::is_promoted_in_place(agent) => PhaseOutcome::ProveEdit,
+            None => match &agent.world.history_gap {
+                Some(why) => PhaseOutcome::Stay(WaitReason::HistoryGap(why.clone()).into()),
+                None => PhaseOutcome::CommitPromotion,
+            },
+        },
+        StepOutcome::Failed(failure) if agent.rolls_back_automatically() && !may_be_promoted => {
+            PhaseOutcome::Fail(failure)
+        }
+        StepOutcome::Failed(failure) => PhaseOutcome::Stay(failure.waiting.into()),
+    }
+}
+
+/// The spec has the candidate's version, and stable rolls to it.
+fn promoting(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> PhaseOutcome {
+    if agent.stable.digest != rollout.candidate.digest {
+        let is_revert = agent.stable.digest == rollout.stable;
+        let reason = if is_revert { RollbackReason::PromotionReverted } else { RollbackReason::Superseded };
+        return PhaseOutcome::RollBack(reason);
+    }
+    if agent.is_stable_complete() && agent.is_candidate_gone() {
+        return PhaseOutcome::Finish;
+    }
+    if !agent.world.deployments_are_current {
+        return wait_for_deployments(agent);
+    }
+    PhaseOutcome::Stay(routes::wait_for_connections(agent, rollout).unwrap_or_default())
+}
+
+/// Traffic and pods go back to stable.
+fn rolling_back(agent: &AgentContext<'_>, rollout: &ActiveRollout, record: &PodRecord) -> PhaseOutcome {
+    if agent.is_candidate_gone() {
+        return PhaseOutcome::Finish;
+    }
+    PhaseOutcome::Stay(rollback::wait(agent, rollout, record).unwrap_or_default())
+}
+
+/// The routing mode of the spec, if the spec still has the candidate. Otherwise the error says what
+/// follows.
+fn routing_of_candidate(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> Result<RoutingMode, PhaseOutcome> {
+    let (stable, rolled_out) = (&agent.stable.digest, &rollout.candidate.digest);
+    match agent.candidate.as_ref().map(|candidate| &candidate.digest) {
+        // Usually, the commit of the promotion was synced.
+        _ if stable == rolled_out => Err(PhaseOutcome::Promote),
+        Some(candidate) if candidate == rolled_out => {
+            agent.routing.clone().map_err(|why| PhaseOutcome::Stay(WaitReason::Unsupported(why).into()))
+        }
+        Some(candidate) if candidate != stable => Err(PhaseOutcome::RollBack(RollbackReason::Superseded)),
+        Some(_) | None => {
+            let mut vetoes = agent.world.vetoes.iter().filter(|veto| veto.rollout == rollout.id);
+            let is_aborted = vetoes.any(|veto| veto.reason == RollbackReason::Aborted);
+            Err(PhaseOutcome::RollBack(if is_aborted { RollbackReason::Aborted } else { RollbackReason::Withdrawn }))
+        }
+    }
+}
+
+/// Takes over changes that do not restart the rollout: later steps, and the version of stable.
+fn follow_spec(agent: &AgentContext<'_>, rollout: &mut ActiveRollout) {
+    if agent.is_synced() {
+        rollout.steps = agent.steps_as_written().to_vec();
+        rollout.stable = agent.stable.digest.clone();
+    }
+}
+
+/// Whether a person has changed a field of the spec that the promotion would overwrite.
+fn has_baseline_changed(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> bool {
+    !rollout.baseline.is_null()
+        && !Version::read(&rollout.baseline).is_same(&agent.stable.written, &agent.key.namespace)
+}
+
+/// Whether a person changed any step up to the one with the index `current`.
+fn have_steps_changed(agent: &AgentContext<'_>, rollout: &ActiveRollout, current: usize) -> bool {
+    let passed = current.saturating_add(1).min(rollout.steps.len());
+    agent.steps_as_written().get(..passed) != rollout.steps.get(..passed)
+}
+
+fn spec_changed(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> WaitReason {
+    WaitReason::SpecChanged { title: rollout.candidate.title.clone(), is_in_git: agent.is_in_git() }
+}
+
+/// The Deployment watch is failing: nothing is decided on old pod counts.
+fn wait_for_deployments(agent: &AgentContext<'_>) -> PhaseOutcome {
+    let until = after(agent.now, WATCH_RETRY);
+    PhaseOutcome::Stay(Wait { until: Some(until), ..WaitReason::DeploymentWatch.into() })
+}
+
+/// The phase in which the step with this index starts.
+pub(crate) fn at_step(agent: &AgentContext<'_>, index: usize) -> Phase {
+    let pods = PodProgress::initial(agent.steps(), index);
+    if index < agent.steps().len() {
+        Phase::Stepping(StepProgress::start(index, agent.now, pods))
+    } else {
+        Phase::AwaitingPromotion { since: agent.now, commit: agent.world.origin.synced().cloned(), pods }
+    }
+}
+
+/// Where a rollout stands, for a commit message.
+fn place(rollout: &ActiveRollout) -> String {
+    match (&rollout.phase, rollout.step()) {
+        (Phase::Stepping(progress), Some(position)) => {
+            let step = rollout.steps.get(progress.steps_done).and_then(Step::read);
+            let step = step.as_ref().map(ToString::to_string).unwrap_or_default();
+            format!("Step {} of {}: {step}", position.number, position.of)
+        }
+        _ => "All steps were completed".to_owned(),
+    }
+}
+
+fn completed_step(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> Option<Fact> {
+    let Phase::Stepping(progress) = &rollout.phase else { return None };
+    Some(Fact::StepCompleted {
+        rollout: rollout.id.clone(),
+        position: rollout.step()?,
+        step: agent.steps().get(progress.steps_done)?.clone(),
+        took: elapsed(rollout.completed_at.last().copied().unwrap_or(rollout.started_at), agent.now),
+        weight: rollout.desired_weight(agent.total_replicas()).unwrap_or(Weight::ZERO),
+    })
+}
+
+/// Ends the rollout and records its result.
+fn finish(agent: &AgentContext<'_>, next: &mut Transition, rollout: ActiveRollout) {
+    let ActiveRollout { id, candidate, stable, phase, metrics, .. } = rollout;
+    let rolled_back = match phase {
+        Phase::RollingBack { reason } => Some(reason),
+        Phase::Stepping(_) | Phase::AwaitingPromotion { .. } | Phase::Promoting => None,
+    };
+    let rejected = next.state.rejection_by(&id).filter(|_| rolled_back.is_some());
+    let detail = rejected.map(|rejected| rejected.detail.clone()).filter(|detail| !detail.is_empty());
+    let is_withdrawn = matches!(rolled_back, Some(RollbackReason::Withdrawn | RollbackReason::Aborted));
+    let detail = detail.or_else(|| on_edit::left_in_place(agent, &next.state).filter(|_| is_withdrawn));
+    let warnings = MetricSummary::warnings(rejected.map_or(&metrics, |rejected| &rejected.metrics));
+    let detail = detail.into_iter().chain(warnings).collect::<Vec<_>>().join("; ");
+    let (rollout, candidate_title) = (id.clone(), candidate.title.clone());
+    next.state.last_result =
+        Some(RolloutResult { rollout, candidate: candidate_title, rolled_back, detail, at: agent.now });
+    if rolled_back.is_none() {
+        next.facts.push(Fact::Promoted { rollout: id.clone(), title: candidate.title.clone() });
+        next.state.add_promotion(Promotion { rollout: id, from: stable, candidate });
+        on_edit::prove_complete(agent, &mut next.state);
+    }
+    start::record_stable(agent, &mut next.state);
+}

@@ -1,0 +1,368 @@
+//! What an agent waits for, and how the status says it.
+//!
+//! No message has a remaining time or a changing number of pods, so that waiting causes no writes.
+
+use std::fmt;
+
+use jiff::{SignedDuration, Timestamp};
+
+use crate::api::duration::render_duration;
+use crate::api::{Reason, names};
+use crate::decision::RollbackReason;
+use crate::ids::{AgentKey, RolloutId};
+use crate::rollout::input::freeze::ActiveFreeze;
+use crate::rollout::input::measurement::MeasurementRequest;
+use crate::rollout::rules::trigger::TriggerWait;
+use crate::text::{counted, shorten};
+use crate::workload::AgentSide;
+
+/// How many characters of a wrong annotation are shown.
+const MAX_VALUE: usize = 100;
+
+/// What a rollout waits for, and until when.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Wait {
+    /// `None` if it only waits for time.
+    pub(crate) reason: Option<WaitReason>,
+    /// When to evaluate again, if no object changes before.
+    pub(crate) until: Option<Timestamp>,
+    /// Measurements that are due. The next evaluation follows after their results.
+    pub(crate) measurements: Vec<MeasurementRequest>,
+}
+
+impl From<ActiveFreeze> for Wait {
+    fn from(freeze: ActiveFreeze) -> Self {
+        Self { until: freeze.until, ..WaitReason::Frozen { freeze, candidate: None }.into() }
+    }
+}
+
+impl From<WaitReason> for Wait {
+    fn from(reason: WaitReason) -> Self {
+        Self { reason: Some(reason), until: None, measurements: Vec::new() }
+    }
+}
+
+/// What an agent waits for.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum WaitReason {
+    // A rollout in progress waits for:
+    /// Available pods of the candidate.
+    CandidatePods { needed: u32 },
+    /// The same after the progress deadline, if `rollback.mode` is not `automatic`.
+    CandidatePodsOverdue { needed: u32, deadline: SignedDuration, is_in_git: bool },
+    /// Pods of the candidate that stay ready for this time, after these failures.
+    Calm { needed: SignedDuration, failures: String },
+    /// The same after the progress deadline, if `rollback.mode` is not `automatic`.
+    CalmOverdue { failures: String, deadline: SignedDuration, is_in_git: bool },
+    /// Pods of the candidate, with a fault that is not the candidate's.
+    OtherFault(OtherFault),
+    /// Ready pods of stable, before it takes all traffic in a rollback.
+    StablePods { needed: u32 },
+    /// Stable or the candidate to scale down.
+    ScaleDown { version: &'static str, needed: u32 },
+    /// Routes that split the traffic.
+    Routes,
+    /// A person, because the gateway has refused the split.
+    SplitRefused,
+    /// A Service that hides the candidate, or no longer does.
+    Service { hides: bool },
+    /// The end of open connections to the old pods of this version.
+    Connections(AgentSide),
+    /// The Deployment watch, which is failing.
+    DeploymentWatch,
+    /// A person who resumes it with this value of the annotation. `other` is its current value.
+    Resume { value: String, other: Option<String>, is_in_git: bool },
+    /// Metrics of an `analysis` that have failed, if `rollback.mode` is not `automatic`.
+    AnalysisFailed { message: String, is_stopped: bool, is_in_git: bool },
+    /// A value of a metric.
+    CannotMeasure { message: String, since: Timestamp, is_overdue: bool },
+    /// More samples for a verdict. Has the name of the metric and what its samples show.
+    Samples(String),
+    /// A person, because the samples have not decided. `resume` is the value of the annotation that
+    /// ends the step.
+    Undecided { message: String, resume: Option<String>, is_in_git: bool },
+    /// The first measurement of this metric of the background analysis.
+    FirstMeasurement(String),
+    /// A measurement of this metric of the background analysis that passes, after a failed one.
+    PassingMeasurement(String),
+    /// The result of the push of its promotion. The steps have changed since.
+    PromotionPushed,
+    /// A person, because the spec has changed since the start of the rollout.
+    SpecChanged { title: String, is_in_git: bool },
+    /// A person, because the promotion may have been reverted in a part of the history that cannot
+    /// be searched.
+    HistoryGap(String),
+    /// A spec that Serin supports.
+    Unsupported(String),
+    /// The manifest in git, which was not applied.
+    NotSynced,
+    /// The end of a freeze. `candidate` has pack and version of the one that does not start.
+    Frozen { freeze: ActiveFreeze, candidate: Option<String> },
+
+    // A candidate does not start, because of `NotSynced` or `Frozen`, or because:
+    /// It was rejected.
+    Rejected { rollout: RolloutId, title: String, reason: RollbackReason, is_in_git: bool },
+    /// It was rejected, and git still has it as the spec.
+    EditRejected { agent: AgentKey, title: String, stable: String, is_read_only: bool },
+    /// It equaled the spec before the spec changed.
+    Settled { title: String },
+    /// Stable has never been complete. `candidate` could replace it, and is named once pods have
+    /// been missing for a minute.
+    FirstDeployment { candidate: Option<String>, is_in_git: bool },
+    /// Its spec has a problem that a person has to solve.
+    CannotStart(String),
+    /// The agent in `rollout.after` has not run it. `until` is when to look again.
+    EarlierStage { message: String, until: Option<Timestamp> },
+    /// Another cluster decides about the agent.
+    DecidedElsewhere,
+    /// The Deployment of an earlier candidate still exists.
+    EarlierCandidate,
+    /// The CRD of AgentRollouts is not installed.
+    CrdMissing,
+    /// The AgentRollout does not exist yet, or the API server refuses its state. A rollout in
+    /// progress can have this reason too.
+    NotRecorded(Option<String>),
+
+    /// There is no candidate, and the trigger waits for something.
+    Trigger(TriggerWait),
+}
+
+/// Why a fault of the candidate's pods is not held against it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum OtherFault {
+    /// The pods of stable have it too.
+    Shared,
+    /// The cluster has taken pods away.
+    Disruption,
+}
+
+/// What a person should know if a rollout waits for it too long.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Awaited {
+    /// A person who resumes the rollout or solves a problem.
+    Person,
+    /// A value of a metric.
+    Metrics,
+    /// The push of a decision.
+    Push,
+}
+
+impl Awaited {
+    /// The value of the metric label `for`.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Person => "person",
+            Self::Metrics => "metrics",
+            Self::Push => "push",
+        }
+    }
+}
+
+impl WaitReason {
+    /// `None` for anything that ends by itself, or never has to end.
+    pub(crate) fn awaited(&self) -> Option<Awaited> {
+        match self {
+            Self::CandidatePodsOverdue { .. }
+            | Self::CalmOverdue { .. }
+            | Self::Resume { .. }
+            | Self::AnalysisFailed { .. }
+            | Self::Undecided { .. }
+            | Self::SpecChanged { .. }
+            | Self::HistoryGap(_)
+            | Self::SplitRefused
+            | Self::Unsupported(_)
+            | Self::CannotStart(_)
+            | Self::CrdMissing
+            | Self::NotRecorded(Some(_)) => Some(Awaited::Person),
+            Self::CannotMeasure { .. } => Some(Awaited::Metrics),
+            Self::PromotionPushed => Some(Awaited::Push),
+            Self::CandidatePods { .. }
+            | Self::Calm { .. }
+            | Self::OtherFault(_)
+            | Self::StablePods { .. }
+            | Self::ScaleDown { .. }
+            | Self::Routes
+            | Self::Service { .. }
+            | Self::Samples(_)
+            | Self::FirstMeasurement(_)
+            | Self::PassingMeasurement(_)
+            | Self::Connections(_)
+            | Self::DeploymentWatch
+            | Self::NotSynced
+            | Self::Frozen { .. }
+            | Self::Rejected { .. }
+            | Self::EditRejected { .. }
+            | Self::Settled { .. }
+            | Self::FirstDeployment { .. }
+            | Self::EarlierStage { .. }
+            | Self::DecidedElsewhere
+            | Self::EarlierCandidate
+            | Self::NotRecorded(None)
+            | Self::Trigger(_) => None,
+        }
+    }
+
+    /// The reason of the condition `RolloutActive`, if the agent is degraded.
+    pub(crate) fn problem(&self) -> Option<Reason> {
+        match self {
+            Self::CandidatePodsOverdue { .. } | Self::CalmOverdue { .. } => Some(Reason::ProgressDeadlineExceeded),
+            Self::SpecChanged { .. } | Self::HistoryGap(_) => Some(Reason::DecisionBlocked),
+            Self::AnalysisFailed { .. } => Some(Reason::AnalysisFailed),
+            Self::CannotMeasure { is_overdue: true, .. } => Some(Reason::AnalysisError),
+            _ => None,
+        }
+    }
+
+    /// Whether the candidate does not start until a person solves a problem.
+    pub(crate) fn needs_person(&self) -> bool {
+        matches!(self, Self::CannotStart(_) | Self::CrdMissing | Self::NotRecorded(Some(_)))
+    }
+}
+
+impl fmt::Display for WaitReason {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::CandidatePods { needed } => {
+                write!(f, "waiting for {} of the candidate", counted(needed, "available pod"))
+            }
+            Self::CandidatePodsOverdue { needed, deadline, is_in_git } => write!(
+                f,
+                "the candidate does not have {} after {}; to roll back, {} or set rollback.mode to automatic",
+                counted(needed, "available pod"),
+                render_duration(*deadline),
+                how_to_abort(*is_in_git)
+            ),
+            Self::Calm { needed, failures } => {
+                write!(
+                    f,
+                    "waiting for the pods of the candidate to stay ready for {}; {failures}",
+                    render_duration(*needed)
+                )
+            }
+            Self::CalmOverdue { failures, deadline, is_in_git } => write!(
+                f,
+                "the candidate is still unstable after {}; {failures}; to roll back, {} or set rollback.mode to \
+                 automatic",
+                render_duration(*deadline),
+                how_to_abort(*is_in_git)
+            ),
+            Self::OtherFault(fault) => {
+                let why = match fault {
+                    OtherFault::Shared => "the pods of stable fail too",
+                    OtherFault::Disruption => "the cluster has no place for them",
+                };
+                write!(f, "waiting for the pods of the candidate; the progress deadline does not count while {why}")
+            }
+            Self::StablePods { needed } => {
+                write!(f, "waiting for {} of stable; the candidate still has traffic", counted(needed, "ready pod"))
+            }
+            Self::ScaleDown { version, needed } => {
+                write!(f, "waiting for {version} to scale down to {}", counted(needed, "pod"))
+            }
+            Self::Routes => f.write_str("waiting for the routes to change"),
+            Self::SplitRefused => f.write_str("stable has all traffic"),
+            Self::Service { hides: true } => f.write_str("waiting for the Service to select only the pods of stable"),
+            Self::Service { hides: false } => {
+                f.write_str("waiting for the Service to select the pods of the candidate")
+            }
+            Self::Connections(side) => {
+                write!(f, "waiting for open connections to the old pods of {} to end", side.omnia_variant())
+            }
+            Self::DeploymentWatch => f.write_str("pod status unknown: the Deployment watch is failing"),
+            Self::Resume { value, other, is_in_git } => {
+                let (command, place) = if *is_in_git { ("run `serin resume`, or ", " in git") } else { ("", "") };
+                write!(f, "{command}set annotation {}: {value}{place}", names::RESUME_ANNOTATION)?;
+                match other {
+                    Some(other) => write!(f, "; its value {} is not for this step", shorten(other, MAX_VALUE)),
+                    None => Ok(()),
+                }
+            }
+            Self::AnalysisFailed { message, is_stopped: false, .. } => {
+                write!(f, "analysis failed: {message}; measuring again")
+            }
+            Self::AnalysisFailed { message, is_stopped: true, is_in_git } => write!(
+                f,
+                "analysis failed: {message}; to measure again, change the spec or the RolloutAnalysis; to roll back, {}",
+                how_to_abort(*is_in_git)
+            ),
+            Self::CannotMeasure { message, since, .. } => {
+                write!(f, "cannot measure since {}, retrying: {message}", since.strftime("%Y-%m-%dT%H:%M:%SZ"))
+            }
+            Self::Samples(progress) => f.write_str(progress),
+            Self::Undecided { message, resume, is_in_git } => {
+                let (is_in_git, promote) = (*is_in_git, how_to_promote(*is_in_git).to_owned());
+                let resume = resume.clone().map(|value| Self::Resume { value, other: None, is_in_git }.to_string());
+                write!(
+                    f,
+                    "{message}; to go on, {}; to roll back, {}",
+                    resume.unwrap_or(promote),
+                    how_to_abort(is_in_git)
+                )
+            }
+            Self::FirstMeasurement(metric) => write!(f, "waiting for the first measurement of {metric}"),
+            Self::PassingMeasurement(metric) => {
+                write!(f, "waiting for a measurement of {metric} that passes; the last one has failed")
+            }
+            Self::PromotionPushed => f.write_str(
+                "waiting for the result of the promotion's push; the changed steps apply only if the push failed",
+            ),
+            Self::SpecChanged { title, is_in_git } => {
+                let (promote, abort) = (how_to_promote(*is_in_git), how_to_abort(*is_in_git));
+                write!(
+                    f,
+                    "the spec has changed since the rollout started; to keep the spec, {abort}; to promote {title}, \
+                     {promote}"
+                )
+            }
+            Self::HistoryGap(why) => {
+                write!(f, "cannot tell whether the promotion was reverted: {why}; run `serin promote` or `serin abort`")
+            }
+            Self::Unsupported(why) => f.write_str(why),
+            Self::Rejected { rollout, title, reason, is_in_git } => {
+                let retry = if *is_in_git { "run `serin retry`" } else { "add it again" };
+                write!(
+                    f,
+                    "{title} was rejected by rollout {rollout} ({reason}) and does not start again; to retry, \
+                     change the candidate, or {retry} after Serin has removed it"
+                )
+            }
+            Self::EditRejected { agent, title, stable, is_read_only: _ } => {
+                write!(f, "git still has {title}, which was rolled back; `serin abort {agent}` puts {stable} back")
+            }
+            Self::Settled { title } => write!(
+                f,
+                "candidate not started: the spec already had {title}; to try it again, remove the candidate, and add it \
+                 in another commit"
+            ),
+            Self::FirstDeployment { candidate, is_in_git } => {
+                f.write_str("waiting for all pods of the stable version to become available")?;
+                let promote = how_to_promote(*is_in_git);
+                candidate.iter().try_for_each(|title| write!(f, "; to replace it with {title} now, {promote}"))
+            }
+            Self::CannotStart(why) => write!(f, "candidate not started: {why}"),
+            Self::Frozen { freeze, candidate: Some(title) } => write!(f, "{title} not started: {freeze}"),
+            Self::Frozen { freeze, candidate: None } => write!(f, "{freeze}"),
+            Self::EarlierStage { message, .. } => f.write_str(message),
+            Self::NotSynced => f.write_str("waiting until the manifest in git is applied"),
+            Self::DecidedElsewhere => f.write_str("another cluster promotes the candidates in git"),
+            Self::EarlierCandidate => f.write_str("waiting for the pods of an earlier candidate to terminate"),
+            Self::CrdMissing => f.write_str(
+                "candidate not started: the CRD agentrollouts.serin.dev is not installed; install it with \
+                 `serin crds | kubectl apply -f -`",
+            ),
+            Self::NotRecorded(None) => f.write_str("waiting for the AgentRollout to be created"),
+            Self::NotRecorded(Some(why)) => write!(f, "cannot record the state of the rollout: {why}"),
+            Self::Trigger(wait) => wait.fmt(f),
+        }
+    }
+}
+
+/// How a person rolls back, as the end of a sentence.
+fn how_to_abort(is_in_git: bool) -> &'static str {
+    if is_in_git { "run `serin abort`" } else { "remove the candidate" }
+}
+
+/// How a person promotes, as the end of a sentence.
+fn how_to_promote(is_in_git: bool) -> &'static str {
+    if is_in_git { "run `serin promote`" } else { "move its values to the spec" }
+}

@@ -1,0 +1,37 @@
+//! The measurements of the background analysis.
+
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+
+use crate::rollout::state::AnalysisProblem;
+use crate::rollout::state::measurements::{MetricRecord, TemplateVersion};
+
+/// The measurements of the background analysis of a rollout.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BackgroundProgress {
+    /// When the candidate got its first traffic.
+    pub(crate) since: Timestamp,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) metrics: Vec<WatchedMetric>,
+    /// Why a metric cannot be measured.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) problem: Option<AnalysisProblem>,
+}
+
+/// One metric. Its size does not depend on the number of measurements.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct WatchedMetric {
+    /// Its template with the arguments. After a change, the measurements start again.
+    pub(crate) template: TemplateVersion,
+    pub(crate) record: MetricRecord,
+    /// The numbers of the failed measurements among the last `count`, as far as they matter.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) failures: Vec<u32>,
+}
+
+impl BackgroundProgress {
+    /// The metrics that have measurements.
+    pub(crate) fn records(&self) -> impl Iterator<Item = &MetricRecord> {
+        self.metrics.iter().map(|metric| &metric.record)
+    }
+}

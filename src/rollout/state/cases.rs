@@ -1,0 +1,96 @@
+//! The results of test conversations.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use crate::text::counted;
+
+/// How many failed cases a message names.
+const MAX_NAMED: usize = 3;
+
+/// The results of the conversations of one measurement.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TestedCases {
+    /// How many were held.
+    pub total: u32,
+    /// How many have passed.
+    pub passed: u32,
+    /// Some of the others. Those that stable passes come first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub failed: Vec<FailedCase>,
+}
+
+/// A case that the candidate has failed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FailedCase {
+    /// The name of the case.
+    pub case: String,
+    /// The assertion that has failed, or why there was no answer.
+    pub assertion: String,
+    /// What stable did with the same case.
+    pub stable: StableResult,
+    /// Only the history has them, unless a setting turns that off.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub answers: Option<QuotedAnswers>,
+}
+
+/// What stable did with a case that the candidate has failed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum StableResult {
+    /// The candidate is worse.
+    Passed,
+    /// Stable or the judge did not answer.
+    Unknown,
+    /// The case may be wrong.
+    Failed,
+}
+
+/// The turn that has failed, shortened.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct QuotedAnswers {
+    /// The message of the test.
+    pub message: String,
+    /// The answer of the candidate.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub candidate: Option<String>,
+    /// The answer of stable.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stable: Option<String>,
+    /// What the judge says about the answer of the candidate.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub judge: Option<String>,
+}
+
+impl TestedCases {
+    /// The same without what the agents have said. More people can read the cluster than git.
+    pub(crate) fn without_answers(mut self) -> Self {
+        self.failed.iter_mut().for_each(|case| case.answers = None);
+        self
+    }
+}
+
+impl fmt::Display for TestedCases {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} of {} passed", self.passed, counted(self.total, "case"))
+    }
+}
+
+impl fmt::Display for FailedCase {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let stable = match self.stable {
+            StableResult::Passed => " (stable passes)",
+            StableResult::Failed => " (stable fails too)",
+            StableResult::Unknown => "",
+        };
+        write!(f, "case \"{}\" failed: {}{stable}", self.case, self.assertion)
+    }
+}
+
+/// Names the first few cases.
+pub(super) fn name_cases<'a>(cases: impl Iterator<Item = &'a FailedCase>) -> impl Iterator<Item = String> {
+    let mut cases: Vec<&FailedCase> = cases.collect();
+    cases.sort_by_key(|case| case.stable);
+    cases.into_iter().take(MAX_NAMED).map(ToString::to_string)
+}

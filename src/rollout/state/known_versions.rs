@@ -1,0 +1,275 @@
+//! What Serin knows about the versions of an agent. No other file changes that part of the state.
+//!
+//! | A version is | from | until | so that |
+//! |---|---|---|---|
+//! | proven | stable ran it with all pods, or it passed a rollout | stable returns to the one before, or two newer ones are proven | an edit to it needs no rollout |
+//! | rejected | it failed, or its promotion was reverted | a person adds it again (`rejection`) | it does not start again |
+//! | promoted | its promotion | the spec has the version from before again | a revert of the promotion rejects it |
+//! | settled | it was the candidate and equaled the spec | the manifest has another candidate, or none (`settled`) | it does not start when the spec changes |
+//! | used | the manifest of an agent with a trigger had its pack | twenty newer ones are used | the trigger does not set it |
+
+use std::mem;
+
+use serde::Deserialize as _;
+use serde_json::{Value, json};
+
+use crate::api::Version;
+use crate::api::names::SOURCE_LABEL;
+use crate::api::prompt_pack::canonical_version;
+use crate::api::version::has_steps;
+use crate::ids::{CommitSha, Digest, RolloutId};
+use crate::object::Object;
+use crate::rollout::state::releases::{PastRelease, ReleaseRun};
+use crate::rollout::state::{Promotion, RejectedCandidate, RolloutState};
+
+/// The versions that an agent can return to without a rollout: the current one, and the one before.
+const MAX_PROVEN: usize = 2;
+
+/// The maximum number of rejected candidates, of promotions, and of used versions. Each has a list
+/// of its own, so that rejections push no other entry out.
+const MAX_REMEMBERED: usize = 20;
+
+/// The key in a proven version for pods that are not part of it, because they get edits at once.
+const APPLIED: &str = "applied";
+
+/// The same for the pods from before the current candidate.
+const BEFORE_CANDIDATE: &str = "beforeCandidate";
+
+/// The key in a proven version for what stable has run of it. Earlier CRDs accept any key there.
+const RELEASE: &str = "release";
+
+/// The key in the last proven version for the releases before it.
+const PAST_RELEASES: &str = "pastReleases";
+
+/// Each takes about 100 bytes in each status that is written.
+const MAX_PAST_RELEASES: usize = 100;
+
+/// What a commit means for a rejection.
+pub(crate) enum RejectionUpdate {
+    /// The version may start again.
+    Ends,
+    /// See the fields of [`RejectedCandidate`].
+    Stays { commit: Option<CommitSha>, removed_by: Option<CommitSha> },
+}
+
+/// Proven versions.
+impl RolloutState {
+    /// The proven versions, oldest first. An older one whose pods were not recorded has those of
+    /// the last: it must not let any pods skip the steps.
+    pub(crate) fn proven_versions(&self) -> Vec<Version> {
+        let last = self.last_proven().unwrap_or_default();
+        let versions = self.proven.iter().map(|entry| with_pods_at(entry, APPLIED));
+        versions.map(|version| if version.has_pods() { version } else { version.with_pods_of(&last) }).collect()
+    }
+
+    /// The version that stable keeps during the rollout of an edit.
+    pub(crate) fn last_proven(&self) -> Option<Version> {
+        self.proven.last().map(|entry| with_pods_at(entry, APPLIED))
+    }
+
+    pub(crate) fn is_proven(&self, version: &Version, namespace: &str) -> bool {
+        self.proven_versions().iter().any(|proven| proven.is_same(version, namespace))
+    }
+
+    /// Records that stable runs this version, or is about to. If it returns to the version from
+    /// before, the one that it leaves is no longer proven.
+    pub(crate) fn prove(&mut self, version: &Version, namespace: &str) {
+        let past = self.proven.last_mut().and_then(|last| last.as_object_mut()?.remove(PAST_RELEASES));
+        let known = self.proven_versions().iter().position(|proven| proven.is_same(version, namespace));
+        // After a return to the version from before, it runs anew.
+        let current = self.proven.last().filter(|_| known == self.proven.len().checked_sub(1)).cloned();
+        let known = known.and_then(|at| self.proven.drain(at..).next());
+        let mut entry = version.to_value();
+        if let Some(known) = known.filter(|_| !version.has_pod_fields()) {
+            entry = version.clone().with_pods_of(&Version::read(&known)).to_value();
+            for key in [APPLIED, BEFORE_CANDIDATE] {
+                known.get(key).into_iter().for_each(|pods| entry[key] = pods.clone());
+            }
+        }
+        past.into_iter().for_each(|past| entry[PAST_RELEASES] = past);
+        self.proven.push(with_release_of(entry, &current.unwrap_or_default()));
+        drop_oldest(&mut self.proven, MAX_PROVEN);
+    }
+
+    /// Records the pods of the last proven version, for an agent whose pods get each edit at once.
+    /// So the commit that adds `rollout-all` can already change an image. With a `candidate` or a
+    /// rollout, the pods from before it stay known.
+    pub(crate) fn note_pods(&mut self, pods: &Version, candidate: Option<&Digest>) {
+        let before = self.pods_before_candidate().filter(|_| candidate.is_some() || self.active.is_some());
+        let Some(last) = self.proven.last_mut() else { return };
+        *last = with_release_of(Version::read(last).without_pods().to_value(), last);
+        let before = before.filter(|before| !before.has_pods_of(pods));
+        for (key, pods) in [(APPLIED, Some(pods)), (BEFORE_CANDIDATE, before.as_ref())] {
+            if let Some(pods) = pods.filter(|pods| pods.has_pods()) {
+                last[key] = Version::default().with_pods_of(pods).to_value();
+            }
+        }
+    }
+
+    /// What stable has run of each proven version, oldest first.
+    pub(crate) fn release_runs(&self) -> Vec<Option<ReleaseRun>> {
+        self.proven.iter().map(|entry| ReleaseRun::deserialize(&entry[RELEASE]).ok()).collect()
+    }
+
+    /// Records what stable runs of the last proven version.
+    pub(crate) fn note_release(&mut self, run: &ReleaseRun) {
+        self.proven.last_mut().into_iter().for_each(|last| last[RELEASE] = json!(run));
+    }
+
+    /// The releases that stable no longer runs, and those that have failed, oldest first.
+    pub(crate) fn past_releases(&self) -> Vec<PastRelease> {
+        self.proven.last().and_then(|last| Vec::deserialize(&last[PAST_RELEASES]).ok()).unwrap_or_default()
+    }
+
+    pub(crate) fn set_past_releases(&mut self, mut past: Vec<PastRelease>) {
+        drop_oldest(&mut past, MAX_PAST_RELEASES);
+        self.proven.last_mut().into_iter().for_each(|last| last[PAST_RELEASES] = json!(past));
+    }
+
+    /// Takes the pods of a state that has none, as 0.1.0 wrote it, from the `live` agent.
+    pub(crate) fn assume_pods_of(&mut self, live: &Object) {
+        if self.last_proven().is_some_and(|last| !last.has_pods())
+            && has_steps(live)
+            && live.label(SOURCE_LABEL).is_some()
+        {
+            self.note_pods(&Version::whole_of(live.spec()), None);
+        }
+    }
+
+    /// The last proven version with the pods from before the current candidate.
+    pub(crate) fn pods_before_candidate(&self) -> Option<Version> {
+        let last = self.proven.last()?;
+        Some(with_pods_at(last, if last.get(BEFORE_CANDIDATE).is_some() { BEFORE_CANDIDATE } else { APPLIED }))
+    }
+
+    /// Whether the pods of the last proven version are known only by their digest.
+    pub(crate) fn lacks_proven_pods(&self) -> bool {
+        self.last_proven().is_some_and(|version| version.has_pods() && !version.has_pod_fields())
+    }
+
+    /// Takes the pods that are known only by their digest from an earlier manifest that has them.
+    pub(crate) fn restore_proven_pods(&mut self, manifest: &Object) {
+        let earlier = Version::whole_of(manifest.spec());
+        self.change_proven(|version| {
+            let is_found = version.has_pods() && version.has_pods_of(&earlier);
+            Some(if is_found { version.with_pods_of(&earlier) } else { version })
+        });
+    }
+
+    /// Replaces or forgets each proven version.
+    pub(crate) fn change_proven(&mut self, mut change: impl FnMut(Version) -> Option<Version>) {
+        let changed = |entry: &Value| Some(with_release_of(change(Version::read(entry))?.to_value(), entry));
+        self.proven = self.proven.iter().filter_map(changed).collect();
+    }
+}
+
+/// Rejected versions.
+impl RolloutState {
+    /// The rejection of a candidate with this digest.
+    pub fn rejection(&self, candidate: &Digest) -> Option<&RejectedCandidate> {
+        self.rejected.iter().find(|rejected| rejected.candidate.digest == *candidate)
+    }
+
+    /// The rejection that a rollout has ended with.
+    pub(crate) fn rejection_by(&self, rollout: &RolloutId) -> Option<&RejectedCandidate> {
+        self.rejected.iter().find(|rejected| rejected.rollout == *rollout)
+    }
+
+    /// Adds a rejected candidate. Replaces an earlier rejection of the same version.
+    pub(crate) fn reject(&mut self, candidate: RejectedCandidate) {
+        self.rejected.retain(|other| other.candidate.digest != candidate.candidate.digest);
+        // Only the commit about the last one can be missing.
+        self.rejected.iter_mut().for_each(|other| other.metrics.clear());
+        self.rejected.push(candidate);
+        drop_oldest(&mut self.rejected, MAX_REMEMBERED);
+    }
+
+    pub(crate) fn update_rejections(&mut self, update: impl Fn(&RejectedCandidate) -> RejectionUpdate) {
+        self.rejected.retain_mut(|rejected| match update(rejected) {
+            RejectionUpdate::Ends => false,
+            RejectionUpdate::Stays { commit, removed_by } => {
+                (rejected.commit, rejected.removed_by) = (commit, removed_by);
+                true
+            }
+        });
+    }
+
+    /// Ends the rejections of versions that git no longer had, as if a person added them again.
+    pub(crate) fn forget_removed_rejections(&mut self) {
+        self.rejected.retain(|rejected| rejected.removed_by.is_none());
+    }
+}
+
+/// Promoted, settled and used versions.
+impl RolloutState {
+    /// Adds a promotion. It may return to the version from before an earlier one, which is then no
+    /// longer reverted by that version.
+    pub(crate) fn add_promotion(&mut self, promotion: Promotion) {
+        self.promotions.retain(|earlier| earlier.from != promotion.candidate.digest);
+        self.promotions.push(promotion);
+        drop_oldest(&mut self.promotions, MAX_REMEMBERED);
+    }
+
+    /// Removes and returns the promotions that are undone if the spec has the version `stable`.
+    pub(crate) fn undo_promotions_from(&mut self, stable: &Digest) -> Vec<Promotion> {
+        let (undone, others) = mem::take(&mut self.promotions).into_iter().partition(|it| it.from == *stable);
+        self.promotions = others;
+        undone
+    }
+
+    /// Whether the candidate with this digest, as written, is settled.
+    pub(crate) fn is_settled(&self, candidate: Option<&Digest>) -> bool {
+        candidate.is_some() && self.settled.as_ref() == candidate
+    }
+
+    pub(crate) fn set_settled(&mut self, candidate: Option<Digest>) {
+        self.settled = candidate;
+    }
+
+    /// Whether the manifest has had this version of a PromptPack.
+    pub(crate) fn is_used(&self, pack: &str, version: &str) -> bool {
+        self.used_versions.contains(&used_version(pack, version))
+    }
+
+    pub(crate) fn note_used(&mut self, pack: &str, version: &str) {
+        if !self.is_used(pack, version) {
+            self.used_versions.push(used_version(pack, version));
+            drop_oldest(&mut self.used_versions, MAX_REMEMBERED);
+        }
+    }
+
+    /// The part of the state that is also true in a new cluster. `None`: there is nothing. It never
+    /// moves a rollout forward, because people who can push to the status branch can forge it. Of
+    /// the pods of a version it has only a digest, because variables can be secret.
+    pub fn without_cluster(&self) -> Option<Self> {
+        let proven: Vec<Value> =
+            self.proven.iter().map(|it| with_release_of(Version::read(it).without_values().to_value(), it)).collect();
+        let Self { started_rollouts, rejected, promotions, settled, used_versions, .. } = self.clone();
+        let state = Self { started_rollouts, proven, rejected, promotions, settled, used_versions, ..Self::default() };
+        (state != Self::default()).then_some(state)
+    }
+}
+
+fn with_release_of(mut entry: Value, earlier: &Value) -> Value {
+    for key in [RELEASE, PAST_RELEASES] {
+        earlier.get(key).into_iter().for_each(|value| entry[key] = value.clone());
+    }
+    entry
+}
+
+/// A proven version with the pods at `key`, if it has that key.
+fn with_pods_at(entry: &Value, key: &str) -> Version {
+    let version = Version::read(entry);
+    match entry.get(key) {
+        Some(pods) => version.with_pods_of(&Version::read(pods)),
+        None => version,
+    }
+}
+
+fn used_version(pack: &str, version: &str) -> String {
+    format!("{pack} {}", canonical_version(version))
+}
+
+fn drop_oldest<T>(entries: &mut Vec<T>, max: usize) {
+    entries.drain(..entries.len().saturating_sub(max));
+}

@@ -1,0 +1,135 @@
+//! The measurements that a rollout has taken.
+
+use std::collections::BTreeSet;
+
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+use crate::api::Evidence;
+use crate::api::names::CREDENTIALS_ANNOTATION;
+use crate::decision::MetricSummary;
+use crate::ids::{MetricValue, Uid};
+use crate::object::{Object, short_hash};
+use crate::rollout::state::cases::{FailedCase, TestedCases, name_cases};
+use crate::text::{inert, shorten};
+
+/// How many characters of a query are recorded. The template has all of it.
+const MAX_QUERY: usize = 300;
+
+/// How many failed cases the history has of one metric.
+pub(crate) const MAX_FAILED_CASES: usize = 10;
+
+/// A version of a RolloutAnalysis. Each change of what it measures makes a new one.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TemplateVersion {
+    /// `metadata.uid`.
+    pub uid: Uid,
+    /// The digest of the spec and of the name of the credentials.
+    #[serde(default)]
+    pub digest: String,
+}
+
+impl TemplateVersion {
+    pub(crate) fn of(template: &Object) -> Self {
+        let content = json!([template.at("/spec"), template.annotation(CREDENTIALS_ANNOTATION)]);
+        let uid = template.uid().unwrap_or_else(|| Uid::new(""));
+        Self { uid, digest: short_hash(content.to_string().as_bytes()) }
+    }
+
+    /// A version that also changes with `content`.
+    pub(crate) fn with(self, content: impl Serialize) -> Self {
+        Self { digest: short_hash(json!([self.digest, content]).to_string().as_bytes()), ..self }
+    }
+}
+
+/// A measurement with a value, and whether it met the condition of its metric.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TakenMeasurement {
+    /// When it was requested.
+    pub at: Timestamp,
+    /// The value.
+    pub value: MetricValue,
+    /// Whether the value met the condition. With a `verdict`, whether the metric has not failed.
+    pub passed: bool,
+    /// What the server said about a doubtful result.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
+    /// With a `verdict`, what all samples so far show.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub evidence: Option<Evidence>,
+    /// The results of test conversations.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cases: Option<TestedCases>,
+}
+
+/// The measurements of one metric.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MetricRecord {
+    /// The name of the metric.
+    pub name: String,
+    /// The query or the URL.
+    pub query: String,
+    /// `successCondition`.
+    pub condition: String,
+    /// How many measurements have passed.
+    pub passed: u32,
+    /// How many measurements have failed.
+    pub failed: u32,
+    /// The last measurements, oldest first.
+    pub last: Vec<TakenMeasurement>,
+}
+
+impl MetricRecord {
+    /// A metric without measurements. A long query is cut.
+    pub fn new(name: &str, query: &str, condition: &str) -> Self {
+        let (name, condition) = (name.to_owned(), condition.to_owned());
+        Self { name, query: shorten(query, MAX_QUERY), condition, passed: 0, failed: 0, last: Vec::new() }
+    }
+
+    /// Adds a measurement. Keeps only the last `max`, but counts all. A failed case stays only with
+    /// the last measurement that has it.
+    pub fn add(&mut self, measurement: TakenMeasurement, max: usize) {
+        let count = if measurement.passed { &mut self.passed } else { &mut self.failed };
+        *count = count.saturating_add(1);
+        self.last.push(measurement);
+        let surplus = self.last.len().saturating_sub(max);
+        self.last.drain(..surplus);
+        let mut kept = BTreeSet::new();
+        for cases in self.last.iter_mut().rev().filter_map(|taken| taken.cases.as_mut()) {
+            cases.failed.retain(|failed| kept.len() < max.min(MAX_FAILED_CASES) && kept.insert(failed.case.clone()));
+        }
+    }
+
+    /// What all samples so far show, if the metric has a `verdict`.
+    pub(crate) fn evidence(&self) -> Option<Evidence> {
+        self.last.last()?.evidence
+    }
+
+    /// The failed cases behind the last value. That of a verdict comes from all measurements.
+    pub(crate) fn failed_cases(&self) -> impl Iterator<Item = &FailedCase> {
+        let measurements = self.last.iter().rev().take(if self.evidence().is_some() { usize::MAX } else { 1 });
+        measurements.flat_map(|taken| &taken.cases).flat_map(|cases| &cases.failed)
+    }
+
+    /// The samples or the cases behind the last value, for a status or a commit message.
+    pub(crate) fn findings(&self) -> Option<String> {
+        let last = self.last.last()?;
+        let summary = last.evidence.map(|it| it.to_string()).or_else(|| Some(last.cases.as_ref()?.to_string()))?;
+        let parts: Vec<String> = [summary].into_iter().chain(name_cases(self.failed_cases())).collect();
+        Some(inert(&parts.join("; ")))
+    }
+
+    /// The measurements in numbers. `None` if there are none. `step` counts from 1.
+    pub(crate) fn summary(&self, step: usize) -> Option<MetricSummary> {
+        let Self { name, condition, passed, failed, last, .. } = self;
+        let (name, condition) = (name.clone(), condition.clone());
+        let last = last.last()?.value;
+        Some(MetricSummary { step, name, condition, passed: *passed, failed: *failed, last, series: None })
+    }
+
+    /// How many measurements were taken.
+    pub fn taken(&self) -> u32 {
+        self.passed.saturating_add(self.failed)
+    }
+}

@@ -1,0 +1,82 @@
+//! What Serin remembers about the pods of an agent: `status.pods` of its AgentRollout.
+//!
+//! It is empty while all pods start and stay ready, so a healthy rollout needs no writes for it.
+
+use jiff::{SignedDuration, Timestamp};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::api::duration::elapsed;
+use crate::object::Object;
+use crate::rollout::state::stability::{Instability, Stability};
+
+/// The field in the status of an AgentRollout.
+const FIELD: &str = "pods";
+
+/// What Serin remembers about the pods of an agent.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(crate) struct PodRecord {
+    /// The failures of the candidate's pods during its steps.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) candidate: Stability,
+    /// Those of stable's pods in the same time.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) stable: Stability,
+    /// Since when the current pause does not count, because its weight is not delivered.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) pause_stopped: Stopped,
+    /// Since when the progress deadline does not count, because the fault is not the candidate's.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) deadline_stopped: Stopped,
+    /// Since when a rollback waits for pods of stable.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) rollback_waits_since: Option<Timestamp>,
+    /// How many pods of the agent fit into a quota that has refused more.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) room: Option<u32>,
+}
+
+impl PodRecord {
+    /// Reads the record of an AgentRollout. One that cannot be read counts as empty.
+    pub(crate) fn read(agent_rollout: Option<&Object>) -> Self {
+        let recorded = agent_rollout.and_then(|object| object.at("/status")?.get(FIELD));
+        recorded.and_then(|recorded| Self::deserialize(recorded).ok()).unwrap_or_default()
+    }
+
+    /// The failures of the candidate's pods, if there were several.
+    pub(crate) fn repeated_failures(&self) -> Option<&Instability> {
+        self.candidate.instability.as_ref().filter(|instability| instability.is_repeated())
+    }
+
+    /// Adds the record to the status of an AgentRollout.
+    pub(crate) fn add_to(&self, status: &mut Value) {
+        if !is_default(self) {
+            status[FIELD] = serde_json::to_value(self).expect("the record has only string keys");
+        }
+    }
+}
+
+/// Since when a timer has been stopped. `None`: it runs.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Stopped(Option<Timestamp>);
+
+impl Stopped {
+    pub(crate) fn is_stopped(self) -> bool {
+        self.0.is_some()
+    }
+
+    /// Stops the timer, if it runs.
+    pub(crate) fn stop(&mut self, now: Timestamp) {
+        self.0.get_or_insert(now);
+    }
+
+    /// Lets the timer run. Returns how long it was stopped, if it was.
+    pub(crate) fn resume(&mut self, now: Timestamp) -> Option<SignedDuration> {
+        self.0.take().map(|since| elapsed(since, now))
+    }
+}
+
+pub(super) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}

@@ -1,0 +1,32 @@
+//! The releases that stable has run. Agents with `rollout.after` read them.
+
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+
+/// What environments have in common of a version. Their providers, tools and variables differ.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Release {
+    /// Name and version of the PromptPack.
+    pub(crate) pack: String,
+    /// The images in the spec, without their registries and directories.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) images: Vec<String>,
+}
+
+/// A release that stable has run with all its pods.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ReleaseRun {
+    #[serde(flatten)]
+    pub(crate) release: Release,
+    pub(crate) since: Timestamp,
+}
+
+/// A release that stable no longer runs, or that has failed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct PastRelease {
+    #[serde(flatten)]
+    pub(crate) release: Release,
+    /// Its longest run, in seconds. `None`: it was rolled back.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) ran: Option<i64>,
+}

@@ -1,0 +1,169 @@
+//! The state of an agent in words: for `status.rollout`, the log, metrics and the status branch.
+
+use crate::api::Reason;
+use crate::decision::{Decision, Outcome};
+use crate::ids::{RolloutId, Weight};
+use crate::rollout::input::context::AgentContext;
+use crate::rollout::input::deployment::{Deployment, delivered_weight};
+use crate::rollout::input::git::{AgentOrigin, DecisionProgress, GitView, OverlayView};
+use crate::rollout::input::routes::{LiveRoutes, reaching_users};
+use crate::rollout::rules::pods::room;
+use crate::rollout::rules::transition::Transition;
+use crate::rollout::rules::waiting::{Awaited, WaitReason};
+use crate::rollout::state::{ActiveRollout, Phase, PhaseName, RolloutState, StepPosition};
+use crate::rollout::status::why_not_synced;
+use crate::text::counted;
+
+/// The state of an agent in words.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct RolloutReport {
+    /// The phase of the rollout.
+    pub phase: PhaseName,
+    /// The recorded state.
+    pub state: RolloutState,
+    /// The current step. `None` without a rollout and during a rollback.
+    pub step: Option<StepPosition>,
+    /// The candidate's share of traffic that the steps ask for.
+    pub desired_weight: Weight,
+    /// The candidate's share of traffic that reaches available pods.
+    pub delivered_weight: Weight,
+    /// `status.rollout.message`: what happens, and what the agent waits for.
+    pub message: String,
+    /// What the agent waits for. `None` if it only waits for time, or for nothing.
+    pub waiting_for: Option<String>,
+    /// What a person should know about if it takes too long: the label `for` of a metric.
+    pub awaited: Option<Awaited>,
+}
+
+impl RolloutReport {
+    /// Reports on the recorded state. `deployments` are those of stable and of the candidate.
+    pub(crate) fn new(
+        state: RolloutState,
+        deployments: [Option<&Deployment>; 2],
+        routes: Option<LiveRoutes>,
+        message: String,
+    ) -> Self {
+        let active = state.active.as_ref();
+        let routed = routes.and_then(LiveRoutes::delivered).or_else(|| active?.routing.weight_without_routes());
+        let pods = deployments.iter().flatten().map(|deployment| deployment.desired).sum();
+        let [stable, candidate] = deployments;
+        Self {
+            phase: state.phase_name(),
+            step: active.and_then(ActiveRollout::step),
+            desired_weight: active.and_then(|rollout| rollout.desired_weight(pods)).unwrap_or_default(),
+            delivered_weight: active
+                .map(|rollout| delivered_weight(stable, candidate, &rollout.candidate.digest, routed))
+                .unwrap_or_default(),
+            message,
+            waiting_for: None,
+            awaited: None,
+            state,
+        }
+    }
+}
+
+/// Reports on an agent with a valid spec. `decision` is the one that is due.
+pub(crate) fn report(
+    agent: &AgentContext<'_>,
+    next: &Transition,
+    decision: Option<&Decision>,
+    problem: Option<&String>,
+) -> RolloutReport {
+    let deployments = [agent.stable_deployment.as_ref(), agent.candidate_deployment.as_ref()];
+    let waiting_for = waiting_for(agent, next, decision);
+    let message = message(agent, next, waiting_for.as_deref());
+    let routes = reaching_users(agent.routes, agent.is_candidate_hidden);
+    let mut report = RolloutReport::new(next.state.clone(), deployments, routes, message);
+    report.waiting_for = waiting_for;
+    report.awaited = awaited(agent, next, decision);
+    if let Some(why) = problem {
+        let colon = if report.message.is_empty() { "" } else { ": " };
+        report.message = format!("{}{colon}{why}", report.message);
+        report.waiting_for = Some(why.clone());
+    }
+    report
+}
+
+fn awaited(agent: &AgentContext<'_>, next: &Transition, decision: Option<&Decision>) -> Option<Awaited> {
+    // Nothing depends on the removal of a settled candidate.
+    let decision = decision.filter(|decision| decision.outcome != Outcome::Settled);
+    match &agent.world.origin {
+        AgentOrigin::Git(git)
+            if decision.is_some_and(|decision| git.decision.obstacle(decision.rollout.as_ref()).is_some()) =>
+        {
+            Some(if is_in_review(agent) { Awaited::Person } else { Awaited::Push })
+        }
+        AgentOrigin::Git(_) | AgentOrigin::ByHand => next.waiting.as_ref().and_then(WaitReason::awaited),
+    }
+}
+
+fn is_in_review(agent: &AgentContext<'_>) -> bool {
+    matches!(&agent.world.origin, AgentOrigin::Git(GitView { decision: DecisionProgress::Proposed { .. }, .. }))
+}
+
+fn waiting_for(agent: &AgentContext<'_>, next: &Transition, decision: Option<&Decision>) -> Option<String> {
+    let waiting = next.waiting.as_ref().map(ToString::to_string);
+    let push = |decision: &str, rollout: Option<&RolloutId>| match &agent.world.origin {
+        AgentOrigin::Git(git) => {
+            git.decision.obstacle(rollout).map(|why| format!("the {decision} is not in git yet: {why}"))
+        }
+        AgentOrigin::ByHand => None,
+    };
+    match next.state.active.as_ref().map(|rollout| (&rollout.phase, &rollout.id)) {
+        Some((Phase::Stepping(_), _)) => waiting,
+        Some((Phase::AwaitingPromotion { .. }, id)) => waiting.or_else(|| push("promotion", Some(id))),
+        Some((Phase::Promoting, _)) => {
+            Some(waiting.unwrap_or_else(|| "waiting for the rolling update of stable".to_owned()))
+        }
+        Some((Phase::RollingBack { .. }, id)) => joined(waiting, push("rollback", Some(id))),
+        None => {
+            let not_pushed = decision.and_then(|decision| match decision.outcome {
+                Outcome::RolledBack(_) | Outcome::Reverted(_) => push("rollback", decision.rollout.as_ref()),
+                Outcome::Triggered(_) => push("candidate", None),
+                Outcome::FollowsBase => push("removal of the patch", None),
+                Outcome::Promoted | Outcome::Settled => None,
+            });
+            // Its advice would lead to a second pull request.
+            let is_advice = matches!(next.waiting, Some(WaitReason::EditRejected { .. }));
+            let waiting = waiting.filter(|_| !(is_advice && not_pushed.is_some() && is_in_review(agent)));
+            joined(waiting, not_pushed)
+        }
+    }
+}
+
+fn joined(first: Option<String>, second: Option<String>) -> Option<String> {
+    first.into_iter().chain(second).reduce(|first, second| format!("{first}; {second}"))
+}
+
+/// `status.rollout.message`.
+fn message(agent: &AgentContext<'_>, next: &Transition, waiting: Option<&str>) -> String {
+    let message = match next.state.active.as_ref().map(|rollout| &rollout.phase) {
+        Some(Phase::Stepping(progress)) => {
+            let step = agent.steps().get(progress.steps_done).map(ToString::to_string).unwrap_or_default();
+            let waiting = waiting.map(|waiting| format!(": {waiting}")).unwrap_or_default();
+            format!("step {}: {step}{waiting}", progress.number())
+        }
+        Some(Phase::AwaitingPromotion { .. }) => {
+            format!("all steps completed: {}", waiting.unwrap_or("promoting"))
+        }
+        Some(Phase::Promoting) => format!("promoting: {}", waiting.unwrap_or_default()),
+        Some(Phase::RollingBack { reason }) => match waiting {
+            Some(waiting) => format!("rolling back: {reason}: {waiting}"),
+            None => format!("rolling back: {reason}"),
+        },
+        None => next.state.last_summary().into_iter().chain(waiting.map(str::to_owned)).collect::<Vec<_>>().join("; "),
+    };
+    let refused = why_not_synced(agent.world).and_then(|(reason, why)| match reason {
+        Reason::ManifestRefused => Some(format!("the manifest in git is not applied: {why}")),
+        Reason::PromptPackEdited => Some(why),
+        _ => None,
+    });
+    let OverlayView { hidden, unwritable, .. } = &agent.world.overlay;
+    let hidden = (!hidden.is_empty()).then(|| format!("a patch of Serin hides {} of the base", hidden.join(" and ")));
+    let unwritable = unwritable.as_ref().filter(|_| !agent.world.origin.has_blocked_decision());
+    let unwritable = unwritable.map(|why| format!("Serin cannot commit its decisions: {why}"));
+    let room = next.pods.room.filter(|_| next.state.active.is_some() || room::limits_stable(agent, &next.pods));
+    let room = room.map(|pods| format!("a quota has room for only {}", counted(pods, "pod")));
+    let sentences = [Some(message).filter(|message| !message.is_empty()), room, refused, hidden, unwritable];
+    sentences.into_iter().flatten().collect::<Vec<_>>().join("; ")
+}

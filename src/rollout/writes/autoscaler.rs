@@ -1,0 +1,104 @@
+//! Autoscaling: who decides on the number of pods.
+//!
+//! An autoscaler scales the AgentRollout of the agent, and Serin splits this number between the
+//! Deployments of both versions. So each field has one writer, in all routing modes:
+//!
+//! | Field | Writer |
+//! |---|---|
+//! | `spec.replicas` of the AgentRollout | the autoscaler |
+//! | `spec.replicas` of both Deployments | Serin |
+//!
+//! An autoscaler of the stable Deployment would undo each split: with 2 of 4 pods, stable may be
+//! below `minReplicas`. And a HorizontalPodAutoscaler stops at zero pods, which stable has at
+//! weight 100. The selector in the status of the AgentRollout covers the pods of both versions, so
+//! the autoscaler asks for the pods that the whole traffic needs, whatever the weight is. Argo
+//! Rollouts does the same. The price is that agents scale only while Serin runs.
+
+use std::sync::Arc;
+
+use jiff::Timestamp;
+use serde_json::{Value, json};
+
+use crate::api::duration::after;
+use crate::api::{AutoscalerKind, ConditionType, Reason};
+use crate::object::{Kind, MergePatch, Object, Part};
+use crate::rollout::input::context::AgentContext;
+use crate::rollout::rules::pods::missing::PATIENCE;
+use crate::text::{has_same_words, one_line};
+use crate::workload::{pod_selector, render_autoscaler, render_disruption_budget};
+
+/// The patch that prepares the AgentRollout `live` for an autoscaler, or removes the number of the
+/// last one. `None`: nothing has changed.
+pub(crate) fn prepare_scale(agent: &AgentContext<'_>, live: &Object) -> Option<MergePatch> {
+    let replicas = agent.spec.autoscaling.map(|_| agent.total_replicas());
+    if live.integer("/spec/replicas") == replicas.map(i64::from) {
+        return None;
+    }
+    MergePatch::of(live, Part::Main, json!({"spec": {"replicas": replicas}}))
+}
+
+/// Adds the number of pods to the status of the AgentRollout, and what an autoscaler reads.
+pub(crate) fn add_scale_status(agent: &AgentContext<'_>, status: &mut Value) {
+    status["replicas"] = agent.total_replicas().into();
+    if agent.spec.autoscaling.is_some() {
+        status["selector"] = pod_selector(&agent.key.name).into();
+    }
+}
+
+/// The autoscaler and the PodDisruptionBudget of an agent.
+pub(crate) struct ScalingObjects<'a> {
+    /// The objects to apply.
+    pub(crate) needed: Vec<Object>,
+    /// The live objects to delete.
+    pub(crate) unneeded: Vec<&'a Arc<Object>>,
+    /// Why the agent has no autoscaler.
+    pub(crate) problem: Option<(Reason, String)>,
+}
+
+/// Decides which of these objects the agent needs.
+pub(crate) fn objects<'a>(agent: &AgentContext<'a>) -> ScalingObjects<'a> {
+    let (live, autoscaling) = (&agent.world.agent, agent.spec.autoscaling.as_ref());
+    let autoscaler = autoscaling.and_then(|autoscaling| render_autoscaler(live, autoscaling).ok());
+    let budget = if agent.total_replicas() > 1 { render_disruption_budget(live).ok() } else { None };
+    let mut needed: Vec<Object> = autoscaler.into_iter().chain(budget).collect();
+
+    let of_agent =
+        |kind: &Kind| agent.world.live(kind, &agent.key.name).filter(|live| live.is_controlled_by(&agent.uid));
+    let is_unneeded = |live: &&Arc<Object>| needed.iter().all(|needed| !needed.is_named_by(&live.key()));
+    let autoscalers = [Kind::HORIZONTAL_POD_AUTOSCALER, Kind::SCALED_OBJECT];
+    let mut unneeded: Vec<&Arc<Object>> = autoscalers.iter().filter_map(of_agent).filter(is_unneeded).collect();
+    // Two autoscalers would fight, so the other one is deleted first.
+    let has_other = !unneeded.is_empty();
+    unneeded.extend(of_agent(&Kind::POD_DISRUPTION_BUDGET).filter(is_unneeded));
+
+    let is_keda_missing = autoscaling.is_some_and(|it| it.kind == AutoscalerKind::Keda) && !agent.world.serves_keda;
+    if has_other || is_keda_missing {
+        needed.retain(|object| object.is_of(&Kind::POD_DISRUPTION_BUDGET));
+    }
+    let problem = is_keda_missing.then(|| {
+        let message = "the CRD of ScaledObjects is not installed; install KEDA, or set autoscaling.type to hpa";
+        (Reason::KEDANotInstalled, message.to_owned())
+    });
+    ScalingObjects { needed, unneeded, problem }
+}
+
+/// Why the autoscaler does not work, in its own words. If that is too new to report, the error says
+/// when to look again.
+pub(crate) fn failure(agent: &AgentContext<'_>) -> Option<Result<String, Timestamp>> {
+    let (kind, conditions) = match agent.spec.autoscaling?.kind {
+        AutoscalerKind::Hpa => (Kind::HORIZONTAL_POD_AUTOSCALER, ["AbleToScale", "ScalingActive"].as_slice()),
+        AutoscalerKind::Keda => (Kind::SCALED_OBJECT, ["Ready"].as_slice()),
+    };
+    let live = agent.world.live(&kind, &agent.key.name).filter(|live| live.is_controlled_by(&agent.uid))?;
+    let failed = conditions.iter().filter_map(|kind| live.condition(kind)).find(|it| it["status"] == "False")?;
+    let text = |field: &str| failed[field].as_str();
+    let due = text("lastTransitionTime").and_then(|since| since.parse().ok()).map(|since| after(since, PATIENCE));
+    if let Some(due) = due.filter(|due| *due > agent.now) {
+        return Some(Err(due));
+    }
+    let words = text("message").or_else(|| text("reason")).unwrap_or_default();
+    let message = format!("the {} does not scale: {}", kind.kind, one_line(words));
+    let before = agent.world.agent.condition(&ConditionType::AutoscalingReady.to_string());
+    let before = before.and_then(|before| before["message"].as_str()).filter(|it| has_same_words(it, &message));
+    Some(Ok(before.map_or(message.clone(), str::to_owned)))
+}

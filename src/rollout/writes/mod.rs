@@ -1,0 +1,20 @@
+//! The writes that follow from the rules.
+//!
+//! | Question | File |
+//! |---|---|
+//! | How are the state and the status written? | `record` |
+//! | What do the Deployments and their objects get? What undoes a `kubectl edit`? | `workloads`, `rendering` |
+//! | How do an autoscaler and a rollout share the pods? | `autoscaler` |
+//! | How are routes of the user changed? | `user_objects` |
+//! | Why does an upgrade of Serin replace no pod? | `earlier_template` |
+//! | What happens after a restore? | `adoption` |
+//! | Who manages an agent in a cluster with the Omnia operator? | `omnia_operator` |
+
+pub(crate) mod adoption;
+pub(crate) mod autoscaler;
+mod earlier_template;
+pub(crate) mod omnia_operator;
+pub(crate) mod record;
+mod rendering;
+pub(crate) mod user_objects;
+pub(crate) mod workloads;

@@ -1,0 +1,95 @@
+//! The writes to the AgentRuntime and its AgentRollout.
+
+use serde_json::{Value, json};
+
+use crate::apply::owned_fields;
+use crate::decision::{Decision, PlannedObject, plan_object};
+use crate::object::{FieldManager, MergePatch, Object, ObjectKey, Part, merge_patch_between};
+use crate::rollout::input::context::AgentContext;
+use crate::rollout::input::git::AgentOrigin;
+use crate::rollout::input::world::World;
+use crate::rollout::plan::{Plan, PlannedWrite, Stage, Write};
+use crate::rollout::rules::transition::Transition;
+use crate::rollout::state::RolloutState;
+use crate::rollout::writes::autoscaler;
+use crate::rollout::writes::workloads::apply;
+use crate::workload;
+
+/// Plans the write of the state to the AgentRollout. Returns whether the AgentRollout has to be
+/// created first.
+pub(crate) fn plan_record(agent: &AgentContext<'_>, next: &Transition, plan: &mut Plan) -> bool {
+    let state = &next.state;
+    let key = ObjectKey::agent_rollout(&agent.key);
+    let refusals = [agent.world.refused_applies.get(&key), agent.world.refused_deletes.get(&key)];
+    if !agent.world.serves_agent_rollouts || refusals.into_iter().flatten().any(|refused| !refused.is_due) {
+        return false;
+    }
+    if let Some(live) = agent.agent_rollout() {
+        let recorded = live.at("/status").unwrap_or(&Value::Null);
+        let mut desired = state.to_status();
+        next.pods.add_to(&mut desired);
+        if let Some((field, value)) = &agent.route_record.stored {
+            desired[field] = value.clone();
+        }
+        autoscaler::add_scale_status(agent, &mut desired);
+        // Fields that somebody else added are removed, but an empty state is no reason for a write.
+        let is_empty = recorded.is_null() && *state == RolloutState::default() && agent.spec.autoscaling.is_none();
+        if *state != agent.state || !is_empty && *recorded != desired {
+            let patch = json!({"status": merge_patch_between(recorded, &desired)});
+            if let Some(patch) = MergePatch::of(live, Part::Status, patch) {
+                plan.add(Stage::Record, Write::Patch(Box::new(patch)));
+            }
+        } else if let Some(patch) = autoscaler::prepare_scale(agent, live) {
+            plan.add(Stage::Record, Write::Patch(Box::new(patch)));
+        }
+        return false;
+    }
+    if let Some(foreign) = agent.world.live_at(&key) {
+        // It is a copy, or that of a deleted agent with the same name.
+        if let Some(uid) = foreign.uid().filter(|_| !foreign.is_terminating()) {
+            plan.add(Stage::Record, Write::Delete(key, uid));
+        }
+    } else if let Some(mut object) = workload::owned_by(&agent.world.agent, &key) {
+        if agent.spec.autoscaling.is_some() {
+            object.set(&["spec", "replicas"], agent.total_replicas());
+        }
+        plan.add(Stage::Record, apply(object, None, Part::Main));
+    }
+    !plan.is_empty()
+}
+
+/// Plans the write of the status of the AgentRuntime.
+pub(crate) fn plan_status(world: &World, mut status: Object, plan: &mut Plan) {
+    let agent = world.agent.as_ref();
+    for field in &world.unknown_fields {
+        if status.at(&format!("/{}", field.replace('.', "/"))).is_some() {
+            status.set(&field.split('.').collect::<Vec<_>>(), Value::Null);
+        }
+    }
+    status.remove_nulls();
+    if world.refused_applies.get(&agent.key()).is_some_and(|refused| !refused.is_due) {
+        return;
+    }
+    if owned_fields(agent, FieldManager::Rollout, Part::Status) != status {
+        // After a change of the spec, a person looks at the status. Then the write cannot wait.
+        let observed = agent.integer("/status/observedGeneration");
+        let can_wait = observed.is_none_or(|observed| observed == agent.generation());
+        plan.push(PlannedWrite { stage: Stage::Status, write: apply(status, Some(agent), Part::Status), can_wait });
+    }
+}
+
+/// Returns a decision about an agent in git, for the caller to commit. For any other agent, adds a
+/// patch of the live object to the plan instead.
+pub(crate) fn commit_or_patch(agent: &AgentContext<'_>, decision: Decision, plan: &mut Plan) -> Option<Decision> {
+    if let AgentOrigin::Git(_) = &agent.world.origin {
+        return Some(decision);
+    }
+    let object = &agent.world.agent;
+    if let PlannedObject::Changed(new) = plan_object(&decision, object) {
+        let patch = merge_patch_between(&Value::Object(object.fields().clone()), &new.into_value());
+        if let Some(patch) = MergePatch::of(object, Part::Main, patch) {
+            plan.add(Stage::CleanUp, Write::Patch(Box::new(patch)));
+        }
+    }
+    None
+}

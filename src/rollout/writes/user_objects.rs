@@ -1,0 +1,90 @@
+//! Writes to routes and other objects that belong to the user.
+//!
+//! While they are changed, the agent has a finalizer. If somebody deletes it, all traffic goes back
+//! to stable first.
+
+use serde_json::json;
+
+use crate::api::AgentRuntime;
+use crate::api::names::ROUTING_FINALIZER;
+use crate::apply::RolloutFields;
+use crate::object::{MergePatch, Object, Part, merge_patch_between};
+use crate::rollout::input::world::World;
+use crate::rollout::plan::{Plan, Stage, Write};
+use crate::rollout::routing::istio::external;
+use crate::rollout::routing::{ROUTERS, RoutedAgent, gateway};
+use crate::rollout::state::RolloutState;
+
+/// Plans the writes of the `edited` objects for the next `state`. Returns why a write is refused.
+pub(crate) fn plan(
+    world: &World,
+    state: &RolloutState,
+    edited: Vec<(Stage, Object)>,
+    plan: &mut Plan,
+) -> Option<String> {
+    plan_finalizer(&world.agent, ROUTERS.iter().any(|router| router.edits_user_objects(state)), plan);
+    plan_patches(world, edited, plan)
+}
+
+/// Plans the last writes for an agent that is being deleted. Returns why a write is refused.
+pub(crate) fn plan_deletion(world: &World, plan: &mut Plan) -> Option<String> {
+    if !has_finalizer(&world.agent) {
+        return None;
+    }
+    let (state, spec) = (world.recorded_state(), AgentRuntime::read(&world.agent).ok());
+    let agent = RoutedAgent { object: &world.agent, state: &state, spec: spec.as_ref() };
+    let released = ROUTERS.iter().flat_map(|router| router.release(world, agent));
+    let refused = plan_patches(world, released.map(|object| (Stage::TakeWeight, object)).collect(), plan);
+    if refused.is_none() && plan.is_empty() {
+        plan_finalizer(&world.agent, false, plan);
+    }
+    refused
+}
+
+fn plan_patches(world: &World, edited: Vec<(Stage, Object)>, plan: &mut Plan) -> Option<String> {
+    let mut problem = None;
+    for (stage, desired) in edited {
+        let key = desired.key();
+        let live = world.user_objects.iter().find(|live| live.is_named_by(&key));
+        let Some(live) = live.filter(|live| live.spec() != desired.spec()) else { continue };
+        let (refused, patch) = (world.refused_applies.get(&key), merge_patch_between(live.spec(), desired.spec()));
+        if refused.is_none_or(|refused| refused.is_due)
+            && let Some(patch) = MergePatch::of(live, Part::Main, json!({"spec": patch}))
+        {
+            plan.add(stage, Write::Patch(Box::new(patch)));
+        }
+        problem = problem.or_else(|| refused.map(|refused| refused.why.clone()));
+    }
+    problem
+}
+
+/// The fields of objects in git that the rollouts of an agent may set.
+pub(crate) fn fields_of_rollouts(agent: &Object, recorded: Option<&Object>) -> RolloutFields {
+    let state = RolloutState::read(agent, recorded);
+    let spec = AgentRuntime::read(agent).ok();
+    let headers = spec.as_ref().and_then(|spec| Some(spec.rollout.as_ref()?.headers.clone()));
+    RolloutFields {
+        agent: agent.agent_key(),
+        routings: external::in_use(&state, spec.as_ref()).into_iter().cloned().collect(),
+        gateway: gateway::in_use(&state, spec.as_ref()).cloned(),
+        headers: state.rollout().cloned().zip(headers),
+        sticky_session: state.load_balancer.map(|replaced| (replaced.destination_rule, replaced.hash_on)),
+    }
+}
+
+/// Whether Serin has changed objects of the user for this agent.
+pub(crate) fn has_finalizer(agent: &Object) -> bool {
+    agent.finalizers().any(|finalizer| finalizer == ROUTING_FINALIZER)
+}
+
+/// Adds or removes the finalizer. It is added before any other write.
+fn plan_finalizer(agent: &Object, is_needed: bool, plan: &mut Plan) {
+    if has_finalizer(agent) == is_needed {
+        return;
+    }
+    let others = agent.finalizers().filter(|finalizer| *finalizer != ROUTING_FINALIZER);
+    let finalizers: Vec<&str> = others.chain(is_needed.then_some(ROUTING_FINALIZER)).collect();
+    if let Some(patch) = MergePatch::of(agent, Part::Main, json!({"metadata": {"finalizers": finalizers}})) {
+        plan.add(Stage::Record, Write::Patch(Box::new(patch)));
+    }
+}
