@@ -11,8 +11,7 @@ mod managed_fields;
 mod ownership;
 mod objects_in_use;
 mod packs_in_use;
-mod plan;
-mod rollout_fields;
+pub(crate) mod plan;
 mod trust;
 
 #[cfg(test)]
@@ -20,6 +19,7 @@ mod ownership_tests;
 #[cfg(test)]
 mod plan_tests;
 
+pub use crate::released::routing::{RolloutFields, plan_sync};
 pub(crate) use added_fields::{
     is_added_field, omitted_fields, with_omitted_fields, without_dropped_fields, without_refused_fields,
 };
@@ -33,6 +33,5 @@ pub(crate) use objects_in_use::ObjectsInUse;
 pub use ownership::{ObjectOwner, SourceView, SourceViews, tracked_by, tracking_id};
 pub(crate) use packs_in_use::refuse_pack_edits_with;
 pub use packs_in_use::{PackEdit, PackInUse, PacksInUse, is_same_version, publish_command, refuse_pack_edits};
-pub use plan::{Prune, SkippedObject, SyncPlan, is_of_source, plan_sync};
+pub use plan::{Prune, SkippedObject, SyncPlan, is_of_source};
 pub use protected_fields::remove_additions;
-pub use rollout_fields::RolloutFields;

@@ -20,7 +20,6 @@ use crate::apply::managed_fields::{remove_emptied_maps, without_patched_lists};
 use crate::apply::ownership::{ObjectOwner, SourceViews, tracked_by, tracking_id};
 use crate::apply::packs_in_use::PackEdit;
 use crate::apply::protected_fields::has_changed_values;
-use crate::apply::rollout_fields::RolloutFields;
 use crate::ids::{SourceName, Uid};
 use crate::manifest::Desired;
 use crate::object::{Apply, Expect, FieldManager, Kind, MergePatch, Object, ObjectKey, Part};
@@ -111,7 +110,7 @@ impl SyncPlan {
             || self.terminating.contains(key)
     }
 
-    /// Keeps live objects that have a manifest in any API version. The plans of [`plan_sync`] do so
+    /// Keeps live objects that have a manifest in any API version. The plans of `plan_sync` do so
     /// already.
     pub fn keep_other_versions(&mut self, desired: &Desired) {
         let is_in_git = |key: &ObjectKey| desired.objects.contains_key(key) || desired.invalid.contains(key);
@@ -128,17 +127,26 @@ impl SyncPlan {
     }
 }
 
+/// Fields of objects in git that the rollouts of one agent set.
+pub(crate) trait KeptFields {
+    /// Whether objects of this kind can have such fields.
+    fn are_in(kind: &Kind) -> bool;
+
+    /// Copies their values from the live object to its manifest.
+    fn keep(&self, manifest: &mut Object, live: &Object);
+}
+
 /// Plans the sync of `source`.
 ///
 /// `desired` are valid objects of the source, and `invalid` all objects with an invalid manifest.
 /// `live` are the live objects with the keys of `desired`, and those that may have to be deleted.
 /// `rollouts` are the fields that rollouts may have set.
-pub fn plan_sync<'a>(
+pub(crate) fn plan_sync<'a>(
     desired: impl IntoIterator<Item = (&'a ObjectKey, Arc<Object>)>,
     invalid: &OrdSet<ObjectKey>,
     prune: Prune,
     live: &[Arc<Object>],
-    rollouts: &[RolloutFields],
+    rollouts: &[impl KeptFields],
     source: &SourceName,
     sources: &SourceViews<'_>,
 ) -> SyncPlan {
@@ -201,8 +209,8 @@ pub fn plan_sync<'a>(
 
 /// `manifest` with the values that rollouts have set in `live`. `None`: they have set none. It
 /// keeps its hash, so that a step is no reason to apply it again.
-fn with_fields_of_rollouts(manifest: &Object, live: &Object, rollouts: &[RolloutFields]) -> Option<Object> {
-    let mut kept = RolloutFields::are_in(&manifest.kind()).then(|| manifest.clone())?;
+fn with_fields_of_rollouts<F: KeptFields>(manifest: &Object, live: &Object, rollouts: &[F]) -> Option<Object> {
+    let mut kept = (!rollouts.is_empty() && F::are_in(&manifest.kind())).then(|| manifest.clone())?;
     rollouts.iter().for_each(|rollout| rollout.keep(&mut kept, live));
     (kept != *manifest).then_some(kept)
 }

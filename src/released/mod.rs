@@ -6,4 +6,5 @@
 //! code.
 
 pub(crate) mod rollout;
+pub(crate) mod routing;
 pub mod world;

@@ -2,13 +2,13 @@
 
 use jiff::Timestamp;
 
-use crate::released::world::World;
+use crate::released::world::{World, to_successor};
 use crate::rollout::{Evaluation, engine};
 
 /// Decides what to do about one agent.
 #[must_use]
 pub fn evaluate(world: &World, now: Timestamp) -> Evaluation {
-    engine::evaluate(&world.clone().into_successor(), now)
+    engine::evaluate(&to_successor(world.clone()), now)
 }
 
 /// Staging before production.

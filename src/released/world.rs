@@ -110,27 +110,56 @@ pub struct World {
     pub settings: Arc<WorkloadSettings>,
 }
 
-/// Converts one `World` to the other. The braces have the fields that the two do not share.
-macro_rules! convert {
-    ($from:ident into $($to:ident)::+ { $($own:tt)* }) => {
-        convert!($from into $($to)::+ { $($own)* } with
-            agent, origin, packs, pack_contents, deleted_packs, providers, credentials, peers, tool_registries,
-            analyses, test_inputs, serves_istio, serves_gateway, endpoints, serves_keda, namespace, user_objects,
-            host_routes, failure, history_gap, overlay, earlier_stage, freezes, vetoes, audience, measurements, live,
-            remembered, serves_agent_rollouts, deployments_are_current, refused_applies, refused_deletes,
-            unknown_fields, step_log, signing_keys, missing_eval_worker, settings
-        )
+/// Converts between `World` and its successor, which has the same fields in groups.
+macro_rules! conversions {
+    ($($field:ident = $($path:ident).+),*) => {
+        fn from_successor(world: input::world::World) -> World {
+            World {
+                $($field: world.$($path).+,)*
+                serves_istio: true,
+                serves_gateway: true,
+                serves_keda: true,
+                serves_agent_rollouts: true,
+                endpoints: Vec::new(),
+                namespace: None,
+                host_routes: Vec::new(),
+            }
+        }
+
+        pub(super) fn to_successor(old: World) -> input::world::World {
+            let mut world = input::world::World::new(Arc::clone(&old.agent), AgentOrigin::ByHand, Arc::clone(&old.settings));
+            $(world.$($path).+ = old.$field;)*
+            world.routers.found = old.endpoints.into_iter().chain(old.namespace).chain(old.host_routes).collect();
+            let kinds = [
+                (old.serves_istio, Kind::VIRTUAL_SERVICE),
+                (old.serves_gateway, Kind::HTTP_ROUTE),
+                (old.serves_keda, Kind::SCALED_OBJECT),
+                (old.serves_agent_rollouts, Kind::AGENT_ROLLOUT),
+            ];
+            world.server.missing_kinds = kinds.into_iter().filter(|(serves, _)| !serves).map(|(_, kind)| kind).collect();
+            world
+        }
     };
-    ($from:ident into $($to:ident)::+ { $($own:tt)* } with $($shared:ident),*) => {
-        $($to)::+ { $($shared: $from.$shared,)* $($own)* }
-    };
+}
+
+conversions! {
+    agent = agent, origin = origin, overlay = overlay, settings = settings, live = live,
+    deployments_are_current = deployments_are_current, remembered = remembered, unready_pods = pods,
+    packs = references.packs, pack_contents = references.pack_contents, deleted_packs = references.deleted_packs,
+    providers = references.providers, credentials = references.credentials, peers = references.peers,
+    tool_registries = references.tool_registries, signing_keys = references.signing_keys,
+    missing_eval_worker = references.missing_eval_worker, earlier_stage = gates.earlier_stage,
+    freezes = gates.freezes, vetoes = gates.vetoes, history_gap = gates.history_gap, analyses = analysis.templates,
+    test_inputs = analysis.test_inputs, measurements = analysis.measurements,
+    refused_applies = server.refused_applies, refused_deletes = server.refused_deletes,
+    unknown_fields = server.unknown_fields, failure = telling.failure, step_log = telling.step_log,
+    audience = telling.audience, user_objects = routers.user_objects
 }
 
 impl World {
     /// An agent in a cluster with all CRDs and no other objects.
     pub fn new(agent: Arc<Object>, origin: AgentOrigin, settings: Arc<WorkloadSettings>) -> Self {
-        let world = input::world::World::new(agent, origin, settings);
-        convert!(world into Self { unready_pods: world.pods })
+        from_successor(input::world::World::new(agent, origin, settings))
     }
 
     /// The live object with this kind and name in the agent's namespace.
@@ -146,9 +175,5 @@ impl World {
     /// Another agent that the agent calls.
     pub fn peer(&self, agent: &AgentKey) -> Option<&Arc<Object>> {
         self.peers.iter().find(|peer| peer.agent_key() == *agent)
-    }
-
-    pub(super) fn into_successor(self) -> input::world::World {
-        convert!(self into input::world::World { pods: self.unready_pods })
     }
 }

@@ -8,7 +8,7 @@ use crate::api::{AgentRuntime, Pause, RollbackMode, Step};
 use crate::object::Object;
 use crate::rollout::state::pods::PodRecord;
 use crate::rollout::state::{PodProgress, StepProgress};
-use crate::rollout::{Deployment, Phase, RolloutState, RoutingMode, progress_deadline};
+use crate::rollout::{Deployment, Phase, RolloutState, progress_deadline};
 use crate::workload::AgentSide;
 
 /// What happens next to an agent.
@@ -39,7 +39,7 @@ pub(super) fn next_event(
         }
         Phase::RollingBack { .. } => return event(None, "the candidate's pods are deleted"),
     };
-    if candidate.is_none() && matches!(rollout.routing, RoutingMode::Gateway(_)) && *pods == PodProgress::Starting {
+    if candidate.is_none() && rollout.routing().bypasses_service() && *pods == PodProgress::Starting {
         return event(None, "the candidate starts, after the gateway has accepted the route");
     }
     let are_pods_missing = match pods {

@@ -1,28 +1,22 @@
 //! One evaluation: the next state of the rollout, and the writes that follow from it.
 
-use jiff::{SignedDuration, Timestamp};
+use jiff::Timestamp;
 
-use crate::api::duration::after;
-use crate::api::{FieldError, TrafficMode};
+use crate::api::FieldError;
 use crate::rollout::Evaluation;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::deployment::own_deployments;
 use crate::rollout::input::routes::{hides_candidate, reaching_users};
 use crate::rollout::input::world::World;
 use crate::rollout::plan::Plan;
-use crate::rollout::routing::{self, RoutedAgent, SeenRoutes};
+use crate::rollout::routing::{self, ROUTERS, RoutedAgent, SeenRoutes};
 use crate::rollout::rules::waiting::Awaited;
 use crate::rollout::rules::{decision, pods, replicas, transition};
-use crate::rollout::state::ActiveRollout;
-use crate::rollout::state::routing::RoutingMode;
 use crate::rollout::status;
 use crate::rollout::status::report::{self, RolloutReport};
 use crate::rollout::writes::omnia_operator::{self, Handover};
 use crate::rollout::writes::record::{commit_or_patch, plan_record, plan_status};
 use crate::rollout::writes::{adoption, autoscaler, user_objects, workloads};
-
-/// How often the labels of a namespace are read while a rollout depends on them.
-const NAMESPACE_RETRY: SignedDuration = SignedDuration::from_mins(1);
 
 /// Decides what to do about one agent.
 pub(crate) fn evaluate(world: &World, now: Timestamp) -> Evaluation {
@@ -55,21 +49,12 @@ pub(crate) fn evaluate(world: &World, now: Timestamp) -> Evaluation {
 
     // The state can be recorded as soon as the AgentRollout exists.
     let record_at = is_missing.then_some(agent.now);
-    let namespace_check = depends_on_namespace(&agent, rollout).then(|| after(agent.now, NAMESPACE_RETRY));
+    let router_check = ROUTERS.iter().filter_map(|router| router.wake_at(&agent, &next.state)).min();
     let autoscaler_check = autoscaler::failure(&agent).and_then(Result::err);
     let pod_check = pods::next_change(&agent, &next.pods);
-    let wake_at = [record_at, next.wake_at, agent.routes_effective_at(), namespace_check, autoscaler_check, pod_check];
+    let wake_at = [record_at, next.wake_at, agent.routes_effective_at(), router_check, autoscaler_check, pod_check];
     let wake_at = wake_at.into_iter().flatten().min();
     Evaluation { plan, facts: next.facts, decision, wake_at, measurements: next.measurements, report }
-}
-
-/// Whether a change of the namespace, which no watch reports, matters now: a rollout uses the mesh,
-/// or the spec asks for it and the pods are not in one.
-fn depends_on_namespace(agent: &AgentContext<'_>, rollout: Option<&ActiveRollout>) -> bool {
-    let mode = agent.rollout_spec().and_then(|spec| spec.traffic_routing.as_ref()?.mode);
-    agent.world.serves_istio
-        && (rollout.is_some_and(|rollout| rollout.routing == RoutingMode::Mesh)
-            || mode == Some(TrafficMode::Mesh) && agent.routing != Ok(RoutingMode::Mesh))
 }
 
 /// The evaluation of an agent that the Omnia operator manages. `None`: Serin does.

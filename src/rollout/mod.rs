@@ -75,7 +75,6 @@ pub use state::{ActiveRollout, Phase, RejectedCandidate, RolloutState, StepPosit
 pub use status::report::RolloutReport;
 pub(crate) use status::with_failure;
 pub(crate) use writes::omnia_operator::is_contested;
-pub(crate) use writes::user_objects::fields_of_rollouts;
 
 /// What to do about one agent.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

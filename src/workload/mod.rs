@@ -46,6 +46,7 @@ mod startup_hash;
 mod tools;
 mod volumes;
 
+pub use crate::released::routing::keys;
 pub(crate) use access::bind_accounts;
 pub use access::{readable_secrets, render_access, render_signing_keys};
 pub use autoscaler::{pod_selector, render_autoscaler};
@@ -61,7 +62,8 @@ pub use facades::{Facades, ManagementPorts};
 pub use inputs::{
     AgentSide, Inputs, MeshUse, ResolvedProvider, SESSION_API_AUDIENCE, SessionApiToken, WorkloadSettings, Workspace,
 };
-pub use render::{keys, owned_by, render};
+pub(crate) use render::version_keys;
+pub use render::{owned_by, render};
 pub(crate) use service::render_track_service;
 
 use candidate_config::render_candidate_config;

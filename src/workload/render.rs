@@ -35,9 +35,9 @@ pub fn render(inputs: &Inputs<'_>) -> Result<Vec<Object>, RenderError> {
     Ok(objects)
 }
 
-/// The keys of all possible objects of one side in the order to delete them: the Deployment is
-/// first.
-pub fn keys(agent: &AgentKey, side: AgentSide) -> Vec<ObjectKey> {
+/// The keys of all possible objects of one version, without those of routers. They are in the order
+/// to delete them: the Deployment is first.
+pub(crate) fn version_keys(agent: &AgentKey, side: AgentSide) -> Vec<ObjectKey> {
     let key = |kind, name| ObjectKey::new(kind, &agent.namespace, name);
     let name = agent.name.as_str();
     match side {
@@ -50,11 +50,6 @@ pub fn keys(agent: &AgentKey, side: AgentSide) -> Vec<ObjectKey> {
             key(Kind::DEPLOYMENT, name.to_owned()),
             key(Kind::SERVICE, name.to_owned()),
             key(Kind::CONFIG_MAP, names::tools_config(name)),
-            key(Kind::VIRTUAL_SERVICE, names::routes(name)),
-            key(Kind::DESTINATION_RULE, names::routes(name)),
-            key(Kind::HTTP_ROUTE, names::routes(name)),
-            key(Kind::SERVICE, names::stable_service(name)),
-            key(Kind::SERVICE, names::candidate_deployment(name)),
             key(Kind::HORIZONTAL_POD_AUTOSCALER, name.to_owned()),
             key(Kind::SCALED_OBJECT, name.to_owned()),
             key(Kind::POD_DISRUPTION_BUDGET, name.to_owned()),

@@ -19,7 +19,8 @@ use std::sync::Arc;
 use clap::ValueEnum;
 
 use crate::api::version::{OnEdit, skipped_edit};
-use crate::apply::{RolloutFields, refuse_pack_edits, tracked_by};
+use crate::apply::plan::KeptFields as _;
+use crate::apply::{refuse_pack_edits, tracked_by};
 use crate::cli::common::connect::{connection_of, with_cluster_timeout};
 use crate::cli::common::followed::{Reach, with_followed};
 use crate::cli::common::live_objects::LiveObjects;
@@ -41,6 +42,7 @@ use crate::object::{Kind, Object, ObjectKey};
 use crate::reconcile::sync::live_reader::of_unused_kinds;
 use crate::reconcile::sync::{UNREADABLE, plan_whole, synced_kinds};
 use crate::report::AgentCondition;
+use crate::rollout::routing::owned_fields::RoutedFields;
 use crate::rollout::rules::on_edit::rolls_out_edits;
 use crate::settings::{Environment, GivenSettings, setting_flags};
 
@@ -171,7 +173,7 @@ async fn read_live(cluster: &dyn Cluster, input: &DiffInput) -> Result<LiveObjec
     // The state of rollouts tells which fields of Istio objects belong to them, and which versions
     // stable has proven.
     let has_edits = loaded.desired.objects.values().any(|manifest| rolls_out_edits(&manifest.object()));
-    let needs_states = has_edits || synced_kinds(loaded).iter().any(RolloutFields::are_in);
+    let needs_states = has_edits || synced_kinds(loaded).iter().any(RoutedFields::are_in);
     let states = needs_states.then_some(Kind::AGENT_ROLLOUT);
     let mut live = LiveObjects::read(cluster, loaded, &input.source.rules.namespaces, states).await?;
     live.objects.extend(of_unused_kinds(cluster, &input.source.rules, &synced_kinds(loaded)).await);

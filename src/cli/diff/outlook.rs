@@ -25,9 +25,9 @@ use crate::reconcile::source::LoadedCommit;
 use crate::reconcile::sync::synced_kinds;
 use crate::rollout::engine::evaluate;
 use crate::rollout::input::world::World;
+use crate::rollout::routing::istio::mesh::is_mesh;
 use crate::rollout::{
-    AgentOrigin, ClusterManifest, DecisionProgress, Evaluation, Fact, GitView, ManifestStatus, RolloutState,
-    RoutingMode, Write,
+    AgentOrigin, ClusterManifest, DecisionProgress, Evaluation, Fact, GitView, ManifestStatus, RolloutState, Write,
 };
 use crate::text::counted;
 use crate::workload::MeshUse;
@@ -121,18 +121,18 @@ pub(super) async fn outlook(
     });
     let settings = workload_settings(&input.settings).with_accounts(&input.source.rules.service_accounts);
     let mut world = observe(cluster, Arc::clone(agent), origin, Arc::new(settings), |_| false).await?;
-    if world.namespace.is_none() && state.active.is_some_and(|rollout| rollout.routing == RoutingMode::Mesh) {
+    if world.found(Kind::NAMESPACE).next().is_none() && state.routing().as_ref().is_some_and(is_mesh) {
         // The daemon may read the namespace, and this user may not.
         Arc::make_mut(&mut world.settings).mesh = MeshUse::Always;
     }
     // The same push can correct a draft and make it the candidate.
-    for content in &mut world.pack_contents {
+    for content in &mut world.references.pack_contents {
         *content =
             input.loaded.desired.objects.get(&content.key()).map_or_else(|| Arc::clone(content), |it| it.object());
     }
-    let providers = world.providers.as_deref().unwrap_or_default();
-    world.credentials = CredentialDigests::default().of_providers(providers, cluster, now).await?;
-    world.freezes = input.loaded.freeze.iter().chain(&input.settings.freeze).cloned().collect();
+    let providers = world.references.providers.as_deref().unwrap_or_default();
+    world.references.credentials = CredentialDigests::default().of_providers(providers, cluster, now).await?;
+    world.gates.freezes = input.loaded.freeze.iter().chain(&input.settings.freeze).cloned().collect();
     Ok(describe(&world, &evaluate(&world, now)))
 }
 

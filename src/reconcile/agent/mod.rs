@@ -14,6 +14,7 @@ pub(super) mod pods;
 pub(crate) mod reference_index;
 mod refused_writes;
 pub(super) mod remembered_state;
+mod routers;
 mod signing_keys;
 
 use std::sync::Arc;
@@ -101,7 +102,7 @@ impl Controller {
         let origin = self.origin(agent, &live, managing.as_ref(), manifest, is_synced, &state_of(&live)).await?;
         let mut world = self.observe(agent, live, origin, source, remembered).await?;
         self.observe_pods(agent, &mut world).await;
-        world.earlier_stage = self.earlier_stage(&world, source.map(AsRef::as_ref)).await;
+        world.gates.earlier_stage = self.earlier_stage(&world, source.map(AsRef::as_ref)).await;
         if let Some((source, loaded)) = &managing {
             world.overlay = source.overlay_view(loaded, &world).await;
         }
@@ -110,7 +111,7 @@ impl Controller {
         if let Some((source, loaded)) = &managing
             && let Some(abort) = last_change::abort_in_git(source, agent, &loaded.commit, &evaluation.facts).await
         {
-            world.vetoes.push(abort);
+            world.gates.vetoes.push(abort);
             evaluation = evaluate(&world, now);
         }
 

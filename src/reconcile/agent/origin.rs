@@ -109,7 +109,7 @@ fn used_objects(source: &Source, loaded: &LoadedCommit, world: &World) -> Vec<Ob
         AgentReferences::of(agent, &RolloutState::default());
     let refused = source.unapplied.refused().into_iter().filter(|key| key.kind == Kind::PROMPT_PACK);
     let refused = refused.filter_map(|key| Some(loaded.desired.objects.get(&key)?.object()));
-    let packs: Vec<Arc<Object>> = world.packs.iter().cloned().chain(refused).collect();
+    let packs: Vec<Arc<Object>> = world.references.packs.iter().cloned().chain(refused).collect();
     let references = ["/spec/promptPackRef", "/spec/rollout/candidate/promptPackRef"].into_iter();
     let references = references.filter_map(|field| PromptPackRef::read(agent.at(field)?));
     let used = references.filter_map(|reference| resolve_pack(&packs, namespace, &reference).ok());

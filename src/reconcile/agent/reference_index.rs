@@ -92,6 +92,11 @@ impl ReferenceIndex {
         agents.into_iter().filter(|agent| users.contains(agent) || !tables.by_agent.contains_key(agent)).collect()
     }
 
+    /// Whether a pass over the agent has begun.
+    pub(crate) fn has(&self, agent: &AgentKey) -> bool {
+        self.0.lock().by_agent.contains_key(agent)
+    }
+
     /// The agents that refer to an object.
     pub(crate) fn to_object(&self, object: &ObjectKey) -> BTreeSet<AgentKey> {
         self.to(&Referent::Object(object.clone()))

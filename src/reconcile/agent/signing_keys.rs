@@ -76,7 +76,7 @@ impl Controller {
 
     /// The next pass over an agent whose issuer has not answered yet.
     pub(super) fn retry_for_signing_keys(&self, agent: &AgentKey, world: &World) -> Option<(Task, Timestamp)> {
-        let is_missing = world.agent.text(ISSUER).is_some() && !matches!(world.signing_keys, Some(Ok(_)));
+        let is_missing = world.agent.text(ISSUER).is_some() && !matches!(world.references.signing_keys, Some(Ok(_)));
         is_missing.then(|| self.later(Task::Agent(agent.clone()), RETRY))
     }
 }

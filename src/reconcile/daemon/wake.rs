@@ -5,8 +5,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::api::istio::HOSTS;
-use crate::api::names::{AGENT_LABEL, service_of_host};
+use crate::api::names::AGENT_LABEL;
 use crate::apply::is_of_source;
 use crate::ids::AgentKey;
 use crate::object::{Kind, ObjectKey};
@@ -14,8 +13,7 @@ use crate::reconcile::agent::observe::PACK_NAME;
 use crate::reconcile::agent::reference_index::Referent;
 use crate::reconcile::source::Source;
 use crate::reconcile::{Controller, PassError, Task, sync};
-use crate::rollout::routing::gateway::SERVICE_OF_SLICE;
-use crate::workload::{AgentSide, keys};
+use crate::rollout::routing::{ROUTERS, RouterKind, own_keys};
 
 impl Controller {
     /// The tasks after a change of a live object.
@@ -26,14 +24,6 @@ impl Controller {
         let mut agents = match &changed.kind {
             kind if *kind == Kind::PROMPT_PACK => self.agents_with_pack(changed).await?,
             kind if *kind == Kind::WORKSPACE => self.agents_in_workspace(changed).await?,
-            kind if *kind == Kind::ENDPOINT_SLICE => {
-                let slice = self.get(changed).await?;
-                // The name of a deleted one is that of its Service with a suffix.
-                let of_name = || changed.name.rsplit_once('-').map(|(service, _)| service);
-                let service = slice.as_ref().and_then(|slice| slice.text(SERVICE_OF_SLICE)).or_else(of_name);
-                let service = ObjectKey::new(Kind::SERVICE, &changed.namespace, service.unwrap_or_default());
-                return Ok(owners_by_name(&service).into_iter().map(Task::Agent).collect());
-            }
             kind if *kind == Kind::POD => {
                 let pod = self.get(changed).await?;
                 let referent = match pod.as_ref().and_then(|pod| pod.label(AGENT_LABEL)) {
@@ -44,14 +34,10 @@ impl Controller {
             }
             _ => self.agents.reference_index.to_object(changed),
         };
-        if changed.kind == Kind::VIRTUAL_SERVICE {
+        if RouterKind::exists(&changed.kind) {
             let live = self.get(changed).await?;
-            let hosts = live.iter().flat_map(|live| live.texts(HOSTS));
-            agents.extend(
-                hosts
-                    .filter_map(|host| service_of_host(&changed.namespace, host))
-                    .filter(|it| self.status.cache.has(it)),
-            );
+            let found = ROUTERS.iter().flat_map(|router| router.agents_of(changed, live.as_deref()));
+            agents.extend(found.filter(|agent| self.agents.reference_index.has(agent)));
         }
         let shared = [
             Kind::PROMPT_PACK,
@@ -188,7 +174,6 @@ impl Controller {
 fn owners_by_name(changed: &ObjectKey) -> Vec<AgentKey> {
     // The objects of an agent without a name have only the suffixes as names.
     let nameless = AgentKey::new(&changed.namespace, "");
-    let objects = [AgentSide::Stable, AgentSide::Candidate].into_iter().flat_map(|side| keys(&nameless, side));
-    let agents = objects.filter_map(|object| changed.name.strip_suffix(&object.name));
+    let agents = own_keys(&nameless).filter_map(|object| changed.name.strip_suffix(&object.name));
     agents.map(|name| AgentKey::new(&changed.namespace, name)).collect()
 }

@@ -99,10 +99,6 @@ impl AgentCache {
         self.0.lock().live.keys().cloned().collect()
     }
 
-    pub(crate) fn has(&self, agent: &AgentKey) -> bool {
-        self.0.lock().live.contains_key(agent)
-    }
-
     /// Whether a rollout of the agent was in progress in its last pass.
     pub(crate) fn is_rolling_out(&self, agent: &AgentKey) -> bool {
         let agents = self.0.lock();

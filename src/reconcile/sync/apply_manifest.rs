@@ -7,9 +7,10 @@ use std::sync::Arc;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 
+use crate::apply::plan::plan_sync;
 use crate::apply::{
-    Prune, RolloutFields, SyncPlan, plan_sync, remove_additions, take_earlier_fields, with_omitted_fields,
-    without_dropped_fields, without_refused_fields, write_of_edited_pods,
+    Prune, SyncPlan, remove_additions, take_earlier_fields, with_omitted_fields, without_dropped_fields,
+    without_refused_fields, write_of_edited_pods,
 };
 use crate::cluster::{Cluster, ClusterError};
 use crate::object::{Apply, Expect, Kind, MergePatch, Object, ObjectKey, Part};
@@ -19,6 +20,7 @@ use crate::reconcile::sync::REFUSED_RETRY;
 use crate::reconcile::sync::live_reader::live_object;
 use crate::reconcile::sync::policies::PolicyReview;
 use crate::reconcile::{Controller, NextTasks, PassError, Task};
+use crate::rollout::routing::owned_fields::RoutedFields;
 use crate::telemetry::{SyncVerb, event};
 
 /// How many applies are in flight at once. More would hit the flow control of the API server.
@@ -108,7 +110,7 @@ impl Controller {
         loaded: &LoadedCommit,
         manifest: Arc<Object>,
         live: &[Arc<Object>],
-        rollouts: &[RolloutFields],
+        rollouts: &[RoutedFields],
     ) -> SyncPlan {
         let key = manifest.key();
         let views = self.sources.views(source, &loaded.commit);

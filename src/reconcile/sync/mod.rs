@@ -13,9 +13,10 @@ use std::sync::Arc;
 use jiff::SignedDuration;
 
 use crate::api::names::OMITTED_FIELDS_ANNOTATION;
+use crate::apply::plan::{KeptFields as _, plan_sync};
 use crate::apply::{
-    CONFIRM_PRUNE, ObjectsInUse, Prune, RolloutFields, SkippedObject, SourceViews, SyncPlan, plan_sync,
-    refuse_pack_edits_with, stop_large_prune, with_omitted_fields,
+    CONFIRM_PRUNE, ObjectsInUse, Prune, SkippedObject, SourceViews, SyncPlan, refuse_pack_edits_with, stop_large_prune,
+    with_omitted_fields,
 };
 use crate::cluster::ClusterError;
 use crate::ids::{AgentKey, SourceName};
@@ -25,8 +26,9 @@ use crate::reconcile::source::{LoadedCommit, Source, SourceOptions};
 use crate::reconcile::sync::apply_manifest::Applied;
 use crate::reconcile::sync::live_reader::{LiveReader, PARTLY_WATCHED, of_unused_kinds};
 use crate::reconcile::{Controller, NextTasks, PassError, Task};
+use crate::rollout::routing::owned_fields::RoutedFields;
 use crate::rollout::rules::on_edit::rolls_out_edits;
-use crate::rollout::{ClusterManifest, RolloutState, fields_of_rollouts};
+use crate::rollout::{ClusterManifest, RolloutState};
 use crate::telemetry::{SyncVerb, event};
 
 /// How long until a write that the API server refused is tried again. A CRD, a namespace or a role
@@ -272,8 +274,8 @@ impl Controller {
     pub(super) async fn rollout_fields(
         &self,
         objects: impl IntoIterator<Item = &ObjectKey>,
-    ) -> Result<Vec<RolloutFields>, PassError> {
-        let routes: Vec<&ObjectKey> = objects.into_iter().filter(|key| RolloutFields::are_in(&key.kind)).collect();
+    ) -> Result<Vec<RoutedFields>, PassError> {
+        let routes: Vec<&ObjectKey> = objects.into_iter().filter(|key| RoutedFields::are_in(&key.kind)).collect();
         let mut agents = Vec::new();
         for namespace in routes.iter().map(|key| key.namespace.as_str()).collect::<BTreeSet<_>>() {
             let keys = self.cluster.keys(&Kind::AGENT_RUNTIME, Some(namespace)).await?;
@@ -296,10 +298,10 @@ fn fields_of(
     agent: &Arc<Object>,
     recorded: Option<&Object>,
     manifest: impl Fn(&AgentKey) -> Option<Arc<Object>>,
-) -> RolloutFields {
+) -> RoutedFields {
     let manifest = agent.annotation(OMITTED_FIELDS_ANNOTATION).and_then(|_| manifest(&agent.agent_key()));
     let whole = manifest.iter().fold(Arc::clone(agent), |agent, manifest| with_omitted_fields(agent, manifest));
-    fields_of_rollouts(&whole, recorded)
+    RoutedFields::of(whole, recorded)
 }
 
 /// All agents of a commit. They have a pass after the first sync even if they do not differ,
@@ -332,7 +334,7 @@ pub(crate) fn plan_whole(
         let recorded = live.iter().find(|object| object.is_named_by(&state));
         fields_of(agent, recorded.map(AsRef::as_ref), |key| loaded.manifest(key))
     };
-    let rollouts: Vec<RolloutFields> = agents.map(fields).collect();
+    let rollouts: Vec<RoutedFields> = agents.map(fields).collect();
     plan_sync(desired, &loaded.desired.invalid, prune(loaded), live, &rollouts, source, source_views)
 }
 

@@ -15,7 +15,7 @@ use crate::rollout::input::routes::{LiveRoutes, RouteRecord, hides_candidate, re
 use crate::rollout::input::version::{AgentVersion, read_versions};
 use crate::rollout::input::world::World;
 use crate::rollout::state::pods::PodRecord;
-use crate::rollout::state::routing::RoutingMode;
+use crate::rollout::state::routing::Routing;
 use crate::rollout::state::{ActiveRollout, ObservedRoutes, RolloutState};
 use crate::workload::AgentSide;
 
@@ -59,7 +59,7 @@ pub(crate) struct AgentContext<'a> {
     /// What is recorded about the pods.
     pub(crate) pod_record: PodRecord,
     /// The routing that the spec asks for, or why the traffic cannot be split like that.
-    pub(crate) routing: Result<RoutingMode, String>,
+    pub(crate) routing: Result<Routing, String>,
     /// The routes that split the traffic. `None`: there are none.
     pub(crate) routes: Option<LiveRoutes>,
     /// Whether the Service selects only the pods of stable.
@@ -96,7 +96,7 @@ impl<'a> AgentContext<'a> {
             pods: read_pods(world, &spec, &state, now),
             pod_record: PodRecord::read(world.agent_rollout()),
             is_candidate_hidden: hides_candidate(agent, &world.live),
-            routing: Ok(RoutingMode::Unrouted),
+            routing: Ok(Routing::Unrouted),
             routes: None,
             observed_routes: None,
             routers_know_pods: true,
@@ -206,14 +206,18 @@ impl<'a> AgentContext<'a> {
         let name = names::candidate_deployment(&self.key.name);
         let has_no_pods = deployment.is_observed && deployment.desired == 0 && deployment.pods == 0;
         has_no_pods
-            && self.world.refused_deletes.contains_key(&ObjectKey::new(Kind::DEPLOYMENT, &self.key.namespace, name))
+            && self.world.server.refused_deletes.contains_key(&ObjectKey::new(
+                Kind::DEPLOYMENT,
+                &self.key.namespace,
+                name,
+            ))
     }
 
     /// The share of traffic that may reach available pods with the version of `rollout`. Proxies
     /// can follow routes before they say so.
     pub(crate) fn delivered_weight(&self, rollout: &ActiveRollout) -> Weight {
         let routed = reaching_users(self.routes, self.is_candidate_hidden).and_then(|it| it.weight);
-        let routed = routed.or(rollout.routing.weight_without_routes());
+        let routed = routed.or(rollout.routing().weight_without_routes());
         let (stable, candidate) = (self.stable_deployment.as_ref(), self.candidate_deployment.as_ref());
         delivered_weight(stable, candidate, &rollout.candidate.digest, routed)
     }
@@ -225,7 +229,7 @@ impl<'a> AgentContext<'a> {
 
     /// The freeze that holds rollouts now.
     pub(crate) fn freeze(&self) -> Option<ActiveFreeze> {
-        active_freeze(&self.world.freezes, self.now)
+        active_freeze(&self.world.gates.freezes, self.now)
     }
 
     /// Whether people change the agent with commits.

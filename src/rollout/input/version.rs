@@ -86,7 +86,7 @@ impl AgentVersion {
     /// Finds the objects that a version refers to. The result has no title.
     pub(crate) fn resolve(world: &World, written: Version) -> Self {
         let (namespace, pack_ref, registry_ref) = (world.agent.namespace(), written.pack_ref(), written.registry_ref());
-        let pack = prompt_pack::resolve_pack(&world.packs, namespace, &pack_ref);
+        let pack = prompt_pack::resolve_pack(&world.references.packs, namespace, &pack_ref);
         let found = pack.as_ref().ok().and_then(|pack| pack.text("/spec/version"));
         let pack_version = found.or(pack_ref.version.as_deref()).map(str::to_owned);
         let pack = match pack {
@@ -94,7 +94,8 @@ impl AgentVersion {
             Err(error) => Err(UnresolvedReference { reason: error.reason(), message: error.to_string() }),
         };
         let providers = written.provider_refs().into_iter().map(|reference| {
-            let provider = world.providers.as_ref().map(|live| provider(live, namespace, &reference)).transpose()?;
+            let provider =
+                world.references.providers.as_ref().map(|live| provider(live, namespace, &reference)).transpose()?;
             Ok((reference.name, provider))
         });
         Self {
@@ -173,7 +174,7 @@ fn registry(world: &World, reference: &ToolRegistryRef) -> Result<Option<Arc<Obj
             message: format!("ToolRegistry {name} must be in the namespace of the agent, {namespace}"),
         });
     }
-    let Some(live) = &world.tool_registries else { return Ok(None) };
+    let Some(live) = &world.references.tool_registries else { return Ok(None) };
     match live.iter().find(|live| live.name() == name && live.namespace() == namespace) {
         Some(registry) => Ok(Some(Arc::clone(registry))),
         None => Err(UnresolvedReference {

@@ -21,6 +21,31 @@ pub(crate) struct World {
     pub(crate) agent: Arc<Object>,
     /// Where its spec comes from.
     pub(crate) origin: AgentOrigin,
+    /// What its overlay means for it, if its source is built.
+    pub(crate) overlay: OverlayView,
+    /// Images and other settings of the workloads.
+    pub(crate) settings: Arc<WorkloadSettings>,
+    /// The live objects with the names that the agent needs, whoever owns them. The AgentRollout is
+    /// one of them.
+    pub(crate) live: Vec<Arc<Object>>,
+    /// The pods of both versions. `None` if no decision needs them, or if Serin may not read them.
+    pub(crate) pods: Option<Vec<Arc<Object>>>,
+    /// Whether the Deployments in `live` and the `pods` are up to date.
+    pub(crate) deployments_are_current: bool,
+    /// What the status branch remembers of the state, if the AgentRollout has none that can be
+    /// read.
+    pub(crate) remembered: RolloutState,
+    pub(crate) references: References,
+    pub(crate) gates: Gates,
+    pub(crate) analysis: AnalysisInputs,
+    pub(crate) server: ServerLimits,
+    pub(crate) telling: ForPeople,
+    pub(crate) routers: RouterInputs,
+}
+
+/// What the versions of an agent refer to. `input/version.rs` and `writes` read it.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct References {
     /// The PromptPacks in its namespace.
     pub(crate) packs: Vec<Arc<Object>>,
     /// The ConfigMaps with the packs of the stable version and of the versions that may start.
@@ -38,57 +63,48 @@ pub(crate) struct World {
     /// The ToolRegistries that the spec or the candidate refers to. `None` if the CRD is not
     /// installed.
     pub(crate) tool_registries: Option<Vec<Arc<Object>>>,
-    /// The RolloutAnalysis templates that the steps refer to, by name. An error says why a template
-    /// cannot be used now. `None` if the CRD is not installed.
-    pub(crate) analyses: Option<BTreeMap<String, Result<Arc<Object>, String>>>,
-    /// The ConfigMaps and Providers that the test conversations of a candidate name, if they exist.
-    /// An error says why one cannot be used now.
-    pub(crate) test_inputs: BTreeMap<ObjectKey, Result<Arc<Object>, String>>,
-    /// Whether the CRDs of Istio's VirtualServices and DestinationRules are installed, and Serin
-    /// may read them.
-    pub(crate) serves_istio: bool,
-    /// Whether Serin can read HTTPRoutes and EndpointSlices. Only known if the agent needs them.
-    pub(crate) serves_gateway: bool,
-    /// The EndpointSlices of the Services of its tracks.
-    pub(crate) endpoints: Vec<Arc<Object>>,
-    /// Whether the CRD of KEDA's ScaledObjects is installed.
-    pub(crate) serves_keda: bool,
-    /// The namespace of the agent. `None` if no decision needs it, or if Serin may not read it.
-    pub(crate) namespace: Option<Arc<Object>>,
-    /// The routes and other objects of the user that the agent refers to for its traffic.
-    pub(crate) user_objects: Vec<Arc<Object>>,
-    /// All VirtualServices for the hosts whose traffic Istio may split for the agent.
-    pub(crate) host_routes: Vec<Arc<Object>>,
-    /// The pods of both versions. `None` if no decision needs them, or if Serin may not read them.
-    pub(crate) pods: Option<Vec<Arc<Object>>>,
-    /// The error of a read or write for the agent that has been failing for a minute. No decision
-    /// depends on it.
-    pub(crate) failure: Option<String>,
-    /// Why the history of the manifest cannot be searched back to the last step. The promotion may
-    /// be in that part, and its revert.
-    pub(crate) history_gap: Option<String>,
-    /// What its overlay means for it, if its source is built.
-    pub(crate) overlay: OverlayView,
+    /// The signing keys of the OIDC issuer that the agent accepts. `None` without one, or if they
+    /// are not known yet.
+    pub(crate) signing_keys: Option<SigningKeysResult>,
+    /// The eval worker that the service group of the agent needs and does not have, or why none can
+    /// run.
+    pub(crate) missing_eval_worker: Option<Result<Object, String>>,
+}
+
+/// What can hold or stop a rollout, besides its own pods and metrics. The rules for its start and
+/// its phases read it.
+#[derive(Clone, Debug)]
+pub(crate) struct Gates {
     /// What is known of the agent that `rollout.after` names.
     pub(crate) earlier_stage: EarlierStage,
     /// What can hold its rollouts.
     pub(crate) freezes: Vec<Freeze>,
     /// The rollouts that people have stopped with a pull request.
     pub(crate) vetoes: Vec<Veto>,
-    /// Who has to learn how its rollouts end.
-    pub(crate) audience: Audience,
+    /// Why the history of the manifest cannot be searched back to the last step. The promotion may
+    /// be in that part, and its revert.
+    pub(crate) history_gap: Option<String>,
+}
+
+/// What the rules for analyses read.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct AnalysisInputs {
+    /// The RolloutAnalysis templates that the steps refer to, by name. An error says why a template
+    /// cannot be used now. `None` if the CRD is not installed.
+    pub(crate) templates: Option<BTreeMap<String, Result<Arc<Object>, String>>>,
+    /// The ConfigMaps and Providers that the test conversations of a candidate name, if they exist.
+    /// An error says why one cannot be used now.
+    pub(crate) test_inputs: BTreeMap<ObjectKey, Result<Arc<Object>, String>>,
     /// The last measurement of each metric, as far as a step has requested it.
     pub(crate) measurements: Vec<Measurement>,
-    /// The live objects with the names that the agent needs, whoever owns them. The AgentRollout is
-    /// one of them.
-    pub(crate) live: Vec<Arc<Object>>,
-    /// What the status branch remembers of the state, if the AgentRollout has none that can be
+}
+
+/// What the API server does not have or does not accept. `writes` reads it.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ServerLimits {
+    /// The optional kinds whose CRD is not installed. For a router, also those that Serin may not
     /// read.
-    pub(crate) remembered: RolloutState,
-    /// Whether the CRD of AgentRollouts is installed.
-    pub(crate) serves_agent_rollouts: bool,
-    /// Whether the Deployments in `live` and the `pods` are up to date.
-    pub(crate) deployments_are_current: bool,
+    pub(crate) missing_kinds: BTreeSet<Kind>,
     /// The objects that the API server refused to create or update.
     pub(crate) refused_applies: BTreeMap<ObjectKey, WriteRefusal>,
     /// The objects that the API server refused to delete.
@@ -96,16 +112,26 @@ pub(crate) struct World {
     /// The fields of the agent's status that the installed CRD does not have, such as
     /// `status.rollout.analysis`.
     pub(crate) unknown_fields: BTreeSet<String>,
-    /// The completed steps, one line each, for the commit message. No decision depends on it.
+}
+
+/// What only messages read. No step depends on it.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ForPeople {
+    /// The error of a read or write for the agent that has been failing for a minute.
+    pub(crate) failure: Option<String>,
+    /// The completed steps, one line each, for the commit message.
     pub(crate) step_log: Vec<String>,
-    /// The signing keys of the OIDC issuer that the agent accepts. `None` without one, or if they
-    /// are not known yet.
-    pub(crate) signing_keys: Option<SigningKeysResult>,
-    /// The eval worker that the service group of the agent needs and does not have, or why none can
-    /// run.
-    pub(crate) missing_eval_worker: Option<Result<Object, String>>,
-    /// Images and other settings of the workloads.
-    pub(crate) settings: Arc<WorkloadSettings>,
+    /// Who has to learn how its rollouts end.
+    pub(crate) audience: Audience,
+}
+
+/// What the routers have asked for.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct RouterInputs {
+    /// The routes and other objects of the user that the agent refers to for its traffic.
+    pub(crate) user_objects: Vec<Arc<Object>>,
+    /// The results of their lookups.
+    pub(crate) found: Vec<Arc<Object>>,
 }
 
 impl World {
@@ -114,43 +140,39 @@ impl World {
         Self {
             agent,
             origin,
-            packs: Vec::new(),
-            pack_contents: Vec::new(),
-            deleted_packs: Some(BTreeSet::new()),
-            providers: Some(Vec::new()),
-            credentials: BTreeMap::new(),
-            peers: Vec::new(),
-            tool_registries: Some(Vec::new()),
-            analyses: Some(BTreeMap::new()),
-            test_inputs: BTreeMap::new(),
-            serves_istio: true,
-            serves_gateway: true,
-            endpoints: Vec::new(),
-            serves_keda: true,
-            namespace: None,
-            user_objects: Vec::new(),
-            host_routes: Vec::new(),
-            pods: None,
-            failure: None,
-            history_gap: None,
             overlay: OverlayView::default(),
-            earlier_stage: EarlierStage::Unread,
-            freezes: Vec::new(),
-            vetoes: Vec::new(),
-            audience: Audience::default(),
-            measurements: Vec::new(),
-            live: Vec::new(),
-            remembered: RolloutState::default(),
-            serves_agent_rollouts: true,
-            deployments_are_current: true,
-            refused_applies: BTreeMap::new(),
-            refused_deletes: BTreeMap::new(),
-            unknown_fields: BTreeSet::new(),
-            step_log: Vec::new(),
-            signing_keys: None,
-            missing_eval_worker: None,
             settings,
+            live: Vec::new(),
+            pods: None,
+            deployments_are_current: true,
+            remembered: RolloutState::default(),
+            references: References {
+                deleted_packs: Some(BTreeSet::new()),
+                providers: Some(Vec::new()),
+                tool_registries: Some(Vec::new()),
+                ..References::default()
+            },
+            gates: Gates {
+                earlier_stage: EarlierStage::Unread,
+                freezes: Vec::new(),
+                vetoes: Vec::new(),
+                history_gap: None,
+            },
+            analysis: AnalysisInputs { templates: Some(BTreeMap::new()), ..AnalysisInputs::default() },
+            server: ServerLimits::default(),
+            telling: ForPeople::default(),
+            routers: RouterInputs::default(),
         }
+    }
+
+    /// Whether the cluster has an optional kind.
+    pub(crate) fn serves(&self, kind: &Kind) -> bool {
+        !self.server.missing_kinds.contains(kind)
+    }
+
+    /// The objects of a kind that the lookups of the routers have found.
+    pub(crate) fn found(&self, kind: Kind) -> impl Iterator<Item = &Arc<Object>> {
+        self.routers.found.iter().filter(move |object| object.is_of(&kind))
     }
 
     /// The live object with this kind and name in the agent's namespace.
@@ -165,7 +187,7 @@ impl World {
 
     /// The live objects of the agent, and those of the user that it refers to.
     pub(crate) fn objects(&self) -> impl Iterator<Item = &Arc<Object>> {
-        self.live.iter().chain(&self.user_objects)
+        self.live.iter().chain(&self.routers.user_objects)
     }
 
     /// The AgentRollout of the agent.
@@ -181,7 +203,7 @@ impl World {
 
     /// Another agent that the agent calls.
     pub(crate) fn peer(&self, agent: &AgentKey) -> Option<&Arc<Object>> {
-        self.peers.iter().find(|peer| peer.namespace() == agent.namespace && peer.name() == agent.name)
+        self.references.peers.iter().find(|peer| peer.namespace() == agent.namespace && peer.name() == agent.name)
     }
 }
 

@@ -1,33 +1,54 @@
-//! Routing modes: how the candidate's share of traffic reaches its pods.
+//! The routers, which write the routes that split the traffic of an agent. `rules/routes.rs` decides
+//! on the split, and on the pods that stay until the proxies follow.
 //!
-//! In a mode without routes, the Service spreads traffic evenly over all pods, so the ratio of pods
-//! is the weight. In a mode with routes (`has_routes`), stable keeps all its pods, and `routes.rs`
-//! decides on the split and on the pods that stay until the proxies follow.
+//! To add a router:
 //!
-//! To add a kind of routes:
-//!
-//! 1. Add its fields to the spec and the CRD, and its permissions to the chart.
-//! 2. Add a variant of [`RoutingMode`], and choose it in `RoutingMode::of`.
-//! 3. Add a directory with its `Router` to `ROUTERS`. Watches, reads and `serin status` follow.
+//! 1. Implement `Router` in a new file or directory here. It parses its own part of the spec.
+//! 2. Add it to `ROUTERS`. Reads, watches, `serin status` and `serin doctor` follow from that.
+//! 3. Add its field below `trafficRouting` to the CRD of AgentRuntimes.
+//! 4. Add its permissions to `rbac.yaml` of the chart, and render `deploy/kustomize` again.
 
 pub(crate) mod gateway;
 pub(crate) mod istio;
+pub(crate) mod owned_fields;
 mod router;
 
 use jiff::Timestamp;
 use serde_json::Value;
 
-use crate::api::{AgentRuntime, TrafficMode};
-use crate::object::short_hash;
+use crate::api::AgentRuntime;
+use crate::ids::AgentKey;
+use crate::object::{Object, ObjectKey, short_hash};
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::routes::hides_candidate;
 use crate::rollout::input::world::World;
-use crate::rollout::routing::gateway::GatewayRecord;
-use crate::rollout::routing::istio::{external, mesh};
-use crate::rollout::state::ObservedRoutes;
+use crate::rollout::state::routing::Routing;
+use crate::rollout::state::{ObservedRoutes, RolloutState};
+use crate::workload::{AgentSide, version_keys};
 
 pub use crate::rollout::state::routing::{Replicas, RoutingMode};
-pub(crate) use router::{ROUTERS, RouteChanges, RoutedAgent, Router, RouterKind, SeenRoutes};
+pub(crate) use router::{RouteChanges, RoutedAgent, Router, RouterKind, RouterLookup, SeenRoutes};
+
+/// All routers. After a change of its mode, an agent can have routes of several. The first counts.
+pub(crate) static ROUTERS: &[&dyn Router] = &[&istio::Istio, &gateway::GatewayApi];
+
+/// The router that the spec of an agent asks for.
+pub(crate) fn router_of(agent: &Object) -> &'static dyn Router {
+    let named = ROUTERS.iter().find(|router| router.is_named_by(agent));
+    *named.or_else(|| ROUTERS.iter().find(|router| router.field().is_none())).expect("Istio has no field")
+}
+
+/// Whether the Service of an agent has to select only stable, because its router has other ways to
+/// the candidate.
+pub(crate) fn bypasses_service(agent: &Object, state: &RolloutState) -> bool {
+    state.routing().map_or_else(|| router_of(agent).bypasses_service(), |routing| routing.bypasses_service())
+}
+
+/// The keys of all objects that Serin may create for an agent.
+pub(crate) fn own_keys(agent: &AgentKey) -> impl Iterator<Item = ObjectKey> {
+    let of_versions = [AgentSide::Stable, AgentSide::Candidate].into_iter().flat_map(|side| version_keys(agent, side));
+    of_versions.chain(ROUTERS.iter().flat_map(|router| router.own_keys(agent)))
+}
 
 /// Adds what the routers know about an agent.
 pub(crate) fn observe(mut agent: AgentContext<'_>) -> AgentContext<'_> {
@@ -37,30 +58,21 @@ pub(crate) fn observe(mut agent: AgentContext<'_>) -> AgentContext<'_> {
     agent.observed_routes = observed_routes(world, seen, agent.state.routes.as_ref(), agent.now);
     agent.routing = choose(world, &agent.spec);
     agent.routers_know_pods = ROUTERS.iter().all(|router| router.knows_pods(&agent));
-    agent.route_record = GatewayRecord::observe(&agent).into();
+    agent.route_record = ROUTERS.iter().find_map(|router| router.record(&agent)).unwrap_or_default();
     agent
 }
 
-/// The mode for `spec.rollout.trafficRouting`.
-///
-/// # Errors
-/// Why the traffic cannot be split as the spec says.
-fn choose(world: &World, spec: &AgentRuntime) -> Result<RoutingMode, String> {
-    let Some(routing) = spec.rollout.as_ref().and_then(|rollout| rollout.traffic_routing.as_ref()) else {
-        return Ok(RoutingMode::Unrouted);
-    };
-    if let Some(spec_of_gateway) = &routing.gateway {
-        let routing = &spec_of_gateway.routing;
-        return gateway::problem(world, spec, routing).map_or_else(|| Ok(RoutingMode::Gateway(routing.clone())), Err);
+/// The routing for `spec.rollout.trafficRouting`, or why the traffic cannot be split like that.
+fn choose(world: &World, spec: &AgentRuntime) -> Result<Routing, String> {
+    if spec.rollout.as_ref().is_none_or(|rollout| rollout.traffic_routing.is_none()) {
+        return Ok(Routing::Unrouted);
     }
-    if let Some(istio) = routing.external() {
-        return external::problem(world, istio).map_or_else(|| Ok(RoutingMode::External(istio.clone())), Err);
+    let router = router_of(&world.agent);
+    let mut routing = router.choose(world, spec)?;
+    if let Routing::Routes(routes) = &mut routing {
+        routes.bypasses_service = router.bypasses_service();
     }
-    match routing.mode {
-        Some(TrafficMode::External) => Err("mode external requires trafficRouting.istio".to_owned()),
-        Some(TrafficMode::Mesh) | None if mesh::why_unavailable(world, spec).is_none() => Ok(RoutingMode::Mesh),
-        Some(TrafficMode::Mesh | TrafficMode::ReplicaWeighted) | None => Ok(RoutingMode::ReplicaWeighted),
-    }
+    Ok(routing)
 }
 
 /// Finds out since when the routes of an agent are as they are. `None`: it has none.

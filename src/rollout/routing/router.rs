@@ -2,21 +2,21 @@
 
 use std::sync::Arc;
 
+use jiff::Timestamp;
 use serde_json::Value;
 
-use crate::api::AgentRuntime;
 use crate::api::split::Split;
+use crate::api::{AgentRuntime, HeaderRouting};
+use crate::ids::{AgentKey, RolloutId};
 use crate::object::{Kind, Object, ObjectKey};
 use crate::rollout::input::context::AgentContext;
-use crate::rollout::input::routes::LiveRoutes;
+use crate::rollout::input::routes::{LiveRoutes, RouteRecord};
 use crate::rollout::input::world::World;
 use crate::rollout::plan::Stage;
-use crate::rollout::routing::{gateway, istio};
+use crate::rollout::routing::ROUTERS;
 use crate::rollout::state::RolloutState;
-use crate::rollout::state::routing::RoutingMode;
-
-/// All kinds of routes. If an agent has several, as after a change of its mode, the first counts.
-pub(crate) static ROUTERS: [&dyn Router; 2] = [&istio::Istio, &gateway::GatewayApi];
+use crate::rollout::state::routing::Routing;
+use crate::workload::WorkloadSettings;
 
 /// A kind of objects that a router reads. A cluster need not have it.
 pub(crate) struct RouterKind {
@@ -27,7 +27,7 @@ pub(crate) struct RouterKind {
     pub(crate) index: Option<&'static str>,
 }
 
-/// An agent, as far as people and the engine both know it.
+/// What a router needs to find the routes of an agent. Commands have it too, without a `World`.
 #[derive(Clone, Copy)]
 pub(crate) struct RoutedAgent<'a> {
     pub(crate) object: &'a Object,
@@ -56,52 +56,133 @@ pub(crate) struct RouteChanges {
     pub(crate) problem: Option<String>,
 }
 
+/// Objects that a router reads for an agent, besides its own and those of the user.
+pub(crate) enum RouterLookup {
+    Object(ObjectKey),
+    /// The objects with this value in the [`RouterKind::index`] of their kind. An empty namespace
+    /// means all namespaces.
+    Indexed {
+        kind: Kind,
+        namespace: String,
+        field: &'static str,
+        value: String,
+    },
+}
+
 /// A kind of routes. All methods are pure.
 pub(crate) trait Router: Sync {
-    /// What has to be watched. The first kind is that of the routes.
+    /// The field with which an agent asks for this router. Its last part is the name of the mode.
+    /// `None`: it gets the agents that ask for no other router.
+    fn field(&self) -> Option<&'static str>;
+
+    /// The routing of an agent that has asked for this router, or why that is not possible.
+    fn choose(&self, world: &World, spec: &AgentRuntime) -> Result<Routing, String>;
+
+    /// Whether its traffic reaches the candidate without the Service of the agent.
+    fn bypasses_service(&self) -> bool;
+
+    /// The kinds to watch. The first is that of the routes.
     fn kinds(&self) -> Vec<RouterKind>;
 
-    /// The field with which an agent asks for this router. `None`: any agent may get it.
-    fn field(&self) -> Option<&'static str> {
-        None
-    }
+    /// The objects that it may create for an agent. Each name is the agent's name with a suffix.
+    fn own_keys(&self, agent: &AgentKey) -> Vec<ObjectKey>;
 
     /// The objects of the user that an agent names, or that its rollouts have changed.
-    fn references(&self, agent: &Object, state: &RolloutState) -> Vec<ObjectKey>;
+    fn references(&self, _agent: &Object, _state: &RolloutState) -> Vec<ObjectKey> {
+        Vec::new()
+    }
+
+    /// What else to read. [`World::found`] has the results.
+    fn lookups(&self, _agent: &Object, _settings: &WorkloadSettings) -> Vec<RouterLookup> {
+        Vec::new()
+    }
+
+    /// The agents whose lookups may find a changed object. `live` is `None` after its deletion.
+    fn agents_of(&self, _changed: &ObjectKey, _live: Option<&Object>) -> Vec<AgentKey> {
+        Vec::new()
+    }
+
+    /// When to evaluate again, if it depends on objects that are not watched.
+    fn wake_at(&self, _agent: &AgentContext<'_>, _state: &RolloutState) -> Option<Timestamp> {
+        None
+    }
 
     /// Finds the routes of an agent among `objects`.
     fn read(&self, agent: RoutedAgent<'_>, objects: &[&Arc<Object>]) -> SeenRoutes;
 
-    /// Whether its proxies can reach all pods that are available. Until then, no weight grows.
+    /// Whether its proxies can reach all available pods. The weight does not grow before that.
     fn knows_pods(&self, _agent: &AgentContext<'_>) -> bool {
         true
     }
 
-    /// The objects for the next `state`. `split` is for the routes of its `mode`, which may be
-    /// those of another router.
+    /// What its proxies have said against the split, if the rollout uses this router.
+    fn record(&self, _agent: &AgentContext<'_>) -> Option<RouteRecord> {
+        None
+    }
+
+    /// Why the traffic may not be split as the spec says, although it has chosen this routing.
+    fn why_uncertain(&self, _agent: &AgentContext<'_>, _routing: &Routing) -> Option<String> {
+        None
+    }
+
+    /// The objects for the next `state`. Each router is asked, so that it can remove its routes if
+    /// `routing` and `split` are those of another router.
     fn plan(
         &self,
         agent: &AgentContext<'_>,
         state: &RolloutState,
-        mode: Option<&RoutingMode>,
+        routing: Option<&Routing>,
         split: Option<&Split>,
     ) -> RouteChanges;
 
-    /// Whether objects of the user may be changed in this state.
-    fn edits_user_objects(&self, state: &RolloutState) -> bool;
+    /// Whether it may change objects of the user in this state.
+    fn edits_user_objects(&self, _state: &RolloutState) -> bool {
+        false
+    }
 
-    /// These objects without the changes, for an agent that is being deleted.
-    fn release(&self, world: &World, agent: RoutedAgent<'_>) -> Vec<Object>;
+    /// Copies the fields that it owns from a `live` object of the user to its `manifest`, so that
+    /// a sync does not undo a step.
+    fn keep_owned_fields(&self, _agent: RoutedAgent<'_>, _manifest: &mut Object, _live: &Object) {}
 
-    /// Why the traffic may not be split as the spec says, although it has this `mode`.
-    fn why_uncertain(&self, _agent: &AgentContext<'_>, _mode: &RoutingMode) -> Option<String> {
-        None
+    /// The objects of the user without its changes, for an agent that is being deleted.
+    fn release(&self, _world: &World, _agent: RoutedAgent<'_>) -> Vec<Object> {
+        Vec::new()
+    }
+}
+
+impl dyn Router {
+    /// Whether the spec of an agent has the field of this router.
+    pub(crate) fn is_named_by(&self, agent: &Object) -> bool {
+        self.field().and_then(|field| agent.at(field)).is_some_and(|value| !value.is_null())
+    }
+
+    /// Whether the spec or the rollout in progress may use this router.
+    pub(crate) fn may_be_used(&self, agent: &Object, state: &RolloutState) -> bool {
+        let Some(field) = self.field() else { return true };
+        self.is_named_by(agent) || state.routing().is_some_and(|routing| routing.mode() == field.rsplit('/').next())
+    }
+
+    /// Whether the cluster has all its kinds, and Serin may read them.
+    pub(super) fn is_served(&self, world: &World) -> bool {
+        world.server.missing_kinds.is_empty() || self.kinds().iter().all(|it| world.serves(&it.kind))
+    }
+}
+
+impl RoutedAgent<'_> {
+    /// The rollout in progress, and the headers by which it routes.
+    pub(super) fn headers(&self) -> Option<(&RolloutId, &HeaderRouting)> {
+        Some((self.state.rollout()?, &self.spec?.rollout.as_ref()?.headers))
     }
 }
 
 impl RouterKind {
     pub(super) fn all(kind: Kind) -> Self {
         Self { kind, label: None, index: None }
+    }
+
+    /// Whether a router reads this kind.
+    pub(crate) fn exists(kind: &Kind) -> bool {
+        ROUTERS.iter().flat_map(|router| router.kinds()).any(|it| it.kind == *kind)
     }
 
     /// The kinds of all routes.

@@ -76,7 +76,7 @@ pub(crate) fn why_held(agent: &AgentContext<'_>, candidate: &AgentVersion) -> Op
         Some(WaitReason::EarlierStage { message: format!("{} not started: {why}", release.title()), until })
     };
     let waiting = format!("waiting for {other} to promote it");
-    let (state, again_at) = match &agent.world.earlier_stage {
+    let (state, again_at) = match &agent.world.gates.earlier_stage {
         EarlierStage::Itself => return None,
         EarlierStage::Unread => return held(waiting, None),
         EarlierStage::Read { state: Err(why), again_at } => return held(format!("{waiting}: {why}"), Some(*again_at)),

@@ -29,7 +29,7 @@ impl ConversationRequest {
     ) -> Result<Self, String> {
         let find = |key: ObjectKey| {
             let missing = || Err(format!("{} {:?} not found", key.kind.kind, key.name));
-            agent.world.test_inputs.get(&key).cloned().unwrap_or_else(missing)
+            agent.world.analysis.test_inputs.get(&key).cloned().unwrap_or_else(missing)
         };
         let judge = query.judge_provider(&agent.key.namespace);
         let is_used_by = |version: &AgentVersion| {
@@ -53,8 +53,8 @@ impl ConversationRequest {
 
 /// The ConfigMaps and Providers that the conversations of a candidate need. None at rest.
 pub(crate) fn needed_inputs(world: &World) -> BTreeSet<ObjectKey> {
-    let template = |name: &str| world.analyses.as_ref()?.get(name)?.clone().ok();
-    let mut templates = world.analyses.iter().flat_map(|all| all.values()).flatten();
+    let template = |name: &str| world.analysis.templates.as_ref()?.get(name)?.clone().ok();
+    let mut templates = world.analysis.templates.iter().flat_map(|all| all.values()).flatten();
     if !templates.any(|template| ConversationQuery::is_in(template)) {
         return BTreeSet::new();
     }

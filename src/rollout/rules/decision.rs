@@ -80,7 +80,7 @@ fn about_candidate(
 ) -> Decision {
     Decision {
         rollout: rollout.cloned(),
-        step_log: agent.world.step_log.iter().filter(|_| rollout.is_some()).cloned().chain(detail).collect(),
+        step_log: agent.world.telling.step_log.iter().filter(|_| rollout.is_some()).cloned().chain(detail).collect(),
         pinned_version: candidate.pinned_version.clone(),
         ..Decision::new(&agent.key, agent.edited_object(), outcome, candidate.title.clone())
     }

@@ -33,7 +33,7 @@ pub(crate) fn wait(agent: &AgentContext<'_>, rollout: &ActiveRollout, side: Agen
         metric: format!("open connections of {}", side.omnia_variant()),
         run: None,
     };
-    let last = agent.world.measurements.iter().find(|measurement| measurement.target == target);
+    let last = agent.world.analysis.measurements.iter().find(|measurement| measurement.target == target);
     // Until the proxies follow the routes, there are new connections.
     let count = last.filter(|count| count.at >= after(routed.since, PROPAGATION_TIME) && count.at <= agent.now);
     let next = match count.map(|count| &count.result) {
@@ -59,7 +59,8 @@ fn timeout(agent: &AgentContext<'_>) -> SignedDuration {
 /// The Event for a promotion that has just ended, if it could not count connections.
 pub(crate) fn uncounted_event(world: &World, facts: &[Fact]) -> Option<EventRecord> {
     let is_promoted = |id| facts.iter().any(|fact| matches!(fact, Fact::Promoted { rollout, .. } if rollout == id));
-    let mut counts = world.measurements.iter().filter(|it| it.target.run.is_none() && is_promoted(&it.target.rollout));
+    let mut counts =
+        world.analysis.measurements.iter().filter(|it| it.target.run.is_none() && is_promoted(&it.target.rollout));
     let why = counts.find_map(|count| count.result.as_ref().err())?;
     Some(EventRecord {
         about: world.agent.key(),

@@ -100,7 +100,7 @@ impl<'a> Measuring<'a> {
         // If the clock was set back, the last measurement counts as taken now.
         record.last.last_mut().into_iter().for_each(|last| last.at = last.at.min(now));
         let target = MeasurementTarget { rollout: self.rollout.clone(), metric: metric.name.clone(), run: Some(run) };
-        let result = self.agent.world.measurements.iter().find(|result| result.target == target);
+        let result = self.agent.world.analysis.measurements.iter().find(|result| result.target == target);
         let before = record.evidence();
         if metric.verdict.is_some() && record.taken() > 0 && before.is_none() {
             // The API server has dropped it, so the samples would never add up.
@@ -230,7 +230,7 @@ pub(super) struct FoundTemplate<'a> {
 
 /// Finds the template of an analysis, and all that its conversations need.
 pub(super) fn find_template<'a>(agent: &'a AgentContext<'_>, step: &AnalysisStep) -> Result<FoundTemplate<'a>, String> {
-    let templates = agent.world.analyses.as_ref().ok_or("RolloutAnalysis CRD not installed (EE feature)")?;
+    let templates = agent.world.analysis.templates.as_ref().ok_or("RolloutAnalysis CRD not installed (EE feature)")?;
     let name = &step.template;
     let template = templates.get(name).ok_or_else(|| format!("RolloutAnalysis {name:?} not found"))?;
     let template = template.as_ref().map_err(String::clone)?;

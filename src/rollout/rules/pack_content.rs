@@ -53,7 +53,7 @@ pub(crate) fn why_invalid(agent: &AgentContext<'_>, pack: &Object) -> Option<Str
 }
 
 fn content<'a>(agent: &AgentContext<'a>, key: &ObjectKey) -> Option<&'a Arc<Object>> {
-    agent.world.pack_contents.iter().find(|object| object.is_named_by(key))
+    agent.world.references.pack_contents.iter().find(|object| object.is_named_by(key))
 }
 
 fn with_way_out(why: &str) -> String {

@@ -59,7 +59,7 @@ pub(crate) fn needed(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> Repli
     if isolation::is_due(agent, rollout) {
         return Replicas { candidate: 1, stable: total };
     }
-    rollout.routing.replicas(total, rollout.desired_weight(total))
+    rollout.routing().replicas(total, rollout.desired_weight(total))
 }
 
 /// Decides what happens to the Deployments of an agent.
@@ -87,7 +87,7 @@ fn targets_without_rollout(agent: &AgentContext<'_>, record: &PodRecord) -> Depl
 }
 
 fn targets_of_rollout(agent: &AgentContext<'_>, rollout: &ActiveRollout, record: &PodRecord) -> DeploymentTargets {
-    let has_routes = rollout.routing.has_routes();
+    let has_routes = rollout.routing().has_routes();
     let targets = match rollout.phase {
         Phase::Stepping(_) | Phase::AwaitingPromotion { .. } if has_routes => routes::stepping(agent, rollout),
         Phase::Stepping(_) | Phase::AwaitingPromotion { .. } => stepping(agent, rollout, record),

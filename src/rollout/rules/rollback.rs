@@ -32,7 +32,7 @@ pub(crate) fn wait(agent: &AgentContext<'_>, rollout: &ActiveRollout, record: &P
     if agent.total_replicas() == 0 || agent.candidate_available() == 0 {
         return None;
     }
-    if rollout.routing.has_routes() {
+    if rollout.routing().has_routes() {
         return waiting(1, None).filter(|_| ready == 0 && !has_no_room_for(1, agent, record));
     }
     let (grace_ends, deadline) = (after(since, GRACE_PERIOD), after(since, agent.progress_deadline()));
@@ -49,7 +49,7 @@ pub(crate) fn wait(agent: &AgentContext<'_>, rollout: &ActiveRollout, record: &P
 
 /// Since when the rollback in the next state waits. Only shared pods need that time.
 pub(crate) fn waits_since(agent: &AgentContext<'_>, rollout: &ActiveRollout, record: &PodRecord) -> Option<Timestamp> {
-    let has_begun = || !rollout.routing.has_routes() && wait(agent, rollout, record).is_some();
+    let has_begun = || !rollout.routing().has_routes() && wait(agent, rollout, record).is_some();
     // If the clock was set back, the wait starts now.
     record.rollback_waits_since.map(|since| since.min(agent.now)).or_else(|| has_begun().then_some(agent.now))
 }
@@ -82,7 +82,7 @@ fn has_no_room_for(pods: u32, agent: &AgentContext<'_>, record: &PodRecord) -> b
 /// The ready pods of stable that may take the traffic.
 fn ready_pods(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> u32 {
     let Some(stable) = &agent.stable_deployment else { return 0 };
-    let is_shared = !rollout.routing.has_routes();
+    let is_shared = !rollout.routing().has_routes();
     match rollout.phase {
         // Some pods of stable may run the version that is rolled back.
         Phase::RollingBack { reason: RollbackReason::PromotionReverted } if is_shared => {

@@ -45,7 +45,7 @@ fn weight(agent: &AgentContext<'_>, rollout: Option<&ActiveRollout>) -> Option<W
         let has_routes = agent.routing.as_ref().is_ok_and(|mode| mode.has_routes());
         return has_routes.then_some(Weight::ZERO);
     };
-    if !rollout.routing.has_routes() {
+    if !rollout.routing().has_routes() {
         return None;
     }
     let live = agent.routes.and_then(|routes| routes.weight).unwrap_or_default();
@@ -65,7 +65,7 @@ fn weight(agent: &AgentContext<'_>, rollout: Option<&ActiveRollout>) -> Option<W
     };
     let is_unknown_to_proxies = live == Weight::ZERO && isolation::may_have_ended(agent);
     let available = if is_unknown_to_proxies { 0 } else { agent.candidate_available() };
-    if available >= rollout.routing.replicas(total, Some(desired)).candidate && is_current {
+    if available >= rollout.routing().replicas(total, Some(desired)).candidate && is_current {
         return Some(if agent.routers_know_pods { desired } else { desired.min(live) });
     }
     // Pods are missing: the others keep the traffic that they can serve.
@@ -126,7 +126,7 @@ pub(crate) fn replaces_in_place(agent: &AgentContext<'_>, rollout: &ActiveRollou
 
 /// The open connections that a promotion waits for before it replaces or deletes pods.
 pub(crate) fn wait_for_connections(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> Option<Wait> {
-    if !rollout.routing.has_routes() {
+    if !rollout.routing().has_routes() {
         return None;
     }
     match agent.effective_weight()? {

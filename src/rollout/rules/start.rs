@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use crate::api::{Version, names};
 use crate::ids::RolloutId;
-use crate::object::ObjectKey;
+use crate::object::{Kind, ObjectKey};
 use crate::rollout::fact::Fact;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::git::{AgentOrigin, DecisionProgress, EditStage};
@@ -14,6 +14,7 @@ use crate::rollout::rules::pods::missing;
 use crate::rollout::rules::transition::{Transition, at_step};
 use crate::rollout::rules::waiting::WaitReason;
 use crate::rollout::rules::{after, on_edit, pack_content, settled};
+use crate::rollout::state::routing::RoutingMode;
 use crate::rollout::state::{ActiveRollout, OF_CANDIDATE, OF_EDIT, RejectedCandidate, RolloutState, StableVersion};
 use crate::workload::AgentSide;
 
@@ -75,11 +76,11 @@ pub(crate) fn record_stable(agent: &AgentContext<'_>, state: &mut RolloutState) 
 /// Why the candidate does not start. `None` if it does.
 fn why_not_started(agent: &AgentContext<'_>, state: &RolloutState, candidate: &AgentVersion) -> Option<WaitReason> {
     // 1. The state of the rollout can be recorded.
-    if !agent.world.serves_agent_rollouts {
+    if !agent.world.serves(&Kind::AGENT_ROLLOUT) {
         return Some(WaitReason::CrdMissing);
     }
     if agent.agent_rollout().is_none() {
-        let refused = agent.world.refused_applies.get(&ObjectKey::agent_rollout(&agent.key));
+        let refused = agent.world.server.refused_applies.get(&ObjectKey::agent_rollout(&agent.key));
         return Some(WaitReason::NotRecorded(refused.map(|refused| refused.why.clone())));
     }
     // 2. The live spec is that of the manifest in git.
@@ -149,7 +150,7 @@ pub(crate) fn start_unchecked(agent: &AgentContext<'_>, next: &mut Transition, r
         replaces: replaces.map(|rollout| rollout.id.clone()),
     });
     next.wake_at = Some(agent.now);
-    next.state.active = Some(ActiveRollout {
+    let rollout = ActiveRollout {
         id,
         started_at: agent.now,
         candidate: candidate.to_candidate(),
@@ -163,10 +164,11 @@ pub(crate) fn start_unchecked(agent: &AgentContext<'_>, next: &mut Transition, r
         },
         steps: agent.steps_as_written().to_vec(),
         completed_at: Vec::new(),
-        routing,
+        routing: RoutingMode::Unrouted,
         metrics: Vec::new(),
         phase: at_step(agent, 0),
-    });
+    };
+    next.state.active = Some(rollout.with_routing(&routing));
 }
 
 /// The [`ActiveRollout::baseline`] of a rollout of `version`.

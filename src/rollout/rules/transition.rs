@@ -24,7 +24,7 @@ use crate::rollout::rules::{
     background, on_edit, rejection, replicas, rollback, routes, settled, start, trigger, untold,
 };
 use crate::rollout::state::pods::PodRecord;
-use crate::rollout::state::routing::RoutingMode;
+use crate::rollout::state::routing::Routing;
 use crate::rollout::state::{ActiveRollout, Phase, PodProgress, Promotion, RolloutResult, RolloutState, StepProgress};
 use crate::workload::AgentSide;
 
@@ -99,7 +99,7 @@ pub(crate) fn next(agent: &AgentContext<'_>) -> Transition {
     untold::update(agent, &mut next);
     next.state.routes.clone_from(&agent.observed_routes);
     next.state.load_balancer = replaced_load_balancer(agent, &next.state);
-    let refused = agent.world.refused_applies.get(&ObjectKey::agent_rollout(&agent.key));
+    let refused = agent.world.server.refused_applies.get(&ObjectKey::agent_rollout(&agent.key));
     match refused.filter(|refused| !refused.is_due) {
         Some(refused) if next.state != agent.state => without_record(agent, next, &refused.why),
         Some(_) | None => next,
@@ -234,7 +234,7 @@ fn held_by(agent: &AgentContext<'_>, outcome: &PhaseOutcome) -> Option<Wait> {
 
 /// The veto against a candidate that is still on trial, and whose promotion is not in git.
 fn veto(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> Option<Veto> {
-    let veto = agent.world.vetoes.iter().find(|veto| veto.rollout == rollout.id)?;
+    let veto = agent.world.gates.vetoes.iter().find(|veto| veto.rollout == rollout.id)?;
     let is_on_trial = match rollout.phase {
         Phase::Stepping(_) => true,
         Phase::AwaitingPromotion { .. } => !agent.may_be_promoted(rollout),
@@ -259,7 +259,7 @@ fn stepping(
             return outcome;
         }
     };
-    if routing != rollout.routing {
+    if routing != rollout.routing() {
         return PhaseOutcome::RollBack(RollbackReason::RoutingChanged);
     }
     let must_restart = have_steps_changed(agent, rollout, progress.steps_done);
@@ -311,11 +311,11 @@ fn awaiting_promotion(
     // Until git answers, nothing may contradict a promotion that may be on the branch.
     let may_be_promoted = agent.may_be_promoted(rollout);
     let has_new_steps = rollout.steps != agent.steps_as_written();
-    if routing != rollout.routing || has_new_steps && agent.freeze().is_none() {
+    if routing != rollout.routing() || has_new_steps && agent.freeze().is_none() {
         if may_be_promoted {
             return PhaseOutcome::Stay(WaitReason::PromotionPushed.into());
         }
-        if routing != rollout.routing {
+        if routing != rollout.routing() {
             return PhaseOutcome::RollBack(RollbackReason::RoutingChanged);
         }
         let steps_done = rollout.steps.len();
@@ -347,7 +347,7 @@ fn awaiting_promotion(
         StepOutcome::Done => match agent.freeze() {
             Some(freeze) => PhaseOutcome::Stay(freeze.into()),
             None if on_edit::is_promoted_in_place(agent) => PhaseOutcome::ProveEdit,
-            None => match &agent.world.history_gap {
+            None => match &agent.world.gates.history_gap {
                 Some(why) => PhaseOutcome::Stay(WaitReason::HistoryGap(why.clone()).into()),
                 None => PhaseOutcome::CommitPromotion,
             },
@@ -385,7 +385,7 @@ fn rolling_back(agent: &AgentContext<'_>, rollout: &ActiveRollout, record: &PodR
 
 /// The routing mode of the spec, if the spec still has the candidate. Otherwise the error says what
 /// follows.
-fn routing_of_candidate(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> Result<RoutingMode, PhaseOutcome> {
+fn routing_of_candidate(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> Result<Routing, PhaseOutcome> {
     let (stable, rolled_out) = (&agent.stable.digest, &rollout.candidate.digest);
     match agent.candidate.as_ref().map(|candidate| &candidate.digest) {
         // Usually, the commit of the promotion was synced.
@@ -395,7 +395,7 @@ fn routing_of_candidate(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> Re
         }
         Some(candidate) if candidate != stable => Err(PhaseOutcome::RollBack(RollbackReason::Superseded)),
         Some(_) | None => {
-            let mut vetoes = agent.world.vetoes.iter().filter(|veto| veto.rollout == rollout.id);
+            let mut vetoes = agent.world.gates.vetoes.iter().filter(|veto| veto.rollout == rollout.id);
             let is_aborted = vetoes.any(|veto| veto.reason == RollbackReason::Aborted);
             Err(PhaseOutcome::RollBack(if is_aborted { RollbackReason::Aborted } else { RollbackReason::Withdrawn }))
         }

@@ -13,6 +13,7 @@ use crate::api::candidate::pack_refs;
 use crate::api::duration::after;
 use crate::api::prompt_pack::{is_newer_version, is_same_version, parse_version, resolve_pack};
 use crate::api::{PackTrack, PromptPackRef, names};
+use crate::object::Kind;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::git::AgentOrigin;
 use crate::rollout::input::version::usable_pack;
@@ -83,7 +84,7 @@ pub(crate) fn look_for_version(agent: &AgentContext<'_>, next: &mut Transition) 
     if agent.candidate.is_some() || next.waiting.is_some() || !agent.is_synced() {
         return;
     }
-    let Some(deleted) = &agent.world.deleted_packs else {
+    let Some(deleted) = &agent.world.references.deleted_packs else {
         let why = "a source of the PromptPacks is not loaded yet".to_owned();
         next.waiting = Some(WaitReason::Trigger(TriggerWait::NoVersion(why)));
         next.wake_at = Some(after(agent.now, UNLOADED_RETRY));
@@ -109,7 +110,7 @@ fn wait_reason(
     let no_version = |why: &dyn fmt::Display| wait(TriggerWait::NoVersion(why.to_string()));
     // 1. The newest version on the channel is newer than the spec. Versions that were deleted in
     //    git do not count, although another agent may still use them.
-    let published = agent.world.packs.iter().filter(|pack| !deleted.contains(pack.name()));
+    let published = agent.world.references.packs.iter().filter(|pack| !deleted.contains(pack.name()));
     let name = agent.spec.prompt_pack_ref.name.clone();
     let newest = PromptPackRef { name: name.clone(), version: None, track: Some(channel) };
     let found = match resolve_pack(published, &agent.key.namespace, &newest) {
@@ -137,7 +138,7 @@ fn wait_reason(
     if let Err(unusable) = usable_pack(found) {
         return no_version(&format!("{version} cannot be used: {}", unusable.message));
     }
-    if !agent.world.serves_agent_rollouts {
+    if !agent.world.serves(&Kind::AGENT_ROLLOUT) {
         return Some(WaitReason::CrdMissing);
     }
     if state.stable.is_none() {

@@ -15,7 +15,7 @@ const MAX_UNTOLD: usize = 20;
 
 /// Adds the outcomes of a transition, and removes those that all recipients have.
 pub(super) fn update(agent: &AgentContext<'_>, next: &mut Transition) {
-    let Audience { names, told } = &agent.world.audience;
+    let Audience { names, told } = &agent.world.telling.audience;
     for fact in &next.facts {
         let (rollout, title, rolled_back) = match fact {
             Fact::Promoted { rollout, title } => (rollout, title, None),

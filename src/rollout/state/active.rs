@@ -102,7 +102,7 @@ impl ActiveRollout {
             Step::SetWeight(weight) => Some(weight),
             Step::Pause(_) | Step::Analysis(_) => None,
         });
-        let has_pods = self.routing.replicas(total, weight).candidate > 0;
+        let has_pods = self.routing().replicas(total, weight).candidate > 0;
         match &self.phase {
             Phase::Promoting => Some(Weight::FULL),
             Phase::AwaitingPromotion { .. } if !has_pods => Some(Weight::FULL),

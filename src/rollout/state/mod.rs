@@ -26,6 +26,7 @@ use crate::decision::{BACKGROUND_STEP, MetricSummary, RollbackReason};
 use crate::ids::{CommitSha, Digest, RolloutId};
 use crate::object::Object;
 use crate::rollout::state::background::BackgroundProgress;
+use crate::rollout::state::routing::Routing;
 use crate::rollout::state::untold::UntoldOutcome;
 
 pub use active::{
@@ -194,6 +195,11 @@ impl RolloutState {
     /// The id of the rollout in progress.
     pub fn rollout(&self) -> Option<&RolloutId> {
         self.active.as_ref().map(|rollout| &rollout.id)
+    }
+
+    /// The routing of the rollout in progress.
+    pub(crate) fn routing(&self) -> Option<Routing> {
+        self.active.as_ref().map(ActiveRollout::routing)
     }
 
     /// The last pack version that stable ran with all its pods available.

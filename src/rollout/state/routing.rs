@@ -3,12 +3,15 @@
 //! Without routes, the Service spreads traffic evenly over all pods, so the ratio of pods is the
 //! weight. With routes, stable keeps all its pods.
 
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
 
 use crate::api::{GatewayRouting, IstioRouting};
 use crate::ids::Weight;
+use crate::rollout::state::ActiveRollout;
 
-/// The routing mode of a rollout. If the mode changes, the rollout is rolled back and starts again.
+/// The routing mode of a rollout, as it is stored.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum RoutingMode {
@@ -33,7 +36,44 @@ pub struct Replicas {
     pub stable: u32,
 }
 
-impl RoutingMode {
+/// How a rollout splits the traffic. [`RoutingMode`] is how it is stored.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Routing {
+    /// The spec has no `trafficRouting`, so weights have no effect.
+    Unrouted,
+    /// The ratio of pods is the weight.
+    ReplicaWeighted,
+    /// A router splits the traffic.
+    Routes(Routes),
+}
+
+/// The routes of a rollout. If they change, the rollout is rolled back and starts again.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Routes {
+    /// The value of `status.rollout.trafficRoutingMode`.
+    mode: String,
+    /// What the router needs to find its objects again, after the spec has changed.
+    #[serde(default, skip_serializing_if = "Value::is_null")]
+    settings: Value,
+    pub(crate) bypasses_service: bool,
+}
+
+/// The key in [`ActiveRollout::baseline`] for routes that [`RoutingMode`] has no variant for.
+const OTHER_ROUTES: &str = "routes";
+
+impl Routing {
+    /// The routes of a mode, with its settings.
+    pub(crate) fn routes(mode: &str, settings: impl Serialize) -> Self {
+        Self::Routes(Routes { mode: mode.to_owned(), settings: json!(settings), bypasses_service: false })
+    }
+
+    /// The settings of the routes, if they have this mode.
+    pub(crate) fn settings<T: DeserializeOwned>(&self, mode: &str) -> Option<T> {
+        let Self::Routes(routes) = self else { return None };
+        (routes.mode == mode).then(|| T::deserialize(&routes.settings).ok())?
+    }
+
     /// How many pods each version needs for `weight`, if the agent has `total` pods. `weight` is
     /// `None` before the first `setWeight`.
     pub(crate) fn replicas(&self, total: u32, weight: Option<Weight>) -> Replicas {
@@ -46,37 +86,69 @@ impl RoutingMode {
                 Replicas { candidate, stable: (pods - candidate).min(total) }
             }
             // At weight 0, an analysis can test the candidate without traffic.
-            (Self::Mesh | Self::External(_) | Self::Gateway(_), weight) => {
+            (Self::Routes(_), weight) => {
                 Replicas { candidate: weight.unwrap_or(Weight::ZERO).pods_at_least(total).max(1), stable: total }
             }
         }
     }
 
     /// The value of `status.rollout.trafficRoutingMode`.
-    pub(crate) fn name(&self) -> Option<&'static str> {
+    pub(crate) fn mode(&self) -> Option<&str> {
         match self {
-            Self::Mesh => Some("mesh"),
-            Self::External(_) => Some("external"),
-            Self::Gateway(_) => Some("gateway"),
+            Self::Routes(routes) => Some(&routes.mode),
             Self::ReplicaWeighted => Some("replicaWeighted"),
             Self::Unrouted => None,
         }
     }
 
-    /// Whether routes split the traffic.
     pub(crate) fn has_routes(&self) -> bool {
-        !matches!(self, Self::ReplicaWeighted | Self::Unrouted)
+        matches!(self, Self::Routes(_))
     }
 
     /// Whether traffic reaches the candidate without the Service of the agent. That Service then
     /// selects only stable.
     pub(crate) fn bypasses_service(&self) -> bool {
-        matches!(self, Self::Gateway(_))
+        matches!(self, Self::Routes(Routes { bypasses_service: true, .. }))
     }
 
     /// The candidate's share while the routes are missing. `None`: the Service reaches all pods.
     pub(crate) fn weight_without_routes(&self) -> Option<Weight> {
         self.bypasses_service().then_some(Weight::ZERO)
+    }
+}
+
+impl ActiveRollout {
+    /// How the rollout splits the traffic.
+    pub(crate) fn routing(&self) -> Routing {
+        match &self.routing {
+            RoutingMode::Mesh => Routing::routes("mesh", ()),
+            RoutingMode::External(istio) => Routing::routes("external", istio),
+            RoutingMode::Gateway(route) => {
+                Routing::Routes(Routes { mode: "gateway".to_owned(), settings: json!(route), bypasses_service: true })
+            }
+            RoutingMode::ReplicaWeighted => Routing::ReplicaWeighted,
+            RoutingMode::Unrouted => {
+                let other = self.baseline.get(OTHER_ROUTES).and_then(|routes| Routes::deserialize(routes).ok());
+                other.map_or(Routing::Unrouted, Routing::Routes)
+            }
+        }
+    }
+
+    /// The same rollout with this routing. [`RoutingMode`] is released and cannot grow, so the
+    /// routes of a later router are stored in the baseline.
+    pub(crate) fn with_routing(mut self, routing: &Routing) -> Self {
+        self.baseline.as_object_mut().map(|baseline| baseline.remove(OTHER_ROUTES));
+        self.routing = match routing {
+            Routing::Unrouted => RoutingMode::Unrouted,
+            Routing::ReplicaWeighted => RoutingMode::ReplicaWeighted,
+            Routing::Routes(routes) => {
+                serde_json::from_value(json!({&routes.mode: routes.settings})).unwrap_or_else(|_| {
+                    self.baseline[OTHER_ROUTES] = json!(routes);
+                    RoutingMode::Unrouted
+                })
+            }
+        };
+        self
     }
 }
 
@@ -88,6 +160,31 @@ mod tests {
         let candidate = Weight::new(percent).unwrap().nearest_pods(total);
         let stable = total - candidate;
         (candidate, stable, Weight::from_pods(candidate, stable).percent())
+    }
+
+    #[test]
+    fn each_routing_is_read_as_it_was_stored_and_released_modes_keep_their_form() {
+        let rollout = json!({
+            "id": "r", "startedAt": "2026-01-01T00:00:00Z", "candidate": {"digest": "c", "title": "", "version": ""},
+            "stable": "s", "steps": [], "routing": "unrouted", "phase": "Promoting",
+        });
+        let mut rollout: ActiveRollout = serde_json::from_value(rollout).unwrap();
+        let bypassing =
+            |mode: &str, settings| Routing::Routes(Routes { mode: mode.into(), settings, bypasses_service: true });
+        let istio = IstioRouting::read(&json!({"virtualService": {"name": "web"}}));
+        for (routing, stored) in [
+            (Routing::routes("mesh", ()), json!("mesh")),
+            (Routing::routes("external", &istio), json!({"external": istio})),
+            (bypassing("gateway", json!({"httpRoute": "web"})), json!({"gateway": {"httpRoute": "web"}})),
+            (Routing::ReplicaWeighted, json!("replicaWeighted")),
+            (bypassing("later", json!({"name": "web"})), json!("unrouted")),
+            (Routing::Unrouted, json!("unrouted")),
+        ] {
+            let written = json!(rollout.with_routing(&routing));
+            assert_eq!(written["routing"], stored);
+            rollout = serde_json::from_value(written).unwrap();
+            assert_eq!(rollout.routing(), routing);
+        }
     }
 
     #[test]

@@ -11,7 +11,7 @@ use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::git::{AgentOrigin, EditStage, GitView, ManifestStatus};
 use crate::rollout::input::version::{AgentVersion, UnresolvedReference};
 use crate::rollout::input::world::World;
-use crate::rollout::routing::ROUTERS;
+use crate::rollout::routing::router_of;
 use crate::rollout::rules::pods::{missing, room};
 use crate::rollout::rules::transition::Transition;
 use crate::rollout::rules::waiting::WaitReason;
@@ -146,7 +146,7 @@ pub(super) fn conditions(
     ] {
         conditions.push(problem(kind).unwrap_or_else(|| Condition::is_true(kind, reason, message)));
     }
-    if agent.world.signing_keys.is_some() {
+    if agent.world.references.signing_keys.is_some() {
         let kind = ConditionType::OIDCJWKSReady;
         let is_ready = || Condition::is_true(kind, Reason::JWKSUpdated, "the pods have the keys of the OIDC issuer");
         conditions.push(problem(kind).unwrap_or_else(is_ready));
@@ -234,7 +234,7 @@ fn summary(agent: &AgentContext<'_>, next: &Transition, conditions: &[Condition]
 pub(super) fn why_degraded(agent: &AgentContext<'_>, problems: &WorkloadErrors) -> Option<String> {
     let of_mode = || match agent.routing.clone() {
         Err(why) => Some(why),
-        Ok(mode) => ROUTERS.iter().find_map(|router| router.why_uncertain(agent, &mode)),
+        Ok(mode) => router_of(&agent.world.agent).why_uncertain(agent, &mode),
     };
     problems.routes.clone().or_else(of_mode)
 }

@@ -72,10 +72,11 @@ fn rollout(report: &RolloutReport, degraded: Option<&str>) -> Option<Value> {
     let Some(rollout) = &report.state.active else {
         return (!report.message.is_empty()).then_some(status);
     };
-    let ActiveRollout { started_at, candidate, routing, phase, .. } = rollout;
+    let ActiveRollout { started_at, candidate, phase, .. } = rollout;
+    let routing = rollout.routing();
     status["candidateVersion"] = candidate.version.clone().into();
     status["startedAt"] = started_at.to_string().into();
-    if let Some(mode) = routing.name() {
+    if let Some(mode) = routing.mode() {
         status["trafficRoutingMode"] = mode.into();
         status["trafficWeightEnforced"] = (routing.has_routes() && degraded.is_none()).into();
     }
@@ -139,7 +140,7 @@ pub(crate) fn with_failure(agent: &Object, failure: &str, now: Timestamp) -> Obj
 }
 
 fn finish(world: &World, mut status: Map<String, Value>, conditions: &[Condition], now: Timestamp) -> Object {
-    let (agent, failure) = (&world.agent, world.failure.as_deref().map(not_reconciled));
+    let (agent, failure) = (&world.agent, world.telling.failure.as_deref().map(not_reconciled));
     status.insert("observedGeneration".into(), agent.generation().into());
     let conditions: Vec<Value> =
         conditions.iter().chain(&failure).map(|condition| condition.to_value(agent, now)).collect();

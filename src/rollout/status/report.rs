@@ -44,7 +44,7 @@ impl RolloutReport {
         message: String,
     ) -> Self {
         let active = state.active.as_ref();
-        let routed = routes.and_then(LiveRoutes::delivered).or_else(|| active?.routing.weight_without_routes());
+        let routed = routes.and_then(LiveRoutes::delivered).or_else(|| active?.routing().weight_without_routes());
         let pods = deployments.iter().flatten().map(|deployment| deployment.desired).sum();
         let [stable, candidate] = deployments;
         Self {

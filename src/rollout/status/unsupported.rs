@@ -17,7 +17,7 @@ pub(super) fn unsupported_fields(world: &World) -> Vec<String> {
     let worker = || {
         format!("spec.evals.podOverrides: create the Deployment {} yourself", names::eval_worker(service_group(agent)))
     };
-    let missing_worker = match &world.missing_eval_worker {
+    let missing_worker = match &world.references.missing_eval_worker {
         Some(Err(why)) => Some(format!("spec.evals: no eval worker can run, because {why}")),
         Some(Ok(_)) | None => None,
     };

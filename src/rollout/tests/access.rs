@@ -27,16 +27,16 @@ fn readable(bench: &Bench) -> Value {
 #[test]
 fn pods_read_the_credentials_of_both_versions_until_the_candidate_is_gone() {
     let mut bench = Bench::new(json!({"steps": [{"setWeight": 50}, {"pause": {}}], "trafficRouting": {}}));
-    bench.world.providers = Some(vec![provider("old")]);
+    bench.world.references.providers = Some(vec![provider("old")]);
     bench.push(|spec| spec["providers"] = references("old"));
     bench.run();
     assert_eq!(readable(&bench), json!(["old-key"]));
-    bench.world.providers = Some(vec![provider("old"), provider("new")]);
+    bench.world.references.providers = Some(vec![provider("old"), provider("new")]);
     bench.push(|spec| spec["rollout"]["candidate"] = json!({"providerRefs": references("new")}));
     bench.run();
     assert_eq!(readable(&bench), json!(["new-key", "old-key"]));
     // The candidate is removed from git, and its pods still run.
-    bench.world.providers = Some(vec![provider("old")]);
+    bench.world.references.providers = Some(vec![provider("old")]);
     bench.push(|spec| spec["rollout"]["candidate"] = Value::Null);
     bench.settle();
     assert!(bench.world.live(&Kind::DEPLOYMENT, "support-canary").is_some());
@@ -62,10 +62,10 @@ fn no_pods_run_with_an_account_or_a_role_of_another_owner() {
 fn pods_read_the_keys_of_their_oidc_issuer() {
     let mut bench = Bench::new(json!(null));
     bench.push(|spec| spec["externalAuth"] = json!({"oidc": {"issuer": "https://issuer"}}));
-    bench.world.signing_keys = Some(Err("no answer".to_owned()));
+    bench.world.references.signing_keys = Some(Err("no answer".to_owned()));
     bench.run();
     assert_eq!(bench.condition("OIDCJWKSReady"), ("False".into(), "DiscoveryFailed".into()));
-    bench.world.signing_keys = Some(Ok("{}".into()));
+    bench.world.references.signing_keys = Some(Ok("{}".into()));
     bench.run();
     assert_eq!(bench.condition("OIDCJWKSReady"), ("True".into(), "JWKSUpdated".into()));
     let secret = bench.world.live(&Kind::SECRET, "agent-support-oidc-jwks").unwrap();

@@ -26,7 +26,7 @@ impl AnalysisBench {
         let steps = json!([{"setWeight": 50}, {"analysis": {"templateName": "quality"}}, {"setWeight": 100}]);
         let rollout = json!({"steps": steps, "trafficRouting": {}, "rollback": {"mode": mode}});
         let mut bench = Bench::with_candidate(rollout);
-        bench.world.analyses = Some(template("result[0] <= 0.05"));
+        bench.world.analysis.templates = Some(template("result[0] <= 0.05"));
         bench.run();
         let results = [("errors", Ok(0.01)), ("score", Ok(0.9))].into();
         Self { bench, results, taken: 0, warnings: Vec::new() }
@@ -52,8 +52,8 @@ impl AnalysisBench {
             }
             self.taken += answers.len();
             for answer in answers {
-                self.bench.world.measurements.retain(|old| old.target.metric != answer.target.metric);
-                self.bench.world.measurements.push(answer);
+                self.bench.world.analysis.measurements.retain(|old| old.target.metric != answer.target.metric);
+                self.bench.world.analysis.measurements.push(answer);
             }
         }
         panic!("no fixpoint");
@@ -202,7 +202,7 @@ fn a_change_of_the_template_starts_its_measurements_again() {
     let mut test = AnalysisBench::new("automatic");
     test.settle();
     (0..3).for_each(|_| drop(test.after(60)));
-    test.bench.world.analyses = Some(template("result[0] <= 0.04"));
+    test.bench.world.analysis.templates = Some(template("result[0] <= 0.04"));
     (0..4).for_each(|_| drop(test.after(60)));
     assert!(matches!(test.phase(), Phase::Stepping(progress) if progress.steps_done == 1));
     test.after(60);
@@ -219,7 +219,7 @@ fn a_result_about_another_rollout_does_not_count() {
         let mut target = request.target;
         target.rollout = crate::ids::RolloutId::new("other");
         let result = Measurement { target, at: test.bench.now, result: Ok(value.clone()), details: Default::default() };
-        test.bench.world.measurements.push(result);
+        test.bench.world.analysis.measurements.push(result);
     }
     let evaluation = test.bench.pass();
     assert_eq!(evaluation.measurements.len(), 2, "they are still due");
@@ -230,7 +230,7 @@ fn a_result_about_another_rollout_does_not_count() {
 fn a_template_that_cannot_be_used_is_an_error() {
     let mut test = AnalysisBench::new("automatic");
     let mut waiting = |analyses: Option<Templates>| {
-        test.bench.world.analyses = analyses;
+        test.bench.world.analysis.templates = analyses;
         test.after(1).waiting_for.expect("a reason")
     };
     assert!(waiting(None).ends_with("RolloutAnalysis CRD not installed (EE feature)"));
@@ -279,7 +279,8 @@ fn a_clock_that_is_set_back_does_not_delay_the_next_try_after_an_error() {
 impl AnalysisBench {
     /// Gives the first metric this query.
     fn set_query(&mut self, query: &str) {
-        let template = self.bench.world.analyses.as_mut().unwrap().get_mut("quality").unwrap().as_mut().unwrap();
+        let template =
+            self.bench.world.analysis.templates.as_mut().unwrap().get_mut("quality").unwrap().as_mut().unwrap();
         Arc::make_mut(template).fields_mut()["spec"]["metrics"][0]["provider"]["prometheus"]["query"] = query.into();
     }
 

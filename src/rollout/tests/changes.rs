@@ -235,7 +235,7 @@ fn a_rollout_goes_on_if_the_providers_of_the_spec_get_another_order() {
     let reference = |name: &str| json!({"name": name, "providerRef": {"name": name}});
     let mut bench = Bench::new(json!({"steps": [{"pause": {"duration": "1m"}}]}));
     bench.push(|spec| spec["providers"] = json!([reference("a"), reference("b")]));
-    bench.world.providers = None;
+    bench.world.references.providers = None;
     bench.run();
     bench.push(|spec| spec["rollout"]["candidate"] = json!({"promptPackRef": {"name": "pack", "version": "2.0.0"}}));
     bench.run();

@@ -42,13 +42,13 @@ fn istio_objects() -> [Object; 2] {
 
 fn bench() -> Bench {
     let mut bench = Bench::with_candidate(rollout());
-    bench.world.user_objects = istio_objects().map(Arc::new).into();
+    bench.world.routers.user_objects = istio_objects().map(Arc::new).into();
     bench
 }
 
 impl Bench {
     fn user_object(&mut self, kind: &Kind) -> &mut Object {
-        Arc::make_mut(self.world.user_objects.iter_mut().find(|object| object.is_of(kind)).unwrap())
+        Arc::make_mut(self.world.routers.user_objects.iter_mut().find(|object| object.is_of(kind)).unwrap())
     }
 
     /// The candidate's share in each route of the user.
@@ -88,7 +88,10 @@ fn only_the_listed_routes_follow_the_weight() {
     assert_eq!(bench.wanted(), (Some(4), None));
     let [mut routes, mut rule] = istio_objects();
     let changed = [&mut routes, &mut rule].map(|object| object.at("/spec").cloned());
-    assert_eq!(bench.world.user_objects.iter().map(|object| object.at("/spec").cloned()).collect::<Vec<_>>(), changed);
+    assert_eq!(
+        bench.world.routers.user_objects.iter().map(|object| object.at("/spec").cloned()).collect::<Vec<_>>(),
+        changed
+    );
 }
 
 #[test]
@@ -193,7 +196,8 @@ fn routes_that_cannot_be_split_are_reported_and_get_no_candidate() {
 
 impl Bench {
     fn shares_of_candidate(&self) -> i64 {
-        let routes = self.world.user_objects.iter().find(|object| object.is_of(&Kind::VIRTUAL_SERVICE)).unwrap();
+        let routes =
+            self.world.routers.user_objects.iter().find(|object| object.is_of(&Kind::VIRTUAL_SERVICE)).unwrap();
         routes.integer("/spec/http/0/route/1/weight").unwrap_or(0)
     }
 
@@ -208,20 +212,20 @@ impl Bench {
 #[test]
 fn missing_objects_are_reported_until_they_exist() {
     let mut bench = bench();
-    let objects = std::mem::take(&mut bench.world.user_objects);
+    let objects = std::mem::take(&mut bench.world.routers.user_objects);
     bench.settle();
     assert_eq!(bench.degraded(), "VirtualService prod/web not found");
     assert_eq!(bench.message(), "candidate not started: VirtualService prod/web not found");
-    bench.world.user_objects = objects;
+    bench.world.routers.user_objects = objects;
     bench.follow_routes();
     assert_eq!((bench.degraded(), bench.shares()), (String::new(), vec![10, 10, 0]));
     // In flight, the rollout holds where it is.
-    let objects = std::mem::take(&mut bench.world.user_objects);
+    let objects = std::mem::take(&mut bench.world.routers.user_objects);
     bench.follow_routes();
     assert_eq!(bench.message(), "step 2: pause until resumed: VirtualService prod/web not found");
     assert_eq!(bench.wanted(), (Some(4), Some(1)));
-    bench.world.user_objects = objects;
-    bench.world.serves_istio = false;
+    bench.world.routers.user_objects = objects;
+    bench.world.server.missing_kinds = [Kind::VIRTUAL_SERVICE].into();
     bench.settle();
     assert_eq!(
         bench.degraded(),
@@ -239,13 +243,13 @@ fn an_agent_leaves_the_routes_alone_after_they_lead_to_another_agent() {
         let spec = object.at("/spec").unwrap().to_string().replace("\"support\"", "\"billing\"");
         object.set(&["spec"], serde_json::from_str::<Value>(&spec).unwrap());
     }
-    let theirs = bench.world.user_objects.clone();
+    let theirs = bench.world.routers.user_objects.clone();
     bench.follow_routes();
     let problem = "route \"primary\" of VirtualService prod/web sends traffic to host \"billing\", which is not the Service of this agent";
     assert_eq!(bench.degraded(), problem);
     bench.push(|spec| spec["rollout"]["candidate"] = Value::Null);
     bench.follow_routes();
-    assert_eq!(bench.world.user_objects, theirs);
+    assert_eq!(bench.world.routers.user_objects, theirs);
     assert_eq!((bench.wanted(), bench.finalizers()), ((Some(4), None), json!([])));
 }
 
@@ -272,7 +276,7 @@ fn the_routes_of_another_application_never_change() {
     spec = spec.replace("canary", "v1").replace("stable", "v2").replace("100", "1");
     theirs.set(&["spec"], serde_json::from_str::<Value>(&spec).unwrap());
     theirs.set(&["metadata", "name"], "billing");
-    bench.world.user_objects.push(Arc::new(theirs.clone()));
+    bench.world.routers.user_objects.push(Arc::new(theirs.clone()));
     bench.push(|spec| {
         spec["rollout"]["trafficRouting"]["istio"] = json!({
             "virtualService": {"name": "billing", "routes": ["primary"]},
@@ -282,7 +286,7 @@ fn the_routes_of_another_application_never_change() {
     bench.follow_routes();
     Arc::make_mut(&mut bench.world.agent).set(&["metadata", "deletionTimestamp"], "2026-01-01T00:00:00Z");
     bench.settle();
-    assert_eq!(bench.world.user_objects.last().unwrap().at("/spec"), theirs.at("/spec"));
+    assert_eq!(bench.world.routers.user_objects.last().unwrap().at("/spec"), theirs.at("/spec"));
     assert_eq!((bench.shares(), bench.finalizers()), (vec![0, 0, 0], json!([])));
 }
 
@@ -291,11 +295,11 @@ fn a_refused_write_is_reported_and_the_rollout_waits() {
     let mut bench = bench();
     let key = ObjectKey::new(Kind::VIRTUAL_SERVICE, "prod", "web");
     let why = "virtualservices.networking.istio.io \"web\" is forbidden".to_owned();
-    bench.world.refused_applies.insert(key, WriteRefusal { why: why.clone(), is_due: false });
+    bench.world.server.refused_applies.insert(key, WriteRefusal { why: why.clone(), is_due: false });
     bench.follow_routes();
     assert_eq!((bench.shares(), bench.wanted()), (vec![0, 0, 0], (Some(4), Some(1))));
     assert_eq!(bench.degraded(), why);
-    bench.world.refused_applies.clear();
+    bench.world.server.refused_applies.clear();
     bench.follow_routes();
     assert_eq!(bench.shares(), [10, 10, 0]);
 }

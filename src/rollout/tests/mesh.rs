@@ -113,7 +113,7 @@ impl Bench {
             for request in &evaluation.measurements {
                 let value = |open| MeasuredValue { value: MetricValue::new(open).unwrap(), warnings: Vec::new() };
                 let result = open.map(value).map_err(str::to_owned);
-                self.world.measurements = vec![Measurement {
+                self.world.analysis.measurements = vec![Measurement {
                     target: request.target.clone(),
                     at: self.now,
                     result,
@@ -197,7 +197,7 @@ fn a_promotion_ends_although_the_clock_was_set_back_or_the_mesh_is_gone() {
     assert_eq!((bench.pack_of("support"), bench.wanted()), ("content-2.0.0".to_owned(), (Some(4), None)));
 
     let mut bench = Bench::promoting();
-    bench.world.serves_istio = false;
+    bench.world.server.missing_kinds = [Kind::VIRTUAL_SERVICE].into();
     bench.world.live.retain(|object| !object.is_of(&Kind::VIRTUAL_SERVICE));
     for _ in 0..5 {
         bench.run();
@@ -300,7 +300,7 @@ fn the_labels_of_namespace_and_pods_tell_whether_they_are_in_the_mesh() {
     let mut why = |labels: Value, change: fn(&mut Value)| {
         let mut namespace = Object::bare(&ObjectKey::new(Kind::NAMESPACE, "", "prod"));
         namespace.set(&["metadata", "labels"], labels);
-        bench.world.namespace = Some(Arc::new(namespace));
+        bench.world.routers.found = vec![Arc::new(namespace)];
         bench.edit_spec(change);
         bench.settle();
         let conditions = bench.status("/conditions");

@@ -76,7 +76,7 @@ impl Bench {
             decision: DecisionProgress::Idle,
         });
         let mut world = World::new(Arc::new(agent), origin, Arc::new(WorkloadSettings::default()));
-        world.packs = ["1.0.0", "2.0.0", "3.0.0"].into_iter().map(pack).collect();
+        world.references.packs = ["1.0.0", "2.0.0", "3.0.0"].into_iter().map(pack).collect();
         Self { world, now: "2026-01-01T00:00:00Z".parse().unwrap(), facts: Vec::new(), uids: 0 }
     }
 
@@ -137,7 +137,7 @@ impl Bench {
                 self.world.live.retain(|object| object.key() != *key || object.uid().as_ref() != Some(uid));
             }
             Write::Patch(patch) => {
-                let mut objects = self.world.live.iter_mut().chain(&mut self.world.user_objects);
+                let mut objects = self.world.live.iter_mut().chain(&mut self.world.routers.user_objects);
                 let live = objects.find(|live| live.key() == patch.key).unwrap_or(&mut self.world.agent);
                 let spec = live.at("/spec").cloned();
                 let live = Arc::make_mut(live);

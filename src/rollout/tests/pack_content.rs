@@ -18,7 +18,7 @@ fn set_contents(bench: &mut Bench, stable: &str, candidate: &str) {
         object.set(&["data", "pack.json"], text);
         Arc::new(object)
     };
-    bench.world.pack_contents = [("1.0.0", stable), ("2.0.0", candidate)].map(content).into();
+    bench.world.references.pack_contents = [("1.0.0", stable), ("2.0.0", candidate)].map(content).into();
 }
 
 fn with_contents(stable: &str, candidate: &str) -> Bench {
@@ -63,14 +63,15 @@ fn a_rollout_goes_on_if_its_pack_becomes_invalid() {
 
 #[test]
 fn only_the_packs_of_stable_and_of_versions_that_can_start_are_read() {
-    let needed = |bench: &Bench| needed_pack_contents(&bench.world.agent, &bench.state(), &bench.world.packs).len();
+    let needed =
+        |bench: &Bench| needed_pack_contents(&bench.world.agent, &bench.state(), &bench.world.references.packs).len();
     let mut bench = with_contents(VALID, VALID);
     assert_eq!(needed(&bench), 2);
     bench.run();
     assert_eq!(needed(&bench), 0);
     let mut bench = Bench::new(json!({"steps": [{"setWeight": 50}], "trigger": {"promptPackChannel": "stable"}}));
     assert_eq!(needed(&bench), 3);
-    bench.world.packs.truncate(1);
+    bench.world.references.packs.truncate(1);
     assert_eq!(needed(&bench), 1);
 }
 

@@ -250,7 +250,7 @@ fn pods_of_the_old_version_keep_their_tools_during_a_promotion() {
         std::sync::Arc::new(crate::object::Object::from_value(object).unwrap())
     };
     let mut bench = Bench::new(json!({"steps": [{"setWeight": 50}], "trafficRouting": {}}));
-    bench.world.tool_registries = Some(vec![registry("old"), registry("new")]);
+    bench.world.references.tool_registries = Some(vec![registry("old"), registry("new")]);
     bench.push(|spec| spec["toolRegistryRef"] = json!({"name": "old"}));
     bench.run();
     bench.push(|spec| spec["rollout"]["candidate"] = json!({"toolRegistryRef": {"name": "new"}}));

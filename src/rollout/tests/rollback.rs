@@ -86,7 +86,7 @@ fn the_reason_of_a_refused_deployment_is_that_of_the_server() {
     let mut bench = automatic("0s");
     bench.annotate(names::PROGRESS_DEADLINE_ANNOTATION, "30s");
     let key = ObjectKey::new(Kind::DEPLOYMENT, "prod", "support-canary");
-    bench.world.refused_applies.insert(key, WriteRefusal { why: "duplicate port".into(), is_due: false });
+    bench.world.server.refused_applies.insert(key, WriteRefusal { why: "duplicate port".into(), is_due: false });
     for _ in 0..3 {
         bench.settle();
         bench.advance(31);
@@ -193,9 +193,9 @@ fn a_pack_that_disappears_for_a_while_does_not_allow_the_rejected_candidate_agai
     bench.settle();
     let rejected = bench.state().rejected;
     assert_eq!(rejected.len(), 1);
-    let newest = bench.world.packs.pop().unwrap();
+    let newest = bench.world.references.packs.pop().unwrap();
     bench.run();
-    bench.world.packs.push(newest);
+    bench.world.references.packs.push(newest);
     bench.push(|spec| spec["runtime"]["replicas"] = 5.into());
     bench.settle();
     assert!(bench.state().rejection(&rejected[0].candidate.digest).is_some());
@@ -277,7 +277,7 @@ fn pods_follow_the_weight_while_the_server_refuses_a_new_template() {
     bench.run();
     let refused = crate::rollout::WriteRefusal { why: "a webhook says no".into(), is_due: false };
     let stable = bench.world.live(&crate::object::Kind::DEPLOYMENT, "support").unwrap().key();
-    bench.world.refused_applies.insert(stable, refused);
+    bench.world.server.refused_applies.insert(stable, refused);
     bench.push(|spec| {
         spec["rollout"]["candidate"] = Value::Null;
         spec["runtime"]["nodeSelector"] = json!({"pool": "forbidden"});
@@ -292,7 +292,7 @@ fn pods_follow_the_weight_while_the_server_refuses_a_new_template() {
 
 fn undeletable(bench: &mut Bench, kind: &Kind, name: &str, is_due: bool) {
     let refused = WriteRefusal { why: "a policy says no".into(), is_due };
-    bench.world.refused_deletes.insert(ObjectKey::new(kind.clone(), "prod", name), refused);
+    bench.world.server.refused_deletes.insert(ObjectKey::new(kind.clone(), "prod", name), refused);
 }
 
 fn deletes(evaluation: &Evaluation) -> usize {
@@ -320,7 +320,7 @@ fn a_candidate_whose_deployment_cannot_be_deleted_loses_its_pods_and_is_rolled_b
     undeletable(&mut bench, &Kind::DEPLOYMENT, "support-canary", true);
     let evaluation = bench.pass();
     assert_eq!((deletes(&evaluation), bench.wanted()), (1, (Some(4), None)));
-    bench.world.refused_deletes.clear();
+    bench.world.server.refused_deletes.clear();
     bench.settle();
     assert_eq!(bench.message(), "auto-rollback: pod unhealthy");
 }

@@ -160,7 +160,7 @@ fn an_agent_that_keda_scaled_to_zero_starts_again_with_another_autoscaler() {
 #[test]
 fn without_keda_the_agent_runs_and_says_so() {
     let mut bench = fixed();
-    bench.world.serves_keda = false;
+    bench.world.server.missing_kinds = [Kind::SCALED_OBJECT].into();
     bench.push(|spec| spec["runtime"]["autoscaling"] = json!({"enabled": true, "type": "keda"}));
     bench.run();
     assert_eq!(bench.condition("AutoscalingReady"), ("False".to_owned(), "KEDANotInstalled".to_owned()));

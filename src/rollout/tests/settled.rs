@@ -67,7 +67,7 @@ fn a_candidate_that_follows_a_track_stays_for_the_next_version() {
     bench.push(|spec| spec["promptPackRef"] = json!({"name": "pack", "version": "3.0.0"}));
     bench.push(|spec| spec["rollout"]["candidate"] = json!({"promptPackRef": {"name": "pack", "track": "stable"}}));
     assert_eq!(bench.run().decision, None);
-    bench.world.packs.push(super::pack("4.0.0"));
+    bench.world.references.packs.push(super::pack("4.0.0"));
     bench.run();
     assert_eq!(bench.count(|fact| matches!(fact, Fact::Started { .. })), 1);
 }

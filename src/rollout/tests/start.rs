@@ -65,7 +65,7 @@ fn a_candidate_without_its_provider_waits() {
 #[test]
 fn references_are_not_checked_if_the_crd_is_not_installed() {
     let mut bench = Bench::with_candidate(json!({"steps": [{"setWeight": 50}]}));
-    bench.world.providers = None;
+    bench.world.references.providers = None;
     bench.push(|spec| {
         spec["rollout"]["candidate"]["providerRefs"] = json!([{"name": "default", "providerRef": {"name": "unseen"}}]);
     });
@@ -137,13 +137,13 @@ fn the_candidates_pods_run_the_candidates_pack_and_stable_keeps_its_own() {
 #[test]
 fn without_the_crd_of_agent_rollouts_candidates_wait() {
     let mut bench = Bench::new(json!({"steps": [{"setWeight": 50}]}));
-    bench.world.serves_agent_rollouts = false;
+    bench.world.server.missing_kinds = [Kind::AGENT_ROLLOUT].into();
     bench.run();
     bench.push(|spec| spec["rollout"]["candidate"] = json!({"promptPackRef": {"name": "pack", "version": "2.0.0"}}));
     bench.run();
     assert_eq!((bench.wanted(), bench.facts.len()), ((Some(4), None), 0));
     assert!(bench.message().contains("serin crds"), "{}", bench.message());
-    bench.world.serves_agent_rollouts = true;
+    bench.world.server.missing_kinds.clear();
     bench.run();
     assert_eq!(bench.count(|fact| matches!(fact, Fact::Started { .. })), 1);
 }
@@ -153,7 +153,7 @@ fn a_candidate_waits_while_the_api_server_refuses_the_agent_rollout() {
     let mut bench = Bench::with_candidate(json!({"steps": [{"setWeight": 50}]}));
     bench.lose_state();
     let key = ObjectKey::new(Kind::AGENT_ROLLOUT, "prod", "support");
-    bench.world.refused_applies.insert(key, WriteRefusal { why: "not allowed".into(), is_due: false });
+    bench.world.server.refused_applies.insert(key, WriteRefusal { why: "not allowed".into(), is_due: false });
     let evaluation = bench.settle();
     assert_eq!((evaluation.wake_at, bench.wanted()), (None, (Some(4), None)));
     assert!(bench.message().contains("cannot record the state of the rollout: not allowed"), "{}", bench.message());

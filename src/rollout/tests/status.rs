@@ -52,7 +52,7 @@ fn tools_that_follow_kstatus_see_when_the_agent_is_as_desired() {
 #[test]
 fn the_active_version_is_written_as_in_the_pack() {
     let mut bench = Bench::new(json!(null));
-    bench.world.packs = vec![super::pack("v1.0.0")];
+    bench.world.references.packs = vec![super::pack("v1.0.0")];
     bench.run();
     assert_eq!(bench.status("/activeVersion"), "v1.0.0");
 }
@@ -80,7 +80,7 @@ fn fields_without_an_effect_are_reported() {
         spec["facades"][0]["expose"] = json!({"enabled": true});
         spec["evals"] = json!({"podOverrides": {}});
     });
-    bench.world.missing_eval_worker = Some(Err("session-api has no Redis".to_owned()));
+    bench.world.references.missing_eval_worker = Some(Err("session-api has no Redis".to_owned()));
     bench.run();
     assert_eq!(bench.condition("Supported"), ("False".to_owned(), "FieldsNotSupported".to_owned()));
     let message = "spec.facades[0].expose: create an HTTPRoute for Service support; \

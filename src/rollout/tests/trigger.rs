@@ -6,7 +6,7 @@ use super::{Bench, pack};
 use crate::api::PackTrack;
 use crate::api::names::LAST_ROLLED_BACK_ANNOTATION;
 use crate::decision::{Decision, Outcome};
-use crate::object::Object;
+use crate::object::{Kind, Object};
 use crate::rollout::input::freeze::Freeze;
 use crate::rollout::input::git::DecisionProgress;
 use crate::rollout::{Awaited, Fact};
@@ -22,7 +22,7 @@ fn watching(versions: &[&str]) -> Bench {
 }
 
 fn publish(bench: &mut Bench, versions: &[&str]) {
-    bench.world.packs = versions.iter().map(|version| pack(version)).collect();
+    bench.world.references.packs = versions.iter().map(|version| pack(version)).collect();
 }
 
 /// The version that becomes the candidate.
@@ -71,9 +71,9 @@ fn only_newer_versions_on_the_channel_count() {
 #[test]
 fn a_version_that_was_deleted_in_git_does_not_count() {
     let mut bench = watching(&["1.0.0", "1.1.0", "1.2.0"]);
-    bench.world.deleted_packs = None;
+    bench.world.references.deleted_packs = None;
     assert_eq!(triggered(bench.run().decision.as_ref()), None);
-    bench.world.deleted_packs = Some([pack("1.2.0").name().to_owned()].into());
+    bench.world.references.deleted_packs = Some([pack("1.2.0").name().to_owned()].into());
     assert_eq!(triggered(bench.run().decision.as_ref()), Some("1.1.0"));
 }
 
@@ -208,11 +208,14 @@ fn the_status_says_why_a_trigger_does_nothing() {
         message(|bench| {
             let mut rejected = Object::clone(&pack("1.1.0"));
             rejected.set(&["status", "phase"], "Failed");
-            bench.world.packs = vec![pack("1.0.0"), rejected.into()];
+            bench.world.references.packs = vec![pack("1.0.0"), rejected.into()];
         }),
         "no new version for the trigger: pack 1.1.0 cannot be used: status.phase is Failed"
     );
-    assert!(message(|bench| bench.world.serves_agent_rollouts = false).contains("agentrollouts.serin.dev"));
+    assert!(
+        message(|bench| bench.world.server.missing_kinds = [Kind::AGENT_ROLLOUT].into())
+            .contains("agentrollouts.serin.dev")
+    );
 }
 
 #[test]
@@ -259,10 +262,10 @@ fn a_version_that_was_rejected_before_the_agent_had_a_trigger_is_not_set() {
 #[test]
 fn a_freeze_holds_a_new_version() {
     let mut bench = watching(&["1.0.0", "1.1.0"]);
-    bench.world.freezes = vec![Freeze { reason: "holidays".to_owned(), windows: Vec::new() }];
+    bench.world.gates.freezes = vec![Freeze { reason: "holidays".to_owned(), windows: Vec::new() }];
     assert_eq!(bench.run().decision, None);
     assert!(bench.message().contains("holidays"), "{}", bench.message());
-    bench.world.freezes.clear();
+    bench.world.gates.freezes.clear();
     assert_eq!(triggered(bench.run().decision.as_ref()), Some("1.1.0"));
 }
 

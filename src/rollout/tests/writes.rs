@@ -57,7 +57,7 @@ fn a_rollout_stays_at_its_step_while_its_state_is_refused_and_can_be_rolled_back
     let mut bench = weighted(json!([{"setWeight": 50}, {"pause": {"duration": "10s"}}, {"setWeight": 100}]));
     bench.run();
     let refused = WriteRefusal { why: "not allowed".into(), is_due: false };
-    bench.world.refused_applies.insert(ObjectKey::new(Kind::AGENT_ROLLOUT, "prod", "support"), refused);
+    bench.world.server.refused_applies.insert(ObjectKey::new(Kind::AGENT_ROLLOUT, "prod", "support"), refused);
     let before = bench.state();
     bench.advance(20);
     let evaluation = bench.pass();
@@ -166,7 +166,7 @@ fn the_released_world_gives_the_same_evaluation() {
     let (agent, origin, settings) =
         (bench.world.agent.clone(), bench.world.origin.clone(), bench.world.settings.clone());
     let mut released = crate::rollout::World::new(agent, origin, settings);
-    released.packs.clone_from(&bench.world.packs);
+    released.packs.clone_from(&bench.world.references.packs);
     let evaluation = crate::rollout::evaluate(&released, bench.now);
     assert!(!evaluation.plan.is_empty());
     assert_eq!(evaluation, evaluate(&bench.world, bench.now));

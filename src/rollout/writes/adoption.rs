@@ -15,7 +15,7 @@ use crate::workload::owned_by;
 pub(crate) fn plan(world: &World) -> Option<Plan> {
     let mut plan = Plan::default();
     for orphan in world.live.iter().filter(|object| is_orphan_of(&world.agent, object)) {
-        if world.refused_applies.get(&orphan.key()).is_some_and(|refused| !refused.is_due) {
+        if world.server.refused_applies.get(&orphan.key()).is_some_and(|refused| !refused.is_due) {
             continue;
         }
         // The tool that has restored it owns its fields, and Serin could never remove one.

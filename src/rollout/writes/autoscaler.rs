@@ -71,7 +71,8 @@ pub(crate) fn objects<'a>(agent: &AgentContext<'a>) -> ScalingObjects<'a> {
     let has_other = !unneeded.is_empty();
     unneeded.extend(of_agent(&Kind::POD_DISRUPTION_BUDGET).filter(is_unneeded));
 
-    let is_keda_missing = autoscaling.is_some_and(|it| it.kind == AutoscalerKind::Keda) && !agent.world.serves_keda;
+    let is_keda_missing =
+        autoscaling.is_some_and(|it| it.kind == AutoscalerKind::Keda) && !agent.world.serves(&Kind::SCALED_OBJECT);
     if has_other || is_keda_missing {
         needed.retain(|object| object.is_of(&Kind::POD_DISRUPTION_BUDGET));
     }

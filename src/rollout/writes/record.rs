@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use crate::apply::owned_fields;
 use crate::decision::{Decision, PlannedObject, plan_object};
-use crate::object::{FieldManager, MergePatch, Object, ObjectKey, Part, merge_patch_between};
+use crate::object::{FieldManager, Kind, MergePatch, Object, ObjectKey, Part, merge_patch_between};
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::git::AgentOrigin;
 use crate::rollout::input::world::World;
@@ -20,8 +20,8 @@ use crate::workload;
 pub(crate) fn plan_record(agent: &AgentContext<'_>, next: &Transition, plan: &mut Plan) -> bool {
     let state = &next.state;
     let key = ObjectKey::agent_rollout(&agent.key);
-    let refusals = [agent.world.refused_applies.get(&key), agent.world.refused_deletes.get(&key)];
-    if !agent.world.serves_agent_rollouts || refusals.into_iter().flatten().any(|refused| !refused.is_due) {
+    let refusals = [agent.world.server.refused_applies.get(&key), agent.world.server.refused_deletes.get(&key)];
+    if !agent.world.serves(&Kind::AGENT_ROLLOUT) || refusals.into_iter().flatten().any(|refused| !refused.is_due) {
         return false;
     }
     if let Some(live) = agent.agent_rollout() {
@@ -61,13 +61,13 @@ pub(crate) fn plan_record(agent: &AgentContext<'_>, next: &Transition, plan: &mu
 /// Plans the write of the status of the AgentRuntime.
 pub(crate) fn plan_status(world: &World, mut status: Object, plan: &mut Plan) {
     let agent = world.agent.as_ref();
-    for field in &world.unknown_fields {
+    for field in &world.server.unknown_fields {
         if status.at(&format!("/{}", field.replace('.', "/"))).is_some() {
             status.set(&field.split('.').collect::<Vec<_>>(), Value::Null);
         }
     }
     status.remove_nulls();
-    if world.refused_applies.get(&agent.key()).is_some_and(|refused| !refused.is_due) {
+    if world.server.refused_applies.get(&agent.key()).is_some_and(|refused| !refused.is_due) {
         return;
     }
     if owned_fields(agent, FieldManager::Rollout, Part::Status) != status {

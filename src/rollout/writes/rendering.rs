@@ -13,8 +13,7 @@ use crate::object::{Kind, Object, ObjectKey};
 use crate::rollout::input::context::{AgentContext, name_taken};
 use crate::rollout::input::git::{AgentOrigin, ManifestStatus};
 use crate::rollout::input::version::{AgentVersion, UnresolvedReference};
-use crate::rollout::routing::istio::mesh::mesh_routing;
-use crate::rollout::state::routing::RoutingMode;
+use crate::rollout::routing::istio::mesh::{is_mesh, mesh_routing};
 use crate::workload::{self, AgentSide, Inputs, ResolvedProvider};
 
 /// How long a pod of a candidate is ready before routes may send traffic to it. Proxies can learn
@@ -48,7 +47,7 @@ pub(crate) fn render(
     check_access(agent)?;
     let pack = version.pack.as_ref()?;
     let credential =
-        |provider| workload::secret_in_use(provider).and_then(|secret| agent.world.credentials.get(&secret));
+        |provider| workload::secret_in_use(provider).and_then(|secret| agent.world.references.credentials.get(&secret));
     let providers: Vec<ResolvedProvider<'_>> = version
         .providers
         .as_ref()?
@@ -130,7 +129,7 @@ fn other_accounts<'a>(agent: &'a AgentContext<'_>) -> impl Iterator<Item = Optio
 
 /// The waypoint that routes the traffic of the Service.
 fn waypoint<'a>(agent: &'a AgentContext<'_>) -> Option<&'a str> {
-    let mesh = mesh_routing(&agent.spec).filter(|_| agent.routing == Ok(RoutingMode::Mesh))?;
+    let mesh = mesh_routing(&agent.spec).filter(|_| agent.routing.as_ref().is_ok_and(is_mesh))?;
     mesh.waypoint.as_deref()
 }
 
@@ -169,7 +168,7 @@ fn check_access(agent: &AgentContext<'_>) -> Result<(), RenderingProblem> {
 /// The names of the Secrets with the credentials of all Providers in use. While pods of another
 /// version exist, names are only added: these pods keep their Providers, also if they restart.
 fn credentials(agent: &AgentContext<'_>) -> BTreeSet<String> {
-    let providers = agent.world.providers.iter().flatten();
+    let providers = agent.world.references.providers.iter().flatten();
     let secrets = providers.flat_map(|provider| workload::provider_secrets(provider));
     // A Role has no effect in other namespaces.
     let secrets = secrets.filter(|secret| secret.namespace == agent.key.namespace).map(|secret| secret.name);

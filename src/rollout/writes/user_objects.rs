@@ -7,12 +7,10 @@ use serde_json::json;
 
 use crate::api::AgentRuntime;
 use crate::api::names::ROUTING_FINALIZER;
-use crate::apply::RolloutFields;
 use crate::object::{MergePatch, Object, Part, merge_patch_between};
 use crate::rollout::input::world::World;
 use crate::rollout::plan::{Plan, Stage, Write};
-use crate::rollout::routing::istio::external;
-use crate::rollout::routing::{ROUTERS, RoutedAgent, gateway};
+use crate::rollout::routing::{ROUTERS, RoutedAgent};
 use crate::rollout::state::RolloutState;
 
 /// Plans the writes of the `edited` objects for the next `state`. Returns why a write is refused.
@@ -45,9 +43,10 @@ fn plan_patches(world: &World, edited: Vec<(Stage, Object)>, plan: &mut Plan) ->
     let mut problem = None;
     for (stage, desired) in edited {
         let key = desired.key();
-        let live = world.user_objects.iter().find(|live| live.is_named_by(&key));
+        let live = world.routers.user_objects.iter().find(|live| live.is_named_by(&key));
         let Some(live) = live.filter(|live| live.spec() != desired.spec()) else { continue };
-        let (refused, patch) = (world.refused_applies.get(&key), merge_patch_between(live.spec(), desired.spec()));
+        let (refused, patch) =
+            (world.server.refused_applies.get(&key), merge_patch_between(live.spec(), desired.spec()));
         if refused.is_none_or(|refused| refused.is_due)
             && let Some(patch) = MergePatch::of(live, Part::Main, json!({"spec": patch}))
         {
@@ -56,20 +55,6 @@ fn plan_patches(world: &World, edited: Vec<(Stage, Object)>, plan: &mut Plan) ->
         problem = problem.or_else(|| refused.map(|refused| refused.why.clone()));
     }
     problem
-}
-
-/// The fields of objects in git that the rollouts of an agent may set.
-pub(crate) fn fields_of_rollouts(agent: &Object, recorded: Option<&Object>) -> RolloutFields {
-    let state = RolloutState::read(agent, recorded);
-    let spec = AgentRuntime::read(agent).ok();
-    let headers = spec.as_ref().and_then(|spec| Some(spec.rollout.as_ref()?.headers.clone()));
-    RolloutFields {
-        agent: agent.agent_key(),
-        routings: external::in_use(&state, spec.as_ref()).into_iter().cloned().collect(),
-        gateway: gateway::in_use(&state, spec.as_ref()).cloned(),
-        headers: state.rollout().cloned().zip(headers),
-        sticky_session: state.load_balancer.map(|replaced| (replaced.destination_rule, replaced.hash_on)),
-    }
 }
 
 /// Whether Serin has changed objects of the user for this agent.

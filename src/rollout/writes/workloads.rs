@@ -11,7 +11,7 @@ use crate::ids::Uid;
 use crate::object::{Apply, Expect, FieldManager, Kind, MergePatch, Object, ObjectKey, Part};
 use crate::rollout::input::context::{AgentContext, name_taken};
 use crate::rollout::plan::{Plan, PlannedWrite, Stage, Write};
-use crate::rollout::routing::{ROUTERS, RouteChanges, gateway};
+use crate::rollout::routing::{ROUTERS, RouteChanges, bypasses_service};
 use crate::rollout::rules::replicas::{DeploymentTarget, DeploymentTargets};
 use crate::rollout::rules::{isolation, routes};
 use crate::rollout::state::{ActiveRollout, Phase, RolloutState};
@@ -80,7 +80,7 @@ impl Workloads<'_> {
             return;
         }
         let (agent, split) = (self.agent, routes::split(self.agent, state.active.as_ref()));
-        let mode = state.active.as_ref().map_or_else(|| agent.routing.clone().ok(), |it| Some(it.routing.clone()));
+        let mode = state.routing().or_else(|| agent.routing.clone().ok());
         let mut of_user = Vec::new();
         for router in ROUTERS {
             let RouteChanges { own, obsolete, edited, problem } =
@@ -117,7 +117,7 @@ impl Workloads<'_> {
 
     /// Plans the Secret with the keys of the OIDC issuer.
     fn signing_keys(&mut self) {
-        let why = match &self.agent.world.signing_keys {
+        let why = match &self.agent.world.references.signing_keys {
             None => return,
             Some(Err(why)) => Some((Reason::DiscoveryFailed, why.clone())),
             Some(Ok(keys)) => workload::render_signing_keys(&self.agent.world.agent, keys).ok().and_then(|secret| {
@@ -150,7 +150,7 @@ impl Workloads<'_> {
                 }
                 let services = objects.iter_mut().filter(|it| it.is_of(&Kind::SERVICE));
                 let hides = isolation::must_hide(self.agent, rollout);
-                if gateway::in_use(state, Some(&self.agent.spec)).is_some() {
+                if bypasses_service(&self.agent.world.agent, state) {
                     services.for_each(isolation::hide_candidate_beside_gateway);
                 } else if hides {
                     services.for_each(isolation::hide_candidate);
@@ -244,7 +244,7 @@ impl Workloads<'_> {
         let Some(deployment) = &self.agent.candidate_deployment else { return Needed::Only(Vec::new()) };
         if !deployment.is_terminating {
             let key = ObjectKey::new(Kind::DEPLOYMENT, &self.agent.key.namespace, name);
-            if self.agent.world.refused_deletes.contains_key(&key) {
+            if self.agent.world.server.refused_deletes.contains_key(&key) {
                 // The Deployment stays, but without pods.
                 self.scale(name, 0);
             }
@@ -275,7 +275,7 @@ impl Workloads<'_> {
 
     /// Plans the eval worker of the service group.
     fn eval_worker(&mut self) {
-        if let Some(Ok(worker)) = self.agent.world.missing_eval_worker.clone()
+        if let Some(Ok(worker)) = self.agent.world.references.missing_eval_worker.clone()
             && let Some(WriteError::Refused(why) | WriteError::NameTaken(why)) = self.ensure(Stage::CleanUp, worker)
         {
             self.errors.stable.entry(ConditionType::DeploymentReady).or_insert((Reason::DeploymentFailed, why));
@@ -284,7 +284,7 @@ impl Workloads<'_> {
 
     /// Deletes the objects of the candidate that no pod needs.
     fn delete_leftovers(&mut self, needed: &[ObjectKey]) {
-        let keys = workload::keys(&self.agent.key, AgentSide::Candidate);
+        let keys = workload::version_keys(&self.agent.key, AgentSide::Candidate);
         for key in keys.into_iter().filter(|key| key.kind != Kind::DEPLOYMENT && !needed.contains(key)) {
             self.delete_if_own(key);
         }
@@ -302,7 +302,7 @@ impl Workloads<'_> {
 
     /// Deletes an object. After a refusal, waits until the next attempt is due.
     fn delete(&mut self, key: ObjectKey, uid: Uid) {
-        let refused = self.agent.world.refused_deletes.get(&key);
+        let refused = self.agent.world.server.refused_deletes.get(&key);
         if let Some(refused) = refused {
             self.errors.candidate.get_or_insert_with(|| format!("{key} cannot be deleted: {}", refused.why));
         }
@@ -329,7 +329,7 @@ impl Workloads<'_> {
             object = kept_deployment(&self.agent.world.agent, live, &object).unwrap_or(object);
         }
         let difference = difference(&object, live, FieldManager::Rollout);
-        let refused = self.agent.world.refused_applies.get(&key);
+        let refused = self.agent.world.server.refused_applies.get(&key);
         let is_due = refused.is_none_or(|refused| refused.is_due);
         if difference == Difference::None {
             // Kubernetes does not replace the pods of a Deployment that somebody has paused.

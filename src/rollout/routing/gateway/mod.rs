@@ -11,6 +11,7 @@ mod refusal;
 use std::sync::Arc;
 
 use acceptance::{ObjectionKind, is_followed, objections};
+use refusal::GatewayRecord;
 use serde_json::{Value, json};
 
 use crate::api::gateway::{FIELD, SplitForm, TIMEOUT, added_rules, set_header};
@@ -20,36 +21,37 @@ use crate::api::{AgentRuntime, GatewayRouting, GatewaySpec};
 use crate::ids::{AgentKey, Weight};
 use crate::object::{Kind, Object, ObjectKey};
 use crate::rollout::input::context::AgentContext;
-use crate::rollout::input::routes::LiveRoutes;
+use crate::rollout::input::routes::{LiveRoutes, RouteRecord};
 use crate::rollout::input::world::World;
 use crate::rollout::plan::Stage;
-use crate::rollout::routing::{RouteChanges, RoutedAgent, Router, RouterKind, SeenRoutes};
+use crate::rollout::routing::owned_fields::LiveSplit;
+use crate::rollout::routing::{RouteChanges, RoutedAgent, Router, RouterKind, RouterLookup, SeenRoutes};
 use crate::rollout::state::RolloutState;
-use crate::rollout::state::routing::RoutingMode;
-use crate::workload::{AgentSide, Facades, owned_by, render_track_service};
+use crate::rollout::state::routing::Routing;
+use crate::workload::{AgentSide, Facades, WorkloadSettings, owned_by, render_track_service};
 
-pub(crate) use refusal::GatewayRecord;
+const MODE: &str = "gateway";
 
 /// The field of an EndpointSlice with the name of its Service.
-pub(crate) const SERVICE_OF_SLICE: &str = "/metadata/labels/kubernetes.io~1service-name";
+const SERVICE_OF_SLICE: &str = "/metadata/labels/kubernetes.io~1service-name";
 
 pub(super) struct GatewayApi;
+
+fn is_installed(world: &World) -> bool {
+    <dyn Router>::is_served(&GatewayApi, world)
+}
 
 fn of_spec(spec: &AgentRuntime) -> Option<&GatewaySpec> {
     spec.rollout.as_ref()?.traffic_routing.as_ref()?.gateway.as_ref()
 }
 
 /// The route of the rollout in progress, or else that of the spec.
-pub(crate) fn in_use<'a>(state: &'a RolloutState, spec: Option<&'a AgentRuntime>) -> Option<&'a GatewayRouting> {
-    match state.active.as_ref().map(|rollout| &rollout.routing) {
-        Some(RoutingMode::Gateway(routing)) => Some(routing),
-        Some(_) => None,
-        None => Some(&of_spec(spec?)?.routing),
-    }
+fn in_use(state: &RolloutState, spec: Option<&AgentRuntime>) -> Option<GatewayRouting> {
+    state.routing().map_or_else(|| Some(of_spec(spec?)?.routing.clone()), |routing| routing.settings(MODE))
 }
 
 /// The names of the Services of both tracks.
-pub(crate) fn track_services(agent: &str) -> [(AgentSide, String); 2] {
+fn track_services(agent: &str) -> [(AgentSide, String); 2] {
     [(AgentSide::Stable, names::stable_service(agent)), (AgentSide::Candidate, names::candidate_deployment(agent))]
 }
 
@@ -70,8 +72,8 @@ fn find<'a>(
 }
 
 /// Why Serin cannot split the traffic with this route. `None` if it can.
-pub(super) fn problem(world: &World, spec: &AgentRuntime, routing: &GatewayRouting) -> Option<String> {
-    if !world.serves_gateway {
+fn problem(world: &World, spec: &AgentRuntime, routing: &GatewayRouting) -> Option<String> {
+    if !is_installed(world) {
         let why = "the CRDs of Gateway API are not installed, or Serin has no permission to read HTTPRoutes and EndpointSlices";
         return Some(why.to_owned());
     }
@@ -94,16 +96,48 @@ impl Router for GatewayApi {
         Some(FIELD)
     }
 
+    fn choose(&self, world: &World, spec: &AgentRuntime) -> Result<Routing, String> {
+        let routing = of_spec(spec).map(|spec| spec.routing.clone()).unwrap_or_default();
+        problem(world, spec, &routing).map_or_else(|| Ok(Routing::routes(MODE, routing)), Err)
+    }
+
+    fn bypasses_service(&self) -> bool {
+        true
+    }
+
+    fn own_keys(&self, agent: &AgentKey) -> Vec<ObjectKey> {
+        let services =
+            track_services(&agent.name).map(|(_, name)| ObjectKey::new(Kind::SERVICE, &agent.namespace, name));
+        [key_of(agent, &GatewayRouting::default())].into_iter().chain(services).collect()
+    }
+
+    fn lookups(&self, agent: &Object, _: &WorkloadSettings) -> Vec<RouterLookup> {
+        let slices = |(_, value)| {
+            let namespace = agent.namespace().to_owned();
+            RouterLookup::Indexed { kind: Kind::ENDPOINT_SLICE, namespace, field: SERVICE_OF_SLICE, value }
+        };
+        track_services(agent.name()).map(slices).into()
+    }
+
+    fn agents_of(&self, changed: &ObjectKey, live: Option<&Object>) -> Vec<AgentKey> {
+        // The name of a deleted slice is that of its Service with a suffix.
+        let of_name = || changed.name.rsplit_once('-').map(|(service, _)| service);
+        let service = live.and_then(|slice| slice.text(SERVICE_OF_SLICE)).or_else(of_name);
+        let service = service.filter(|_| changed.kind == Kind::ENDPOINT_SLICE);
+        let names = track_services("").into_iter().filter_map(|(_, suffix)| service?.strip_suffix(&suffix));
+        names.map(|name| AgentKey::new(&changed.namespace, name)).collect()
+    }
+
     fn references(&self, agent: &Object, state: &RolloutState) -> Vec<ObjectKey> {
         let of_spec = agent.at(FIELD).map(|it| GatewaySpec::read(it).routing);
-        let of_user = of_spec.iter().chain(in_use(state, None)).filter(|routing| routing.http_route.is_some());
-        of_user.map(|routing| key_of(&agent.agent_key(), routing)).collect()
+        let of_user = of_spec.into_iter().chain(in_use(state, None)).filter(|routing| routing.http_route.is_some());
+        of_user.map(|routing| key_of(&agent.agent_key(), &routing)).collect()
     }
 
     fn read(&self, agent: RoutedAgent<'_>, objects: &[&Arc<Object>]) -> SeenRoutes {
         let key = agent.object.agent_key();
         let seen = in_use(agent.state, agent.spec).and_then(|routing| {
-            let route = find(agent.object, routing, objects.iter().copied())?;
+            let route = find(agent.object, &routing, objects.iter().copied())?;
             let (weight, is_accepted) = (routing.weight(&key, route)?, is_followed(&key, route));
             let routes = LiveRoutes { weight: Some(weight), added: added_rules(&key, route), is_accepted };
             Some(SeenRoutes { routes: Some(routes), content: vec![json!([weight, is_accepted])] })
@@ -114,8 +148,10 @@ impl Router for GatewayApi {
     fn knows_pods(&self, agent: &AgentContext<'_>) -> bool {
         let has_endpoint = |service: &str| {
             let owned = agent.world.live(&Kind::SERVICE, service).is_some_and(|it| it.is_controlled_by(&agent.uid));
-            let slices =
-                agent.world.endpoints.iter().filter(|slice| owned && slice.text(SERVICE_OF_SLICE) == Some(service));
+            let slices = agent
+                .world
+                .found(Kind::ENDPOINT_SLICE)
+                .filter(|slice| owned && slice.text(SERVICE_OF_SLICE) == Some(service));
             let mut endpoints = slices.filter_map(|slice| slice.at("/endpoints")?.as_array()).flatten();
             endpoints.any(|endpoint| endpoint["conditions"]["ready"] != false)
         };
@@ -125,18 +161,23 @@ impl Router for GatewayApi {
         in_use(&agent.state, None).is_none() || track_services(&agent.key.name).iter().all(is_known)
     }
 
+    fn record(&self, agent: &AgentContext<'_>) -> Option<RouteRecord> {
+        Some(GatewayRecord::observe(agent, &in_use(&agent.state, None)?).into())
+    }
+
     fn plan(
         &self,
         agent: &AgentContext<'_>,
         state: &RolloutState,
-        mode: Option<&RoutingMode>,
+        chosen: Option<&Routing>,
         split: Option<&Split>,
     ) -> RouteChanges {
         let (world, mut changes) = (agent.world, RouteChanges::default());
         let routing = in_use(state, Some(&agent.spec));
+        let routing = routing.as_ref();
         // A route that Serin cannot split now still gets its own backend back.
         let at_rest = Split::default();
-        let split = split.filter(|_| matches!(mode, Some(RoutingMode::Gateway(_)))).unwrap_or(&at_rest);
+        let split = split.filter(|_| chosen.and_then(Routing::mode) == Some(MODE)).unwrap_or(&at_rest);
         let live = routing.and_then(|routing| find(&world.agent, routing, world.objects()));
         let is_more = Some(split.weight) > agent.routes.and_then(|routes| routes.weight);
         let stage = if is_more && live.is_some() { Stage::GiveWeight } else { Stage::TakeWeight };
@@ -146,7 +187,7 @@ impl Router for GatewayApi {
             (stage, route)
         };
         if routing.is_some_and(|routing| routing.http_route.is_none()) {
-            changes.own.extend(world.serves_gateway.then(|| own_route(agent, live)).flatten().map(with_split));
+            changes.own.extend(is_installed(world).then(|| own_route(agent, live)).flatten().map(with_split));
         } else {
             changes.obsolete.push(key_of(&agent.key, &GatewayRouting::default()));
             changes.edited.extend(live.map(|route| with_split(Object::clone(route))));
@@ -169,10 +210,15 @@ impl Router for GatewayApi {
         in_use(state, None).is_some_and(|routing| routing.http_route.is_some())
     }
 
+    fn keep_owned_fields(&self, agent: RoutedAgent<'_>, manifest: &mut Object, live: &Object) {
+        let of = LiveSplit { agent: &agent.object.agent_key(), headers: agent.headers() };
+        keep_owned_fields(of, in_use(agent.state, agent.spec).as_ref(), manifest, live);
+    }
+
     fn release(&self, world: &World, agent: RoutedAgent<'_>) -> Vec<Object> {
         let routing = in_use(agent.state, agent.spec).filter(|routing| routing.http_route.is_some());
         let released = routing.and_then(|routing| {
-            let mut route = Object::clone(find(agent.object, routing, world.objects())?);
+            let mut route = Object::clone(find(agent.object, &routing, world.objects())?);
             routing.set_split(
                 &agent.object.agent_key(),
                 &mut route,
@@ -182,6 +228,20 @@ impl Router for GatewayApi {
             Some(route)
         });
         released.into_iter().collect()
+    }
+}
+
+/// Copies the split from the `live` route of the user to its `manifest`.
+pub(crate) fn keep_owned_fields(
+    of: LiveSplit<'_>,
+    routing: Option<&GatewayRouting>,
+    manifest: &mut Object,
+    live: &Object,
+) {
+    let routing = routing.filter(|it| live.is_of(&Kind::HTTP_ROUTE) && it.http_route.as_deref() == Some(live.name()));
+    if let Some((routing, weight)) = routing.and_then(|it| Some((it, it.weight(of.agent, live)?))) {
+        let split = of.split(weight, added_rules(of.agent, live));
+        routing.set_split(of.agent, manifest, &split, routing.live_form(of.agent, live));
     }
 }
 

@@ -8,7 +8,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::acceptance::{ObjectionKind, objections};
-use super::{find, in_use};
+use super::find;
+use crate::api::GatewayRouting;
 use crate::api::gateway::FIELD as GATEWAY;
 use crate::ids::Weight;
 use crate::object::short_hash;
@@ -21,7 +22,7 @@ const FIELD: &str = "gateway";
 /// What the parents have said against the route during a rollout. Empty for a healthy route.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub(crate) struct GatewayRecord {
+pub(super) struct GatewayRecord {
     /// The objections that the route has without a split.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     known: Vec<String>,
@@ -39,10 +40,7 @@ struct Refusal {
 
 impl GatewayRecord {
     /// The record of the AgentRollout, with what the parents say now.
-    pub(crate) fn observe(agent: &AgentContext<'_>) -> Self {
-        let (Some(rollout), Some(routing)) = (&agent.state.active, in_use(&agent.state, None)) else {
-            return Self::default();
-        };
+    pub(super) fn observe(agent: &AgentContext<'_>, routing: &GatewayRouting) -> Self {
         let recorded = agent.agent_rollout().and_then(|object| object.at("/status")?.get(FIELD));
         let mut record = recorded.and_then(|recorded| Self::deserialize(recorded).ok()).unwrap_or_default();
         let Some((route, live)) = find(&agent.world.agent, routing, agent.world.objects()).zip(agent.routes) else {
@@ -53,7 +51,7 @@ impl GatewayRecord {
         let spec = &agent.world.agent;
         let headers =
             ["/spec/rollout/stickySession", "/spec/rollout/trafficRouting/previewHeader"].map(|it| spec.at(it));
-        let inputs = json!([rollout.id, spec.at(GATEWAY), headers, route.spec()["parentRefs"], rules]);
+        let inputs = json!([agent.state.rollout(), spec.at(GATEWAY), headers, route.spec()["parentRefs"], rules]);
         let routing = short_hash(inputs.to_string().as_bytes());
         record.refusal.take_if(|refusal| refusal.routing != routing);
 

@@ -10,32 +10,30 @@ use crate::api::names::{TRACK_LABEL, is_service_of, service_host};
 use crate::api::{AgentRuntime, IstioRouting};
 use crate::object::{Kind, Object};
 use crate::rollout::input::world::World;
-use crate::rollout::routing::istio::rivals;
+use crate::rollout::routing::istio::{is_installed, rivals};
 use crate::rollout::state::RolloutState;
-use crate::rollout::state::routing::RoutingMode;
 use crate::workload::AgentSide;
+
+pub(super) const MODE: &str = "external";
 
 /// The routes of the user that may send traffic to the candidate: those of the rollout, and those
 /// of the spec, which a person may have changed since.
-pub(crate) fn in_use<'a>(state: &'a RolloutState, spec: Option<&'a AgentRuntime>) -> Vec<&'a IstioRouting> {
-    let of_spec = || spec?.rollout.as_ref()?.external_routing();
-    match state.active.as_ref().map(|rollout| &rollout.routing) {
-        None => of_spec().into_iter().collect(),
-        Some(RoutingMode::External(routing)) => {
-            [Some(routing), of_spec().filter(|other| *other != routing)].into_iter().flatten().collect()
-        }
-        Some(_) => Vec::new(),
-    }
+pub(crate) fn in_use(state: &RolloutState, spec: Option<&AgentRuntime>) -> Vec<IstioRouting> {
+    let of_spec = spec.and_then(|spec| spec.rollout.as_ref()?.external_routing()).cloned();
+    let Some(routing) = state.routing() else { return of_spec.into_iter().collect() };
+    let Some(of_rollout) = routing.settings(MODE) else { return Vec::new() };
+    let of_spec = of_spec.filter(|other| *other != of_rollout);
+    [of_rollout].into_iter().chain(of_spec).collect()
 }
 
 /// Why Serin cannot split the traffic with the objects of the user. `None` if it can.
 pub(crate) fn problem(world: &World, routing: &IstioRouting) -> Option<String> {
-    if !world.serves_istio {
+    if !is_installed(world) {
         return Some("mode external needs Istio: the CRDs of networking.istio.io/v1 are not installed, or Serin has no permission to read them".to_owned());
     }
     let namespace = world.agent.namespace();
     let find = |kind: &Kind, name: &str| {
-        let found = world.user_objects.iter().find(|object| object.name() == name && object.is_of(kind));
+        let found = world.routers.user_objects.iter().find(|object| object.name() == name && object.is_of(kind));
         found.ok_or_else(|| format!("{} {namespace}/{name} not found", kind.kind))
     };
     let checked = find(&Kind::VIRTUAL_SERVICE, &routing.virtual_service)
@@ -64,7 +62,7 @@ fn check_routes(world: &World, routing: &IstioRouting, virtual_service: &Arc<Obj
 pub(crate) fn why_uncertain(world: &World, routing: &IstioRouting) -> Option<String> {
     let is_named =
         |object: &&Arc<Object>| object.name() == routing.virtual_service && object.is_of(&Kind::VIRTUAL_SERVICE);
-    let virtual_service = world.user_objects.iter().find(is_named)?;
+    let virtual_service = world.routers.user_objects.iter().find(is_named)?;
     let (agent, key) = (world.agent.agent_key(), virtual_service.key());
     // Istio takes the first route that matches.
     let http = virtual_service.at("/spec/http")?.as_array()?;

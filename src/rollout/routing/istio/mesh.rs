@@ -5,7 +5,7 @@
 
 use serde_json::{Value, json};
 
-use crate::api::istio::{added_rules, not_the_service};
+use crate::api::istio::{HOSTS, added_rules, not_the_service};
 use crate::api::names::{TRACK_LABEL, is_service_of, routes};
 use crate::api::split::{Split, VARIANT_HEADER};
 use crate::api::{AgentRuntime, IstioRouting, MeshRouting, TrafficMode};
@@ -14,8 +14,36 @@ use crate::object::{Kind, Object, ObjectKey};
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::routes::LiveRoutes;
 use crate::rollout::input::world::World;
-use crate::rollout::routing::istio::{injection, rivals};
-use crate::workload::{AgentSide, Facades, MeshUse, owned_by};
+use crate::rollout::routing::RouterLookup;
+use crate::rollout::routing::istio::{injection, is_installed, rivals};
+use crate::rollout::state::routing::Routing;
+use crate::workload::{AgentSide, Facades, MeshUse, WorkloadSettings, owned_by};
+
+pub(super) const MODE: &str = "mesh";
+
+/// Whether this routing is the mode `mesh`.
+pub(crate) fn is_mesh(routing: &Routing) -> bool {
+    routing.mode() == Some(MODE)
+}
+
+/// The VirtualServices for the hosts of an agent, and its namespace if the labels of that decide
+/// whether it is in the mesh.
+pub(super) fn lookups(agent: &Object, settings: &WorkloadSettings) -> Vec<RouterLookup> {
+    let routing = agent.at("/spec/rollout/trafficRouting").filter(|routing| !routing.is_null());
+    let Some(routing) = routing.filter(|routing| routing["mode"] != "replicaWeighted") else { return Vec::new() };
+    let in_any_domain = format!("{}.{}.svc.", agent.name(), agent.namespace());
+    let others = agent.texts("/spec/rollout/trafficRouting/mesh/hosts").filter(|host| host.contains('.'));
+    let full_names = others.chain([in_any_domain.as_str()]).map(|host| ("", host));
+    let routes = full_names.chain([(agent.namespace(), agent.name())]).map(|(namespace, host)| RouterLookup::Indexed {
+        kind: Kind::VIRTUAL_SERVICE,
+        namespace: namespace.to_owned(),
+        field: HOSTS,
+        value: host.to_owned(),
+    });
+    let needs_labels = routing["mode"].as_str().is_none_or(|mode| mode == MODE) && settings.mesh == MeshUse::Detect;
+    let namespace = needs_labels.then(|| RouterLookup::Object(ObjectKey::new(Kind::NAMESPACE, "", agent.namespace())));
+    routes.chain(namespace).collect()
+}
 
 /// The routes in `object`, if it is the VirtualService that Serin has created for `agent`.
 pub(super) fn live_routes(agent: &Object, object: &Object) -> Option<LiveRoutes> {
@@ -70,7 +98,7 @@ fn why_outside(world: &World, spec: &AgentRuntime) -> Option<String> {
     {
         return Some(format!("mesh.hosts has {}", not_the_service(&agent, host)));
     }
-    if !world.serves_istio {
+    if !is_installed(world) {
         return Some("the CRDs of Istio are not installed, or Serin has no permission to read them".to_owned());
     }
     match world.settings.mesh {
@@ -78,7 +106,9 @@ fn why_outside(world: &World, spec: &AgentRuntime) -> Option<String> {
         MeshUse::Never => return Some("Serin runs with `mesh: never`".to_owned()),
         MeshUse::Detect => {}
     }
-    let Some(namespace) = &world.namespace else { return Some(format!("cannot read namespace {}", agent.namespace)) };
+    let Some(namespace) = world.found(Kind::NAMESPACE).next() else {
+        return Some(format!("cannot read namespace {}", agent.namespace));
+    };
     // A pod with a sidecar is not in the ambient mesh.
     let why = injection::why_no_sidecar(world, namespace)?;
     let mode = "istio.io/dataplane-mode";

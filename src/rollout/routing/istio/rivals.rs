@@ -3,7 +3,7 @@
 
 use crate::api::istio::{HOSTS, is_for_mesh};
 use crate::api::names::service_of_host;
-use crate::object::Object;
+use crate::object::{Kind, Object};
 use crate::rollout::input::world::World;
 
 /// The VirtualServices that the agent does not own, and that are for one of these hosts.
@@ -16,7 +16,7 @@ pub(super) fn of<'a>(world: &'a World, hosts: &[&str]) -> impl Iterator<Item = &
         })
     };
     let is_own = |other: &Object| world.agent.uid().is_some_and(|uid| other.is_controlled_by(&uid));
-    let all = world.host_routes.iter().map(AsRef::as_ref);
+    let all = world.found(Kind::VIRTUAL_SERVICE).map(AsRef::as_ref);
     all.filter(move |other| !is_own(other) && !other.is_terminating() && is_for_mesh(other) && has_host(other))
 }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
-use crate::api::istio::{is_rule_of, sticky_load_balancer};
+use crate::api::istio::{added_rules, is_rule_of, sticky_load_balancer};
 use crate::api::split::Split;
 use crate::api::{AgentRuntime, IstioRouting};
 use crate::ids::{AgentKey, Weight};
@@ -15,16 +15,17 @@ use crate::rollout::input::world::World;
 use crate::rollout::plan::Stage;
 use crate::rollout::routing::RoutedAgent;
 use crate::rollout::routing::istio::external;
-use crate::rollout::state::routing::RoutingMode;
+use crate::rollout::routing::owned_fields::LiveSplit;
 use crate::rollout::state::{ReplacedLoadBalancer, RolloutState};
 
 /// The load balancer that `stickySession` replaces, to be recorded before the first change. It
 /// stays recorded until the DestinationRule has it back.
 pub(crate) fn replaced_load_balancer(agent: &AgentContext<'_>, state: &RolloutState) -> Option<ReplacedLoadBalancer> {
-    let wanted = sticky_session(agent, state);
-    match (&state.load_balancer, wanted) {
+    match (&state.load_balancer, sticky_session(agent, state)) {
         (None, None) => None,
-        (None, Some((destination_rule, hash_on))) => ReplacedLoadBalancer::read(agent.world, destination_rule, hash_on),
+        (None, Some((destination_rule, hash_on))) => {
+            ReplacedLoadBalancer::read(agent.world, &destination_rule, hash_on)
+        }
         (Some(replaced), wanted) => {
             let live = load_balancer(agent.world, &replaced.destination_rule);
             let is_replaced = || live == Some(&sticky_load_balancer(&replaced.hash_on));
@@ -44,15 +45,15 @@ impl ReplacedLoadBalancer {
         })
     }
 
-    fn is_for(&self, sticky_session: Option<(&str, &str)>) -> bool {
-        sticky_session == Some((&self.destination_rule, &self.hash_on))
+    fn is_for(&self, sticky_session: Option<(String, &str)>) -> bool {
+        sticky_session.is_some_and(|(rule, header)| rule == self.destination_rule && header == self.hash_on)
     }
 }
 
 /// The DestinationRule and the header of `stickySession`, while a rollout uses them.
-fn sticky_session<'a>(agent: &'a AgentContext<'_>, state: &'a RolloutState) -> Option<(&'a str, &'a str)> {
-    let RoutingMode::External(routing) = &state.active.as_ref()?.routing else { return None };
-    Some((&routing.destination_rule, agent.rollout_spec()?.sticky_session.as_deref()?))
+fn sticky_session<'a>(agent: &'a AgentContext<'_>, state: &RolloutState) -> Option<(String, &'a str)> {
+    let routing: IstioRouting = state.routing()?.settings(external::MODE)?;
+    Some((routing.destination_rule, agent.rollout_spec()?.sticky_session.as_deref()?))
 }
 
 /// The objects of the user for the next `state`, in which their routes have `split`.
@@ -63,7 +64,7 @@ pub(super) fn edited(agent: &AgentContext<'_>, state: &RolloutState, split: Opti
         split,
         load_balancer: state.load_balancer.as_ref().map(|replaced| (replaced, replaced.is_for(wanted))),
     };
-    let live = weight(&agent.key, &changes.routings, agent.world.user_objects.iter());
+    let live = weight(&agent.key, &changes.routings, agent.world.routers.user_objects.iter());
     let stage = if split.map(|split| split.weight) > live { Stage::GiveWeight } else { Stage::TakeWeight };
     changes.objects(agent.world).map(|object| (stage, object)).collect()
 }
@@ -71,7 +72,7 @@ pub(super) fn edited(agent: &AgentContext<'_>, state: &RolloutState, split: Opti
 /// The candidate's share in the routes of the user.
 pub(super) fn weight<'a>(
     agent: &AgentKey,
-    routings: &[&IstioRouting],
+    routings: &[IstioRouting],
     objects: impl Iterator<Item = &'a Arc<Object>>,
 ) -> Option<Weight> {
     let of =
@@ -96,9 +97,37 @@ pub(super) fn released(world: &World, RoutedAgent { state, spec, .. }: RoutedAge
     changes.objects(world).collect()
 }
 
+/// Copies the split and the hash from a `live` object to its `manifest`. `sticky_session` has the
+/// name of the DestinationRule and the header. If git sends the traffic to another host, the fields
+/// are no longer the agent's.
+pub(crate) fn keep_owned_fields(
+    of: LiveSplit<'_>,
+    routings: &[IstioRouting],
+    sticky_session: Option<(&str, &str)>,
+    manifest: &mut Object,
+    live: &Object,
+) {
+    if live.is_of(&Kind::VIRTUAL_SERVICE) {
+        for routing in routings {
+            let own = routing.managed_for(of.agent, manifest).in_service_of(of.agent, live);
+            if let Some(weight) = own.weight(live) {
+                own.set_split(of.agent, manifest, &of.split(weight, added_rules(of.agent, [live])));
+            }
+        }
+    } else if live.is_of(&Kind::DESTINATION_RULE)
+        && let Some((name, header)) = sticky_session
+        && name == live.name()
+        && is_rule_of(of.agent, manifest)
+        && let Some(set) = live.at("/spec/trafficPolicy/loadBalancer")
+        && *set == sticky_load_balancer(header)
+    {
+        manifest.set(&["spec", "trafficPolicy", "loadBalancer"], set.clone());
+    }
+}
+
 /// The routes in which Serin sets weights: those that it has changed, and those of the spec if they
 /// are valid. Otherwise, an agent could name the routes of another application.
-fn writable<'a>(world: &World, state: &'a RolloutState, spec: &'a AgentRuntime) -> Vec<&'a IstioRouting> {
+fn writable(world: &World, state: &RolloutState, spec: &AgentRuntime) -> Vec<IstioRouting> {
     let changed = external::in_use(state, None);
     let mut routings = external::in_use(state, Some(spec));
     routings.retain(|routing| changed.contains(routing) || external::problem(world, routing).is_none());
@@ -107,7 +136,7 @@ fn writable<'a>(world: &World, state: &'a RolloutState, spec: &'a AgentRuntime) 
 
 /// The desired changes of the objects of the user.
 struct Changes<'a> {
-    routings: Vec<&'a IstioRouting>,
+    routings: Vec<IstioRouting>,
     /// `None`: the routes stay as they are.
     split: Option<&'a Split>,
     /// The load balancer that was replaced, and whether its replacement is still needed.
@@ -117,7 +146,7 @@ struct Changes<'a> {
 impl Changes<'_> {
     fn objects(&self, world: &World) -> impl Iterator<Item = Object> {
         let is_istio = |live: &&Arc<Object>| live.kind().group == Kind::VIRTUAL_SERVICE.group;
-        world.user_objects.iter().filter(is_istio).map(|live| {
+        world.routers.user_objects.iter().filter(is_istio).map(|live| {
             let mut desired = Object::clone(live);
             self.apply_to(&world.agent, &mut desired);
             desired
@@ -153,6 +182,6 @@ fn load_balancer<'a>(world: &'a World, destination_rule: &str) -> Option<&'a Val
             && object.is_of(&Kind::DESTINATION_RULE)
             && is_rule_of(&world.agent.agent_key(), object)
     };
-    let live = world.user_objects.iter().find(is_named)?;
+    let live = world.routers.user_objects.iter().find(is_named)?;
     Some(live.at("/spec/trafficPolicy/loadBalancer").unwrap_or(&Value::Null))
 }

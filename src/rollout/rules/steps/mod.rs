@@ -107,7 +107,7 @@ fn check_delivery(
     progress: &mut StepProgress,
     record: &mut PodRecord,
 ) -> StepOutcome {
-    if rollout.routing.has_routes() && !agent.routes.is_some_and(|routes| routes.is_accepted) {
+    if rollout.routing().has_routes() && !agent.routes.is_some_and(|routes| routes.is_accepted) {
         return StepOutcome::Waiting(WaitReason::Routes.into());
     }
     let hides = isolation::must_hide(agent, Some(rollout));

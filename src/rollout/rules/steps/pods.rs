@@ -121,11 +121,12 @@ fn overdue(agent: &AgentContext<'_>, needed: u32, available: u32) -> CandidateFa
         "expected {expected} of the candidate, got {available}, without progress for {}",
         render_duration(deadline)
     );
-    let detail = match (agent.world.refused_applies.get(&key), pods::missing::of_version(agent, AgentSide::Candidate)) {
-        (Some(refusal), _) => format!("the API server rejects the Deployment of the candidate: {}", refusal.why),
-        (None, Some(missing)) => format!("{overdue}; {}", missing.message(None)),
-        (None, None) => format!("{overdue}."),
-    };
+    let detail =
+        match (agent.world.server.refused_applies.get(&key), pods::missing::of_version(agent, AgentSide::Candidate)) {
+            (Some(refusal), _) => format!("the API server rejects the Deployment of the candidate: {}", refusal.why),
+            (None, Some(missing)) => format!("{overdue}; {}", missing.message(None)),
+            (None, None) => format!("{overdue}."),
+        };
     CandidateFailure {
         reason: RollbackReason::PodUnhealthy,
         detail,

@@ -1,11 +1,17 @@
-//! Fields of routes in git that belong to rollouts: the weights, the rules for headers, and the
-//! hash of `stickySession`. An apply keeps their live values.
+//! The released items that name the routers one by one.
 
-use crate::api::istio::{self, is_rule_of, sticky_load_balancer};
-use crate::api::split::{AddedRules, Split};
-use crate::api::{GatewayRouting, HeaderRouting, IstioRouting, gateway};
-use crate::ids::{AgentKey, RolloutId, Weight};
-use crate::object::{Kind, Object};
+use std::sync::Arc;
+
+use imbl::OrdSet;
+
+use crate::api::{GatewayRouting, HeaderRouting, IstioRouting};
+use crate::apply::plan::{self, KeptFields};
+use crate::apply::{Prune, SourceViews, SyncPlan};
+use crate::ids::{AgentKey, RolloutId, SourceName};
+use crate::object::{Kind, Object, ObjectKey};
+use crate::rollout::routing::owned_fields::{LiveSplit, RoutedFields};
+use crate::rollout::routing::{ROUTERS, gateway, istio};
+use crate::workload::{AgentSide, version_keys};
 
 /// The fields that the rollouts of one agent may set.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -25,43 +31,48 @@ pub struct RolloutFields {
 impl RolloutFields {
     /// Whether objects of this kind can have such fields.
     pub fn are_in(kind: &Kind) -> bool {
-        [Kind::VIRTUAL_SERVICE, Kind::DESTINATION_RULE, Kind::HTTP_ROUTE].contains(kind)
+        RoutedFields::are_in(kind)
+    }
+}
+
+impl KeptFields for RolloutFields {
+    fn are_in(kind: &Kind) -> bool {
+        RoutedFields::are_in(kind)
     }
 
-    fn split(&self, weight: Weight, added: AddedRules) -> Split {
-        let of_rollout = self.headers.as_ref().map(|(rollout, headers)| headers.split(rollout, weight, added));
-        of_rollout.unwrap_or(Split { weight, rules: Vec::new() })
+    fn keep(&self, manifest: &mut Object, live: &Object) {
+        if live.namespace() == self.agent.namespace {
+            let of =
+                LiveSplit { agent: &self.agent, headers: self.headers.as_ref().map(|(id, headers)| (id, headers)) };
+            let sticky_session = self.sticky_session.as_ref().map(|(rule, header)| (&**rule, &**header));
+            istio::keep_owned_fields(of, &self.routings, sticky_session, manifest, live);
+            gateway::keep_owned_fields(of, self.gateway.as_ref(), manifest, live);
+        }
     }
+}
 
-    /// Copies their values from the live object to its manifest. If git sends the traffic to
-    /// another destination, the fields are no longer the agent's.
-    pub(super) fn keep(&self, manifest: &mut Object, live: &Object) {
-        if live.namespace() != self.agent.namespace {
-            return;
-        }
-        if live.is_of(&Kind::VIRTUAL_SERVICE) {
-            for routing in &self.routings {
-                let own = routing.managed_for(&self.agent, manifest).in_service_of(&self.agent, live);
-                if let Some(weight) = own.weight(live) {
-                    own.set_split(&self.agent, manifest, &self.split(weight, istio::added_rules(&self.agent, [live])));
-                }
-            }
-        } else if live.is_of(&Kind::HTTP_ROUTE) {
-            let routing = self.gateway.as_ref().filter(|it| it.http_route.as_deref() == Some(live.name()));
-            if let Some((routing, weight)) = routing.and_then(|it| Some((it, it.weight(&self.agent, live)?))) {
-                let split = self.split(weight, gateway::added_rules(&self.agent, live));
-                routing.set_split(&self.agent, manifest, &split, routing.live_form(&self.agent, live));
-            }
-        } else if live.is_of(&Kind::DESTINATION_RULE)
-            && let Some((name, header)) = &self.sticky_session
-            && name == live.name()
-            && is_rule_of(&self.agent, manifest)
-            && let Some(set) = live.at("/spec/trafficPolicy/loadBalancer")
-            && *set == sticky_load_balancer(header)
-        {
-            manifest.set(&["spec", "trafficPolicy", "loadBalancer"], set.clone());
-        }
-    }
+/// Plans the sync of `source`.
+///
+/// `desired` are valid objects of the source, and `invalid` all objects with an invalid manifest.
+/// `live` are the live objects with the keys of `desired`, and those that may have to be deleted.
+/// `rollouts` are the fields that rollouts may have set.
+pub fn plan_sync<'a>(
+    desired: impl IntoIterator<Item = (&'a ObjectKey, Arc<Object>)>,
+    invalid: &OrdSet<ObjectKey>,
+    prune: Prune,
+    live: &[Arc<Object>],
+    rollouts: &[RolloutFields],
+    source: &SourceName,
+    sources: &SourceViews<'_>,
+) -> SyncPlan {
+    plan::plan_sync(desired, invalid, prune, live, rollouts, source, sources)
+}
+
+/// The keys of all possible objects of one side in the order to delete them: the Deployment is
+/// first.
+pub fn keys(agent: &AgentKey, side: AgentSide) -> Vec<ObjectKey> {
+    let routes = ROUTERS.iter().filter(|_| side == AgentSide::Stable).flat_map(|router| router.own_keys(agent));
+    version_keys(agent, side).into_iter().chain(routes).collect()
 }
 
 #[cfg(test)]
@@ -69,7 +80,7 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::object::ObjectKey;
+    use crate::api::istio::sticky_load_balancer;
 
     fn object(kind: Kind, spec: Value) -> Object {
         let mut object = Object::bare(&ObjectKey::new(kind, "shop", "web"));

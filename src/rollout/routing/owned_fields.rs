@@ -1,0 +1,54 @@
+//! Fields of routes in git that belong to rollouts, such as the weights. A sync keeps their live
+//! values.
+
+use std::sync::Arc;
+
+use crate::api::split::{AddedRules, Split};
+use crate::api::{AgentRuntime, HeaderRouting};
+use crate::apply::plan::KeptFields;
+use crate::ids::{AgentKey, RolloutId, Weight};
+use crate::object::{Kind, Object};
+use crate::rollout::routing::{ROUTERS, RoutedAgent};
+use crate::rollout::state::RolloutState;
+
+/// The fields that the rollouts of one agent may set.
+pub(crate) struct RoutedFields {
+    agent: Arc<Object>,
+    state: RolloutState,
+    spec: Option<AgentRuntime>,
+}
+
+impl RoutedFields {
+    pub(crate) fn of(agent: Arc<Object>, agent_rollout: Option<&Object>) -> Self {
+        Self { state: RolloutState::read(&agent, agent_rollout), spec: AgentRuntime::read(&agent).ok(), agent }
+    }
+}
+
+impl KeptFields for RoutedFields {
+    fn are_in(kind: &Kind) -> bool {
+        // Objects with a label of Serin are not in git.
+        ROUTERS.iter().flat_map(|router| router.kinds()).any(|it| it.kind == *kind && it.label.is_none())
+    }
+
+    fn keep(&self, manifest: &mut Object, live: &Object) {
+        if live.namespace() == self.agent.namespace() {
+            let agent = RoutedAgent { object: &self.agent, state: &self.state, spec: self.spec.as_ref() };
+            ROUTERS.iter().for_each(|router| router.keep_owned_fields(agent, manifest, live));
+        }
+    }
+}
+
+/// What a router needs to write the split of a live route again.
+#[derive(Clone, Copy)]
+pub(crate) struct LiveSplit<'a> {
+    pub(crate) agent: &'a AgentKey,
+    /// The rollout in progress, and the headers by which it routes.
+    pub(crate) headers: Option<(&'a RolloutId, &'a HeaderRouting)>,
+}
+
+impl LiveSplit<'_> {
+    pub(super) fn split(&self, weight: Weight, added: AddedRules) -> Split {
+        let of_rollout = self.headers.map(|(rollout, headers)| headers.split(rollout, weight, added));
+        of_rollout.unwrap_or(Split { weight, rules: Vec::new() })
+    }
+}
