@@ -14,6 +14,7 @@ mod on_edit;
 mod pack_content;
 mod promotion;
 mod rollback;
+mod room;
 mod scaling;
 mod settled;
 mod standalone;

@@ -70,7 +70,8 @@ pub(crate) fn limit(
         Some(live) if live.updated < live.pods && !(is_idle && side == AgentSide::Stable) => target,
         live => {
             let accepted = live.filter(|live| !live.is_over_quota()).map_or(0, |live| live.desired);
-            target.at_most(accepted.max(present(agent, side) + more))
+            // `more` follows from the listed pods. The Deployment may count a new pod before them.
+            target.at_most(accepted.max(present(agent, side)).max(listed(agent, side) + more))
         }
     };
     DeploymentTargets {
@@ -83,8 +84,12 @@ pub(crate) fn limit(
 
 /// The pods of a version that are not terminating. One of the two watches may be behind.
 fn present(agent: &AgentContext<'_>, side: AgentSide) -> u32 {
+    listed(agent, side).max(agent.deployment(side).map_or(0, |deployment| deployment.pods))
+}
+
+/// The same as the watch of pods has them.
+fn listed(agent: &AgentContext<'_>, side: AgentSide) -> u32 {
     count(agent.pods_of(side).filter(|pod| !matches!(pod.state, PodState::Terminating | PodState::OverLimit)))
-        .max(agent.deployment(side).map_or(0, |deployment| deployment.pods))
 }
 
 /// The pods that count for a quota.
