@@ -1,9 +1,11 @@
 //! A good candidate is promoted.
 
-use std::collections::BTreeSet;
-use std::sync::Mutex;
+use std::pin::pin;
 
-use serde_json::Value;
+use futures::{StreamExt as _, TryStreamExt as _};
+use k8s_openapi::api::apps::v1::Deployment;
+use kube::runtime::{WatchStreamExt as _, watcher};
+use serde_json::{Value, json};
 use serin::api::names::VERSION_ANNOTATION;
 
 use super::support::faulty::{Agent, Fault};
@@ -46,19 +48,27 @@ async fn a_promotion_under_a_quota_with_one_spare_pod_asks_for_one_pod_after_the
     let version = |deployment: &Value| deployment["metadata"]["annotations"][VERSION_ANNOTATION].clone();
     let new = version(&site.get("deployments", CANDIDATE).await.unwrap());
 
+    let api = kube::Api::<Deployment>::namespaced(site.client.clone(), &site.namespace);
+    let only_stable = watcher::Config::default().fields(&format!("metadata.name={AGENT}"));
+    let mut changes = pin!(watcher(api, only_stable).default_backoff().applied_objects());
+    changes.try_next().await.unwrap();
+
     let resumed = site.outside.now().await;
     site.command("resume");
-    let asked = Mutex::new(BTreeSet::new());
-    site.until("the candidate is deleted", || async {
-        let stable = site.get("deployments", AGENT).await.filter(|stable| version(stable) == new);
-        asked.lock().unwrap().extend(stable.and_then(|stable| stable["spec"]["replicas"].as_u64()));
-        site.get("deployments", CANDIDATE).await.is_none()
-    })
-    .await;
-    site.until_stable("2.0.0", 4).await;
+    // A watch sees each number, however short its time.
+    let mut asked = Vec::new();
+    let record = changes.for_each(|stable| {
+        let stable = stable.ok().map(|stable| json!(stable)).filter(|stable| version(stable) == new);
+        asked.extend(stable.and_then(|stable| stable["spec"]["replicas"].as_u64()));
+        async {}
+    });
+    tokio::select! {
+        () = record => panic!("the watch has ended"),
+        () = site.until_stable("2.0.0", 4) => {}
+    }
+    asked.dedup();
     // A ReplicaSet that asks for all at once is refused, and backs off for up to 17 minutes.
-    let asked = asked.into_inner().unwrap();
     assert!(asked.contains(&2) && asked.contains(&3), "stable has asked for {asked:?} pods");
-    println!("promoted {:.0} s after the last step", site.outside.now().await - resumed);
+    println!("promoted {:.0} s after the last step, with {asked:?} pods", site.outside.now().await - resumed);
     assert_none_failed(&traffic.finish().await);
 }
