@@ -18,9 +18,10 @@ use crate::object::{Apply, Expect, FieldManager, Object, ObjectKey, Part};
 use crate::reconcile::leader::Leading;
 use crate::reconcile::source::Source;
 use crate::reconcile::{Controller, PassError, Task};
-use crate::report::AgentStatus;
+use crate::report::status::AgentStatus;
 use crate::rollout::state::recorded_state;
-use crate::rollout::{PATIENCE, RolloutReport, with_failure};
+use crate::rollout::status::report::RolloutReport;
+use crate::rollout::{PATIENCE, with_failure};
 use crate::text::{has_same_words, one_line, shorten};
 
 /// How many characters of an error are shown.

@@ -8,7 +8,8 @@ use crate::git_host::{CommitState, CommitStatus};
 use crate::ids::{AgentKey, ClusterName, RolloutId};
 use crate::report::{RolloutHistory, RolloutOutcome};
 use crate::rollout::state::RolloutResult;
-use crate::rollout::{Awaited, PhaseName, RolloutReport};
+use crate::rollout::status::report::RolloutReport;
+use crate::rollout::{Awaited, PhaseName};
 use crate::text::{code_cell, one_line, shorten};
 
 /// GitHub refuses a longer description of a status.

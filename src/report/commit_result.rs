@@ -7,7 +7,8 @@ use crate::api::version::{FIELDS, OnEdit, VersionField};
 use crate::api::{ConditionType, Reason, Version};
 use crate::object::{Object, ObjectKey};
 use crate::report::applied::SourceRecord;
-use crate::report::{AgentHealth, AgentStatus, RolloutHistory, RolloutOutcome};
+use crate::report::status::AgentStatus;
+use crate::report::{AgentHealth, RolloutHistory, RolloutOutcome};
 use crate::rollout::PhaseName;
 
 /// Where a change stands.

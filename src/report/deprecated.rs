@@ -10,7 +10,8 @@ use serde_json::{Value, json};
 use crate::api::duration::elapsed;
 use crate::decision::RollbackReason;
 use crate::ids::RolloutId;
-use crate::report::{AgentCondition, AgentView};
+use crate::report::AgentCondition;
+use crate::report::view::AgentView;
 
 /// The first line of its files on the status branch. They have `version: 1` like the current ones.
 pub(crate) const HEADER: &str = "# Written by Serin. It is overwritten;";

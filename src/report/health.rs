@@ -6,7 +6,8 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::api::{ConditionType, Reason};
-use crate::report::{AgentCondition, AgentStatus};
+use crate::report::AgentCondition;
+use crate::report::status::AgentStatus;
 
 /// The health of an agent, from good to bad. The words are those of Argo CD and Argo Rollouts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -31,7 +32,7 @@ impl fmt::Display for AgentHealth {
 
 impl AgentStatus {
     /// The health of the agent, as far as its conditions show it.
-    pub fn health(&self) -> AgentHealth {
+    pub(crate) fn health(&self) -> AgentHealth {
         let rollout = match &self.rollout {
             Some(rollout) if rollout.is_paused => AgentHealth::Paused,
             Some(_) => AgentHealth::Progressing,
@@ -42,9 +43,8 @@ impl AgentStatus {
     }
 
     /// The conditions that say that something is wrong.
-    pub fn problems(&self) -> impl Iterator<Item = &AgentCondition> {
-        let is_progress = |condition: &AgentCondition| known(&condition.kind) == Some(ConditionType::Reconciling);
-        self.conditions.iter().filter(move |it| it.health() != AgentHealth::Healthy && !is_progress(it))
+    pub(crate) fn problems(&self) -> impl Iterator<Item = &AgentCondition> {
+        self.conditions.iter().filter(|condition| condition.is_problem())
     }
 
     /// The reason of the first problem that does not end by itself, or has lasted for a minute.
@@ -55,6 +55,10 @@ impl AgentStatus {
 }
 
 impl AgentCondition {
+    pub(crate) fn is_problem(&self) -> bool {
+        self.health() != AgentHealth::Healthy && known(&self.kind) != Some(ConditionType::Reconciling)
+    }
+
     /// What the condition says about the health of the agent.
     fn health(&self) -> AgentHealth {
         match (known(&self.kind), known(&self.reason)) {

@@ -10,8 +10,9 @@ use crate::api::several_series::SeveralSeries;
 use crate::decision::RollbackReason;
 use crate::ids::{AgentKey, CommitSha, RolloutId, Weight};
 use crate::report::{FormatVersion, RolloutStart, StepState, StepView};
+use crate::rollout::Fact;
 use crate::rollout::state::measurements::MetricRecord;
-use crate::rollout::{Fact, RolloutReport};
+use crate::rollout::status::report::RolloutReport;
 
 /// How many measurements of a metric the history has. It is a file in git, and each measurement
 /// changes it.
@@ -223,7 +224,13 @@ impl RolloutHistory {
     }
 
     /// Adds a fact. `config_commit` is the commit that Serin has applied.
-    pub fn add(&mut self, fact: &Fact, config_commit: Option<&CommitSha>, report: &RolloutReport, now: Timestamp) {
+    pub(crate) fn add_fact(
+        &mut self,
+        fact: &Fact,
+        config_commit: Option<&CommitSha>,
+        report: &RolloutReport,
+        now: Timestamp,
+    ) {
         if let Fact::AnalysisFailed { is_event: false, .. } = fact {
             // It repeats an earlier failure, or its rollback follows.
             return;

@@ -14,13 +14,14 @@ pub(crate) mod deprecated;
 mod health;
 mod history;
 mod next;
+mod old_messages;
 pub(crate) mod outlook;
 mod pods;
 mod sources;
 mod start;
-mod status;
+pub(crate) mod status;
 pub(crate) mod times;
-mod view;
+pub(crate) mod view;
 
 use serde::{Deserialize, Serialize};
 
@@ -35,8 +36,10 @@ pub use pods::{AgentPods, PodCounts, UnreadyPod};
 pub use sources::{FetchFailure, SourceStatus, SourcesStatus, UnappliedManifest};
 pub(crate) use sources::{missing_agents, problem_of};
 pub use start::RolloutStart;
-pub use status::{AgentCondition, AgentStatus, LastOutcome, RolloutStatus};
-pub use view::{AgentView, DecisionView, StepState, StepView, agent_views};
+pub use status::{AgentCondition, LastOutcome, RolloutStatus};
+pub use view::{DecisionView, StepState, StepView};
+
+pub use crate::released::report::{AgentStatus, AgentView, agent_views};
 
 /// The field `version` of a file on the status branch: always 1.
 ///

@@ -5,8 +5,9 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::ids::{AgentKey, BranchName, ClusterName, CommitSha, SourceName};
+use crate::report::FormatVersion;
+use crate::report::status::AgentStatus;
 use crate::report::times::absolute;
-use crate::report::{AgentStatus, FormatVersion};
 use crate::rollout::input::freeze::ActiveFreeze;
 
 /// How many manifests of a source a warning names.

@@ -14,50 +14,55 @@ use crate::object::Object;
 use crate::report::{FormatVersion, RolloutOutcome};
 use crate::rollout::rules::on_edit::rolls_out_edits;
 use crate::rollout::state::{PodProgress, RolloutResult, StepProgress};
-use crate::rollout::{ActiveRollout, Phase, PhaseName, RolloutReport, RolloutState};
+use crate::rollout::status::report::RolloutReport;
+use crate::rollout::status::waits_for::WaitsFor;
+use crate::rollout::{ActiveRollout, Phase, PhaseName, RolloutState};
 
 /// The status of an agent: `<namespace>/<agent>/status.yaml` on the status branch.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct AgentStatus {
+pub(crate) struct AgentStatus {
     /// The version of this format.
-    pub version: FormatVersion,
+    pub(crate) version: FormatVersion,
     /// The agent.
-    pub agent: AgentKey,
+    pub(crate) agent: AgentKey,
     /// Its labels.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub labels: BTreeMap<String, String>,
+    pub(crate) labels: BTreeMap<String, String>,
     /// When the agent was created.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub created_at: Option<Timestamp>,
+    pub(crate) created_at: Option<Timestamp>,
     /// The last commit of the config branch that changed the agent. `None` if the agent is not in
     /// git.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub config_commit: Option<CommitSha>,
+    pub(crate) config_commit: Option<CommitSha>,
     /// Whether an edit of the versions in the spec is rolled out.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub rolls_out_edits: bool,
+    pub(crate) rolls_out_edits: bool,
     /// The phase of the rollout.
-    pub phase: PhaseName,
+    pub(crate) phase: PhaseName,
     /// The rollout in progress.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub rollout: Option<RolloutStatus>,
+    pub(crate) rollout: Option<RolloutStatus>,
     /// The pack version that stable runs.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub stable_version: Option<String>,
+    pub(crate) stable_version: Option<String>,
     /// What happens, and what is wrong. Never has a remaining time, so that waiting causes no
     /// commits.
     #[serde(default, skip_serializing_if = "String::is_empty")]
-    pub message: String,
+    pub(crate) message: String,
+    /// What the agent waits for.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) waits_for: Option<WaitsFor>,
     /// `status.conditions` of the AgentRuntime.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub conditions: Vec<AgentCondition>,
+    pub(crate) conditions: Vec<AgentCondition>,
     /// How the last rollout ended.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub last_outcome: Option<LastOutcome>,
+    pub(crate) last_outcome: Option<LastOutcome>,
     /// What a new cluster takes over, such as the rejected candidates. `None`: nothing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub state: Option<Box<RolloutState>>,
+    pub(crate) state: Option<Box<RolloutState>>,
 }
 
 /// The rollout in progress.
@@ -201,7 +206,7 @@ impl LastOutcome {
 
 impl AgentStatus {
     /// The status of an agent that does not exist yet, because its manifest is not applied.
-    pub fn not_applied(agent: AgentKey, why: String) -> Self {
+    pub(crate) fn not_applied(agent: AgentKey, why: String) -> Self {
         let (kind, reason) = (ConditionType::Synced.to_string(), Reason::ManifestInvalid.to_string());
         let condition =
             AgentCondition { kind, status: "False".to_owned(), reason, message: why.clone(), last_transition: None };
@@ -216,6 +221,7 @@ impl AgentStatus {
             rollout: None,
             stable_version: None,
             message: why,
+            waits_for: None,
             conditions: vec![condition],
             last_outcome: None,
             state: None,
@@ -232,7 +238,7 @@ impl AgentStatus {
     }
 
     /// The status of a live agent, without the commits that only the caller knows.
-    pub fn new(live: &Object, report: &RolloutReport) -> Self {
+    pub(crate) fn new(live: &Object, report: &RolloutReport) -> Self {
         let state = &report.state;
         let mut status = Self {
             version: FormatVersion,
@@ -248,6 +254,7 @@ impl AgentStatus {
             rollout: state.active.as_ref().map(|rollout| RolloutStatus::new(rollout, report)),
             stable_version: state.stable_version().map(str::to_owned),
             message: String::new(),
+            waits_for: report.waits_for.clone(),
             conditions: AgentCondition::all_of(live),
             last_outcome: state.last_result.as_ref().map(|last| LastOutcome {
                 rollout: last.rollout.clone(),

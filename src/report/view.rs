@@ -17,15 +17,18 @@ use crate::ids::{CommitSha, RolloutId};
 use crate::object::{Kind, Object, ObjectKey};
 use crate::report::next::{NextEvent, next_event};
 use crate::report::pods::{AgentPods, PodCounts, UnreadyPod, unready_pods};
+use crate::report::status::AgentStatus;
 use crate::report::{
-    AgentHealth, AgentStatus, LastOutcome, MetricHistory, RolloutHistory, RolloutOutcome, RolloutStatus,
-    add_measurements,
+    AgentHealth, LastOutcome, MetricHistory, RolloutHistory, RolloutOutcome, RolloutStatus, add_measurements,
+    old_messages,
 };
 use crate::rollout::state::background::BackgroundProgress;
 use crate::rollout::state::pods::PodRecord;
+use crate::rollout::status::report::RolloutReport;
+use crate::rollout::status::waits_for::WaitsFor;
 use crate::rollout::{
-    ActiveRollout, Deployment, Phase, PhaseName, RolloutReport, RolloutState, RoutedAgent, RouterKind, SeenRoutes,
-    hides_candidate, own_deployments, reaching_users,
+    ActiveRollout, Deployment, Phase, PhaseName, RolloutState, RoutedAgent, RouterKind, SeenRoutes, hides_candidate,
+    own_deployments, reaching_users,
 };
 
 /// The status of one agent. Scripts read it with `-o json`.
@@ -33,34 +36,34 @@ use crate::rollout::{
 /// It has the fields of the document on the status branch, and more.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct AgentView {
+pub(crate) struct AgentView {
     /// The health in one word.
     #[serde(rename = "status")]
-    pub health: AgentHealth,
+    pub(crate) health: AgentHealth,
     /// The fields of the document on the status branch.
     #[serde(flatten)]
-    pub status: AgentStatus,
+    pub(crate) status: AgentStatus,
     /// What happens next. Only the cluster shows it.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub next: Option<NextEvent>,
+    pub(crate) next: Option<NextEvent>,
     /// The numbers of pods. Only the cluster has them.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub pods: Option<AgentPods>,
+    pub(crate) pods: Option<AgentPods>,
     /// The pods that are not ready. Only read for a single agent.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub unready_pods: Vec<UnreadyPod>,
+    pub(crate) unready_pods: Vec<UnreadyPod>,
     /// The steps of the current or the last rollout.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub steps: Vec<StepView>,
+    pub(crate) steps: Vec<StepView>,
     /// The measurements of the current or the last rollout.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub metrics: Vec<MetricHistory>,
+    pub(crate) metrics: Vec<MetricHistory>,
     /// The last promotions and rollbacks, newest first. The cluster has only one.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub decisions: Vec<DecisionView>,
+    pub(crate) decisions: Vec<DecisionView>,
     /// Whether `decisions` has those of the status branch.
     #[serde(skip)]
-    pub has_history: bool,
+    pub(crate) has_history: bool,
 }
 
 /// The progress of a step.
@@ -132,7 +135,7 @@ pub struct DecisionView {
 impl AgentView {
     /// Reads the status from the cluster. `objects` has the agent's AgentRollout and Deployments,
     /// and may have others.
-    pub fn of_cluster(agent: &Object, objects: &[Arc<Object>], now: Timestamp) -> Self {
+    pub(crate) fn of_cluster(agent: &Object, objects: &[Arc<Object>], now: Timestamp) -> Self {
         let key = agent.agent_key();
         let recorded = objects.iter().find(|object| object.is_named_by(&ObjectKey::agent_rollout(&key)));
         let state = RolloutState::read(agent, recorded.map(AsRef::as_ref));
@@ -141,8 +144,9 @@ impl AgentView {
         let next = next_event(agent, &state, &PodRecord::read(recorded.map(AsRef::as_ref)), candidate, now);
         let metrics = measurements(&state);
         // The state is written before the status, which may still be about the last step.
+        let is_current = is_message_current(agent, &state);
         let message = match agent.text("/status/rollout/message") {
-            Some(message) if is_message_current(agent, &state) => message.to_owned(),
+            Some(message) if is_current => message.to_owned(),
             Some(_) if state.active.is_none() => state.last_summary().unwrap_or_default(),
             Some(_) | None => String::new(),
         };
@@ -150,8 +154,10 @@ impl AgentView {
         let routes = reaching_users(routes, hides_candidate(agent, objects));
         let has_ready_pod = deployments.iter().flatten().any(|deployment| deployment.ready > 0);
         let agent = &*if has_ready_pod { without_unready_condition(agent) } else { Cow::Borrowed(agent) };
-        let status = AgentStatus::new(agent, &RolloutReport::new(state, deployments, routes, message));
-        let mut view = Self { next, metrics, ..Self::of_branch(&status) };
+        let mut report = RolloutReport::new(state, deployments, routes, message);
+        report.waits_for =
+            WaitsFor::read(agent, recorded.map(AsRef::as_ref)).filter(|_| is_current).or(report.waits_for);
+        let mut view = Self { next, metrics, ..Self::of(AgentStatus::new(agent, &report)) };
         view.add_deployments(stable, candidate);
         let observed = agent.integer("/status/observedGeneration").unwrap_or(0);
         if agent.is_terminating() {
@@ -163,10 +169,14 @@ impl AgentView {
     }
 
     /// The status as the status branch has it.
-    pub fn of_branch(status: &AgentStatus) -> Self {
+    pub(crate) fn of_branch(status: &AgentStatus) -> Self {
+        let waits_for = status.waits_for.clone().or_else(|| old_messages::waits_for(status));
+        Self::of(AgentStatus { waits_for, ..status.clone() })
+    }
+
+    fn of(status: AgentStatus) -> Self {
         Self {
             health: status.health(),
-            status: status.clone(),
             next: None,
             pods: None,
             unready_pods: Vec::new(),
@@ -174,6 +184,7 @@ impl AgentView {
             metrics: Vec::new(),
             decisions: status.last_outcome.iter().map(DecisionView::of).collect(),
             has_history: false,
+            status,
         }
     }
 
@@ -200,7 +211,7 @@ impl AgentView {
     }
 
     /// Adds those of `pods` that belong to the agent and are not ready.
-    pub fn add_pods(&mut self, agent: &Object, pods: &[Arc<Object>]) {
+    pub(crate) fn add_pods(&mut self, agent: &Object, pods: &[Arc<Object>]) {
         self.unready_pods = unready_pods(agent, pods);
     }
 
@@ -222,7 +233,7 @@ impl AgentView {
     }
 
     /// Adds the commits that only the status branch knows.
-    pub fn add_branch_status(&mut self, status: &AgentStatus) {
+    pub(crate) fn add_branch_status(&mut self, status: &AgentStatus) {
         self.status.config_commit = self.status.config_commit.take().or_else(|| status.config_commit.clone());
         if let (Some(ours), Some(theirs)) = (&mut self.status.last_outcome, &status.last_outcome)
             && (&ours.rollout, &ours.outcome) == (&theirs.rollout, &theirs.outcome)
@@ -233,7 +244,7 @@ impl AgentView {
     }
 
     /// Adds the steps and decisions of past rollouts.
-    pub fn add_histories(&mut self, histories: &[RolloutHistory]) {
+    pub(crate) fn add_histories(&mut self, histories: &[RolloutHistory]) {
         self.has_history = true;
         let current = self.status.rollout.as_ref().map(|rollout| &rollout.id);
         let last = self.status.last_outcome.as_ref().map(|last| &last.rollout);
@@ -277,7 +288,7 @@ impl AgentView {
     }
 
     /// Adds the messages and dates of the commits.
-    pub fn add_commits(&mut self, commits: &[CommitInfo]) {
+    pub(crate) fn add_commits(&mut self, commits: &[CommitInfo]) {
         for decision in &mut self.decisions {
             let info = commits.iter().find(|info| Some(&info.commit) == decision.commit.as_ref());
             decision.subject = info.map(|info| info.subject.clone());
@@ -309,7 +320,7 @@ fn is_message_current(agent: &Object, state: &RolloutState) -> bool {
 }
 
 /// All agents, sorted by namespace and name. `objects` has their AgentRollouts and Deployments.
-pub fn agent_views(agents: &[Arc<Object>], objects: &[Arc<Object>], now: Timestamp) -> Vec<AgentView> {
+pub(crate) fn agent_views(agents: &[Arc<Object>], objects: &[Arc<Object>], now: Timestamp) -> Vec<AgentView> {
     let mut by_name: BTreeMap<(&str, &str), Vec<Arc<Object>>> = BTreeMap::new();
     let kinds: Vec<Kind> = RouterKind::of_routes().collect();
     let (routes, others): (Vec<_>, Vec<_>) = objects.iter().partition(|object| kinds.contains(&object.kind()));

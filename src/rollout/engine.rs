@@ -1,11 +1,14 @@
 //! One evaluation: the next state of the rollout, and the writes that follow from it.
 
 use jiff::Timestamp;
+use serde_json::json;
 
 use crate::api::FieldError;
-use crate::rollout::Evaluation;
+use crate::decision::Decision;
+use crate::rollout::fact::Fact;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::deployment::own_deployments;
+use crate::rollout::input::measurement::MeasurementRequest;
 use crate::rollout::input::routes::{hides_candidate, reaching_users};
 use crate::rollout::input::world::World;
 use crate::rollout::plan::Plan;
@@ -14,9 +17,30 @@ use crate::rollout::rules::waiting::Awaited;
 use crate::rollout::rules::{decision, pods, replicas, transition};
 use crate::rollout::status;
 use crate::rollout::status::report::{self, RolloutReport};
+use crate::rollout::status::waits_for::WaitsFor;
 use crate::rollout::writes::omnia_operator::{self, Handover};
 use crate::rollout::writes::record::{commit_or_patch, plan_record, plan_status};
 use crate::rollout::writes::{adoption, autoscaler, user_objects, workloads};
+
+/// What to do about one agent.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Evaluation {
+    /// The writes, in order. After an error the rest is skipped, and the next evaluation starts
+    /// anew.
+    pub(crate) plan: Plan,
+    /// What happened, to be reported once [`Stage::Record`] is done. No later evaluation repeats
+    /// it.
+    pub(crate) facts: Vec<Fact>,
+    /// The decision to commit to the config branch. `None` also cancels an earlier decision that is
+    /// not pushed yet.
+    pub(crate) decision: Option<Decision>,
+    /// When to evaluate again, if no object changes before.
+    pub(crate) wake_at: Option<Timestamp>,
+    /// The measurements to take. Their results belong into the next [`World`].
+    pub(crate) measurements: Vec<MeasurementRequest>,
+    /// The state of the agent, for people.
+    pub(crate) report: RolloutReport,
+}
 
 /// Decides what to do about one agent.
 pub(crate) fn evaluate(world: &World, now: Timestamp) -> Evaluation {
@@ -36,12 +60,13 @@ pub(crate) fn evaluate(world: &World, now: Timestamp) -> Evaluation {
     };
     let next = transition::next(&agent);
     let rollout = next.state.active.as_ref();
+    let decision = decision::due(&agent, &next);
+    let in_summary = WaitsFor::is_in_summary(world).then(|| json!(report::waits_for(&agent, &next, decision.as_ref())));
 
     let mut plan = Plan::default();
-    let is_missing = plan_record(&agent, &next, &mut plan);
+    let is_missing = plan_record(&agent, &next, in_summary, &mut plan);
     let targets = replicas::targets(&agent, rollout, &next.pods);
     let problems = workloads::plan(&agent, &next.state, targets, &mut plan);
-    let decision = decision::due(&agent, &next);
     let decision = decision.and_then(|decision| commit_or_patch(&agent, decision, &mut plan));
     let problem = problems.routes.as_ref().filter(|_| rollout.is_some()).or(problems.candidate.as_ref());
     let report = report::report(&agent, &next, decision.as_ref(), problem);

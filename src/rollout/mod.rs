@@ -42,12 +42,8 @@ pub(crate) mod status;
 mod tests;
 pub(crate) mod writes;
 
-use jiff::Timestamp;
-
-use crate::decision::Decision;
-
 pub use crate::released::rollout::{
-    after, background, conversations, evaluate, freeze, measurement, on_edit, report, untold,
+    Evaluation, RolloutReport, after, background, conversations, evaluate, freeze, measurement, on_edit, report, untold,
 };
 pub use crate::released::world::{self, World};
 pub use fact::Fact;
@@ -72,26 +68,5 @@ pub(crate) use rules::transition::WATCH_RETRY;
 pub use rules::waiting::Awaited;
 pub use state::active::PhaseName;
 pub use state::{ActiveRollout, Phase, RejectedCandidate, RolloutState, StepPosition};
-pub use status::report::RolloutReport;
 pub(crate) use status::with_failure;
 pub(crate) use writes::omnia_operator::is_contested;
-
-/// What to do about one agent.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Evaluation {
-    /// The writes, in order. After an error the rest is skipped, and the next evaluation starts
-    /// anew.
-    pub plan: Plan,
-    /// What happened, to be reported once [`Stage::Record`] is done. No later evaluation repeats
-    /// it.
-    pub facts: Vec<Fact>,
-    /// The decision to commit to the config branch. `None` also cancels an earlier decision that is
-    /// not pushed yet.
-    pub decision: Option<Decision>,
-    /// When to evaluate again, if no object changes before.
-    pub wake_at: Option<Timestamp>,
-    /// The measurements to take. Their results belong into the next [`World`].
-    pub measurements: Vec<MeasurementRequest>,
-    /// The state of the agent, for people.
-    pub report: RolloutReport,
-}

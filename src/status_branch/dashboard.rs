@@ -4,7 +4,8 @@ use std::cmp::Reverse;
 use std::fmt::Write as _;
 
 use crate::ids::{AgentKey, ClusterName};
-use crate::report::{AgentStatus, LastOutcome, RolloutStatus};
+use crate::report::status::AgentStatus;
+use crate::report::{LastOutcome, RolloutStatus};
 use crate::status_branch::{history_path, status_path};
 use crate::text::counted;
 
@@ -35,7 +36,7 @@ pub struct Overview {
 impl Overview {
     /// The overview of all agents. If they do not fit on one page, agents with a rollout in
     /// progress come first, then agents that wait for something, then agents that were rolled back.
-    pub fn of<'a>(statuses: impl IntoIterator<Item = &'a AgentStatus>) -> Self {
+    pub(crate) fn of_agents<'a>(statuses: impl IntoIterator<Item = &'a AgentStatus>) -> Self {
         let mut all: Vec<&AgentStatus> = statuses.into_iter().collect();
         let (agents, rollouts) = (all.len(), all.iter().filter(|status| status.rollout.is_some()).count());
         let was_rolled_back =

@@ -25,12 +25,14 @@ use sha2::{Digest as _, Sha256};
 
 use crate::ids::{AgentKey, ClusterName, RolloutId, SourceName, TreePath};
 use crate::report::applied::SourceRecord;
-use crate::report::{AgentStatus, ClusterRecord, RolloutHistory, deprecated};
+use crate::report::status::AgentStatus;
+use crate::report::{ClusterRecord, RolloutHistory, deprecated};
 use crate::text::one_line;
 
 pub use self::dashboard::Overview;
 pub use self::message::commit_message;
 pub use self::retention::limit_histories;
+pub use crate::released::report::render;
 
 /// The default name of a status branch begins with this, and ends with the name of the cluster.
 pub const DEFAULT_PREFIX: &str = "serin/status/";
@@ -48,7 +50,7 @@ pub const DASHBOARD: &str = "README.md";
 const HEADER: &str = "# Written by Serin. Changes to this file are overwritten: edit the config branch instead.\n";
 
 /// Renders the dashboard and the files of these agents and rollouts.
-pub fn render(
+pub(crate) fn render_files(
     cluster: &ClusterName,
     overview: &Overview,
     statuses: &[AgentStatus],

@@ -30,6 +30,7 @@ fn idle(name: &str) -> AgentStatus {
         phase: PhaseName::Idle,
         rollout: None,
         stable_version: Some("1.0.0".to_owned()),
+        waits_for: None,
         message: String::new(),
         conditions: vec![AgentCondition {
             kind: "Ready".to_owned(),
@@ -148,7 +149,7 @@ fn render(
     statuses: &[AgentStatus],
     histories: &[RolloutHistory],
 ) -> BTreeMap<TreePath, Vec<u8>> {
-    super::render(cluster, &Overview::of(statuses), statuses, histories)
+    super::render_files(cluster, &Overview::of_agents(statuses), statuses, histories)
 }
 
 fn cluster() -> ClusterName {
@@ -309,9 +310,9 @@ fn the_dashboard_shows_all_agents_in_order() {
 
 #[test]
 fn the_dashboard_lists_invalid_manifests_of_agents_that_do_not_exist_yet() {
-    let mut overview = Overview::of(&[]);
+    let mut overview = Overview::of_agents(&[]);
     overview.invalid = vec![(AgentKey::new("production", "new"), "a.yaml:3:1: unknown field `rolout`".to_owned())];
-    let page = text(&super::render(&cluster(), &overview, &[], &[]), "README.md");
+    let page = text(&super::render_files(&cluster(), &overview, &[], &[]), "README.md");
     let expected = "1 manifest not applied yet:\n\n* production/new: a.yaml:3:1: unknown field \\`rolout\\`\n";
     assert!(page.contains(expected), "{page}");
 }
@@ -406,8 +407,12 @@ fn a_dashboard_of_too_many_agents_shows_rollouts_and_unhealthy_agents_first() {
 fn an_edit_of_some_files_leaves_the_others() {
     let old = digests(&render(&cluster(), &[in_flight(), idle("sales-agent"), idle("gone")], &[history()]));
     let path = |name: &str| TreePath::new(format!("production/{name}/status.yaml"));
-    let new =
-        super::render(&cluster(), &Overview::of(&[idle("sales-agent"), in_flight()]), &[idle("sales-agent")], &[]);
+    let new = super::render_files(
+        &cluster(),
+        &Overview::of_agents(&[idle("sales-agent"), in_flight()]),
+        &[idle("sales-agent")],
+        &[],
+    );
     let deleted = [path("gone"), path("sales-agent"), path("never-there")];
     let edits = changed_among(&old, &new, &deleted);
     assert_eq!(edits.keys().cloned().collect::<Vec<_>>(), [TreePath::new(DASHBOARD), path("gone")]);

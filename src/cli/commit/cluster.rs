@@ -12,7 +12,8 @@ use crate::cli::status::{AgentInCluster, live_agent, status_on_branch};
 use crate::clock::{Clock, SystemClock};
 use crate::ids::{AgentKey, BranchName, ClusterName, CommitSha, TreePath};
 use crate::report::applied::SourceRecord;
-use crate::report::{AgentStatus, ClusterRecord, DecidedDirectory, SourceStatus};
+use crate::report::status::AgentStatus;
+use crate::report::{ClusterRecord, DecidedDirectory, SourceStatus};
 use crate::rollout::input::freeze::{ActiveFreeze, FREEZE_FILE, Freeze, active_freeze};
 use crate::settings::{Environment, GivenSettings};
 

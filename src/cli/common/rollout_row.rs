@@ -8,7 +8,8 @@ use crate::cli::common::paint::Paint;
 use crate::cluster::simulated::SimulatedCluster;
 use crate::ids::{AgentKey, Weight};
 use crate::object::{Kind, ObjectKey};
-use crate::report::{AgentView, PodCounts};
+use crate::report::PodCounts;
+use crate::report::view::AgentView;
 use crate::simulation::pack_version;
 
 /// The usual width of the step column.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::ids::AgentKey;
 use crate::manifest::{check_label_value, check_qualified_name};
-use crate::report::AgentStatus;
+use crate::report::status::AgentStatus;
 use crate::spelling::nearest;
 
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -23,11 +23,11 @@ use crate::reconcile::agent::observe::{all_of, observe};
 use crate::reconcile::daemon::serve::workload_settings;
 use crate::reconcile::source::LoadedCommit;
 use crate::reconcile::sync::synced_kinds;
-use crate::rollout::engine::evaluate;
+use crate::rollout::engine::{Evaluation, evaluate};
 use crate::rollout::input::world::World;
 use crate::rollout::routing::istio::mesh::is_mesh;
 use crate::rollout::{
-    AgentOrigin, ClusterManifest, DecisionProgress, Evaluation, Fact, GitView, ManifestStatus, RolloutState, Write,
+    AgentOrigin, ClusterManifest, DecisionProgress, Fact, GitView, ManifestStatus, RolloutState, Write,
 };
 use crate::text::counted;
 use crate::workload::MeshUse;

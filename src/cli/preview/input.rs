@@ -28,7 +28,7 @@ use crate::manifest::{Diagnostic, POLICY_FILE};
 use crate::object::{Kind, Object, ObjectKey};
 use crate::reconcile::agent::reference_index::Referent;
 use crate::reconcile::source::SourceOptions;
-use crate::report::AgentStatus;
+use crate::report::status::AgentStatus;
 use crate::rollout::rules::remembered;
 use crate::settings::{Environment, GivenSettings, SettingsUse, load};
 use crate::simulation::FileTexts;

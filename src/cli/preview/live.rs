@@ -11,7 +11,6 @@ use crate::cli::common::connect::{connection, with_cluster_timeout};
 use crate::cli::common::live_objects::LiveObjects;
 use crate::cli::exit::Failure;
 use crate::cli::preview::input::{KnownAgents, PreviewedSource};
-use crate::cli::status::agent_views;
 use crate::clock::{Clock, SystemClock};
 use crate::cluster::api_server::{ApiServer, ApiServerOptions};
 use crate::decision::possible_outcomes;
@@ -22,6 +21,7 @@ use crate::object::{FieldManager, Kind, Object, ObjectKey, Part};
 use crate::reconcile::source::{LoadedCommit, SourceOptions};
 use crate::reconcile::sync::cluster_manifest;
 use crate::report::AgentCondition;
+use crate::report::view::agent_views;
 use crate::settings::{Environment, GivenSettings};
 
 /// What a source has applied to a cluster, as a repository, and what happens to its agents.

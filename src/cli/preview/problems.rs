@@ -15,7 +15,7 @@ use crate::manifest::{
 };
 use crate::object::{Kind, ObjectKey};
 use crate::policy::check_policies;
-use crate::report::AgentStatus;
+use crate::report::status::AgentStatus;
 use crate::rollout::ClusterManifest;
 use crate::rollout::rules::on_edit::rolls_out_edits;
 

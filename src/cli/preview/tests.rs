@@ -3,7 +3,7 @@ use jiff::{SignedDuration, Timestamp};
 use super::metric::PreviewedMetric;
 use super::*;
 use crate::ids::TreePath;
-use crate::report::AgentStatus;
+use crate::report::status::AgentStatus;
 use crate::simulation::{Simulation, source};
 use crate::status_branch::{parse, status_path};
 

@@ -12,8 +12,10 @@ use crate::cluster::ClusterReader as _;
 use crate::cluster::api_server::{ApiServer, ApiServerOptions};
 use crate::ids::{AgentKey, CommitSha};
 use crate::object::ObjectKey;
+use crate::report::SourceStatus;
 use crate::report::applied::SourceRecord;
-use crate::report::{AgentStatus, AgentView, SourceStatus};
+use crate::report::status::AgentStatus;
+use crate::report::view::AgentView;
 use crate::settings::{Environment, GivenSettings};
 
 /// An agent in the cluster.

@@ -2,8 +2,8 @@
 
 use jiff::Timestamp;
 
-use crate::report::AgentView;
 use crate::report::times::span;
+use crate::report::view::AgentView;
 use crate::text::{render_columns, render_table};
 
 const HEADERS: [&str; 10] =

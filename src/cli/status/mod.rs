@@ -30,12 +30,12 @@ use crate::cli::status::page::{render_page, render_restarts};
 use crate::cli::status::status_branch::StatusBranchReader;
 use crate::clock::{Clock, SystemClock};
 use crate::report::deprecated::WithDeprecatedKeys;
+use crate::report::view;
 use crate::settings::{Environment, GivenSettings, setting_flags};
 use crate::text::render_columns;
 
-pub use crate::report::{
-    AgentPods, AgentView, DecisionView, NextEvent, PodCounts, StepState, StepView, UnreadyPod, agent_views,
-};
+pub use crate::released::report::{AgentView, agent_views};
+pub use crate::report::{AgentPods, DecisionView, NextEvent, PodCounts, StepState, StepView, UnreadyPod};
 pub(crate) use current::{
     AgentInCluster, BranchStatuses, live_agent, sources_in_cluster, status_on_branch, statuses_on_branch,
 };
@@ -110,9 +110,9 @@ pub enum StatusFormat {
 #[derive(Clone)]
 enum Shown {
     /// All that were selected.
-    List(Vec<AgentView>),
+    List(Vec<view::AgentView>),
     /// The one that was named.
-    Agent(Box<AgentView>),
+    Agent(Box<view::AgentView>),
 }
 
 /// Shows the selected agents.
@@ -160,7 +160,7 @@ pub fn run(args: &StatusArgs, given: &GivenSettings, environment: &Environment) 
 }
 
 /// Adds what only the status branch has, if the user named a repository.
-async fn with_history(mut view: AgentView, given: &GivenSettings, environment: &Environment) -> AgentView {
+async fn with_history(mut view: view::AgentView, given: &GivenSettings, environment: &Environment) -> view::AgentView {
     if given.text("sources[].repo").is_some() {
         let added = async { StatusBranchReader::open(given, environment).await?.complete(&mut view).await };
         if let Err(failure) = added.await {
@@ -203,7 +203,7 @@ fn render(shown: &Shown, args: &StatusArgs) -> Result<String, Failure> {
 }
 
 /// Renders `NAMESPACE/NAME`, one agent a line.
-fn render_names(views: &[AgentView]) -> String {
+fn render_names(views: &[view::AgentView]) -> String {
     render_columns(&views.iter().map(|view| [view.status.agent.to_string()]).collect::<Vec<_>>())
 }
 

@@ -6,7 +6,8 @@ use jiff::Timestamp;
 
 use crate::decision::step_label;
 use crate::report::times::{absolute, moment, span};
-use crate::report::{AgentView, DecisionView, MetricHistory, PodCounts, RolloutOutcome, StepState, StepView};
+use crate::report::view::AgentView;
+use crate::report::{DecisionView, MetricHistory, PodCounts, RolloutOutcome, StepState, StepView};
 use crate::rollout::PhaseName;
 use crate::rollout::state::cases::QuotedAnswers;
 use crate::rollout::state::measurements::{MetricRecord, TakenMeasurement};

@@ -18,8 +18,9 @@ use crate::manifest::Namespaces;
 use crate::object::{Kind, Object, ObjectKey};
 use crate::reconcile::leader::unheld_since;
 use crate::report::applied::SourceRecord;
+use crate::report::status::AgentStatus;
 use crate::report::times::absolute;
-use crate::report::{AgentStatus, SourceStatus, SourcesStatus, missing_agents, problem_of};
+use crate::report::{SourceStatus, SourcesStatus, missing_agents, problem_of};
 
 /// What is known of each Serin in the cluster. Usually there is one.
 #[derive(Clone, Debug, Default)]

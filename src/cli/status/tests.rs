@@ -1,14 +1,14 @@
 use std::sync::Arc;
 
-use serde_json::json;
-
 use jiff::Timestamp;
+use serde_json::json;
 
 use super::*;
 use crate::api::names;
 use crate::cluster::ClusterError;
 use crate::cluster::simulated::{ClusterFault, SimulatedCluster};
 use crate::object::{Kind, Object};
+use crate::report::view::{AgentView, agent_views};
 
 fn object(value: serde_json::Value) -> Arc<Object> {
     Arc::new(Object::from_value(value).unwrap())

@@ -11,9 +11,11 @@ use crate::decision::RollbackReason;
 use crate::git::CommitInfo;
 use crate::ids::{AgentKey, CommitSha, Digest, RolloutId, Weight};
 use crate::object::Object;
+use crate::report::status::AgentStatus;
+use crate::report::view::AgentView;
 use crate::report::{
-    AgentStatus, FormatVersion, HistoryEvent, LastOutcome, PromotionRevert, RolloutHistory, RolloutOutcome,
-    RolloutStatus, StepHistory,
+    FormatVersion, HistoryEvent, LastOutcome, PromotionRevert, RolloutHistory, RolloutOutcome, RolloutStatus,
+    StepHistory,
 };
 use crate::rollout::PhaseName;
 use crate::rollout::state::{CandidateVersion, RejectedCandidate, RolloutState};
@@ -498,6 +500,7 @@ fn branch_status() -> AgentStatus {
             all_steps: ["setWeight 25", "setWeight 50", "pause until resumed"].map(str::to_owned).to_vec(),
         }),
         stable_version: Some("1.0.0".to_owned()),
+        waits_for: None,
         message: "step 2: setWeight 50: waiting for 1 available pod".to_owned(),
         conditions: Vec::new(),
         last_outcome: Some(LastOutcome {

@@ -28,8 +28,8 @@ use crate::cluster::api_server::{ApiServer, ApiServerOptions, WatchState, Watche
 use crate::cluster::{ClusterError, ClusterReader as _};
 use crate::manifest::Namespaces;
 use crate::object::Kind;
-use crate::report::AgentView;
 use crate::report::deprecated::WithDeprecatedKeys;
+use crate::report::view::AgentView;
 use crate::rollout::RouterKind;
 use crate::settings::{Environment, GivenSettings};
 use crate::text::{one_line, without_controls};

@@ -13,9 +13,10 @@ use crate::cli::exit::Failure;
 use crate::git::RepositoryError;
 use crate::ids::{AgentKey, BlobId, BranchName, CommitSha, TreePath};
 use crate::object::ObjectKey;
+use crate::report::RolloutHistory;
 use crate::report::applied::SourceRecord;
 use crate::report::commit_result::{ChangeResult, CommittedChange, LaterState};
-use crate::report::{AgentStatus, RolloutHistory};
+use crate::report::status::AgentStatus;
 use crate::status_branch::{agent_directory, parse, status_path};
 
 /// Serin writes no larger documents.

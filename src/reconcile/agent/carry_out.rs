@@ -14,8 +14,9 @@ use crate::reconcile::news::News;
 use crate::reconcile::source::{LoadedCommit, Source};
 use crate::reconcile::sync::apply_manifest::why_refused;
 use crate::reconcile::{Controller, NextTasks, PassError, Task};
+use crate::rollout::engine::Evaluation;
 use crate::rollout::input::world::World;
-use crate::rollout::{Evaluation, Stage, Write};
+use crate::rollout::{Stage, Write};
 use crate::telemetry::event;
 
 impl Controller {

@@ -13,7 +13,7 @@ use crate::reconcile::source::manifest_history::{earlier_file, read_manifest};
 use crate::reconcile::source::{LoadedCommit, Source};
 use crate::reconcile::status::MAX_FILE_BYTES;
 use crate::reconcile::{Controller, PassError};
-use crate::report::AgentStatus;
+use crate::report::status::AgentStatus;
 use crate::rollout::RolloutState;
 use crate::rollout::rules::remembered;
 use crate::rollout::state::recorded_state;

@@ -5,7 +5,9 @@ use jiff::Timestamp;
 use crate::ids::AgentKey;
 use crate::reconcile::Controller;
 use crate::reconcile::news::{News, Receiver};
-use crate::rollout::{Evaluation, Fact, PhaseName, RolloutReport, StepPosition};
+use crate::rollout::engine::Evaluation;
+use crate::rollout::status::report::RolloutReport;
+use crate::rollout::{Fact, PhaseName, StepPosition};
 use crate::telemetry::{Metrics, event};
 
 pub(super) struct LogAndMetrics;

@@ -15,8 +15,9 @@ use crate::decision::Decision;
 use crate::ids::{CommitSha, SourceName};
 use crate::reconcile::leader::Leading;
 use crate::reconcile::{Controller, PassError};
+use crate::rollout::Fact;
 use crate::rollout::input::world::World;
-use crate::rollout::{Fact, RolloutReport};
+use crate::rollout::status::report::RolloutReport;
 
 const RECEIVERS: [&dyn Receiver; 4] =
     [&log::LogAndMetrics, &history::Histories, &notifications::StartNotifications, &events::KubernetesEvents];

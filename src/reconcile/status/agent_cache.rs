@@ -14,9 +14,12 @@ use crate::decision::{Decision, Outcome};
 use crate::ids::{AgentKey, CommitSha, RolloutId, SourceName, TreePath};
 use crate::object::{Object, ObjectKey, short_hash};
 use crate::reconcile::source::LoadedCommit;
-use crate::report::{AgentStatus, RolloutHistory, RolloutOutcome, RolloutStart};
+use crate::report::status::AgentStatus;
+use crate::report::{RolloutHistory, RolloutOutcome, RolloutStart};
+use crate::rollout::Fact;
+use crate::rollout::engine::Evaluation;
 use crate::rollout::plan::MAX_DELAY;
-use crate::rollout::{Evaluation, Fact, RolloutReport};
+use crate::rollout::status::report::RolloutReport;
 use crate::status_branch::{Overview, history_path, is_status_path, parse, status_path};
 
 /// How many rollouts of each agent are remembered. Several can end between two commits to the
@@ -253,7 +256,7 @@ impl AgentCache {
                 report.state.active.as_ref().map(|active| active.candidate.title.as_str()).unwrap_or_default()
             }
         };
-        known.history_of(agent, rollout, title, now).add(fact, config_commit, report, now);
+        known.history_of(agent, rollout, title, now).add_fact(fact, config_commit, report, now);
         known.is_unpublished = true;
     }
 
@@ -385,7 +388,7 @@ impl AgentCache {
             known.is_unpublished = known.histories.iter().any(|known| known.is_partial);
         }
         let all: Vec<&CachedAgent> = agents.of(sources).map(|(_, known)| &*known).collect();
-        let overview = Overview::of(all.into_iter().filter_map(|known| known.status.as_ref()));
+        let overview = Overview::of_agents(all.into_iter().filter_map(|known| known.status.as_ref()));
         StatusData { overview, statuses, histories }
     }
 }

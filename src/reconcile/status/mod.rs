@@ -14,6 +14,10 @@ mod sources;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use agent_cache::AgentCache;
+use applied::AppliedCommits;
+use branches::StatusBranches;
+
 use crate::api::duration::after;
 use crate::git::{NewCommit, Publication, PublishOutcome, Snapshot, with_prefix};
 use crate::ids::{AgentKey, BlobId, BranchName, CommitSha, SourceName, TreePath};
@@ -24,16 +28,12 @@ use crate::reconcile::source::Source;
 use crate::reconcile::status::agent_cache::StatusData;
 use crate::reconcile::status::branches::{ComparedFiles, StatusPass};
 use crate::reconcile::{Controller, NextTasks, PassError, Task};
-use crate::report::AgentStatus;
+use crate::report::status::AgentStatus;
 use crate::status_branch::{
-    CLUSTER, DASHBOARD, Overview, SOURCES, commit_message, is_status_path, limit_histories, render, render_cluster,
-    render_source,
+    CLUSTER, DASHBOARD, Overview, SOURCES, commit_message, is_status_path, limit_histories, render_cluster,
+    render_files, render_source,
 };
 use crate::telemetry::event;
-
-use agent_cache::AgentCache;
-use applied::AppliedCommits;
-use branches::StatusBranches;
 
 /// The state of [`Task::Status`].
 pub(super) struct StatusMemory {
@@ -206,7 +206,7 @@ impl Controller {
                 // A source without agents needs no branch.
                 return Ok(());
             }
-            let mut files = render(&self.options.cluster_name, &overview, &statuses, &histories);
+            let mut files = render_files(&self.options.cluster_name, &overview, &statuses, &histories);
             files.extend([render_cluster(&self.cluster_record(target))]);
             files.extend(records);
             let mut edits = self.status.branches.edits(pass, &extent, &files);

@@ -8,7 +8,7 @@ use crate::reconcile::news::log::log_changes;
 use crate::reconcile::source::Source;
 use crate::reconcile::telling::AgentNews;
 use crate::reconcile::{Controller, Task};
-use crate::rollout::Evaluation;
+use crate::rollout::engine::Evaluation;
 use crate::telemetry::event;
 
 impl Controller {

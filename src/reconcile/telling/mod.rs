@@ -21,9 +21,10 @@ use crate::object::Object;
 use crate::reconcile::source::Source;
 use crate::reconcile::{Controller, Task};
 use crate::report::commit_page::RolloutLine;
+use crate::rollout::Awaited;
 use crate::rollout::input::world::Audience;
 use crate::rollout::state::untold::{OutcomeReceipt, UntoldOutcome};
-use crate::rollout::{Awaited, RolloutReport};
+use crate::rollout::status::report::RolloutReport;
 use crate::ui::page::rollout_url;
 
 pub(crate) use recipient::Recipient;

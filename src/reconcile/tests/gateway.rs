@@ -4,7 +4,7 @@ use super::*;
 use crate::api::gateway::items;
 use crate::cluster::Cluster as _;
 use crate::object::MergePatch;
-use crate::report::AgentView;
+use crate::report::view::AgentView;
 
 const PAUSED: &str = "[{setWeight: 10}, {pause: {duration: 5m}}, {setWeight: 50}, {pause: {duration: 5m}}]";
 const OWN: &str = "{gateway: {parentRefs: [{name: edge}]}}";

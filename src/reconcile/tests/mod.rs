@@ -54,7 +54,8 @@ use crate::reconcile::Task;
 use crate::reconcile::daemon::queue::WorkQueue;
 use crate::reconcile::leader::Leading;
 use crate::reconcile::source::{Source, SourceOptions};
-use crate::report::{AgentHealth, AgentStatus};
+use crate::report::AgentHealth;
+use crate::report::status::AgentStatus;
 use crate::simulation::{self, Simulation};
 use crate::status_branch::parse;
 

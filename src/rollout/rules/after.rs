@@ -72,10 +72,12 @@ pub(crate) fn why_held(agent: &AgentContext<'_>, candidate: &AgentVersion) -> Op
     if release == Release::of(agent, &agent.stable) {
         return None;
     }
-    let held = |why: String, until| {
-        Some(WaitReason::EarlierStage { message: format!("{} not started: {why}", release.title()), until })
+    let held_for = |what: String, why: String, until| {
+        Some(WaitReason::EarlierStage { message: format!("{} not started: {why}", release.title()), what, until })
     };
-    let waiting = format!("waiting for {other} to promote it");
+    let promotion = format!("{other} to promote it");
+    let held = |why, until| held_for(promotion.clone(), why, until);
+    let waiting = format!("waiting for {promotion}");
     let (state, again_at) = match &agent.world.gates.earlier_stage {
         EarlierStage::Itself => return None,
         EarlierStage::Unread => return held(waiting, None),
@@ -96,7 +98,8 @@ pub(crate) fn why_held(agent: &AgentContext<'_>, candidate: &AgentVersion) -> Op
             let end = after(run.since, rule.soak);
             let why =
                 format!("waiting until {}, when {other} has run it for {soak}", end.strftime("%Y-%m-%dT%H:%M:%SZ"));
-            return held(why, Some(end.min(again_at))).filter(|_| agent.now < end && !rule.soak.is_zero());
+            let held = held_for(format!("{other} to run it for {soak}"), why, Some(end.min(again_at)));
+            return held.filter(|_| agent.now < end && !rule.soak.is_zero());
         }
         _ if ran.is_some() => format!("{other} has replaced it before it ran there for {soak}"),
         _ if past.is_some() => format!("{waiting}; it was rolled back there"),

@@ -62,7 +62,8 @@ impl WatchedMetric {
         if evidence.standing == Standing::Held {
             return Some(WaitReason::Undecided { message, resume: None, is_in_git: agent.is_in_git() });
         }
-        evidence.standing.is_open().then_some(WaitReason::Samples(message))
+        let max_samples = [(metric.name.clone(), rule.max_samples)].into();
+        evidence.standing.is_open().then_some(WaitReason::Samples { message, max_samples })
     }
 }
 

@@ -2,9 +2,11 @@
 //!
 //! No message has a remaining time or a changing number of pods, so that waiting causes no writes.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use jiff::{SignedDuration, Timestamp};
+use serde::{Deserialize, Serialize};
 
 use crate::api::duration::render_duration;
 use crate::api::{Reason, names};
@@ -76,8 +78,8 @@ pub(crate) enum WaitReason {
     AnalysisFailed { message: String, is_stopped: bool, is_in_git: bool },
     /// A value of a metric.
     CannotMeasure { message: String, since: Timestamp, is_overdue: bool },
-    /// More samples for a verdict. Has the name of the metric and what its samples show.
-    Samples(String),
+    /// More samples for the verdicts of these metrics. `message` says what their samples show.
+    Samples { message: String, max_samples: BTreeMap<String, u32> },
     /// A person, because the samples have not decided. `resume` is the value of the annotation that
     /// ends the step.
     Undecided { message: String, resume: Option<String>, is_in_git: bool },
@@ -112,7 +114,7 @@ pub(crate) enum WaitReason {
     /// Its spec has a problem that a person has to solve.
     CannotStart(String),
     /// The agent in `rollout.after` has not run it. `until` is when to look again.
-    EarlierStage { message: String, until: Option<Timestamp> },
+    EarlierStage { message: String, what: String, until: Option<Timestamp> },
     /// Another cluster decides about the agent.
     DecidedElsewhere,
     /// The Deployment of an earlier candidate still exists.
@@ -134,6 +136,36 @@ pub(crate) enum OtherFault {
     Shared,
     /// The cluster has taken pods away.
     Disruption,
+}
+
+/// The kind of thing that an agent waits for: `waitsFor.reason` in its status.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum WaitCause {
+    Pods,
+    Routes,
+    Connections,
+    /// The end of a pause with a duration.
+    Pause,
+    /// A person who ends a pause without one.
+    Resume,
+    Measurements,
+    /// A value of a metric that cannot be measured.
+    MetricValue,
+    /// A person, because the samples of a verdict have not decided.
+    Undecided,
+    Freeze,
+    EarlierStage,
+    /// The commit of a decision.
+    Commit,
+    /// A person who merges the pull request of a decision.
+    Review,
+    /// A person who solves a problem.
+    Problem,
+    /// The AgentRollout.
+    State,
+    /// Anything else, such as a reason of a later version.
+    #[serde(other)]
+    Other,
 }
 
 /// What a person should know if a rollout waits for it too long.
@@ -183,7 +215,7 @@ impl WaitReason {
             | Self::ScaleDown { .. }
             | Self::Routes
             | Self::Service { .. }
-            | Self::Samples(_)
+            | Self::Samples { .. }
             | Self::FirstMeasurement(_)
             | Self::PassingMeasurement(_)
             | Self::Connections(_)
@@ -200,6 +232,37 @@ impl WaitReason {
             | Self::NotRecorded(None)
             | Self::Trigger(_) => None,
         }
+    }
+
+    /// What Serin waits for, with the words after "waiting for". `None`: it waits for a person, or
+    /// for nothing that has a name.
+    pub(crate) fn object(&self) -> Option<(WaitCause, String)> {
+        use WaitCause::{Commit, Connections, EarlierStage, Measurements, Pods, Routes, State};
+        Some(match self {
+            Self::CandidatePods { needed } => (Pods, format!("{} of the candidate", counted(needed, "available pod"))),
+            Self::Calm { needed, .. } => {
+                (Pods, format!("the pods of the candidate to stay ready for {}", render_duration(*needed)))
+            }
+            Self::OtherFault(_) => (Pods, "the pods of the candidate".to_owned()),
+            Self::StablePods { needed } => (Pods, format!("{} of stable", counted(needed, "ready pod"))),
+            Self::ScaleDown { version, needed } => {
+                (Pods, format!("{version} to scale down to {}", counted(needed, "pod")))
+            }
+            Self::FirstDeployment { .. } => (Pods, "all pods of the stable version to become available".to_owned()),
+            Self::EarlierCandidate => (Pods, "the pods of an earlier candidate to terminate".to_owned()),
+            Self::Routes => (Routes, "the routes to change".to_owned()),
+            Self::Service { hides: true } => (Routes, "the Service to select only the pods of stable".to_owned()),
+            Self::Service { hides: false } => (Routes, "the Service to select the pods of the candidate".to_owned()),
+            Self::Connections(side) => {
+                (Connections, format!("open connections to the old pods of {} to end", side.omnia_variant()))
+            }
+            Self::FirstMeasurement(metric) => (Measurements, format!("the first measurement of {metric}")),
+            Self::PassingMeasurement(metric) => (Measurements, format!("a measurement of {metric} that passes")),
+            Self::PromotionPushed => (Commit, "the result of the promotion's push".to_owned()),
+            Self::NotRecorded(None) => (State, "the AgentRollout to be created".to_owned()),
+            Self::EarlierStage { what, .. } => (EarlierStage, what.clone()),
+            _ => return None,
+        })
     }
 
     /// The reason of the condition `RolloutActive`, if the agent is degraded.
@@ -221,10 +284,16 @@ impl WaitReason {
 
 impl fmt::Display for WaitReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let what = self.object().map(|(_, words)| words).unwrap_or_default();
         match self {
-            Self::CandidatePods { needed } => {
-                write!(f, "waiting for {} of the candidate", counted(needed, "available pod"))
-            }
+            Self::CandidatePods { .. }
+            | Self::ScaleDown { .. }
+            | Self::Routes
+            | Self::Service { .. }
+            | Self::Connections(_)
+            | Self::FirstMeasurement(_)
+            | Self::EarlierCandidate
+            | Self::NotRecorded(None) => write!(f, "waiting for {what}"),
             Self::CandidatePodsOverdue { needed, deadline, is_in_git } => write!(
                 f,
                 "the candidate does not have {} after {}; to roll back, {} or set rollback.mode to automatic",
@@ -232,13 +301,7 @@ impl fmt::Display for WaitReason {
                 render_duration(*deadline),
                 how_to_abort(*is_in_git)
             ),
-            Self::Calm { needed, failures } => {
-                write!(
-                    f,
-                    "waiting for the pods of the candidate to stay ready for {}; {failures}",
-                    render_duration(*needed)
-                )
-            }
+            Self::Calm { failures, .. } => write!(f, "waiting for {what}; {failures}"),
             Self::CalmOverdue { failures, deadline, is_in_git } => write!(
                 f,
                 "the candidate is still unstable after {}; {failures}; to roll back, {} or set rollback.mode to \
@@ -251,23 +314,10 @@ impl fmt::Display for WaitReason {
                     OtherFault::Shared => "the pods of stable fail too",
                     OtherFault::Disruption => "the cluster has no place for them",
                 };
-                write!(f, "waiting for the pods of the candidate; the progress deadline does not count while {why}")
+                write!(f, "waiting for {what}; the progress deadline does not count while {why}")
             }
-            Self::StablePods { needed } => {
-                write!(f, "waiting for {} of stable; the candidate still has traffic", counted(needed, "ready pod"))
-            }
-            Self::ScaleDown { version, needed } => {
-                write!(f, "waiting for {version} to scale down to {}", counted(needed, "pod"))
-            }
-            Self::Routes => f.write_str("waiting for the routes to change"),
+            Self::StablePods { .. } => write!(f, "waiting for {what}; the candidate still has traffic"),
             Self::SplitRefused => f.write_str("stable has all traffic"),
-            Self::Service { hides: true } => f.write_str("waiting for the Service to select only the pods of stable"),
-            Self::Service { hides: false } => {
-                f.write_str("waiting for the Service to select the pods of the candidate")
-            }
-            Self::Connections(side) => {
-                write!(f, "waiting for open connections to the old pods of {} to end", side.omnia_variant())
-            }
             Self::DeploymentWatch => f.write_str("pod status unknown: the Deployment watch is failing"),
             Self::Resume { value, other, is_in_git } => {
                 let (command, place) = if *is_in_git { ("run `serin resume`, or ", " in git") } else { ("", "") };
@@ -288,7 +338,7 @@ impl fmt::Display for WaitReason {
             Self::CannotMeasure { message, since, .. } => {
                 write!(f, "cannot measure since {}, retrying: {message}", since.strftime("%Y-%m-%dT%H:%M:%SZ"))
             }
-            Self::Samples(progress) => f.write_str(progress),
+            Self::Samples { message, .. } => f.write_str(message),
             Self::Undecided { message, resume, is_in_git } => {
                 let (is_in_git, promote) = (*is_in_git, how_to_promote(*is_in_git).to_owned());
                 let resume = resume.clone().map(|value| Self::Resume { value, other: None, is_in_git }.to_string());
@@ -299,13 +349,8 @@ impl fmt::Display for WaitReason {
                     how_to_abort(is_in_git)
                 )
             }
-            Self::FirstMeasurement(metric) => write!(f, "waiting for the first measurement of {metric}"),
-            Self::PassingMeasurement(metric) => {
-                write!(f, "waiting for a measurement of {metric} that passes; the last one has failed")
-            }
-            Self::PromotionPushed => f.write_str(
-                "waiting for the result of the promotion's push; the changed steps apply only if the push failed",
-            ),
+            Self::PassingMeasurement(_) => write!(f, "waiting for {what}; the last one has failed"),
+            Self::PromotionPushed => write!(f, "waiting for {what}; the changed steps apply only if the push failed"),
             Self::SpecChanged { title, is_in_git } => {
                 let (promote, abort) = (how_to_promote(*is_in_git), how_to_abort(*is_in_git));
                 write!(
@@ -335,7 +380,7 @@ impl fmt::Display for WaitReason {
                  in another commit"
             ),
             Self::FirstDeployment { candidate, is_in_git } => {
-                f.write_str("waiting for all pods of the stable version to become available")?;
+                write!(f, "waiting for {what}")?;
                 let promote = how_to_promote(*is_in_git);
                 candidate.iter().try_for_each(|title| write!(f, "; to replace it with {title} now, {promote}"))
             }
@@ -345,12 +390,10 @@ impl fmt::Display for WaitReason {
             Self::EarlierStage { message, .. } => f.write_str(message),
             Self::NotSynced => f.write_str("waiting until the manifest in git is applied"),
             Self::DecidedElsewhere => f.write_str("another cluster promotes the candidates in git"),
-            Self::EarlierCandidate => f.write_str("waiting for the pods of an earlier candidate to terminate"),
             Self::CrdMissing => f.write_str(
                 "candidate not started: the CRD agentrollouts.serin.dev is not installed; install it with \
                  `serin crds | kubectl apply -f -`",
             ),
-            Self::NotRecorded(None) => f.write_str("waiting for the AgentRollout to be created"),
             Self::NotRecorded(Some(why)) => write!(f, "cannot record the state of the rollout: {why}"),
             Self::Trigger(wait) => wait.fmt(f),
         }

@@ -5,6 +5,7 @@ mod conditions;
 mod endpoints;
 pub(crate) mod report;
 mod unsupported;
+pub(crate) mod waits_for;
 
 use conditions::{Condition, conditions, not_reconciled, synced, why_degraded};
 use jiff::Timestamp;
@@ -69,6 +70,9 @@ fn rollout(report: &RolloutReport, degraded: Option<&str>) -> Option<Value> {
         "stableVersion": report.state.stable_version().unwrap_or_default(),
         "currentWeight": report.desired_weight,
     });
+    if let Some(waits_for) = &report.waits_for {
+        status["waitsFor"] = json!(waits_for);
+    }
     let Some(rollout) = &report.state.active else {
         return (!report.message.is_empty()).then_some(status);
     };

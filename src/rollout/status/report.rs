@@ -9,30 +9,33 @@ use crate::rollout::input::git::{AgentOrigin, DecisionProgress, GitView, Overlay
 use crate::rollout::input::routes::{LiveRoutes, reaching_users};
 use crate::rollout::rules::pods::room;
 use crate::rollout::rules::transition::Transition;
-use crate::rollout::rules::waiting::{Awaited, WaitReason};
+use crate::rollout::rules::waiting::{Awaited, WaitCause, WaitReason};
 use crate::rollout::state::{ActiveRollout, Phase, PhaseName, RolloutState, StepPosition};
+use crate::rollout::status::waits_for::WaitsFor;
 use crate::rollout::status::why_not_synced;
 use crate::text::counted;
 
 /// The state of an agent in words.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct RolloutReport {
+pub(crate) struct RolloutReport {
     /// The phase of the rollout.
-    pub phase: PhaseName,
+    pub(crate) phase: PhaseName,
     /// The recorded state.
-    pub state: RolloutState,
+    pub(crate) state: RolloutState,
     /// The current step. `None` without a rollout and during a rollback.
-    pub step: Option<StepPosition>,
+    pub(crate) step: Option<StepPosition>,
     /// The candidate's share of traffic that the steps ask for.
-    pub desired_weight: Weight,
+    pub(crate) desired_weight: Weight,
     /// The candidate's share of traffic that reaches available pods.
-    pub delivered_weight: Weight,
+    pub(crate) delivered_weight: Weight,
     /// `status.rollout.message`: what happens, and what the agent waits for.
-    pub message: String,
+    pub(crate) message: String,
     /// What the agent waits for. `None` if it only waits for time, or for nothing.
-    pub waiting_for: Option<String>,
+    pub(crate) waiting_for: Option<String>,
     /// What a person should know about if it takes too long: the label `for` of a metric.
-    pub awaited: Option<Awaited>,
+    pub(crate) awaited: Option<Awaited>,
+    /// What the agent waits for, as a value. `None`: for a change of its spec, or for its own pods.
+    pub(crate) waits_for: Option<WaitsFor>,
 }
 
 impl RolloutReport {
@@ -57,6 +60,7 @@ impl RolloutReport {
             message,
             waiting_for: None,
             awaited: None,
+            waits_for: active.map(WaitsFor::in_phase),
             state,
         }
     }
@@ -76,6 +80,7 @@ pub(crate) fn report(
     let mut report = RolloutReport::new(next.state.clone(), deployments, routes, message);
     report.waiting_for = waiting_for;
     report.awaited = awaited(agent, next, decision);
+    report.waits_for = waits_for(agent, next, decision);
     if let Some(why) = problem {
         let colon = if report.message.is_empty() { "" } else { ": " };
         report.message = format!("{}{colon}{why}", report.message);
@@ -84,17 +89,31 @@ pub(crate) fn report(
     report
 }
 
+/// What an agent with a valid spec waits for. `decision` is the one that is due.
+pub(crate) fn waits_for(agent: &AgentContext<'_>, next: &Transition, decision: Option<&Decision>) -> Option<WaitsFor> {
+    if is_held_up(agent, decision) && is_in_review(agent) {
+        return Some(WaitsFor::of(WaitCause::Review));
+    }
+    let in_phase = next.state.active.as_ref().map(WaitsFor::in_phase);
+    match &next.waiting {
+        Some(reason) => WaitsFor::because(reason, in_phase),
+        None => in_phase,
+    }
+}
+
 fn awaited(agent: &AgentContext<'_>, next: &Transition, decision: Option<&Decision>) -> Option<Awaited> {
+    if is_held_up(agent, decision) {
+        return Some(if is_in_review(agent) { Awaited::Person } else { Awaited::Push });
+    }
+    next.waiting.as_ref().and_then(WaitReason::awaited)
+}
+
+/// Whether something keeps the decision from the config branch.
+fn is_held_up(agent: &AgentContext<'_>, decision: Option<&Decision>) -> bool {
     // Nothing depends on the removal of a settled candidate.
     let decision = decision.filter(|decision| decision.outcome != Outcome::Settled);
-    match &agent.world.origin {
-        AgentOrigin::Git(git)
-            if decision.is_some_and(|decision| git.decision.obstacle(decision.rollout.as_ref()).is_some()) =>
-        {
-            Some(if is_in_review(agent) { Awaited::Person } else { Awaited::Push })
-        }
-        AgentOrigin::Git(_) | AgentOrigin::ByHand => next.waiting.as_ref().and_then(WaitReason::awaited),
-    }
+    let AgentOrigin::Git(git) = &agent.world.origin else { return false };
+    decision.is_some_and(|decision| git.decision.obstacle(decision.rollout.as_ref()).is_some())
 }
 
 fn is_in_review(agent: &AgentContext<'_>) -> bool {

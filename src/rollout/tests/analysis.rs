@@ -4,9 +4,10 @@ use super::*;
 use crate::api::several_series::SeveralSeries;
 use crate::decision::{RollbackReason, commit_message};
 use crate::ids::{ClusterName, MetricValue};
-use crate::report::AgentStatus;
+use crate::report::status::AgentStatus;
+use crate::rollout::Phase;
 use crate::rollout::input::measurement::{MeasuredQuantity, MeasuredValue, Measurement};
-use crate::rollout::{Phase, RolloutReport};
+use crate::rollout::status::report::RolloutReport;
 
 /// A bench whose metrics can be measured.
 struct AnalysisBench {

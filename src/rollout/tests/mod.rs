@@ -37,10 +37,10 @@ use crate::cluster::simulated::managed_fields;
 use crate::decision::Decision;
 use crate::ids::CommitSha;
 use crate::object::{Apply, Kind, Object, ObjectKey, Part};
-use crate::rollout::engine::evaluate;
+use crate::rollout::engine::{Evaluation, evaluate};
 use crate::rollout::input::git::{AgentOrigin, DecisionProgress, GitView, ManifestStatus};
 use crate::rollout::input::world::World;
-use crate::rollout::{Evaluation, Fact, RolloutState, StepPosition, Write};
+use crate::rollout::{Fact, RolloutState, StepPosition, Write};
 use crate::workload::WorkloadSettings;
 
 /// An agent, the objects around it, and a clock.

@@ -8,9 +8,9 @@ use super::Bench;
 use crate::api::names;
 use crate::decision::{Outcome, RollbackReason};
 use crate::object::{Kind, Object, ObjectKey};
-use crate::rollout::engine::evaluate;
+use crate::rollout::engine::{Evaluation, evaluate};
 use crate::rollout::input::git::DecisionProgress;
-use crate::rollout::{CandidateRemoval, Evaluation, Fact, PhaseName, Write, WriteRefusal};
+use crate::rollout::{CandidateRemoval, Fact, PhaseName, Write, WriteRefusal};
 
 fn automatic(cooldown: &str) -> Bench {
     Bench::with_candidate(json!({

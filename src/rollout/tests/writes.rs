@@ -6,8 +6,8 @@ use serde_json::{Value, json};
 
 use super::Bench;
 use crate::object::{Expect, Kind, Object, ObjectKey, Part};
-use crate::rollout::engine::evaluate;
-use crate::rollout::{Evaluation, Fact, Stage, Write, WriteRefusal};
+use crate::rollout::engine::{Evaluation, evaluate};
+use crate::rollout::{Fact, Stage, Write, WriteRefusal};
 
 fn weighted(steps: Value) -> Bench {
     Bench::with_candidate(json!({"steps": steps, "trafficRouting": {"mode": "replicaWeighted"}}))
@@ -169,5 +169,7 @@ fn the_released_world_gives_the_same_evaluation() {
     released.packs.clone_from(&bench.world.references.packs);
     let evaluation = crate::rollout::evaluate(&released, bench.now);
     assert!(!evaluation.plan.is_empty());
-    assert_eq!(evaluation, evaluate(&bench.world, bench.now));
+    let working = evaluate(&bench.world, bench.now);
+    assert_eq!((evaluation.plan, evaluation.facts, evaluation.wake_at), (working.plan, working.facts, working.wake_at));
+    assert_eq!((evaluation.report.state, evaluation.report.message), (working.report.state, working.report.message));
 }

@@ -16,8 +16,13 @@ use crate::rollout::writes::workloads::apply;
 use crate::workload;
 
 /// Plans the write of the state to the AgentRollout. Returns whether the AgentRollout has to be
-/// created first.
-pub(crate) fn plan_record(agent: &AgentContext<'_>, next: &Transition, plan: &mut Plan) -> bool {
+/// created first. `waits_for` goes into its summary.
+pub(crate) fn plan_record(
+    agent: &AgentContext<'_>,
+    next: &Transition,
+    waits_for: Option<Value>,
+    plan: &mut Plan,
+) -> bool {
     let state = &next.state;
     let key = ObjectKey::agent_rollout(&agent.key);
     let refusals = [agent.world.server.refused_applies.get(&key), agent.world.server.refused_deletes.get(&key)];
@@ -27,6 +32,9 @@ pub(crate) fn plan_record(agent: &AgentContext<'_>, next: &Transition, plan: &mu
     if let Some(live) = agent.agent_rollout() {
         let recorded = live.at("/status").unwrap_or(&Value::Null);
         let mut desired = state.to_status();
+        if let Some(waits_for) = waits_for.filter(|waits_for| !waits_for.is_null()) {
+            desired["summary"]["waitsFor"] = waits_for;
+        }
         next.pods.add_to(&mut desired);
         if let Some((field, value)) = &agent.route_record.stored {
             desired[field] = value.clone();

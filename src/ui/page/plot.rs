@@ -4,7 +4,8 @@ use jiff::Timestamp;
 
 use crate::api::{Evidence, Standing, SuccessCondition};
 use crate::decision::BACKGROUND_STEP;
-use crate::report::{AgentView, MetricHistory};
+use crate::report::MetricHistory;
+use crate::report::view::AgentView;
 use crate::rollout::state::measurements::{MetricRecord, TakenMeasurement};
 use crate::ui::page::StateBadge;
 

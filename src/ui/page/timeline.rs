@@ -3,7 +3,8 @@
 use jiff::Timestamp;
 
 use crate::report::times::span;
-use crate::report::{AgentHealth, AgentView, RolloutHistory, StepState, StepView};
+use crate::report::view::AgentView;
+use crate::report::{AgentHealth, RolloutHistory, StepState, StepView};
 use crate::rollout::PhaseName;
 use crate::ui::page::StateBadge;
 

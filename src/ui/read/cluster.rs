@@ -12,8 +12,9 @@ use crate::api::names::{candidate_deployment, candidate_of};
 use crate::cluster::{ClusterError, ClusterReader};
 use crate::ids::AgentKey;
 use crate::object::{Kind, Object, ObjectKey};
+use crate::report::RolloutStart;
 use crate::report::change::pack_contents;
-use crate::report::{AgentView, RolloutStart};
+use crate::report::view::AgentView;
 use crate::rollout::{RolloutState, RouterKind};
 use crate::ui::page::ListedAgent;
 

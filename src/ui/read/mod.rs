@@ -11,17 +11,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use cluster::ClusterAgents;
+use recent::{LastRead, Recent, Remembered};
 
 use crate::chain::Chain;
 use crate::clock::Clock;
 use crate::cluster::ClusterReader;
 use crate::ids::{AgentKey, RolloutId};
 use crate::report::change::VersionChange;
-use crate::report::{AgentView, SourceStatus, missing_agents, problem_of};
+use crate::report::view::AgentView;
+use crate::report::{SourceStatus, missing_agents, problem_of};
 use crate::ui::page::{AgentOverview, ListedAgent, PageFrame, RepositoryLinks};
-
-use cluster::ClusterAgents;
-use recent::{LastRead, Recent, Remembered};
 
 pub(crate) use branch::HistoryBranch;
 

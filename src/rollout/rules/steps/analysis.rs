@@ -116,7 +116,9 @@ impl Pass<'_> {
         if open == 0 {
             return self.undecided(metrics).map_or(StepOutcome::Done, |reason| StepOutcome::Waiting(reason.into()));
         }
-        let samples = self.verdicts(metrics, Standing::is_open).map(WaitReason::Samples);
+        let limits = metrics.iter().filter_map(|it| Some((it.name.clone(), it.verdict.as_ref()?.max_samples)));
+        let samples = self.verdicts(metrics, Standing::is_open);
+        let samples = samples.map(|message| WaitReason::Samples { message, max_samples: limits.collect() });
         let failure = || Some(self.analysis.last_failure(self.agent)).filter(|_| !self.analysis.failures.is_empty());
         StepOutcome::Waiting(Wait { reason: wait.reason.or_else(failure).or(samples), ..wait })
     }

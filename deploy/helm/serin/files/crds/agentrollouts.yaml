@@ -53,13 +53,17 @@ spec:
               type: object
               properties:
                 summary:
-                  description: The columns of `kubectl get`. Serin does not read them.
+                  description: For people and for `kubectl get`. No decision depends on it.
                   type: object
                   properties:
                     phase: { type: string }
                     step: { type: string, description: "The current step and the number of steps, such as 2/4." }
                     candidate: { type: string }
                     lastResult: { type: string }
+                    waitsFor:
+                      description: "`status.rollout.waitsFor` of the AgentRuntime, if its CRD lacks that field."
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
                 replicas:
                   description: The number of pods that Serin splits between both versions. For autoscalers.
                   type: integer

@@ -778,6 +778,16 @@ spec:
                     startedAt: { type: string, description: When the rollout started. }
                     stepStartedAt: { type: string, description: When the current step started. }
                     message: { type: string, description: The progress of the rollout. }
+                    waitsFor:
+                      description: What the agent waits for. Not set while it is at rest.
+                      type: object
+                      properties:
+                        reason: { type: string, description: "Pods, Routes, Connections, Pause, Resume, Measurements, MetricValue, Undecided, Freeze, EarlierStage, Commit, Review, Problem or State. Later versions can add others." }
+                        what: { type: string, description: The same in words. }
+                        needsPerson: { type: boolean, description: Whether nothing happens until a person acts. }
+                        until: { type: string, description: The end of a pause or a freeze. }
+                        problem: { type: string, description: Why a metric has no value. }
+                        maxSamples: { type: object, additionalProperties: { type: integer }, description: "`maxSamples` of the metrics whose samples the rollout waits for." }
                     trafficWeightEnforced: { type: boolean, description: Whether a mesh delivers the exact weight. }
                     trafficRoutingMode: { type: string, description: The mode of traffic routing. }
                     analysis: { type: object, x-kubernetes-preserve-unknown-fields: true, description: Measurements of the current analysis step. }

@@ -1,0 +1,97 @@
+//! Files of the status branch from 0.1.0 and 0.2.0 have no `waitsFor`. This file finds it in their
+//! messages, which never change again.
+
+use crate::api::duration::{after, parse_duration};
+use crate::report::status::AgentStatus;
+use crate::rollout::PhaseName;
+use crate::rollout::rules::waiting::WaitCause;
+use crate::rollout::status::waits_for::WaitsFor;
+
+pub(super) fn waits_for(status: &AgentStatus) -> Option<WaitsFor> {
+    // The end of the last rollout can quote any words.
+    let message = status.message.split("last rollout: ").next().unwrap_or_default();
+    let rollout = status.rollout.as_ref();
+    let step = rollout.filter(|_| status.phase == PhaseName::Stepping);
+    let step = step.and_then(|it| it.all_steps.get(it.step?.checked_sub(1)?)).map_or("", String::as_str);
+    let (is_paused, is_analysis) = (rollout.is_some_and(|it| it.is_paused), step.starts_with("analysis "));
+    let end_of_pause = || Some(after(rollout?.step_started_at?, parse_duration(step.strip_prefix("pause ")?).ok()?));
+    let problem = message.split_once("cannot measure since ").and_then(|(_, since)| since.split_once(", retrying: "));
+    let found = if let Some((_, problem)) = problem {
+        WaitsFor { problem: Some(problem.to_owned()), ..WaitsFor::of(WaitCause::MetricValue) }
+    } else if message.contains("is not in git yet: waiting for") {
+        WaitsFor::of(WaitCause::Review)
+    } else if message.contains("frozen until ") || message.contains("frozen: ") {
+        let until = between(message, "frozen until ", ": ").and_then(|time| time.parse().ok());
+        WaitsFor { until, ..WaitsFor::of(WaitCause::Freeze) }
+    } else if is_paused && is_analysis {
+        WaitsFor::of(WaitCause::Undecided)
+    } else if is_paused {
+        end_of_pause().map_or(WaitsFor::of(WaitCause::Resume), |end| WaitsFor {
+            until: Some(end),
+            ..WaitsFor::of(WaitCause::Pause)
+        })
+    } else if let Some(what) = between(message, "waiting for ", "; ") {
+        WaitsFor::new(WaitCause::Other, what)
+    } else {
+        match status.phase {
+            PhaseName::Stepping => WaitsFor::of(if is_analysis { WaitCause::Measurements } else { WaitCause::Pods }),
+            PhaseName::AwaitingPromotion => WaitsFor::of(WaitCause::Commit),
+            PhaseName::Promoting | PhaseName::RollingBack => WaitsFor::new(WaitCause::Pods, "the pods of stable"),
+            PhaseName::Idle => return None,
+        }
+    };
+    Some(WaitsFor { max_samples: message.split(" samples)").filter_map(sample_limit).collect(), ..found })
+}
+
+/// The metric and the number in a text that ends with `quality: 0.9 in ... (...; at most 200`.
+fn sample_limit(text: &str) -> Option<(String, u32)> {
+    let (before, limit) = text.rsplit_once("; at most ")?;
+    Some((before.rsplit_once(": ")?.0.rsplit(' ').next()?.to_owned(), limit.parse().ok()?))
+}
+
+/// The text after `start`, up to `end` or to its own end.
+fn between<'a>(text: &'a str, start: &str, end: &str) -> Option<&'a str> {
+    text.split_once(start)?.1.split(end).next()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use crate::report::outlook::AgentOutlook;
+    use crate::report::view::AgentView;
+
+    const START: &str = "2026-01-08T10:00:00Z";
+
+    /// An agent at the first of two steps.
+    fn at_step(what: &str, is_paused: bool, reason: &str) -> AgentView {
+        let rollout = json!({
+            "id": "r", "step": 1, "steps": 2, "desiredWeight": 25, "deliveredWeight": 25, "candidateVersion": "2",
+            "startedAt": START, "stepStartedAt": START, "isPaused": is_paused, "allSteps": [what, "setWeight 100"],
+        });
+        let status = json!({
+            "version": 1, "agent": {"namespace": "shop", "name": "bot"}, "phase": "stepping", "rollout": rollout,
+            "message": format!("step 1: {what}{reason}"),
+        });
+        AgentView::of_branch(&serde_json::from_value(status).unwrap())
+    }
+
+    #[test]
+    fn an_old_file_is_enough_to_say_for_what_and_until_when_an_agent_waits() {
+        let frozen = ": frozen until 2026-01-09T00:00:00Z: sale";
+        let no_value = ": cannot measure since 2026-01-08T10:00:00Z, retrying: NaN";
+        let pods = ": waiting for 2 available pods of the candidate";
+        for (view, awaited, needs_person, until) in [
+            (at_step("pause 5m", true, ""), "the end of a pause", false, "2026-01-08T10:05:00Z"),
+            (at_step("pause 5m", true, frozen), "the end of a freeze", false, "2026-01-09T00:00:00Z"),
+            (at_step("pause until resumed", true, ""), "a person to resume it", true, ""),
+            (at_step("pause 5m", false, pods), "2 available pods of the candidate", false, ""),
+            (at_step("analysis a", false, ""), "the measurements of its analysis", false, ""),
+            (at_step("analysis a", false, no_value), "a metric to have a value", false, ""),
+            (at_step("analysis a", true, ""), "a person to decide, because the samples have not", true, ""),
+        ] {
+            let (awaited, then) = (awaited.to_owned(), Some("step 2: setWeight 100".to_owned()));
+            assert_eq!(view.outlook(), AgentOutlook { awaited, needs_person, until: until.parse().ok(), then });
+        }
+    }
+}

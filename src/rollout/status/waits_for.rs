@@ -1,0 +1,115 @@
+//! What an agent waits for, as a value for programs and pages.
+//!
+//! It is `status.rollout.waitsFor` of the AgentRuntime. If the installed CRD lacks that field, it
+//! is in `status.summary` of the AgentRollout.
+
+use std::collections::BTreeMap;
+
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+
+use crate::api::duration::after;
+use crate::api::{Pause, Step};
+use crate::object::Object;
+use crate::rollout::input::world::World;
+use crate::rollout::rules::waiting::{Awaited, WaitCause, WaitReason};
+use crate::rollout::state::{ActiveRollout, Phase, PodProgress};
+
+/// What an agent waits for.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct WaitsFor {
+    pub(crate) reason: WaitCause,
+    /// The same for people: the words after "waits for".
+    pub(crate) what: String,
+    /// Whether nothing happens until a person acts.
+    #[serde(default)]
+    pub(crate) needs_person: bool,
+    /// The end of a pause or a freeze.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) until: Option<Timestamp>,
+    /// Why a metric has no value, such as NaN.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) problem: Option<String>,
+    /// `maxSamples` of the metrics whose samples it waits for.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) max_samples: BTreeMap<String, u32>,
+}
+
+impl WaitsFor {
+    pub(crate) fn new(reason: WaitCause, what: impl Into<String>) -> Self {
+        let needs_person =
+            matches!(reason, WaitCause::Resume | WaitCause::Undecided | WaitCause::Review | WaitCause::Problem);
+        Self { reason, what: what.into(), needs_person, until: None, problem: None, max_samples: BTreeMap::new() }
+    }
+
+    /// A wait of this kind, without details.
+    pub(crate) fn of(reason: WaitCause) -> Self {
+        let what = match reason {
+            WaitCause::Pods => "the pods of the candidate",
+            WaitCause::Pause => "the end of a pause",
+            WaitCause::Resume => "a person to resume it",
+            WaitCause::Measurements => "the measurements of its analysis",
+            WaitCause::MetricValue => "a metric to have a value",
+            WaitCause::Undecided => "a person to decide, because the samples have not",
+            WaitCause::Freeze => "the end of a freeze",
+            WaitCause::Commit => "the commit of its promotion",
+            WaitCause::Review => "a person to review a pull request",
+            WaitCause::Problem => "a person to solve a problem",
+            WaitCause::Routes
+            | WaitCause::Connections
+            | WaitCause::EarlierStage
+            | WaitCause::State
+            | WaitCause::Other => "the cluster",
+        };
+        Self::new(reason, what)
+    }
+
+    /// What a rollout waits for, as far as its phase and its step tell.
+    pub(super) fn in_phase(rollout: &ActiveRollout) -> Self {
+        let progress = match &rollout.phase {
+            Phase::Stepping(progress) => progress,
+            Phase::AwaitingPromotion { .. } => return Self::of(WaitCause::Commit),
+            Phase::Promoting => return Self::new(WaitCause::Pods, "the rolling update of stable"),
+            Phase::RollingBack { .. } => return Self::new(WaitCause::Pods, "the pods of stable"),
+        };
+        let has_pods = progress.pods == PodProgress::Available;
+        match rollout.steps.get(progress.steps_done).and_then(Step::read) {
+            Some(Step::Pause(Pause::For(duration))) if has_pods => {
+                Self { until: Some(after(progress.step_started_at, duration)), ..Self::of(WaitCause::Pause) }
+            }
+            Some(Step::Pause(Pause::Indefinite)) if has_pods => Self::of(WaitCause::Resume),
+            Some(Step::Analysis(_)) if has_pods && progress.is_held() => Self::of(WaitCause::Undecided),
+            Some(Step::Analysis(_)) => Self::of(WaitCause::Measurements),
+            Some(Step::Pause(_) | Step::SetWeight(_)) | None => Self::of(WaitCause::Pods),
+        }
+    }
+
+    /// What the rules have found. `in_phase` is what follows from the phase alone.
+    pub(super) fn because(reason: &WaitReason, in_phase: Option<Self>) -> Option<Self> {
+        Some(match reason {
+            WaitReason::Frozen { freeze, .. } => Self { until: freeze.until, ..Self::of(WaitCause::Freeze) },
+            WaitReason::Resume { .. } => Self::of(WaitCause::Resume),
+            WaitReason::Undecided { .. } => Self::of(WaitCause::Undecided),
+            WaitReason::CannotMeasure { message, is_overdue, .. } => {
+                Self { needs_person: *is_overdue, problem: Some(message.clone()), ..Self::of(WaitCause::MetricValue) }
+            }
+            WaitReason::Samples { max_samples, .. } => {
+                Self { max_samples: max_samples.clone(), ..Self::of(WaitCause::Measurements) }
+            }
+            _ if reason.awaited() == Some(Awaited::Person) => Self::of(WaitCause::Problem),
+            _ => return reason.object().map(|(reason, what)| Self::new(reason, what)).or(in_phase),
+        })
+    }
+
+    /// Whether the CRD of AgentRuntimes lacks the field, as that of Omnia does.
+    pub(crate) fn is_in_summary(world: &World) -> bool {
+        world.server.unknown_fields.contains("status.rollout.waitsFor")
+    }
+
+    /// The value that Serin has written for an agent.
+    pub(crate) fn read(agent: &Object, agent_rollout: Option<&Object>) -> Option<Self> {
+        let written = agent.at("/status/rollout/waitsFor").or_else(|| agent_rollout?.at("/status/summary/waitsFor"));
+        Self::deserialize(written?).ok()
+    }
+}
