@@ -5,7 +5,7 @@ use crate::git::CommitMessage;
 use crate::ids::{AgentKey, ClusterName};
 
 use super::by_hand::{ManualEdit, ManualOutcome, Progress};
-use super::{Decision, MetricSummary, Outcome, step_label};
+use super::{AnalysisPlace, Decision, MetricSummary, Outcome};
 
 /// The commit message of `decision`.
 pub fn commit_message(decision: &Decision, cluster: &ClusterName) -> String {
@@ -30,7 +30,14 @@ pub fn commit_message(decision: &Decision, cluster: &ClusterName) -> String {
     let trailers = trailers.chain([("Rollout-Cluster", cluster.as_str())]);
     let rows = metrics.iter().map(|metric| {
         let MetricSummary { step, name, condition, passed, failed, last, .. } = metric;
-        [step_label(*step), name.clone(), condition.clone(), passed.to_string(), failed.to_string(), last.to_string()]
+        [
+            AnalysisPlace::from_stored(*step).to_string(),
+            name.clone(),
+            condition.clone(),
+            passed.to_string(),
+            failed.to_string(),
+            last.to_string(),
+        ]
     });
     let headers = ["Step", "Metric", "Condition", "Passed", "Failed", "Last value"];
     let message = message.list(step_log).table(headers, &rows.collect::<Vec<_>>());

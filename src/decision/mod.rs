@@ -29,6 +29,7 @@ mod trigger;
 mod tests;
 
 use std::collections::BTreeMap;
+use std::fmt;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -77,12 +78,35 @@ pub struct Decision {
     pub pinned_version: Option<String>,
 }
 
-/// The number of the step that measurements of the background analysis have.
-pub(crate) const BACKGROUND_STEP: usize = 0;
+/// Where in a rollout an analysis runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum AnalysisPlace {
+    /// The step with this number, from 1.
+    Step(usize),
+    Background,
+}
 
-/// The number of the step of a measurement, for people.
-pub(crate) fn step_label(step: usize) -> String {
-    if step == BACKGROUND_STEP { "background".to_owned() } else { step.to_string() }
+/// Stored data and released types have a field `step`, in which 0 is the background analysis.
+impl AnalysisPlace {
+    pub(crate) fn from_stored(step: usize) -> Self {
+        if step == 0 { Self::Background } else { Self::Step(step) }
+    }
+
+    pub(crate) fn to_stored(self) -> usize {
+        match self {
+            Self::Step(number) => number,
+            Self::Background => 0,
+        }
+    }
+}
+
+impl fmt::Display for AnalysisPlace {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Step(number) => number.fmt(f),
+            Self::Background => f.write_str("background"),
+        }
+    }
 }
 
 /// The measurements of one metric in an `analysis` step.

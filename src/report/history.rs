@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::api::duration::render_duration;
 use crate::api::several_series::SeveralSeries;
-use crate::decision::RollbackReason;
+use crate::decision::{AnalysisPlace, RollbackReason};
 use crate::ids::{AgentKey, CommitSha, RolloutId, Weight};
 use crate::report::{FormatVersion, RolloutStart, StepState, StepView};
 use crate::rollout::Fact;
@@ -190,6 +190,12 @@ pub struct HistoryEvent {
     pub reason: String,
     /// A sentence.
     pub message: String,
+}
+
+impl MetricHistory {
+    pub(crate) fn place(&self) -> AnalysisPlace {
+        AnalysisPlace::from_stored(self.step)
+    }
 }
 
 impl RolloutHistory {

@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use crate::api::ConditionType;
 use crate::api::names::candidate_deployment;
-use crate::decision::{BACKGROUND_STEP, RollbackReason};
+use crate::decision::{AnalysisPlace, RollbackReason};
 use crate::git::CommitInfo;
 use crate::ids::{CommitSha, RolloutId};
 use crate::object::{Kind, Object, ObjectKey};
@@ -381,11 +381,17 @@ impl DecisionView {
 /// The measurements of the background analysis and of the current step.
 fn measurements(state: &RolloutState) -> Vec<MetricHistory> {
     let background = state.background.iter().flat_map(BackgroundProgress::records);
-    let mut all: Vec<_> = background.map(|record| (BACKGROUND_STEP, record)).collect();
+    let mut all: Vec<_> = background.map(|record| (AnalysisPlace::Background, record)).collect();
     if let Some(Phase::Stepping(progress)) = state.active.as_ref().map(|rollout| &rollout.phase) {
-        all.extend(progress.analysis.iter().flat_map(|it| &it.metrics).map(|record| (progress.number(), record)));
+        all.extend(
+            progress
+                .analysis
+                .iter()
+                .flat_map(|it| &it.metrics)
+                .map(|record| (AnalysisPlace::Step(progress.number()), record)),
+        );
     }
-    all.into_iter().map(|(step, record)| MetricHistory { step, record: record.clone() }).collect()
+    all.into_iter().map(|(place, record)| MetricHistory { step: place.to_stored(), record: record.clone() }).collect()
 }
 
 /// The steps of the current rollout.

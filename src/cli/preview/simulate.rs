@@ -14,7 +14,7 @@ use crate::cli::common::rollout_row::{RolloutRow, message_of, view_of};
 use crate::cli::preview::metric::PreviewedMetric;
 use crate::clock::Clock;
 use crate::cluster::simulated::PodBehaviour;
-use crate::decision::BACKGROUND_STEP;
+use crate::decision::AnalysisPlace;
 use crate::decision::edit::ObjectInFile;
 use crate::git::simulated::LoggedCommit;
 use crate::ids::{AgentKey, CommitSha, TreePath, Weight};
@@ -363,7 +363,8 @@ impl<'a> Run<'a> {
                 }
                 None => {
                     // Measurements that pass change nothing, and a long pause can have thousands.
-                    let is_watched = |view: &AgentView| view.metrics.iter().any(|it| it.step == BACKGROUND_STEP);
+                    let is_watched =
+                        |view: &AgentView| view.metrics.iter().any(|it| it.place() == AnalysisPlace::Background);
                     if let Some(end) = view.filter(is_watched).and_then(end_of_pause) {
                         self.simulation.clock.set(end.min(latest));
                         self.simulation.follow();

@@ -4,7 +4,6 @@ use std::fmt::Write as _;
 
 use jiff::Timestamp;
 
-use crate::decision::step_label;
 use crate::report::times::{absolute, moment, span};
 use crate::report::view::AgentView;
 use crate::report::{DecisionView, MetricHistory, PodCounts, RolloutOutcome, StepState, StepView};
@@ -170,7 +169,7 @@ fn measurement_rows(metric: &MetricHistory) -> Vec<[String; 6]> {
         let verdict = if taken.passed { "passed" } else { "failed" };
         let verdict = taken.evidence.map_or_else(|| verdict.to_owned(), |evidence| evidence.to_string());
         let query = if i == 0 { one_line(query) } else { String::new() };
-        let (place, value) = (format!("  {} {name}", step_label(metric.step)), taken.value.to_string());
+        let (place, value) = (format!("  {} {name}", metric.place()), taken.value.to_string());
         [place, absolute(taken.at), value, condition.clone(), verdict, query]
     };
     shown.iter().enumerate().map(row).collect()
@@ -179,7 +178,7 @@ fn measurement_rows(metric: &MetricHistory) -> Vec<[String; 6]> {
 /// The warnings of the last measurement of a metric that has any.
 fn warning_rows(metric: &MetricHistory) -> Vec<[String; 3]> {
     let Some(taken) = metric.record.last.iter().rfind(|taken| !taken.warnings.is_empty()) else { return Vec::new() };
-    let place = format!("  {} {}", step_label(metric.step), metric.record.name);
+    let place = format!("  {} {}", metric.place(), metric.record.name);
     taken.warnings.iter().map(|warning| [place.clone(), absolute(taken.at), without_controls(warning)]).collect()
 }
 
@@ -187,10 +186,7 @@ fn warning_rows(metric: &MetricHistory) -> Vec<[String; 3]> {
 fn case_rows(metric: &MetricHistory) -> Vec<[String; 2]> {
     let mut rows = Vec::new();
     for case in metric.record.failed_cases().take(MAX_ROWS) {
-        rows.push([
-            format!("  {} {}", step_label(metric.step), metric.record.name),
-            without_controls(&case.to_string()),
-        ]);
+        rows.push([format!("  {} {}", metric.place(), metric.record.name), without_controls(&case.to_string())]);
         let Some(QuotedAnswers { message, candidate, stable, judge }) = case.answers.clone() else { continue };
         for (name, text) in [("message", Some(message)), ("candidate", candidate), ("stable", stable), ("judge", judge)]
         {

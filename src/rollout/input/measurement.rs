@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use crate::api::conversation::ChatProtocol;
 use crate::api::verdict::Samples;
 use crate::api::{ConversationQuery, MetricQuery};
-use crate::decision::BACKGROUND_STEP;
+use crate::decision::AnalysisPlace;
 use crate::ids::{AgentKey, MetricValue, RolloutId};
 use crate::object::Object;
 use crate::rollout::state::cases::TestedCases;
@@ -31,7 +31,11 @@ impl MeasurementTarget {
     /// run beside each other and beside the steps, and their metrics can have the same names.
     pub(crate) fn is_replaced_by(&self, other: &Self) -> bool {
         fn in_background(target: &MeasurementTarget) -> Option<&TemplateVersion> {
-            target.run.as_ref().filter(|run| run.step == BACKGROUND_STEP).map(|run| &run.template)
+            target
+                .run
+                .as_ref()
+                .filter(|run| AnalysisPlace::from_stored(run.step) == AnalysisPlace::Background)
+                .map(|run| &run.template)
         }
         self.metric == other.metric && in_background(self) == in_background(other)
     }

@@ -12,7 +12,7 @@ use std::mem;
 use crate::api::duration::after;
 use crate::api::rollout_analysis::check_background;
 use crate::api::{AnalysisStep, Metric, Standing};
-use crate::decision::{BACKGROUND_STEP, RollbackReason};
+use crate::decision::{AnalysisPlace, RollbackReason};
 use crate::ids::Weight;
 use crate::object::Object;
 use crate::rollout::fact::Fact;
@@ -210,7 +210,8 @@ impl BackgroundProgress {
             return;
         }
         let taken = watched.record.taken();
-        let run = AnalysisRun { step: BACKGROUND_STEP, template: watched.template.clone(), failed_runs: 0, taken };
+        let step = AnalysisPlace::Background.to_stored();
+        let run = AnalysisRun { step, template: watched.template.clone(), failed_runs: 0, taken };
         let (delay, retry) = (metric.initial_delay, metric.interval.clamp(MIN_INTERVAL, RETRY));
         let next = NextMeasurement { template, metric, run, since: self.since, delay, retry };
         if let Reading::Taken(taken) = measuring.read(next, &mut watched.record) {

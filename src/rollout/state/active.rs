@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use crate::api::duration::after;
 use crate::api::{Standing, Step, Version};
-use crate::decision::{MetricSummary, RollbackReason};
+use crate::decision::{AnalysisPlace, MetricSummary, RollbackReason};
 use crate::ids::{CommitSha, Digest, RolloutId, Weight};
 use crate::rollout::state::measurements::{MetricRecord, TemplateVersion};
 use crate::rollout::state::routing::RoutingMode;
@@ -79,7 +79,8 @@ impl ActiveRollout {
     pub(crate) fn all_metrics(&self) -> Vec<MetricSummary> {
         let mut all = self.metrics.clone();
         if let Phase::Stepping(StepProgress { steps_done, analysis: Some(analysis), .. }) = &self.phase {
-            let current = analysis.metrics.iter().filter_map(|metric| metric.summary(steps_done.saturating_add(1)));
+            let place = AnalysisPlace::Step(steps_done.saturating_add(1));
+            let current = analysis.metrics.iter().filter_map(|metric| metric.summary(place));
             analysis.earlier.iter().cloned().chain(current).for_each(|metric| metric.add_to(&mut all));
         }
         all.drain(..all.len().saturating_sub(MAX_SUMMARIES));

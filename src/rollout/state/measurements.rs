@@ -8,7 +8,7 @@ use serde_json::json;
 
 use crate::api::Evidence;
 use crate::api::names::CREDENTIALS_ANNOTATION;
-use crate::decision::MetricSummary;
+use crate::decision::{AnalysisPlace, MetricSummary};
 use crate::ids::{MetricValue, Uid};
 use crate::object::{Object, short_hash};
 use crate::rollout::state::cases::{FailedCase, TestedCases, name_cases};
@@ -120,11 +120,11 @@ impl MetricRecord {
         Some(inert(&parts.join("; ")))
     }
 
-    /// The measurements in numbers. `None` if there are none. `step` counts from 1.
-    pub(crate) fn summary(&self, step: usize) -> Option<MetricSummary> {
+    /// The measurements in numbers. `None` if there are none.
+    pub(crate) fn summary(&self, place: AnalysisPlace) -> Option<MetricSummary> {
         let Self { name, condition, passed, failed, last, .. } = self;
         let (name, condition) = (name.clone(), condition.clone());
-        let last = last.last()?.value;
+        let (step, last) = (place.to_stored(), last.last()?.value);
         Some(MetricSummary { step, name, condition, passed: *passed, failed: *failed, last, series: None })
     }
 

@@ -22,7 +22,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::decision::{BACKGROUND_STEP, MetricSummary, RollbackReason};
+use crate::decision::{AnalysisPlace, MetricSummary, RollbackReason};
 use crate::ids::{CommitSha, Digest, RolloutId};
 use crate::object::Object;
 use crate::rollout::state::background::BackgroundProgress;
@@ -285,7 +285,7 @@ impl RolloutState {
     pub(crate) fn measurements_of(&self, rollout: &ActiveRollout) -> Vec<MetricSummary> {
         let background = self.background.iter().flat_map(BackgroundProgress::records);
         let mut all = rollout.all_metrics();
-        all.extend(background.filter_map(|record| record.summary(BACKGROUND_STEP)));
+        all.extend(background.filter_map(|record| record.summary(AnalysisPlace::Background)));
         all
     }
 }

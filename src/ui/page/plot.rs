@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 
 use crate::api::{Evidence, Standing, SuccessCondition};
-use crate::decision::BACKGROUND_STEP;
+use crate::decision::AnalysisPlace;
 use crate::report::MetricHistory;
 use crate::report::view::AgentView;
 use crate::rollout::state::measurements::{MetricRecord, TakenMeasurement};
@@ -86,7 +86,10 @@ impl<'a> MetricPlot<'a> {
         let clock = |at: Option<Timestamp>| at.map(|at| at.strftime("%H:%M:%S").to_string()).unwrap_or_default();
         Self {
             record,
-            place: if *step == BACKGROUND_STEP { "in the background".to_owned() } else { format!("step {step}") },
+            place: match AnalysisPlace::from_stored(*step) {
+                AnalysisPlace::Step(number) => format!("step {number}"),
+                AnalysisPlace::Background => "in the background".to_owned(),
+            },
             badge: badge(record),
             value: record.last.last().map(|taken| number(taken.value.get())).unwrap_or_default(),
             line,

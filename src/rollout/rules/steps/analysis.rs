@@ -13,7 +13,7 @@ use crate::api::duration::after;
 use crate::api::names::resume_value;
 use crate::api::several_series::SeveralSeries;
 use crate::api::{AnalysisStep, Metric, Standing};
-use crate::decision::{MetricSummary, RollbackReason};
+use crate::decision::{AnalysisPlace, MetricSummary, RollbackReason};
 use crate::object::Object;
 use crate::rollout::fact::Fact;
 use crate::rollout::input::context::AgentContext;
@@ -165,7 +165,7 @@ impl Pass<'_> {
         // The state has no warnings, and only the last measurements. The summary keeps this one.
         if let Reading::Taken(taken) = &reading
             && let Some(SeveralSeries(series)) = taken.warnings.iter().find_map(|text| SeveralSeries::read(text))
-            && let Some(summary) = record.summary(step)
+            && let Some(summary) = record.summary(AnalysisPlace::Step(step))
         {
             MetricSummary { passed: 0, failed: 0, series: Some(series), ..summary }.add_to(&mut analysis.earlier);
         }
@@ -236,7 +236,8 @@ impl AnalysisProgress {
             self.failures.remove(index);
         }
         self.failures.push(message);
-        self.metrics.drain(..).filter_map(|metric| metric.summary(step)).for_each(|it| it.add_to(&mut self.earlier));
+        let summaries = self.metrics.drain(..).filter_map(|metric| metric.summary(AnalysisPlace::Step(step)));
+        summaries.for_each(|it| it.add_to(&mut self.earlier));
         self.failed_runs = self.failed_runs.saturating_add(1);
         self.started_at = start;
     }
