@@ -13,6 +13,9 @@ use serde_json::Value;
 use super::{PackTrack, PromptPackRef, Reason};
 use crate::object::{Kind, Object, ObjectKey};
 
+/// The field of a PromptPack with the name that all versions of the pack share.
+pub(crate) const PACK_NAME: &str = "/spec/packName";
+
 /// The file with the prompts.
 pub const PACK_FILE: &str = "pack.json";
 

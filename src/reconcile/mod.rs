@@ -1,20 +1,23 @@
 //! The controller: it reads the cluster and git, asks the pure modules what to do, and does it.
 //!
 //! [`Controller::run`] runs one pass for a [`Task`], and returns the tasks that follow from it.
-//! Each task has a directory, with the state that it keeps between its passes:
+//! Each part uses only those above it:
 //!
-//! | Task | Directory | What a pass does | State |
-//! |---|---|---|---|
-//! | [`Task::Fetch`] | [`source`] | fetches the branch, and loads the manifests of a new commit | [`Source`] |
-//! | [`Task::Sync`], [`Task::Object`] | `sync` | applies all objects except for agents, and queues each agent that differs | `SyncState` and `UnappliedObjects` of each source |
-//! | [`Task::Agent`] | `agent` | applies the AgentRuntime, reads the objects around it, asks [`evaluate`](crate::rollout::evaluate), and carries out the plan | `AgentMemory` |
-//! | [`Task::Publish`] | `decisions` | pushes decisions as commits, which are then fetched like any other | `Outbox` of each source |
-//! | [`Task::Requests`] | `requests` | turns decisions into pull requests, and follows them | `RequestBook` of each source |
-//! | [`Task::Status`] | `status` | writes the status branch | `StatusMemory` |
-//! | [`Task::Announce`], [`Task::Notify`] | `telling` | posts a commit status and a comment, or a notification | `CommitBoard` of each source, `Telling` |
-//!
-//! All tasks share [`leader`], which says whether they may write, `failures`, which shows what
-//! keeps failing, and `news`, which tells the log, the history and Events what has happened.
+//! | Part | Task | What it does |
+//! |---|---|---|
+//! | [`leader`] | | says whether this process may write |
+//! | [`source`] | | a repository, its loaded commit, and what the tasks keep about it |
+//! | `memory` | | what the tasks know of each other's passes |
+//! | `failures` | | shows what keeps failing |
+//! | `telling` | [`Task::Announce`], [`Task::Notify`] | posts a commit status and a comment, or a notification |
+//! | `news` | | tells the log, the history and Events what has happened |
+//! | `status` | [`Task::Status`] | writes the status branch, and notices other clusters that decide about the same manifests |
+//! | `fetch` | [`Task::Fetch`] | fetches the branch, and loads the manifests of a new commit |
+//! | `sync` | [`Task::Sync`], [`Task::Object`] | applies all objects except for agents, and queues each agent that differs |
+//! | `decisions` | [`Task::Publish`] | pushes decisions as commits, also if somebody else pushes at the same time |
+//! | `requests` | [`Task::Requests`] | turns decisions into pull requests, and follows them |
+//! | `agent` | [`Task::Agent`] | applies the AgentRuntime, reads the objects around it, asks the engine, and carries out the plan |
+//! | [`daemon`] | | runs the tasks, and wakes them after a change in the cluster |
 //!
 //! A controller has no threads and no timers. The [`daemon`] runs it on a real cluster, and
 //! [`simulation`](crate::simulation) in a simulated one. It can be dropped between any two passes:
@@ -24,7 +27,9 @@ pub(crate) mod agent;
 pub mod daemon;
 mod decisions;
 mod failures;
+mod fetch;
 pub mod leader;
+pub(crate) mod memory;
 mod news;
 mod requests;
 pub mod source;
@@ -45,7 +50,6 @@ use jiff::{SignedDuration, Timestamp};
 use leader::{GuardedCluster, Leading, NotLeading};
 use source::Source;
 use source::all::Sources;
-use status::StatusMemory;
 use telling::Telling;
 
 use crate::api::duration::after;
@@ -59,6 +63,8 @@ use crate::manifest::Namespaces;
 use crate::measure::MetricSource;
 use crate::notification::DeliveryError;
 use crate::object::{Kind, ObjectKey};
+use crate::reconcile::memory::StatusMemory;
+use crate::reconcile::memory::reference_index::ReferenceIndex;
 use crate::rollout::input::freeze::Freeze;
 use crate::telemetry::{Metrics, event};
 use crate::workload::WorkloadSettings;
@@ -239,6 +245,7 @@ pub struct Controller {
     // Each part of these has a lock of its own, and holds it for one call at most.
     sources: Sources,
     agents: AgentMemory,
+    reference_index: ReferenceIndex,
     status: StatusMemory,
     failures: Failures,
     pub(crate) telling: Telling,
@@ -258,6 +265,7 @@ impl Controller {
         let reader = Arc::clone(&cluster) as Arc<dyn ClusterReader>;
         Self {
             agents: AgentMemory::new(Arc::clone(&metric_source), reader, Arc::clone(&clock), metrics.clone()),
+            reference_index: ReferenceIndex::default(),
             status: StatusMemory::new(&sources),
             sources: Sources::new(sources),
             failures: Failures::default(),
@@ -359,6 +367,7 @@ impl Controller {
     pub fn start_over(&self) {
         self.status.cache.clear().iter().for_each(|agent| self.metrics.forget(agent));
         self.agents.start_over();
+        self.reference_index.clear();
         self.failures.clear();
         self.metrics.problems.forget_sources();
         self.status.branches.start_over();

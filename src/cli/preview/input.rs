@@ -26,7 +26,7 @@ use crate::git::checkout::Checkout;
 use crate::ids::{AgentKey, CommitSha};
 use crate::manifest::{Diagnostic, POLICY_FILE};
 use crate::object::{Kind, Object, ObjectKey};
-use crate::reconcile::agent::reference_index::Referent;
+use crate::reconcile::memory::reference_index::Referent;
 use crate::reconcile::source::SourceOptions;
 use crate::report::status::AgentStatus;
 use crate::rollout::rules::remembered;

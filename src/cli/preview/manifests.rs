@@ -14,7 +14,7 @@ use crate::git::Repository;
 use crate::ids::{AgentKey, TreePath, Uid};
 use crate::manifest::{Diagnostic, only_documents_at};
 use crate::object::{Kind, Object, ObjectKey};
-use crate::reconcile::agent::reference_index::{AgentReferences, Referent};
+use crate::reconcile::memory::reference_index::{AgentReferences, Referent};
 use crate::reconcile::source::manifest_history::restore_proven_pods;
 use crate::reconcile::source::{LoadedCommit, Source, SourceOptions};
 use crate::rollout::RolloutState;

@@ -1,30 +1,21 @@
 //! Reads the state of the agent that `rollout.after` names: from its AgentRollout, or from the
 //! status branch of its cluster.
 
-use std::collections::BTreeMap;
-
 use jiff::{SignedDuration, Timestamp};
 
 use crate::api::AgentRuntime;
 use crate::api::duration::after;
-use crate::ids::{AgentKey, BranchName, ClusterName, CommitSha};
+use crate::ids::{AgentKey, BranchName, ClusterName};
 use crate::object::ObjectKey;
 use crate::reconcile::Controller;
-use crate::reconcile::agent::remembered_state::read_status;
 use crate::reconcile::source::Source;
+use crate::reconcile::source::status_files::read_status;
 use crate::rollout::RolloutState;
 use crate::rollout::input::world::{EarlierStage, World};
 use crate::status_branch::DEFAULT_PREFIX;
 
 /// How often an agent of the same cluster is looked at. That takes no request.
 const LOCAL_INTERVAL: SignedDuration = SignedDuration::from_secs(5);
-
-/// The tips of the status branches of other clusters, each with the time of its next fetch. Many
-/// agents can wait for one.
-#[derive(Default)]
-pub(crate) struct OtherBranches(tokio::sync::Mutex<BTreeMap<ClusterName, (FetchedTip, Timestamp)>>);
-
-type FetchedTip = Result<CommitSha, String>;
 
 impl Controller {
     /// Only reads while a candidate has not started.

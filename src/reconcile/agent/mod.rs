@@ -11,7 +11,6 @@ mod memory;
 pub(crate) mod observe;
 mod origin;
 pub(super) mod pods;
-pub(crate) mod reference_index;
 mod refused_writes;
 pub(super) mod remembered_state;
 mod routers;
@@ -23,9 +22,9 @@ use jiff::SignedDuration;
 
 use crate::ids::AgentKey;
 use crate::object::{Kind, Object, ObjectKey};
-use crate::reconcile::decisions::outbox::Retraction;
 use crate::reconcile::leader::Leading;
 use crate::reconcile::source::Source;
+use crate::reconcile::source::outbox::Retraction;
 use crate::reconcile::sync::REFUSED_RETRY;
 use crate::reconcile::{Controller, NextTasks, PassError, Task};
 use crate::rollout::engine::evaluate;
@@ -95,6 +94,7 @@ impl Controller {
             let news = source.filter(|_| refusal() != refusal_before);
             let now = news.map(|source| Task::Status(source.options.name.clone())).into_iter().collect();
             self.agents.forget(agent);
+            self.reference_index.remove(agent);
             return Ok(NextTasks { now, later: self.remove_status(agent).into_iter().chain(retry).collect() });
         };
 

@@ -4,13 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::api::names;
+use crate::api::prompt_pack::PACK_NAME;
 use crate::cluster::{ClusterError, ClusterReader};
 use crate::ids::AgentKey;
 use crate::object::{Kind, Object, ObjectKey};
 use crate::reconcile::agent::origin::{Origin, note_unapplied_reference};
-use crate::reconcile::agent::reference_index::{AgentReferences, Referent};
 use crate::reconcile::agent::refused_writes::WriteKind;
 use crate::reconcile::agent::routers::UsedRouters;
+use crate::reconcile::memory::reference_index::{AgentReferences, Referent};
 use crate::reconcile::source::Source;
 use crate::reconcile::{Controller, PassError, Task};
 use crate::rollout::input::world::{AnalysisInputs, ForPeople, Gates, References, RouterInputs, ServerLimits, World};
@@ -18,9 +19,6 @@ use crate::rollout::routing::{RouterKind, own_keys, router_of};
 use crate::rollout::rules::conversations::needed_inputs;
 use crate::rollout::{AgentOrigin, RolloutState, needed_pack_contents};
 use crate::workload::{self, WorkloadSettings};
-
-/// The field of a PromptPack with the name that all versions of the pack share.
-pub(crate) const PACK_NAME: &str = "/spec/packName";
 
 /// The autoscalers and the PodDisruptionBudget of an agent.
 pub(crate) const SCALING_KINDS: [Kind; 3] =
@@ -43,7 +41,7 @@ impl Controller {
             Some(accounts) => Arc::new(self.options.workload.with_accounts(accounts)),
             None => Arc::clone(&self.options.workload),
         };
-        let note_references = |referents| self.agents.reference_index.replace(agent, referents);
+        let note_references = |referents| self.reference_index.replace(agent, referents);
         let mut world = observe(&*self.cluster, live, origin, settings, note_references).await?;
         let signing_keys = self.signing_keys_of(&world.agent).await;
         if signing_keys.is_some() {
@@ -58,7 +56,7 @@ impl Controller {
         }
         // The templates in git name them, and the live ones may lack that field.
         let inputs = needed_inputs(&world);
-        self.agents.reference_index.add(agent, inputs.iter().cloned().map(Referent::Object));
+        self.reference_index.add(agent, inputs.iter().cloned().map(Referent::Object));
         for live in all_of(&*self.cluster, &inputs).await? {
             world.analysis.test_inputs.insert(live.key(), self.sources.current_views().source_views().trusted(live));
         }

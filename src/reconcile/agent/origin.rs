@@ -7,7 +7,7 @@ use crate::api::PromptPackRef;
 use crate::api::prompt_pack::{PromptPack, resolve_pack};
 use crate::ids::AgentKey;
 use crate::object::{Kind, Object, ObjectKey};
-use crate::reconcile::agent::reference_index::AgentReferences;
+use crate::reconcile::memory::reference_index::AgentReferences;
 use crate::reconcile::source::manifest_history::{Removal, removal_since};
 use crate::reconcile::source::{LoadedCommit, Source};
 use crate::reconcile::{Controller, PassError};

@@ -10,7 +10,7 @@ use crate::cluster::{ClusterError, ClusterReader};
 use crate::ids::AgentKey;
 use crate::object::{Kind, Object};
 use crate::reconcile::Controller;
-use crate::reconcile::agent::reference_index::Referent;
+use crate::reconcile::memory::reference_index::Referent;
 use crate::rollout::input::world::World;
 use crate::rollout::rules::pods;
 use crate::rollout::state::pods::PodRecord;
@@ -39,7 +39,7 @@ impl Controller {
         }
         let lacks_room = PodRecord::read(world.agent_rollout()).room.is_some();
         let deleted = lacks_room.then(|| Referent::DeletedPods(agent.namespace.clone()));
-        self.agents.reference_index.add(agent, deleted.into_iter().chain([Referent::Pods(agent.clone())]));
+        self.reference_index.add(agent, deleted.into_iter().chain([Referent::Pods(agent.clone())]));
         match pods_of(&*self.cluster, agent).await {
             Ok(pods) => world.pods = Some(pods),
             // The Deployments still tell how many pods are available.

@@ -10,14 +10,12 @@ use crate::git::RepositoryError;
 use crate::ids::{AgentKey, CommitSha};
 use crate::object::{Kind, Object, ObjectKey};
 use crate::reconcile::source::manifest_history::{earlier_file, read_manifest};
+use crate::reconcile::source::status_files::read_status;
 use crate::reconcile::source::{LoadedCommit, Source};
-use crate::reconcile::status::MAX_FILE_BYTES;
 use crate::reconcile::{Controller, PassError};
-use crate::report::status::AgentStatus;
 use crate::rollout::RolloutState;
 use crate::rollout::rules::remembered;
 use crate::rollout::state::recorded_state;
-use crate::status_branch::{parse, status_path};
 
 impl Controller {
     /// Whether an agent has no state that can be read, and its source is not loaded. Then nothing
@@ -109,15 +107,4 @@ impl Controller {
         self.status.branches.fetched(&pass, tip.as_ref());
         Ok(tip)
     }
-}
-
-/// The status of an agent at a commit of the status branch. `None` if it is missing or invalid.
-pub(crate) async fn read_status(
-    source: &Source,
-    commit: &CommitSha,
-    agent: &AgentKey,
-) -> Result<Option<AgentStatus>, RepositoryError> {
-    let Some(file) = source.repository.blob_at(commit, &status_path(agent)).await? else { return Ok(None) };
-    let contents = source.repository.read(&[file], MAX_FILE_BYTES).await?;
-    Ok(contents.into_iter().flatten().next().and_then(|text| parse(&text).ok()))
 }

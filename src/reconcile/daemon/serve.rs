@@ -10,6 +10,7 @@ use tokio::task::JoinSet;
 use url::Url;
 
 use crate::api::names;
+use crate::api::prompt_pack::PACK_NAME;
 use crate::clock::Clock;
 use crate::cluster::Cluster;
 use crate::cluster::api_server::{ApiServer, ApiServerOptions, ConnectError, Connection, RequestObserver, WatchedKind};
@@ -21,7 +22,7 @@ use crate::ids::SourceName;
 use crate::manifest::{Namespaces, Schemas};
 use crate::measure::MetricSource;
 use crate::object::{Kind, ObjectKey};
-use crate::reconcile::agent::observe::{PACK_NAME, SCALING_KINDS};
+use crate::reconcile::agent::observe::SCALING_KINDS;
 use crate::reconcile::agent::pods::AGENT_OF_POD;
 use crate::reconcile::daemon::{Daemon, StopReason};
 use crate::reconcile::leader::{Elector, HolderIdentity, Leadership};

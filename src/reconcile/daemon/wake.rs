@@ -6,11 +6,12 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::api::names::AGENT_LABEL;
+use crate::api::prompt_pack::PACK_NAME;
 use crate::apply::is_of_source;
 use crate::ids::AgentKey;
 use crate::object::{Kind, ObjectKey};
-use crate::reconcile::agent::observe::PACK_NAME;
-use crate::reconcile::agent::reference_index::Referent;
+use crate::reconcile::fetch::agents_of;
+use crate::reconcile::memory::reference_index::Referent;
 use crate::reconcile::source::Source;
 use crate::reconcile::{Controller, PassError, Task, sync};
 use crate::rollout::routing::{ROUTERS, RouterKind, own_keys};
@@ -30,14 +31,14 @@ impl Controller {
                     Some(agent) => Referent::Pods(AgentKey::new(&changed.namespace, agent)),
                     None => Referent::DeletedPods(changed.namespace.clone()),
                 };
-                return Ok(self.agents.reference_index.to(&referent).into_iter().map(Task::Agent).collect());
+                return Ok(self.reference_index.to(&referent).into_iter().map(Task::Agent).collect());
             }
-            _ => self.agents.reference_index.to_object(changed),
+            _ => self.reference_index.to_object(changed),
         };
         if RouterKind::exists(&changed.kind) {
             let live = self.get(changed).await?;
             let found = ROUTERS.iter().flat_map(|router| router.agents_of(changed, live.as_deref()));
-            agents.extend(found.filter(|agent| self.agents.reference_index.has(agent)));
+            agents.extend(found.filter(|agent| self.reference_index.has(agent)));
         }
         let shared = [
             Kind::PROMPT_PACK,
@@ -132,19 +133,13 @@ impl Controller {
             Task::Sync(name) => {
                 let source = self.sources.get(name).filter(|source| !source.has_synced());
                 let loaded = source.and_then(|source| source.loaded());
-                loaded.iter().flat_map(|loaded| sync::agents_of(loaded)).collect()
+                loaded.iter().flat_map(|loaded| agents_of(loaded)).collect()
             }
             Task::Requests(name) => {
                 self.sources.get(name).iter().flat_map(|source| source.outbox.agents()).map(Task::Agent).collect()
             }
             Task::Object(_) | Task::Agent(_) | Task::Status(_) | Task::Announce(_) | Task::Notify(_) => Vec::new(),
         }
-    }
-
-    /// All agents, if the error of the last load has changed. Their status shows it.
-    pub(crate) fn agents_with_load_error(&self, source: &Source) -> Vec<Task> {
-        let agents = if source.remote.has_new_load_error() { self.status.cache.keys() } else { Vec::new() };
-        agents.into_iter().map(Task::Agent).collect()
     }
 
     /// The agents in the namespace of a Workspace. None after its deletion: the regular resync
@@ -161,9 +156,9 @@ impl Controller {
     /// The agents that refer to a PromptPack by its `packName`, or have used this version.
     pub(crate) async fn agents_with_pack(&self, changed: &ObjectKey) -> Result<BTreeSet<AgentKey>, PassError> {
         let pack = self.get(changed).await?;
-        let mut agents = self.agents.reference_index.to_object(changed);
+        let mut agents = self.reference_index.to_object(changed);
         if let Some(name) = pack.as_ref().and_then(|pack| pack.text(PACK_NAME)) {
-            agents.extend(self.agents.reference_index.to_pack(&changed.namespace, name));
+            agents.extend(self.reference_index.to_pack(&changed.namespace, name));
         }
         Ok(agents)
     }

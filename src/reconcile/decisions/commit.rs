@@ -10,8 +10,8 @@ use crate::ids::TreePath;
 use crate::object::{Kind, ObjectKey};
 use crate::reconcile::PassError;
 use crate::reconcile::decisions::edits::{EditedFiles, FileEdits};
-use crate::reconcile::decisions::outbox::QueueState;
 use crate::reconcile::source::SourceOptions;
+use crate::reconcile::source::outbox::QueueState;
 use crate::rollout::input::freeze::active_freeze;
 use crate::telemetry::event;
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::api::prompt_pack::{PromptPack, resolve_pack};
+use crate::api::prompt_pack::{PACK_NAME, PromptPack, resolve_pack};
 use crate::apply::{is_same_version, tracked_by};
 use crate::decision::edit::find_object;
 use crate::decision::lost_objects::{LostObject, NeededObject, edits_of_overlay};
@@ -11,7 +11,6 @@ use crate::git::RepositoryError;
 use crate::ids::TreePath;
 use crate::kustomize::{Overlay, WriteFailure, blocking};
 use crate::object::{Kind, Object, ObjectKey};
-use crate::reconcile::agent::observe::PACK_NAME;
 use crate::reconcile::source::manifest_history::recent_manifests;
 use crate::reconcile::source::{LoadedCommit, Source};
 use crate::reconcile::sync::live_reader::live_object;

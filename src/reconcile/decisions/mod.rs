@@ -3,7 +3,6 @@
 
 mod commit;
 pub(super) mod edits;
-pub(super) mod outbox;
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -15,9 +14,9 @@ use crate::git::{NewCommit, Publication, PublishOutcome, RepositoryError};
 use crate::ids::{AgentKey, BranchName};
 use crate::object::ObjectKey;
 use crate::reconcile::decisions::edits::EditedFiles;
-use crate::reconcile::decisions::outbox::QueueState;
 use crate::reconcile::leader::Leading;
 use crate::reconcile::news::News;
+use crate::reconcile::source::outbox::QueueState;
 use crate::reconcile::source::{FetchGuard, LoadedCommit, Source};
 use crate::reconcile::{Controller, NextTasks, PassError, Task};
 use crate::rollout::WATCH_RETRY;

@@ -9,7 +9,6 @@
 //! | `poll` | lists the open requests, and finds those that abort a rollout |
 //! | `serve` | finds, opens, updates, merges and closes one request |
 
-pub(super) mod book;
 mod poll;
 mod serve;
 
@@ -28,11 +27,10 @@ use crate::ids::BranchName;
 use crate::object::ObjectKey;
 use crate::reconcile::leader::{Leading, NotLeading};
 use crate::reconcile::source::host::SourceHost;
+use crate::reconcile::source::request_book::{RequestStage, TrackedRequest};
 use crate::reconcile::source::{LoadedCommit, Source};
 use crate::reconcile::{Controller, NextTasks, PassError, Task};
 use crate::rollout::Phase;
-
-use book::{RequestStage, TrackedRequest};
 
 /// After how many calls a pass ends, so that a new rollback comes first in the next one.
 const MAX_CALLS: usize = 20;

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::mem;
 
-use super::book::{RequestStage, TrackedRequest};
 use super::{Interruption, RequestPass};
 use crate::decision::request::{RequestKey, aborted_by};
 use crate::decision::{Outcome, RollbackReason};
@@ -13,6 +12,7 @@ use crate::git_host::allowance::{HostCall, Urgency};
 use crate::ids::{AgentKey, BranchName, CommitSha, RolloutId};
 use crate::object::ObjectKey;
 use crate::reconcile::Task;
+use crate::reconcile::source::request_book::{RequestStage, TrackedRequest};
 use crate::rollout::Veto;
 use crate::telemetry::event;
 

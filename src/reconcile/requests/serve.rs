@@ -4,7 +4,6 @@ use std::slice::from_ref;
 
 use jiff::SignedDuration;
 
-use super::book::{CheckedBranch, OpenRequest, RequestStage, TrackedRequest};
 use super::{Interruption, RequestPass};
 use crate::api::duration::elapsed;
 use crate::decision::Decision;
@@ -17,7 +16,8 @@ use crate::object::ObjectKey;
 use crate::reconcile::Task;
 use crate::reconcile::decisions::Made;
 use crate::reconcile::decisions::edits::EditedFiles;
-use crate::reconcile::decisions::outbox::QueueState;
+use crate::reconcile::source::outbox::QueueState;
+use crate::reconcile::source::request_book::{CheckedBranch, OpenRequest, RequestStage, TrackedRequest};
 use crate::rollout::WATCH_RETRY;
 use crate::telemetry::event;
 

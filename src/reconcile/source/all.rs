@@ -132,7 +132,7 @@ impl Sources {
     }
 
     /// Other sources of the same branch that have not loaded `commit` yet.
-    pub(super) fn siblings_behind(&self, source: &Source, commit: &CommitSha) -> impl Iterator<Item = SourceName> {
+    pub(crate) fn siblings_behind(&self, source: &Source, commit: &CommitSha) -> impl Iterator<Item = SourceName> {
         let is_behind = |other: &&Arc<Source>| {
             other.is_sibling_of(source) && other.loaded().is_some_and(|loaded| loaded.commit != *commit)
         };

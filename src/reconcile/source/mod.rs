@@ -1,19 +1,24 @@
-//! A source: a directory of a repository at a revision.
+//! A source: a directory of a repository at a revision, with what the tasks keep about it.
 
 pub(super) mod all;
-mod fetch;
+pub(crate) mod commit_board;
 mod file_loader;
 mod files;
 mod history;
 pub(crate) mod host;
 mod loaded;
 pub(crate) mod manifest_history;
+pub(crate) mod outbox;
 mod overlay;
 mod own_commits;
 mod object_history;
 mod remote;
+pub(crate) mod request_book;
 mod status;
+pub(crate) mod status_files;
+pub(crate) mod sync_state;
 mod tree;
+pub(crate) mod unapplied;
 
 use std::path::Path;
 use std::sync::Arc;
@@ -36,10 +41,10 @@ use crate::ids::{AgentKey, BranchName, ClusterName, CommitSha, SourceName, Tenan
 use crate::manifest::{Rules, Schemas};
 use crate::object::ObjectKey;
 use crate::policy::Policies;
-use crate::reconcile::agent::evidence::OtherBranches;
-use crate::reconcile::decisions::outbox::Outbox;
-use crate::reconcile::sync::state::SyncState;
-use crate::reconcile::sync::unapplied::UnappliedObjects;
+use crate::reconcile::source::outbox::Outbox;
+use crate::reconcile::source::status_files::OtherBranches;
+use crate::reconcile::source::sync_state::SyncState;
+use crate::reconcile::source::unapplied::UnappliedObjects;
 use crate::report::DecidedDirectory;
 use crate::rollout::DecisionProgress;
 use crate::rollout::input::freeze::Freeze;

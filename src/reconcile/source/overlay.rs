@@ -22,7 +22,7 @@ type MadeFor = (BlobId, bool);
 
 impl Source {
     /// The agents for which a change of the inputs can matter, although their manifests stay.
-    pub(super) fn agents_with_views(&self, loaded: &LoadedCommit) -> Vec<AgentKey> {
+    pub(crate) fn agents_with_views(&self, loaded: &LoadedCommit) -> Vec<AgentKey> {
         let mut all = self.overlay_views.0.lock();
         all.retain(|agent, _| loaded.contains(&ObjectKey::agent(agent)) || !loaded.desired.allows_pruning());
         all.keys().cloned().collect()

@@ -4,29 +4,21 @@
 //! branch. They decide nothing. Only agents without a state take one over from the branch:
 //! `agent/remembered_state.rs`.
 
-mod agent_cache;
-mod applied;
-mod branches;
 mod of_agent;
 pub(crate) mod other_clusters;
 mod sources;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
-
-use agent_cache::AgentCache;
-use applied::AppliedCommits;
-use branches::StatusBranches;
 
 use crate::api::duration::after;
-use crate::git::{NewCommit, Publication, PublishOutcome, Snapshot, with_prefix};
-use crate::ids::{AgentKey, BlobId, BranchName, CommitSha, SourceName, TreePath};
+use crate::git::{NewCommit, Publication, PublishOutcome, with_prefix};
+use crate::ids::{AgentKey, BranchName, CommitSha, SourceName, TreePath};
 use crate::object::{Kind, ObjectKey};
-use crate::reconcile::agent::remembered_state::read_status;
 use crate::reconcile::leader::Leading;
+use crate::reconcile::memory::agent_cache::StatusData;
+use crate::reconcile::memory::branches::{ComparedFiles, StatusPass};
 use crate::reconcile::source::Source;
-use crate::reconcile::status::agent_cache::StatusData;
-use crate::reconcile::status::branches::{ComparedFiles, StatusPass};
+use crate::reconcile::source::status_files::{read_files, read_status};
 use crate::reconcile::{Controller, NextTasks, PassError, Task};
 use crate::report::status::AgentStatus;
 use crate::status_branch::{
@@ -35,35 +27,8 @@ use crate::status_branch::{
 };
 use crate::telemetry::event;
 
-/// The state of [`Task::Status`].
-pub(super) struct StatusMemory {
-    pub(super) cache: AgentCache,
-    pub(super) branches: StatusBranches,
-    pub(super) applied: AppliedCommits,
-}
-
-impl StatusMemory {
-    pub(super) fn new(sources: &[Arc<Source>]) -> Self {
-        Self {
-            cache: AgentCache::default(),
-            branches: StatusBranches::new(sources),
-            applied: AppliedCommits::default(),
-        }
-    }
-}
-
 /// How often one pass tries again after somebody else has pushed first.
 const MAX_CONFLICTS: usize = 5;
-
-/// Larger files on the status branch are overwritten without being read: anybody with access to the
-/// branch can add files.
-pub(super) const MAX_FILE_BYTES: u64 = 4 << 20;
-
-/// The size of all files together. With 10 000 agents, they have about 50 MB.
-const MAX_BRANCH_BYTES: usize = 256 << 20;
-
-/// How many files are read at once.
-const READ_BATCH: usize = 32;
 
 /// The status branch that a pass writes.
 pub(super) struct StatusTarget<'a> {
@@ -287,29 +252,6 @@ impl Controller {
         self.status.branches.read(pass, Some(tip), &files);
         Ok(())
     }
-}
-
-pub(super) async fn read_files(
-    source: &Source,
-    snapshot: &Snapshot,
-    is_wanted: impl Fn(&TreePath) -> bool,
-) -> Result<BTreeMap<TreePath, Vec<u8>>, PassError> {
-    let wanted: Vec<_> = snapshot.files.iter().filter(|(path, _)| is_wanted(path)).collect();
-    let (mut files, mut bytes) = (BTreeMap::new(), 0);
-    for batch in wanted.chunks(READ_BATCH) {
-        let blobs: Vec<BlobId> = batch.iter().map(|(_, blob)| (*blob).clone()).collect();
-        let contents = source.repository.read(&blobs, MAX_FILE_BYTES).await?;
-        for ((path, _), contents) in batch.iter().zip(contents) {
-            let Some(contents) = contents else { continue };
-            bytes += contents.len();
-            if bytes > MAX_BRANCH_BYTES {
-                // Serin never writes this much. It overwrites the files that are not read.
-                return Ok(files);
-            }
-            files.insert((*path).clone(), contents.to_vec());
-        }
-    }
-    Ok(files)
 }
 
 /// The agents whose files are in `edits`.

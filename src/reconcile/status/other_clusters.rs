@@ -3,8 +3,6 @@
 //! Each cluster has a [`ClusterRecord`] on its status branch, which all others can read. Serin only
 //! reports a rival: neither can know which one is right, and a rollback must not wait for that.
 
-use jiff::SignedDuration;
-
 use crate::git::{Repository, RepositoryError};
 use crate::ids::TreePath;
 use crate::reconcile::source::Source;
@@ -13,9 +11,6 @@ use crate::reconcile::{Controller, PassError};
 use crate::report::{ClusterRecord, DecidedDirectory, rival_clusters};
 use crate::status_branch::{CLUSTER, DEFAULT_PREFIX, parse};
 use crate::telemetry::event;
-
-/// How often the records are read. It takes a request for each cluster.
-pub(super) const INTERVAL: SignedDuration = SignedDuration::from_hours(1);
 
 /// Serin writes no larger records.
 const MAX_BYTES: u64 = 1 << 20;

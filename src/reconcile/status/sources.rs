@@ -4,11 +4,11 @@
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::applied::record_of;
 use crate::api::names::{SOURCES_LABEL, sources_config};
 use crate::manifest::Namespaces;
 use crate::object::{Apply, Expect, FieldManager, Kind, Object, ObjectKey, Part};
 use crate::reconcile::leader::Leading;
+use crate::reconcile::memory::applied::record_of;
 use crate::reconcile::source::{MAX_NAMED, Source};
 use crate::reconcile::{Controller, PassError, Task};
 use crate::report::applied::SourceRecord;

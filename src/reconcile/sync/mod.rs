@@ -4,8 +4,6 @@
 pub(crate) mod apply_manifest;
 pub(crate) mod live_reader;
 pub(crate) mod policies;
-pub(super) mod state;
-pub(super) mod unapplied;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -21,6 +19,7 @@ use crate::apply::{
 use crate::cluster::ClusterError;
 use crate::ids::{AgentKey, SourceName};
 use crate::object::{Expect, Kind, Object, ObjectKey};
+use crate::reconcile::fetch::agents_of;
 use crate::reconcile::leader::Leading;
 use crate::reconcile::source::{LoadedCommit, Source, SourceOptions};
 use crate::reconcile::sync::apply_manifest::Applied;
@@ -141,10 +140,7 @@ impl Controller {
         }
         let namespaces: BTreeSet<&str> = changed.iter().map(|key| key.namespace.as_str()).collect();
         let beside = self.status.cache.keys().into_iter().filter(|agent| namespaces.contains(agent.namespace.as_str()));
-        beside
-            .chain(changed.iter().flat_map(|key| self.agents.reference_index.to_object(key)))
-            .map(Task::Agent)
-            .collect()
+        beside.chain(changed.iter().flat_map(|key| self.reference_index.to_object(key))).map(Task::Agent).collect()
     }
 
     /// Takes the deletions out of a plan that would delete too many objects. Returns whether the
@@ -283,7 +279,7 @@ impl Controller {
         }
         // Each step of a rollout changes a route, so reading all agents would take quadratic time.
         let mut fields = Vec::new();
-        for key in self.agents.reference_index.possible_users(agents, &routes) {
+        for key in self.reference_index.possible_users(agents, &routes) {
             let Some(agent) = self.get(&ObjectKey::agent(&key)).await? else { continue };
             let recorded = self.get(&ObjectKey::agent_rollout(&key)).await?;
             let manifest = |key: &AgentKey| self.sources.iter().find_map(|source| source.loaded()?.manifest(key));
@@ -302,12 +298,6 @@ fn fields_of(
     let manifest = agent.annotation(OMITTED_FIELDS_ANNOTATION).and_then(|_| manifest(&agent.agent_key()));
     let whole = manifest.iter().fold(Arc::clone(agent), |agent, manifest| with_omitted_fields(agent, manifest));
     RoutedFields::of(whole, recorded)
-}
-
-/// All agents of a commit. They have a pass after the first sync even if they do not differ,
-/// because an earlier pass may have seen no manifest, or missing references.
-pub(super) fn agents_of(loaded: &LoadedCommit) -> impl Iterator<Item = Task> {
-    agents_among(loaded.desired.objects.keys())
 }
 
 fn agents_among<'a>(keys: impl IntoIterator<Item = &'a ObjectKey>) -> impl Iterator<Item = Task> {

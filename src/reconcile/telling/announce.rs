@@ -7,14 +7,14 @@ use jiff::civil::Date;
 use jiff::{SignedDuration, Timestamp};
 
 use super::GIT_HOST;
-use super::board::PostedCommit;
 use crate::git_host::allowance::{HostCall, Urgency};
 use crate::git_host::{CommitState, GitHost, HostError, HostFault};
 use crate::ids::{AgentKey, CommitSha, RolloutId, TreePath};
 use crate::reconcile::leader::Leading;
 use crate::reconcile::source::Source;
+use crate::reconcile::source::commit_board::PostedCommit;
 use crate::reconcile::source::host::SourceHost;
-use crate::reconcile::status::read_files;
+use crate::reconcile::source::status_files::read_files;
 use crate::reconcile::{Controller, NextTasks, PassError, Task};
 use crate::report::RolloutHistory;
 use crate::report::commit_page::{RolloutLine, comment, comment_mark, commit_status, deciding_line};

@@ -5,7 +5,6 @@
 //! (`rollout/untold.rs`). All else is told at most once.
 
 mod announce;
-pub(super) mod board;
 mod recipient;
 
 use std::collections::{BTreeMap, BTreeSet};

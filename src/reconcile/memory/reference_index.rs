@@ -80,7 +80,7 @@ impl ReferenceIndex {
     }
 
     /// Forgets all agents, until their next pass.
-    pub(super) fn clear(&self) {
+    pub(crate) fn clear(&self) {
         *self.0.lock() = Tables::default();
     }
 

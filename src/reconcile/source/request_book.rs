@@ -13,39 +13,39 @@ use crate::rollout::{DecisionProgress, Veto};
 
 /// The requests of one source.
 #[derive(Default)]
-pub(crate) struct RequestBook(pub(super) Mutex<KnownRequests>);
+pub(crate) struct RequestBook(pub(crate) Mutex<KnownRequests>);
 
 #[derive(Default)]
-pub(super) struct KnownRequests {
-    pub(super) entries: BTreeMap<RequestKey, TrackedRequest>,
+pub(crate) struct KnownRequests {
+    pub(crate) entries: BTreeMap<RequestKey, TrackedRequest>,
     /// Open requests of earlier attempts, which a person has opened again.
-    pub(super) strays: Vec<PullRequest>,
+    pub(crate) strays: Vec<PullRequest>,
     /// The open requests that abort a rollout, each with its head.
-    pub(super) aborts: BTreeMap<AgentKey, Vec<(Veto, CommitSha)>>,
+    pub(crate) aborts: BTreeMap<AgentKey, Vec<(Veto, CommitSha)>>,
     /// How often the open requests were listed.
-    pub(super) polls: u64,
+    pub(crate) polls: u64,
     /// Whether the source was fetched since.
-    pub(super) is_poll_due: bool,
+    pub(crate) is_poll_due: bool,
 }
 
 /// The request of one decision.
 #[derive(Clone, Debug, Default)]
-pub(super) struct TrackedRequest {
+pub(crate) struct TrackedRequest {
     /// See [`RequestKey::branch`].
-    pub(super) attempt: u32,
-    pub(super) stage: RequestStage,
+    pub(crate) attempt: u32,
+    pub(crate) stage: RequestStage,
     /// The poll and the config commit for which it was last served.
-    pub(super) served: Option<(u64, CommitSha)>,
+    pub(crate) served: Option<(u64, CommitSha)>,
     /// Why the host or the git server refuses it.
-    pub(super) refusal: Option<String>,
+    pub(crate) refusal: Option<String>,
     /// Since when its decision is not due.
-    pub(super) unwanted_since: Option<Timestamp>,
+    pub(crate) unwanted_since: Option<Timestamp>,
     /// Whether Serin has asked for its merge, and git does not show the result yet.
-    pub(super) is_merging: bool,
+    pub(crate) is_merging: bool,
 }
 
 #[derive(Clone, Debug, Default)]
-pub(super) enum RequestStage {
+pub(crate) enum RequestStage {
     /// The host has to be asked.
     #[default]
     Unknown,
@@ -59,32 +59,32 @@ pub(super) enum RequestStage {
 }
 
 #[derive(Clone, Debug)]
-pub(super) struct OpenRequest {
-    pub(super) request: PullRequest,
+pub(crate) struct OpenRequest {
+    pub(crate) request: PullRequest,
     /// Its branch. `None`: not read yet.
-    pub(super) branch: Option<CheckedBranch>,
+    pub(crate) branch: Option<CheckedBranch>,
     /// What the host has said against its merge, and for which config commit.
-    pub(super) obstacle: Option<(Option<MergeObstacle>, CommitSha)>,
+    pub(crate) obstacle: Option<(Option<MergeObstacle>, CommitSha)>,
     /// While the host is undecided: the current delay between checks, and the time of the next one.
-    pub(super) recheck: Option<(SignedDuration, Timestamp)>,
+    pub(crate) recheck: Option<(SignedDuration, Timestamp)>,
 }
 
 #[derive(Clone, Debug)]
-pub(super) struct CheckedBranch {
-    pub(super) head: CommitSha,
+pub(crate) struct CheckedBranch {
+    pub(crate) head: CommitSha,
     /// The message of its commit. `None`: somebody else has pushed to it.
-    pub(super) message: Option<String>,
+    pub(crate) message: Option<String>,
     /// The file of the manifest on the config branch at that time.
-    pub(super) manifest: Option<BlobId>,
+    pub(crate) manifest: Option<BlobId>,
 }
 
 impl RequestStage {
     /// When to ask an undecided host again.
-    pub(super) fn recheck_at(&self) -> Option<Timestamp> {
+    pub(crate) fn recheck_at(&self) -> Option<Timestamp> {
         if let Self::Open(open) = self { open.recheck.map(|(_, at)| at) } else { None }
     }
 
-    pub(super) fn open(request: PullRequest, branch: Option<CheckedBranch>) -> Self {
+    pub(crate) fn open(request: PullRequest, branch: Option<CheckedBranch>) -> Self {
         Self::Open(Box::new(OpenRequest { request, branch, obstacle: None, recheck: None }))
     }
 }

@@ -66,7 +66,7 @@ impl AppliedCommits {
     }
 
     /// `None`: nothing is known since the start, so the record on the branch stays.
-    pub(super) fn record(&self, source: &SourceName) -> Option<SourceRecord> {
+    pub(crate) fn record(&self, source: &SourceName) -> Option<SourceRecord> {
         self.0.lock().sources.get(source)?.record.clone()
     }
 
@@ -97,7 +97,7 @@ impl Controller {
     }
 }
 
-pub(super) fn record_of(source: &Source, loaded: Option<&LoadedCommit>) -> SourceRecord {
+pub(crate) fn record_of(source: &Source, loaded: Option<&LoadedCommit>) -> SourceRecord {
     let refused = loaded.into_iter().flat_map(|loaded| {
         source.unapplied_manifests(loaded).into_iter().enumerate().map(move |(index, key)| {
             let why = (index < MAX_NAMED).then(|| source.why_unapplied(loaded, &key)).flatten();

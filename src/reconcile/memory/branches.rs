@@ -11,10 +11,12 @@ use parking_lot::Mutex;
 use crate::api::duration::after;
 use crate::ids::{AgentKey, CommitSha, SourceName, TreePath};
 use crate::reconcile::source::Source;
-use crate::reconcile::status::other_clusters;
 use crate::status_branch::{
     ContentDigest, SOURCES, agent_directory, changed_among, changed_files, source_path, status_path,
 };
+
+/// How often the records of other clusters are read. It takes a request for each cluster.
+const RIVALS_INTERVAL: SignedDuration = SignedDuration::from_hours(1);
 
 /// How long the first commit after a start waits for agents that had no pass yet.
 const FIRST_PASS_TIMEOUT: SignedDuration = SignedDuration::from_secs(30);
@@ -94,7 +96,7 @@ impl StatusBranches {
     }
 
     /// The sources whose status branch `writer` writes.
-    pub(super) fn written_by(&self, writer: &SourceName) -> BTreeSet<SourceName> {
+    pub(crate) fn written_by(&self, writer: &SourceName) -> BTreeSet<SourceName> {
         self.writers.iter().filter(|(_, other)| *other == writer).map(|(source, _)| source.clone()).collect()
     }
 
@@ -137,18 +139,18 @@ impl StatusBranches {
     }
 
     /// When the branch may be written next, if that is not now.
-    pub(super) fn too_early(&self, pass: &StatusPass, interval: SignedDuration, now: Timestamp) -> Option<Timestamp> {
+    pub(crate) fn too_early(&self, pass: &StatusPass, interval: SignedDuration, now: Timestamp) -> Option<Timestamp> {
         // If the clock was set back, the time of the last commit can be in the future.
         let last = self.with(pass, |branch| branch.written_at).flatten().filter(|last| *last <= now)?;
         last.saturating_add(interval).ok().filter(|due| *due > now)
     }
 
-    pub(super) fn knows_all_agents(&self, pass: &StatusPass) -> bool {
+    pub(crate) fn knows_all_agents(&self, pass: &StatusPass) -> bool {
         self.with(pass, |branch| branch.knows_all_agents) == Some(true)
     }
 
     /// Notes that all agents had a pass. Now the next commit finds the statuses of deleted agents.
-    pub(super) fn found_all_agents(&self, pass: &StatusPass) {
+    pub(crate) fn found_all_agents(&self, pass: &StatusPass) {
         self.with(pass, |branch| {
             branch.knows_all_agents = true;
             // So that the branch is read again, and all files are compared.
@@ -158,7 +160,7 @@ impl StatusBranches {
 
     /// When to check again whether all agents had a pass, so that the first commit after a start
     /// shows all agents. `None`: all had one, or the time is over.
-    pub(super) fn wait_for_agents(&self, pass: &StatusPass, now: Timestamp) -> Option<Timestamp> {
+    pub(crate) fn wait_for_agents(&self, pass: &StatusPass, now: Timestamp) -> Option<Timestamp> {
         let wait = |branch: &mut Branch| {
             if branch.knows_all_agents {
                 return None;
@@ -186,7 +188,7 @@ impl StatusBranches {
     }
 
     /// Whether the branch is known to be at `tip`.
-    pub(super) fn is_at(&self, pass: &StatusPass, tip: &CommitSha) -> bool {
+    pub(crate) fn is_at(&self, pass: &StatusPass, tip: &CommitSha) -> bool {
         self.with(pass, |branch| branch.tip.as_ref() == Some(tip)) == Some(true)
     }
 
@@ -202,7 +204,7 @@ impl StatusBranches {
 
     /// Sets which agents have a status although they do not exist. The statuses of others that had
     /// one are removed.
-    pub(super) fn set_missing<'a>(&self, pass: &StatusPass, agents: impl Iterator<Item = &'a AgentKey>) {
+    pub(crate) fn set_missing<'a>(&self, pass: &StatusPass, agents: impl Iterator<Item = &'a AgentKey>) {
         let missing: BTreeSet<AgentKey> = agents.cloned().collect();
         self.with(pass, |branch| {
             let before = std::mem::replace(&mut branch.missing, missing);
@@ -211,7 +213,7 @@ impl StatusBranches {
     }
 
     /// The agents that have a status although they do not exist.
-    pub(super) fn missing(&self, pass: &StatusPass) -> BTreeSet<AgentKey> {
+    pub(crate) fn missing(&self, pass: &StatusPass) -> BTreeSet<AgentKey> {
         self.with(pass, |branch| branch.missing.clone()).unwrap_or_default()
     }
 
@@ -222,7 +224,7 @@ impl StatusBranches {
     }
 
     /// Begins a commit. If it fails, the next one compares everything. `None`: see [`StatusPass`].
-    pub(super) fn begin_commit(&self, pass: &StatusPass) -> Option<ComparedFiles> {
+    pub(crate) fn begin_commit(&self, pass: &StatusPass) -> Option<ComparedFiles> {
         self.with(pass, |branch| {
             let left = std::mem::take(&mut branch.left);
             if std::mem::take(&mut branch.is_current) {
@@ -255,7 +257,7 @@ impl StatusBranches {
     }
 
     /// The records on the branch of other sources than these, which were removed or renamed.
-    pub(super) fn other_records(&self, pass: &StatusPass, sources: &BTreeSet<SourceName>) -> Vec<TreePath> {
+    pub(crate) fn other_records(&self, pass: &StatusPass, sources: &BTreeSet<SourceName>) -> Vec<TreePath> {
         let others = |branch: &mut Branch| {
             let after = branch.files.range(TreePath::new(SOURCES)..).map(|(path, _)| path);
             let all = after.take_while(|path| path.as_str().starts_with(SOURCES));
@@ -265,7 +267,7 @@ impl StatusBranches {
     }
 
     /// Stores a commit: the `new` files of these agents, without the deleted ones.
-    pub(super) fn committed(
+    pub(crate) fn committed(
         &self,
         pass: &StatusPass,
         tip: Option<&CommitSha>,
@@ -287,17 +289,17 @@ impl StatusBranches {
         });
     }
 
-    pub(super) fn succeeded(&self, pass: &StatusPass, now: Timestamp) {
+    pub(crate) fn succeeded(&self, pass: &StatusPass, now: Timestamp) {
         self.with(pass, |branch| (branch.written_at, branch.has_failed) = (Some(now), false));
     }
 
     /// Whether it is time to read the records of the other clusters.
-    pub(super) fn must_find_rivals(&self, pass: &StatusPass, now: Timestamp) -> bool {
-        let is_due = |last: Timestamp| now.duration_since(last).abs() >= other_clusters::INTERVAL;
+    pub(crate) fn must_find_rivals(&self, pass: &StatusPass, now: Timestamp) -> bool {
+        let is_due = |last: Timestamp| now.duration_since(last).abs() >= RIVALS_INTERVAL;
         self.with(pass, |branch| branch.rivals_found_at.is_none_or(is_due)) == Some(true)
     }
 
-    pub(super) fn found_rivals(&self, pass: &StatusPass, now: Timestamp) {
+    pub(crate) fn found_rivals(&self, pass: &StatusPass, now: Timestamp) {
         self.with(pass, |branch| branch.rivals_found_at = Some(now));
     }
 

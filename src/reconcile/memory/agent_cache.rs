@@ -92,7 +92,7 @@ pub(crate) struct StatusUpdate {
 
 /// The data for a commit on a status branch.
 pub(crate) struct StatusData {
-    pub(super) overview: Overview,
+    pub(crate) overview: Overview,
     pub(crate) statuses: Vec<AgentStatus>,
     pub(crate) histories: Vec<RolloutHistory>,
 }
@@ -299,7 +299,7 @@ impl AgentCache {
 
     /// Ends the rollouts of agents that were deleted while Serin was not running. `files` are those
     /// of the status branch that `writer` writes. Call this only after all agents had a pass.
-    pub(super) fn end_deleted(&self, writer: &SourceName, files: &BTreeMap<TreePath, Vec<u8>>, now: Timestamp) {
+    pub(crate) fn end_deleted(&self, writer: &SourceName, files: &BTreeMap<TreePath, Vec<u8>>, now: Timestamp) {
         let Agents { live, deleted } = &mut *self.0.lock();
         let statuses = files.iter().filter(|(path, _)| is_status_path(path));
         for published in statuses.filter_map(|(_, file)| parse::<AgentStatus>(file).ok()) {
@@ -325,18 +325,18 @@ impl AgentCache {
     }
 
     /// Filters for agents that had no complete pass since the start.
-    pub(super) fn without_status(&self, agents: impl Iterator<Item = AgentKey>) -> Vec<AgentKey> {
+    pub(crate) fn without_status(&self, agents: impl Iterator<Item = AgentKey>) -> Vec<AgentKey> {
         let known = self.0.lock();
         agents.filter(|agent| known.live.get(agent).is_none_or(|known| known.status.is_none())).collect()
     }
 
     /// The files with the histories of the last rollouts.
-    pub(super) fn history_paths(&self, sources: &BTreeSet<SourceName>) -> BTreeSet<TreePath> {
+    pub(crate) fn history_paths(&self, sources: &BTreeSet<SourceName>) -> BTreeSet<TreePath> {
         self.paths_of_histories(sources, |_| true)
     }
 
     /// The files with histories that still have to be completed from the status branch.
-    pub(super) fn partial_history_paths(&self, sources: &BTreeSet<SourceName>) -> BTreeSet<TreePath> {
+    pub(crate) fn partial_history_paths(&self, sources: &BTreeSet<SourceName>) -> BTreeSet<TreePath> {
         self.paths_of_histories(sources, |known| known.is_partial)
     }
 
@@ -352,7 +352,7 @@ impl AgentCache {
 
     /// Restores what a restart has lost, from the files of a status branch. `searched` are the
     /// paths of all histories that were looked for.
-    pub(super) fn restore_published(
+    pub(crate) fn restore_published(
         &self,
         sources: &BTreeSet<SourceName>,
         files: &BTreeMap<TreePath, Vec<u8>>,
@@ -372,7 +372,7 @@ impl AgentCache {
 
     /// The statuses and histories that are not published yet. Marks them as published. Call this
     /// only after the last commit has succeeded.
-    pub(super) fn take_changed(&self, sources: &BTreeSet<SourceName>) -> StatusData {
+    pub(crate) fn take_changed(&self, sources: &BTreeSet<SourceName>) -> StatusData {
         self.0.lock().deleted.retain(|(_, known)| known.is_unpublished || !known.is_of(sources));
         self.take(sources, |known| known.is_unpublished)
     }

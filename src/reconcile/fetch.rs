@@ -6,8 +6,8 @@ use jiff::{SignedDuration, Timestamp};
 
 use crate::api::duration::after;
 use crate::ids::CommitSha;
+use crate::object::ObjectKey;
 use crate::reconcile::source::{FetchGuard, LoadedCommit, Source};
-use crate::reconcile::sync::agents_of;
 use crate::reconcile::{Controller, NextTasks, PassError, Task};
 use crate::settings::POLL_JITTER_PERCENT;
 use crate::telemetry::event;
@@ -64,6 +64,12 @@ impl Controller {
         Ok(loaded)
     }
 
+    /// All agents, if the error of the last load has changed. Their status shows it.
+    pub(crate) fn agents_with_load_error(&self, source: &Source) -> Vec<Task> {
+        let agents = if source.remote.has_new_load_error() { self.status.cache.keys() } else { Vec::new() };
+        agents.into_iter().map(Task::Agent).collect()
+    }
+
     /// The tasks that follow from a new commit.
     pub(crate) fn after_load(&self, source: &Source, loaded: &LoadedCommit) -> Vec<Task> {
         let name = &source.options.name;
@@ -82,6 +88,12 @@ impl Controller {
         }
         tasks
     }
+}
+
+/// All agents of a commit. They have a pass after the first sync even if they do not differ,
+/// because an earlier pass may have seen no manifest, or missing references.
+pub(super) fn agents_of(loaded: &LoadedCommit) -> impl Iterator<Item = Task> {
+    loaded.desired.objects.keys().filter_map(ObjectKey::as_agent).map(Task::Agent)
 }
 
 /// The time after `interval`, up to [`POLL_JITTER_PERCENT`] earlier or later, so that many daemons

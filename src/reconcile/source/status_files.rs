@@ -1,0 +1,63 @@
+//! Reads the files of status branches.
+
+use std::collections::BTreeMap;
+
+use jiff::Timestamp;
+
+use crate::git::{RepositoryError, Snapshot};
+use crate::ids::{AgentKey, BlobId, ClusterName, CommitSha, TreePath};
+use crate::reconcile::PassError;
+use crate::reconcile::source::Source;
+use crate::report::status::AgentStatus;
+use crate::status_branch::{parse, status_path};
+
+/// Larger files on the status branch are overwritten without being read: anybody with access to the
+/// branch can add files.
+pub(crate) const MAX_FILE_BYTES: u64 = 4 << 20;
+
+/// The size of all files together. With 10 000 agents, they have about 50 MB.
+const MAX_BRANCH_BYTES: usize = 256 << 20;
+
+/// How many files are read at once.
+const READ_BATCH: usize = 32;
+
+/// The tips of the status branches of other clusters, each with the time of its next fetch. Many
+/// agents can wait for one.
+#[derive(Default)]
+pub(crate) struct OtherBranches(pub(crate) tokio::sync::Mutex<BTreeMap<ClusterName, (FetchedTip, Timestamp)>>);
+
+pub(crate) type FetchedTip = Result<CommitSha, String>;
+
+pub(crate) async fn read_files(
+    source: &Source,
+    snapshot: &Snapshot,
+    is_wanted: impl Fn(&TreePath) -> bool,
+) -> Result<BTreeMap<TreePath, Vec<u8>>, PassError> {
+    let wanted: Vec<_> = snapshot.files.iter().filter(|(path, _)| is_wanted(path)).collect();
+    let (mut files, mut bytes) = (BTreeMap::new(), 0);
+    for batch in wanted.chunks(READ_BATCH) {
+        let blobs: Vec<BlobId> = batch.iter().map(|(_, blob)| (*blob).clone()).collect();
+        let contents = source.repository.read(&blobs, MAX_FILE_BYTES).await?;
+        for ((path, _), contents) in batch.iter().zip(contents) {
+            let Some(contents) = contents else { continue };
+            bytes += contents.len();
+            if bytes > MAX_BRANCH_BYTES {
+                // Serin never writes this much. It overwrites the files that are not read.
+                return Ok(files);
+            }
+            files.insert((*path).clone(), contents.to_vec());
+        }
+    }
+    Ok(files)
+}
+
+/// The status of an agent at a commit of the status branch. `None` if it is missing or invalid.
+pub(crate) async fn read_status(
+    source: &Source,
+    commit: &CommitSha,
+    agent: &AgentKey,
+) -> Result<Option<AgentStatus>, RepositoryError> {
+    let Some(file) = source.repository.blob_at(commit, &status_path(agent)).await? else { return Ok(None) };
+    let contents = source.repository.read(&[file], MAX_FILE_BYTES).await?;
+    Ok(contents.into_iter().flatten().next().and_then(|text| parse(&text).ok()))
+}
