@@ -1,8 +1,8 @@
 //! A decision about a rollout, its edit of the manifest, and its commit message.
 //!
 //! Each kind of decision has a file: `promote`, `roll_back`, `revert`, `settle`, `trigger` and
-//! `follow_base`. To add a kind, add a file and a variant of [`Outcome`]. `rollout/decision.rs`
-//! decides when it is due.
+//! `follow_base`. To add a kind, add a file, and a variant in a successor of the released
+//! [`Outcome`]. `rollout/rules/decision.rs` decides when it is due.
 //!
 //! [`by_hand`] has the edits of the commands that people use instead, such as `serin promote`.
 //!

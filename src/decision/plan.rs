@@ -80,9 +80,9 @@ pub fn plan_object(decision: &Decision, agent: &Object) -> PlannedObject {
     planned
 }
 
-/// `written` with a change of each field that a decision about it is likely to change, to try
-/// whether they can be edited. `agent` is the same manifest with the settings of its source.
-/// `None`: it has no decisions.
+/// A trial edit of the manifest `written`. It changes each field that a decision is likely to
+/// change, so that Serin learns early if a field cannot be edited. `agent` is the same manifest
+/// with the settings of its source. `None`: no decision is expected for this agent.
 pub(crate) fn any_decision(written: &Object, agent: &Object) -> Option<Object> {
     let (mut changed, other_pack) = (written.clone(), json!({"version": "0.0.0-trial"}));
     if agent.at("/spec/rollout/candidate").is_some() {

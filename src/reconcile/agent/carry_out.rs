@@ -44,7 +44,7 @@ impl Controller {
         // The rights of a tenant may be deleted before its agents.
         let writer = writer.as_deref().filter(|_| !world.agent.is_terminating());
         let mut next = NextTasks::default();
-        // A refusal is forgotten if its write is not tried again when it is due.
+        // After a refusal, no write is delayed. Serin would forget a refusal whose retry it skips.
         let can_wait = evaluation.plan.writes().iter().any(|action| action.can_wait)
             && self.agents.refused_writes.first(agent).is_none();
         let deferred_until = self.status.cache.deferred_until(agent, can_wait, self.clock.now());

@@ -2,7 +2,7 @@
 //!
 //! The pass over an agent only adds to what is in memory. [`Task::Announce`] and [`Task::Notify`]
 //! wait for the servers. An outcome stays in the state of its agent until they have delivered it
-//! (`rollout/untold.rs`). All else is told at most once.
+//! (`rollout/rules/untold.rs`). All else is told at most once.
 
 mod announce;
 mod recipient;

@@ -81,8 +81,8 @@ pub(crate) struct Gates {
     pub(crate) freezes: Vec<Freeze>,
     /// The rollouts that people have stopped with a pull request.
     pub(crate) vetoes: Vec<Veto>,
-    /// Why the history of the manifest cannot be searched back to the last step. The promotion may
-    /// be in that part, and its revert.
+    /// Why Serin cannot read all commits since the last step. The unread ones could contain the
+    /// promotion and its revert.
     pub(crate) history_gap: Option<String>,
 }
 

@@ -47,9 +47,8 @@ impl DeploymentTarget {
 pub(crate) struct DeploymentTargets {
     pub(crate) stable: DeploymentTarget,
     pub(crate) candidate: DeploymentTarget,
-    /// Whether a scale-down can wait a few seconds. By then more pods of the other version are
-    /// available, so one write removes several pods. It cannot wait longer: a full cluster has no
-    /// room for more of them until then.
+    /// Whether a scale-down may be delayed by a few seconds, so that one write removes several
+    /// pods. A longer delay would block a full cluster, where new pods need the room of old ones.
     pub(crate) scale_down_can_wait: bool,
 }
 

@@ -16,10 +16,13 @@ use crate::rollout::rules::{draining, isolation, rollback};
 use crate::rollout::state::{ActiveRollout, Phase};
 use crate::workload::AgentSide;
 
-/// Whether the routes stay as they are, because only git has their settings, and Serin cannot read
-/// them now. A rollback needs none of them.
+/// The parents of all fields that routes depend on.
+const ROUTING_FIELDS: [&str; 2] = ["spec.rollout.trafficRouting.", "spec.rollout.stickySession."];
+
+/// Whether Serin has to leave the routes unchanged. That is the case if the CRD lacks some routing
+/// fields, and the manifest with their values is not available. A rollback does not need them.
 pub(crate) fn are_held(agent: &AgentContext<'_>, rollout: Option<&ActiveRollout>) -> bool {
-    let is_about_routes = |field: &str| field.contains(".trafficRouting.") || field.contains(".stickySession.");
+    let is_about_routes = |field: &str| ROUTING_FIELDS.iter().any(|parent| field.starts_with(parent));
     omitted_fields(&agent.world.agent).any(is_about_routes)
         && !rollout.is_some_and(|rollout| matches!(rollout.phase, Phase::RollingBack { .. }))
 }
@@ -56,7 +59,8 @@ fn weight(agent: &AgentContext<'_>, rollout: Option<&ActiveRollout>) -> Option<W
         Phase::RollingBack { .. } if rollback::takes_traffic(agent, rollout) => Weight::ZERO,
         // Stable has the new version, so the traffic returns to it.
         Phase::Promoting if is_current && agent.has_all_stable_pods(total) => Weight::ZERO,
-        // Later, a missing pod of stable moves no traffic back to pods that are about to go.
+        // Stable already has the traffic. It keeps it if one of its pods fails, because the
+        // candidate is about to be deleted.
         Phase::Promoting if live == Weight::ZERO && stable_has_pods && !has_old_template(agent) => Weight::ZERO,
         Phase::RollingBack { .. } => live,
         Phase::Stepping(_) | Phase::AwaitingPromotion { .. } | Phase::Promoting => {

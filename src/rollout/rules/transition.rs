@@ -215,8 +215,8 @@ fn decide(agent: &AgentContext<'_>) -> Transition {
     next
 }
 
-/// What holds an outcome for now: a freeze, or a live spec that differs from git. Anybody may have
-/// written that spec.
+/// Why an outcome has to wait: for the end of a freeze, or until the live spec equals git. Serin does
+/// not trust another spec, because anybody who may edit the agent can have written it.
 fn held_by(agent: &AgentContext<'_>, outcome: &PhaseOutcome) -> Option<Wait> {
     let freeze = match outcome {
         PhaseOutcome::StartStep(_) | PhaseOutcome::Restart => agent.freeze(),

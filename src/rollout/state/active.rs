@@ -28,9 +28,11 @@ pub struct ActiveRollout {
     pub candidate: CandidateVersion,
     /// The version of stable. A revert of the promotion returns to it.
     pub stable: Digest,
-    /// The fields of the spec that a candidate can change, as they were at the start. If a person
-    /// changes one that the candidate sets, the rollout waits for a person. A change of any other
-    /// replaces the candidate. Since 0.2.0, the key `candidate` or `edit` has the version on trial.
+    /// The version of stable at the start, to notice edits of the spec. An edit of a field that the
+    /// candidate sets makes the rollout wait for a person. Any other edit replaces the candidate.
+    ///
+    /// The key `candidate` or `edit` has the version on trial, and `routes` the routes of a router
+    /// that [`RoutingMode`] does not have.
     #[serde(default, skip_serializing_if = "Value::is_null")]
     pub baseline: Value,
     /// A copy of `spec.rollout.steps`, to notice changes.

@@ -3,20 +3,14 @@
 //!
 //! To add a kind:
 //!
-//! 1. Add a variant to [`Step`] and its name to [`Step::KINDS`]. Parse it beside them, and add it
-//!    to the CRD in `deploy/helm/serin/files/crds`.
-//! 2. Add a file here. The compiler finds most places that have to consider the new kind. To find
-//!    the others, search for `Step::`. Until the kind works, refuse it in `rollout/start.rs` and
-//!    `manifest/agent.rs`.
-//! 3. What the step needs to know, such as measurements, becomes a field of the
-//!    `World`, which `reconcile/agent/observe.rs` fills. If it comes from another object,
-//!    `reconcile/agent/reference_index.rs` wakes the agent when it changes.
-//!    A step that acts outside of the cluster asks for it with a
-//!    `MeasurementRequest`, which may be carried out twice.
-//! 4. What it has to remember becomes a field of a successor of [`StepProgress`] (`released`), with
-//!    a default: a state without the field must stay readable.
-//! 5. If the step can fail in a new way, add a [`RollbackReason`], and a [`WaitReason`] with its
-//!    condition reason.
+//! 1. [`Step`] is released, so give it a successor with the new variant (see `released`). Parse the
+//!    step in `api/agent_runtime.rs`, and add it to the CRD.
+//! 2. Add a file here. The compiler finds each `match` that has to consider the new kind.
+//! 3. Add what the step reads to the `World`, which `reconcile/agent/observe.rs` fills. A step that
+//!    acts outside of the cluster returns a `MeasurementRequest`, which may be carried out twice.
+//! 4. Store what it has to remember in a field of its own, as `state/pods.rs` does. A state without
+//!    that field must stay readable.
+//! 5. Add a [`WaitReason`] for each thing that it waits for.
 
 pub(crate) mod analysis;
 mod pause;
@@ -73,7 +67,7 @@ pub(crate) fn run(
         }
         return delivery;
     }
-    // Remember that all pods were available. A `setWeight` ends soon, so it saves this write.
+    // Record that all pods were available. A `setWeight` skips this write, because it ends soon.
     if !matches!(step, Step::SetWeight(_)) {
         progress.pods = PodProgress::Available;
     }
