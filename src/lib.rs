@@ -20,8 +20,8 @@
 //! 1. [`reconcile`] fetches the config branch. [`manifest`] turns its files into valid objects, and
 //!    [`apply`] finds out which of them differ from the cluster.
 //! 2. A changed AgentRuntime is applied. Then everything about this agent is read into a
-//!    [`rollout::World`].
-//! 3. [`rollout::evaluate`] answers with a [`rollout::Plan`], with the decision and the
+//!    `World`.
+//! 3. `rollout::evaluate` answers with a [`rollout::Plan`], with the decision and the
 //!    measurements that are due, and with the time of the next evaluation.
 //! 4. [`reconcile`] carries out the plan in the order of [`rollout::Stage`]. The state of the
 //!    rollout is written first. An error ends the plan, and the next evaluation starts anew.
@@ -40,8 +40,8 @@
 //! | promotion, rollback | the two ends of a rollout. A promotion is a commit that gives stable the candidate's version, and the change of the pods that follows. An edit of the spec is already in git, and needs no commit |
 //! | unstable | a version whose pods have restarted or lost their readiness, and have not stayed ready long enough since |
 //! | rejected | a candidate that failed, or whose promotion was reverted. It starts again only after a person changes it, or removes it and adds it again |
-//! | settled | a candidate that equals the spec, or did before the spec changed. Serin removes it with a commit |
-//! | proven | versions that stable ran with all its pods, or that passed a rollout. An edit of the spec to others can be a rollout |
+//! | settled | a candidate that has nothing to roll out, because the spec has or had the same version. Serin removes it with a commit |
+//! | proven | a version that stable has run with all its pods, or that has passed a rollout. An edit to a proven version needs no rollout |
 //! | trigger | makes a new version on a release channel the candidate |
 //! | router, split, cohort | a kind of routes, such as Istio; what its routes say, by weight and by headers; the users who get the candidate |
 //! | measurement, verdict | one value of one metric, and what follows from the measurements or their samples |
@@ -85,67 +85,30 @@
 //! | [`simulation`] | runs [`reconcile`] with a simulated cluster, repository and clock |
 //! | [`cli`] | the commands |
 //!
-//! `released` has public types of earlier releases whose successors have grown. Other modules only
-//! re-export them.
+//! `released` has the public items of earlier releases whose successors have grown or moved. Other
+//! modules only re-export them.
 //!
 //! # Where to look
 //!
+//! The header of each module answers the questions about its own files.
+//!
 //! | Question | File |
 //! |---|---|
-//! | Why does a candidate not start, for example a rejected one? | `rollout/start.rs` |
-//! | Which fields make a version, and when are two the same? | `api/version` |
-//! | What is known about a version: proven, rejected, promoted? | `rollout/known_versions.rs` |
-//! | What is a valid prompt pack? | `manifest/pack/fields.yaml`, and `rollout/pack_content.rs` for a candidate |
-//! | Why does a trigger not roll out a new version? | `rollout/trigger.rs` |
-//! | When does a rollout go to its next phase? | `rollout/transition.rs` |
-//! | What happens if a person edits the spec during a rollout? | `rollout/transition.rs` |
-//! | How is an edit of the spec rolled out and reverted? | `rollout/on_edit.rs` |
-//! | Where does Serin continue after a crash? | `rollout/state.rs`: the state in the status of the AgentRollout. `rollout/pods/record.rs` has the part about pods |
+//! | When does a rollout go to its next phase? | `rollout/rules/transition.rs` |
+//! | Why does a candidate not start? | `rollout/rules/start.rs` |
+//! | When is a step done, and when does an analysis pass? | `rollout/rules/steps` |
+//! | How many pods and how much traffic does each version get? | `rollout/rules/replicas.rs` and `rollout/rules/routes.rs` |
+//! | When does stable take the traffic in a rollback? | `rollout/rules/rollback.rs` |
+//! | How is an edit of the spec rolled out and reverted? | `rollout/rules/on_edit.rs` |
+//! | Where does Serin continue after a crash? | `rollout/state` |
+//! | How does a decision become a commit, and where is it pushed? | `decision`, then `reconcile/decisions` |
 //! | What protects a live agent if its manifest has a typo? | `manifest/assemble.rs` |
-//! | When does an analysis pass? | `rollout/steps/analysis.rs`, and `rollout/background.rs` for the whole rollout |
-//! | When do samples decide a verdict? | `api/verdict` |
-//! | What does a test conversation check, and when is it an error? | `api/conversation`, and `measure/conversation/runner.rs` |
-//! | Why does no user reach a candidate during its tests? | `rollout/isolation.rs` |
-//! | What if a rollback returns to an object that was deleted? | `apply/objects_in_use.rs`, then `decision/lost_objects.rs` |
-//! | Which file of an overlay gets a decision? | `kustomize/write_back.rs` |
-//! | Why does production wait for staging? | `rollout/after.rs` |
-//! | When is an answer of Prometheus partial? | `measure/prometheus.rs` |
-//! | How do routes split the traffic? | `rollout/routes.rs`, then `rollout/routing/istio` or `rollout/routing/gateway` |
-//! | Which users get the candidate? | `api/split.rs` |
-//! | What does a new kind of step need? | `rollout/steps/mod.rs` |
-//! | What does a container of the user get? | `workload/standalone.rs` |
-//! | What if the installed CRD lacks a field of Serin? | `apply/added_fields.rs` |
-//! | Why does an upgrade of Serin replace no pod? | `rollout/earlier_template.rs` and `workload/earlier_templates.rs` |
-//! | What still works as in the build c76c927? | `report/deprecated.rs` |
-//! | How do an autoscaler and a rollout share the pods? | `rollout/scaling.rs` |
-//! | What does a new way to deliver weight need? | `rollout/routing/mod.rs` |
-//! | Why does a policy deny an agent? | `policy/review.rs` |
-//! | What does a new kind of decision need? | `decision/mod.rs` |
-//! | How does a decision become a pull request? | `reconcile/requests/mod.rs` |
-//! | How is an outcome told at least once? | `rollout/untold.rs` and `reconcile/telling/mod.rs` |
-//! | What is the result of a commit? | `report/commit_result.rs` |
-//! | What happens if somebody edits a prompt in place? | `apply/packs_in_use.rs` |
-//! | What does a freeze hold? | `rollout/freeze.rs` |
-//! | Who manages an agent in a cluster with the Omnia operator? | `rollout/omnia_operator.rs` |
-//! | What if two clusters decide about the same manifests? | `reconcile/status/other_clusters.rs` |
-//! | Whose commits are applied? | `git/signature.rs` and `git/remote.rs` |
-//! | What notices a change made with `kubectl edit`? | `reconcile/daemon/wake.rs`. Then `rollout/workloads.rs` restores the objects of an agent, and `reconcile/sync/apply_manifest.rs` those in git |
-//! | Who is told about a promotion or a rollback? | `reconcile/news/mod.rs` |
-//! | How does a person learn that something fails? | `reconcile/failures.rs`, and `rollout/pods/missing.rs` for pods |
-//! | What if the pods of a candidate fail after they were ready? | `rollout/pods/stability.rs`, then `rollout/steps/pods.rs` |
-//! | When does stable take the traffic in a rollback? | `rollout/rollback.rs` |
-//! | What happens after a restore? | `rollout/adoption.rs`, and `cluster/api_server/watch.rs` for etcd |
-//! | Which fields of other tools does an apply remove? | `apply/earlier_managers.rs` |
-//! | Who wins if two sources contain the same object? | `apply/ownership.rs` |
-//! | Who may move a rollout forward? | `rollout/state.rs`, `apply/protected_fields.rs`, `apply/trust.rs`, and `is_synced` in `rollout/context.rs` |
-//! | Where do the messages of `serin status` come from? | `rollout/waiting.rs` and `rollout/report.rs`. `report/view.rs` puts them together |
-//! | Where does the web page get its data? | `ui/read/mod.rs`. `report/outlook.rs` makes its first line, and `report/change` the diff |
-//! | How does `serin status` know that a push is not applied? | `reconcile/source/status.rs` |
-//! | What happens if somebody pushes at the same time as Serin? | `reconcile/decisions/mod.rs` |
-//! | How does another replica of Serin take over? | `reconcile/leader/mod.rs` |
-//! | With whose rights does Serin write an object? | `reconcile/source/all.rs` |
+//! | What does `serin status` show, and where does it come from? | `rollout/status`, then `report/view.rs` |
 //! | How does `serin preview` know the future? | `cli/preview/simulate.rs` runs the controller in a [`simulation`] |
-//! | What happens if the settings file changes? | `cli/run/reload.rs` |
+//! | How do I add a router? | `rollout/routing/mod.rs` |
+//! | How do I add a metric provider or a conversation protocol? | `measure/mod.rs` |
+//! | How do I add a git host? | `git_host/mod.rs` |
+//! | How do I add a field that Omnia's CRD lacks? | `apply/added_fields.rs` |
 //!
 //! # Rules
 //!
@@ -154,7 +117,7 @@
 //!   the traffic at once and is committed afterwards.
 //! * **The state of a rollout has one home**, the status of its AgentRollout. Everything else in
 //!   memory or in a status is derived. If the state is lost, the rollout starts again, and the
-//!   status branch supplies the proven and rejected versions (`rollout/remembered.rs`).
+//!   status branch supplies the proven and rejected versions (`rollout/rules/remembered.rs`).
 //! * **Traffic only reaches available pods**, and a version loses pods only after its traffic. In
 //!   a rollback, the candidate gives up pods earlier if stable needs their room.
 //! * **A fault stops only its own object, and is shown** after a minute. `Healthy` means that the
@@ -165,7 +128,7 @@
 //! * **Serin deletes only what it owns**, and never loses a commit of a person: each push is a
 //!   fast-forward.
 //!
-//! Tests enforce the rules: `tests/it/architecture.rs` the purity, direction and size of modules;
+//! Tests enforce the rules: `tests/it/architecture` the purity, direction and size of modules;
 //! `tests/it/fault_search` the rules on git, traffic and rejected candidates, while everything
 //! fails at random; `tests/scenarios` shows each kind of rollout as a timeline. `tests/it/releases`
 //! checks that the data and the programs of earlier releases still work.

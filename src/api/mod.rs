@@ -2,6 +2,13 @@
 //!
 //! The views are read-only. Changes are made to the [`Object`](crate::object::Object) itself, so
 //! that no other field is lost.
+//!
+//! | Question | File |
+//! |---|---|
+//! | Which fields make a version, and when are two the same? | `version` |
+//! | When do samples decide a verdict? | `verdict` |
+//! | What does a test conversation check? | `conversation` |
+//! | Which users get the candidate? | `split` |
 
 mod after;
 pub mod agent_runtime;

@@ -1,5 +1,13 @@
 //! Compares manifests with live objects: what to apply, what to prune, and which source an object
 //! belongs to. All functions are pure.
+//!
+//! | Question | File |
+//! |---|---|
+//! | What if a rollback returns to an object that was deleted? | `objects_in_use`, then `decision/lost_objects.rs` |
+//! | What happens if somebody edits a prompt in place? | `packs_in_use` |
+//! | Which fields of other tools does an apply remove? | `earlier_managers` |
+//! | Who wins if two sources contain the same object? | `ownership` |
+//! | Which changes in the cluster can move a rollout forward? | `protected_fields`, `trust` |
 
 mod added_fields;
 mod protected_fields;

@@ -1,4 +1,6 @@
 //! The command line: a file or directory for each command, and `common` for what they share.
+//!
+//! `run/reload.rs` decides what happens if the settings file of the daemon changes.
 
 pub mod abort;
 pub mod check;

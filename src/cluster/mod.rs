@@ -1,7 +1,8 @@
 //! Reads and writes objects of a Kubernetes cluster.
 //!
 //! [`api_server`] is a real cluster, [`simulated`] one in this process.
-//! `tests/it/cluster/contract` checks that both behave the same.
+//! `tests/it/cluster/contract` checks that both behave the same. `api_server/watch.rs` notices a
+//! restore of etcd.
 
 pub mod api_server;
 pub mod simulated;

@@ -3,6 +3,8 @@
 //! [`Repository`] has three implementations: [`mirror`] of a remote, [`checkout`] of a clone on
 //! this machine, and [`simulated`]. The git program fetches and pushes; git2 reads files and
 //! creates commits. Only this module names git2.
+//!
+//! `signature` and `remote` decide whose commits are applied.
 
 mod access;
 mod address;

@@ -4,6 +4,13 @@
 //! They are derived. Only an agent without a state, as in a new cluster, takes its state from them.
 //!
 //! [`AgentView`] has everything about one agent. Commands and pages only arrange it.
+//!
+//! | Question | File |
+//! |---|---|
+//! | What is the result of a commit? | `commit_result` |
+//! | What does the first line of the web page say? | `outlook` |
+//! | What does a rollout change? | `change` |
+//! | What still works as in earlier formats? | `deprecated`, `old_messages` |
 
 pub(crate) mod applied;
 pub(crate) mod change;

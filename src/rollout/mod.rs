@@ -3,7 +3,7 @@
 //! [`evaluate`] is a pure function of everything observed and the time. It never fails, and at rest
 //! its plan is empty.
 //!
-//! "Pure" forbids all of this here, and `tests/it/architecture.rs` checks it:
+//! "Pure" forbids all of this here, and `tests/it/architecture` checks it:
 //!
 //! * Reads and writes: the cluster, git, files, the network, variables and other processes. What
 //!   the engine needs is a field of the [`World`], and what it wants is part of the [`Evaluation`].

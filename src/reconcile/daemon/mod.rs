@@ -1,4 +1,5 @@
 //! Runs the [`Controller`]: watches, timers and signals queue tasks, and workers run them.
+//! `wake` finds the tasks that follow from a change in the cluster, such as a `kubectl edit`.
 //!
 //! A panic ends one pass. It is logged and counted, and the task is retried like after an error.
 //!

@@ -1,4 +1,6 @@
 //! A source: a directory of a repository at a revision, with what the tasks keep about it.
+//!
+//! `status` says which push is not applied, and `all` with whose rights Serin writes an object.
 
 pub(super) mod all;
 pub(crate) mod commit_board;

@@ -4,8 +4,9 @@
 //! | Question | File |
 //! |---|---|
 //! | When does a rollout go to its next phase? What if the spec changes? | `transition` |
-//! | Why does a candidate not start? | `start`, `after`, `pack_content`, `rejection`, `settled` |
+//! | Why does a candidate not start? | `start`, `after` for staging, `pack_content`, `rejection`, `settled` |
 //! | When does a new pack version become the candidate? | `trigger` |
+//! | What does a freeze hold? | `start`, and `held_by` in `transition` |
 //! | When is a step done? | `steps`, with one file for each kind |
 //! | When does an analysis pass? | `steps/analysis`, `background`, `measuring`, `conversations` |
 //! | What if pods fail, do not start, or have no room? | `pods`, then `steps/pods` |

@@ -4,6 +4,8 @@
 //! lost, for example with the whole cluster, the rollout starts again at its first step. The status
 //! branch remembers the part that does not depend on the cluster
 //! ([`RolloutState::without_cluster`]), such as the rejected candidates.
+//!
+//! `known_versions` says what makes a version proven, rejected or promoted.
 
 pub(crate) mod active;
 pub(crate) mod background;
