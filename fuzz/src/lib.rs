@@ -29,8 +29,14 @@ pub mod manifest;
 pub mod object;
 #[path = "../../src/packed.rs"]
 pub mod packed;
-#[path = "../../src/released/mod.rs"]
-mod released;
+#[path = "../../src/released"]
+mod released {
+    #[macro_use]
+    mod convert;
+    pub(crate) mod rollout;
+    pub(crate) mod routing;
+    pub mod world;
+}
 #[path = "../../src/rollout/mod.rs"]
 pub mod rollout;
 #[path = "../../src/spelling.rs"]

@@ -5,13 +5,8 @@
 //! re-exported at its old path, and no other code uses it. The functions here only call the working
 //! code.
 
-/// Clones the fields that a released type and its successor share. The others follow a `;`.
-macro_rules! convert {
-    ($from:ident into $($to:ident)::+ { $($shared:ident),* $(; $($own:tt)*)? }) => {
-        $($to)::+ { $($shared: Clone::clone(&$from.$shared),)* $($($own)*)? }
-    };
-}
-
+#[macro_use]
+mod convert;
 pub(crate) mod report;
 pub(crate) mod rollout;
 pub(crate) mod routing;
