@@ -213,13 +213,10 @@ fn a_check_does_not_need_the_credentials_of_the_daemon() {
 }
 
 #[test]
-fn a_clone_of_another_user_is_an_error() {
+#[ignore = "needs root, to change the owner of a file"]
+fn as_root_a_clone_of_another_user_is_an_error() {
     let tree = tree(&[("a.yaml", GOOD), ("ignored.yaml", "a: [\n"), (".gitignore", "ignored.yaml\n")]);
     let root = tree.path().canonicalize().unwrap();
-    // Only root can change the owner of a file.
-    if std::os::unix::fs::chown(&root, Some(4_242), Some(4_242)).is_err() {
-        return;
-    }
     for path in [".git", "."] {
         std::os::unix::fs::chown(root.join(path), Some(4_242), Some(4_242)).unwrap();
     }
