@@ -62,7 +62,7 @@ use crate::ids::{AgentKey, BranchName, ClusterName, SourceName};
 use crate::manifest::Namespaces;
 use crate::measure::MetricSource;
 use crate::notification::DeliveryError;
-use crate::object::{Kind, ObjectKey};
+use crate::object::{Kind, Object, ObjectKey};
 use crate::reconcile::memory::StatusMemory;
 use crate::reconcile::memory::reference_index::ReferenceIndex;
 use crate::rollout::input::freeze::Freeze;
@@ -403,6 +403,11 @@ impl Controller {
         self.options.freeze.iter().cloned().chain(in_git).collect()
     }
 
+    /// A live object. `None` also if its CRD is not installed.
+    async fn get(&self, key: &ObjectKey) -> Result<Option<Arc<Object>>, PassError> {
+        Ok(get_if_served(&*self.cluster, key).await?)
+    }
+
     /// The keys of all live objects of a kind. Empty if its CRD is not installed.
     async fn keys(&self, kind: &Kind) -> Result<Vec<ObjectKey>, PassError> {
         match self.cluster.keys(kind, None).await {
@@ -413,5 +418,13 @@ impl Controller {
 
     fn later(&self, task: Task, wait: SignedDuration) -> (Task, Timestamp) {
         (task, after(self.clock.now(), wait))
+    }
+}
+
+/// A live object. `None` also if its CRD is not installed.
+async fn get_if_served(cluster: &dyn ClusterReader, key: &ObjectKey) -> Result<Option<Arc<Object>>, ClusterError> {
+    match cluster.get(key).await {
+        Err(ClusterError::NotServed { .. }) => Ok(None),
+        other => other,
     }
 }

@@ -13,7 +13,7 @@ use crate::reconcile::agent::refused_writes::WriteKind;
 use crate::reconcile::agent::routers::UsedRouters;
 use crate::reconcile::memory::reference_index::{AgentReferences, Referent};
 use crate::reconcile::source::Source;
-use crate::reconcile::{Controller, PassError, Task};
+use crate::reconcile::{Controller, PassError, Task, get_if_served};
 use crate::rollout::input::world::{AnalysisInputs, ForPeople, Gates, References, RouterInputs, ServerLimits, World};
 use crate::rollout::routing::{RouterKind, own_keys, router_of};
 use crate::rollout::rules::conversations::needed_inputs;
@@ -91,11 +91,6 @@ impl Controller {
             },
             ..world
         })
-    }
-
-    /// A live object. `None` also if its CRD is not installed.
-    pub(crate) async fn get(&self, key: &ObjectKey) -> Result<Option<Arc<Object>>, PassError> {
-        Ok(get(&*self.cluster, key).await?)
     }
 }
 
@@ -177,7 +172,7 @@ async fn missing_eval_worker(
         return Ok(None);
     }
     let session_api = deployment(names::session_api(workspace.name(), group));
-    Ok(Some(match get(cluster, &session_api).await? {
+    Ok(Some(match get_if_served(cluster, &session_api).await? {
         Some(server) => workload::render_eval_worker(agent, &server, settings).map_err(str::to_owned),
         None => Err(format!("{session_api} not found")),
     }))
@@ -231,7 +226,7 @@ pub(crate) async fn referenced_objects(
     let analyses = cluster.serves(&Kind::ROLLOUT_ANALYSIS).await?;
     let mut routes = Vec::new();
     for key in &references.routes {
-        match get(cluster, key).await {
+        match get_if_served(cluster, key).await {
             // `World::serves` says so.
             Err(ClusterError::Forbidden { .. }) => {}
             found => routes.extend(found?),
@@ -260,7 +255,7 @@ async fn readable_providers(
 ) -> Result<Vec<Arc<Object>>, ClusterError> {
     let mut found = Vec::new();
     for key in keys {
-        match get(cluster, key).await {
+        match get_if_served(cluster, key).await {
             Err(ClusterError::Forbidden { .. }) if key.namespace != namespace => {}
             provider => found.extend(provider?),
         }
@@ -275,7 +270,7 @@ pub(crate) async fn own_objects(cluster: &dyn ClusterReader, live: &Object) -> R
     let namesake = ObjectKey::agent(&AgentKey::new(&agent.namespace, names::candidate_deployment(&agent.name)));
     let mut own = Vec::new();
     for key in own_keys(&agent).chain([namesake, ObjectKey::agent_rollout(&agent)]) {
-        own.extend(match get(cluster, &key).await {
+        own.extend(match get_if_served(cluster, &key).await {
             Ok(None) if is_needed(&key, &agent, live) => cluster.get_unfiltered(&key).await?,
             // Agents also run without them.
             Err(ClusterError::Forbidden { .. })
@@ -289,14 +284,6 @@ pub(crate) async fn own_objects(cluster: &dyn ClusterReader, live: &Object) -> R
     Ok(own)
 }
 
-/// A live object. `None` also if its CRD is not installed.
-async fn get(cluster: &dyn ClusterReader, key: &ObjectKey) -> Result<Option<Arc<Object>>, ClusterError> {
-    match cluster.get(key).await {
-        Err(ClusterError::NotServed { .. }) => Ok(None),
-        other => other,
-    }
-}
-
 /// Those of the objects that exist.
 pub(crate) async fn all_of(
     cluster: &dyn ClusterReader,
@@ -304,7 +291,7 @@ pub(crate) async fn all_of(
 ) -> Result<Vec<Arc<Object>>, ClusterError> {
     let mut found = Vec::new();
     for key in keys {
-        found.extend(get(cluster, key).await?);
+        found.extend(get_if_served(cluster, key).await?);
     }
     Ok(found)
 }

@@ -1,5 +1,5 @@
-//! The routers, which write the routes that split the traffic of an agent. `rules/routes.rs` decides
-//! on the split, and on the pods that stay until the proxies follow.
+//! The routers, which write the routes that split the traffic of an agent. `rules/routes.rs`
+//! decides on the split, and on the pods that stay until the proxies follow.
 //!
 //! To add a router:
 //!

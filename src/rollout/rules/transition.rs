@@ -215,8 +215,8 @@ fn decide(agent: &AgentContext<'_>) -> Transition {
     next
 }
 
-/// Why an outcome has to wait: for the end of a freeze, or until the live spec equals git. Serin does
-/// not trust another spec, because anybody who may edit the agent can have written it.
+/// Why an outcome has to wait: for the end of a freeze, or until the live spec equals git. Serin
+/// does not trust another spec, because anybody who may edit the agent can have written it.
 fn held_by(agent: &AgentContext<'_>, outcome: &PhaseOutcome) -> Option<Wait> {
     let freeze = match outcome {
         PhaseOutcome::StartStep(_) | PhaseOutcome::Restart => agent.freeze(),

@@ -285,7 +285,8 @@ pub enum PodProgress {
 }
 
 impl PodProgress {
-    /// The candidate's pods at the start of a step. The first step and each `setWeight` need new pods.
+    /// The candidate's pods at the start of a step. The first step and each `setWeight` need new
+    /// pods.
     pub(crate) fn initial(steps: &[Step], index: usize) -> Self {
         match steps.get(index) {
             Some(Step::SetWeight(_)) => Self::Starting,

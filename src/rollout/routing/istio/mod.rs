@@ -91,8 +91,8 @@ impl Router for Istio {
         hosts.filter_map(|host| names::service_of_host(&changed.namespace, host)).collect()
     }
 
-    /// The labels of the namespace matter if a rollout uses the mesh, or if the spec asks for it and
-    /// the pods are not in one.
+    /// The labels of the namespace matter if a rollout uses the mesh, or if the spec asks for it
+    /// and the pods are not in one.
     fn wake_at(&self, agent: &AgentContext<'_>, state: &RolloutState) -> Option<Timestamp> {
         let is_missed = mode_of(&agent.spec) == Some(TrafficMode::Mesh) && !agent.routing.as_ref().is_ok_and(is_mesh);
         let matters = is_installed(agent.world) && (is_missed || state.routing().as_ref().is_some_and(is_mesh));
