@@ -1,0 +1,158 @@
+//! Rules about the sources in `src` that the compiler does not check: which module may use what,
+//! and how names and comments look.
+
+mod order;
+mod purity;
+mod source;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use regex::Regex;
+
+use source::sources;
+
+/// The maximum number of lines of a file, without its tests.
+const LONGEST: usize = 600;
+
+fn root() -> &'static Path {
+    Path::new(env!("CARGO_MANIFEST_DIR"))
+}
+
+fn entries(directory: &Path) -> Vec<PathBuf> {
+    fs::read_dir(directory).expect("a directory").map(|entry| entry.expect("an entry").path()).collect()
+}
+
+#[track_caller]
+fn assert_none(found: &[String], rule: &str) {
+    assert!(found.is_empty(), "{rule}\n{}", found.join("\n"));
+}
+
+#[test]
+fn each_type_name_exists_once() {
+    let pattern = Regex::new(r"^\s*(pub(?:\([a-z ]+\))? )?(?:struct|enum|trait|type) (\w+)").expect("a pattern");
+    let (mut files, mut public) = (BTreeMap::<String, Vec<String>>::new(), BTreeSet::new());
+    // A released type has the name of its successor.
+    for source in sources().iter().filter(|source| !source.is_test && !source.is_in("released")) {
+        for found in source.code().filter_map(|(_, line)| pattern.captures(line)) {
+            files.entry(found[2].to_owned()).or_default().push(source.path.clone());
+            if found.get(1).is_some() {
+                public.insert(found[2].to_owned());
+            }
+        }
+    }
+    // Private types may share a name: nobody sees two of them in one file.
+    files.retain(|name, files| files.len() > 1 && public.contains(name));
+    let found: Vec<String> = files.iter().map(|(name, files)| format!("{name}: {}", files.join(", "))).collect();
+    assert_none(&found, "give each of these types a name of its own:");
+}
+
+#[test]
+fn comments_have_at_most_100_columns() {
+    let is_wide = |line: &str| {
+        let comment = line.trim_start();
+        // Rows of tables and links cannot be wrapped.
+        let is_fixed = comment.starts_with("//! |") || comment.contains("<https://");
+        comment.starts_with("//") && !is_fixed && line.chars().count() > 100
+    };
+    let mut found = Vec::new();
+    for source in sources() {
+        let lines = source.text.lines().enumerate().filter(|(_, line)| is_wide(line));
+        found.extend(lines.map(|(index, _)| format!("src/{}:{}", source.path, index + 1)));
+    }
+    assert_none(&found, "wrap these comments at 100 columns:");
+}
+
+#[test]
+fn each_file_begins_with_a_description() {
+    let found: Vec<String> = sources()
+        .iter()
+        .filter(|source| !source.is_test && !source.text.starts_with("//!"))
+        .map(|source| format!("src/{}", source.path))
+        .collect();
+    assert_none(&found, "these files must begin with a `//!` comment:");
+}
+
+#[test]
+fn no_file_is_too_long() {
+    let found: Vec<String> = sources()
+        .iter()
+        .filter(|source| !source.is_test)
+        .map(|source| (source, source.lines().count()))
+        .filter(|(_, lines)| *lines > LONGEST)
+        .map(|(source, lines)| format!("src/{}: {lines} lines", source.path))
+        .collect();
+    assert_none(&found, "split these files by what they decide:");
+}
+
+#[test]
+fn directories_have_a_mod_rs() {
+    let directory = root().join("src");
+    let found: Vec<String> = sources()
+        .iter()
+        .filter(|source| directory.join(source.path.trim_end_matches(".rs")).is_dir())
+        .map(|source| format!("src/{}", source.path))
+        .collect();
+    assert_none(&found, "move these files to the mod.rs of their directory:");
+}
+
+#[test]
+fn each_file_in_tests_it_is_compiled() {
+    let directory = root().join("tests/it");
+    let (mut pending, mut forgotten) = (vec![directory.join("main.rs")], Vec::new());
+    while let Some(parent) = pending.pop() {
+        let text = fs::read_to_string(&parent).expect("a file");
+        for path in entries(parent.parent().expect("a directory")).into_iter().filter(|path| *path != parent) {
+            let has_modules = path.join("mod.rs").is_file();
+            let name = path.file_stem().expect("a name").to_str().expect("UTF-8");
+            let is_module = has_modules || path.extension().is_some_and(|extension| extension == "rs");
+            if is_module && !text.contains(&format!("mod {name};")) {
+                forgotten.push(format!("{}: mod {name};", parent.display()));
+            }
+            pending.extend(has_modules.then(|| path.join("mod.rs")));
+        }
+    }
+    assert_none(&forgotten, "add these lines:");
+}
+
+/// The fuzz targets compile the pure modules in another crate, which must use the same libraries.
+#[test]
+fn the_fuzz_targets_use_the_same_libraries() {
+    let read = |path: &str| fs::read_to_string(root().join(path)).expect("a file");
+    let packages = |lock: &str| -> BTreeSet<String> {
+        let pattern = Regex::new("name = \"(.+)\"\nversion = \"(.+)\"").expect("a pattern");
+        pattern.captures_iter(&read(lock)).map(|found| format!("{} {}", &found[1], &found[2])).collect()
+    };
+    let of_fuzzing = ["serin-fuzz ", "libfuzzer-sys ", "arbitrary "];
+    let others: Vec<String> = packages("fuzz/Cargo.lock")
+        .difference(&packages("Cargo.lock"))
+        .filter(|package| !of_fuzzing.iter().any(|name| package.starts_with(name)))
+        .cloned()
+        .collect();
+    assert_none(&others, "fuzz/Cargo.lock has other versions than Cargo.lock; copy it there, and run cargo:");
+
+    let dependencies = |manifest: &str| -> BTreeSet<String> {
+        let text = read(manifest);
+        let lines = text.lines().skip_while(|line| *line != "[dependencies]").skip(1);
+        let lines = lines.take_while(|line| !line.starts_with('[')).filter(|line| line.contains(" = "));
+        lines.map(|line| line.split(" # ").next().unwrap_or_default().trim().to_owned()).collect()
+    };
+    let others: Vec<String> = dependencies("fuzz/Cargo.toml")
+        .difference(&dependencies("Cargo.toml"))
+        .filter(|line| !line.starts_with("libfuzzer-sys "))
+        .cloned()
+        .collect();
+    assert_none(&others, "fuzz/Cargo.toml has other requirements than Cargo.toml:");
+}
+
+#[test]
+fn one_file_changes_what_is_known_about_versions() {
+    let lists = r"\.(proven|rejected|promotions|settled|used_versions)";
+    let change =
+        Regex::new(&format!(r"state{lists}( = |\.(push|retain|clear|drain|truncate|\w+_mut))|&mut \S+{lists}\b"))
+            .unwrap();
+    let others =
+        sources().into_iter().filter(|source| !source.is_test && source.path != "rollout/state/known_versions.rs");
+    assert_eq!(others.flat_map(|source| source.find(&change)).collect::<Vec<_>>(), [""; 0]);
+}

@@ -1,0 +1,166 @@
+//! What pure modules may use, and where each library may be used.
+
+use std::fs;
+
+use regex::Regex;
+
+use super::source::{Source, UsedPath, product};
+use super::{assert_none, root};
+
+/// Pure modules: no IO, no clock, no logs, no shared state.
+const PURE: &[&str] = &[
+    "ids",
+    "chain",
+    "object",
+    "packed",
+    "encoding",
+    "characters",
+    "spelling",
+    "text",
+    "api",
+    "manifest",
+    "apply",
+    "workload",
+    "decision",
+    "rollout",
+    "report",
+    "status_branch",
+    "released",
+    "ui/page",
+    "cluster/secrecy",
+    "git/message",
+    "git/revision",
+    "git_host/status",
+    "reconcile/leader/lease",
+];
+
+/// Plain data of other modules that pure modules may use.
+const PLAIN_DATA: &[&str] =
+    &["git::CommitInfo", "git::CommitMessage", "git::RepoAddress", "git::SkippedEntry", "git::checkout::MAIN_BRANCH"];
+
+/// The parts of the standard library and the libraries that pure modules may use.
+const PURE_LIBRARIES: &[&str] = &[
+    "std::array",
+    "std::borrow",
+    "std::cell",
+    "std::cmp",
+    "std::collections",
+    "std::error",
+    "std::fmt",
+    "std::hash",
+    "std::iter",
+    "std::mem",
+    "std::ops",
+    "std::path::Path",
+    "std::rc",
+    "std::slice",
+    "std::str",
+    "std::sync::Arc",
+    "std::sync::LazyLock",
+    "std::time::Duration",
+    "askama",
+    "base64",
+    "fancy_regex",
+    "imbl",
+    "jiff",
+    "json_patch",
+    "jsonpath_rust",
+    "lz4_flex",
+    "percent_encoding",
+    "regex",
+    "semver",
+    "serde",
+    "serde_json",
+    "serde_saphyr",
+    "sha2",
+    "similar",
+    "strsim",
+    "thiserror",
+    "url",
+    "yaml_edit",
+];
+
+/// What is impure in the language, and in the types of those libraries.
+const IMPURE: &str = r"::now\b|\basync\b|\bstatic mut\b|\b(thread_local|e?print(ln)?|dbg)!|\.(exists|is_file|is_dir|canonicalize|read_dir|read_link)\(\)";
+
+/// Libraries that only these directories may use, so that they are easy to replace.
+const RESERVED: &[(&str, &[&str])] = &[
+    ("askama", &["ui"]),
+    ("cel", &["policy"]),
+    ("git2", &["git"]),
+    ("kube", &["cluster/api_server"]),
+    ("k8s_openapi", &["cluster/api_server"]),
+    ("axum", &["web", "ui"]),
+    ("prometheus_client", &["telemetry"]),
+    ("clap", &["cli", "settings"]),
+    ("reqwest", &["git_host", "http", "measure", "notification"]),
+    ("jsonpath_rust", &["api/json_path"]),
+    ("yaml_edit", &["decision", "manifest"]),
+];
+
+/// The names of the crates that `src` can use.
+fn crates() -> Vec<String> {
+    let manifest = fs::read_to_string(root().join("Cargo.toml")).expect("a file");
+    let sections =
+        manifest.split("\n[").filter(|it| it.lines().next().is_some_and(|name| name.ends_with("dependencies]")));
+    let sections = sections.filter(|section| !section.starts_with("dev-"));
+    let names = sections.flat_map(str::lines).filter_map(|line| Some(line.split_once(" = ")?.0.replace('-', "_")));
+    names.chain(["crate", "std", "core", "alloc"].map(str::to_owned)).collect()
+}
+
+/// The places in which a file is not pure.
+fn impurities(source: &Source, crates: &[String]) -> Vec<String> {
+    let own = PURE.iter().chain(PLAIN_DATA).map(|module| format!("crate::{}", module.replace('/', "::")));
+    let allowed: Vec<String> = own.chain(PURE_LIBRARIES.iter().map(ToString::to_string)).collect();
+    let is_among = |used: &UsedPath, parents: &[String]| parents.iter().any(|parent| used.is_in(parent));
+    let paths = source.paths().into_iter().filter(|used| is_among(used, crates) && !is_among(used, &allowed));
+    paths.map(|used| used.place).chain(source.find(&Regex::new(IMPURE).expect("a pattern"))).collect()
+}
+
+#[test]
+fn pure_modules_use_only_what_is_known_to_be_pure() {
+    let (sources, crates): (Vec<Source>, _) = (product().collect(), crates());
+    let mut found = Vec::new();
+    for module in PURE {
+        let files: Vec<&Source> = sources.iter().filter(|source| source.is_in(module)).collect();
+        assert!(!files.is_empty(), "there is no module {module}");
+        found.extend(files.iter().flat_map(|source| impurities(source, &crates)));
+    }
+    assert_none(&found, "pass values and the time as arguments, or add what is pure to the lists of this test:");
+}
+
+#[test]
+fn each_kind_of_impurity_is_found() {
+    let is_pure = |text: &str| {
+        impurities(&Source { path: "rollout/a.rs".into(), text: text.into(), is_test: false }, &crates()).is_empty()
+    };
+    for bad in [
+        "use tokio::time;",
+        "use std::{collections::BTreeMap, fs};",
+        "use std::sync::Mutex;",
+        "std::env::var(\"A\")",
+        "let now = Timestamp::now();",
+        "tempfile::tempdir()",
+        "use crate::kustomize::Builder;",
+        "use super::super::git::checkout::Checkout;",
+        "crate::http::client()",
+        "async fn a() {}",
+        "tracing::info!(\"a\")",
+    ] {
+        assert!(!is_pure(bad), "{bad}");
+    }
+    for good in ["env.tracing(inputs);", "use std::time::Duration;", "use crate::api::Step;", "// tokio::time"] {
+        assert!(is_pure(good), "{good}");
+    }
+}
+
+#[test]
+fn libraries_are_used_only_in_their_directories() {
+    let mut found = Vec::new();
+    for source in product() {
+        let forbidden = || RESERVED.iter().filter(|(_, directories)| !directories.iter().any(|it| source.is_in(it)));
+        let paths = source.paths().into_iter().filter(|used| forbidden().any(|(library, _)| used.is_in(library)));
+        found.extend(paths.map(|used| used.place));
+    }
+    assert_none(&found, "these libraries must only be used in their directories:");
+}

@@ -1,0 +1,171 @@
+//! The files of `src`, and the paths that their code names.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::sync::LazyLock;
+
+use regex::Regex;
+
+use super::{entries, root};
+
+pub(super) struct Source {
+    /// Relative to `src`.
+    pub(super) path: String,
+    pub(super) text: String,
+    /// Whether it is compiled only for tests.
+    pub(super) is_test: bool,
+}
+
+/// A path in the code, such as `crate::git::Revision` or `std::fs`.
+pub(super) struct UsedPath {
+    /// Without `self` and `super`.
+    pub(super) path: String,
+    pub(super) is_re_export: bool,
+    /// File, line and path.
+    pub(super) place: String,
+}
+
+impl UsedPath {
+    pub(super) fn is_in(&self, parent: &str) -> bool {
+        self.path.strip_prefix(parent).is_some_and(|rest| rest.is_empty() || rest.starts_with("::"))
+    }
+
+    /// The name that follows `parent`.
+    pub(super) fn below(&self, parent: &str) -> Option<&str> {
+        self.path.strip_prefix(parent)?.strip_prefix("::")?.split("::").next()
+    }
+}
+
+impl Source {
+    /// The path of its module, such as `crate::git::remote`.
+    pub(super) fn module(&self) -> String {
+        let parts = self.path.trim_end_matches(".rs").split('/').filter(|part| !["mod", "lib"].contains(part));
+        ["crate"].into_iter().chain(parts).collect::<Vec<_>>().join("::")
+    }
+
+    /// Whether the file is the module `directory`, or in it.
+    pub(super) fn is_in(&self, directory: &str) -> bool {
+        self.path == format!("{directory}.rs") || self.path.starts_with(&format!("{directory}/"))
+    }
+
+    /// The lines before the unit tests, numbered from 1.
+    pub(super) fn lines(&self) -> impl Iterator<Item = (usize, &str)> {
+        let lines = self.text.lines().enumerate().map(|(index, line)| (index + 1, line));
+        let tests = self.text.find("#[cfg(test)]\nmod tests {").map(|at| self.text[..at].lines().count());
+        lines.take(tests.unwrap_or(usize::MAX))
+    }
+
+    /// Like `lines`, without comments.
+    pub(super) fn code(&self) -> impl Iterator<Item = (usize, &str)> {
+        self.lines().map(|(number, line)| {
+            let is_comment = line.trim_start().starts_with("//");
+            // The `//` in a URL has no space before it.
+            let code = line.find(" // ").map_or(line, |at| &line[..at]);
+            (number, if is_comment { "" } else { code })
+        })
+    }
+
+    /// The lines of code that match.
+    pub(super) fn find(&self, pattern: &Regex) -> Vec<String> {
+        let found = self.code().filter(|(_, line)| pattern.is_match(line));
+        found.map(|(number, line)| format!("src/{}:{number}: {}", self.path, line.trim())).collect()
+    }
+
+    /// Each path that starts with a module or a crate, in a `use` or anywhere else.
+    pub(super) fn paths(&self) -> Vec<UsedPath> {
+        static PATH: LazyLock<Regex> = LazyLock::new(|| {
+            Regex::new(
+                r"(?m)^ *(pub(?:\([^)]*\))? )?use ([^;]+);|\(in [\w:]+\)|(?-u:\b)([a-z_0-9]+(?:::[A-Za-z_0-9]+)+)",
+            )
+            .unwrap()
+        });
+        let code: String = self.code().map(|(_, line)| format!("{line}\n")).collect();
+        let mut paths = Vec::new();
+        for found in PATH.captures_iter(&code) {
+            let Some(tree) = found.get(2).or(found.get(3)) else { continue };
+            let line = code[..tree.start()].matches('\n').count() + 1;
+            for path in flatten("", tree.as_str()).iter().map(|path| self.resolve(path)) {
+                let place = format!("src/{}:{line}: {path}", self.path);
+                paths.push(UsedPath { path, is_re_export: found.get(1).is_some(), place });
+            }
+        }
+        paths
+    }
+
+    fn resolve(&self, path: &str) -> String {
+        let module = self.module();
+        let first = path.split("::").next().unwrap_or_default();
+        let is_relative = ["self", "super"].contains(&first) || self.text.contains(&format!("mod {first};"));
+        let mut parts: Vec<&str> = module.split("::").filter(|_| is_relative).collect();
+        for part in path.split("::") {
+            match part {
+                "self" => {}
+                "super" => drop(parts.pop()),
+                part => parts.push(part),
+            }
+        }
+        parts.join("::")
+    }
+}
+
+/// The paths of a tree in a `use`: `a::b` and `a::c::d` of `a::{b, c::{d as e}}`.
+fn flatten(prefix: &str, trees: &str) -> Vec<String> {
+    let mut depth = 0;
+    let is_between_trees = |c: char| {
+        depth += i32::from(c == '{') - i32::from(c == '}');
+        depth == 0 && c == ','
+    };
+    let trees = trees.split(is_between_trees).map(str::trim).filter(|tree| !tree.is_empty());
+    let of_tree = |tree: &str| match tree.split_once('{') {
+        Some((parent, group)) => flatten(&format!("{prefix}{parent}"), group.strip_suffix('}').unwrap_or(group)),
+        None => vec![format!("{prefix}{}", tree.split(' ').next().unwrap_or_default())],
+    };
+    trees.flat_map(of_tree).collect()
+}
+
+/// All files, sorted by path.
+pub(super) fn sources() -> Vec<Source> {
+    let directory = root().join("src");
+    let (mut pending, mut sources) = (vec![directory.clone()], Vec::new());
+    while let Some(next) = pending.pop() {
+        for path in entries(&next) {
+            if path.is_dir() {
+                pending.push(path);
+            } else if path.extension().is_some_and(|extension| extension == "rs") {
+                let text = fs::read_to_string(&path).expect("a file");
+                let path = path.strip_prefix(&directory).expect("below it").to_str().expect("UTF-8").to_owned();
+                sources.push(Source { path, text, is_test: false });
+            }
+        }
+    }
+    assert!(sources.len() > 50, "the sources were not found");
+    // The name of a file says nothing: only its declaration makes it a test.
+    let declaration = Regex::new(r"#\[cfg\(test\)\]\n(?:pub\S* )?mod (\w+);").expect("a pattern");
+    let mut tests = BTreeSet::new();
+    for source in &sources {
+        tests.extend(
+            declaration.captures_iter(&source.text).map(|found| format!("{}::{}::", source.module(), &found[1])),
+        );
+    }
+    for source in &mut sources {
+        let module = source.module() + "::";
+        source.is_test = tests.iter().any(|test| module.starts_with(test));
+    }
+    sources.sort_by(|a, b| a.path.cmp(&b.path));
+    sources
+}
+
+/// The files that are not tests.
+pub(super) fn product() -> impl Iterator<Item = Source> {
+    sources().into_iter().filter(|source| !source.is_test)
+}
+
+#[test]
+fn paths_are_found_in_groups_and_in_expressions_but_not_in_comments_or_tests() {
+    let text = "//! git2::x\nmod own;\npub(crate) use own::A;\nuse super::super::{b::{self, C as D}, e};\n\
+                pub(in crate::a) fn f() { std::fs::read(); } // kube::x\n\n#[cfg(test)]\nmod tests {\n    use git2::x;\n}\n";
+    let source = Source { path: "a/b/mod.rs".to_owned(), text: text.to_owned(), is_test: false };
+    let paths: Vec<(String, bool)> = source.paths().into_iter().map(|used| (used.path, used.is_re_export)).collect();
+    let expected = ["crate::a::b::own::A", "crate::b", "crate::b::C", "crate::e", "std::fs::read"];
+    assert_eq!(paths, expected.map(|path| (path.to_owned(), path.ends_with('A'))));
+}
