@@ -1,4 +1,4 @@
-# Refuses changes in the cluster to agents that are in git. See docs/security.md.
+# Refuses changes in the cluster to agents that are in git. See docs/concepts/security.md.
 #
 # Accounts that may delete Deployments in the namespace are exempt: Serin, its tenants, the
 # controllers of Kubernetes, and administrators.

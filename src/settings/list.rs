@@ -426,7 +426,7 @@ mod tests {
 
     #[test]
     fn every_setting_is_documented_with_its_default() {
-        let page = include_str!("../../docs/settings.md");
+        let page = include_str!("../../docs/reference/settings.md");
         for setting in Setting::all() {
             let Some(flag) = setting.flag() else { continue };
             let names = format!("| `--{flag}` | `{}` | ", setting.key);

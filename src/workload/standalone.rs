@@ -1,4 +1,4 @@
-//! The container of a standalone agent. `docs/own-container.md` is its contract.
+//! The container of a standalone agent. `docs/guides/own-container.md` is its contract.
 //!
 //! It has no access to Kubernetes, so everything that it needs is in its variables and mounts.
 

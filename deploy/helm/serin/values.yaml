@@ -1,4 +1,4 @@
-# The settings file of Serin, see docs/settings.md. `clusterName` and `sources` are required.
+# The settings file of Serin, see docs/reference/settings.md. `clusterName` and `sources` are required.
 settings:
   defaults:
     credentials: { dir: /etc/serin/secrets/serin-git }

@@ -1,4 +1,4 @@
-//! The fields of a spec that make a version. `docs/edits.md` has the same table for users.
+//! The fields of a spec that make a version. `docs/guides/starting-a-rollout.md` lists them too.
 
 use serde_json::{Map, Value};
 

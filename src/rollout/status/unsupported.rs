@@ -1,4 +1,4 @@
-//! What an agent asks of the Omnia operator and Serin does not do. `docs/omnia.md` lists it.
+//! What an agent asks of the Omnia operator and Serin does not do: `docs/guides/omnia-operator.md`.
 
 use serde_json::Value;
 
