@@ -55,7 +55,7 @@ fn the_quickstart_has_all_packs_of_the_demo() {
 
 #[test]
 fn the_manifests_in_the_documentation_are_valid() {
-    for page in ["README.md", "docs/own-container.md", "docs/rollouts.md"] {
+    for page in ["README.md", "docs/guides/own-container.md", "docs/concepts/rollouts.md"] {
         let text = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join(page)).expect("a page");
         let blocks = text.split("```yaml\n").skip(1).filter_map(|rest| rest.split("```").next());
         let manifests: Vec<&str> = blocks.filter(|block| block.contains("kind: AgentRuntime")).collect();

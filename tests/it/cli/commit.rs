@@ -152,7 +152,7 @@ fn a_promotion_is_pushed_and_other_changes_of_the_user_stay() {
 
 /// The `git log` commands of the documentation, for the agent of these tests.
 fn documented_searches() -> Vec<String> {
-    let page = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/history.md")).unwrap();
+    let page = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/concepts/history.md")).unwrap();
     let commands = page.lines().filter_map(|line| line.strip_prefix("$ ")).filter(|line| line.starts_with("git log"));
     let names = [("shop/support-agent", "shop/assistant"), ("clusters/prod/support-agent.yaml", FILE)];
     let adapt = |command: &str| names.iter().fold(command.to_owned(), |command, (from, to)| command.replace(from, to));

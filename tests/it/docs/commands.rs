@@ -1,4 +1,4 @@
-//! `docs/commands.md` has the commands and flags of the program.
+//! `docs/reference/commands.md` has the commands and flags of the program.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -37,7 +37,7 @@ fn flags_in_tables(text: &str) -> Flags {
 
 /// The flags in the table of a section, and those that its paragraph "Settings:" names or links to.
 fn documented_flags(section: &str) -> Flags {
-    let settings = page("settings.md");
+    let settings = page("reference/settings.md");
     let shared = section.split("\n\n").find(|paragraph| paragraph.starts_with("Settings:")).unwrap_or_default();
     let mut flags = &flags_in_tables(section) | &flags_in(shared);
     if shared.contains("(settings.md)") {
@@ -52,7 +52,7 @@ fn documented_flags(section: &str) -> Flags {
 
 #[test]
 fn the_reference_has_exactly_the_commands_and_flags_of_the_program() {
-    let page = page("commands.md");
+    let page = page("reference/commands.md");
     let global = flags_of(&Cli::command());
     let (introduction, _) = page.split_once("\n## ").unwrap();
     assert!(flags_in(introduction).is_superset(&global), "the introduction must name {global:?}");

@@ -26,7 +26,7 @@ fn exists(page: &Path, link: &str) -> bool {
 #[test]
 fn each_relative_link_has_its_file_and_its_heading() {
     let pages = files("", "md");
-    assert!(pages.iter().any(|page| page.ends_with("docs/tutorial.md")), "{pages:?}");
+    assert!(pages.iter().any(|page| page.ends_with("docs/guides/tutorial.md")), "{pages:?}");
     let mut broken = Vec::new();
     for page in pages {
         let text = prose(&page);

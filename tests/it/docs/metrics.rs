@@ -1,4 +1,4 @@
-//! `docs/metrics.md` has the metrics that `src/telemetry` registers.
+//! `docs/reference/monitoring.md` has the metrics that `src/telemetry` registers.
 //!
 //! The tests read the code, because `/metrics` leaves out a metric until it has a series.
 
@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use regex::Regex;
 
-use super::{code_spans, find_all, page, product_code, rows};
+use super::{code_spans, find_all, page, product_code, rows, section};
 
 /// The labels that `AgentFamily` adds.
 const OF_AGENT: [&str; 2] = ["namespace", "agentruntime"];
@@ -50,7 +50,7 @@ fn registered() -> BTreeMap<String, Registered> {
 
 /// The rows of the current metrics, and those of the deprecated aliases.
 fn tables(page: &str) -> (Vec<Vec<&str>>, Vec<Vec<&str>>) {
-    let (current, deprecated) = page.split_once("\n## Deprecated\n").unwrap();
+    let (current, deprecated) = page.split_once("\n### Deprecated\n").unwrap();
     (rows(current), rows(deprecated))
 }
 
@@ -60,7 +60,7 @@ fn names<'a>(rows: &[Vec<&'a str>], column: usize) -> BTreeSet<&'a str> {
 
 #[test]
 fn the_reference_has_exactly_the_metrics_that_serin_registers() {
-    let (page, registered) = (page("metrics.md"), registered());
+    let (page, registered) = (section("reference/monitoring.md", "Metrics"), registered());
     let (current, deprecated) = tables(&page);
     let registered: BTreeSet<&str> = registered.keys().map(String::as_str).collect();
     assert_eq!(names(&current, 0), &registered - &names(&deprecated, 0));
@@ -69,7 +69,7 @@ fn the_reference_has_exactly_the_metrics_that_serin_registers() {
 
 #[test]
 fn the_reference_has_the_type_and_the_labels_of_each_metric() {
-    let (page, registered) = (page("metrics.md"), registered());
+    let (page, registered) = (section("reference/monitoring.md", "Metrics"), registered());
     for row in tables(&page).0 {
         let (name, labels) = (row[0].trim_matches('`'), code_spans(row[2]));
         let metric = &registered[name];
@@ -82,7 +82,7 @@ fn the_reference_has_the_type_and_the_labels_of_each_metric() {
 
 #[test]
 fn the_page_on_monitoring_has_exactly_the_shipped_alerts() {
-    let page = page("monitoring.md");
+    let page = page("reference/monitoring.md");
     let shipped = find_all(r"alert: (\w+)", include_str!("../../../deploy/monitoring/alerts.yaml"));
     assert_eq!(find_all(r"(?m)^\| `(Serin\w+)`", &page), shipped);
 }

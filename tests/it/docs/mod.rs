@@ -24,6 +24,11 @@ fn sections(page: &str) -> Vec<(&str, &str)> {
     page.split("\n## ").skip(1).filter_map(|section| section.split_once('\n')).collect()
 }
 
+/// The text of one `##` section of a page in `docs`.
+fn section(name: &str, title: &str) -> String {
+    sections(&page(name)).into_iter().find(|(found, _)| *found == title).expect(title).1.to_owned()
+}
+
 /// The cells of each table row that begins with code.
 fn rows(text: &str) -> Vec<Vec<&str>> {
     let rows = text.lines().filter(|line| line.starts_with("| `"));

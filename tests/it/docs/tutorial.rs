@@ -1,4 +1,4 @@
-//! Follows `docs/tutorial.md` as a reader does.
+//! Follows `docs/guides/tutorial.md` as a reader does.
 //!
 //! A `console` block has commands after `$`, and their output. A `yaml` block is a new file, and a
 //! `diff` block is an edit. Both name their file in the first line.
@@ -139,7 +139,7 @@ fn is_as_shown(printed: &str, shown: &str) -> bool {
 #[test]
 fn the_tutorial_promotes_one_change_and_reverts_another_with_the_output_that_it_shows() {
     let mut reader = Reader::new();
-    for block in page("tutorial.md").split("```").skip(1).step_by(2) {
+    for block in page("guides/tutorial.md").split("```").skip(1).step_by(2) {
         let (language, block) = block.split_once('\n').unwrap();
         reader.follow(language, block);
     }

@@ -1,4 +1,4 @@
-//! What `docs/argo-cd.md` and `docs/flux.md` say about agents that Argo CD or Flux applies.
+//! What `docs/guides/argo-cd-and-flux.md` says about agents that Argo CD or Flux applies.
 
 use std::path::Path;
 
@@ -35,8 +35,8 @@ spec:
   rollout: {steps: [{setWeight: 50}], trafficRouting: {mode: replicaWeighted}}
 ";
 
-fn page(name: &str) -> String {
-    std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("docs").join(name)).unwrap()
+fn page() -> String {
+    std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/guides/argo-cd-and-flux.md")).unwrap()
 }
 
 /// All objects in the YAML blocks of a page.
@@ -68,8 +68,8 @@ fn with_agent_of_another_tool() -> Simulation {
 #[ignore = "needs Helm"]
 fn the_values_for_argo_cd_and_flux_are_valid() {
     let file = scratch("values").join("values.yaml");
-    for (name, values) in [("argo-cd.md", "/spec/source/helm/valuesObject"), ("flux.md", "/spec/values")] {
-        let manifests = manifests(&page(name));
+    for (name, values) in [("Argo CD", "/spec/source/helm/valuesObject"), ("Flux", "/spec/values")] {
+        let manifests = manifests(&page());
         let values = manifests.iter().find_map(|manifest| manifest.pointer(values)).unwrap();
         std::fs::write(&file, serde_saphyr::to_string(values).unwrap()).unwrap();
         render(&["--values", file.to_str().unwrap()]).unwrap_or_else(|error| panic!("{name}: {error}"));
@@ -80,7 +80,7 @@ fn the_values_for_argo_cd_and_flux_are_valid() {
 #[ignore = "needs Helm"]
 fn argo_cd_ignores_all_fields_that_a_promotion_changes() {
     let mut simulation = with_agent_of_another_tool();
-    let page = page("argo-cd.md") + &page("other-tools.md");
+    let page = page();
     let manifests = manifests(&page);
     let ignored = manifests.iter().find_map(|manifest| manifest.pointer("/spec/ignoreDifferences/0/jsonPointers"));
     let ignored: Vec<&str> = ignored.unwrap().as_array().unwrap().iter().filter_map(Value::as_str).collect();
@@ -128,4 +128,19 @@ fn an_agent_moves_to_serin_and_back_with_the_same_pods() {
     run(&mut simulation);
     assert_eq!(tracking(&simulation), None);
     assert_eq!(simulation.cluster.pods(), pods);
+}
+
+#[test]
+fn a_released_agent_keeps_its_pods_while_serin_runs() {
+    let mut simulation = with_agent_of_another_tool();
+    let (pods, file) = (simulation.cluster.pods(), TreePath::new("agent.yaml"));
+    let annotated = AGENT.replace("namespace: shop}", "namespace: shop, annotations: {serin.dev/on-delete: release}}");
+    for (message, manifest) in [("Add", Some(AGENT.into())), ("Annotate", Some(annotated.into())), ("Move", None)] {
+        let is_in_git = manifest.is_some();
+        simulation.push(message, [(file.clone(), manifest)].into());
+        run(&mut simulation);
+        let agent = simulation.cluster.live(&key()).unwrap();
+        assert_eq!(agent.annotation("serin.dev/tracking").is_some(), is_in_git, "{message}");
+        assert_eq!(simulation.cluster.pods(), pods, "{message}");
+    }
 }

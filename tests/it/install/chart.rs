@@ -38,7 +38,7 @@ fn a_wrong_value_is_refused() {
 #[ignore = "needs Helm and a control plane"]
 fn the_values_in_the_documentation_are_valid() {
     let file = scratch("values").join("values.yaml");
-    for page in ["docs/installation.md", "docs/credentials.md"] {
+    for page in ["docs/guides/installation.md", "docs/guides/git-access.md"] {
         let text = std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join(page)).unwrap();
         let blocks = text.split("```yaml\n").skip(1).filter_map(|rest| rest.split("```").next());
         let values: Vec<_> = blocks.filter(|block| !block.contains("kind:") && !block.contains("resources:")).collect();
