@@ -347,21 +347,13 @@ mod tests {
     use crate::api::duration::PATTERN;
 
     /// Settings that the pod of the Helm chart has as variables, or that make no sense in it.
-    const NOT_IN_CHART: [&str; 8] = [
-        "allowPush",
-        "kubernetes.context",
-        "kubernetes.kubeconfig",
-        "lease.namespace",
-        "listen",
-        "mirrorDir",
-        "simulate",
-        "webhookListen",
-    ];
+    const NOT_IN_CHART: &str =
+        "allowPush kubernetes.context kubernetes.kubeconfig lease.namespace listen mirrorDir simulate webhookListen";
 
     /// The schema of an object in the settings file. The keys of its settings start with `prefix`.
     fn schema_of(prefix: &str, is_in_object: &dyn Fn(&Setting) -> bool) -> Value {
         let mut properties = Map::new();
-        for setting in Setting::all().filter(|setting| is_in_object(setting) && !NOT_IN_CHART.contains(&setting.key)) {
+        for setting in Setting::all().filter(|setting| is_in_object(setting)) {
             let Some(rest) = setting.key.strip_prefix(prefix) else { continue };
             let (name, value) = match rest.split_once('.') {
                 Some((name, _)) => (name, schema_of(&format!("{prefix}{name}."), is_in_object)),
@@ -400,26 +392,36 @@ mod tests {
         schema
     }
 
+    /// The schema of a settings file without the keys in `omitted`.
+    fn schema_of_file(omitted: &[&str]) -> Value {
+        let mut settings = schema_of("", &|setting| setting.scope == General && !omitted.contains(&setting.key));
+        settings["properties"]["defaults"] = schema_of("sources[].", &|it| !matches!(it.scope, General | Source));
+        for (list, required) in [("sources", json!(["name"])), ("notifications", json!(["name", "type"]))] {
+            settings["properties"][list] =
+                json!({"type": "array", "items": schema_of(&format!("{list}[]."), &|_| true)});
+            settings["properties"][list]["items"]["required"] = required;
+        }
+        settings
+    }
+
     #[test]
-    fn the_helm_chart_has_the_schema_of_all_settings() {
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/deploy/helm/serin/values.schema.json");
-        let found = std::fs::read_to_string(path).unwrap();
-        let mut settings = schema_of("", &|setting| setting.scope == General);
+    fn the_helm_chart_and_editors_have_the_schema_of_all_settings() {
+        let path = |file| format!("{}/{file}", env!("CARGO_MANIFEST_DIR"));
+        let [of_chart, of_editors] =
+            ["deploy/helm/serin/values.schema.json", "docs/schemas/settings.schema.json"].map(path);
+        let mut chart: Value = serde_json::from_slice(&std::fs::read(&of_chart).unwrap()).unwrap();
+        // The chart passes no flags, which could set these.
+        let settings = &mut chart["properties"]["settings"];
+        *settings = schema_of_file(&Vec::from_iter(NOT_IN_CHART.split(' ')));
         settings["required"] = json!(["clusterName", "sources"]);
-        settings["properties"]["defaults"] =
-            schema_of("sources[].", &|setting| !matches!(setting.scope, General | Source));
-        let mut source = schema_of("sources[].", &|setting| setting.scope != General);
-        source["required"] = json!(["name", "repo"]);
-        settings["properties"]["sources"] = json!({"type": "array", "minItems": 1, "items": source});
-        let mut recipient = schema_of("notifications[].", &|_| true);
-        recipient["required"] = json!(["name", "type"]);
-        settings["properties"]["notifications"] = json!({"type": "array", "items": recipient});
-        let mut schema: Value = serde_json::from_str(&found).unwrap();
-        schema["properties"]["settings"] = settings;
-        let schema = serde_json::to_string_pretty(&schema).unwrap() + "\n";
-        if std::env::var_os("UPDATE_SCHEMA").is_some() {
-            std::fs::write(path, &schema).unwrap();
-        } else {
+        settings["properties"]["sources"]["minItems"] = 1.into();
+        settings["properties"]["sources"]["items"]["required"] = json!(["name", "repo"]);
+        for (path, schema) in [(of_chart, chart), (of_editors, schema_of_file(&[]))] {
+            let schema = serde_json::to_string_pretty(&schema).unwrap() + "\n";
+            if std::env::var_os("UPDATE_SCHEMA").is_some() {
+                std::fs::write(&path, &schema).unwrap();
+            }
+            let found = std::fs::read_to_string(path).unwrap();
             assert_eq!(found, schema, "write it with UPDATE_SCHEMA=1 cargo test --lib settings::list");
         }
     }

@@ -1,9 +1,15 @@
-//! The relative links of all Markdown files.
+//! The relative links of all Markdown files, and the pages that other files name.
 
 use std::fs;
 use std::path::Path;
 
-use super::{ROOT, files, find_all};
+use super::{ROOT, files, find_all, page};
+
+/// The pages that the chart, the manifests or the code of a released version name.
+const RELEASED_PAGES: [&str; 6] =
+    ["edits.md", "omnia.md", "omnia-agents.md", "own-container.md", "security.md", "settings.md"];
+
+const DIRECTORIES: [&str; 3] = ["docs/guides", "docs/concepts", "docs/reference"];
 
 /// The lines outside of code blocks.
 fn prose(path: &Path) -> String {
@@ -11,7 +17,7 @@ fn prose(path: &Path) -> String {
 }
 
 /// The anchor that git servers give a heading.
-fn anchor(heading: &str) -> String {
+pub(super) fn anchor(heading: &str) -> String {
     let kept = heading.chars().filter(|c| c.is_alphanumeric() || [' ', '-', '_'].contains(c));
     kept.collect::<String>().to_lowercase().replace(' ', "-")
 }
@@ -37,20 +43,40 @@ fn each_relative_link_has_its_file_and_its_heading() {
 }
 
 #[test]
-fn the_readme_lists_each_page() {
-    let readme = prose(&Path::new(ROOT).join("README.md"));
-    let (_, table) = readme.split_once("\n## Documentation\n").unwrap();
-    for page in files("docs", "md") {
-        let path = page.strip_prefix(ROOT).unwrap().display();
-        assert!(table.contains(&format!("]({path})")), "add {path} to the table in README.md");
+fn the_index_and_the_navigation_list_each_page() {
+    for list in ["README.md", "SUMMARY.md"] {
+        let text = page(list);
+        for file in DIRECTORIES.iter().flat_map(|directory| files(directory, "md")) {
+            let path = file.strip_prefix(Path::new(ROOT).join("docs")).unwrap().display();
+            assert!(text.contains(&format!("]({path})")), "add {path} to docs/{list}");
+        }
     }
 }
 
 #[test]
-fn each_page_that_code_or_a_manifest_names_exists() {
-    let named_in = [files("src", "rs"), files("deploy", "yaml"), files("examples", "yaml")].concat();
-    let text: String = named_in.iter().map(|file| fs::read_to_string(file).unwrap()).collect();
-    for page in find_all(r"(docs/[a-z-]+\.md)", &text) {
-        assert!(Path::new(ROOT).join(page).exists(), "{page} not found");
+fn only_the_pages_that_releases_name_are_outside_of_the_directories() {
+    let root = Path::new(ROOT);
+    let mut others = files("docs", "md");
+    others.retain(|file| !DIRECTORIES.iter().any(|directory| file.starts_with(root.join(directory))));
+    let mut expected = [&RELEASED_PAGES[..], &["README.md", "SUMMARY.md"]].concat();
+    expected.sort_unstable();
+    others.sort_by_key(|file| file.display().to_string());
+    assert_eq!(others, Vec::from_iter(expected.iter().map(|name| root.join("docs").join(name))));
+    for name in RELEASED_PAGES {
+        assert_eq!(find_all(r"has moved to \[.+\]\((\w+/.+\.md)", &page(name)).len(), 1, "{name}");
+    }
+}
+
+#[test]
+fn code_and_manifests_name_only_current_pages_and_headings() {
+    let directories = ["src", "deploy", "examples", "policies"];
+    let extensions = ["rs", "html", "yaml", "json", "tpl", "txt", "py"];
+    let named_in = directories.iter().flat_map(|directory| extensions.iter().flat_map(|it| files(directory, it)));
+    let text: String = named_in.map(|file| fs::read_to_string(file).unwrap()).collect();
+    let named = find_all(r"[^/\w](docs/[\w/-]+\.md(?:#[\w-]+)?)", &text);
+    assert!(named.contains(&"docs/reference/settings.md"), "{named:?}");
+    for link in named {
+        assert!(exists(&Path::new(ROOT).join("README.md"), link), "{link} not found");
+        assert!(!RELEASED_PAGES.iter().any(|old| link.starts_with(&format!("docs/{old}"))), "{link} has moved");
     }
 }

@@ -2,8 +2,10 @@
 
 mod commands;
 mod events;
+mod fields;
 mod links;
 mod metrics;
+mod schemas;
 mod troubleshooting;
 mod tutorial;
 
@@ -11,12 +13,46 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use regex::Regex;
+use serde_json::Value;
+use serin::api::crds;
 
 const ROOT: &str = env!("CARGO_MANIFEST_DIR");
 
 /// The text of a page in `docs`.
 fn page(name: &str) -> String {
     fs::read_to_string(Path::new(ROOT).join("docs").join(name)).unwrap()
+}
+
+/// Compares a file in `docs` with the text that a test has generated for it, or writes it.
+fn check_or_update(name: &str, generated: &str) {
+    let file = Path::new(ROOT).join("docs").join(name);
+    if std::env::var_os("UPDATE_SCHEMA").is_some() {
+        fs::write(&file, generated).unwrap();
+    }
+    let is_same = fs::read_to_string(file).is_ok_and(|found| found == generated);
+    assert!(is_same, "docs/{name} is out of date; write it with UPDATE_SCHEMA=1 cargo test --test it docs");
+}
+
+/// One of Serin's CustomResourceDefinitions.
+struct Resource {
+    kind: String,
+    api_version: String,
+    /// The OpenAPI schema of a whole object.
+    schema: Value,
+}
+
+fn resources() -> Vec<Resource> {
+    let resource = |(file, text): (&str, &str)| {
+        let crd: Value = serde_saphyr::from_str(text).unwrap();
+        let [version] = crd["spec"]["versions"].as_array().unwrap().as_slice() else { panic!("versions of {file}") };
+        let text = |value: &Value| value.as_str().unwrap().to_owned();
+        Resource {
+            kind: text(&crd["spec"]["names"]["kind"]),
+            api_version: format!("{}/{}", text(&crd["spec"]["group"]), text(&version["name"])),
+            schema: version["schema"]["openAPIV3Schema"].clone(),
+        }
+    };
+    crds::all().into_iter().chain(crds::optional()).map(resource).collect()
 }
 
 /// The title and the text of each `##` section.
