@@ -22,6 +22,7 @@ pub(crate) mod facade;
 pub(crate) mod gateway;
 pub mod istio;
 pub(crate) mod json_path;
+pub(crate) mod metric_providers;
 pub mod names;
 pub(crate) mod placeholders;
 pub mod prompt_pack;

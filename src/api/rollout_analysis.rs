@@ -1,19 +1,17 @@
 //! RolloutAnalysis: a template of measurements for `analysis` steps.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 
 use jiff::SignedDuration;
 use serde_json::Value;
 
 use crate::api::agent_runtime::{AnalysisStep, FieldError, SpecReader};
-use crate::api::conversation::ConversationQuery;
 use crate::api::placeholders::{BuiltInArguments, MAX_FILLED, argument_names, check_filled, fill};
-use crate::api::provider_text::{ProviderText, without_secrets};
 use crate::api::success_condition::SuccessCondition;
 use crate::api::verdict::VerdictRule;
 use crate::object::{Object, non_null};
-use crate::text::one_line;
+
+pub use crate::api::metric_providers::{MetricQuery, WebMethod, WebQuery};
 
 /// A read-only view of a RolloutAnalysis.
 #[derive(Clone, Debug, PartialEq)]
@@ -46,72 +44,6 @@ pub struct Metric {
     /// If set, the samples decide. `count` is then 1, and `failure_limit` is 0.
     pub verdict: Option<VerdictRule>,
 }
-
-/// `provider` of a metric: where its value comes from.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum MetricQuery {
-    /// The first sample of an instant query.
-    Prometheus {
-        /// The address of the server.
-        address: String,
-        /// The query.
-        query: String,
-    },
-    /// A number in the response of an HTTP endpoint.
-    Web(WebQuery),
-    /// The average score of an evaluation of the candidate's sessions.
-    ArenaEval {
-        /// The id of the evaluation definition.
-        evaluation: String,
-    },
-    /// The share of events since the start of the analysis, from two instant queries.
-    PrometheusShare {
-        /// The address of the server.
-        address: String,
-        /// The query that counts the events.
-        events: String,
-        /// The query that counts all samples.
-        total: String,
-    },
-    /// The share of test conversations that the candidate passes.
-    Conversation(Box<ConversationQuery>),
-}
-
-/// The fields of `provider`. If several are set, the first in this order is used.
-pub(crate) const PROVIDERS: [&str; 4] = ["prometheus", "web", "arenaEval", "conversation"];
-
-/// Stands for the time since the start of the analysis, in the queries of a share. Grafana has the
-/// same name for the time range of a dashboard.
-pub(crate) const RANGE_VARIABLE: &str = "$__range";
-
-/// `provider.web`.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct WebQuery {
-    /// The URL.
-    pub url: String,
-    /// The request method.
-    pub method: WebMethod,
-    /// The request headers.
-    pub headers: BTreeMap<String, String>,
-    /// The path of the number in a JSON response. `None`: the response is the number.
-    pub json_path: Option<String>,
-    /// How long the request may take.
-    pub timeout: SignedDuration,
-}
-
-/// `provider.web.method`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[expect(missing_docs, reason = "the names explain themselves")]
-pub enum WebMethod {
-    Get,
-    Post,
-}
-
-/// The default of `provider.web.timeout`.
-const DEFAULT_TIMEOUT: SignedDuration = SignedDuration::from_secs(30);
-
-/// The longest timeout. A server that does not answer must not keep a connection for long.
-const MAX_TIMEOUT: SignedDuration = SignedDuration::from_mins(5);
 
 /// The maximum number of metrics. The state of a rollout has a few measurements of each.
 const MAX_METRICS: usize = 100;
@@ -178,7 +110,8 @@ impl RolloutAnalysis {
         of_step: &BTreeMap<String, String>,
         built_in: BuiltInArguments<'_>,
     ) -> Result<Vec<Metric>, String> {
-        let texts = self.metrics.iter().flat_map(|metric| metric.query.texts());
+        let mut resolved = self.metrics.clone();
+        let texts = resolved.iter_mut().flat_map(|metric| metric.query.texts_mut());
         let used: BTreeSet<&str> = texts.flat_map(|(_, text)| argument_names(text)).collect();
         let is_unknown = |name: &&String| !self.arguments.contains_key(*name) && !used.contains(name.as_str());
         if let Some(name) = of_step.keys().find(is_unknown) {
@@ -191,9 +124,8 @@ impl RolloutAnalysis {
         if let Some(name) = used.into_iter().find(|name| value_of(name).is_none()) {
             return Err(format!("missing argument {name:?}; set it in `args` of the step"));
         }
-        let mut resolved = self.metrics.clone();
         for Metric { name, query, .. } in &mut resolved {
-            for text in query.texts_mut() {
+            for (_, text) in query.texts_mut() {
                 *text = fill(text, value_of)
                     .ok_or_else(|| format!("metric {name:?} has more than {MAX_FILLED} bytes with its arguments"))?;
                 check_filled(text).map_err(|why| format!("metric {name:?}: {why}"))?;
@@ -221,79 +153,6 @@ impl Metric {
     pub fn duration(&self) -> SignedDuration {
         let intervals = i32::try_from(self.count.saturating_sub(1)).unwrap_or(i32::MAX);
         self.interval.saturating_mul(intervals).saturating_add(self.initial_delay)
-    }
-}
-
-impl MetricQuery {
-    /// The query or URL for people. It ends up in commits, so URLs are shown without secrets.
-    pub fn describe(&self) -> String {
-        match self {
-            Self::Prometheus { query, .. } => one_line(query),
-            Self::Web(WebQuery { url, .. }) => without_secrets(url).unwrap_or_else(|| "invalid URL".to_owned()),
-            Self::ArenaEval { evaluation } => one_line(evaluation),
-            Self::PrometheusShare { events, total, .. } => one_line(&format!("({events}) / ({total})")),
-            Self::Conversation(conversation) => one_line(&conversation.describe()),
-        }
-    }
-
-    /// `provider.conversation`, if that is the provider.
-    pub(crate) fn conversation(&self) -> Option<&ConversationQuery> {
-        if let Self::Conversation(conversation) = self { Some(conversation) } else { None }
-    }
-
-    /// `query` of the provider `prometheus`.
-    pub(crate) fn promql(&self) -> Option<&str> {
-        match self {
-            Self::Prometheus { query, .. } | Self::PrometheusShare { events: query, .. } => Some(query),
-            Self::Web(_) | Self::ArenaEval { .. } | Self::Conversation(_) => None,
-        }
-    }
-
-    /// The query for a measurement after `elapsed`. The range is rounded down, so that it never has
-    /// earlier samples.
-    pub(crate) fn after(&self, elapsed: SignedDuration) -> Self {
-        let Self::PrometheusShare { address, events, total } = self else { return self.clone() };
-        let range = format!("{}s", elapsed.as_secs().max(1));
-        let [events, total] = [events, total].map(|query| query.replace(RANGE_VARIABLE, &range));
-        Self::PrometheusShare { address: address.clone(), events, total }
-    }
-
-    /// The texts that can have placeholders.
-    pub(crate) fn texts(&self) -> Vec<(ProviderText, &String)> {
-        match self {
-            Self::Prometheus { address, query } => vec![(ProviderText::Url, address), (ProviderText::Query, query)],
-            Self::Web(WebQuery { url, headers, json_path, .. }) => {
-                let headers = headers.values().map(|value| (ProviderText::HeaderValue, value));
-                let path = json_path.iter().map(|path| (ProviderText::JsonPath, path));
-                headers.chain([(ProviderText::Url, url)]).chain(path).collect()
-            }
-            Self::ArenaEval { evaluation } => vec![(ProviderText::Name, evaluation)],
-            Self::PrometheusShare { address, events, total } => {
-                vec![(ProviderText::Url, address), (ProviderText::Query, events), (ProviderText::Query, total)]
-            }
-            Self::Conversation(query) => query.texts().into_iter().map(|text| (ProviderText::Name, text)).collect(),
-        }
-    }
-
-    fn texts_mut(&mut self) -> Vec<&mut String> {
-        match self {
-            Self::Prometheus { address, query } => vec![address, query],
-            Self::Web(WebQuery { url, headers, json_path, .. }) => {
-                headers.values_mut().chain([url]).chain(json_path).collect()
-            }
-            Self::ArenaEval { evaluation } => vec![evaluation],
-            Self::PrometheusShare { address, events, total } => vec![address, events, total],
-            Self::Conversation(query) => query.texts_mut(),
-        }
-    }
-}
-
-impl fmt::Display for WebMethod {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Get => "GET",
-            Self::Post => "POST",
-        })
     }
 }
 
@@ -388,75 +247,6 @@ impl SpecReader {
             self.error(path, format!("must be at most {most}, got {number}"));
         }
         Some(number)
-    }
-
-    /// The first of [`PROVIDERS`] that is set.
-    fn query(&mut self, path: &str, value: &Value) -> Option<MetricQuery> {
-        if let Some(prometheus) = non_null(value, "/prometheus") {
-            return Some(self.prometheus(&format!("{path}.prometheus"), prometheus));
-        }
-        if let Some(web) = non_null(value, "/web") {
-            return Some(MetricQuery::Web(self.web(&format!("{path}.web"), web)));
-        }
-        if let Some(evaluation) = non_null(value, "/arenaEval") {
-            return Some(MetricQuery::ArenaEval {
-                evaluation: self.name(&format!("{path}.arenaEval"), evaluation, "/evalDef"),
-            });
-        }
-        if let Some(conversation) = non_null(value, "/conversation") {
-            let query = self.conversation(&format!("{path}.conversation"), conversation)?;
-            return Some(MetricQuery::Conversation(Box::new(query)));
-        }
-        self.error(path, format!("must set one of {}", PROVIDERS.join(", ")));
-        None
-    }
-
-    fn prometheus(&mut self, path: &str, value: &Value) -> MetricQuery {
-        let (address, query) = (self.url(path, value, "/address"), self.name(path, value, "/query"));
-        if non_null(value, "/totalQuery").is_none() {
-            return MetricQuery::Prometheus { address, query };
-        }
-        let total = self.name(path, value, "/totalQuery");
-        for (field, _) in [("query", &query), ("totalQuery", &total)].iter().filter(|it| !it.1.contains(RANGE_VARIABLE))
-        {
-            let example = format!("sum(increase(requests_total[{RANGE_VARIABLE}]))");
-            self.error(
-                format!("{path}.{field}"),
-                format!("must count since the start of the analysis, as in {example}"),
-            );
-        }
-        MetricQuery::PrometheusShare { address, events: query, total }
-    }
-
-    /// A URL, which can start with a placeholder.
-    fn url(&mut self, path: &str, value: &Value, pointer: &str) -> String {
-        let url = self.name(path, value, pointer);
-        let starts = ["http://", "https://", "{{"];
-        if !url.is_empty() && !starts.iter().any(|start| url.to_ascii_lowercase().starts_with(start)) {
-            self.error(format!("{path}{}", pointer.replace('/', ".")), "must start with http:// or https://");
-        }
-        url
-    }
-
-    fn web(&mut self, path: &str, value: &Value) -> WebQuery {
-        let methods = [WebMethod::Get, WebMethod::Post].map(|method| (method.to_string(), method));
-        let methods = methods.each_ref().map(|(name, method)| (name.as_str(), *method));
-        let headers = value.get("headers").and_then(Value::as_object).into_iter().flatten();
-        if let Some((name, _)) = headers.clone().find(|(name, _)| name.eq_ignore_ascii_case("host")) {
-            // Another server behind the same address could get the credentials.
-            self.error(format!("{path}.headers.{name}"), "must not be set; write the host in `url`");
-        }
-        let timeout = value.get("timeout").and_then(Value::as_i64).filter(|seconds| *seconds > 0);
-        WebQuery {
-            url: self.url(path, value, "/url"),
-            method: self.choice(format!("{path}.method"), value.get("method"), &methods).unwrap_or(WebMethod::Get),
-            headers: headers.filter_map(|(name, value)| Some((name.clone(), value.as_str()?.to_owned()))).collect(),
-            json_path: non_null(value, "/jsonPath")
-                .and_then(Value::as_str)
-                .filter(|path| !path.is_empty())
-                .map(str::to_owned),
-            timeout: timeout.map_or(DEFAULT_TIMEOUT, SignedDuration::from_secs).min(MAX_TIMEOUT),
-        }
     }
 }
 
@@ -559,8 +349,8 @@ mod tests {
     }
 
     fn describe_url(url: &str) -> String {
-        let web = json!({"url": url});
-        MetricQuery::Web(SpecReader::default().web("web", &web)).describe()
+        let web = json!({"web": {"url": url}});
+        SpecReader::default().query("provider", &web).unwrap().describe()
     }
 
     #[test]

@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::api::metric_providers::{MetricProvider, PROVIDERS, prometheus};
 use crate::api::placeholders::{BuiltInArguments, argument_names, check_filled, fill, fill_with_any};
 use crate::api::promql::{returns_range, selectors};
 use crate::api::provider_text::{ProviderText, is_header_name, parse_url};
-use crate::api::rollout_analysis::PROVIDERS;
 use crate::api::{AnalysisStep, FieldError, Metric, RolloutAnalysis};
 use crate::ids::AgentKey;
 use crate::object::{Object, ObjectKey};
@@ -16,16 +16,6 @@ use super::diagnostic::{CheckRule, Diagnostic, MAX_DIAGNOSTICS};
 use super::node::{Content, Node, quote};
 
 const CONDITION_HINT: &str = "write a condition such as `result[0] <= 0.05`; operators: >= <= > < == !=";
-
-/// The texts of the providers, without the headers.
-const TEXTS: [(&str, &str, ProviderText); 6] = [
-    ("prometheus", "address", ProviderText::Url),
-    ("prometheus", "query", ProviderText::Query),
-    ("prometheus", "totalQuery", ProviderText::Query),
-    ("web", "url", ProviderText::Url),
-    ("web", "jsonPath", ProviderText::JsonPath),
-    ("arenaEval", "evalDef", ProviderText::Name),
-];
 
 const PLACEHOLDER_HINT: &str = "only `{{args.<name>}}` is replaced";
 
@@ -68,8 +58,8 @@ pub(super) fn check_arguments(
     step: &AnalysisStep,
     agent: &ObjectKey,
 ) -> Result<(), String> {
-    for Metric { name, query, .. } in metrics_of_step(template, step, agent)? {
-        let checked = query.texts().into_iter().try_for_each(|(kind, text)| kind.check(text));
+    for Metric { name, mut query, .. } in metrics_of_step(template, step, agent)? {
+        let checked = query.texts_mut().into_iter().try_for_each(|(kind, text)| kind.check(text));
         checked.map_err(|why| format!("metric {name:?} with these arguments: {why}"))?;
     }
     Ok(())
@@ -143,18 +133,19 @@ impl Check<'_> {
             return;
         };
         let field = format!("{path}.provider");
-        let set: Vec<&str> = PROVIDERS.into_iter().filter(|name| provider.is_set(name)).collect();
-        let [used, ref others @ ..] = set[..] else { return };
+        let mut set = PROVIDERS.iter().filter(|known| provider.is_set(known.name));
+        let Some(used) = set.next() else { return };
+        let others: Vec<&str> = set.map(|other| other.name).collect();
         if !others.is_empty() {
-            self.warn(&field, format!("only {used} is used"), &format!("remove {}", others.join(" and ")));
+            self.warn(&field, format!("only {} is used", used.name), &format!("remove {}", others.join(" and ")));
         }
-        if let Some(settings) = provider.get(used) {
-            self.provider(&format!("{field}.{used}"), used, settings);
+        if let Some(settings) = provider.get(used.name) {
+            self.provider(&format!("{field}.{}", used.name), used, settings);
         }
     }
 
-    fn provider(&mut self, path: &str, name: &str, settings: &Node) {
-        for (_, key, kind) in TEXTS.into_iter().filter(|(provider, ..)| *provider == name) {
+    fn provider(&mut self, path: &str, provider: &MetricProvider, settings: &Node) {
+        for &(key, kind) in provider.texts {
             if let Some(text) = settings.text(key).filter(|text| !text.is_empty()) {
                 self.text(&format!("{path}.{key}"), kind, text);
             }
@@ -167,6 +158,12 @@ impl Check<'_> {
                 self.text(&field, ProviderText::HeaderValue, text);
             }
         }
+        if provider.name == prometheus::PROVIDER.name {
+            self.prometheus(path, settings);
+        }
+    }
+
+    fn prometheus(&mut self, path: &str, settings: &Node) {
         let address = settings.text("address").and_then(|address| parse_url(&fill_with_any(address)?).ok());
         if address.is_some_and(|url| url.path().trim_end_matches('/').trim_end_matches("/query").ends_with("/api/v1")) {
             let message = "Serin adds /api/v1/query to the address".to_owned();

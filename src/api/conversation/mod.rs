@@ -28,12 +28,19 @@ use serde_json::Value;
 use crate::api::agent_runtime::{SpecReader, text};
 use crate::api::duration::render_duration;
 use crate::api::facade::{facade_type, primary_facade};
+use crate::api::metric_providers::{MetricProvider, MetricQuery};
 use crate::object::{Kind, Object, ObjectKey, non_null};
 
 pub(crate) use assertion::{Answer, Grade, Judgement};
 pub(crate) use cases::{TestCase, TestTurn, included_files, read_file, read_inline};
 pub(crate) use field::TestsError;
 pub(crate) use judge::{JudgeApi, JudgeModel};
+
+pub(super) const PROVIDER: MetricProvider = MetricProvider {
+    name: "conversation",
+    texts: &[],
+    read: |reader, path, value| Some(MetricQuery::Conversation(Box::new(reader.conversation(path, value)?))),
+};
 
 const DEFAULT_CONCURRENCY: u32 = 4;
 
@@ -102,10 +109,7 @@ impl ChatProtocol {
 impl ConversationQuery {
     /// Whether a RolloutAnalysis has a metric with this provider. Faster than reading all of it.
     pub(crate) fn is_in(template: &Object) -> bool {
-        let is_used = |provider: &Value| {
-            let first = super::rollout_analysis::PROVIDERS.into_iter().find(|name| !provider[name].is_null());
-            first == Some("conversation")
-        };
+        let is_used = |provider: &Value| MetricProvider::of(provider).is_some_and(|used| used.name == PROVIDER.name);
         let metrics = template.at("/spec/metrics").and_then(Value::as_array);
         metrics.into_iter().flatten().any(|metric| is_used(&metric["provider"]))
     }
@@ -144,14 +148,6 @@ impl ConversationQuery {
     }
 
     /// The texts that can have placeholders. The tests have none: they are what users write.
-    pub(super) fn texts(&self) -> Vec<&String> {
-        let source = match &self.tests {
-            TestSource::Inline(_) => Vec::new(),
-            TestSource::ConfigMap { name, key } => vec![name, key],
-        };
-        source.into_iter().chain([&self.judge, &self.secret, &self.path, &self.model].into_iter().flatten()).collect()
-    }
-
     pub(super) fn texts_mut(&mut self) -> Vec<&mut String> {
         let source = match &mut self.tests {
             TestSource::Inline(_) => Vec::new(),
@@ -170,7 +166,7 @@ impl ConversationQuery {
 }
 
 impl SpecReader {
-    pub(super) fn conversation(&mut self, path: &str, value: &Value) -> Option<ConversationQuery> {
+    fn conversation(&mut self, path: &str, value: &Value) -> Option<ConversationQuery> {
         let field = |name: &str| format!("{path}.{name}");
         let tests = match (non_null(value, "/tests"), non_null(value, "/testsFrom")) {
             (Some(tests), None) => Some(TestSource::Inline(tests.clone())),

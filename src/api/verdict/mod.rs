@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::api::agent_runtime::SpecReader;
+use crate::api::metric_providers::MetricProvider;
 use crate::api::{MetricQuery, SuccessCondition};
 use crate::ids::MetricValue;
 use crate::object::non_null;
@@ -189,7 +190,11 @@ impl SpecReader {
                 return None;
             }
             MetricQuery::Web(_) => {
-                self.error(format!("{path}.verdict"), "a verdict needs samples, and the provider `web` has none");
+                let name = MetricProvider::of(&metric["provider"])?.name;
+                self.error(
+                    format!("{path}.verdict"),
+                    format!("a verdict needs samples, and the provider `{name}` has none"),
+                );
                 return None;
             }
         };

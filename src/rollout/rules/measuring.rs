@@ -144,7 +144,7 @@ impl<'a> Measuring<'a> {
                     .map(|request| MeasuredQuantity::Conversations(Box::new(request))),
                 None => {
                     let credentials = template.annotation(CREDENTIALS_ANNOTATION).map(str::to_owned);
-                    Some(MeasuredQuantity::Metric { query: metric.query.after(now.duration_since(since)), credentials })
+                    Some(MeasuredQuantity::Metric { query: metric.query.at(since, now), credentials })
                 }
             };
             self.wait.measurements.extend(quantity.map(|quantity| MeasurementRequest { target, repeats, quantity }));
