@@ -2,7 +2,7 @@
 //!
 //! | File | Contents |
 //! |---|---|
-//! | `prometheus`, `web`, `arena_eval`, `conversation` | the providers |
+//! | `prometheus`, `web`, `arena_eval`, `conversation` | the kinds of queries; `api/metric_providers` says how to add a provider |
 //! | `access` | what a measurement gets from the cluster |
 //! | `oidc` | the signing keys of an OIDC issuer |
 //! | `connections` | the open connections of pods |
@@ -21,6 +21,7 @@ mod oidc;
 mod places;
 mod prometheus;
 mod simulated;
+mod source;
 #[cfg(test)]
 mod tests;
 mod web;
@@ -41,6 +42,7 @@ pub use conversation::{FailedAnswers, FinishedConversations};
 pub use credentials::Credentials;
 pub(crate) use places::Places;
 pub use simulated::{AnswerScript, MetricScript, SimulatedMetrics};
+pub use source::MetricSource;
 
 /// The maximum length of errors and warnings. They end up in statuses and commit messages.
 const MAX_TEXT: usize = 300;
@@ -76,58 +78,6 @@ impl From<MeasuredValue> for Observation {
     fn from(measured: MeasuredValue) -> Self {
         Self { measured, details: MeasuredDetails::default() }
     }
-}
-
-/// Takes measurements.
-#[async_trait]
-pub trait MetricSource: Send + Sync {
-    /// Takes one measurement of any kind. The daemon takes all of them with this method. The
-    /// default asks the three methods below, which know no samples and no cases.
-    ///
-    /// # Errors
-    /// Why there is no value, for people.
-    async fn observe(
-        &self,
-        request: &MeasurementRequest,
-        access: &dyn MeasurementAccess,
-    ) -> Result<Observation, String> {
-        access::value_alone(self, request, access).await.map(Observation::from)
-    }
-
-    /// The current value of a metric. The credentials are only sent to their own server.
-    ///
-    /// # Errors
-    /// Why there is no value, for people.
-    async fn measure(
-        &self,
-        request: &MeasurementRequest,
-        query: &MetricQuery,
-        credentials: Option<&Credentials>,
-    ) -> Result<MeasuredValue, String>;
-
-    /// The average score of an evaluation of the candidate. `session_api` is an error if it was not
-    /// found.
-    ///
-    /// # Errors
-    /// Why there is no score, for people.
-    async fn score(
-        &self,
-        request: &MeasurementRequest,
-        evaluation: &str,
-        session_api: Result<SessionApi, String>,
-    ) -> Result<MeasuredValue, String>;
-
-    /// The open connections of pods. `pods` has the addresses of their metrics ports.
-    ///
-    /// # Errors
-    /// If no pod answers.
-    async fn count_connections(&self, pods: &[String]) -> Result<MeasuredValue, String>;
-
-    /// The keys with which an OIDC issuer signs its tokens, as a JSON Web Key Set.
-    ///
-    /// # Errors
-    /// Why there are none, for people.
-    async fn signing_keys(&self, issuer: &str) -> Result<String, String>;
 }
 
 /// Takes measurements over HTTP.
@@ -195,10 +145,6 @@ impl HttpMetricSource {
         clean(observed, |text| mask(credentials, text))
     }
 
-    async fn value_of(&self, query: &MetricQuery, credentials: Option<&Credentials>) -> Result<MeasuredValue, String> {
-        Ok(self.ask(query, credentials).await?.measured)
-    }
-
     async fn scores(&self, evaluation: &str, api: &SessionApi) -> Result<Observation, String> {
         clean(arena_eval::measure(&self.client, evaluation, api, self.explanations).await, |text| api.mask(text))
     }
@@ -209,8 +155,8 @@ fn mask(credentials: Option<&Credentials>, text: &str) -> String {
     credentials.map_or_else(|| text.to_owned(), |credentials| credentials.mask(text))
 }
 
-/// Makes the texts of a server fit for a line. It may quote the credentials, which `mask` hides.
-/// They are masked first, because a part would not be found.
+/// Shortens the error and the warnings of a server to one line each. `mask` hides credentials in
+/// them. It runs first, because it would not recognize a secret that was cut off.
 fn clean(observed: Result<Observation, String>, mask: impl Fn(&str) -> String) -> Result<Observation, String> {
     let clean = |text: String| shorten(&one_line(&mask(&text)), MAX_TEXT);
     let mut observed = observed.map_err(clean)?;
@@ -236,7 +182,7 @@ impl MetricSource for HttpMetricSource {
                 clean(conversation::measure(self, &request.target, conversations, access).await, str::to_owned)
             }
             MeasuredQuantity::Connections(side) => {
-                Ok(self.count_connections(&connections::addresses(&access.pods(*side).await?)).await?.into())
+                Ok(connections::count(&self.client, &connections::addresses(&access.pods(*side).await?)).await?.into())
             }
         }
     }
@@ -247,7 +193,7 @@ impl MetricSource for HttpMetricSource {
         query: &MetricQuery,
         credentials: Option<&Credentials>,
     ) -> Result<MeasuredValue, String> {
-        self.value_of(query, credentials).await
+        Ok(self.ask(query, credentials).await?.measured)
     }
 
     async fn score(

@@ -10,7 +10,7 @@ use crate::api::MetricQuery;
 use crate::api::conversation::{Answer, TestTurn};
 use crate::api::verdict::Samples;
 use crate::ids::MetricValue;
-use crate::measure::access::value_alone;
+use crate::measure::access::credentials;
 use crate::measure::conversation::{CaseRunner, Comparison, Respondent, hold};
 use crate::measure::{Credentials, FailedAnswers, MeasurementAccess, MetricSource, Observation, Places, SessionApi};
 use crate::rollout::input::measurement::{MeasuredDetails, MeasuredQuantity, MeasuredValue, MeasurementRequest};
@@ -89,9 +89,17 @@ impl MetricSource for SimulatedMetrics {
                 return hold(&runner, &request.target, cases, access.finished(), limits).await;
             }
             (MeasuredQuantity::Conversations(cases), None) => cases.draws,
-            _ => request.target.run.as_ref().map(|run| NEW_SAMPLES.saturating_mul(run.taken.saturating_add(1))),
+            (MeasuredQuantity::Connections(side), _) => {
+                return access.pods(*side).await.map(|_| no_connections().into());
+            }
+            (MeasuredQuantity::Metric { query, credentials: secret }, _) => {
+                // A missing Secret fails the measurement, as in a cluster. session-api needs none.
+                let secret = secret.as_deref().filter(|_| !matches!(query, MetricQuery::ArenaEval { .. }));
+                credentials(access, secret).await?;
+                request.target.run.as_ref().map(|run| NEW_SAMPLES.saturating_mul(run.taken.saturating_add(1)))
+            }
         };
-        let measured = value_alone(self, request, access).await?;
+        let measured = (self.script.lock())(request)?;
         let samples = count.and_then(|count| Samples::of_share(measured.value.get(), count.into()));
         Ok(Observation { measured, details: MeasuredDetails { samples, cases: None } })
     }
@@ -114,12 +122,16 @@ impl MetricSource for SimulatedMetrics {
         (self.script.lock())(request)
     }
 
-    /// Simulated pods have no clients.
     async fn count_connections(&self, _pods: &[String]) -> Result<MeasuredValue, String> {
-        Ok(MeasuredValue { value: MetricValue::ZERO, warnings: Vec::new() })
+        Ok(no_connections())
     }
 
     async fn signing_keys(&self, _issuer: &str) -> Result<String, String> {
         Ok(r#"{"keys":[{}]}"#.to_owned())
     }
+}
+
+/// Simulated pods have no clients.
+fn no_connections() -> MeasuredValue {
+    MeasuredValue { value: MetricValue::ZERO, warnings: Vec::new() }
 }

@@ -30,6 +30,12 @@ fn source() -> HttpMetricSource {
     HttpMetricSource::new(MetadataServices::Refused)
 }
 
+impl HttpMetricSource {
+    async fn value_of(&self, query: &MetricQuery, credentials: Option<&Credentials>) -> Result<MeasuredValue, String> {
+        Ok(self.ask(query, credentials).await?.measured)
+    }
+}
+
 fn web(url: impl Into<String>) -> WebQuery {
     WebQuery {
         url: url.into(),
