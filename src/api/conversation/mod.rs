@@ -3,6 +3,7 @@
 //! | File | Contents |
 //! |---|---|
 //! | `cases` | reads the tests, in the form of Serin and in that of promptfoo |
+//! | `protocol` | how Serin talks to the agent |
 //! | `assertion` | what an answer has to meet |
 //! | `pattern` | regular expressions of JavaScript |
 //! | `variables` | `vars` and `{{name}}` of promptfoo |
@@ -18,6 +19,7 @@ mod file_options;
 mod judge;
 mod pattern;
 mod prompt_json;
+pub(crate) mod protocol;
 #[cfg(test)]
 mod tests;
 mod variables;
@@ -35,6 +37,7 @@ pub(crate) use assertion::{Answer, Grade, Judgement};
 pub(crate) use cases::{TestCase, TestTurn, included_files, read_file, read_inline};
 pub(crate) use field::TestsError;
 pub(crate) use judge::{JudgeApi, JudgeModel};
+pub(crate) use protocol::ChatProtocol;
 
 pub(super) const PROVIDER: MetricProvider = MetricProvider {
     name: "conversation",
@@ -71,39 +74,14 @@ pub struct ConversationQuery {
     pub(crate) timeout: SignedDuration,
 }
 
-/// Where the tests are. Only checks and measurements read them: that takes too long for each
-/// reconcile.
+/// Where the tests are. Parsing them is too slow for each reconcile, so only checks and
+/// measurements do it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum TestSource {
     /// `tests`.
     Inline(Value),
     /// `testsFrom`.
     ConfigMap { name: String, key: String },
-}
-
-/// How Serin talks to an agent.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ChatProtocol {
-    /// The WebSocket facade of Omnia.
-    WebSocket,
-    /// The REST facade of Omnia's functions.
-    Rest,
-    /// OpenAI-compatible chat completions.
-    OpenAi,
-}
-
-impl ChatProtocol {
-    pub(crate) const CHOICES: [(&'static str, Self); 3] =
-        [("websocket", Self::WebSocket), ("rest", Self::Rest), ("openai", Self::OpenAi)];
-
-    /// The path at which agents usually serve it.
-    pub(crate) fn usual_path(self, agent: &str) -> String {
-        match self {
-            Self::WebSocket => "/ws".to_owned(),
-            Self::Rest => format!("/functions/{agent}"),
-            Self::OpenAi => "/v1/chat/completions".to_owned(),
-        }
-    }
 }
 
 impl ConversationQuery {
@@ -120,7 +98,7 @@ impl ConversationQuery {
     /// If Serin cannot talk to its facade.
     pub(crate) fn protocol_of(&self, agent: &Object) -> Result<ChatProtocol, String> {
         let facade = primary_facade(agent.spec()).map(|index| facade_type(&agent.spec()["facades"][index]));
-        match (self.protocol, facade.unwrap_or_default()) {
+        match (self.protocol.clone(), facade.unwrap_or_default()) {
             (Some(protocol), _) => Ok(protocol),
             (None, "websocket") => Ok(ChatProtocol::WebSocket),
             (None, "rest") => Ok(ChatProtocol::Rest),
@@ -147,7 +125,7 @@ impl ConversationQuery {
         self.config_map(namespace).into_iter().chain(self.judge_provider(namespace))
     }
 
-    /// The texts that can have placeholders. The tests have none: they are what users write.
+    /// The texts that can have placeholders. The messages of the tests are sent unchanged.
     pub(super) fn texts_mut(&mut self) -> Vec<&mut String> {
         let source = match &mut self.tests {
             TestSource::Inline(_) => Vec::new(),
@@ -194,7 +172,9 @@ impl SpecReader {
         Some(ConversationQuery {
             judge: non_null(value, "/judge").map(|_| self.name(path, value, "/judge/providerRef/name")),
             secret: non_null(value, "/secretRef").map(|_| self.name(path, value, "/secretRef/name")),
-            protocol: self.choice(field("protocol"), value.get("protocol"), &ChatProtocol::CHOICES),
+            protocol: self
+                .choice(field("protocol"), value.get("protocol"), protocol::PROTOCOLS)
+                .and_then(|read| read(self, path, value)),
             path: url_path,
             model: text(value, "/model"),
             concurrency: self.bounded(field("concurrency"), concurrency, DEFAULT_CONCURRENCY, MAX_CONCURRENCY)?,

@@ -29,7 +29,7 @@ pub(super) fn endpoint(
     let of_socket = url.strip_prefix("ws").filter(|rest| rest.starts_with("://") || rest.starts_with("s://"));
     let mut url = parse_url(&of_socket.map_or_else(|| url.to_owned(), |rest| format!("http{rest}")))?;
     let path = url.path().trim_end_matches('/').to_owned();
-    let protocol = match query.protocol {
+    let protocol = match query.protocol.clone() {
         _ if of_socket.is_some() => ChatProtocol::WebSocket,
         Some(protocol) => protocol,
         None if path.ends_with("/ws") => ChatProtocol::WebSocket,

@@ -10,7 +10,7 @@ use rustls::ClientConfig;
 use serde_json::Value;
 use tokio::time::{Instant, timeout};
 
-use super::{openai, rest, websocket};
+use super::protocols;
 use crate::api::ConversationQuery;
 use crate::api::conversation::{Answer, ChatProtocol, TestTurn};
 use crate::measure::Credentials;
@@ -66,7 +66,7 @@ impl EndpointSettings {
 
 /// One version of an agent.
 pub(crate) struct AgentEndpoint {
-    /// They take turns.
+    /// Conversations use them in turn.
     urls: Vec<Url>,
     next: AtomicUsize,
     client: Client,
@@ -77,18 +77,12 @@ pub(crate) struct AgentEndpoint {
 pub(super) struct Line<'a> {
     endpoint: &'a AgentEndpoint,
     url: &'a Url,
-    id: &'a str,
-}
-
-/// The state of one conversation.
-enum Session {
-    WebSocket(Box<websocket::FacadeSession>),
-    Rest,
-    OpenAi(openai::ChatHistory),
+    /// Unique for each conversation.
+    pub(super) id: &'a str,
 }
 
 impl AgentEndpoint {
-    /// Pods, which no proxy of the process can reach.
+    /// The pods of one version. A proxy cannot reach their addresses, so none is used.
     pub(super) fn of_pods(urls: Vec<Url>, settings: EndpointSettings) -> Result<Self, String> {
         Self::new(urls, builder(tls::config_without_authorities()?).no_proxy(), settings)
     }
@@ -122,24 +116,14 @@ impl AgentEndpoint {
 
     async fn talk(&self, id: &str, turns: &[TestTurn]) -> Result<Vec<Answer>, String> {
         let line = Line { endpoint: self, url: self.next_url()?, id };
-        let mut session = match self.settings.protocol {
-            ChatProtocol::WebSocket => Session::WebSocket(Box::new(websocket::FacadeSession::open(&line).await?)),
-            ChatProtocol::Rest => Session::Rest,
-            ChatProtocol::OpenAi => Session::OpenAi(openai::ChatHistory::new(&self.settings.model)),
-        };
+        let mut session = protocols::open(&self.settings.protocol, &self.settings.model, &line).await?;
         let mut answers = Vec::new();
-        for turn @ TestTurn { message, .. } in turns {
+        for turn in turns {
             let start = Instant::now();
-            let text = match &mut session {
-                Session::WebSocket(session) => session.say(message).await?,
-                Session::Rest => rest::call(&line, message).await?,
-                Session::OpenAi(history) => history.say(&line, turn).await?,
-            };
+            let text = session.say(&line, turn).await?;
             answers.push(Answer { text: within_limit(text)?, latency: start.elapsed() });
         }
-        if let Session::WebSocket(session) = session {
-            session.close().await;
-        }
+        session.close().await;
         Ok(answers)
     }
 }
@@ -166,8 +150,8 @@ impl Line<'_> {
         request.headers(headers).header(VARIANT_HEADER.0, VARIANT_HEADER.1).header(TEST_HEADER, self.id)
     }
 
-    /// Posts JSON, and returns that of the response. The body of an error is not quoted: statuses
-    /// and commits would have it.
+    /// Posts JSON, and returns the JSON of the response. An error omits the response body, because
+    /// errors appear in statuses and commits.
     pub(super) async fn post(&self, body: String) -> Result<Value, String> {
         let response =
             exchange(self.request(Method::POST).header("content-type", "application/json").body(body)).await?;
@@ -193,8 +177,8 @@ pub(super) fn within_limit(answer: String) -> Result<String, String> {
     Ok(answer)
 }
 
-/// A WebSocket needs HTTP/1.1. A connection that is kept could be closed just as it is used again,
-/// which would fail a case.
+/// A WebSocket needs HTTP/1.1. Connections are not reused: if the server closes an idle connection
+/// during its reuse, the case fails.
 fn builder(tls: ClientConfig) -> ClientBuilder {
     let builder = http::builder(tls.clone()).tls_backend_preconfigured(tls).http1_only();
     builder.pool_max_idle_per_host(0).connect_timeout(CONNECT_TIMEOUT)

@@ -4,7 +4,7 @@
 
 use serde_json::{Deserializer, Value};
 
-use super::openai::{content, joined};
+use super::protocols::openai::{content, joined};
 use crate::api::conversation::{Answer, Judgement};
 
 const NO_RETRY: &str = "a retry will not help, so change the case or the judge";

@@ -2,18 +2,16 @@
 //!
 //! | File | Contents |
 //! |---|---|
-//! | `runner` | puts one case to the candidate, and if it fails to stable |
+//! | `runner` | runs one case with the candidate, and a failed case also with stable |
 //! | `endpoint` | the addresses of an agent, and what all protocols share |
-//! | `websocket`, `rest`, `openai` | the protocols |
+//! | `protocols` | the messages of each protocol, and how to add one |
 //! | `judge`, `judge_reply` | asks a model about `llm-rubric`, and reads its verdict |
 
 mod endpoint;
 mod judge;
 mod judge_reply;
-mod openai;
-mod rest;
+mod protocols;
 mod runner;
-mod websocket;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -55,7 +53,7 @@ pub enum FailedAnswers {
     Omitted,
 }
 
-/// What the attempts at one measurement have finished, so that an error repeats none of it.
+/// The finished conversations of one measurement. A retry after an error does not repeat them.
 #[derive(Default)]
 pub struct FinishedConversations {
     /// By the number of the conversation. `None`: it has passed.
@@ -84,8 +82,8 @@ pub(super) async fn measure(
     hold(&runner, target, request, access.finished(), (&source.conversations, source.answers)).await
 }
 
-/// Checks all that a measurement needs, without a conversation. The inner error says why a pod of
-/// stable gives no response.
+/// Checks the tests, the judge and the credential, without holding a conversation. The inner error
+/// says why a stable pod does not respond.
 ///
 /// # Errors
 /// What is missing or invalid.
@@ -162,7 +160,7 @@ async fn endpoint_settings(
         Some(name) => Credentials::read_for_agent(&*access.secret(name).await?, &request.agent.name)?,
         None => Credentials::of_headers([])?,
     };
-    Ok(EndpointSettings::new(&request.query, request.protocol, &request.agent.name, Arc::new(credentials)))
+    Ok(EndpointSettings::new(&request.query, request.protocol.clone(), &request.agent.name, Arc::new(credentials)))
 }
 
 /// The ready pods of one version. The Service would mix both versions.

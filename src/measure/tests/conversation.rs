@@ -79,7 +79,7 @@ impl Agent {
         let mut template = Object::bare(&ObjectKey::new(Kind::ROLLOUT_ANALYSIS, "shop", "smoke"));
         template.set(&["spec", "metrics"], vec![serde_saphyr::from_str::<Value>(&metric).unwrap()]);
         let query = RolloutAnalysis::read(&template).unwrap().metrics[0].query.conversation().unwrap().clone();
-        let (agent, protocol) = (AgentKey::new("shop", "bot"), query.protocol.unwrap_or(ChatProtocol::OpenAi));
+        let (agent, protocol) = (AgentKey::new("shop", "bot"), query.protocol.clone().unwrap_or(ChatProtocol::OpenAi));
         Self {
             urls: [candidate, stable].map(str::to_owned),
             request: ConversationRequest { agent, query, protocol, config_map: None, judge: None, draws: None },

@@ -1,5 +1,6 @@
 //! The WebSocket facade of Omnia. The pod keeps the history of a session.
 
+use async_trait::async_trait;
 use futures::{SinkExt as _, StreamExt as _};
 use reqwest::{Method, StatusCode, Upgraded};
 use serde_json::{Value, json};
@@ -8,15 +9,17 @@ use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::tungstenite::handshake::client::generate_key;
 use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
 
-use super::endpoint::{Line, refusal, within_limit};
+use super::ChatSession;
 use super::openai::joined;
+use crate::api::conversation::TestTurn;
 use crate::measure::client::cause;
+use crate::measure::conversation::endpoint::{Line, refusal, within_limit};
 use crate::text::shorten;
 
 /// The size of one frame, as that of a response. It can have media besides the text.
 const MAX_FRAME_BYTES: usize = 1 << 20;
 
-/// What a facade answers if it has not reached its runtime. It is ready all the same.
+/// The answer of a facade that has not reached its runtime. Its pod is still reported as ready.
 const NO_RUNTIME: &str = "Handler not configured";
 
 /// The length of the code of an error, such as `INTERNAL_ERROR`.
@@ -25,7 +28,7 @@ const MAX_CODE: usize = 40;
 /// An open connection.
 pub(super) struct FacadeSession {
     socket: WebSocketStream<Upgraded>,
-    /// A message without it starts a new session.
+    /// The session id. A message without an id starts a new session.
     id: Value,
 }
 
@@ -48,8 +51,37 @@ impl FacadeSession {
         Ok(session)
     }
 
-    pub(super) async fn say(&mut self, message: &str) -> Result<String, String> {
-        self.send(json!({"type": "message", "session_id": self.id, "content": message})).await?;
+    async fn send(&mut self, frame: Value) -> Result<(), String> {
+        self.socket.send(Message::text(frame.to_string())).await.map_err(|error| error.to_string())
+    }
+
+    /// The next JSON frame. A frame of the type `error` ends the conversation.
+    async fn receive(&mut self) -> Result<Value, String> {
+        let text = loop {
+            match self.socket.next().await.transpose().map_err(|error| error.to_string())? {
+                Some(Message::Text(text)) => break text,
+                Some(Message::Close(_)) | None => return Err("the agent has closed the connection".to_owned()),
+                Some(_) => {}
+            }
+        };
+        let frame: Value = serde_json::from_str(&text).map_err(|_| "a frame is not valid JSON; check the protocol")?;
+        if frame["type"] == "connected" {
+            self.id = frame["session_id"].clone();
+        }
+        if frame["type"] == "error" {
+            return Err(format!(
+                "error {}",
+                shorten(frame["error"]["code"].as_str().unwrap_or("without a code"), MAX_CODE)
+            ));
+        }
+        Ok(frame)
+    }
+}
+
+#[async_trait]
+impl ChatSession for FacadeSession {
+    async fn say(&mut self, _line: &Line<'_>, turn: &TestTurn) -> Result<String, String> {
+        self.send(json!({"type": "message", "session_id": self.id, "content": turn.message})).await?;
         let mut chunks = String::new();
         loop {
             let frame = self.receive().await?;
@@ -73,34 +105,8 @@ impl FacadeSession {
         }
     }
 
-    pub(super) async fn close(mut self) {
-        // The answers are complete, also if the server has gone.
+    async fn close(&mut self) {
+        // The answers are complete, so an error does not matter.
         let _ = self.socket.close(None).await;
-    }
-
-    async fn send(&mut self, frame: Value) -> Result<(), String> {
-        self.socket.send(Message::text(frame.to_string())).await.map_err(|error| error.to_string())
-    }
-
-    /// The next frame with JSON. One of the type `error` ends the conversation.
-    async fn receive(&mut self) -> Result<Value, String> {
-        let text = loop {
-            match self.socket.next().await.transpose().map_err(|error| error.to_string())? {
-                Some(Message::Text(text)) => break text,
-                Some(Message::Close(_)) | None => return Err("the agent has closed the connection".to_owned()),
-                Some(_) => {}
-            }
-        };
-        let frame: Value = serde_json::from_str(&text).map_err(|_| "a frame is not valid JSON; check the protocol")?;
-        if frame["type"] == "connected" {
-            self.id = frame["session_id"].clone();
-        }
-        if frame["type"] == "error" {
-            return Err(format!(
-                "error {}",
-                shorten(frame["error"]["code"].as_str().unwrap_or("without a code"), MAX_CODE)
-            ));
-        }
-        Ok(frame)
     }
 }

@@ -1,9 +1,11 @@
 //! OpenAI-compatible chat completions. The client keeps the history.
 
+use async_trait::async_trait;
 use serde_json::{Value, json};
 
-use super::endpoint::Line;
+use super::ChatSession;
 use crate::api::conversation::TestTurn;
+use crate::measure::conversation::endpoint::Line;
 
 /// The messages of a conversation so far.
 pub(super) struct ChatHistory {
@@ -15,8 +17,11 @@ impl ChatHistory {
     pub(super) fn new(model: &str) -> Self {
         Self { model: model.to_owned(), messages: Vec::new() }
     }
+}
 
-    pub(super) async fn say(&mut self, line: &Line<'_>, turn: &TestTurn) -> Result<String, String> {
+#[async_trait]
+impl ChatSession for ChatHistory {
+    async fn say(&mut self, line: &Line<'_>, turn: &TestTurn) -> Result<String, String> {
         self.messages.push(json!({"role": "user", "content": turn.message}));
         let request = json!({"model": self.model, "messages": self.messages, "stream": false});
         let response = line.post(request.to_string()).await?;
@@ -34,7 +39,7 @@ impl ChatHistory {
 }
 
 /// The text of a completion. Empty if the model only calls tools.
-pub(super) fn content(completion: &Value) -> Option<String> {
+pub(crate) fn content(completion: &Value) -> Option<String> {
     let message = completion["choices"][0].get("message")?;
     Some(
         message["content"]
@@ -45,6 +50,6 @@ pub(super) fn content(completion: &Value) -> Option<String> {
 }
 
 /// The texts in a list of parts.
-pub(super) fn joined(parts: &Value) -> String {
+pub(crate) fn joined(parts: &Value) -> String {
     parts.as_array().into_iter().flatten().filter_map(|part| part["text"].as_str()).collect()
 }

@@ -1,0 +1,41 @@
+//! The protocols of test conversations.
+//!
+//! To add a protocol:
+//!
+//! 1. Add a file here that implements [`ChatSession`], and a line to [`open`]. Send each request
+//!    through the [`Line`], which adds the credential and marks the request as a test.
+//! 2. In `api/conversation/protocol.rs`, add a variant with its settings, and its name and reader.
+//! 3. In `rolloutanalyses.yaml`, add the name to `protocol`. Add a block of settings beside that
+//!    field, marked as `apply/added_fields.rs` describes.
+
+pub(super) mod openai;
+mod rest;
+mod websocket;
+
+use async_trait::async_trait;
+
+use super::endpoint::Line;
+use crate::api::conversation::{ChatProtocol, TestTurn};
+
+/// One conversation with an agent.
+#[async_trait]
+pub(super) trait ChatSession: Send {
+    /// Sends the message of a turn, and returns the answer.
+    async fn say(&mut self, line: &Line<'_>, turn: &TestTurn) -> Result<String, String>;
+
+    /// Ends the conversation after its last answer.
+    async fn close(&mut self) {}
+}
+
+/// Starts a conversation.
+pub(super) async fn open(
+    protocol: &ChatProtocol,
+    model: &str,
+    line: &Line<'_>,
+) -> Result<Box<dyn ChatSession>, String> {
+    Ok(match protocol {
+        ChatProtocol::WebSocket => Box::new(websocket::FacadeSession::open(line).await?),
+        ChatProtocol::Rest => Box::new(rest::FunctionCalls),
+        ChatProtocol::OpenAi => Box::new(openai::ChatHistory::new(model)),
+    })
+}
