@@ -1,18 +1,31 @@
 //! Gitea and Forgejo. Much of their API is that of GitHub.
 
+use std::sync::Arc;
+
 use async_trait::async_trait;
 use reqwest::Method;
 use serde_json::json;
 
 use super::api::{Api, escaped};
 use super::github::read_request;
-use super::{CommitStatus, GitHost, HostError, HostSettings, MergeMethod, MergeObstacle, PullRequest, RequestText};
+use super::{
+    CommitStatus, GitHost, HostError, HostKind, HostProgram, HostSettings, MergeMethod, MergeObstacle, PullRequest,
+    RequestText, owner_and_name,
+};
 use crate::ids::{BranchName, CommitSha};
 
-pub(super) struct Gitea(Api);
+pub(super) const HOST: HostProgram = HostProgram {
+    names: &["gitea", "forgejo"],
+    kind: HostKind::Gitea,
+    recognizes: |_| true,
+    locate: owner_and_name,
+    client: |settings, _| Arc::new(Gitea::new(settings)),
+};
+
+struct Gitea(Api);
 
 impl Gitea {
-    pub(super) fn new(settings: &HostSettings) -> Self {
+    fn new(settings: &HostSettings) -> Self {
         Self(settings.api(settings.below(&format!("api/v1/repos/{}", settings.repository))))
     }
 }
@@ -51,7 +64,8 @@ impl GitHost for Gitea {
         Ok(None)
     }
 
-    /// Not with `merge_when_checks_succeed`: that also merges later commits, and after a rollback.
+    /// Avoids `merge_when_checks_succeed`, which would also merge later commits, even after a
+    /// rollback.
     async fn merge(
         &self,
         number: u64,

@@ -1,15 +1,25 @@
 //! GitHub and GitHub Enterprise.
 
+use std::sync::Arc;
+
 use async_trait::async_trait;
 use reqwest::Method;
 use serde_json::{Value, json};
 
 use super::api::{self, Api, escaped, unexpected};
 use super::{
-    CommitState, CommitStatus, GitHost, HostError, HostSettings, MergeMethod, MergeObstacle, PullRequest, RequestState,
-    RequestText,
+    CommitState, CommitStatus, GitHost, HostError, HostKind, HostProgram, HostSettings, MergeMethod, MergeObstacle,
+    PullRequest, RequestState, RequestText, owner_and_name,
 };
 use crate::ids::{BranchName, CommitSha};
+
+pub(super) const HOST: HostProgram = HostProgram {
+    names: &["github"],
+    kind: HostKind::GitHub,
+    recognizes: |_| true,
+    locate: owner_and_name,
+    client: |settings, _| Arc::new(GitHub::new(settings)),
+};
 
 /// The rules that refuse a push of a new commit.
 const BLOCKING_RULES: [&str; 5] =

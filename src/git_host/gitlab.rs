@@ -1,6 +1,7 @@
 //! GitLab.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use async_trait::async_trait;
 use parking_lot::Mutex;
@@ -9,15 +10,24 @@ use serde_json::{Value, json};
 
 use super::api::{self, Api, escaped, unexpected};
 use super::{
-    CommitState, CommitStatus, GitHost, HostError, HostFault, HostSettings, MergeMethod, MergeObstacle, PullRequest,
-    RequestState, RequestText,
+    CommitState, CommitStatus, GitHost, HostError, HostFault, HostKind, HostProgram, HostSettings, MergeMethod,
+    MergeObstacle, PullRequest, RequestState, RequestText,
 };
 use crate::ids::{BranchName, CommitSha};
+
+pub(super) const HOST: HostProgram = HostProgram {
+    names: &["gitlab"],
+    kind: HostKind::GitLab,
+    recognizes: |_| true,
+    // Groups can be nested.
+    locate: |_, path| path.to_owned(),
+    client: |settings, branch| Arc::new(GitLab::new(settings, branch)),
+};
 
 const MAY_NOT_MERGE: &str =
     "the user of Serin may not merge into this branch; give it a role that may, such as Maintainer";
 
-pub(super) struct GitLab {
+struct GitLab {
     api: Api,
     /// The branch of the commits that get a status. `None`: GitLab chooses one.
     branch: Option<BranchName>,
@@ -27,7 +37,7 @@ pub(super) struct GitLab {
 }
 
 impl GitLab {
-    pub(super) fn new(settings: &HostSettings, branch: Option<BranchName>) -> Self {
+    fn new(settings: &HostSettings, branch: Option<BranchName>) -> Self {
         let api = settings.api(settings.below(&format!("api/v4/projects/{}", escaped(&settings.repository))));
         Self { api, branch, pipelines: Mutex::default() }
     }

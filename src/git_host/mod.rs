@@ -1,6 +1,11 @@
 //! The APIs of git hosts: pull requests, commit statuses and comments.
 //!
-//! To add a host, add a file that implements [`GitHost`], and a variant of [`HostKind`].
+//! To add a host:
+//!
+//! 1. Add a file here that implements [`GitHost`] and has a `HostProgram`, and append that to
+//!    `HOSTS`. The settings, the help and the hints take its name from there.
+//! 2. Write the schema of the Helm chart again: `UPDATE_SCHEMA=1 cargo test --lib settings::list`.
+//! 3. If its webhooks carry their signature or token in a new header, add that to `web/hook.rs`.
 
 pub(crate) mod allowance;
 mod api;
@@ -9,6 +14,7 @@ mod github;
 mod github_app;
 mod gitlab;
 pub mod simulated;
+pub(crate) mod status;
 
 use std::fmt;
 use std::path::PathBuf;
@@ -25,8 +31,69 @@ use api::{Api, Login};
 use github_app::AppTokens;
 
 pub use crate::decision::request::RequestText;
+pub use status::{CommitState, CommitStatus};
 
-/// The program that a git host runs.
+pub(crate) const HOSTS: &[HostProgram] = &[github::HOST, gitlab::HOST, gitea::HOST];
+
+/// A program that git hosts run, such as GitLab.
+pub(crate) struct HostProgram {
+    /// Its names in `host.type`. The status branch has the first.
+    pub(crate) names: &'static [&'static str],
+    /// [`HostKind`] is released and cannot grow, so a new program shares [`HostKind::Gitea`], which
+    /// has no special cases.
+    pub(crate) kind: HostKind,
+    /// Distinguishes it from the earlier programs of the same kind, by the URL and the repository.
+    recognizes: fn(&HostSettings) -> bool,
+    /// Returns [`HostSettings::repository`] for the path in the address of a repository. It may
+    /// also correct [`HostSettings::url`].
+    locate: fn(&mut Url, &str) -> String,
+    /// Makes a client. The branch has the commits that get a status.
+    client: fn(&HostSettings, Option<BranchName>) -> Arc<dyn GitHost>,
+}
+
+impl HostProgram {
+    /// All programs by each of their names.
+    pub(crate) fn by_name() -> impl Iterator<Item = (&'static str, &'static Self)> {
+        HOSTS.iter().flat_map(|host| host.names.iter().map(move |name| (*name, host)))
+    }
+
+    /// All names, as in `github, gitlab or gitea`.
+    pub(crate) fn choices() -> String {
+        let names: Vec<&str> = Self::by_name().map(|(name, _)| name).collect();
+        let (last, others) = names.split_last().expect("there are hosts");
+        format!("{} or {last}", others.join(", "))
+    }
+
+    /// See [`HostSettings::new`].
+    pub(crate) fn settings(
+        &self,
+        repo: &RepoAddress,
+        url: Option<Url>,
+        access: Access,
+    ) -> Result<HostSettings, String> {
+        let server = repo.web_server().ok_or("a repository on this machine has no git host")?;
+        // These hosts serve only ssh, on the port 443.
+        let server = server.replace("//ssh.github.com", "//github.com").replace("//altssh.gitlab.com", "//gitlab.com");
+        let mut url = url.map_or_else(|| Url::parse(&server), Ok).map_err(|error| error.to_string())?;
+        let below = repo.path().strip_prefix(&format!("{}/", url.path().trim_matches('/')));
+        let repository = (self.locate)(&mut url, below.unwrap_or(repo.path()));
+        let settings = HostSettings { kind: self.kind, url, repository, access, app: None };
+        if !settings.repository.contains('/') || !(self.recognizes)(&settings) {
+            return Err(format!("expected OWNER/NAME as the path of the repository, got {:?}", settings.repository));
+        }
+        Ok(settings)
+    }
+}
+
+/// Locates a repository at OWNER/NAME. More segments mean that the host is in a directory of its
+/// server.
+fn owner_and_name(url: &mut Url, path: &str) -> String {
+    let Some((at, _)) = path.rmatch_indices('/').nth(1) else { return path.to_owned() };
+    url.set_path(&path[..at]);
+    path[at + 1..].to_owned()
+}
+
+/// The family of the program that a git host runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum HostKind {
     /// GitHub, or GitHub Enterprise.
@@ -35,16 +102,6 @@ pub enum HostKind {
     GitLab,
     /// Gitea, or Forgejo.
     Gitea,
-}
-
-impl HostKind {
-    /// All kinds, by their names in the settings.
-    pub(crate) const NAMES: [(&str, Self); 4] =
-        [("github", Self::GitHub), ("gitlab", Self::GitLab), ("gitea", Self::Gitea), ("forgejo", Self::Gitea)];
-
-    pub(crate) fn as_str(self) -> &'static str {
-        Self::NAMES.iter().find(|(_, kind)| *kind == self).map_or("", |(name, _)| name)
-    }
 }
 
 /// How to reach the API for a repository.
@@ -77,21 +134,12 @@ impl HostSettings {
     /// # Errors
     /// If the address does not name a repository on a host.
     pub fn new(kind: HostKind, repo: &RepoAddress, url: Option<Url>, access: Access) -> Result<Self, String> {
-        let server = repo.web_server().ok_or("a repository on this machine has no git host")?;
-        // These hosts serve only ssh, on the port 443.
-        let server = server.replace("//ssh.github.com", "//github.com").replace("//altssh.gitlab.com", "//gitlab.com");
-        let mut url = url.map_or_else(|| Url::parse(&server), Ok).map_err(|error| error.to_string())?;
-        let below = repo.path().strip_prefix(&format!("{}/", url.path().trim_matches('/')));
-        let mut repository = below.unwrap_or(repo.path());
-        // Only GitLab has nested groups. Otherwise, the host is in a directory of its server.
-        if let Some((at, _)) = repository.rmatch_indices('/').nth(1).filter(|_| kind != HostKind::GitLab) {
-            url.set_path(&repository[..at]);
-            repository = &repository[at + 1..];
-        }
-        if !repository.contains('/') {
-            return Err(format!("expected OWNER/NAME as the path of the repository, got {repository:?}"));
-        }
-        Ok(Self { kind, url, repository: repository.to_owned(), access, app: None })
+        HOSTS.iter().find(|host| host.kind == kind).expect("each kind has a program").settings(repo, url, access)
+    }
+
+    /// The program that the host runs.
+    pub(crate) fn program(&self) -> &'static HostProgram {
+        HOSTS.iter().rfind(|host| host.kind == self.kind && (host.recognizes)(self)).expect("each kind has a program")
     }
 
     /// A client of the API. It connects with its first call.
@@ -99,13 +147,9 @@ impl HostSettings {
         self.client_for(None)
     }
 
-    /// The same for statuses of the commits on this branch.
+    /// Like [`Self::client`]. `branch` has the commits that get a status.
     pub(crate) fn client_for(&self, branch: Option<BranchName>) -> Arc<dyn GitHost> {
-        match self.kind {
-            HostKind::GitHub => Arc::new(github::GitHub::new(self)),
-            HostKind::GitLab => Arc::new(gitlab::GitLab::new(self, branch)),
-            HostKind::Gitea => Arc::new(gitea::Gitea::new(self)),
-        }
+        (self.program().client)(self, branch)
     }
 
     /// Whether GitHub is known to accept only verified commits on a branch.
@@ -125,7 +169,7 @@ impl HostSettings {
     }
 
     /// The address of a path on the host.
-    fn below(&self, path: &str) -> String {
+    pub(crate) fn below(&self, path: &str) -> String {
         format!("{}/{path}", self.url.as_str().trim_end_matches('/'))
     }
 }
@@ -144,9 +188,9 @@ pub enum RequestUse {
 /// What Serin does with pull requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RequestPolicy {
-    /// When it opens one.
+    /// When Serin opens a pull request.
     pub when: RequestUse,
-    /// How it merges its own ones. `None`: people do.
+    /// How Serin merges its pull requests. `None`: people merge them.
     pub merge: Option<MergeMethod>,
 }
 
@@ -213,30 +257,6 @@ impl MergeObstacle {
     pub(crate) fn undecided() -> Self {
         Self::Other("the git host is still checking it".to_owned())
     }
-}
-
-/// What the page of a commit shows about its rollouts.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct CommitStatus {
-    /// Its name, such as `serin/prod`. It replaces an earlier status with the same name.
-    pub context: String,
-    /// The result.
-    pub state: CommitState,
-    /// At most 140 characters.
-    pub description: String,
-}
-
-/// The result of the rollouts of a commit. Of several, the last one in this order counts.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum CommitState {
-    /// Promoted.
-    Success,
-    /// Ended by a newer commit.
-    Replaced,
-    /// In progress.
-    Pending,
-    /// Rolled back.
-    Failure,
 }
 
 /// Why a call has failed.

@@ -4,7 +4,7 @@
 use std::cmp::Reverse;
 
 use crate::api::Step;
-use crate::git_host::{CommitState, CommitStatus};
+use crate::git_host::status::{CommitState, CommitStatus};
 use crate::ids::{AgentKey, ClusterName, RolloutId};
 use crate::report::{RolloutHistory, RolloutOutcome};
 use crate::rollout::state::RolloutResult;

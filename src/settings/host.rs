@@ -8,7 +8,7 @@ use super::parse::{Invalid, Parsed, parse_choice, parse_text};
 use super::problem::SettingProblem;
 use super::resolve::Resolver;
 use crate::git::{Access, RepoAddress, SecretLocation};
-use crate::git_host::{GitHubApp, HostKind, HostSettings, MergeMethod, RequestPolicy, RequestUse};
+use crate::git_host::{GitHubApp, HostKind, HostProgram, HostSettings, MergeMethod, RequestPolicy, RequestUse};
 
 const PREFIX: &str = "sources[].host.";
 const TYPE: &str = "sources[].host.type";
@@ -32,7 +32,7 @@ pub(super) fn resolve_host(
     git: &Access,
 ) -> Option<(HostSettings, RequestPolicy)> {
     let origin = &given.get(TYPE).or_else(|| given.get(given.keys().find(|key| key.starts_with(PREFIX))?))?.origin;
-    let kind = resolver.optional(given, TYPE, |text| parse_choice(text, HostKind::NAMES));
+    let program = resolver.optional(given, TYPE, |text| parse_choice(text, HostProgram::by_name()));
     let url = resolver.optional(given, "sources[].host.url", parse_url);
     let token = resolver.secret(given, ["sources[].host.tokenFile", "sources[].host.tokenEnv"]);
     let id = resolver.optional(given, APP_ID, parse_text);
@@ -52,10 +52,10 @@ pub(super) fn resolve_host(
     let has_login =
         token.is_some() || id.is_some() || repo.is_http() && (access.has_secret() || repo.has_credentials());
     access.token = token.or(access.token);
-    let problem = match kind {
+    let problem = match program {
         None if given.get(TYPE).is_some() => return None,
         None => Some("`host.type` is required"),
-        Some(kind) if id.is_some() && kind != HostKind::GitHub => Some("only GitHub has apps"),
+        Some(program) if id.is_some() && program.kind != HostKind::GitHub => Some("only GitHub has apps"),
         Some(_) if id.is_some() != given.get("sources[].host.appKeyFile").is_some() => {
             Some("`host.appId` and `host.appKeyFile` require each other")
         }
@@ -67,7 +67,7 @@ pub(super) fn resolve_host(
     let app = id.zip(key_file).map(|(id, key_file)| GitHubApp { id, key_file });
     let host = match problem {
         Some(problem) => Err(problem.to_owned()),
-        None => HostSettings::new(kind?, repo, url, access),
+        None => program?.settings(repo, url, access),
     };
     let host = host.map_err(|why| resolver.problems.push(SettingProblem::new(origin, why))).ok()?;
     Some((HostSettings { app, ..host }, policy))

@@ -3,6 +3,8 @@
 use Scope::{General, Login, Recipient, Secret, Shared, Source};
 use clap::{Arg, ArgAction};
 
+use crate::git_host::HostProgram;
+
 /// A setting, as a flag, as an environment variable and in the settings file.
 #[derive(Debug)]
 pub(crate) struct Setting {
@@ -18,6 +20,7 @@ pub(crate) struct Setting {
     /// The default as a user would write it; empty if there is none, or if it depends on other
     /// settings.
     pub(crate) default: &'static str,
+    /// `{hosts}` stands for the names of the git hosts.
     help: &'static str,
 }
 
@@ -123,7 +126,7 @@ const SETTINGS: &[(&str, &[Setting])] = &[
     ]),
     ("Git host", &[
         setting("sources[].host.type", Shared, "run commit publish", "--git-host TYPE", "",
-            "Git host, for pull requests and commit statuses: github, gitlab, gitea or forgejo"),
+            "Git host, for pull requests and commit statuses: {hosts}"),
         setting("sources[].host.url", Source, "run commit publish", "--git-host-url URL", "",
             "Address of the web pages of the git host [default: the server of the repository]"),
         setting("sources[].host.tokenFile", Source, "run commit publish", "--git-host-token-file FILE", "",
@@ -302,12 +305,12 @@ impl Setting {
         self.usage.starts_with("--no-")
     }
 
+    fn help(&self) -> String {
+        self.help.replace("{hosts}", &HostProgram::choices())
+    }
+
     fn help_with_default(&self) -> String {
-        if self.default.is_empty() {
-            self.help.to_owned()
-        } else {
-            format!("{} [default: {}]", self.help, self.default)
-        }
+        if self.default.is_empty() { self.help() } else { format!("{} [default: {}]", self.help(), self.default) }
     }
 
     /// Whether the value may contain a secret, by mistake or not. Errors do not quote it.
@@ -381,12 +384,13 @@ mod tests {
             _ if setting.is_map() => json!({"type": "object", "additionalProperties": text}),
             _ => text,
         };
+        let help = setting.help();
         // The help is that of a flag such as `--no-lease`.
         schema["description"] = match setting.key {
             "lease.enabled" => "Elect a leader with a Lease. Without it, only one Serin may run for this cluster",
             "statusBranch.enabled" => "Write a status branch",
             "sources[].decisions" => "Whether this cluster promotes candidates",
-            _ => setting.help,
+            _ => help.as_str(),
         }
         .into();
         schema

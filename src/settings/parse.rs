@@ -234,10 +234,13 @@ pub(crate) fn parse_log_level(text: &str) -> Parsed<LogLevel> {
 }
 
 /// One of a few words.
-pub(crate) fn parse_choice<T, const N: usize>(text: &str, choices: [(&str, T); N]) -> Parsed<T> {
-    let names = choices.each_ref().map(|(name, _)| *name);
-    if let Some((_, value)) = choices.into_iter().find(|(name, _)| *name == text) {
-        return Ok(value);
+pub(crate) fn parse_choice<'a, T>(text: &str, choices: impl IntoIterator<Item = (&'a str, T)>) -> Parsed<T> {
+    let mut names = Vec::new();
+    for (name, value) in choices {
+        if name == text {
+            return Ok(value);
+        }
+        names.push(name);
     }
     Err(Invalid { why: format!("must be one of {}", names.join(", ")), hint: did_you_mean(text, names) })
 }

@@ -358,9 +358,8 @@ fn controller(
     let source = |(index, options): (usize, &SourceOptions)| {
         let mirror = if index == 0 { repository.clone() } else { repository.of_other_source() };
         let mut source = Source::new(options.clone(), Arc::new(mirror), Arc::clone(&SCHEMAS));
-        source.host = host.map(|(host, policy)| {
-            SourceHost::new(HostKind::GitHub, Arc::clone(host) as _, *policy, Arc::clone(&allowance))
-        });
+        source.host = host
+            .map(|(host, policy)| SourceHost::new("github", Arc::clone(host) as _, *policy, Arc::clone(&allowance)));
         Arc::new(source)
     };
     let options = ControllerOptions {

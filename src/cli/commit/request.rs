@@ -9,7 +9,7 @@ use crate::cli::commit::cluster::DecidingCluster;
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::decision::request::request_text;
 use crate::git::{Access, RepoAddress};
-use crate::git_host::GitHost;
+use crate::git_host::{GitHost, HostProgram};
 use crate::ids::BranchName;
 use crate::settings::{Environment, GivenSettings, load_host};
 
@@ -23,8 +23,8 @@ pub(super) struct HostOfClone {
 }
 
 impl HostOfClone {
-    /// The status branch may name the kind of host. Its address never comes from there, because it
-    /// gets the token of the user.
+    /// The type of the host may come from the status branch. Its address never does, because the
+    /// token of the user is sent to that address.
     pub(super) fn of(
         clone: &UserClone,
         cluster: &DecidingCluster,
@@ -34,7 +34,7 @@ impl HostOfClone {
         let repo = RepoAddress::parse(&clone.address(), clone.root()).map_err(Failure::usage)?;
         let unknown = || {
             Failure::message(ExitStatus::Usage, "the git host is not known")
-                .hint("set --git-host to github, gitlab, gitea or forgejo")
+                .hint(&format!("set --git-host to {}", HostProgram::choices()))
         };
         let kind = given.text(TYPE).or_else(|| cluster.source.as_ref()?.host.as_deref()).ok_or_else(unknown)?;
         let has_token =

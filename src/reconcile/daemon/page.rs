@@ -23,7 +23,7 @@ impl Daemon {
             let sharing = controller.sources().filter(|source| source.shares_status_with(writer));
             let names: Vec<_> = sharing.map(|source| source.options.name.clone()).collect();
             let host = settings.sources.iter().filter(|it| names.contains(&it.name)).find_map(|it| it.host.as_ref());
-            let links = host.map(|(host, _)| RepositoryLinks::of_host(host));
+            let links = host.map(|(host, _)| RepositoryLinks::of_page(host.below(&host.repository)));
             let links = links.or_else(|| RepositoryLinks::of_address(&writer.repository.address()));
             Some(HistoryBranch::new(Arc::clone(&writer.repository), name, links, names))
         };

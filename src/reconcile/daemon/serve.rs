@@ -127,7 +127,7 @@ impl DaemonProcess {
             new.host = source.host.as_ref().map(|(host, policy)| {
                 let allowance = allowances.entry(&host.url).or_insert_with(|| Arc::new(Allowance::new(host.kind)));
                 let branch = new.decided_directory().map(|directory| directory.branch);
-                SourceHost::new(host.kind, host.client_for(branch), *policy, Arc::clone(allowance))
+                SourceHost::new(host.program().names[0], host.client_for(branch), *policy, Arc::clone(allowance))
             });
             sources.push(Arc::new(new));
         }

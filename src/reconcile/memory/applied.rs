@@ -115,7 +115,7 @@ pub(crate) fn record_of(source: &Source, loaded: Option<&LoadedCommit>) -> Sourc
         build: source.options.rules.build,
         default_namespace: source.options.rules.default_namespace.clone(),
         on_edit: Some(source.options.rules.on_edit).filter(|it| *it != OnEdit::Apply).map(|it| it.as_str().to_owned()),
-        host: source.host.as_ref().map(|host| host.kind.as_str().to_owned()),
+        host: source.host.as_ref().map(|host| host.name.to_owned()),
         commit_prefix: source.commit_prefix.clone(),
         commit: loaded.map(|loaded| loaded.commit.clone()),
         not_applied: refused.collect(),

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crate::decision::Decision;
 use crate::git_host::allowance::Allowance;
-use crate::git_host::{GitHost, HostKind, RequestPolicy, RequestUse};
+use crate::git_host::{GitHost, RequestPolicy, RequestUse};
 use crate::ids::AgentKey;
 use crate::reconcile::source::Source;
 use crate::reconcile::source::commit_board::CommitBoard;
@@ -12,7 +12,7 @@ use crate::reconcile::source::request_book::RequestBook;
 use crate::rollout::DecisionProgress;
 
 pub(crate) struct SourceHost {
-    pub(crate) kind: HostKind,
+    pub(crate) name: &'static str,
     pub(crate) api: Arc<dyn GitHost>,
     pub(crate) policy: RequestPolicy,
     pub(crate) allowance: Arc<Allowance>,
@@ -21,8 +21,13 @@ pub(crate) struct SourceHost {
 }
 
 impl SourceHost {
-    pub(crate) fn new(kind: HostKind, api: Arc<dyn GitHost>, policy: RequestPolicy, allowance: Arc<Allowance>) -> Self {
-        Self { kind, api, policy, allowance, book: RequestBook::default(), board: CommitBoard::default() }
+    pub(crate) fn new(
+        name: &'static str,
+        api: Arc<dyn GitHost>,
+        policy: RequestPolicy,
+        allowance: Arc<Allowance>,
+    ) -> Self {
+        Self { name, api, policy, allowance, book: RequestBook::default(), board: CommitBoard::default() }
     }
 }
 

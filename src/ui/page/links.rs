@@ -8,7 +8,6 @@ use regex::Regex;
 use url::Url;
 
 use crate::git::RepoAddress;
-use crate::git_host::HostSettings;
 use crate::ids::{AgentKey, CommitSha, RolloutId};
 
 /// What is encoded in a segment of a path.
@@ -28,7 +27,7 @@ pub(super) fn rollout_path(agent: &AgentKey, rollout: &RolloutId) -> String {
     format!("{}/rollouts/{}", agent_path(agent), utf8_percent_encode(rollout.as_str(), ENCODED))
 }
 
-/// The lasting address of a rollout, or else that of the agent. `public` is that of the page.
+/// The permanent address of a rollout, or of the agent if there is none. `public` is `ui.url`.
 pub(crate) fn rollout_url(public: &Url, agent: &AgentKey, rollout: Option<&RolloutId>) -> String {
     let path = rollout.map_or_else(|| agent_path(agent), |rollout| rollout_path(agent, rollout));
     format!("{}/{path}", public.as_str().trim_end_matches('/'))
@@ -39,8 +38,9 @@ pub(crate) fn rollout_url(public: &Url, agent: &AgentKey, rollout: Option<&Rollo
 pub(crate) struct RepositoryLinks(String);
 
 impl RepositoryLinks {
-    pub(crate) fn of_host(host: &HostSettings) -> Self {
-        Self(format!("{}/{}", host.url.as_str().trim_end_matches('/'), host.repository))
+    /// `page` is the address of the repository on a configured host.
+    pub(crate) fn of_page(page: String) -> Self {
+        Self(page)
     }
 
     /// Assumes that the git server has web pages too. `None`: the repository is a directory.
@@ -59,12 +59,14 @@ impl RepositoryLinks {
     fn request(&self, word: &str) -> Option<String> {
         let is_number = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
         match word.split_at_checked(1)? {
-            // GitHub and Gitea lead from there to a pull request with this number.
+            // GitHub and Gitea redirect from an issue to the pull request with its number.
             ("#", number) => Some(format!("{}/issues/{number}", self.0)),
             ("!", number) => Some(format!("{}/-/merge_requests/{number}", self.0)),
             _ => {
                 let (kind, number) = word.strip_prefix(&self.0)?.rsplit_once('/')?;
-                (["/pull", "/pulls", "/-/merge_requests"].contains(&kind) && is_number(number)).then(|| word.to_owned())
+                // Hosts differ in the rest of the segment, as in `pull` and `pulls`.
+                let is_pull = kind.strip_prefix("/pull").is_some_and(|rest| !rest.contains('/'));
+                ((is_pull || kind == "/-/merge_requests") && is_number(number)).then(|| word.to_owned())
             }
         }
     }
