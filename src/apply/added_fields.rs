@@ -4,51 +4,67 @@
 //! takes its value from git whenever it reads the object. An annotation names the omitted fields,
 //! so that Serin never mistakes the live object for the whole. Each change is first sent with all
 //! fields, because the CRD may have been replaced.
+//!
+//! To add a field, write it into the CRD of AgentRuntimes or RolloutAnalyses, and end the line of
+//! its name with `# not in Omnia`. Only git may then set it (`protected_fields`). The field must be
+//! optional and have no `default`. In an AgentRuntime, it must not be inside a list:
+//! [`with_omitted_fields`] cannot restore it there.
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use serde_json::Value;
 
+use crate::api::crds;
 use crate::api::names::{APPLIED_ANNOTATION, OMITTED_FIELDS_ANNOTATION};
 use crate::apply::add_hash;
 use crate::object::{Apply, Expect, Kind, Object, short_hash};
+
+/// Marks a field in a CRD. It is a comment, because the API server refuses unknown keywords.
+const MARK: &str = "# not in Omnia";
+
+const STANDALONE: &str = "spec.framework.standalone";
+
+/// An earlier CRD of Serin accepts [`STANDALONE`], but refuses the agent with this message.
+const STANDALONE_REFUSAL: &str = "facade type 'custom' requires spec.facades[].image";
 
 /// An optional field that Omnia's CRD lacks.
 struct AddedField {
     kind: Kind,
     /// Such as `spec.framework.standalone`. A list in it stands for each of its items.
-    path: &'static str,
-    /// The error message of Serin's earlier CRD, which accepts the field but not the object.
-    refusal: Option<&'static str>,
-    /// Sets what Omnia's CRD requires of an object without the field.
-    complete: fn(&mut Object),
+    path: String,
 }
 
-static ADDED_FIELDS: [AddedField; 14] = [
-    AddedField {
-        kind: Kind::AGENT_RUNTIME,
-        path: "spec.framework.standalone",
-        refusal: Some("facade type 'custom' requires spec.facades[].image"),
-        complete: complete_facade,
-    },
-    AddedField::new(Kind::AGENT_RUNTIME, "spec.rollout.backgroundAnalysis"),
-    AddedField::new(Kind::AGENT_RUNTIME, "spec.rollout.after"),
-    AddedField::new(Kind::AGENT_RUNTIME, "spec.rollout.stickySession.pinVersion"),
-    AddedField::new(Kind::AGENT_RUNTIME, "spec.rollout.trafficRouting.gateway"),
-    AddedField::new(Kind::AGENT_RUNTIME, "spec.rollout.trafficRouting.gateway.backendFilters"),
-    AddedField::new(Kind::AGENT_RUNTIME, "spec.rollout.trafficRouting.gateway.httpRoute.copyNamedRules"),
-    AddedField::new(Kind::AGENT_RUNTIME, "spec.rollout.trafficRouting.gateway.timeout"),
-    AddedField::new(Kind::AGENT_RUNTIME, "spec.rollout.trafficRouting.previewHeader"),
-    AddedField::new(Kind::ROLLOUT_ANALYSIS, "spec.metrics.initialDelay"),
-    AddedField::new(Kind::ROLLOUT_ANALYSIS, "spec.metrics.dryRun"),
-    AddedField { kind: Kind::ROLLOUT_ANALYSIS, path: "spec.metrics.verdict", refusal: None, complete: complete_counts },
-    AddedField::new(Kind::ROLLOUT_ANALYSIS, "spec.metrics.provider.conversation"),
-    AddedField::new(Kind::ROLLOUT_ANALYSIS, "spec.metrics.provider.prometheus.totalQuery"),
-];
+/// Each field comes before the fields inside it.
+static ADDED_FIELDS: LazyLock<Vec<AddedField>> = LazyLock::new(|| {
+    let [_, (_, agents), _, (_, templates)] = crds::all();
+    let of = |kind: Kind, crd| marked_paths(crd).into_iter().map(move |path| AddedField { kind: kind.clone(), path });
+    of(Kind::AGENT_RUNTIME, agents).chain(of(Kind::ROLLOUT_ANALYSIS, templates)).collect()
+});
+
+/// The paths of the fields with [`MARK`]. YAML parsers drop comments, so this follows indentation.
+fn marked_paths(crd: &str) -> Vec<String> {
+    let (mut parents, mut paths) = (Vec::<(usize, &str)>::new(), Vec::new());
+    for line in crd.lines().filter(|line| !line.trim_start().starts_with('#')) {
+        let Some((key, _)) = line.trim_start().split_once(':') else { continue };
+        let indent = line.len() - line.trim_start().len();
+        parents.retain(|(other, _)| *other < indent);
+        parents.push((indent, key));
+        if line.ends_with(MARK) {
+            let names = parents.windows(2).filter(|pair| pair[0].1 == "properties").map(|pair| pair[1].1);
+            paths.push(names.collect::<Vec<_>>().join("."));
+        }
+    }
+    paths
+}
 
 impl AddedField {
-    const fn new(kind: Kind, path: &'static str) -> Self {
-        Self { kind, path, refusal: None, complete: |_| {} }
+    /// Sets what Omnia's CRD requires of an object without the field.
+    fn complete(&self, object: &mut Object) {
+        match self.path.as_str() {
+            STANDALONE => complete_facade(object),
+            "spec.metrics.verdict" => complete_counts(object),
+            _ => {}
+        }
     }
 
     /// Whether the API server has refused it with the message `why`.
@@ -56,14 +72,14 @@ impl AddedField {
         // The message has the items of lists: `.spec.metrics[0].dryRun`.
         let without_items: String = why.split(['[', ']']).step_by(2).collect();
         without_items.contains(&format!(".{}: field not declared in schema", self.path))
-            || self.refusal.is_some_and(|refusal| why.contains(refusal))
+            || self.path == STANDALONE && why.contains(STANDALONE_REFUSAL)
     }
 
     fn is_in(&self, object: &Object) -> bool {
         self.path.strip_prefix("spec.").is_some_and(|path| has(object.spec(), path))
     }
 
-    /// Removes the field from an object, and returns its value: a list, if it is in one.
+    /// Removes the field from an object, and returns its value, or the values of all list items.
     fn take(&self, object: &mut Object) -> Option<Value> {
         take(object.fields_mut().get_mut("spec")?, self.path.strip_prefix("spec.")?)
     }
@@ -108,7 +124,12 @@ fn complete_facade(agent: &mut Object) {
 
 /// Whether Serin can take this field from git if the installed CRD lacks it.
 pub(crate) fn is_added_field(kind: &Kind, path: &str) -> bool {
-    ADDED_FIELDS.iter().any(|field| field.kind == *kind && field.path == path)
+    added_fields(kind).any(|added| added == path)
+}
+
+/// The paths of the fields of a kind that Omnia's CRD lacks.
+pub(super) fn added_fields(kind: &Kind) -> impl Iterator<Item = &'static str> {
+    ADDED_FIELDS.iter().filter(move |field| field.kind == *kind).map(|field| field.path.as_str())
 }
 
 /// The fields of its manifest that a live object does not have.
@@ -168,7 +189,7 @@ fn omit(object: &Object, is_omitted: impl Fn(&AddedField) -> bool) -> Option<Obj
     for (field, value) in found {
         // With the hash, a change of the value is a change of the object.
         entries.push(format!("{}={}", field.path, short_hash(value.to_string().as_bytes())));
-        (field.complete)(&mut rest);
+        field.complete(&mut rest);
     }
     entries.sort();
     rest.remove_nulls();
@@ -190,6 +211,40 @@ mod tests {
     use crate::object::{FieldManager, ObjectKey, Part};
 
     #[test]
+    fn the_fields_of_earlier_releases_are_marked() {
+        let of_agents = "framework.standalone rollout.backgroundAnalysis rollout.after rollout.stickySession.pinVersion \
+            rollout.trafficRouting.gateway rollout.trafficRouting.gateway.backendFilters \
+            rollout.trafficRouting.gateway.httpRoute.copyNamedRules rollout.trafficRouting.gateway.timeout \
+            rollout.trafficRouting.previewHeader";
+        let of_templates = "metrics.initialDelay metrics.dryRun metrics.verdict metrics.provider.conversation \
+            metrics.provider.prometheus.totalQuery";
+        for (kind, paths) in [(Kind::AGENT_RUNTIME, of_agents), (Kind::ROLLOUT_ANALYSIS, of_templates)] {
+            for path in paths.split(' ') {
+                assert!(is_added_field(&kind, &format!("spec.{path}")), "{path}");
+            }
+        }
+    }
+
+    #[test]
+    fn each_mark_is_on_a_field_that_can_be_omitted_and_restored() {
+        let files = || crds::all().into_iter().chain(crds::optional()).map(|(_, crd)| crd);
+        assert_eq!(files().map(|crd| crd.matches(MARK).count()).sum::<usize>(), ADDED_FIELDS.len());
+        let schemas: Vec<(Kind, Value)> = files().flat_map(|crd| crds::schemas(crd).unwrap()).collect();
+        for AddedField { kind, path } in ADDED_FIELDS.iter() {
+            let mut schema = &schemas.iter().find(|(other, _)| other == kind).unwrap().1;
+            let mut is_required = false;
+            for name in path.split('.') {
+                if *kind == Kind::ROLLOUT_ANALYSIS {
+                    schema = schema.get("items").unwrap_or(schema);
+                }
+                is_required = schema["required"].as_array().is_some_and(|names| names.contains(&name.into()));
+                schema = &schema["properties"][name];
+            }
+            assert!(schema.is_object() && schema["default"].is_null() && !is_required, "{path}");
+        }
+    }
+
+    #[test]
     fn a_refused_field_is_omitted_once_and_comes_back_from_the_manifest() {
         let mut manifest = Object::bare(&ObjectKey::new(Kind::AGENT_RUNTIME, "shop", "bot"));
         let framework = json!({"type": "custom", "image": "bot:1", "standalone": {"healthPath": "/up"}});
@@ -197,7 +252,7 @@ mod tests {
         let apply =
             Apply { object: manifest.clone(), manager: FieldManager::Sync, expect: Expect::Absent, part: Part::Main };
         assert_eq!(without_refused_fields(&apply, ".spec.other: field not declared in schema"), None);
-        for why in [".spec.framework.standalone: field not declared in schema", ADDED_FIELDS[0].refusal.unwrap()] {
+        for why in [".spec.framework.standalone: field not declared in schema", STANDALONE_REFUSAL] {
             let second = without_refused_fields(&apply, why).unwrap();
             assert_eq!(without_refused_fields(&second, why), None);
             assert_eq!(second.object.at("/spec/framework/standalone"), None);

@@ -3,22 +3,24 @@
 //! Server-side apply does not protect them. It leaves the fields of other managers alone, and any
 //! client can write under the name of Serin's field manager. So Serin compares their values.
 
+use std::sync::LazyLock;
+
 use serde_json::{Map, Value};
 
 use crate::api::DEFAULT_ROLE;
 use crate::api::names::{CANARY, EDIT_ANNOTATION, MOCK_PROVIDER_ANNOTATION, PODS_ANNOTATION};
+use crate::apply::added_fields::added_fields;
 use crate::object::{Kind, Object};
 
 const PROVIDERS: &[&str] = &["spec", "providers"];
 const STEPS: &[&str] = &["spec", "rollout", "steps"];
 const FACADES: &[&str] = &["spec", "facades"];
-const BACKGROUND_ANALYSIS: &[&str] = &["spec", "rollout", "backgroundAnalysis"];
 
 /// The annotations that say which versions run.
 const VERSIONS: [&[&str]; 2] =
     [&["metadata", "annotations", EDIT_ANNOTATION], &["metadata", "annotations", PODS_ANNOTATION]];
 
-/// Only git may set the fields below these paths.
+/// Only git may set the fields below these paths, and below those of [`ADDED`].
 const PROTECTED: &[&[&str]] = &[
     &["metadata", "annotations", MOCK_PROVIDER_ANNOTATION],
     VERSIONS[0],
@@ -27,15 +29,12 @@ const PROTECTED: &[&[&str]] = &[
     PROVIDERS,
     &["spec", "toolRegistryRef"],
     &["spec", "rollout", "candidate"],
-    BACKGROUND_ANALYSIS,
-    &["spec", "rollout", "after"],
     &["spec", "rollout", "trafficRouting"],
     &["spec", "rollout", "stickySession"],
     &["spec", "rollout", "trigger"],
     &["spec", "podOverrides"],
     &["spec", "extraPodAnnotations"],
     &["spec", "framework", "image"],
-    &["spec", "framework", "standalone"],
     &["spec", "framework", "version"],
     &["spec", "runtime", "extraEnv"],
     &["spec", "runtime", "volumes"],
@@ -44,16 +43,32 @@ const PROTECTED: &[&[&str]] = &[
 
 /// The lists whose items must not have more fields than in git. For example, a `duration` would end
 /// a pause that waits for a person. [`is_default`] knows all defaults in these lists.
-const EXACT_LISTS: [&[&str]; 4] =
-    [STEPS, BACKGROUND_ANALYSIS, PROVIDERS, &["spec", "rollout", "candidate", "providerRefs"]];
+const EXACT_LISTS: [&[&str]; 3] = [STEPS, PROVIDERS, &["spec", "rollout", "candidate", "providerRefs"]];
+
+/// The fields that Omnia's CRD lacks, unless they are inside a protected field. Lists among them
+/// are compared like [`EXACT_LISTS`].
+static ADDED: LazyLock<Vec<Vec<&str>>> = LazyLock::new(|| {
+    let mut added: Vec<Vec<&str>> = Vec::new();
+    for path in added_fields(&Kind::AGENT_RUNTIME).map(|path| path.split('.').collect::<Vec<_>>()) {
+        if !PROTECTED.iter().copied().chain(added.iter().map(Vec::as_slice)).any(|outer| path.starts_with(outer)) {
+            added.push(path);
+        }
+    }
+    added
+});
 
 /// Whether the spec of an agent has other values than its manifest.
 pub(super) fn has_changed_values(live: &Object, manifest: &Object) -> bool {
     let both = |path: &[&str]| Some((field(live, path).unwrap_or(&Value::Null), field(manifest, path)?));
+    let added_lists = ADDED.iter().filter_map(|path| both(path)).filter(|(_, desired)| desired.is_array());
     manifest.is_of(&Kind::AGENT_RUNTIME)
         && (both(&["spec"]).is_some_and(|(live, desired)| !contains(live, desired))
             || VERSIONS.into_iter().filter_map(both).any(|(live, desired)| live != desired)
-            || EXACT_LISTS.into_iter().filter_map(both).any(|(live, desired)| !contains(desired, live))
+            || EXACT_LISTS
+                .into_iter()
+                .filter_map(both)
+                .chain(added_lists)
+                .any(|(live, desired)| !contains(desired, live))
             || both(FACADES).is_some_and(|(live, desired)| has_added_container_fields(live, desired)))
 }
 
@@ -70,7 +85,7 @@ fn has_added_container_fields(live: &Value, desired: &Value) -> bool {
 /// live object has none.
 pub fn remove_additions(live: &Object, manifest: &Object) -> Option<Value> {
     let mut patch = Value::Null;
-    for &path in PROTECTED {
+    for path in PROTECTED.iter().copied().chain(ADDED.iter().map(Vec::as_slice)) {
         let Some(live) = field(live, path) else { continue };
         let removal = match field(manifest, path) {
             // An apply replaces the other lists, but merges this one by name.
@@ -226,6 +241,18 @@ mod tests {
             live.merge(&remove_additions(&live, &manifest).unwrap());
             assert_eq!(remove_additions(&live, &manifest), None);
         }
+    }
+
+    #[test]
+    fn the_fields_that_omnia_lacks_are_protected() {
+        for path in added_fields(&Kind::AGENT_RUNTIME) {
+            let mut live = agent(json!({}));
+            live.set(&path.split('.').collect::<Vec<_>>(), true);
+            assert!(remove_additions(&live, &agent(json!({}))).is_some(), "{path}");
+        }
+        let with = |analysis: Value| agent(json!({"rollout": {"backgroundAnalysis": [analysis]}}));
+        let live = with(json!({"templateName": "a", "args": [{"name": "limit"}]}));
+        assert!(has_changed_values(&live, &with(json!({"templateName": "a"}))));
     }
 
     #[test]

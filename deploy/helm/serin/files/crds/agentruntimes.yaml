@@ -284,7 +284,7 @@ spec:
                                   properties:
                                     name: { type: string, minLength: 1, description: Name of the argument. }
                                     value: { type: string, description: Value of the argument. }
-                    after:
+                    after: # not in Omnia
                       description: Holds a new version until another agent has promoted the same PromptPack version and images.
                       type: object
                       properties:
@@ -301,7 +301,7 @@ spec:
                           type: string
                           pattern: "^[a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?$"
                         soak: { type: string, description: "How long the other agent has to run the version after its promotion, such as 2h." }
-                    backgroundAnalysis:
+                    backgroundAnalysis: # not in Omnia
                       description: >-
                         Analyses that measure the candidate from its first traffic until its promotion, also during pauses. One fails if
                         more than failureLimit of the last count measurements of a metric fail.
@@ -350,7 +350,7 @@ spec:
                       type: object
                       required: [hashOn]
                       properties:
-                        pinVersion:
+                        pinVersion: # not in Omnia
                           description: Keeps each user on one version, by the last two characters of the header. Needs Istio or Gateway API.
                           type: boolean
                         hashOn:
@@ -377,14 +377,14 @@ spec:
                             their connection stay with their pod.
                           type: string
                           enum: [mesh, replicaWeighted, external]
-                        previewHeader:
+                        previewHeader: # not in Omnia
                           description: Requests with this header reach the candidate, also at weight 0. It is no access control.
                           type: object
                           required: [name, value]
                           properties:
                             name: { type: string, maxLength: 256, pattern: "^[-_0-9A-Za-z]+$", description: The name of the header. }
                             value: { type: string, maxLength: 256, pattern: "^[-_.:/+=0-9A-Za-z]+$", description: Its whole value. }
-                        gateway:
+                        gateway: # not in Omnia
                           description: Splits the traffic with an HTTPRoute of Gateway API. Set parentRefs, or httpRoute.
                           type: object
                           properties:
@@ -409,11 +409,11 @@ spec:
                               maxItems: 16
                               x-kubernetes-list-type: atomic
                               items: { type: string, maxLength: 253, pattern: '^(\*\.)?[a-z0-9]([-.a-z0-9]*[a-z0-9])?$' }
-                            timeout:
+                            timeout: # not in Omnia
                               description: How long a request through that HTTPRoute may take, such as 10m, or 0s for no limit. Defaults to the timeout of the gateway.
                               type: string
                               pattern: '^([0-9]{1,5}(h|m|s|ms)){1,4}$'
-                            backendFilters:
+                            backendFilters: # not in Omnia
                               description: Set it to false for a gateway without filters on backends. Requests then lack the header x-omnia-variant. Defaults to true.
                               type: boolean
                             httpRoute:
@@ -422,7 +422,7 @@ spec:
                               required: [name]
                               properties:
                                 name: { type: string, minLength: 1, maxLength: 253, description: The name of the object. }
-                                copyNamedRules:
+                                copyNamedRules: # not in Omnia
                                   description: Confirms that no policy targets a rule of the agent by its name. Rules with a name need it for pinVersion and previewHeader.
                                   type: boolean
                                 rules:
@@ -551,7 +551,7 @@ spec:
                     type: { type: string, enum: [promptkit, langchain, custom], default: promptkit }
                     image: { type: string, description: An image to use instead of the default one. }
                     version: { type: string }
-                    standalone:
+                    standalone: # not in Omnia
                       description: Runs the image as the only container. It serves HTTP on the port of the facade.
                       type: object
                       required: [healthPath]

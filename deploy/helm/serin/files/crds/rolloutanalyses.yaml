@@ -76,14 +76,14 @@ spec:
                         x-kubernetes-validations:
                           - rule: self.matches(r'^\+?((([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+|0)$')
                             message: must be a duration that is not negative, such as 30s, 5m or 1h30m
-                      initialDelay:
+                      initialDelay: # not in Omnia
                         description: The time before the first measurement, such as 5m. In the background, it counts from the first traffic.
                         type: string
                         maxLength: 64
                         x-kubernetes-validations:
                           - rule: self.matches(r'^\+?((([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+|0)$')
                             message: must be a duration that is not negative, such as 30s, 5m or 1h30m
-                      dryRun: { type: boolean, description: "Whether the metric is only reported. It never fails or holds a rollout." }
+                      dryRun: { type: boolean, description: "Whether the metric is only reported. It never fails or holds a rollout." } # not in Omnia
                       count:
                         description: The number of measurements. In the background, the number of the last measurements that count.
                         type: integer
@@ -102,7 +102,7 @@ spec:
                         x-kubernetes-validations:
                           - rule: self.matches(r'^\s*result\[[0-9]+\]\s*(>=|<=|==|!=|>|<)\s*-?[0-9]+(\.[0-9]*)?\s*$')
                             message: must be result[0], an operator and a number, such as result[0] <= 0.05
-                      verdict:
+                      verdict: # not in Omnia
                         description: Measures until the samples show whether their true mean meets successCondition. count and failureLimit have no effect then.
                         type: object
                         properties:
@@ -120,7 +120,7 @@ spec:
                             properties:
                               address: { type: string, minLength: 1, description: "The address of the server, such as http://prometheus:9090." }
                               query: { type: string, minLength: 1, description: "The query. {{args.<name>}} is replaced." }
-                              totalQuery: { type: string, minLength: 1, description: "If set, query counts events and this one all samples, and the value is their ratio. Both need $__range, the time since the start of the analysis." }
+                              totalQuery: { type: string, minLength: 1, description: "If set, query counts events and this one all samples, and the value is their ratio. Both need $__range, the time since the start of the analysis." } # not in Omnia
                           web:
                             description: A request to an HTTP endpoint that returns a number.
                             type: object
@@ -141,7 +141,7 @@ spec:
                             properties:
                               evalDef: { type: string, minLength: 1, description: ID of the evaluation definition. }
                               workspace: { type: string, description: Not used. Some versions of Omnia require it. }
-                          conversation:
+                          conversation: # not in Omnia
                             description: Test conversations that Serin holds with the candidate. The value is the share of the cases that pass.
                             type: object
                             properties:
