@@ -11,7 +11,7 @@ use crate::ids::AgentKey;
 use crate::object::{Object, ObjectKey};
 use crate::spelling::did_you_mean;
 
-use super::conversation_tests;
+use super::conversation_cases;
 use super::diagnostic::{CheckRule, Diagnostic, MAX_DIAGNOSTICS};
 use super::node::{Content, Node, quote};
 
@@ -83,7 +83,7 @@ impl Check<'_> {
     fn valid_metric(&mut self, path: &str, metric: &Metric) {
         if let Some(query) = metric.query.conversation() {
             let path = format!("{path}.provider.conversation");
-            self.found.extend(conversation_tests::check_inline(query, &path, self.root));
+            self.found.extend(conversation_cases::check_inline(query, &path, self.root));
         }
         let Some(rule) = &metric.verdict else { return };
         let needed = rule.samples_needed(rule.perfect_mean());

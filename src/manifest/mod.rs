@@ -17,14 +17,14 @@
 //! 6. `look_alikes` names the invisible characters behind a problem.
 //!
 //! [`check_references`] checks what depends on several manifests, such as the content of a `pack`
-//! and `conversation_tests`.
+//! and `conversation_cases`.
 
 mod agent;
 mod analysis_template;
 mod annotations;
 mod assemble;
 mod changes;
-mod conversation_tests;
+mod conversation_cases;
 mod diagnostic;
 mod documents;
 mod embedded_file;
@@ -66,7 +66,7 @@ mod tests;
 pub use assemble::{Assembly, Desired, assemble};
 pub(crate) use changes::check_edits_of_pods;
 pub use changes::{check_edits, restart_note};
-pub(crate) use conversation_tests::read_cases;
+pub(crate) use conversation_cases::read_cases;
 pub use diagnostic::{CheckRule, Diagnostic, DiagnosticSeverity};
 pub(crate) use documents::{Document, documents, only_documents_at};
 pub use file::{LoadedFile, MANIFEST_EXTENSIONS, Manifest, POLICY_FILE, is_manifest};

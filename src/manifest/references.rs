@@ -15,7 +15,7 @@ use crate::spelling::did_you_mean;
 use super::analysis_template::check_arguments;
 use super::annotations;
 use super::assemble::Desired;
-use super::conversation_tests;
+use super::conversation_cases;
 use super::diagnostic::{CheckRule, Diagnostic};
 use super::documents::{documents, only_documents_at};
 use super::file::Manifest;
@@ -138,7 +138,7 @@ pub fn check_references(
     found.extend(queries::check(desired, &is_checked));
     found.retain(|warning| !ignores(desired, warning));
     add_positions(&mut found, &mut read);
-    found.extend(conversation_tests::check_references(desired, &is_checked, &mut read));
+    found.extend(conversation_cases::check_references(desired, &is_checked, &mut read));
     found.extend(check_packs(desired, &packs, is_checked, read));
     found
 }
