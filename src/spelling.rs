@@ -6,7 +6,19 @@ use crate::characters::plain;
 
 /// The name in `known` that `name` was most likely meant to be, as a question to the user.
 pub(crate) fn did_you_mean<'a>(name: &str, known: impl IntoIterator<Item = &'a str>) -> Option<String> {
-    nearest(name, known).map(|meant| format!("did you mean `{meant}`?"))
+    nearest(name, known).map(suggestion)
+}
+
+const SUGGESTION: &str = "did you mean";
+
+/// The hint that proposes `meant`.
+pub(crate) fn suggestion(meant: &str) -> String {
+    format!("{SUGGESTION} `{meant}`?")
+}
+
+/// Whether a hint is a [`suggestion`]. The released types have no other place for this fact.
+pub(crate) fn is_suggestion(hint: &str) -> bool {
+    hint.starts_with(SUGGESTION)
 }
 
 /// The name in `known` that `name` was most likely meant to be.

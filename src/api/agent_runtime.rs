@@ -314,6 +314,10 @@ impl AgentRuntime {
     /// # Errors
     /// All invalid fields.
     pub fn read(object: &Object) -> Result<Self, Vec<FieldError>> {
+        Self::read_with_hints(object).map_err(|invalid| invalid.errors)
+    }
+
+    pub(crate) fn read_with_hints(object: &Object) -> Result<Self, InvalidFields> {
         let mut reader = SpecReader::default();
         let spec = object.at("/spec").unwrap_or(&Value::Null);
         let replicas = non_null(spec, "/runtime/replicas").map(|value| {
@@ -335,7 +339,7 @@ impl AgentRuntime {
         reader.check_volumes(spec);
         reader.check_lists(spec);
         reader.check_standalone(spec);
-        if reader.errors.is_empty() { Ok(view) } else { Err(reader.errors) }
+        reader.finish(view)
     }
 
     /// The number of pods. One if `spec.runtime.replicas` is not set.
@@ -353,6 +357,14 @@ pub(super) fn text(value: &Value, pointer: &str) -> Option<String> {
 #[derive(Default)]
 pub(super) struct SpecReader {
     pub(super) errors: Vec<FieldError>,
+    hints: BTreeMap<String, String>,
+}
+
+/// The errors in an object.
+pub(crate) struct InvalidFields {
+    pub(crate) errors: Vec<FieldError>,
+    /// How to correct some of the errors, by path.
+    pub(crate) hints: BTreeMap<String, String>,
 }
 
 /// The maximum length of a list in the spec. Each reconcile compares the items of some lists with
@@ -377,6 +389,11 @@ fn long_list(value: &Value) -> Option<String> {
 }
 
 impl SpecReader {
+    /// `view`, unless a field was invalid.
+    pub(super) fn finish<T>(self, view: T) -> Result<T, InvalidFields> {
+        if self.errors.is_empty() { Ok(view) } else { Err(InvalidFields { errors: self.errors, hints: self.hints }) }
+    }
+
     pub(super) fn error(&mut self, path: impl Into<String>, why: impl Into<String>) {
         self.errors.push(FieldError { path: path.into(), why: why.into() });
     }
@@ -547,7 +564,10 @@ impl SpecReader {
 
     pub(super) fn duration(&mut self, path: String, value: &Value) -> Option<SignedDuration> {
         let duration = match value.as_str() {
-            Some(text) => parse_duration(text).map_err(|error| error.to_string()),
+            Some(text) => parse_duration(text).map_err(|error| {
+                self.hints.extend(error.hint().map(|hint| (path.clone(), hint)));
+                error.to_string()
+            }),
             None => Err(format!("must be a duration such as \"5m\", got {value}")),
         };
         duration.map_err(|why| self.error(path, why)).ok()

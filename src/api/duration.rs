@@ -4,6 +4,8 @@
 
 use jiff::{SignedDuration, Timestamp, TimestampArithmetic};
 
+use crate::spelling::suggestion;
+
 /// The syntax as an RE2 pattern, for the CRDs.
 pub const PATTERN: &str = r"^\+?((([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))+|0)$";
 
@@ -24,15 +26,19 @@ const MAX_NANOS: i128 = 290 * 365 * 24 * 3_600_000_000_000;
 /// Longer strings are cut in error messages.
 const MAX_SHOWN_CHARS: usize = 60;
 
-/// How the message of a [`DurationError`] begins.
-pub(crate) const INVALID_DURATION: &str = "invalid duration";
-
 /// An invalid duration.
 #[derive(Clone, Debug, thiserror::Error, PartialEq, Eq)]
-#[error("{INVALID_DURATION} {text:?}: {why}")]
+#[error("invalid duration {text:?}: {why}")]
 pub struct DurationError {
     text: String,
     why: &'static str,
+}
+
+impl DurationError {
+    /// Proposes the duration that was probably meant.
+    pub(crate) fn hint(&self) -> Option<String> {
+        meant_duration(&self.text).map(|meant| suggestion(&meant))
+    }
 }
 
 /// Parses a duration that is not negative, up to 290 years.
@@ -83,8 +89,8 @@ pub fn parse_duration(text: &str) -> Result<SignedDuration, DurationError> {
     Ok(SignedDuration::from_nanos_i128(nanos))
 }
 
-/// The duration that somebody meant who wrote units as people do: `24h` for `1d`.
-pub(crate) fn meant_duration(text: &str) -> Option<String> {
+/// Translates everyday units into those of Go: `24h` for `1d`.
+fn meant_duration(text: &str) -> Option<String> {
     let text = text.to_lowercase().replace(char::is_whitespace, "");
     let is_number = |c: char| c.is_ascii_digit() || c == '.';
     let (mut rest, mut meant) = (text.as_str(), String::new());

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use jiff::SignedDuration;
 use serde_json::Value;
 
-use crate::api::agent_runtime::{AnalysisStep, FieldError, SpecReader};
+use crate::api::agent_runtime::{AnalysisStep, FieldError, InvalidFields, SpecReader};
 use crate::api::placeholders::{BuiltInArguments, MAX_FILLED, argument_names, check_filled, fill};
 use crate::api::success_condition::SuccessCondition;
 use crate::api::verdict::VerdictRule;
@@ -45,6 +45,19 @@ pub struct Metric {
     pub verdict: Option<VerdictRule>,
 }
 
+/// Why the arguments do not fit a template.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum ArgumentError {
+    #[error("unknown argument {0:?}")]
+    Unknown(String),
+    #[error("missing argument {0:?}; set it in `args` of the step")]
+    Missing(String),
+    #[error("metric {metric:?} has more than {MAX_FILLED} bytes with its arguments")]
+    TooLong { metric: String },
+    #[error("metric {metric:?}: {why}")]
+    NotReplaced { metric: String, why: String },
+}
+
 /// The maximum number of metrics. The state of a rollout has a few measurements of each.
 const MAX_METRICS: usize = 100;
 
@@ -66,6 +79,10 @@ impl RolloutAnalysis {
     /// # Errors
     /// All invalid fields.
     pub fn read(object: &Object) -> Result<Self, Vec<FieldError>> {
+        Self::read_with_hints(object).map_err(|invalid| invalid.errors)
+    }
+
+    pub(crate) fn read_with_hints(object: &Object) -> Result<Self, InvalidFields> {
         let mut reader = SpecReader::default();
         let spec = object.at("/spec").unwrap_or(&Value::Null);
         let arguments = reader.arguments("spec.args", non_null(spec, "/args"));
@@ -91,7 +108,7 @@ impl RolloutAnalysis {
             let why = format!("must have at most {MAX_CONVERSATION_METRICS} metrics with the provider `conversation`");
             reader.error("spec.metrics", why);
         }
-        if reader.errors.is_empty() { Ok(Self { arguments, metrics: read }) } else { Err(reader.errors) }
+        reader.finish(Self { arguments, metrics: read })
     }
 
     /// The metrics with the arguments of a step in the place of `{{args.<name>}}`. The built-in
@@ -101,7 +118,7 @@ impl RolloutAnalysis {
     /// The name of an argument that has no value or that the template does not use, or a
     /// placeholder that is not replaced.
     pub fn resolve(&self, of_step: &BTreeMap<String, String>) -> Result<Vec<Metric>, String> {
-        self.resolve_with(of_step, BuiltInArguments::default())
+        self.resolve_with(of_step, BuiltInArguments::default()).map_err(|error| error.to_string())
     }
 
     /// Like [`Self::resolve`]. The step overrides the template, and both override `built_in`.
@@ -109,26 +126,25 @@ impl RolloutAnalysis {
         &self,
         of_step: &BTreeMap<String, String>,
         built_in: BuiltInArguments<'_>,
-    ) -> Result<Vec<Metric>, String> {
+    ) -> Result<Vec<Metric>, ArgumentError> {
         let mut resolved = self.metrics.clone();
         let texts = resolved.iter_mut().flat_map(|metric| metric.query.texts_mut());
         let used: BTreeSet<&str> = texts.flat_map(|(_, text)| argument_names(text)).collect();
         let is_unknown = |name: &&String| !self.arguments.contains_key(*name) && !used.contains(name.as_str());
         if let Some(name) = of_step.keys().find(is_unknown) {
-            return Err(format!("unknown argument {name:?}"));
+            return Err(ArgumentError::Unknown(name.clone()));
         }
         let value_of = |name: &str| {
             let set = of_step.get(name).or_else(|| self.arguments.get(name)?.as_ref());
             set.map(String::as_str).or_else(|| built_in.get(name))
         };
         if let Some(name) = used.into_iter().find(|name| value_of(name).is_none()) {
-            return Err(format!("missing argument {name:?}; set it in `args` of the step"));
+            return Err(ArgumentError::Missing(name.to_owned()));
         }
         for Metric { name, query, .. } in &mut resolved {
             for (_, text) in query.texts_mut() {
-                *text = fill(text, value_of)
-                    .ok_or_else(|| format!("metric {name:?} has more than {MAX_FILLED} bytes with its arguments"))?;
-                check_filled(text).map_err(|why| format!("metric {name:?}: {why}"))?;
+                *text = fill(text, value_of).ok_or_else(|| ArgumentError::TooLong { metric: name.clone() })?;
+                check_filled(text).map_err(|why| ArgumentError::NotReplaced { metric: name.clone(), why })?;
             }
         }
         Ok(resolved)
@@ -278,7 +294,8 @@ mod tests {
         let of_step = of_step.iter().filter_map(|text| text.split_once('='));
         let of_step = of_step.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
         let agent = AgentKey::new("shop", "bot");
-        let metrics = template(arguments, query).resolve_with(&of_step, BuiltInArguments::with_any_versions(&agent))?;
+        let metrics = template(arguments, query).resolve_with(&of_step, BuiltInArguments::with_any_versions(&agent));
+        let metrics = metrics.map_err(|error| error.to_string())?;
         let MetricQuery::Prometheus { query, .. } = &metrics[0].query else { panic!("{metrics:?}") };
         Ok(query.clone())
     }

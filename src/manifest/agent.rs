@@ -24,14 +24,12 @@ pub(super) fn check(object: &Object, root: &Node) -> Vec<Diagnostic> {
         let warning = root.diagnostic(CheckRule::Suspicious, "spec.externalAuth.clientKeys", message);
         found.push(warning.hint("keep Secrets that the agent must not read in another namespace"));
     }
-    match AgentRuntime::read(object) {
+    match AgentRuntime::read_with_hints(object) {
         Ok(agent) => {
             found.extend(rollout::check(&agent, object, root));
             found.extend(keda::check(&agent, object.name(), root));
         }
-        Err(errors) => {
-            found.extend(errors.into_iter().map(|e| root.diagnostic(CheckRule::InvalidField, &e.path, e.why)));
-        }
+        Err(invalid) => found.extend(root.diagnostics(invalid)),
     }
     found
 }

@@ -6,7 +6,7 @@ use crate::api::metric_providers::{MetricProvider, PROVIDERS, prometheus};
 use crate::api::placeholders::{BuiltInArguments, argument_names, check_filled, fill, fill_with_any};
 use crate::api::promql::{returns_range, selectors};
 use crate::api::provider_text::{ProviderText, is_header_name, parse_url};
-use crate::api::{AnalysisStep, FieldError, Metric, RolloutAnalysis};
+use crate::api::{AnalysisStep, Metric, RolloutAnalysis};
 use crate::ids::AgentKey;
 use crate::object::{Object, ObjectKey};
 use crate::spelling::did_you_mean;
@@ -21,18 +21,17 @@ const PLACEHOLDER_HINT: &str = "only `{{args.<name>}}` is replaced";
 
 /// Checks the RolloutAnalysis `object`, whose document is `root`.
 pub(super) fn check(object: &Object, root: &Node) -> Vec<Diagnostic> {
-    let (metrics, errors) = match RolloutAnalysis::read(object) {
-        Ok(template) => (template.metrics, Vec::new().into_iter()),
-        Err(errors) => (Vec::new(), errors.into_iter()),
+    let (metrics, mut found) = match RolloutAnalysis::read_with_hints(object) {
+        Ok(template) => (template.metrics, Vec::new()),
+        Err(invalid) => (Vec::new(), root.diagnostics(invalid)),
     };
-    let error = |error: FieldError| {
-        let diagnostic = root.diagnostic(CheckRule::InvalidField, &error.path, error.why);
-        if error.path.ends_with("successCondition") { diagnostic.hint(CONDITION_HINT) } else { diagnostic }
-    };
-    let Some(spec) = root.get("spec") else { return errors.map(error).collect() };
+    for error in found.iter_mut().filter(|error| error.field.ends_with("successCondition")) {
+        error.hint = Some(CONDITION_HINT.to_owned());
+    }
+    let Some(spec) = root.get("spec") else { return found };
     let arguments = spec.items("args").iter().filter_map(|item| Some((item.text("name")?, item.text("value"))));
     let agent = AgentKey::new(object.namespace(), "agent");
-    let mut check = Check { root, arguments: arguments.collect(), agent, found: errors.map(error).collect() };
+    let mut check = Check { root, arguments: arguments.collect(), agent, found };
     for (i, metric) in spec.items("metrics").iter().enumerate() {
         check.metric(&format!("spec.metrics[{i}]"), metric);
     }
@@ -49,7 +48,9 @@ pub(super) fn metrics_of_step(
     agent: &ObjectKey,
 ) -> Result<Vec<Metric>, String> {
     let agent = AgentKey::new(&agent.namespace, &agent.name);
-    template.resolve_with(&step.arguments, BuiltInArguments::with_any_versions(&agent))
+    template
+        .resolve_with(&step.arguments, BuiltInArguments::with_any_versions(&agent))
+        .map_err(|error| error.to_string())
 }
 
 /// Refuses a step that lacks arguments, or whose arguments make a request invalid.

@@ -62,7 +62,8 @@ fn invalid(entry: &MapEntry) -> Option<Diagnostic> {
     let Content::String(text) = &entry.value.content else { return None };
     if [DRAIN_TIMEOUT_ANNOTATION, PROGRESS_DEADLINE_ANNOTATION].contains(&entry.key.as_str()) {
         let error = parse_duration(text).err()?;
-        return Some(Diagnostic::new(entry.value.at, CheckRule::InvalidField, field(entry), error.to_string()));
+        let found = Diagnostic::new(entry.value.at, CheckRule::InvalidField, field(entry), error.to_string());
+        return Some(Diagnostic { hint: error.hint(), ..found });
     }
     if entry.key == CREDENTIALS_ANNOTATION {
         let why = names::check_subdomain(text).err()?;

@@ -5,7 +5,7 @@
 
 use crate::characters::plain;
 use crate::object::Kind;
-use crate::spelling::nearest;
+use crate::spelling::{nearest, suggestion};
 
 use super::diagnostic::{CheckRule, Diagnostic};
 use super::node::{Content, Node, quote};
@@ -54,7 +54,7 @@ fn misspelt_key(root: &Node, meant: &str) -> Option<Diagnostic> {
     let is_meant = |key: &str| key != meant && (key.eq_ignore_ascii_case(meant) || nearest(key, [meant]).is_some());
     let entry = entries.iter().find(|entry| is_meant(&entry.key))?;
     let message = format!("unknown field {}", quote(&entry.key));
-    Some(Diagnostic::new(entry.key_at, CheckRule::NotAnObject, meant, message).hint(format!("did you mean `{meant}`?")))
+    Some(Diagnostic::new(entry.key_at, CheckRule::NotAnObject, meant, message).hint(suggestion(meant)))
 }
 
 /// Whether a document has the API version of agents where an object would have it.

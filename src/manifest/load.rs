@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use crate::api::duration::{INVALID_DURATION, meant_duration};
 use crate::api::names::IGNORE_ANNOTATION;
 use crate::encoding::{InvalidEncoding, decode, decode_lossy};
 use crate::ids::TreePath;
@@ -152,10 +151,6 @@ impl<'a> Loader<'a> {
         let snippet = self.snippet(diagnostic.position);
         let hint = match (diagnostic.hint, &snippet) {
             (Some(hint), Some(snippet)) if hint == QUOTE_IT => Some(format!("{hint}: \"{}\"", snippet.marked())),
-            (None, Some(snippet)) if diagnostic.message.contains(INVALID_DURATION) => {
-                meant_duration(snippet.marked().trim_matches(['"', '\'']))
-                    .map(|meant| format!("did you mean `{meant}`?"))
-            }
             (hint, _) => hint,
         };
         self.file.diagnostics.push(Diagnostic { file: self.file.path.clone(), hint, snippet, ..diagnostic });

@@ -9,6 +9,7 @@ use std::sync::LazyLock;
 use regex::Regex;
 
 use crate::characters::{LookAlike, plain, plain_char};
+use crate::spelling;
 
 use super::diagnostic::{CheckRule, Diagnostic, MAX_DIAGNOSTICS};
 use super::node::{Content, Node, path_part};
@@ -150,7 +151,7 @@ impl OddWords {
         for diagnostic in found.iter_mut().filter(|found| !found.rule.is_optional()) {
             if let Some(OddWord { character, .. }) = self.0.get(&diagnostic.position) {
                 diagnostic.message = format!("{}; it contains a {character}", diagnostic.message);
-                if !diagnostic.hint.as_ref().is_some_and(|hint| hint.starts_with("did you mean")) {
+                if !diagnostic.hint.as_deref().is_some_and(spelling::is_suggestion) {
                     diagnostic.hint = Some(character.hint());
                 }
             }

@@ -4,6 +4,8 @@ use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor}
 use serde_json::{Map, Number, Value};
 use serde_saphyr::{Location, Spanned};
 
+use crate::api::agent_runtime::{FieldError, InvalidFields};
+
 use super::diagnostic::{CheckRule, Diagnostic};
 use super::source_text::Position;
 
@@ -125,6 +127,15 @@ impl Node {
     /// A diagnostic about the field `path` of this object.
     pub(super) fn diagnostic(&self, rule: CheckRule, path: &str, message: impl Into<String>) -> Diagnostic {
         Diagnostic::new(self.locate(path), rule, path, message)
+    }
+
+    /// One diagnostic for each invalid field.
+    pub(super) fn diagnostics(&self, InvalidFields { errors, hints }: InvalidFields) -> Vec<Diagnostic> {
+        let diagnostic = |FieldError { path, why }| Diagnostic {
+            hint: hints.get(&path).cloned(),
+            ..self.diagnostic(CheckRule::InvalidField, &path, why)
+        };
+        errors.into_iter().map(diagnostic).collect()
     }
 
     /// The value without positions.

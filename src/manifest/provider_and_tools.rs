@@ -51,7 +51,8 @@ fn tool_registry(root: &Node, spec: &Node) -> Vec<Diagnostic> {
 fn durations(root: &Node, path: &str, object: Option<&Node>, fields: &[&str]) -> Vec<Diagnostic> {
     let check = |field: &&str| {
         let error = parse_duration(object?.text(field).filter(|text| !text.is_empty())?).err()?;
-        Some(root.diagnostic(CheckRule::InvalidField, &format!("{path}.{field}"), error.to_string()))
+        let found = root.diagnostic(CheckRule::InvalidField, &format!("{path}.{field}"), error.to_string());
+        Some(Diagnostic { hint: error.hint(), ..found })
     };
     fields.iter().filter_map(check).collect()
 }

@@ -6,7 +6,7 @@ use serde_json::{Number, Value};
 
 use crate::api::prompt_pack::parse_version;
 use crate::api::version::FIELDS;
-use crate::spelling::{did_you_mean, nearest};
+use crate::spelling::{did_you_mean, nearest, suggestion};
 
 use super::diagnostic::{CheckRule, Diagnostic, MAX_DIAGNOSTICS, QUOTE_IT};
 use super::node::{Content, Node, path_part, quote};
@@ -276,7 +276,7 @@ impl<'s> Validator<'s> {
             || children().find_map(|(name, fields)| Some((name, nearest(key, fields.keys().map(String::as_str))?)));
         if let Some((name, key)) = exact.or_else(|| self.is_json().then(misspelt).flatten()) {
             let path = format!("{}.{name}.{key}", self.path[..self.path.len() - 1].concat());
-            return Some(format!("did you mean `{}`?", path.trim_start_matches('.')));
+            return Some(suggestion(path.trim_start_matches('.')));
         }
         let is_parent_field = self.parents.iter().rev().skip(1).any(|parent| parent.properties.contains_key(key));
         let fix = if self.is_json() { "move it there" } else { "indent it less" };

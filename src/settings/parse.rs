@@ -7,7 +7,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use super::validated::{LogFormat, LogLevel};
-use crate::api::duration::{meant_duration, parse_duration};
+use crate::api::duration::parse_duration;
 use crate::ids::{BranchName, CommitSha, SourceName, TenantAccount, TreePath};
 use crate::manifest::{BuildTool, KindRule, OnEdit};
 use crate::spelling::did_you_mean;
@@ -47,10 +47,9 @@ pub(crate) fn parse_seconds(text: &str) -> Parsed<Duration> {
     match parse_duration(text).map(|duration| duration.unsigned_abs()) {
         Ok(duration) if duration >= Duration::from_secs(1) => Ok(duration),
         Ok(_) => Err(Invalid::new("must be at least 1s")),
-        Err(_) => Err(Invalid {
-            why: "must be a duration such as 90s, 5m or 1h30m".to_owned(),
-            hint: meant_duration(text).map(|meant| format!("did you mean `{meant}`?")),
-        }),
+        Err(error) => {
+            Err(Invalid { why: "must be a duration such as 90s, 5m or 1h30m".to_owned(), hint: error.hint() })
+        }
     }
 }
 

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use super::{EvalArgs, invalid};
 use crate::api::conversation::{JudgeApi, JudgeModel, TestCase};
 use crate::api::placeholders::BuiltInArguments;
+use crate::api::rollout_analysis::ArgumentError;
 use crate::api::{ConversationQuery, Metric, RolloutAnalysis};
 use crate::cli::common::manifest_files::manifests_below;
 use crate::cli::exit::{ExitStatus, Failure};
@@ -55,12 +56,18 @@ pub(super) fn find(args: &EvalArgs, here: &Path) -> Result<FoundTests, Failure> 
         pairs.collect::<Option<_>>().ok_or_else(|| invalid("--arg", "must be NAME=VALUE"))?;
     let agent = AgentKey::new(&key.namespace, arguments.remove("agent").unwrap_or_else(|| "agent".to_owned()));
     let metrics = template.resolve_with(&arguments, BuiltInArguments::with_any_versions(&agent));
+    let metrics = metrics.map_err(|error| match error {
+        ArgumentError::Missing(name) => usage(format!("missing argument {name:?}; set it with --arg")),
+        other => usage(other.to_string()),
+    })?;
     let mut found = Vec::new();
-    for metric in metrics.map_err(|why| usage(why.replace("in `args` of the step", "with --arg")))? {
+    for metric in metrics {
         let Some(query) = metric.query.conversation().cloned() else { continue };
         let object = |key: Option<ObjectKey>| key.map_or(Ok(None), |key| files.nearest(&key, place));
-        let cases = read_cases(&query, object(query.config_map(&key.namespace))?.as_deref()).map_err(|why| {
-            let may_lack_agent = why.contains("not found") && args.arguments.is_empty();
+        let wanted = query.config_map(&key.namespace);
+        let config_map = object(wanted.clone())?;
+        let cases = read_cases(&query, config_map.as_deref()).map_err(|why| {
+            let may_lack_agent = wanted.is_some() && config_map.is_none() && args.arguments.is_empty();
             if may_lack_agent {
                 usage(why).hint("if its name has an argument, add --arg NAME=VALUE")
             } else {
