@@ -58,16 +58,16 @@ pub(crate) enum ArgumentError {
     NotReplaced { metric: String, why: String },
 }
 
-/// The maximum number of metrics. The state of a rollout has a few measurements of each.
+/// The maximum number of metrics. The state of a rollout stores some measurements of each.
 const MAX_METRICS: usize = 100;
 
-/// The maximum number of metrics of one background analysis. An agent can have ten of these.
+/// The maximum number of metrics of one background analysis. An agent can have ten analyses.
 const MAX_IN_BACKGROUND: usize = 20;
 
-/// The maximum `failureLimit` in the background. The state has a number for each failure.
+/// The maximum `failureLimit` in the background. The state stores an entry for each failure.
 const MAX_BACKGROUND_FAILURES: u32 = 100;
 
-/// The maximum number of metrics with test conversations. The state has failed cases of each.
+/// The maximum number of metrics with test conversations. The state stores their failed cases.
 const MAX_CONVERSATION_METRICS: usize = 5;
 
 /// The maximum length of a metric's name, as for names of objects.

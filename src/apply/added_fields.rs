@@ -187,7 +187,7 @@ fn omit(object: &Object, is_omitted: impl Fn(&AddedField) -> bool) -> Option<Obj
     let before = object.annotation(OMITTED_FIELDS_ANNOTATION).into_iter().flat_map(|value| value.split(','));
     let mut entries: Vec<String> = before.map(str::to_owned).collect();
     for (field, value) in found {
-        // With the hash, a change of the value is a change of the object.
+        // The hash makes the object change whenever the omitted value changes.
         entries.push(format!("{}={}", field.path, short_hash(value.to_string().as_bytes())));
         field.complete(&mut rest);
     }

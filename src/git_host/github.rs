@@ -160,7 +160,7 @@ impl GitHost for GitHub {
     async fn merge_obstacle(&self, number: u64) -> Result<Option<MergeObstacle>, HostError> {
         let found = self.api.get(&format!("/pulls/{number}")).await?;
         Ok(match found["mergeable_state"].as_str().ok_or_else(unexpected)? {
-            // With `unstable`, only checks fail that are not required.
+            // `unstable` means that only optional checks have failed.
             "clean" | "has_hooks" | "unstable" => None,
             "behind" => Some(MergeObstacle::Behind),
             "blocked" => Some(MergeObstacle::Other(BLOCKED.to_owned())),

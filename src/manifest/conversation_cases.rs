@@ -147,7 +147,7 @@ pub(super) fn check_references(
     of_templates
 }
 
-/// The problems in the files of the ConfigMap `key`. Those of the template go to `report`.
+/// Returns the problems in the ConfigMap `key`, and passes problems of the template to `report`.
 fn check_config_map(
     desired: &Desired,
     query: &ConversationQuery,

@@ -29,7 +29,7 @@ const NEW_SAMPLES: u32 = 20;
 /// mean.
 pub struct SimulatedMetrics {
     script: Mutex<MetricScript>,
-    /// If set, test conversations are held with it, and their cases decide.
+    /// If set, this script answers the test conversations, and their cases decide the value.
     answers: Mutex<Option<AnswerScript>>,
 }
 

@@ -17,13 +17,13 @@ use crate::measure::Credentials;
 use crate::measure::client::{cause, exchange};
 use crate::{http, tls};
 
-/// Has the id of a test conversation, so that an agent can keep it from its real tools.
+/// Carries the id of a test conversation, so that an agent can avoid calling its real tools.
 const TEST_HEADER: &str = "x-serin-test";
 
 /// Omnia records this as the variant of the session, and `arenaEval` only counts `candidate`.
 const VARIANT_HEADER: (&str, &str) = ("x-omnia-variant", "test");
 
-/// The size of one answer. A judge gets all answers of its conversation.
+/// The maximum size of one answer. A judge gets all answers of its conversation.
 const MAX_ANSWER_BYTES: usize = 64 * 1024;
 
 /// A NetworkPolicy drops packets, which would otherwise look like a slow agent.
@@ -142,7 +142,7 @@ impl Respondent for AgentEndpoint {
 }
 
 impl Line<'_> {
-    /// A request with the credential, which is marked as a test.
+    /// A request that carries the credential and is marked as a test.
     pub(super) fn request(&self, method: Method) -> RequestBuilder {
         let request = self.endpoint.client.request(method, self.url.clone());
         let mut headers = self.endpoint.settings.credentials.headers.clone();

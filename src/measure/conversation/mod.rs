@@ -43,7 +43,7 @@ pub(crate) use runner::{CaseAttempt, CaseResult, CaseRunner, Comparison, Unfinis
 /// How many conversations of one namespace run at the same time. Each one needs a file descriptor.
 pub(super) const MAX_OF_NAMESPACE: usize = 32;
 
-/// Whether the history has the answers to failed cases. Agents can say what their tools have read.
+/// Whether the history quotes the answers to failed cases. They can contain data from tools.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum FailedAnswers {
     /// It has them, shortened.
@@ -123,7 +123,7 @@ pub(super) async fn hold(
         }
     };
     let open: Vec<usize> = (0..total).filter(|number| !finished.cases.lock().contains_key(number)).collect();
-    // After an error, no more cases start: they would most likely have the same one.
+    // No case starts after an error, because it would most likely get the same error.
     let open = stream::iter(open).take_while(|_| future::ready(first_error.lock().is_none()));
     open.for_each_concurrent(request.query.concurrency as usize, run).await;
     if let Some(why) = first_error.lock().take() {
