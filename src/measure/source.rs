@@ -4,7 +4,7 @@ use async_trait::async_trait;
 
 use super::{Credentials, MeasurementAccess, Observation, SessionApi, access, connections};
 use crate::api::MetricQuery;
-use crate::rollout::measurement::{MeasuredQuantity, MeasuredValue, MeasurementRequest};
+use crate::rollout::input::measurement::{MeasuredQuantity, MeasuredValue, MeasurementRequest};
 
 /// Takes measurements. Serin calls only [`Self::observe`] and [`Self::signing_keys`]. The other
 /// methods remain for programs that were written before `observe` existed.
