@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use regex::Regex;
 use serde_json::Value;
 
-use super::{Resource, check_or_update, product_code, resources};
+use super::{Resource, check_or_update, resources, resources_after};
 use crate::support::foreign_crds::published;
 
 const INTRODUCTION: &str = "\
@@ -67,17 +67,14 @@ fn parts(resource: &Resource) -> Vec<Field<'_>> {
     ["spec", "status"].into_iter().filter_map(part).collect()
 }
 
-/// The fields that the daemon knows as missing from Omnia's CRD of this kind.
+/// The outermost fields that the CRD of this kind marks as missing from Omnia's.
 fn added_fields(resource: &Resource) -> BTreeSet<String> {
-    let code = product_code("src").into_iter().find(|code| code.contains("static ADDED_FIELDS")).unwrap();
-    let entry = Regex::new(r#"Kind::(\w+),\s*(?:path: )?"(spec\.[\w.]+)""#).unwrap();
-    let declared: BTreeSet<&str> = (entry.captures_iter(&code).map(|found| found.extract()))
-        .filter(|(_, [kind, _])| kind.replace('_', "").eq_ignore_ascii_case(&resource.kind))
-        .map(|(_, [_, path])| path)
-        .collect();
+    // The mark is a comment. It reaches the parser as a `!` at the end of the name.
+    let marked = Regex::new(r"(?m)^( +\w+)(:.*)# not in Omnia$").unwrap();
+    let all = resources_after(|text| marked.replace_all(text, "$1!$2").into_owned());
+    let resource = all.iter().find(|other| other.kind == resource.kind).unwrap();
     let paths = parts(resource).into_iter().flat_map(|part| part.descendants()).map(|field| field.path);
-    let added: BTreeSet<String> = paths.filter(|path| declared.contains(path.replace("[]", "").as_str())).collect();
-    assert_eq!(added.len(), declared.len(), "the CRD of {} lacks one of {declared:?}", resource.kind);
+    let added: BTreeSet<String> = paths.filter(|path| path.ends_with('!')).map(|path| path.replace('!', "")).collect();
     let is_nested = |path: &String| added.iter().any(|parent| is_below(path, parent));
     added.iter().filter(|path| !is_nested(path)).cloned().collect()
 }

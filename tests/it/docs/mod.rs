@@ -42,8 +42,13 @@ struct Resource {
 }
 
 fn resources() -> Vec<Resource> {
+    resources_after(str::to_owned)
+}
+
+/// The resources after a change of the text of their CRDs.
+fn resources_after(change: impl Fn(&str) -> String) -> Vec<Resource> {
     let resource = |(file, text): (&str, &str)| {
-        let crd: Value = serde_saphyr::from_str(text).unwrap();
+        let crd: Value = serde_saphyr::from_str(&change(text)).unwrap();
         let [version] = crd["spec"]["versions"].as_array().unwrap().as_slice() else { panic!("versions of {file}") };
         let text = |value: &Value| value.as_str().unwrap().to_owned();
         Resource {
