@@ -77,6 +77,15 @@ mod tests {
     }
 
     #[test]
+    fn an_old_file_has_the_limit_of_each_open_verdict() {
+        let open = |name, limit| {
+            format!("{name}: 20 samples, mean 0.9, undecided (result[0] >= 0.8; at most {limit} samples)")
+        };
+        let view = at_step("analysis a", false, &format!(": {}; {}", open("good", 200), open("fast", 50)));
+        assert_eq!(["good", "fast", "other"].map(|name| view.sample_limit(name)), [Some(200), Some(50), None]);
+    }
+
+    #[test]
     fn an_old_file_is_enough_to_say_for_what_and_until_when_an_agent_waits() {
         let frozen = ": frozen until 2026-01-09T00:00:00Z: sale";
         let no_value = ": cannot measure since 2026-01-08T10:00:00Z, retrying: NaN";

@@ -33,6 +33,7 @@ mod sync;
 mod telling;
 mod unstable_pods;
 mod verdicts;
+mod waits_for;
 mod workloads;
 
 use std::collections::BTreeMap;

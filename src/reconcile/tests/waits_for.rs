@@ -1,0 +1,77 @@
+//! What an agent waits for, as the cluster, the status branch and the page have it.
+
+use serde_json::json;
+
+use super::*;
+use crate::ids::MetricValue;
+use crate::report::view::AgentView;
+use crate::rollout::MeasuredValue;
+use crate::rollout::input::freeze::FREEZE_FILE;
+
+const STEPS: &str = "[{setWeight: 50}, {pause: {duration: 10m}}, {pause: {}}]";
+
+impl AgentTest {
+    /// `waitsFor` in the JSON of `serin status`, which must be the same from the cluster and from git.
+    #[track_caller]
+    fn waits_for(&self) -> Value {
+        let published: AgentStatus = parse(self.published("prod/agent/status.yaml").as_bytes()).unwrap();
+        assert!(published.waits_for.is_some() || published.rollout.is_none());
+        let [of_cluster, of_branch] =
+            [self.view(), AgentView::of_branch(&published)].map(|it| json!(it)["waitsFor"].take());
+        assert_eq!(of_cluster, of_branch);
+        of_cluster
+    }
+}
+
+#[test]
+fn a_pause_a_freeze_and_a_person_are_values_also_with_omnias_crd() {
+    for has_field in [true, false] {
+        let mut test = AgentTest::alone(STEPS);
+        test.cluster.set_admission(Box::new(move |object| match object.at("/status/rollout/waitsFor") {
+            Some(_) if !has_field => Err(".status.rollout.waitsFor: field not declared in schema".to_owned()),
+            Some(_) | None => Ok(()),
+        }));
+        test.run_for(120);
+        assert_eq!(test.waits_for(), Value::Null);
+
+        test.push_candidate("2.0.0", STEPS);
+        test.run_for(200);
+        let end = test.view().next.unwrap().at.unwrap();
+        let pause = json!({"reason": "Pause", "what": "the end of a pause", "needsPerson": false, "until": end});
+        assert_eq!(test.waits_for(), pause);
+        assert_eq!(test.live_agent().unwrap().at("/status/rollout/waitsFor").is_some(), has_field);
+
+        test.write(FREEZE_FILE, "{reason: sale, windows: [{until: '2100-01-01T00:00:00Z'}]}\n");
+        test.fetch();
+        test.run_for(700);
+        let freeze = test.waits_for();
+        assert_eq!((&freeze["reason"], &freeze["until"]), (&json!("Freeze"), &json!("2100-01-01T00:00:00Z")));
+
+        test.remove(&[FREEZE_FILE]);
+        test.fetch();
+        test.run_for(120);
+        assert_eq!(test.waits_for(), json!({"reason": "Resume", "what": "a person to resume it", "needsPerson": true}));
+        assert!(test.view().outlook().needs_person);
+    }
+}
+
+#[test]
+fn a_metric_named_frozen_is_no_freeze() {
+    let steps = "[{setWeight: 50}, {analysis: {templateName: quality}}]";
+    let mut test = AgentTest::alone(steps);
+    test.write(
+        "prod/quality.yaml",
+        "apiVersion: omnia.altairalabs.ai/v1alpha1\nkind: RolloutAnalysis\nmetadata: {name: quality, namespace: prod}\n\
+         spec: {metrics: [{name: frozen, interval: 1h, successCondition: 'result[0] >= 0.8', verdict: {maxSamples: 500}, \
+         provider: {conversation: {tests: [{turns: [{message: hi}]}]}}}]}\n",
+    );
+    test.metrics
+        .set_script(Box::new(|_| Ok(MeasuredValue { value: MetricValue::new(0.8).unwrap(), warnings: Vec::new() })));
+    test.run_for(60);
+    test.push_candidate("2.0.0", steps);
+    test.run_for(300);
+    assert!(test.message().contains("frozen: "), "{}", test.message());
+    let waits_for = test.waits_for();
+    assert_eq!((&waits_for["reason"], &waits_for["maxSamples"]), (&json!("Measurements"), &json!({"frozen": 500})));
+    assert_eq!(test.view().outlook().awaited, "the measurements of its analysis");
+}
