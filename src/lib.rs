@@ -64,8 +64,8 @@
 //! | [`ids`], [`chain`], [`clock`] | names and units, printed errors, the time |
 //! | [`encoding`], [`characters`] | UTF-8 and UTF-16 files, invisible and look-alike characters |
 //! | [`spelling`], [`text`] | "did you mean" for misspelt names, texts for people |
-//! | [`tls`], [`http`] | verifies the certificates of servers; what HTTP clients share |
 //! | [`object`], [`packed`] | Kubernetes objects as plain data |
+//! | [`tls`], [`http`] | verifies the certificates of servers; what HTTP clients share |
 //! | [`git`] | repositories: fetch, read, commit, push |
 //! | [`api`] | the custom resources as typed values |
 //! | [`manifest`] | validates the files of a commit |
@@ -138,12 +138,12 @@
 pub mod ids;
 pub mod chain;
 pub mod clock;
-pub mod object;
-pub mod packed;
 pub mod encoding;
 pub mod characters;
 pub mod spelling;
 pub mod text;
+pub mod object;
+pub mod packed;
 pub mod tls;
 pub mod http;
 

@@ -11,6 +11,7 @@ use sha2::Sha256;
 
 use super::{DeliveryError, Notification, NotificationSender, RecipientSettings};
 use crate::http;
+use crate::text::hex;
 
 const TIMEOUT: Duration = Duration::from_secs(15);
 
@@ -38,8 +39,7 @@ impl HttpSender {
         if let Some(secret) = secret {
             let mac = Hmac::<Sha256>::new_from_slice(secret.read()?.0.as_bytes()).expect("any length");
             let digest = mac.chain_update(&body).finalize().into_bytes();
-            let hex: Vec<String> = digest.iter().map(|byte| format!("{byte:02x}")).collect();
-            request = request.header("X-Signature", format!("sha256={}", hex.concat()));
+            request = request.header("X-Signature", format!("sha256={}", hex(&digest)));
         }
         request.body(body).send().await.map_err(cause)
     }

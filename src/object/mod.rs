@@ -14,6 +14,7 @@ use serde_json::{Map, Value};
 use sha2::{Digest as _, Sha256};
 
 use crate::ids::{AgentKey, Uid};
+use crate::text::hex;
 
 pub use write::{Apply, EventRecord, EventType, Expect, FieldManager, MergePatch, Part, merge_patch_between};
 
@@ -225,8 +226,7 @@ pub(crate) fn non_null<'a>(value: &'a Value, pointer: &str) -> Option<&'a Value>
 
 /// The first 16 hex digits of the SHA-256 of a text.
 pub(crate) fn short_hash(text: &[u8]) -> String {
-    let digest: [u8; 32] = Sha256::digest(text).into();
-    format!("{:016x}", u64::from_be_bytes(*digest.first_chunk().expect("32 bytes")))
+    hex(&Sha256::digest(text)[..8])
 }
 
 /// Fields of `metadata` that only the API server sets. They are not in git, and never applied.

@@ -7,6 +7,7 @@ use sha2::{Digest as _, Sha256};
 use super::json::text;
 use crate::ids::Digest;
 use crate::object::{Kind, Object, ObjectKey};
+use crate::text::hex;
 
 /// The Secret with the credential of `provider`. `None` if the credential is not in a Secret.
 pub fn credential_secret(provider: &Object) -> Option<ObjectKey> {
@@ -52,7 +53,7 @@ pub fn credential_digest(secret: &Object) -> Digest {
             hash.update([0]);
         }
     }
-    Digest::new(hash.finalize().iter().map(|byte| format!("{byte:02x}")).collect::<String>())
+    Digest::new(hex(&hash.finalize()))
 }
 
 #[cfg(test)]

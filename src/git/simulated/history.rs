@@ -9,6 +9,7 @@ use sha2::{Digest, Sha256};
 
 use crate::git::{Author, NewCommit};
 use crate::ids::{BlobId, BranchName, CommitSha, TreePath};
+use crate::text::hex;
 
 /// A commit as `git log` shows it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -121,7 +122,7 @@ impl History {
             feed(path.as_str().as_bytes());
             match contents {
                 Some(contents) => {
-                    let blob = BlobId::new(hex(&Sha256::digest(contents)));
+                    let blob = BlobId::new(object_id(&Sha256::digest(contents)));
                     feed(blob.as_str().as_bytes());
                     self.blobs.entry(blob.clone()).or_insert_with(|| Arc::from(contents.as_slice()));
                     tree.insert(path.clone(), blob);
@@ -132,7 +133,7 @@ impl History {
                 }
             }
         }
-        let sha = CommitSha::new(hex(&id.finalize()));
+        let sha = CommitSha::new(object_id(&id.finalize()));
         let logged = LoggedCommit {
             sha: sha.clone(),
             parent: parent.cloned(),
@@ -149,6 +150,6 @@ impl History {
 const START: i64 = 1_767_225_600;
 
 /// 40 hex digits, as in git.
-fn hex(digest: &[u8]) -> String {
-    digest.iter().take(20).map(|byte| format!("{byte:02x}")).collect()
+fn object_id(digest: &[u8]) -> String {
+    hex(&digest[..20])
 }
