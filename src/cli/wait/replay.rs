@@ -2,9 +2,6 @@
 //! commit. The first result of a change that is not pending counts.
 
 use std::collections::BTreeMap;
-use std::slice::from_ref;
-
-use serde::de::DeserializeOwned;
 
 use super::changes::ManifestReader;
 use crate::cli::commit::UserClone;
@@ -13,14 +10,12 @@ use crate::cli::exit::Failure;
 use crate::git::RepositoryError;
 use crate::ids::{AgentKey, BlobId, BranchName, CommitSha, TreePath};
 use crate::object::ObjectKey;
+use crate::reconcile::source::status_files::{read_blob, read_file};
 use crate::report::RolloutHistory;
 use crate::report::applied::SourceRecord;
 use crate::report::commit_result::{ChangeResult, CommittedChange, LaterState};
 use crate::report::status::AgentStatus;
-use crate::status_branch::{agent_directory, parse, status_path};
-
-/// Serin writes no larger documents.
-const MAX_BYTES: u64 = 4 << 20;
+use crate::status_branch::{agent_directory, status_path};
 
 /// A source of one cluster that applies the commit.
 pub(super) struct FollowedSource {
@@ -122,7 +117,8 @@ impl FollowedSource {
         let mut first = None;
         if self.read.is_none() && !self.changes.is_empty() {
             for at in list(&tip, self.file.as_str())? {
-                let record: Option<SourceRecord> = self.file_at(&at, &self.file).await.map_err(repository_failure)?;
+                let record: Option<SourceRecord> =
+                    read_file(&self.manifests.source, &at, &self.file).await.map_err(repository_failure)?;
                 let refused = record.as_ref().and_then(|record| Some(&record.refused.as_ref()?.commit));
                 if !self.is_in(refused.or(record.as_ref().and_then(|record| record.commit.as_ref()))).await {
                     break;
@@ -151,7 +147,9 @@ impl FollowedSource {
     }
 
     async fn read_commit(&mut self, at: &CommitSha) -> Result<(), RepositoryError> {
-        let Some(record) = self.file_at::<SourceRecord>(at, &self.file).await? else { return Ok(()) };
+        let Some(record) = read_file::<SourceRecord>(&self.manifests.source, at, &self.file).await? else {
+            return Ok(());
+        };
         let applied = if self.is_in(record.commit.as_ref()).await { record.commit.as_ref() } else { None };
         for index in 0..self.changes.len() {
             let (change, result) = &self.changes[index];
@@ -182,7 +180,7 @@ impl FollowedSource {
     ) -> Result<LaterState<'a>, RepositoryError> {
         let (mut status, mut rollouts): (Option<AgentStatus>, _) = (None, Vec::new());
         if let Some(agent) = key.as_agent() {
-            status = self.file_at(at, &status_path(&agent)).await?;
+            status = read_file(&self.manifests.source, at, &status_path(&agent)).await?;
             for history in self.histories_at(at, &agent).await? {
                 let Some(commit) = &history.config_commit else { continue };
                 let manifest = self.manifests.manifest(commit, key).await?;
@@ -205,7 +203,7 @@ impl FollowedSource {
         let mut found = Vec::new();
         for blob in self.manifests.source.repository.snapshot(at, &directory).await?.files.values() {
             if !self.histories.contains_key(blob) {
-                let history: Option<RolloutHistory> = self.parse(blob).await?;
+                let history: Option<RolloutHistory> = read_blob(&self.manifests.source, blob).await?;
                 let is_later = self.is_after_base(history.as_ref().and_then(|it| it.config_commit.as_ref())).await;
                 self.histories.insert(blob.clone(), history.filter(|_| is_later));
             }
@@ -213,22 +211,6 @@ impl FollowedSource {
         }
         found.sort_by_key(|history| history.started_at);
         Ok(found)
-    }
-
-    async fn file_at<T: DeserializeOwned>(
-        &self,
-        at: &CommitSha,
-        path: &TreePath,
-    ) -> Result<Option<T>, RepositoryError> {
-        match self.manifests.source.repository.blob_at(at, path).await? {
-            Some(blob) => self.parse(&blob).await,
-            None => Ok(None),
-        }
-    }
-
-    async fn parse<T: DeserializeOwned>(&self, blob: &BlobId) -> Result<Option<T>, RepositoryError> {
-        let contents = self.manifests.source.repository.read(from_ref(blob), MAX_BYTES).await?;
-        Ok(contents.into_iter().flatten().next().and_then(|contents| parse(&contents).ok()))
     }
 }
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use jiff::Timestamp;
+use serde::de::DeserializeOwned;
 
 use crate::git::{RepositoryError, Snapshot};
 use crate::ids::{AgentKey, BlobId, ClusterName, CommitSha, TreePath};
@@ -57,7 +58,26 @@ pub(crate) async fn read_status(
     commit: &CommitSha,
     agent: &AgentKey,
 ) -> Result<Option<AgentStatus>, RepositoryError> {
-    let Some(file) = source.repository.blob_at(commit, &status_path(agent)).await? else { return Ok(None) };
-    let contents = source.repository.read(&[file], MAX_FILE_BYTES).await?;
+    read_file(source, commit, &status_path(agent)).await
+}
+
+/// A file at a commit of the status branch. `None` if it is missing or invalid.
+pub(crate) async fn read_file<T: DeserializeOwned>(
+    source: &Source,
+    commit: &CommitSha,
+    path: &TreePath,
+) -> Result<Option<T>, RepositoryError> {
+    match source.repository.blob_at(commit, path).await? {
+        Some(blob) => read_blob(source, &blob).await,
+        None => Ok(None),
+    }
+}
+
+/// Like [`read_file`], by the id of its contents.
+pub(crate) async fn read_blob<T: DeserializeOwned>(
+    source: &Source,
+    blob: &BlobId,
+) -> Result<Option<T>, RepositoryError> {
+    let contents = source.repository.read(std::slice::from_ref(blob), MAX_FILE_BYTES).await?;
     Ok(contents.into_iter().flatten().next().and_then(|text| parse(&text).ok()))
 }
