@@ -41,11 +41,9 @@ pub(super) fn resolve_access(
         return Access::default();
     }
     let given = merge(resolver, repo, flags, source, defaults);
-    let (secret, is_token) = match resolver.exclusive(&given, &[TOKEN_ENV, TOKEN_FILE, PASSWORD_ENV, PASSWORD_FILE]) {
-        Some(key @ (TOKEN_ENV | PASSWORD_ENV)) => (resolver.optional(&given, key, read_variable), key == TOKEN_ENV),
-        Some(key) => (resolver.checked_path(&given, key, check_file).map(SecretLocation::File), key == TOKEN_FILE),
-        None => (None, false),
-    };
+    let key = resolver.exclusive(&given, &[TOKEN_ENV, TOKEN_FILE, PASSWORD_ENV, PASSWORD_FILE]);
+    let is_token = matches!(key, Some(TOKEN_ENV | TOKEN_FILE));
+    let secret = key.and_then(|key| resolver.secret_at(&given, key));
     let (token, password) = if is_token { (secret, None) } else { (None, secret) };
     let parse_scheme =
         |text: &str| parse_choice(text, [("basic", TokenScheme::Basic), ("bearer", TokenScheme::Bearer)]);

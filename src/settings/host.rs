@@ -17,9 +17,16 @@ const APP_ID: &str = "sources[].host.appId";
 impl Resolver<'_> {
     /// The secret in a file or in a variable, by the keys of these two settings.
     pub(super) fn secret(&mut self, given: &GivenSettings, [file, env]: [&'static str; 2]) -> Option<SecretLocation> {
-        match self.exclusive(given, &[env, file])? {
-            key if key == env => self.optional(given, key, read_variable),
-            key => self.checked_path(given, key, check_file).map(SecretLocation::File),
+        let key = self.exclusive(given, &[env, file])?;
+        self.secret_at(given, key)
+    }
+
+    /// The secret of one such setting. The key of a variable ends with `Env`.
+    pub(super) fn secret_at(&mut self, given: &GivenSettings, key: &'static str) -> Option<SecretLocation> {
+        if key.ends_with("Env") {
+            self.optional(given, key, read_variable)
+        } else {
+            self.checked_path(given, key, check_file).map(SecretLocation::File)
         }
     }
 }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use futures::FutureExt as _;
 
 use crate::api::placeholders::BuiltInArguments;
+use crate::api::prompt_pack::PromptPack;
 use crate::apply::{CONFIRM_PRUNE, SyncPlan, stop_large_prune};
 use crate::cli::common::connect::repository_failure;
 use crate::cli::common::published_packs::PublishedPacks;
@@ -53,9 +54,10 @@ impl PreviewedManifests {
         let mut packs: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
         for (key, manifest) in loaded.desired.objects.iter().filter(|(key, _)| key.kind == Kind::PROMPT_PACK) {
             let pack = manifest.object();
-            let config_map = pack.text("/spec/source/configMapRef/name").unwrap_or_default();
-            let config_map = ObjectKey::new(Kind::CONFIG_MAP, &key.namespace, config_map);
-            packs.entry(referent(key, &pack)).or_default().extend([key.clone(), config_map]);
+            packs
+                .entry(referent(key, &pack))
+                .or_default()
+                .extend([key.clone()].into_iter().chain(PromptPack::content_of(&pack)));
         }
         Ok(Self { source, loaded, packs, _parsed: parsed })
     }
