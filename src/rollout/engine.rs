@@ -82,7 +82,7 @@ pub(crate) fn evaluate(world: &World, now: Timestamp) -> Evaluation {
     Evaluation { plan, facts: next.facts, decision, wake_at, measurements: next.measurements, report }
 }
 
-/// The evaluation of an agent that the Omnia operator manages. `None`: Serin does.
+/// The evaluation of an agent that the Omnia operator manages. `None`: Serin manages the agent.
 fn beside_operator(world: &World, now: Timestamp) -> Option<Evaluation> {
     let mut plan = Plan::default();
     let Handover { message, wake_at, is_contested } = omnia_operator::plan(world, now, &mut plan)?;
@@ -94,7 +94,8 @@ fn beside_operator(world: &World, now: Timestamp) -> Option<Evaluation> {
     Some(Evaluation { plan, report, wake_at, ..Evaluation::default() })
 }
 
-/// Kubernetes deletes the objects that the agent owns. Those of the user get their values back.
+/// Kubernetes deletes the objects that the agent owns. Serin undoes its changes to objects of the
+/// user.
 fn being_deleted(world: &World) -> Evaluation {
     let mut plan = Plan::default();
     let refused = user_objects::plan_deletion(world, &mut plan);

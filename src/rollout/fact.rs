@@ -99,7 +99,7 @@ impl Fact {
         }
     }
 
-    /// Its name in one word. Kubernetes Events and the history have it.
+    /// The name of the fact, as Kubernetes Events and the history show it.
     pub fn reason(&self) -> &'static str {
         match self {
             Self::Started { .. } => "RolloutStarted",

@@ -14,7 +14,7 @@
 //!
 //! So the same world gives the same plan in the daemon, in a preview and after a crash.
 //!
-//! `engine` calls the rooms below in their order. Each uses only those before it.
+//! `engine` calls the modules below in their order. Each uses only the modules before it.
 //!
 //! | Room | Contents |
 //! |---|---|

@@ -64,7 +64,7 @@ pub(crate) struct AgentContext<'a> {
     pub(crate) routes: Option<LiveRoutes>,
     /// Whether the Service selects only the pods of stable.
     pub(crate) is_candidate_hidden: bool,
-    /// Since when the routes are as they are.
+    /// A hash of the routes, and when Serin first saw it.
     pub(crate) observed_routes: Option<ObservedRoutes>,
     /// Whether the proxies can reach all available pods.
     pub(crate) routers_know_pods: bool,
@@ -140,7 +140,7 @@ impl<'a> AgentContext<'a> {
         self.pods.iter().flatten()
     }
 
-    /// The same for one version.
+    /// The known pods of one version.
     pub(crate) fn pods_of(&self, side: AgentSide) -> impl Iterator<Item = &Pod<'a>> {
         self.all_pods().filter(move |pod| pod.side == side)
     }
@@ -163,12 +163,12 @@ impl<'a> AgentContext<'a> {
     pub(crate) fn routes_effective_at(&self) -> Option<Timestamp> {
         let since = self.observed_routes.as_ref()?.since;
         let effective_at = after(since, PROPAGATION_TIME);
-        // A watch reports the acceptance.
+        // A watch reports the acceptance, so this retry is only a fallback.
         let unknown = self.routes.filter(|routes| !routes.is_accepted).map(|_| after(self.now, ACCEPTANCE_RETRY));
         (self.now < effective_at).then_some(effective_at).or(unknown)
     }
 
-    /// Whether the routes have been as they are for longer than a change takes.
+    /// Whether the routes have been unchanged for as long as proxies need to follow a change.
     pub(crate) fn have_routes_propagated(&self) -> bool {
         self.observed_routes.as_ref().is_some_and(|routes| self.now >= after(routes.since, PROPAGATION_TIME))
     }
@@ -199,8 +199,8 @@ impl<'a> AgentContext<'a> {
             .map_or(0, |deployment| deployment.available)
     }
 
-    /// Whether the candidate's Deployment is deleted. One without pods counts too, if the API
-    /// server refuses to delete it.
+    /// Whether the candidate's Deployment is deleted. A Deployment without pods counts as deleted
+    /// if the API server refuses to delete it.
     pub(crate) fn is_candidate_gone(&self) -> bool {
         let Some(deployment) = &self.candidate_deployment else { return true };
         let name = names::candidate_deployment(&self.key.name);

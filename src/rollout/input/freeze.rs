@@ -1,6 +1,6 @@
 //! Freezes: times in which no rollout starts, goes to its next step or is promoted.
 //!
-//! A freeze holds what Serin decides. It holds neither a rollback nor a commit of a person.
+//! A freeze delays the decisions of Serin. It delays neither a rollback nor a commit of a person.
 
 use std::fmt;
 

@@ -55,10 +55,10 @@ impl AgentOrigin {
 pub struct GitView {
     /// The commit whose manifest equals the live spec. `None` if the manifest was not applied.
     pub synced: Option<CommitSha>,
-    /// The ancestors of the newest commit, as far as the recorded state refers to them.
+    /// The commits that the recorded state refers to and that are ancestors of the newest commit.
     pub ancestors: BTreeSet<CommitSha>,
-    /// The removals of candidates that the engine has not seen, by rollout: those after a
-    /// rejection, and those after the last step.
+    /// The commits that removed a candidate and that the engine has not seen, by rollout. Serin
+    /// searches for them after a rejection and after the last step.
     pub removals: BTreeMap<RolloutId, CandidateRemoval>,
     /// The manifest as the cluster gets it, without the defaults that the API server adds. The
     /// cluster has it if `synced` is set.

@@ -1,5 +1,4 @@
-//! Measurements: the engine asks for those that are due, and finds their results in the next
-//! `World`.
+//! Requests for measurements. The engine finds their results in the next `World`.
 
 use std::sync::Arc;
 
@@ -59,7 +58,7 @@ pub struct AnalysisRun {
 pub struct MeasurementRequest {
     /// Identifies the measurement.
     pub target: MeasurementTarget,
-    /// The time of the attempt without a value that it repeats.
+    /// If this request is a retry, the time of the attempt that had no value.
     pub repeats: Option<Timestamp>,
     /// What to measure.
     pub quantity: MeasuredQuantity,
@@ -111,7 +110,8 @@ pub struct Measurement {
 /// What some providers know besides the value.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MeasuredDetails {
-    /// For a `verdict`: all samples so far, or of conversations only the new ones.
+    /// The samples for a `verdict`. Conversations report only their new samples, and other
+    /// providers all samples so far.
     pub(crate) samples: Option<Samples>,
     pub(crate) cases: Option<TestedCases>,
 }

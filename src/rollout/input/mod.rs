@@ -1,5 +1,5 @@
-//! What was observed about one agent. `world` has it as the shell has read it, and `context` has it
-//! parsed, with all references resolved.
+//! The observations about one agent. `world` has the objects as `reconcile` has read them, and
+//! `context` has them parsed, with all references resolved.
 
 pub(crate) mod context;
 pub(crate) mod deployment;

@@ -17,7 +17,7 @@ pub(crate) struct LiveRoutes {
     pub(crate) weight: Option<Weight>,
     /// Their rules for headers.
     pub(crate) added: AddedRules,
-    /// Whether the proxies have accepted them, if they tell.
+    /// Whether the proxies have accepted the routes. `true` if the proxies do not report that.
     pub(crate) is_accepted: bool,
 }
 

@@ -32,8 +32,7 @@ pub(crate) struct World {
     pub(crate) pods: Option<Vec<Arc<Object>>>,
     /// Whether the Deployments in `live` and the `pods` are up to date.
     pub(crate) deployments_are_current: bool,
-    /// What the status branch remembers of the state, if the AgentRollout has none that can be
-    /// read.
+    /// The state from the status branch, for an agent whose AgentRollout has no readable state.
     pub(crate) remembered: RolloutState,
     pub(crate) references: References,
     pub(crate) gates: Gates,
@@ -102,8 +101,8 @@ pub(crate) struct AnalysisInputs {
 /// What the API server does not have or does not accept. `writes` reads it.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ServerLimits {
-    /// The optional kinds whose CRD is not installed. For a router, also those that Serin may not
-    /// read.
+    /// The optional kinds whose CRD is not installed. A kind of a router also counts as missing if
+    /// Serin may not read it.
     pub(crate) missing_kinds: BTreeSet<Kind>,
     /// The objects that the API server refused to create or update.
     pub(crate) refused_applies: BTreeMap<ObjectKey, WriteRefusal>,
@@ -114,7 +113,7 @@ pub(crate) struct ServerLimits {
     pub(crate) unknown_fields: BTreeSet<String>,
 }
 
-/// What only messages read. No step depends on it.
+/// Inputs for messages only. No step depends on them.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ForPeople {
     /// The error of a read or write for the agent that has been failing for a minute.
@@ -222,9 +221,10 @@ pub struct WriteRefusal {
 /// What is known of the agent that `rollout.after` names.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum EarlierStage {
-    /// Nobody has asked for it.
+    /// Serin has not looked for that agent.
     Unread,
-    /// It is this agent, so a base can have the field for all its overlays.
+    /// The field names this agent itself. That is allowed, so that a base can set the field for all
+    /// its overlays.
     Itself,
     /// Serin has looked for it.
     Read {
@@ -240,6 +240,6 @@ pub enum EarlierStage {
 pub struct Audience {
     /// The names of the recipients.
     pub names: Vec<String>,
-    /// The deliveries that the state may not have yet.
+    /// The completed deliveries that the state may not record yet.
     pub told: BTreeSet<OutcomeReceipt>,
 }

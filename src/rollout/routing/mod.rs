@@ -75,7 +75,8 @@ fn choose(world: &World, spec: &AgentRuntime) -> Result<Routing, String> {
     Ok(routing)
 }
 
-/// Finds out since when the routes of an agent are as they are. `None`: it has none.
+/// The hash of the routes of an agent, and when Serin first saw it. `None`: the agent has no
+/// routes.
 fn observed_routes(
     world: &World,
     seen: SeenRoutes,

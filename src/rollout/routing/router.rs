@@ -32,7 +32,7 @@ pub(crate) struct RouterKind {
 pub(crate) struct RoutedAgent<'a> {
     pub(crate) object: &'a Object,
     pub(crate) state: &'a RolloutState,
-    /// `None`: only the routes of the rollout in progress count, and those of Serin.
+    /// `None`: only the routes of the rollout in progress and Serin's own routes count.
     pub(crate) spec: Option<&'a AgentRuntime>,
 }
 
@@ -43,7 +43,7 @@ pub(crate) struct SeenRoutes {
     pub(crate) content: Vec<Value>,
 }
 
-/// The desired objects of a router. Those that are live already are not written.
+/// The desired objects of a router. An object that is already live is not written again.
 #[derive(Default)]
 pub(crate) struct RouteChanges {
     /// The objects of the agent, in the order in which to apply them.
@@ -72,7 +72,7 @@ pub(crate) enum RouterLookup {
 /// A kind of routes. All methods are pure.
 pub(crate) trait Router: Sync {
     /// The field with which an agent asks for this router. Its last part is the name of the mode.
-    /// `None`: it gets the agents that ask for no other router.
+    /// `None` for the default router.
     fn field(&self) -> Option<&'static str>;
 
     /// The routing of an agent that has asked for this router, or why that is not possible.

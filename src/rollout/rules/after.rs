@@ -31,7 +31,8 @@ impl Release {
     }
 }
 
-/// Records what stable runs with all its pods. No agent knows whether another one waits for it.
+/// Records the release that stable runs with all its pods. Every agent with rollouts does this,
+/// because it cannot know whether another agent waits for it.
 pub(crate) fn record_release(agent: &AgentContext<'_>, state: &mut RolloutState) {
     let (release, runs) = (Release::of(agent, &agent.stable), state.release_runs());
     let is_known = runs.last().and_then(Option::as_ref).is_some_and(|run| run.release == release);

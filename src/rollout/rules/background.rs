@@ -47,7 +47,8 @@ impl WatchedMetric {
         !metric.is_dry_run && metric.verdict.is_none() && self.failures.last() == Some(&self.record.taken())
     }
 
-    /// Whether no measurement follows. Samples that cost nothing are watched until the promotion.
+    /// Whether the metric gets no more measurements. Only conversations end with their verdict.
+    /// Other samples cost nothing, so they are measured until the promotion.
     fn has_ended(&self, metric: &Metric) -> bool {
         metric.query.conversation().is_some() && self.record.evidence().is_some_and(|it| !it.standing.is_open())
     }
@@ -79,8 +80,8 @@ fn is_on_trial(rollout: &ActiveRollout) -> bool {
     }
 }
 
-/// Measures what is due. Returns what becomes of the `outcome` of the phase, and what the
-/// measurements wait for.
+/// Requests the measurements that are due. Returns the `outcome` of the phase, changed if a metric
+/// holds or fails the rollout, and what the measurements wait for.
 pub(super) fn watch(
     agent: &AgentContext<'_>,
     rollout: &ActiveRollout,
@@ -130,7 +131,8 @@ pub(super) fn watch(
     };
     let outcome = match (outcome, hold) {
         (outcome @ PhaseOutcome::Restart, _) | (outcome, None) => outcome,
-        // What the step waits for comes first, until the agent is degraded.
+        // The status shows the reason of the step, unless the background analysis has a problem
+        // that degrades the agent.
         (PhaseOutcome::Stay(step), Some(hold)) => {
             let reason = if hold.problem().is_some() { Some(hold) } else { step.reason.or(Some(hold)) };
             PhaseOutcome::Stay(Wait { reason, ..step })
@@ -143,9 +145,9 @@ pub(super) fn watch(
 /// What the metrics say about the candidate.
 #[derive(Default)]
 struct Findings {
-    /// The first metric that fails with its condition, and whether its measurements have ended.
+    /// The message of the first failing metric, and whether its measurements have ended.
     failure: Option<(String, bool)>,
-    /// What the first metric that decides still needs.
+    /// Why the first open metric does not allow a promotion yet. Ignores metrics with `dryRun`.
     open: Option<WaitReason>,
     /// The first metric whose last measurement has failed, within its `failureLimit`.
     last_failure: Option<WaitReason>,
@@ -223,7 +225,8 @@ impl BackgroundProgress {
 /// How many metrics of missing templates stay in the state.
 const MAX_KEPT: usize = 100;
 
-/// Without the value, so that equal failures have equal messages.
+/// The message for a failing metric. It omits the value, so that equal failures have equal
+/// messages.
 fn failure(Metric { name, condition, count, failure_limit, .. }: &Metric) -> String {
     let how_often = match failure_limit {
         0 => String::new(),

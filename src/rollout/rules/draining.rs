@@ -38,7 +38,7 @@ pub(crate) fn wait(agent: &AgentContext<'_>, rollout: &ActiveRollout, side: Agen
     let count = last.filter(|count| count.at >= after(routed.since, PROPAGATION_TIME) && count.at <= agent.now);
     let next = match count.map(|count| &count.result) {
         _ if agent.now >= end => return None,
-        // The pods cannot be reached: nobody knows when to go on.
+        // The pods cannot be reached, so Serin could not tell when their connections end.
         Some(Err(_)) => return None,
         Some(Ok(open)) if open.value.get() <= 0.0 => return None,
         Some(Ok(_)) => after(count?.at, INTERVAL),

@@ -25,7 +25,8 @@ pub(crate) fn hide_candidate(service: &mut Object) {
     service.set(&["spec", "selector", TRACK_LABEL], AgentSide::Stable.label());
 }
 
-/// The same for an agent whose candidate gets its users from a gateway, and only from there.
+/// Like `hide_candidate`, and marks the Service to say that users still reach the candidate through
+/// a gateway.
 pub(crate) fn hide_candidate_beside_gateway(service: &mut Object) {
     hide_candidate(service);
     service.set(&["metadata", "annotations", BESIDE_GATEWAY_ANNOTATION], "true");
@@ -49,7 +50,8 @@ pub(crate) fn is_due(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> bool 
             .any(|step| has_conversations(agent, &step).unwrap_or(if_missing))
 }
 
-/// Whether the candidate may have been hidden a moment ago. Proxies then do not know its pod yet.
+/// Whether the isolation may have ended a moment ago, so that proxies do not know the candidate's
+/// pod yet.
 pub(crate) fn may_have_ended(agent: &AgentContext<'_>) -> bool {
     agent.routes_effective_at().is_some() && agent.steps().iter().any(|it| has_conversations(agent, it) == Some(true))
 }
@@ -96,7 +98,8 @@ pub(crate) fn keep_hidden(
     let (is_hidden, must_hide) = (agent.is_candidate_hidden, must_hide(agent, rollout));
     let candidate = match (&agent.candidate_deployment, targets.candidate) {
         (None, _) if !is_hidden && (must_hide || selects_too_much()) => DeploymentTarget::Delete,
-        // Pods are deleted after their Deployment, and by then the Service would select them.
+        // Scale to zero first. Pods outlive a deleted Deployment, and the Service would select them
+        // again.
         (Some(live), DeploymentTarget::Delete)
             if (is_hidden || must_hide) && (live.desired > 0 || live.pods > 0 || !live.is_observed) =>
         {

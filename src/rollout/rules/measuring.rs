@@ -50,11 +50,11 @@ pub(super) struct Measuring<'a> {
     agent: &'a AgentContext<'a>,
     rollout: &'a RolloutId,
     pub(super) facts: &'a mut Vec<Fact>,
-    /// Why a metric that decides has no value.
+    /// Why a metric without `dryRun` has no value.
     problem: Option<String>,
     /// Since when the recorded problem exists.
     problem_since: Option<Timestamp>,
-    /// Whether such a metric waits for its answer.
+    /// Whether a metric without `dryRun` waits for its answer.
     awaits_answer: bool,
     wait: Wait,
 }
@@ -103,7 +103,7 @@ impl<'a> Measuring<'a> {
         let result = self.agent.world.analysis.measurements.iter().find(|result| result.target == target);
         let before = record.evidence();
         if metric.verdict.is_some() && record.taken() > 0 && before.is_none() {
-            // The API server has dropped it, so the samples would never add up.
+            // The API server has dropped the evidence, so the samples would never add up.
             self.note_problem(
                 "the installed CRD of AgentRollouts has no `evidence`; update it, and restart the rollout".to_owned(),
             );
@@ -138,7 +138,7 @@ impl<'a> Measuring<'a> {
             self.wake_at(due);
         } else {
             let quantity = match metric.query.conversation() {
-                // `find_template` has reported an error.
+                // If the request cannot be built, `find_template` has already reported the error.
                 Some(query) => ConversationRequest::new(self.agent, metric, query, before)
                     .ok()
                     .map(|request| MeasuredQuantity::Conversations(Box::new(request))),
@@ -263,8 +263,8 @@ pub(super) fn built_in_arguments<'a>(
     }
 }
 
-/// The problem with this message. It keeps its start, and also its old message if only numbers and
-/// ids have changed, because each change costs writes.
+/// Updates the recorded problem. Keeps its start time. Also keeps the old message if only numbers
+/// and ids have changed, because each change costs writes.
 fn update_problem(agent: &AgentContext<'_>, before: &Option<AnalysisProblem>, message: String) -> AnalysisProblem {
     let Some(before) = before else { return AnalysisProblem { since: agent.now, message } };
     let message = if has_same_words(&before.message, &message) { before.message.clone() } else { message };

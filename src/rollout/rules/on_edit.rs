@@ -66,7 +66,8 @@ fn translate(manifest: &Object, state: &RolloutState) -> Option<(Object, Pending
     let candidate = manifest.at("/spec/rollout/candidate").cloned();
     let candidate = candidate.or_else(|| promoted_candidate(state, &stable, &version, namespace));
     let waits = candidate.is_some();
-    // Only for others: admission policies and dashboards tell a rollout by its candidate.
+    // Serin does not read this candidate. Admission policies and dashboards recognize a rollout by
+    // it.
     let shown = || version.as_candidate(&stable, namespace);
     object.set(&["spec", "rollout", "candidate"], candidate.unwrap_or_else(shown));
     let title = version.title(&stable, namespace);
@@ -83,8 +84,8 @@ fn kept_beside(proven: Version, edit: &Version) -> Version {
     }
 }
 
-/// The candidate whose promotion is now part of `edit`. Its rollout ends before the rest of the
-/// edit is tried, which has waited for that.
+/// The candidate, if `edit` contains its promotion and other changes. The rollout of the candidate
+/// ends first, and the other changes get their rollout afterwards.
 fn promoted_candidate(state: &RolloutState, stable: &Version, edit: &Version, namespace: &str) -> Option<Value> {
     let rollout = state.active.as_ref().filter(|rollout| matches!(rollout.phase, Phase::AwaitingPromotion { .. }))?;
     let promoted = rollout.version_of_candidate().filter(|promoted| promoted.has_pods_of(stable))?;
@@ -144,7 +145,7 @@ pub(crate) fn prove_promoted(agent: &AgentContext<'_>, state: &mut RolloutState,
 }
 
 /// Records that the version of a complete promotion is proven. If the manifest in git cannot be
-/// applied, it is that of the live spec.
+/// applied, takes the version from the live spec.
 pub(crate) fn prove_complete(agent: &AgentContext<'_>, state: &mut RolloutState) {
     state.prove(&agent.stable_as_edited(), &agent.key.namespace);
     if agent.is_in_git() && agent.is_synced() && !agent.stable.written.has_pods() {
@@ -197,7 +198,7 @@ pub(crate) fn is_promoted_in_place(agent: &AgentContext<'_>) -> bool {
     is_candidate_edit(agent) || overwrites
 }
 
-/// Names the edits since the candidate was added that all pods have got. A rollback leaves them in
+/// Names the edits that reached all pods after the candidate was added. A rollback leaves them in
 /// place.
 pub(crate) fn left_in_place(agent: &AgentContext<'_>, state: &RolloutState) -> Option<String> {
     let before = state.pods_before_candidate().filter(|_| agent.is_synced() && !agent.stable.written.has_pods())?;

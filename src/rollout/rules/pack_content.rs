@@ -1,7 +1,7 @@
 //! Invalid packs. Pods with one become ready, and then fail each message.
 //!
-//! A version with an invalid pack does not start beside a stable version with a valid one. If
-//! stable has one, the agent is degraded until a rollout starts.
+//! A version with an invalid pack does not start beside a stable version with a valid one. If the
+//! pack of stable is invalid, the agent is degraded until a rollout starts.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -17,8 +17,8 @@ use crate::text::{one_line, shorten};
 /// A field of a pack can have a path of any length.
 const MAX_FIELD_CHARS: usize = 200;
 
-/// The ConfigMaps with the pack of stable, and with those among `packs` that may start. None during
-/// a rollout.
+/// The ConfigMaps with the pack of stable and with each of `packs` that may start. Empty during a
+/// rollout.
 pub(crate) fn needed_pack_contents(agent: &Object, state: &RolloutState, packs: &[Arc<Object>]) -> BTreeSet<ObjectKey> {
     let references = if state.active.is_none() { pack_refs(agent) } else { Vec::new() };
     let selected: Vec<_> = references.iter().filter_map(|it| resolve_pack(packs, agent.namespace(), it).ok()).collect();
@@ -37,7 +37,7 @@ pub(crate) fn why_refused(agent: &AgentContext<'_>, pack: &Object) -> Option<Str
         (PromptPack::content_of(pack)?, content(agent, &PromptPack::content_of(agent.stable.pack.as_ref().ok()?)?)?);
     let why = match content(agent, &key) {
         Some(_) => why_invalid(agent, pack)?,
-        // It can arrive after its PromptPack, and must not escape the check.
+        // The ConfigMap can arrive after its PromptPack, and must not escape the check.
         None => with_way_out(&format!("{key} not found; create it")),
     };
     check.of_config_map(stable).is_empty().then_some(why)
@@ -47,7 +47,7 @@ pub(crate) fn why_refused(agent: &AgentContext<'_>, pack: &Object) -> Option<Str
 pub(crate) fn why_invalid(agent: &AgentContext<'_>, pack: &Object) -> Option<String> {
     let key = PromptPack::content_of(pack)?;
     let problems = PackCheck::of_agent(agent.edited_object())?.of_config_map(content(agent, &key)?);
-    // A misspelt field is also a missing one, and only the former has a hint.
+    // A misspelt field is reported both as unknown and as missing. Prefer the problem with a hint.
     let problem = problems.iter().find(|problem| problem.hint.is_some()).or(problems.first())?;
     Some(with_way_out(&format!("invalid pack in {key}: {}", describe(problem))))
 }

@@ -79,7 +79,7 @@ pub(crate) fn update_rejections(agent: &AgentContext<'_>, next: &mut Transition)
         AgentOrigin::Git(git @ GitView { synced: Some(synced), .. }) => {
             next.state.update_rejections(|rejected| follow_commit(agent, git, synced, rejected));
         }
-        // The next candidate is one that a person adds. A trigger does not set a version twice.
+        // Any later candidate comes from a person, because a trigger does not set a version twice.
         AgentOrigin::ByHand if candidate.is_none() && is_idle => {
             next.state.update_rejections(|_| RejectionUpdate::Ends);
         }
@@ -93,7 +93,7 @@ pub(crate) fn update_rejections(agent: &AgentContext<'_>, next: &mut Transition)
     }
 }
 
-/// The table at the top of this file.
+/// Applies the table at the top of this file to one rejection.
 fn follow_commit(
     agent: &AgentContext<'_>,
     git: &GitView,

@@ -1,7 +1,7 @@
-//! Which proven versions count if the state of an agent comes from the status branch.
+//! Decides which proven versions to trust if the state of an agent comes from the status branch.
 //!
 //! A new cluster cannot run a version whose PromptPack was deleted, and people who can push to the
-//! status branch can forge one.
+//! status branch can forge a proven version.
 
 use std::sync::Arc;
 
@@ -15,7 +15,8 @@ use crate::object::{Kind, Object, ObjectKey};
 use crate::rollout::rules::on_edit::{rolls_out_edits, was_in_git};
 use crate::rollout::state::RolloutState;
 
-/// Whether stable would run a proven version, and not that of the manifest.
+/// Whether the proven versions matter, because stable would run one of them instead of the version
+/// in the manifest.
 pub(crate) fn are_needed(state: &RolloutState, manifest: &Object) -> bool {
     let is_new = || !state.is_proven(&Version::of(manifest), manifest.namespace());
     rolls_out_edits(manifest) && state.last_proven().is_some() && is_new()
@@ -47,12 +48,14 @@ pub(crate) fn forget_forged(state: &mut RolloutState, earlier: &[Object]) {
     state.change_proven(|proven| Some(proven).filter(|proven| is_genuine(proven, earlier)));
 }
 
-/// The fields of its pods are only known if they were restored from a manifest.
+/// Whether a proven version was in one of the `earlier` manifests. If it includes pods, their
+/// fields must have been restored from a manifest.
 fn is_genuine(proven: &Version, earlier: &[Object]) -> bool {
     proven.has_pods() == proven.has_pod_fields() && was_in_git(&proven.to_value(), earlier)
 }
 
-/// Whether git has other versions of a proven PromptPack, and nobody has this one.
+/// Whether the PromptPack version of `proven` was deleted. Git then has other versions of the pack,
+/// and neither git nor the cluster has this version.
 fn is_deleted(proven: &Version, namespace: &str, in_git: &[Arc<Object>], all: &[Arc<Object>]) -> bool {
     let Some(reference) = proven.get(PACK).and_then(PromptPackRef::read) else { return true };
     let is_other_version = |pack: &Arc<Object>| pack.text("/spec/packName") == Some(&reference.name);

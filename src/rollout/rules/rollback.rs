@@ -47,7 +47,7 @@ pub(crate) fn wait(agent: &AgentContext<'_>, rollout: &ActiveRollout, record: &P
     }
 }
 
-/// Since when the rollback in the next state waits. Only shared pods need that time.
+/// Since when the rollback in the next state waits. Only a rollback without routes needs that time.
 pub(crate) fn waits_since(agent: &AgentContext<'_>, rollout: &ActiveRollout, record: &PodRecord) -> Option<Timestamp> {
     let has_begun = || !rollout.routing().has_routes() && wait(agent, rollout, record).is_some();
     // If the clock was set back, the wait starts now.

@@ -72,7 +72,7 @@ fn weight(agent: &AgentContext<'_>, rollout: Option<&ActiveRollout>) -> Option<W
     if available >= rollout.routing().replicas(total, Some(desired)).candidate && is_current {
         return Some(if agent.routers_know_pods { desired } else { desired.min(live) });
     }
-    // Pods are missing: the others keep the traffic that they can serve.
+    // Some pods are missing. The available pods keep as much traffic as they can serve.
     let served = Weight::from_pods(available, total.saturating_sub(available));
     Some(desired.min(live).min(served))
 }

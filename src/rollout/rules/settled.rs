@@ -32,14 +32,14 @@ pub(crate) fn is_settled(agent: &AgentContext<'_>, state: &RolloutState) -> bool
     state.is_settled(digest_as_written(agent).as_ref())
 }
 
-/// Whether the candidate of `manifest` is to be removed. One that follows a track stays: it can get
-/// a new version.
+/// Whether the candidate of `manifest` is to be removed. A candidate that follows a track stays,
+/// because it can get a new version.
 pub(crate) fn is_to_be_removed(agent: &AgentContext<'_>, state: &RolloutState, manifest: &Object) -> bool {
     let is_pinned = agent.candidate.as_ref().is_some_and(|candidate| candidate.pack_ref.version.is_some());
     is_settled(agent, state) && (is_pinned || equals_spec(manifest))
 }
 
-/// Identifies the candidate by the fields that it sets. Those that it takes over from the spec
+/// Identifies the candidate by the fields that it sets. Inherited fields are left out, because they
 /// change with the spec.
 fn digest_as_written(agent: &AgentContext<'_>) -> Option<Digest> {
     let candidate = agent.candidate.as_ref()?;

@@ -32,7 +32,7 @@ pub(crate) fn start_if_ready(agent: &AgentContext<'_>, next: &mut Transition) {
     let Some(candidate) = &agent.candidate else { return };
     if candidate.digest == agent.stable.digest {
         if on_edit::is_candidate_edit(agent) {
-            // Git says the same in another way, for example with a track instead of a version.
+            // The edit only spells the same version differently, for example with a track.
             on_edit::prove_candidate(agent, &mut next.state);
             next.wake_at = Some(agent.now);
         }

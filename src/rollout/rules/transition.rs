@@ -126,7 +126,7 @@ fn remembered_pods(agent: &AgentContext<'_>, next: &Transition) -> PodRecord {
 }
 
 /// The API server refuses the new state, so the rollout stays in the recorded one. Only a rollback
-/// that follows from the spec goes on: each evaluation decides it again.
+/// that follows from the spec goes on, because each evaluation decides it again.
 fn without_record(agent: &AgentContext<'_>, next: Transition, why: &str) -> Transition {
     let follows_from_spec = next.state.active.as_ref().is_some_and(|rollout| match rollout.phase {
         Phase::RollingBack { reason } => !reason.is_failure() || next.state.rejection_by(&rollout.id).is_none(),

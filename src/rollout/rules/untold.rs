@@ -1,4 +1,4 @@
-//! The outcomes that somebody has not been told yet.
+//! The outcomes that a recipient has not received yet.
 //!
 //! An outcome enters the state with the same write as the rollback or the promotion, and leaves it
 //! after its delivery. So it is delivered at least once, whenever Serin crashes.
@@ -10,7 +10,7 @@ use crate::rollout::rules::transition::Transition;
 use crate::rollout::state::RolloutResult;
 use crate::rollout::state::untold::UntoldOutcome;
 
-/// How many outcomes of an agent wait for a recipient that is away.
+/// How many outcomes of an agent are kept for an unreachable recipient.
 const MAX_UNTOLD: usize = 20;
 
 /// Adds the outcomes of a transition, and removes those that all recipients have.

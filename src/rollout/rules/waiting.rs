@@ -50,11 +50,13 @@ pub(crate) enum WaitReason {
     // A rollout in progress waits for:
     /// Available pods of the candidate.
     CandidatePods { needed: u32 },
-    /// The same after the progress deadline, if `rollback.mode` is not `automatic`.
+    /// Available pods of the candidate after the progress deadline, if `rollback.mode` is not
+    /// `automatic`.
     CandidatePodsOverdue { needed: u32, deadline: SignedDuration, is_in_git: bool },
     /// Pods of the candidate that stay ready for this time, after these failures.
     Calm { needed: SignedDuration, failures: String },
-    /// The same after the progress deadline, if `rollback.mode` is not `automatic`.
+    /// Pods of the candidate that stay ready, after the progress deadline and if `rollback.mode` is
+    /// not `automatic`.
     CalmOverdue { failures: String, deadline: SignedDuration, is_in_git: bool },
     /// Pods of the candidate, with a fault that is not the candidate's.
     OtherFault(OtherFault),
@@ -168,7 +170,7 @@ pub(crate) enum WaitCause {
     Other,
 }
 
-/// What a person should know if a rollout waits for it too long.
+/// The kind of a wait that a person should hear of if it lasts too long.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Awaited {
     /// A person who resumes the rollout or solves a problem.

@@ -54,7 +54,7 @@ pub struct ActiveRollout {
 /// 0.1.0 accepts any key there.
 pub(crate) const OF_CANDIDATE: &str = "candidate";
 
-/// The same for the version of an edit.
+/// The key in `baseline` for the version of an edit.
 pub(crate) const OF_EDIT: &str = "edit";
 
 impl ActiveRollout {
@@ -63,7 +63,7 @@ impl ActiveRollout {
         self.baseline.get(OF_EDIT).map(Version::read).or_else(|| self.version_of_candidate())
     }
 
-    /// The same, if it was the `spec.rollout.candidate` of the manifest.
+    /// The version on trial, if it was the `spec.rollout.candidate` of the manifest.
     pub(crate) fn version_of_candidate(&self) -> Option<Version> {
         self.baseline.get(OF_CANDIDATE).map(Version::read)
     }
@@ -146,7 +146,7 @@ pub struct CandidateVersion {
     pub pinned_version: Option<String>,
 }
 
-/// The phase of a rollout. `transition` has the rules of each phase.
+/// The phase of a rollout. `rules/transition.rs` has the rules of each phase.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "phase", rename_all_fields = "camelCase")]
 pub enum Phase {

@@ -24,7 +24,8 @@ pub(crate) struct WatchedMetric {
     /// Its template with the arguments. After a change, the measurements start again.
     pub(crate) template: TemplateVersion,
     pub(crate) record: MetricRecord,
-    /// The numbers of the failed measurements among the last `count`, as far as they matter.
+    /// The numbers of the failed measurements among the last `count`. Has only as many as
+    /// `failureLimit` needs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) failures: Vec<u32>,
 }

@@ -16,7 +16,7 @@ pub struct TestedCases {
     pub total: u32,
     /// How many have passed.
     pub passed: u32,
-    /// Some of the others. Those that stable passes come first.
+    /// Some of the failed cases. The cases that stable passes come first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub failed: Vec<FailedCase>,
 }
@@ -30,7 +30,7 @@ pub struct FailedCase {
     pub assertion: String,
     /// What stable did with the same case.
     pub stable: StableResult,
-    /// Only the history has them, unless a setting turns that off.
+    /// The quoted answers. Only the history stores them, and a setting can turn that off.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub answers: Option<QuotedAnswers>,
 }
@@ -64,7 +64,7 @@ pub struct QuotedAnswers {
 }
 
 impl TestedCases {
-    /// The same without what the agents have said. More people can read the cluster than git.
+    /// Removes the answers of the agents, because more people can read the cluster than git.
     pub(crate) fn without_answers(mut self) -> Self {
         self.failed.iter_mut().for_each(|case| case.answers = None);
         self

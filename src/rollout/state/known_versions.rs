@@ -29,19 +29,21 @@ const MAX_PROVEN: usize = 2;
 /// of its own, so that rejections push no other entry out.
 const MAX_REMEMBERED: usize = 20;
 
-/// The key in a proven version for pods that are not part of it, because they get edits at once.
+/// The key in a proven version for the pod fields of an agent that applies their edits at once.
+/// These fields are not part of the version.
 const APPLIED: &str = "applied";
 
-/// The same for the pods from before the current candidate.
+/// The key in a proven version for the pod fields from before the current candidate.
 const BEFORE_CANDIDATE: &str = "beforeCandidate";
 
-/// The key in a proven version for what stable has run of it. Earlier CRDs accept any key there.
+/// The key in a proven version for its release, and since when stable runs it. Earlier CRDs accept
+/// any key there.
 const RELEASE: &str = "release";
 
 /// The key in the last proven version for the releases before it.
 const PAST_RELEASES: &str = "pastReleases";
 
-/// Each takes about 100 bytes in each status that is written.
+/// Each past release adds about 100 bytes to each write of the status.
 const MAX_PAST_RELEASES: usize = 100;
 
 /// What a commit means for a rejection.
@@ -54,8 +56,8 @@ pub(crate) enum RejectionUpdate {
 
 /// Proven versions.
 impl RolloutState {
-    /// The proven versions, oldest first. An older one whose pods were not recorded has those of
-    /// the last: it must not let any pods skip the steps.
+    /// The proven versions, oldest first. An older version without recorded pods gets the pods of
+    /// the last version. Otherwise it would let any change of the pods skip the steps.
     pub(crate) fn proven_versions(&self) -> Vec<Version> {
         let last = self.last_proven().unwrap_or_default();
         let versions = self.proven.iter().map(|entry| with_pods_at(entry, APPLIED));
@@ -71,12 +73,12 @@ impl RolloutState {
         self.proven_versions().iter().any(|proven| proven.is_same(version, namespace))
     }
 
-    /// Records that stable runs this version, or is about to. If it returns to the version from
-    /// before, the one that it leaves is no longer proven.
+    /// Records that stable runs this version, or is about to. If stable returns to the previous
+    /// version, the newer version is no longer proven.
     pub(crate) fn prove(&mut self, version: &Version, namespace: &str) {
         let past = self.proven.last_mut().and_then(|last| last.as_object_mut()?.remove(PAST_RELEASES));
         let known = self.proven_versions().iter().position(|proven| proven.is_same(version, namespace));
-        // After a return to the version from before, it runs anew.
+        // After a return to the previous version, the run of its release starts anew.
         let current = self.proven.last().filter(|_| known == self.proven.len().checked_sub(1)).cloned();
         let known = known.and_then(|at| self.proven.drain(at..).next());
         let mut entry = version.to_value();
@@ -106,12 +108,12 @@ impl RolloutState {
         }
     }
 
-    /// What stable has run of each proven version, oldest first.
+    /// The release of each proven version and the start of its run, oldest first.
     pub(crate) fn release_runs(&self) -> Vec<Option<ReleaseRun>> {
         self.proven.iter().map(|entry| ReleaseRun::deserialize(&entry[RELEASE]).ok()).collect()
     }
 
-    /// Records what stable runs of the last proven version.
+    /// Records the release of the last proven version, and the start of its run.
     pub(crate) fn note_release(&mut self, run: &ReleaseRun) {
         self.proven.last_mut().into_iter().for_each(|last| last[RELEASE] = json!(run));
     }
@@ -126,7 +128,7 @@ impl RolloutState {
         self.proven.last_mut().into_iter().for_each(|last| last[PAST_RELEASES] = json!(past));
     }
 
-    /// Takes the pods of a state that has none, as 0.1.0 wrote it, from the `live` agent.
+    /// Serin 0.1.0 recorded no pod fields. For such a state, takes them from the `live` agent.
     pub(crate) fn assume_pods_of(&mut self, live: &Object) {
         if self.last_proven().is_some_and(|last| !last.has_pods())
             && has_steps(live)
@@ -178,7 +180,7 @@ impl RolloutState {
     /// Adds a rejected candidate. Replaces an earlier rejection of the same version.
     pub(crate) fn reject(&mut self, candidate: RejectedCandidate) {
         self.rejected.retain(|other| other.candidate.digest != candidate.candidate.digest);
-        // Only the commit about the last one can be missing.
+        // Only the commit of the newest rejection can still be due, so the others need no metrics.
         self.rejected.iter_mut().for_each(|other| other.metrics.clear());
         self.rejected.push(candidate);
         drop_oldest(&mut self.rejected, MAX_REMEMBERED);
@@ -202,8 +204,8 @@ impl RolloutState {
 
 /// Promoted, settled and used versions.
 impl RolloutState {
-    /// Adds a promotion. It may return to the version from before an earlier one, which is then no
-    /// longer reverted by that version.
+    /// Adds a promotion. Forgets earlier promotions that started from the promoted version, so that
+    /// the return to this version does not count as their revert.
     pub(crate) fn add_promotion(&mut self, promotion: Promotion) {
         self.promotions.retain(|earlier| earlier.from != promotion.candidate.digest);
         self.promotions.push(promotion);

@@ -106,7 +106,8 @@ impl MetricRecord {
         self.last.last()?.evidence
     }
 
-    /// The failed cases behind the last value. That of a verdict comes from all measurements.
+    /// The failed cases behind the last value. With a verdict, these are the cases of all
+    /// measurements.
     pub(crate) fn failed_cases(&self) -> impl Iterator<Item = &FailedCase> {
         let measurements = self.last.iter().rev().take(if self.evidence().is_some() { usize::MAX } else { 1 });
         measurements.flat_map(|taken| &taken.cases).flat_map(|cases| &cases.failed)

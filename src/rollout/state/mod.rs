@@ -75,7 +75,7 @@ pub struct RolloutState {
     /// The outcomes that a recipient of notifications or the git host lacks, oldest first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub untold: Vec<UntoldOutcome>,
-    /// The routes of the agent, and since when they are as they are.
+    /// A hash of the routes of the agent, and when Serin first saw it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub routes: Option<ObservedRoutes>,
     /// The load balancer of the user that `stickySession` has replaced.

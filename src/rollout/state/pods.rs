@@ -20,7 +20,7 @@ pub(crate) struct PodRecord {
     /// The failures of the candidate's pods during its steps.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) candidate: Stability,
-    /// Those of stable's pods in the same time.
+    /// The failures of stable's pods during the steps.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) stable: Stability,
     /// Since when the current pause does not count, because its weight is not delivered.

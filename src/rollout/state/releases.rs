@@ -3,7 +3,8 @@
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-/// What environments have in common of a version. Their providers, tools and variables differ.
+/// The part of a version that is the same in all environments. Their providers, tools and variables
+/// differ.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Release {
     /// Name and version of the PromptPack.

@@ -51,7 +51,7 @@ pub(crate) struct Instability {
     /// The restarts of the pods in this time.
     #[serde(default)]
     pub(crate) restarts: u32,
-    /// How a container has ended last, or else which one has failed its readiness probe.
+    /// The last exit of a container, or else the container that has failed its readiness probe.
     pub(crate) cause: String,
 }
 

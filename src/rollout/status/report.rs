@@ -34,7 +34,8 @@ pub(crate) struct RolloutReport {
     pub(crate) waiting_for: Option<String>,
     /// What a person should know about if it takes too long: the label `for` of a metric.
     pub(crate) awaited: Option<Awaited>,
-    /// What the agent waits for, as a value. `None`: for a change of its spec, or for its own pods.
+    /// What the agent waits for, as a value. `None` if it waits only for a change of its spec, or
+    /// for its own pods.
     pub(crate) waits_for: Option<WaitsFor>,
 }
 
@@ -142,7 +143,7 @@ fn waiting_for(agent: &AgentContext<'_>, next: &Transition, decision: Option<&De
                 Outcome::FollowsBase => push("removal of the patch", None),
                 Outcome::Promoted | Outcome::Settled => None,
             });
-            // Its advice would lead to a second pull request.
+            // The advice of `EditRejected` would lead to a second pull request.
             let is_advice = matches!(next.waiting, Some(WaitReason::EditRejected { .. }));
             let waiting = waiting.filter(|_| !(is_advice && not_pushed.is_some() && is_in_review(agent)));
             joined(waiting, not_pushed)

@@ -20,7 +20,7 @@ use crate::rollout::state::{ActiveRollout, Phase, PodProgress};
 #[serde(rename_all = "camelCase")]
 pub(crate) struct WaitsFor {
     pub(crate) reason: WaitCause,
-    /// The same for people: the words after "waits for".
+    /// The text for people, which follows the words "waits for".
     pub(crate) what: String,
     /// Whether nothing happens until a person acts.
     #[serde(default)]
@@ -85,7 +85,8 @@ impl WaitsFor {
         }
     }
 
-    /// What the rules have found. `in_phase` is what follows from the phase alone.
+    /// The wait for a reason that the rules have found. `in_phase` is the fallback, which follows
+    /// from the phase alone.
     pub(super) fn because(reason: &WaitReason, in_phase: Option<Self>) -> Option<Self> {
         Some(match reason {
             WaitReason::Frozen { freeze, .. } => Self { until: freeze.until, ..Self::of(WaitCause::Freeze) },

@@ -18,7 +18,7 @@ pub(crate) fn plan(world: &World) -> Option<Plan> {
         if world.server.refused_applies.get(&orphan.key()).is_some_and(|refused| !refused.is_due) {
             continue;
         }
-        // The tool that has restored it owns its fields, and Serin could never remove one.
+        // After a restore, the backup tool owns all fields, so Serin could never remove a field.
         let mut patch = take_ownership(orphan, FieldManager::Rollout).unwrap_or_else(|| json!({}));
         let owned = owned_by(&world.agent, &orphan.key())?;
         patch["metadata"]["ownerReferences"] = owned.at("/metadata/ownerReferences")?.clone();
@@ -27,8 +27,8 @@ pub(crate) fn plan(world: &World) -> Option<Plan> {
     (!plan.is_empty()).then_some(plan)
 }
 
-/// Whether Serin has created `object`, which has a name that `agent` needs, for an agent of this
-/// name. An AgentRollout is never adopted, because anybody may have written its state.
+/// Whether `object` has no owner, and Serin has created it for an agent with the name of `agent`.
+/// An AgentRollout is never adopted, because anybody may have written its state.
 fn is_orphan_of(agent: &Object, object: &Object) -> bool {
     let has_owner = object.at("/metadata/ownerReferences").and_then(Value::as_array).is_some_and(|all| !all.is_empty());
     if has_owner || object.is_terminating() || [Kind::AGENT_RUNTIME, Kind::AGENT_ROLLOUT].contains(&object.kind()) {

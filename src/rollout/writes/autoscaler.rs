@@ -27,8 +27,8 @@ use crate::rollout::rules::pods::missing::PATIENCE;
 use crate::text::{has_same_words, one_line};
 use crate::workload::{pod_selector, render_autoscaler, render_disruption_budget};
 
-/// The patch that prepares the AgentRollout `live` for an autoscaler, or removes the number of the
-/// last one. `None`: nothing has changed.
+/// The patch that sets `spec.replicas` of the AgentRollout `live` for an autoscaler, or removes the
+/// field when autoscaling ends. `None`: nothing has changed.
 pub(crate) fn prepare_scale(agent: &AgentContext<'_>, live: &Object) -> Option<MergePatch> {
     let replicas = agent.spec.autoscaling.map(|_| agent.total_replicas());
     if live.integer("/spec/replicas") == replicas.map(i64::from) {

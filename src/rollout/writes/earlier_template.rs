@@ -1,8 +1,9 @@
 //! Deployments of an earlier release of Serin keep their pod template until the agent changes, so
 //! that an upgrade replaces no pod.
 //!
-//! Such a Deployment has an annotation with the hash of the one that Serin would apply instead. So
-//! Serin also notices changes that the earlier template does not show, such as `externalAuth`.
+//! Such a Deployment has an annotation with the hash of the Deployment that Serin would apply
+//! instead. So Serin also notices changes that the earlier template does not show, such as
+//! `externalAuth`.
 
 use crate::api::names::{APPLIED_ANNOTATION, PENDING_TEMPLATE_ANNOTATION};
 use crate::apply::{add_hash, hash_of};

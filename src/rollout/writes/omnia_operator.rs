@@ -31,8 +31,8 @@ use crate::rollout::writes::earlier_template::has_same_inputs;
 /// agent had begun.
 const SETTLING_TIME: SignedDuration = SignedDuration::from_secs(5);
 
-/// The same after the finalizer has come back once. A busy operator takes this long to return to an
-/// agent, and would replace the pods each time.
+/// The settling time after the finalizer has come back once. A busy operator takes this long to
+/// return to an agent, and would replace the pods each time.
 const NEXT_SETTLING_TIME: SignedDuration = SignedDuration::from_mins(2);
 
 /// How long until Serin removes the finalizer again. By then, the policy may exist.
@@ -133,7 +133,7 @@ pub(crate) fn take_fields(agent: &AgentContext<'_>, live: &Object) -> Option<Mer
 /// run. `None`: the pods have to be replaced, or are already those of Serin.
 pub(crate) fn with_kept_template(agent: &AgentContext<'_>, rendered: &Object) -> Option<Object> {
     let live = agent.world.live(&Kind::DEPLOYMENT, rendered.name())?;
-    // Most agents were never those of the operator, and need no second hash.
+    // Most agents never belonged to the operator, and need no second hash.
     if live.annotation(KEPT_TEMPLATE_ANNOTATION).is_none() && live.annotation(APPLIED_ANNOTATION).is_some() {
         return None;
     }

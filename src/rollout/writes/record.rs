@@ -53,7 +53,7 @@ pub(crate) fn plan_record(
         return false;
     }
     if let Some(foreign) = agent.world.live_at(&key) {
-        // It is a copy, or that of a deleted agent with the same name.
+        // The AgentRollout is a copy, or belongs to a deleted agent with the same name.
         if let Some(uid) = foreign.uid().filter(|_| !foreign.is_terminating()) {
             plan.add(Stage::Record, Write::Delete(key, uid));
         }

@@ -112,8 +112,8 @@ fn with_version<'a>(agent: &AgentContext<'a>, version: &AgentVersion) -> Cow<'a,
     Cow::Owned(object)
 }
 
-/// The ServiceAccounts of pods that may have another one than the spec: those of the candidate, and
-/// during a rollout those that the Deployments have now.
+/// The ServiceAccounts that may differ from the one in the spec. These are the candidate's, and
+/// during a rollout the ones that the live Deployments use.
 fn other_accounts<'a>(agent: &'a AgentContext<'_>) -> impl Iterator<Item = Option<&'a str>> {
     let has_own_pods = |version: &&AgentVersion| !version.written.has_pods_of(&agent.stable.written);
     let of_candidate = agent.candidate.as_ref().filter(has_own_pods).map(|it| it.written.get(ACCOUNT)?.as_str());

@@ -113,8 +113,9 @@ impl<'a> Pod<'a> {
         (self.state == PodState::Ready && is_unready(self.object)).then(|| after(self.since, SHORTEST_OUTAGE))
     }
 
-    /// The same pod, if all pods that existed at `all_ready_at` were ready then. The conditions of
-    /// a pod do not show that after the kubelet has initialized it again.
+    /// Turns a `Starting` pod into a `Down` one if it existed at `all_ready_at`, when all pods were
+    /// ready. After the kubelet has initialized a pod again, its conditions no longer show that it
+    /// was ready.
     pub(crate) fn knowing(self, all_ready_at: Option<Timestamp>) -> Self {
         let was_ready = self.state == PodState::Starting && all_ready_at.is_some_and(|at| self.since <= at);
         let lost_at = self.object.condition("Ready").and_then(|ready| time(&ready["lastTransitionTime"]));
@@ -129,8 +130,8 @@ impl<'a> Pod<'a> {
         end_of_termination(self.object)
     }
 
-    /// The last end of a container. For a pod that is not ready, only one that has caused or
-    /// followed its loss of readiness.
+    /// The last exit of a container. If the pod is not ready, an exit counts only if it has caused
+    /// or followed the loss of readiness.
     pub(crate) fn exit(&self) -> Option<ContainerExit> {
         if let Some(why) = exceeded_limit(self.object) {
             let words = format!("a pod was evicted: {}", one_line(why).trim_end_matches('.'));
@@ -158,9 +159,9 @@ impl<'a> Pod<'a> {
         Some(ContainerExit { at: time(&end["finishedAt"]), is_by_probe: probe.is_some(), words })
     }
 
-    /// The probe that has made the kubelet end a container. Only Events say so, and they are not
-    /// reliable. But a crash ends a ready container, and a probe one that has not been ready for
-    /// some time.
+    /// The probe that has made the kubelet kill a container. Only Events name it, and they are not
+    /// reliable, so this is inferred. A container that crashes was ready until then. A container
+    /// that a probe kills has not been ready for some time.
     fn killing_probe(&self, container: &str, end: &Value) -> Option<&'static str> {
         let spec = self.object.spec()["containers"].as_array()?.iter().find(|it| it["name"] == container)?;
         let is_starting = self.state == PodState::Starting && spec["startupProbe"].is_object();
@@ -184,7 +185,7 @@ impl<'a> Pod<'a> {
         (is_killed && finished > self.since).then_some(name)
     }
 
-    /// Why a pod is down whose containers all run.
+    /// Why a pod is down although all its containers run.
     pub(crate) fn failed_probe(&self) -> String {
         let name = unready_containers(self.object).find_map(|container| container["name"].as_str());
         format!("container {} has failed its readiness probe", name.unwrap_or_default())
@@ -234,7 +235,8 @@ pub(crate) fn why_failing(pod: &Object) -> Option<&Value> {
     failed.or_else(|| pod.condition("PodScheduled").filter(|scheduled| scheduled["status"] == "False"))
 }
 
-/// The same time as for a quota: one more grace period after `deletionTimestamp`.
+/// When a terminating pod stops counting. As in a ResourceQuota, that is one grace period after
+/// `deletionTimestamp`.
 fn end_of_termination(pod: &Object) -> Option<Timestamp> {
     let grace = SignedDuration::from_secs(pod.integer("/metadata/deletionGracePeriodSeconds").unwrap_or(0));
     Some(after(pod.at("/metadata/deletionTimestamp").and_then(time)?, grace))
@@ -259,14 +261,14 @@ pub(crate) fn time(value: &Value) -> Option<Timestamp> {
     value.as_str()?.parse().ok()
 }
 
-/// The pods of a world, with what their own status does not show.
+/// The pods of a world. Corrects their state where their own status is misleading.
 pub(super) fn read_pods<'a>(
     world: &'a World,
     spec: &AgentRuntime,
     state: &RolloutState,
     now: Timestamp,
 ) -> Option<Vec<Pod<'a>>> {
-    // A step that adds no pods has begun with ready ones.
+    // If the current step adds no pods, all pods were ready when it began.
     let all_ready_at = state.active.as_ref().zip(spec.rollout.as_ref()).and_then(|(rollout, spec)| {
         let Phase::Stepping(progress) = &rollout.phase else { return None };
         let has_its_pods = PodProgress::initial(&spec.steps, progress.steps_done) == PodProgress::Available;

@@ -10,7 +10,7 @@ use crate::text::shorten;
 /// How many characters of a gateway's message are quoted.
 const MAX_QUOTE: usize = 400;
 
-/// What a parent says against the newest generation of a route.
+/// A problem that a parent reports for the newest generation of a route.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct RouteObjection {
     pub(super) kind: ObjectionKind,

@@ -175,7 +175,7 @@ impl Router for GatewayApi {
         let (world, mut changes) = (agent.world, RouteChanges::default());
         let routing = in_use(state, Some(&agent.spec));
         let routing = routing.as_ref();
-        // A route that Serin cannot split now still gets its own backend back.
+        // Even if Serin cannot split a route now, it restores the route's original backend.
         let at_rest = Split::default();
         let split = split.filter(|_| chosen.and_then(Routing::mode) == Some(MODE)).unwrap_or(&at_rest);
         let live = routing.and_then(|routing| find(&world.agent, routing, world.objects()));

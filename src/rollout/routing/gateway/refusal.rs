@@ -64,7 +64,8 @@ impl GatewayRecord {
                 said.into_iter().find(|it| !record.known.contains(it)).filter(|_| agent.candidate_available() > 0);
             record.refusal = record.refusal.or(new.map(|objection| Refusal { routing, objection }));
         } else if silent.is_empty() && (record.refusal.is_none() || agent.have_routes_propagated()) {
-            // Without `observedGeneration`, only time tells that this is about the restored route.
+            // Without `observedGeneration`, only the elapsed time shows that the status is about
+            // the restored route.
             record.refusal.take_if(|refusal| said.contains(&refusal.objection));
             record.known = said;
         }

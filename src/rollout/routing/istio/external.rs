@@ -16,8 +16,8 @@ use crate::workload::AgentSide;
 
 pub(super) const MODE: &str = "external";
 
-/// The routes of the user that may send traffic to the candidate: those of the rollout, and those
-/// of the spec, which a person may have changed since.
+/// The routes of the user that may send traffic to the candidate. The rollout has recorded some,
+/// and the spec can name others if a person has changed it since.
 pub(crate) fn in_use(state: &RolloutState, spec: Option<&AgentRuntime>) -> Vec<IstioRouting> {
     let of_spec = spec.and_then(|spec| spec.rollout.as_ref()?.external_routing()).cloned();
     let Some(routing) = state.routing() else { return of_spec.into_iter().collect() };

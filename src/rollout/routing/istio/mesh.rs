@@ -26,8 +26,8 @@ pub(crate) fn is_mesh(routing: &Routing) -> bool {
     routing.mode() == Some(MODE)
 }
 
-/// The VirtualServices for the hosts of an agent, and its namespace if the labels of that decide
-/// whether it is in the mesh.
+/// The lookups for the VirtualServices with a host of the agent. Also looks up the namespace if its
+/// labels decide whether the agent is in the mesh.
 pub(super) fn lookups(agent: &Object, settings: &WorkloadSettings) -> Vec<RouterLookup> {
     let routing = agent.at("/spec/rollout/trafficRouting").filter(|routing| !routing.is_null());
     let Some(routing) = routing.filter(|routing| routing["mode"] != "replicaWeighted") else { return Vec::new() };
@@ -129,7 +129,7 @@ fn is_in_cluster(host: &str) -> bool {
 }
 
 /// The DestinationRule and the VirtualService for a split, in the order in which to apply them.
-/// Without one, all pods get the same share.
+/// Without a split, all pods get the same share.
 pub(crate) fn render(agent: &AgentContext<'_>, split: Option<&Split>) -> Option<[Object; 2]> {
     let world = agent.world;
     let (name, host) = (routes(&agent.key.name), &agent.key.name);

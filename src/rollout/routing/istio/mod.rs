@@ -99,7 +99,7 @@ impl Router for Istio {
         matters.then(|| after(agent.now, NAMESPACE_RETRY))
     }
 
-    /// Other routes in a VirtualService of the user are no part of the content.
+    /// The content leaves out the unrelated routes in a VirtualService of the user.
     fn read(&self, agent: RoutedAgent<'_>, objects: &[&Arc<Object>]) -> SeenRoutes {
         let (key, routings) = (agent.object.agent_key(), external::in_use(agent.state, agent.spec));
         let all = || objects.iter().copied().filter(|object| object.is_of(&Kind::VIRTUAL_SERVICE));

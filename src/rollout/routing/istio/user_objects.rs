@@ -35,7 +35,8 @@ pub(crate) fn replaced_load_balancer(agent: &AgentContext<'_>, state: &RolloutSt
 }
 
 impl ReplacedLoadBalancer {
-    /// The live load balancer. If it is the hash already, Serin has set it, and the state was lost.
+    /// Reads the live load balancer. If it already is the hash of `stickySession`, Serin has set it
+    /// and then lost its state, so the original counts as unset.
     fn read(world: &World, destination_rule: &str, hash_on: &str) -> Option<Self> {
         let live = load_balancer(world, destination_rule)?;
         Some(Self {
@@ -125,8 +126,9 @@ pub(crate) fn keep_owned_fields(
     }
 }
 
-/// The routes in which Serin sets weights: those that it has changed, and those of the spec if they
-/// are valid. Otherwise, an agent could name the routes of another application.
+/// The routes in which Serin sets weights. Routes that it has changed always count. Routes in the
+/// spec count only if they are valid, because an agent could name the routes of another
+/// application.
 fn writable(world: &World, state: &RolloutState, spec: &AgentRuntime) -> Vec<IstioRouting> {
     let changed = external::in_use(state, None);
     let mut routings = external::in_use(state, Some(spec));

@@ -19,7 +19,7 @@ pub(crate) const PATIENCE: SignedDuration = SignedDuration::from_mins(1);
 /// place of a terminating one is unschedulable for some seconds.
 const QUOTE_DELAY: SignedDuration = SignedDuration::from_secs(7);
 
-/// How long a pod of stable that crashes again and again has to stay ready until it counts as well.
+/// How long a pod of stable has to stay ready after repeated crashes to count as healthy.
 const RECOVERY_TIME: SignedDuration = SignedDuration::from_mins(2);
 
 /// How many characters of a message of Kubernetes are shown.
@@ -75,7 +75,7 @@ pub(crate) fn to_report(agent: &AgentContext<'_>, record: &PodRecord) -> Option<
         Some(long_ago(Reason::PodsFailing, format!("pods of stable keep restarting: {cause}")))
     });
     let of_stable = of_version(agent, AgentSide::Stable);
-    // The deadline of the candidate is a matter of the rollout.
+    // Only the deadline of stable is checked here. The steps check the deadline of the candidate.
     if agent.stable_deployment.as_ref().is_some_and(|stable| stable.has_exceeded_deadline && stable.lacks_pods()) {
         let reason = Reason::ProgressDeadlineExceeded;
         let without_pods = || long_ago(reason, "the Deployment has exceeded its progress deadline".to_owned());
@@ -86,7 +86,7 @@ pub(crate) fn to_report(agent: &AgentContext<'_>, record: &PodRecord) -> Option<
     let of_candidate = unstable.or_else(|| of_version(agent, AgentSide::Candidate));
     let first =
         of_stable.into_iter().chain(of_candidate).chain(restarting).min_by_key(|cause| !cause.is_lasting(agent.now))?;
-    // Until then, the agent is not degraded, and no alert fires.
+    // A new problem does not degrade the agent, so that no alert fires.
     let reason = if first.is_lasting(agent.now) { first.reason } else { Reason::RuntimeNotReady };
     Some(MissingPods { reason, ..first })
 }
@@ -104,7 +104,8 @@ pub(super) fn were_failing(agent: &Object) -> bool {
     conditions.into_iter().flatten().any(|condition| condition["reason"] == *Reason::PodsFailing.to_string())
 }
 
-/// A pod of stable that keeps a degraded agent so between its crashes.
+/// A pod of stable that keeps crashing and has just restarted. It keeps the agent degraded between
+/// two crashes.
 fn restarting_pod<'a>(agent: &'a AgentContext<'_>) -> Option<&'a Pod<'a>> {
     let is_recent = |at: Timestamp| elapsed(at, agent.now) < RECOVERY_TIME;
     let has_just_restarted = |pod: &&Pod<'_>| {

@@ -20,7 +20,7 @@ use crate::rollout::input::world::World;
 use crate::rollout::state::pods::PodRecord;
 use crate::workload::AgentSide;
 
-/// When the passing of time changes what the pods mean.
+/// When the pods have to be evaluated again, even if none of them changes.
 pub(crate) fn next_change(agent: &AgentContext<'_>, record: &PodRecord) -> Option<Timestamp> {
     let deadline = agent.progress_deadline();
     let versions = [(AgentSide::Candidate, &record.candidate), (AgentSide::Stable, &record.stable)];

@@ -62,7 +62,8 @@ pub(crate) fn limit(
         || deployments(agent).any(|it| !it.is_observed || it.available < it.pods)
         || shrinks(AgentSide::Stable, targets.stable)
         || shrinks(AgentSide::Candidate, targets.candidate);
-    // If nothing frees room, one more pod finds out whether there is any, or shows the refusal.
+    // If no pod is leaving, ask for one more. It either finds room or makes the quota's refusal
+    // visible.
     let more = if is_changing { free } else { free.max(1) };
     let is_idle = rollout.is_some_and(|rollout| routes::replaces_in_place(agent, rollout));
     let limit = |side, target: DeploymentTarget| match agent.deployment(side) {
@@ -87,7 +88,7 @@ fn present(agent: &AgentContext<'_>, side: AgentSide) -> u32 {
     listed(agent, side).max(agent.deployment(side).map_or(0, |deployment| deployment.pods))
 }
 
-/// The same as the watch of pods has them.
+/// The pods of a version that are not terminating, according to the pod watch alone.
 fn listed(agent: &AgentContext<'_>, side: AgentSide) -> u32 {
     count(agent.pods_of(side).filter(|pod| !matches!(pod.state, PodState::Terminating | PodState::OverLimit)))
 }

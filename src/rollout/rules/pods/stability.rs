@@ -9,8 +9,8 @@
 //! | one failure | half of the progress deadline, to see whether it repeats |
 //! | more failures | the whole deadline |
 //!
-//! Stable always needs the whole deadline. Otherwise it could forget an outage of both versions
-//! that the candidate, with more pods, still has against it.
+//! Stable always needs the whole deadline. Otherwise, after an outage of both versions, stable
+//! could recover first. The outage would then count against the candidate, which has more pods.
 
 use jiff::Timestamp;
 
@@ -22,7 +22,7 @@ use crate::rollout::state::stability::{CountedPod, Instability, Stability};
 use crate::workload::AgentSide;
 
 impl Stability {
-    /// Counts what has happened to the pods of one version, in a rollout that has `started` then.
+    /// Counts the failures of the pods of one version. `started` is the start of the rollout.
     pub(in crate::rollout::rules) fn update(&mut self, agent: &AgentContext<'_>, side: AgentSide, started: Timestamp) {
         if agent.pods.is_none() && !agent.world.deployments_are_current {
             return;
@@ -61,7 +61,8 @@ impl Stability {
         let (failures, outage) = match pod.state {
             PodState::Ready => (unseen, None),
             PodState::Down => (unseen.max((counted.outage != Some(pod.since)).into()), Some(pod.since)),
-            // It stays until its ReplicaSet is deleted, so one of stable may be old.
+            // An evicted pod stays until its ReplicaSet is deleted, so an eviction in stable may be
+            // old.
             PodState::OverLimit if pod.side == AgentSide::Stable => return counted,
             PodState::OverLimit => (counted.outage.is_none().into(), counted.outage.or(Some(pod.since))),
             PodState::Starting => (0, (pod.restarts > 0 || pod.exit().is_some()).then_some(pod.since)),
@@ -86,7 +87,8 @@ impl Stability {
         let has_failed = counted.has_failed || failures > 0;
         if let Some(instability) = self.instability.as_mut().filter(|_| has_failed) {
             instability.restarts = instability.restarts.saturating_add(restarts);
-            // A pod that is ready again tells less about an end that was seen while it was down.
+            // Keep the cause that was seen while the pod was down. The status of a pod that is
+            // ready again is less precise.
             if let Some(exit) = exit.filter(|_| failures > 0 || pod.state != PodState::Ready) {
                 instability.cause = exit;
             }
@@ -94,8 +96,8 @@ impl Stability {
         CountedPod { restarts: pod.restarts, outage, has_failed }
     }
 
-    /// Whether most pods of stable fail now, or have failed again and again. With fewer, stable can
-    /// take all traffic in a rollback.
+    /// Whether most pods of stable fail now, or have failed again and again. If fewer fail, stable
+    /// can take all traffic in a rollback.
     pub(in crate::rollout::rules) fn is_stable_failing(&self, agent: &AgentContext<'_>) -> bool {
         let is_repeated = self.instability.as_ref().is_some_and(Instability::is_repeated);
         let is_failing = |pod: &&Pod<'_>| {

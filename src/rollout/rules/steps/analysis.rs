@@ -157,12 +157,14 @@ impl Pass<'_> {
         }
         let (step, failed_runs) = (self.number, analysis.failed_runs);
         let run = AnalysisRun { step, template: analysis.template.clone(), failed_runs, taken: record.taken() };
-        // A later run follows the measurements of another.
+        // `initialDelay` applies only to the first run. A later run directly follows earlier
+        // measurements.
         let delay = if failed_runs == 0 { metric.initial_delay } else { SignedDuration::ZERO };
         let since = analysis.started_at;
         let next = NextMeasurement { template: self.template, metric, run, since, delay, retry: RETRY };
         let reading = measuring.read(next, &mut record);
-        // The state has no warnings, and only the last measurements. The summary keeps this one.
+        // The state keeps no warnings and only the last measurements, so the summary records the
+        // warning about several series.
         if let Reading::Taken(taken) = &reading
             && let Some(SeveralSeries(series)) = taken.warnings.iter().find_map(|text| SeveralSeries::read(text))
             && let Some(summary) = record.summary(AnalysisPlace::Step(step))
@@ -184,10 +186,12 @@ impl Pass<'_> {
         metrics.iter().filter(|metric| !metric.is_dry_run).find(has_failed)
     }
 
-    /// Ends a run in which `metric` has failed. It is added to `facts` if that is news.
+    /// Ends a run in which `metric` has failed. Adds the failure to `facts`, which the caller
+    /// passes only if the failure is new.
     ///
-    /// No run follows until the spec changes if it has failed at its first measurements, for the
-    /// same reason as the run before. Conversations cost money, so for them the reason is enough.
+    /// If the run fails at its first measurements, and for the same reason as the run before, no
+    /// run follows until the spec changes. Conversations cost money, so they stop after any
+    /// repeated failure.
     fn fail(&mut self, metric: &Metric, facts: Option<&mut Vec<Fact>>) -> StepOutcome {
         // Without the value, so that equal failures have equal messages.
         let Metric { name, condition, failure_limit, interval, .. } = metric;

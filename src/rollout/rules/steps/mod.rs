@@ -85,7 +85,8 @@ pub(crate) fn run(
     pods::hold_if_unstable(agent, record, outcome)
 }
 
-/// The current step cannot run. If it is a pause, only time with its weight counts.
+/// Call this if the current step cannot run. Stops the timer of a pause whose weight is not
+/// delivered.
 pub(crate) fn hold(agent: &AgentContext<'_>, rollout: &ActiveRollout, progress: &StepProgress, record: &mut PodRecord) {
     let step = rollout.steps.get(progress.steps_done).and_then(Step::read);
     if matches!(step, Some(Step::Pause(Pause::For(_)))) && !pause::is_delivered(agent, rollout, record) {

@@ -1,7 +1,7 @@
 //! `pause`: done after its duration, or as soon as a person resumes the rollout.
 //!
-//! Only the time in which the weight is delivered counts. The start of the step moves by any other
-//! time, so that the pause always ends at its start plus its duration.
+//! Only the time in which the weight is delivered counts. Any other time is added to the start of
+//! the step, so that the pause always ends at its start plus its duration.
 
 use crate::api::duration::{after, elapsed};
 use crate::api::{Pause, names};
@@ -50,8 +50,8 @@ fn is_used(value: &str, rollout: &RolloutId, step: usize) -> bool {
     id.starts_with(|c: char| c.is_ascii_digit()) && (id, number) < (rollout.as_str(), step)
 }
 
-/// Whether a candidate that has its pods gets its weight. While they fail again and again, they do
-/// not.
+/// Whether the candidate gets its weight, assuming that it has its pods. `false` while these pods
+/// fail again and again.
 pub(super) fn is_delivered(agent: &AgentContext<'_>, rollout: &ActiveRollout, record: &PodRecord) -> bool {
     let desired = rollout.desired_weight(agent.total_replicas()).unwrap_or_default();
     let is_routed = agent.routes.is_some_and(|routes| routes.weight == Some(desired));

@@ -89,7 +89,7 @@ pub(crate) fn hold_if_unstable(agent: &AgentContext<'_>, record: &PodRecord, out
     match outcome {
         StepOutcome::Done => StepOutcome::Waiting(calm.into()),
         StepOutcome::Waiting(wait) => {
-            // What a person has to know comes first.
+            // A reason that needs the attention of a person takes precedence.
             let reason = wait.reason.filter(|reason| reason.awaited().is_some()).or(Some(calm));
             StepOutcome::Waiting(Wait { reason, ..wait })
         }
