@@ -1,9 +1,8 @@
-//! One rule for all that goes wrong in a pass: what has been failing for a minute is shown, in the
-//! words of the server that refuses it.
+//! Shows each failure of a pass that has lasted for a minute, with the error message of the server.
 //!
-//! The failure of an agent is its condition `Reconciled`. That of any other task is a problem of
-//! its source. Both reach `serin status`, the status branch and a metric, also if the condition
-//! cannot be written.
+//! The failure of an agent is its condition `Reconciled`. The failure of any other task is a
+//! problem of its source. Both reach `serin status`, the status branch and a metric, also if the
+//! condition cannot be written.
 
 use std::collections::BTreeMap;
 
@@ -87,14 +86,15 @@ impl Failures {
 }
 
 impl Controller {
-    /// The status of a live agent with its failure. `None`: it has none that is shown.
+    /// The status of a live agent with its failure. `None`: the agent has no failure to show.
     pub(super) fn failing_status(&self, live: &Object) -> Option<Object> {
         let failures = self.failures.0.lock();
         let failure = failures.get(&Task::Agent(live.agent_key())).filter(|failure| failure.is_shown)?;
         Some(with_failure(live, &failure.why, failure.since))
     }
 
-    /// Shows why the passes over an agent fail. The next one may end before the engine is asked.
+    /// Shows why the passes over an agent fail. Call this first, because the next pass may fail
+    /// before it evaluates the agent.
     pub(super) async fn show_failure(&self, leading: &Leading, agent: &AgentKey, why: &str) -> Result<(), PassError> {
         let live = self.get(&ObjectKey::agent(agent)).await.ok().flatten();
         let Some(live) = live.filter(|live| !self.sources.is_foreign(live)) else { return Ok(()) };

@@ -242,7 +242,7 @@ pub struct Controller {
     metrics: Metrics,
     metric_source: Arc<dyn MetricSource>,
 
-    // Each part of these has a lock of its own, and holds it for one call at most.
+    // Each of these fields has its own locks, and holds a lock for one call at most.
     sources: Sources,
     agents: AgentMemory,
     reference_index: ReferenceIndex,
@@ -300,7 +300,8 @@ impl Controller {
             self.show_problems(source);
             result.iter_mut().for_each(|next| next.later.extend(self.write_new_problems(source)));
         }
-        // The status of an agent shows a pass that has got to its end, or a failure that lasts.
+        // A pass counts if the status of the agent shows its result. That needs a complete pass, or
+        // a failure that has lasted long enough to be shown.
         let has_status = result.as_ref().map_or(shown.is_some(), |next| !next.now.contains(task));
         let completed = match task {
             Task::Agent(agent) if has_status => self.status.applied.passed(agent, began),
@@ -313,7 +314,7 @@ impl Controller {
         result
     }
 
-    /// Runs one pass. `failure` is why the last ones have failed, if that is to be shown.
+    /// Runs one pass. `failure` is the error of the earlier passes, if it is to be shown.
     async fn pass(
         &self,
         leading: &Leading,

@@ -14,7 +14,7 @@ use crate::reconcile::agent::observe::workspace_of;
 use crate::reconcile::agent::pods::pods_of;
 use crate::workload::{AgentSide, SESSION_API_AUDIENCE, service_group};
 
-/// The surroundings of one agent.
+/// The access of one agent's measurements to the cluster.
 pub(crate) struct AgentAccess<'a> {
     pub(crate) cluster: &'a dyn ClusterReader,
     pub(crate) agent: &'a AgentKey,

@@ -1,4 +1,4 @@
-//! Carries out the plan for one agent, and passes on what follows from it.
+//! Carries out the plan for one agent, and passes on its news, measurements and decision.
 
 use std::sync::Arc;
 
@@ -41,7 +41,8 @@ impl Controller {
         let commit = commit.as_ref();
         let again = Task::Agent(agent.clone());
         let writer = self.sources.user_for(agent, source.map(AsRef::as_ref));
-        // The rights of a tenant may be deleted before its agents.
+        // Serin itself writes for an agent that is being deleted, because the rights of a tenant
+        // may be deleted before its agents.
         let writer = writer.as_deref().filter(|_| !world.agent.is_terminating());
         let mut next = NextTasks::default();
         // After a refusal, no write is delayed. Serin would forget a refusal whose retry it skips.
@@ -76,7 +77,7 @@ impl Controller {
                 }
             }
         }
-        // Last, so that it does not delay traffic, and also after an error.
+        // Send the news last, so that it does not delay traffic, and also after an error.
         let sent = self.send(leading, &news).await;
         outcome.and(sent)?;
         leading.check()?;
@@ -114,8 +115,8 @@ impl Controller {
             .for_each(|why| self.note_failure(&Task::Agent(agent.clone()), why));
     }
 
-    /// The agent with the conditions of this evaluation. Their write may have to wait, and the
-    /// watch shows it later.
+    /// The agent with the conditions of this evaluation. The live object may not have them yet,
+    /// because their write can be delayed and the watch shows it later.
     fn with_planned_conditions(&self, live: Arc<Object>, evaluation: &Evaluation) -> Arc<Object> {
         let planned = evaluation.plan.writes().iter().find(|action| action.stage == Stage::Status);
         let conditions = |status: &Object| status.at("/status/conditions").cloned();
@@ -184,8 +185,8 @@ fn check_recorded(patch: &MergePatch, stored: &Object) -> Result<(), ClusterErro
     Err(ClusterError::Invalid { key: patch.key.clone(), why })
 }
 
-/// The write, if the engine can continue after a refusal. After a refused decision about an agent
-/// that is not in git, it cannot.
+/// The key of a write, if the engine can continue after its refusal. `None` for the patch with a
+/// decision about an agent that is not in git.
 fn refusable(write: &Write) -> Option<RefusableWrite> {
     match write {
         Write::Apply(apply) => Some((apply.object.key(), WriteKind::Apply)),

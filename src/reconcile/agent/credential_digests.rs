@@ -4,8 +4,8 @@
 //! because a rollout has a pass every few seconds.
 //!
 //! A digest that is missing for a moment would replace all pods twice. So a failed read returns the
-//! last digest. Without one, the pass fails and is retried. Only a Secret that does not exist, or
-//! that Serin may not read, has no digest.
+//! last digest. Without a last digest, the pass fails and is retried. Only a Secret that does not
+//! exist, or that Serin may not read, has no digest.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -18,7 +18,8 @@ use crate::status_branch::DEFAULT_PREFIX;
 const LOCAL_INTERVAL: SignedDuration = SignedDuration::from_secs(5);
 
 impl Controller {
-    /// Only reads while a candidate has not started.
+    /// Reads the state of the agent that `rollout.after` names, but only while a candidate has not
+    /// started.
     pub(super) async fn earlier_stage(&self, world: &World, source: Option<&Source>) -> EarlierStage {
         let has_fields =
             ["/spec/rollout/after", "/spec/rollout/candidate"].iter().all(|it| world.agent.at(it).is_some());

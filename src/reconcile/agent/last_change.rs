@@ -29,7 +29,7 @@ impl Controller {
             known => {
                 let found = match self.status.cache.unseen_decision(&agent) {
                     Some(ours) => Some(ours),
-                    // People can do without the exact commit, so an error does not end the pass.
+                    // The commit is only shown to people, so an error does not end the pass.
                     None => search(source, &agent, tip).await.ok().flatten(),
                 };
                 found.or(known.and_then(|(_, commit)| commit)).unwrap_or_else(|| tip.clone())
@@ -44,10 +44,10 @@ pub(super) async fn abort_in_git(source: &Source, agent: &AgentKey, tip: &Commit
         Fact::RolledBack { rollout, reason: RollbackReason::Withdrawn, .. } => Some(rollout.clone()),
         _ => None,
     })?;
-    // Only the reason depends on it, so an error does not end the pass.
+    // Only the reason of the rollback depends on this search, so an error does not end the pass.
     let commit = search(source, agent, tip).await.ok()??;
     let trailer = async |name| source.repository.trailer(&commit, name, "").await.ok().flatten();
-    // Only the commits of Serin name a cluster.
+    // The commit of `serin abort` names no cluster, unlike the commits of the daemon.
     let is_abort = trailer("Rollout-Outcome").await? == ManualOutcome::RolledBack.as_str()
         && trailer("Rollout-Agent").await? == agent.to_string()
         && trailer("Rollout-Cluster").await.is_none();

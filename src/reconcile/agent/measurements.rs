@@ -28,7 +28,7 @@ use crate::rollout::input::measurement::{MeasuredDetails, Measurement, Measureme
 use crate::telemetry::{Metrics, event};
 
 /// How many measurements of one namespace are taken at the same time. The others wait, so that a
-/// tenant whose servers do not answer leaves room for those of others.
+/// tenant whose servers do not answer does not block the measurements of other tenants.
 const MAX_OF_NAMESPACE: usize = 64;
 
 /// The last measurement of each metric, and those in progress.
@@ -49,7 +49,7 @@ struct Entry {
     request: MeasurementRequest,
     /// `None` while the measurement is in progress.
     result: Option<Measurement>,
-    /// Passed on to the attempt that follows an error.
+    /// The conversations that have finished. A retry after an error takes them over.
     finished: Arc<FinishedConversations>,
     /// Dropped with the entry, which ends the measurement.
     _wanted: oneshot::Sender<Infallible>,

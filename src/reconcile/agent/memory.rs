@@ -1,4 +1,4 @@
-//! What the passes over agents keep for the next ones.
+//! The state that a pass over an agent keeps for later passes.
 
 use std::sync::Arc;
 

@@ -82,7 +82,8 @@ impl Controller {
         // Watches do not report a new namespace or a new role, so a refused manifest is retried.
         let is_not_applied = !is_synced && managing.as_ref().is_some_and(|(_, loaded)| loaded.has_manifest(agent));
         let retry = is_not_applied.then(|| self.later(Task::Agent(agent.clone()), REFUSED_RETRY));
-        // Before the deletion of an agent, Serin gives the objects of the user their values back.
+        // An agent that is being deleted still gets its pass, so that Serin can undo its changes to
+        // objects of the user.
         let is_deleted = live.as_ref().is_some_and(|live| live.is_terminating());
         let is_namespace_forbidden = source.is_none() && !is_deleted && !self.sources.allows_by_hand(&agent.namespace);
         if live.is_some() && is_namespace_forbidden {

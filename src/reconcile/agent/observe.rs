@@ -54,7 +54,8 @@ impl Controller {
         for template in world.analysis.templates.iter_mut().flat_map(BTreeMap::values_mut) {
             *template = template.clone().and_then(|live| self.sources.current_views().source_views().trusted(live));
         }
-        // The templates in git name them, and the live ones may lack that field.
+        // Find the test inputs after the templates. The templates in git name these inputs, and the
+        // live templates may lack that field.
         let inputs = needed_inputs(&world);
         self.reference_index.add(agent, inputs.iter().cloned().map(Referent::Object));
         for live in all_of(&*self.cluster, &inputs).await? {
@@ -96,8 +97,8 @@ impl Controller {
 
 /// Reads what the cluster says about the agent `live`. The daemon and `serin diff` both do it here.
 ///
-/// `note_references` gets what the agent refers to, and returns whether any of it is new. It is
-/// then read again, because a change in between would not have woken the agent.
+/// `note_references` gets what the agent refers to, and returns whether any of it is new. If so,
+/// the references are read again, because a change in between would not have woken the agent.
 pub(crate) async fn observe(
     cluster: &dyn ClusterReader,
     live: Arc<Object>,
@@ -188,7 +189,7 @@ pub(crate) async fn workspace_of(
         all => all?,
     };
     let of_namespace = all.into_iter().filter(|workspace| workspace.text("/spec/namespace/name") == Some(namespace));
-    // A later one gets no tokens for the sessions of the first.
+    // The oldest Workspace counts, so that a later one gets no tokens for its sessions.
     let age = |workspace: &Arc<Object>| workspace.text("/metadata/creationTimestamp").map(str::to_owned);
     Ok(of_namespace.min_by_key(age))
 }
@@ -227,7 +228,7 @@ pub(crate) async fn referenced_objects(
     let mut routes = Vec::new();
     for key in &references.routes {
         match get_if_served(cluster, key).await {
-            // `World::serves` says so.
+            // `World::serves` reports the kind as missing.
             Err(ClusterError::Forbidden { .. }) => {}
             found => routes.extend(found?),
         }
@@ -246,8 +247,8 @@ pub(crate) async fn referenced_objects(
     })
 }
 
-/// The Providers that exist. Those in another namespace count as missing if Serin may not read it,
-/// so that the agent still gets a status.
+/// The Providers that exist. A Provider in another namespace counts as missing if Serin may not
+/// read it, so that the agent still gets a status.
 async fn readable_providers(
     cluster: &dyn ClusterReader,
     keys: &BTreeSet<ObjectKey>,
@@ -272,7 +273,7 @@ pub(crate) async fn own_objects(cluster: &dyn ClusterReader, live: &Object) -> R
     for key in own_keys(&agent).chain([namesake, ObjectKey::agent_rollout(&agent)]) {
         own.extend(match get_if_served(cluster, &key).await {
             Ok(None) if is_needed(&key, &agent, live) => cluster.get_unfiltered(&key).await?,
-            // Agents also run without them.
+            // An agent can run without autoscalers and routes.
             Err(ClusterError::Forbidden { .. })
                 if SCALING_KINDS.contains(&key.kind) || RouterKind::exists(&key.kind) =>
             {
@@ -284,7 +285,7 @@ pub(crate) async fn own_objects(cluster: &dyn ClusterReader, live: &Object) -> R
     Ok(own)
 }
 
-/// Those of the objects that exist.
+/// Reads the objects with these keys, and skips the missing ones.
 pub(crate) async fn all_of(
     cluster: &dyn ClusterReader,
     keys: &BTreeSet<ObjectKey>,

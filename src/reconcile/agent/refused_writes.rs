@@ -1,5 +1,5 @@
-//! Writes that the API server refuses, and when to retry them: those to the workloads and to the
-//! AgentRollout of an agent. Also the status fields that another version of a CRD does not have.
+//! Writes to the workloads and the AgentRollout of an agent that the API server refuses, and when
+//! to retry them. Also the status fields that another version of a CRD does not have.
 //!
 //! The engine does not write a refused object until the next retry, and scales down a candidate
 //! that it cannot delete. After a restart each write is tried again, so nothing is stored.

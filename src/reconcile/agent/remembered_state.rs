@@ -50,7 +50,8 @@ impl Controller {
         Ok(RolloutState { last_result: state.last_result.clone(), ..state.without_cluster().unwrap_or_default() })
     }
 
-    /// Forgets the proven versions from the status branch that do not count.
+    /// Forgets the proven versions from the status branch that are forged, or whose PromptPack was
+    /// deleted.
     pub(super) async fn forget_unusable_versions(
         &self,
         source: &Source,

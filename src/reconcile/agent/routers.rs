@@ -12,9 +12,9 @@ use crate::workload::WorkloadSettings;
 /// The routers that an agent may use.
 #[derive(Default)]
 pub(super) struct UsedRouters {
-    /// Those whose kinds can all be read.
+    /// The routers whose kinds can all be read.
     served: Vec<&'static dyn Router>,
-    /// A kind that each of the others lacks.
+    /// One missing kind for each of the other routers.
     pub(super) missing_kinds: BTreeSet<Kind>,
 }
 

@@ -38,7 +38,8 @@ impl SigningKeys {
     /// Whether the caller has to read the keys now. No other caller has to until [`RETRY`] is over.
     fn begin(&self, issuer: &str, now: Timestamp) -> bool {
         let mut issuers = self.0.lock();
-        // Agents ask for their issuer at each pass, so the others have no agents any more.
+        // Forget the issuers that no agent uses any more. An agent asks for its issuer at each
+        // pass.
         issuers.retain(|_, keys| now < after(keys.due, REFRESH));
         let keys = issuers.entry(issuer.to_owned()).or_insert(IssuerKeys { result: None, due: now });
         let is_due = keys.due <= now;

@@ -55,7 +55,7 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 /// How often the state of the sources is compared with the published one.
 const SOURCES_INTERVAL: Duration = Duration::from_secs(2);
 
-/// One of this many workers runs only tasks of high priority.
+/// One in this many workers runs only tasks of high priority.
 const RESERVED: usize = 4;
 
 /// Why the daemon stops.
@@ -235,7 +235,8 @@ impl Daemon {
             if let Err(error) = request_fetch(&self.cluster, lease, self.clock.now()).await {
                 event::lease::fetch_not_requested(lease, &error);
             }
-            // The leader reads the Lease no more often, and each request delays its renewal.
+            // The leader reads the Lease only once per interval, and each request delays its
+            // renewal.
             tokio::time::sleep(RENEW_INTERVAL).await;
         }
     }
@@ -246,7 +247,8 @@ impl Daemon {
         let mut published = None;
         loop {
             tokio::time::sleep(SOURCES_INTERVAL).await;
-            // Another leader may have replaced it.
+            // Another leader may replace the published state, so write it again after the next
+            // election.
             let Some(leading) = self.leading() else {
                 published = None;
                 continue;
@@ -406,7 +408,7 @@ impl Daemon {
 impl HookTarget for Daemon {
     fn is_current(&self, source: &SourceName, commit: &CommitSha) -> bool {
         if self.leading().is_none() {
-            // Only the leader knows.
+            // Only the leader knows whether it has loaded the commit.
             return false;
         }
         let source = self.controller.sources().find(|known| known.options.name == *source);

@@ -61,8 +61,9 @@ impl Controller {
         Ok(tasks)
     }
 
-    /// The sync that deletes an object again that was deleted in git. A person or an earlier pass
-    /// may have created it again, and the sync of a new commit looks only at changed manifests.
+    /// The sync that prunes a live object again, if its manifest was deleted in git. A person or an
+    /// earlier pass may have recreated the object, and the sync of a new commit looks only at
+    /// changed manifests.
     async fn prune_again(&self, changed: &ObjectKey) -> Result<Option<Task>, PassError> {
         if !sync::SYNCED_KINDS.contains(&changed.kind) || !self.sources.iter().any(|source| source.prunes(changed)) {
             return Ok(None);
@@ -167,7 +168,7 @@ impl Controller {
 /// The agents that may own `changed`, by its name: the object may be deleted. Each object of an
 /// agent has the agent's name and a known suffix.
 fn owners_by_name(changed: &ObjectKey) -> Vec<AgentKey> {
-    // The objects of an agent without a name have only the suffixes as names.
+    // With an empty agent name, `own_keys` returns only the suffixes.
     let nameless = AgentKey::new(&changed.namespace, "");
     let agents = own_keys(&nameless).filter_map(|object| changed.name.strip_suffix(&object.name));
     agents.map(|name| AgentKey::new(&changed.namespace, name)).collect()

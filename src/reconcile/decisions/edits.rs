@@ -54,7 +54,7 @@ impl<'a> EditedFiles<'a> {
         self.edit_overlay(move |overlay| overlay.write(&edits)).await
     }
 
-    /// The same for the removal of the patches that hide earlier values of the agent in `file`.
+    /// Like `write`, but removes the patches that hide earlier values of the agent in `file`.
     pub(super) async fn follow_base(&mut self, file: TreePath) -> Result<Result<FileEdits, Blocked>, RepositoryError> {
         self.edit_overlay(move |overlay| Ok(overlay.follow_base(&file)?.map_or_else(|| overlay.clone(), |(it, _)| it)))
             .await
@@ -148,8 +148,8 @@ impl<'a> EditedFiles<'a> {
         Ok(Ok(is_new))
     }
 
-    /// Whether a part of it is in the cluster only because an agent uses it: this source has
-    /// applied it, and no longer has it. Other objects need no search in the history.
+    /// Whether a part of `needed` is in the cluster only because an agent uses it. This source has
+    /// then applied that part, and no longer has it. Other objects need no search in the history.
     async fn is_kept_by_cluster(&self, needed: &NeededObject) -> Result<bool, PassError> {
         let is_kept = |live: &Object| {
             let manifest = self.loaded.desired.objects.get(&live.key());
@@ -185,7 +185,7 @@ impl<'a> EditedFiles<'a> {
             let repository = &self.source.repository;
             let blob = match self.loaded.snapshot.files.get(path) {
                 Some(blob) => Some(blob.clone()),
-                // The source may ignore it.
+                // The file may exist although the source ignores it.
                 None => repository.blob_at(&self.loaded.commit, path).await?,
             };
             let found = repository.read(blob.as_slice(), u64::MAX).await?;

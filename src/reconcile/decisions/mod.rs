@@ -1,5 +1,5 @@
 //! Pushes the decisions of a source to its config branch: one commit for each decision, and one
-//! push for as many as the git server accepts. Those that need a review go on to `requests`.
+//! push for as many as the git server accepts. Decisions that need a review go on to `requests`.
 
 mod commit;
 pub(super) mod edits;
@@ -54,7 +54,7 @@ enum Pushed {
     Conflict,
     /// The git server refuses the push, for this reason.
     Refused(String),
-    /// The same, and the decisions become pull requests.
+    /// The git server refuses the push, and the decisions become pull requests.
     ForReview,
 }
 
@@ -64,8 +64,8 @@ impl Controller {
         let Some(branch) = &source.options.branch else { return Ok(NextTasks::default()) };
         let mut pass = PublishPass { controller: self, leading, source, branch, next: NextTasks::default() };
         match pass.run().await {
-            // The status of the agents shows the error. What follows from a new commit does not
-            // wait for the next push.
+            // The status of the agents shows the error. Return `Ok`, so that the tasks for a new
+            // commit do not wait for the next push.
             Err(_) if !pass.next.now.is_empty() => {
                 pass.wake_agents();
                 pass.retry_in(CONFLICT_RETRY);
@@ -243,16 +243,16 @@ impl PublishPass<'_> {
     }
 }
 
-/// The decisions for the next push: all that were never refused alone. If there are none, or with
-/// `one_by_one`, a single decision. `pending` has the time of the last refusal. `tried` are the
-/// agents that this pass is done with.
+/// The decisions for the next push. These are all decisions that the git server has never refused
+/// alone. If there are none, or with `one_by_one`, the batch is a single decision. `pending` has
+/// the time of the last refusal. `tried` are the agents that this pass is done with.
 fn next_batch(
     mut pending: Vec<(Decision, Option<Timestamp>)>,
     one_by_one: bool,
     tried: &BTreeSet<AgentKey>,
 ) -> Vec<Decision> {
     pending.retain(|(decision, _)| !tried.contains(&decision.agent));
-    // Never refused ones first, then the one whose refusal is the oldest.
+    // Decisions that were never refused come first, then the oldest refusal.
     pending.sort_by_key(|(_, refused_at)| *refused_at);
     let together = pending.iter().take_while(|(_, refused_at)| refused_at.is_none()).count();
     pending.truncate(if one_by_one { 1 } else { together.max(1) });

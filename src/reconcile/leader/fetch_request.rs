@@ -1,5 +1,5 @@
-//! A webhook can reach a standby process. It asks the leader to fetch, with an annotation of the
-//! Lease. The leader sees it at its next renewal.
+//! A webhook can reach a standby process. That process asks the leader to fetch, with an annotation
+//! of the Lease. The leader sees the annotation at its next renewal.
 
 use std::sync::Arc;
 

@@ -171,7 +171,8 @@ pub(crate) fn next_action(identity: &str, observed: Option<&ObservedLease>, now:
     }
 }
 
-/// How long ago the last renewal may be for a reader on another machine, whose clock may be wrong.
+/// How old the last renewal may be until a reader on another machine takes the Lease as unheld.
+/// Long, because the clock of that machine may be wrong.
 const READER_TOLERANCE: SignedDuration = SignedDuration::from_secs(60);
 
 /// Since when no process holds a Lease, for people. `None`: one does, or the Lease does not say it.

@@ -102,7 +102,7 @@ impl GuardedCluster {
         Ok(self.0.as_ref())
     }
 
-    /// The same for one write by another user. `None`: Serin itself.
+    /// Like `as_leader`, but impersonates `user`. `None`: Serin writes as itself.
     ///
     /// # Errors
     /// If this process does not lead any more.

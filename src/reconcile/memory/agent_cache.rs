@@ -26,7 +26,7 @@ use crate::status_branch::{Overview, history_path, is_status_path, parse, status
 /// status branch.
 const MAX_ROLLOUTS: usize = 4;
 
-/// How many deleted agents are remembered, in case that there is no status branch.
+/// How many deleted agents are remembered. Without a status branch, nothing else removes them.
 const MAX_DELETED: usize = 100;
 
 /// All agents that had a pass since the start.
@@ -86,7 +86,7 @@ pub(crate) struct StatusUpdate {
     pub(crate) left: Option<SourceName>,
     /// Whether the status branch has to be written.
     pub(crate) is_changed: bool,
-    /// See [`AgentStatus::lasting_problem`]. The message of the agent follows.
+    /// See [`AgentStatus::lasting_problem`]. The second value is the message of the agent.
     pub(crate) problem: Option<(String, String)>,
 }
 
@@ -114,8 +114,8 @@ impl AgentCache {
         self.0.lock().live.get(agent)?.source.clone()
     }
 
-    /// Whether the spec is that of the last pass, and the commit that had last changed the agent
-    /// then. `None`: it had no pass since the start.
+    /// Whether the spec is unchanged since the last pass, and the commit that had last changed the
+    /// agent at that pass. `None`: the agent had no pass since the start.
     pub(crate) fn last_spec(&self, live: &Object) -> Option<(bool, Option<CommitSha>)> {
         let agents = self.0.lock();
         let known = agents.live.get(&live.agent_key())?;
@@ -137,7 +137,8 @@ impl AgentCache {
     pub(crate) fn commit_of(&self, agent: &AgentKey, rollout: &RolloutId) -> Option<CommitSha> {
         let agents = self.0.lock();
         let known = agents.live.get(agent)?.histories.iter().find(|known| known.history.rollout == *rollout)?;
-        // The status branch has the other rollouts of its commit.
+        // If this process has not seen the start, the caller has to search the status branch, which
+        // also has the other rollouts of the commit.
         known.history.config_commit.clone().filter(|_| known.is_own)
     }
 
@@ -236,7 +237,8 @@ impl AgentCache {
         let mut agents = self.0.lock();
         let known = agents.live.entry(agent.clone()).or_default();
         let rollout = fact.rollout();
-        // As in the recorded state. Otherwise a step could begin before the last one ends.
+        // Round to milliseconds, as the recorded state does. Otherwise a step could begin before
+        // the previous one ends.
         let now = Timestamp::from_millisecond(now.as_millisecond()).unwrap_or(now);
         if let Fact::Started { title, replaces, .. } = fact {
             if let Some(replaced) = replaces {
@@ -382,7 +384,7 @@ impl AgentCache {
         let (mut statuses, mut histories) = (Vec::new(), Vec::new());
         for (_, known) in agents.of(sources).filter(|(_, known)| is_wanted(known)) {
             statuses.extend(known.status.clone());
-            // The branch has more of a partial history.
+            // Skip partial histories, which would overwrite the longer ones on the branch.
             let complete = known.histories.iter().filter(|known| !known.is_partial);
             histories.extend(complete.map(|known| known.history.clone()));
             known.is_unpublished = known.histories.iter().any(|known| known.is_partial);

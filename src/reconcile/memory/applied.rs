@@ -1,7 +1,7 @@
 //! Finds out when the statuses of all agents show the effect of a commit.
 //!
-//! That is so after its sync, and after a pass over each agent that the sync has queued. Then the
-//! status branch names the commit, and `serin wait` can tell an old status from a new one.
+//! They do after the sync of the commit, and after a pass over each agent that the sync has queued.
+//! Then the status branch names the commit, and `serin wait` can tell an old status from a new one.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -34,7 +34,8 @@ struct State {
 struct Applying {
     /// The commit of the last sync.
     synced: Option<Arc<LoadedCommit>>,
-    /// The agents that need a pass, each with the sync that it has to begin after.
+    /// The agents that need a pass, each with the number of a sync. Only a pass that begins after
+    /// this sync counts.
     waiting: BTreeMap<AgentKey, u64>,
     record: Option<SourceRecord>,
 }
@@ -50,12 +51,12 @@ impl AppliedCommits {
         applying.waiting.extend(agents.map(|agent| (agent.clone(), *syncs)));
     }
 
-    /// What [`Self::passed`] needs to know about the beginning of a pass.
+    /// The number of ended syncs at the beginning of a pass, for [`Self::passed`].
     pub(crate) fn begin(&self) -> u64 {
         self.0.lock().syncs
     }
 
-    /// Notes a pass over an agent. Returns the sources that have only waited for it.
+    /// Notes a pass over an agent. Returns the sources that were waiting for this agent only.
     pub(crate) fn passed(&self, agent: &AgentKey, began: u64) -> Vec<SourceName> {
         let mut state = self.0.lock();
         let is_last = |applying: &mut Applying| {

@@ -223,7 +223,8 @@ impl StatusBranches {
         state.branches.get(self.writer_of(source)).is_some_and(|branch| !branch.missing.is_empty())
     }
 
-    /// Begins a commit. If it fails, the next one compares everything. `None`: see [`StatusPass`].
+    /// Begins a commit. If it fails, the next one compares everything. `None`: `start_over` was
+    /// called since the pass began.
     pub(crate) fn begin_commit(&self, pass: &StatusPass) -> Option<ComparedFiles> {
         self.with(pass, |branch| {
             let left = std::mem::take(&mut branch.left);
@@ -256,7 +257,8 @@ impl StatusBranches {
         edits.unwrap_or_default()
     }
 
-    /// The records on the branch of other sources than these, which were removed or renamed.
+    /// The paths of the source records on the branch that belong to none of `sources`. Their
+    /// sources were removed or renamed.
     pub(crate) fn other_records(&self, pass: &StatusPass, sources: &BTreeSet<SourceName>) -> Vec<TreePath> {
         let others = |branch: &mut Branch| {
             let after = branch.files.range(TreePath::new(SOURCES)..).map(|(path, _)| path);

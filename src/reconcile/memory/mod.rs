@@ -1,4 +1,4 @@
-//! What the tasks know of each other's passes. It can be lost at any time.
+//! State that the tasks share between their passes. It can be lost at any time.
 
 pub(crate) mod agent_cache;
 pub(crate) mod applied;
@@ -12,7 +12,7 @@ use crate::reconcile::memory::applied::AppliedCommits;
 use crate::reconcile::memory::branches::StatusBranches;
 use crate::reconcile::source::Source;
 
-/// What the status branches have, and what they are to get.
+/// The contents of the status branches, and the data that is still to be written to them.
 pub(super) struct StatusMemory {
     pub(super) cache: AgentCache,
     pub(super) branches: StatusBranches,

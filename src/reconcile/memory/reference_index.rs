@@ -40,8 +40,8 @@ struct Tables {
 }
 
 impl ReferenceIndex {
-    /// Replaces the references of an agent. Returns whether any is new: earlier changes of its
-    /// target have not woken the agent.
+    /// Replaces the references of an agent. Returns whether any is new. Earlier changes of a new
+    /// reference's target have not woken the agent.
     pub(crate) fn replace(&self, agent: &AgentKey, referents: BTreeSet<Referent>) -> bool {
         let referents: BTreeSet<Arc<Referent>> = referents.into_iter().map(Arc::new).collect();
         let mut tables = self.0.lock();
@@ -84,7 +84,7 @@ impl ReferenceIndex {
         *self.0.lock() = Tables::default();
     }
 
-    /// Those of `agents` that refer to one of `objects`, and those that had no pass yet.
+    /// Filters `agents` for the agents that refer to one of `objects`, or that had no pass yet.
     pub(crate) fn possible_users(&self, agents: Vec<AgentKey>, objects: &[&ObjectKey]) -> Vec<AgentKey> {
         let tables = self.0.lock();
         let users = objects.iter().filter_map(|object| tables.by_referent.get(&Referent::Object((*object).clone())));

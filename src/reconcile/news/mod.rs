@@ -30,7 +30,7 @@ pub(super) enum News<'a> {
     Pushed { source: &'a SourceName, decision: &'a Decision, commit: &'a CommitSha },
 }
 
-/// Gets each piece of news in both methods, in this order.
+/// A receiver of news. It gets each piece of news twice, first in `note` and then in `send`.
 #[async_trait]
 trait Receiver: Sync {
     /// Called at once. Changes of the traffic may follow, so this must not wait.

@@ -5,7 +5,7 @@
 //!
 //! | File | Job |
 //! |---|---|
-//! | `book` | what is known about each request |
+//! | `source/request_book.rs` | what is known about each request |
 //! | `poll` | lists the open requests, and finds those that abort a rollout |
 //! | `serve` | finds, opens, updates, merges and closes one request |
 
@@ -35,8 +35,8 @@ use crate::rollout::Phase;
 /// After how many calls a pass ends, so that a new rollback comes first in the next one.
 const MAX_CALLS: usize = 20;
 
-/// How long a decision must not be due until its request is closed. The engine makes none in an
-/// evaluation that changes the state.
+/// How long a decision has to be absent before its request is closed. A short absence is normal,
+/// because the engine returns no decision from an evaluation that changes the state.
 const GRACE: SignedDuration = SignedDuration::from_secs(20);
 
 /// Why the work on a request ends early.
@@ -71,7 +71,7 @@ impl From<NotLeading> for Interruption {
 impl From<HostError> for Interruption {
     fn from(error: HostError) -> Self {
         match error.fault {
-            // With 401, the token has expired for all of them.
+            // 401 means that the token has expired, which concerns all requests.
             HostFault::Refused(status) if status != 401 => Self::Refused(error.why),
             _ => Self::Failed(error.into()),
         }
@@ -156,7 +156,7 @@ impl<'a> RequestPass<'a> {
             if let Ok(refusal) = &outcome {
                 (entry.refusal, entry.served) = (refusal.clone(), Some((polls, self.loaded.commit.clone())));
             }
-            // After a new election, the book is empty.
+            // Update only an existing entry, because a new election empties the book.
             book.0.lock().entries.get_mut(&key).into_iter().for_each(|known| *known = entry.clone());
             if is_over {
                 book.0.lock().entries.remove(&key);
@@ -186,7 +186,7 @@ impl<'a> RequestPass<'a> {
             }
             let is_wanted = decision.is_some() || self.is_wanted(key);
             entry.unwanted_since = (!is_wanted).then(|| entry.unwanted_since.unwrap_or(now).min(now));
-            // A promotion is wanted as long as the state says so.
+            // A promotion needs no grace period, because the state says whether it is still wanted.
             let grace = if key.promotion().is_some() { SignedDuration::ZERO } else { GRACE };
             let need = match (decision, entry.unwanted_since.map(|since| after(since, grace))) {
                 (Some(decision), _) => {
@@ -242,7 +242,7 @@ impl<'a> RequestPass<'a> {
             key.promotion().zip(report).is_some_and(|(id, report)| report.state.rejection_by(&id).is_some())
         };
         match (need, &entry.stage) {
-            // Somebody might merge it.
+            // Urgent, because somebody might merge the promotion of a failed candidate.
             (Need::Closing, _) if has_failed() => Urgency::Rollback,
             (Need::Decision(_), RequestStage::Open(_)) if self.host.policy.merge.is_none() => Urgency::Information,
             (Need::Decision(_), _) if key.is_rollback() => Urgency::Rollback,

@@ -66,7 +66,8 @@ impl RequestPass<'_> {
         Ok(())
     }
 
-    /// Whether a request is of this source. Of an agent that no source has, it is of each.
+    /// Whether a request belongs to this source. If no source of the branch has its agent, it
+    /// belongs to all of them.
     fn owns(&self, key: &RequestKey) -> bool {
         let agent = ObjectKey::agent(&key.agent);
         let mut siblings = self.controller.sources.iter().filter(|other| other.is_sibling_of(self.source));

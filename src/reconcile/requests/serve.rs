@@ -25,13 +25,13 @@ use crate::telemetry::event;
 /// then was undone by another commit, and gets a new request.
 const MERGE_LAG: SignedDuration = SignedDuration::from_secs(60);
 
-/// The shortest and the longest time until an undecided host is asked again. Each merge makes it
-/// check all other requests.
+/// The shortest and the longest wait until Serin asks again whether a request can be merged. After
+/// each merge, the host checks all other requests again.
 const FIRST_RECHECK: SignedDuration = SignedDuration::from_secs(2);
 const LAST_RECHECK: SignedDuration = SignedDuration::from_mins(5);
 
 impl RequestPass<'_> {
-    /// Brings a request as far as it gets now. Without a `decision`, only looks for it.
+    /// Advances a request as far as possible now. Without a `decision`, only looks it up.
     pub(super) async fn serve(
         &mut self,
         key: &RequestKey,
@@ -108,8 +108,9 @@ impl RequestPass<'_> {
         })
     }
 
-    /// Gives a branch the commit of a decision, unless it has it, or one of somebody else. A push
-    /// starts the checks again, and can dismiss a review. `None`: the decision has no commit now.
+    /// Writes the commit of a decision to a branch, unless the branch already has that commit or a
+    /// commit of somebody else. A needless push would start the checks again, and can dismiss a
+    /// review. `None`: the decision has no commit now.
     async fn write_branch(
         &mut self,
         decision: &Decision,
@@ -147,7 +148,8 @@ impl RequestPass<'_> {
         }
     }
 
-    /// Whoever amends, rebases or merges into a commit of Serin becomes the committer.
+    /// Whether a commit is still as Serin wrote it. A person who amends, rebases or merges into it
+    /// becomes the committer.
     fn is_own(&self, found: &ProposedCommit) -> bool {
         found.base.is_some() && found.commit.author == self.source.options.author
     }
@@ -188,7 +190,8 @@ impl RequestPass<'_> {
         }
         let method = method.filter(|_| obstacle.is_none());
         if method.is_none() {
-            // Without merges of Serin, it would not be asked again when the reviews arrive.
+            // Keep the obstacle only if Serin merges. Otherwise it does not ask the host again when
+            // the reviews arrive.
             open.obstacle = Some((obstacle.filter(|_| self.host.policy.merge.is_some()), tip));
         }
         Ok(method)
@@ -249,8 +252,8 @@ impl RequestPass<'_> {
         Err(Interruption::Until(self.now() + MERGE_LAG))
     }
 
-    /// Closes a request whose decision is obsolete, and deletes its branch. What a person has
-    /// opened, closed or pushed stays.
+    /// Closes a request whose decision is obsolete, and deletes its branch. Leaves alone a request
+    /// that a person has opened or closed, and a branch that a person has pushed to.
     pub(super) async fn close(&mut self, key: &RequestKey, attempt: u32, urgency: Urgency) -> Result<(), Interruption> {
         if attempt == 0 {
             return Ok(());

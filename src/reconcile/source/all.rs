@@ -108,9 +108,9 @@ impl Sources {
         }
     }
 
-    /// Whether an agent that is not in git may run in a namespace. In those of Kubernetes and of
-    /// Serin, its pods could mount Secrets with which they could take over the cluster. So the
-    /// settings of a source must name such a namespace.
+    /// Whether an agent that is not in git may run in a namespace. In the namespaces of Kubernetes
+    /// and of Serin, its pods could mount Secrets with which they could take over the cluster. So
+    /// the settings of a source must name such a namespace.
     pub(crate) fn allows_by_hand(&self, namespace: &str) -> bool {
         self.iter().any(|source| {
             let rules = &source.options.rules;
@@ -124,8 +124,8 @@ impl Sources {
         tracked_by(live).is_some() && self.owner_of(live).is_none()
     }
 
-    /// Other sources that have left objects to a source in their last sync. They have to sync again
-    /// when this one changes.
+    /// The other sources that skipped objects in their last sync because of another source. They
+    /// have to sync again when `source` changes.
     pub(crate) fn affected_by(&self, source: &SourceName) -> impl Iterator<Item = SourceName> {
         let others = self.iter().filter(move |other| other.options.name != *source && other.unapplied.is_contested());
         others.map(|other| other.options.name.clone())

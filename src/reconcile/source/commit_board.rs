@@ -70,7 +70,7 @@ impl CommitBoard {
 }
 
 impl BoardState {
-    /// Returns whether anything has changed. A rollout that has ended does not go on.
+    /// Returns whether anything has changed. A rollout that has ended never returns to `Pending`.
     pub(crate) fn set(&mut self, agent: &AgentKey, (id, commit, line): KnownRollout, is_owed: bool) -> bool {
         let key = (agent.clone(), id);
         let before = self.rows.get(&key);

@@ -46,7 +46,7 @@ struct State {
     term: u64,
 }
 
-/// The files of the last commit, with which the next load begins.
+/// The files of the last loaded commit. The next load reads only the files that differ.
 #[derive(Clone, Default)]
 pub(super) struct ReadFiles {
     files: OrdMap<TreePath, BlobId>,
@@ -268,7 +268,7 @@ impl ReadFiles {
         let mut loader = FileLoader { tree, rules, schemas, usage, copies: Copies::among(&unread) };
         let (mut read, mut refused, mut values) = (Vec::new(), BTreeSet::new(), 0);
         let unread: Vec<(TreePath, BlobId)> = unread.into_iter().collect();
-        // What is refused at one path is not read again for another.
+        // A blob that is refused at one path is not read again for another path.
         let mut refused_blobs = BTreeSet::new();
         for batch in unread.chunks(READ_BATCH) {
             let blobs = batch.iter().map(|(_, blob)| blob).filter(|blob| !refused_blobs.contains(blob));

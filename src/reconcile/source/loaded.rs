@@ -22,7 +22,7 @@ pub struct LoadedCommit {
     pub freeze: Option<Freeze>,
     /// The policies of the settings and of the repository.
     pub policies: Arc<Policies>,
-    /// If the source is built, `snapshot` and the manifests name the built files of this.
+    /// The overlay, if the source is built. `snapshot` and the manifests then name its built files.
     pub(crate) overlay: Option<Overlay>,
 }
 

@@ -31,9 +31,9 @@ pub(crate) enum Removal {
     Unknown(String),
 }
 
-/// The last commit between `since` and `loaded` in which the agent had no candidate. There is none
-/// if it has none in `loaded`. If the loaded manifest has no `spec.rollout.candidate`, an edit that
-/// is rolled out counts as a candidate.
+/// Finds the last commit between `since` and `loaded` in which the agent had no candidate. Finds
+/// nothing if the agent has no candidate in `loaded`. If the loaded manifest has no
+/// `spec.rollout.candidate`, an edit that is rolled out counts as a candidate.
 pub(crate) async fn removal_since(
     source: &Source,
     agent: &AgentKey,

@@ -1,6 +1,7 @@
 //! A source: a directory of a repository at a revision, with what the tasks keep about it.
 //!
-//! `status` says which push is not applied, and `all` with whose rights Serin writes an object.
+//! `status.rs` reports the manifests that are not applied. `all.rs` decides with whose rights Serin
+//! writes an object.
 
 pub(super) mod all;
 pub(crate) mod commit_board;
@@ -145,7 +146,7 @@ pub struct Source {
     pub(crate) host: Option<SourceHost>,
     /// The beginning of the subject of each commit.
     pub(crate) commit_prefix: Option<String>,
-    /// The freeze that its agents know.
+    /// The freeze at the last call of `has_new_freeze`.
     known_freeze: Mutex<Option<Freeze>>,
     /// The other clusters that decide about the same manifests.
     pub(crate) rivals: Mutex<Vec<ClusterName>>,

@@ -10,8 +10,8 @@ use crate::ids::{BlobId, CommitSha, TreePath};
 use crate::manifest::{assemble, load_file};
 use crate::reconcile::source::{LoadedCommit, Source};
 
-/// Around how many changes of the agent's file an object is searched. Usually the commit before the
-/// last one has it.
+/// How many changes of the agent's file are searched for a deleted object. Usually the commit
+/// before the last change has it.
 const MAX_CHANGES: usize = 20;
 
 impl Source {

@@ -1,4 +1,4 @@
-//! What the overlay of a source means for an agent. That can take builds, so it is remembered.
+//! The `OverlayView` of each agent. It is cached, because computing it can take builds.
 
 use std::collections::BTreeMap;
 
@@ -12,8 +12,8 @@ use crate::reconcile::source::{LoadedCommit, Source};
 use crate::rollout::input::world::World;
 use crate::rollout::{MovedBase, OverlayView};
 
-/// The last view of each agent that has needed builds, with what it was made for. `None`: the
-/// builds have not ended.
+/// The last view of each agent that has needed builds, with its cache key. The key is `None` while
+/// the builds have not ended.
 #[derive(Default)]
 pub(super) struct OverlayViews(Mutex<BTreeMap<AgentKey, (Option<MadeFor>, OverlayView)>>);
 
@@ -21,7 +21,8 @@ pub(super) struct OverlayViews(Mutex<BTreeMap<AgentKey, (Option<MadeFor>, Overla
 type MadeFor = (BlobId, bool);
 
 impl Source {
-    /// The agents for which a change of the inputs can matter, although their manifests stay.
+    /// The agents with a cached view. A change of the build's inputs can affect them even if their
+    /// manifests are unchanged.
     pub(crate) fn agents_with_views(&self, loaded: &LoadedCommit) -> Vec<AgentKey> {
         let mut all = self.overlay_views.0.lock();
         all.retain(|agent, _| loaded.contains(&ObjectKey::agent(agent)) || !loaded.desired.allows_pruning());

@@ -24,7 +24,7 @@ struct State {
     fetch_failure: Option<FetchFailure>,
     /// Why the last fetched commit cannot be loaded. Somebody has to push a correction.
     load_error: Option<String>,
-    /// The error that the agents know.
+    /// `load_error` at the last call of `has_new_load_error`.
     known_load_error: Option<String>,
     /// The tip and the time of our last push.
     published: Option<(CommitSha, Timestamp)>,

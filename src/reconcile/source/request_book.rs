@@ -24,7 +24,7 @@ pub(crate) struct KnownRequests {
     pub(crate) aborts: BTreeMap<AgentKey, Vec<(Veto, CommitSha)>>,
     /// How often the open requests were listed.
     pub(crate) polls: u64,
-    /// Whether the source was fetched since.
+    /// Whether the source was fetched since the last list.
     pub(crate) is_poll_due: bool,
 }
 
@@ -90,7 +90,7 @@ impl RequestStage {
 }
 
 impl RequestBook {
-    /// Has the next pass list the open requests.
+    /// Makes the next pass list the open requests.
     pub(crate) fn poll_next(&self) {
         self.0.lock().is_poll_due = true;
     }
@@ -120,7 +120,7 @@ impl RequestBook {
         Some(match (&entry.refusal, &entry.stage) {
             (Some(why), _) => DecisionProgress::Blocked { rollout, why: why.clone() },
             (None, RequestStage::Open(open)) => DecisionProgress::Proposed { rollout, why: open.why(entry.attempt) },
-            // Its rollback follows.
+            // A declined promotion is not blocked, because it leads to a rollback.
             (None, RequestStage::Declined(_)) if key.promotion().is_some() => return None,
             (None, RequestStage::Declined(url)) => DecisionProgress::Blocked {
                 rollout,

@@ -23,7 +23,7 @@ const MAX_BRANCH_BYTES: usize = 256 << 20;
 const READ_BATCH: usize = 32;
 
 /// The tips of the status branches of other clusters, each with the time of its next fetch. Many
-/// agents can wait for one.
+/// agents can wait for the same branch.
 #[derive(Default)]
 pub(crate) struct OtherBranches(pub(crate) tokio::sync::Mutex<BTreeMap<ClusterName, (FetchedTip, Timestamp)>>);
 

@@ -48,8 +48,8 @@ impl UnappliedObjects {
         kept.iter().filter(|kept| before.get(&kept.key) != Some(&kept.why)).cloned().collect()
     }
 
-    /// Whether a sync only deletes objects that the last one was allowed to delete. That one was
-    /// interrupted.
+    /// Whether a sync continues an interrupted prune, and deletes only objects that the last sync
+    /// was allowed to delete.
     pub(crate) fn continues_prune(&self, plan: &SyncPlan) -> bool {
         let state = self.0.lock();
         plan.deletes.iter().all(|(key, _)| state.pruned.contains(key))

@@ -114,8 +114,8 @@ impl Controller {
         agents.filter_map(|agent| why(&agent).map(|why| (agent, why))).collect()
     }
 
-    /// The agents whose manifests could not be applied before. Now they can, and the next pass over
-    /// the agent creates it.
+    /// The agents whose manifests could not be applied before, and are valid now. The next pass
+    /// over each agent creates it.
     fn corrected(&self, target: &StatusTarget<'_>) -> Vec<AgentKey> {
         let is_in_git = |agent: &AgentKey| {
             let loaded = target.sources.iter().filter_map(|source| self.sources.get(source)?.loaded());
@@ -132,7 +132,8 @@ impl Controller {
             let tip = repository.fetch_branch(branch).await?;
             self.status.branches.fetched(pass, tip.as_ref());
             self.read_status_branch(target, tip.as_ref()).await?;
-            // Before the statuses are read, which must not be older.
+            // Read the records before the statuses, so that no status is older than the commit that
+            // its record names.
             let records: Vec<_> = sources
                 .iter()
                 .filter_map(|name| Some(render_source(name, &self.status.applied.record(name)?)))

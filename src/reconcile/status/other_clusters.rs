@@ -1,7 +1,8 @@
 //! Finds other clusters that decide about the same manifests.
 //!
 //! Each cluster has a [`ClusterRecord`] on its status branch, which all others can read. Serin only
-//! reports a rival: neither can know which one is right, and a rollback must not wait for that.
+//! reports such a rival. Neither cluster can know which one is right, and a rollback must not wait
+//! for that.
 
 use crate::git::{Repository, RepositoryError};
 use crate::ids::TreePath;

@@ -50,8 +50,8 @@ impl Controller {
         status
     }
 
-    /// The problems of a source for its status branch. When that is written, its own failure is
-    /// over.
+    /// The problems of a source, for its status branch. Leaves out a failure to write that branch,
+    /// because it is over once the write succeeds.
     pub(super) fn problems_for_branch(&self, source: &Source) -> Vec<String> {
         let mut failures = self.failures.shown();
         failures.retain(|(task, _)| !matches!(task, Task::Status(_)));

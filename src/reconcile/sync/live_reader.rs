@@ -1,4 +1,4 @@
-//! Reads live objects for a sync. A kind that cannot be read does not keep it from the others.
+//! Reads live objects for a sync. If one kind cannot be read, the sync continues with the others.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -12,7 +12,8 @@ use crate::ids::SourceName;
 use crate::manifest::{KindRule, Namespaces, Rules};
 use crate::object::{Kind, Object, ObjectKey};
 
-/// The kinds of which Serin watches only the objects of agents. A source can have others.
+/// The kinds of which Serin watches only the objects of agents. A source can contain other objects
+/// of these kinds.
 pub(crate) const PARTLY_WATCHED: [Kind; 6] =
     [Kind::DEPLOYMENT, Kind::SERVICE, Kind::SERVICE_ACCOUNT, Kind::ROLE, Kind::ROLE_BINDING, Kind::SECRET];
 
@@ -83,7 +84,7 @@ impl<'a> LiveReader<'a> {
         keys
     }
 
-    /// Those of the objects that exist and can be read.
+    /// Reads the objects with these keys. Skips an object that is missing or cannot be read.
     ///
     /// # Errors
     /// If the server asks for a delay.

@@ -115,7 +115,8 @@ impl Controller {
     ) -> Option<ClusterError> {
         let unread = reader.into_unread();
         for (key, error) in &unread {
-            // A right is missing, whereas a server that does not answer may be back at once.
+            // Only a lasting error, such as a missing permission, counts as a refusal. A server
+            // that does not answer may be back at once.
             if loaded.desired.objects.contains_key(key) && !matches!(error, ClusterError::Unavailable { .. }) {
                 let why = format!("cannot read {key}: {error}");
                 if source.unapplied.set_refusal(key, Some(why.clone())) {
@@ -130,8 +131,8 @@ impl Controller {
         unread.into_iter().next().map(|(_, error)| error)
     }
 
-    /// The agents that may use an object whose manifest is not applied any more, or is applied
-    /// again. Their status shows it.
+    /// The agents that may use an object whose manifest has just become unapplied, or applied
+    /// again. Their status shows that change.
     fn agents_with_unapplied_references(&self, source: &Source, loaded: &LoadedCommit) -> Vec<Task> {
         let others = source.unapplied_manifests(loaded).into_iter().filter(|key| key.kind != Kind::AGENT_RUNTIME);
         let changed = source.unapplied.set_others(others.collect());

@@ -29,7 +29,7 @@ pub(super) const DELAY: SignedDuration = SignedDuration::from_secs(2);
 /// one must be the result.
 const MAX_STATUSES: usize = 200;
 
-/// Why a commit is not posted to its end.
+/// Why the status or the comment of a commit was not posted.
 enum NotPosted {
     Failed(HostError),
     /// The limits of the host allow no call before this time.
@@ -186,7 +186,7 @@ impl Controller {
             }
         };
         let written = match call(HostCall::Write)?.write_comment(request, id, &text).await {
-            // Somebody has deleted it, or has written it.
+            // Somebody has deleted the comment, or it belongs to another user. Write a new one.
             Err(HostError { fault: HostFault::Refused(403 | 404), .. }) if id.is_some() => {
                 call(HostCall::Write)?.write_comment(request, None, &text).await
             }
@@ -197,8 +197,8 @@ impl Controller {
         Ok(())
     }
 
-    /// Finds the commits of rollouts from before the start on the status branch, and the other
-    /// rollouts of these commits. One of them may have failed.
+    /// Searches the status branch for the commits of rollouts that began before this process did.
+    /// Also finds the other rollouts of these commits, because one of them may have failed.
     async fn find_commits(&self, source: &Source, host: &SourceHost) -> Result<(), PassError> {
         let orphans: BTreeSet<(AgentKey, RolloutId)> = {
             let board = host.board.0.lock();

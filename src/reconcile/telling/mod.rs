@@ -1,8 +1,8 @@
 //! Tells people about rollouts: on the page of a commit, and in notifications.
 //!
-//! The pass over an agent only adds to what is in memory. [`Task::Announce`] and [`Task::Notify`]
-//! wait for the servers. An outcome stays in the state of its agent until they have delivered it
-//! (`rollout/rules/untold.rs`). All else is told at most once.
+//! The pass over an agent only queues the messages in memory. [`Task::Announce`] and
+//! [`Task::Notify`] wait for the servers. An outcome stays in the state of its agent until they
+//! have delivered it (`rollout/rules/untold.rs`). All else is told at most once.
 
 mod announce;
 mod recipient;
@@ -28,7 +28,8 @@ use crate::ui::page::rollout_url;
 
 pub(crate) use recipient::Recipient;
 
-/// The git host among the recipients of an outcome. No other can have a space in its name.
+/// The name of the git host among the recipients of an outcome. The names of other recipients
+/// cannot contain a space.
 const GIT_HOST: &str = "git host";
 
 /// The state of [`Task::Notify`].
@@ -39,7 +40,7 @@ pub(crate) struct Telling {
     pub(crate) page_url: Option<Url>,
     /// The deliveries of outcomes, until the state of their agent has them.
     receipts: Mutex<BTreeMap<AgentKey, BTreeSet<OutcomeReceipt>>>,
-    /// For what each agent has last needed a person.
+    /// The event and the id of the last notification in which each agent has asked for a person.
     calls: Mutex<BTreeMap<AgentKey, (NotificationEvent, String)>>,
 }
 
@@ -75,7 +76,7 @@ impl Telling {
 }
 
 impl Controller {
-    /// Who has to learn the outcomes of an agent, and who has.
+    /// The recipients of the outcomes of an agent, and the deliveries so far.
     pub(super) fn audience(&self, live: &Object, source: Option<&Source>) -> Audience {
         let wants_outcomes = |recipient: &&Recipient| {
             let outcomes = [NotificationEvent::Promoted, NotificationEvent::RolledBack];
@@ -141,7 +142,7 @@ impl Controller {
         tasks
     }
 
-    /// Ends what is shown about a deleted agent.
+    /// Forgets a deleted agent. Returns the task that ends its pending rollouts on the git host.
     pub(super) fn tell_deletion(&self, agent: &AgentKey, source: &Source) -> Option<(Task, Timestamp)> {
         self.telling.receipts.lock().remove(agent);
         self.telling.calls.lock().remove(agent);

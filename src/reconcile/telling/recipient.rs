@@ -16,8 +16,9 @@ use crate::reconcile::{Controller, NextTasks, PassError, Task};
 use crate::rollout::state::untold::OutcomeReceipt;
 use crate::telemetry::{Metrics, event};
 
-/// How many notifications wait. Then the oldest one that is no outcome is dropped. An outcome that
-/// does not fit stays in the state of its agent, whose next pass adds it again.
+/// How many notifications can be queued. In a full queue, the oldest notification that is not an
+/// outcome is dropped. An outcome that does not fit stays in the state of its agent, whose next
+/// pass adds it again.
 const MAX_QUEUED: usize = 2_000;
 
 /// Slack takes about one message a second, and Teams four.
@@ -35,7 +36,7 @@ pub(crate) struct Recipient {
 #[derive(Default)]
 struct Queue {
     waiting: VecDeque<Notification>,
-    /// Whether a task has to be queued. Otherwise one is, also for a retry.
+    /// Whether a task has to be queued. If not, a task or its retry is queued already.
     has_news: bool,
     last_sent: Option<Timestamp>,
 }
