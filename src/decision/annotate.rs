@@ -14,7 +14,8 @@ use super::{Decision, MetricSummary, Outcome};
 /// The commit message has all details.
 const MAX_CHARS: usize = 400;
 
-/// The contents of `file` with a note about `decision`, which `text` contains already.
+/// The contents of `file` with a note about `decision`. `text` already has the edit of the
+/// decision.
 ///
 /// # Errors
 /// If the annotations cannot be edited safely.
@@ -32,7 +33,7 @@ pub fn annotate(
             let detail = detail.map(|detail| format!(": {detail}")).unwrap_or_default();
             (ROLLBACK_ANNOTATION, format!("{reason}{detail}"))
         }
-        // What runs stays the same.
+        // These outcomes do not change the running version, so they get no note.
         Outcome::Settled | Outcome::Triggered(_) | Outcome::FollowsBase => return Ok(text.to_vec()),
     };
     let agent = find_object(file, text, &ObjectKey::agent(&decision.agent), default_namespace)?;
@@ -47,13 +48,13 @@ fn set_note(agent: &mut Object, annotation: &str, title: &str, at: Timestamp, wh
 }
 
 impl ManualEdit {
-    /// Notes the outcome, if the manifest has such notes. Otherwise, those of an earlier rollout
-    /// would seem to be about this one.
+    /// Notes the outcome, if the manifest already has such notes. Otherwise, the notes of an
+    /// earlier rollout would seem to be about this rollout.
     pub fn annotate(&mut self, at: Timestamp, progress: Option<&Progress>) {
         let annotation = match self.outcome {
             ManualOutcome::Promoted => PROMOTION_ANNOTATION,
             ManualOutcome::RolledBack => ROLLBACK_ANNOTATION,
-            // What runs stays the same.
+            // These outcomes do not change the running version, so they get no note.
             ManualOutcome::Resumed | ManualOutcome::Retried => return,
         };
         if [PROMOTION_ANNOTATION, ROLLBACK_ANNOTATION].iter().any(|known| self.agent.annotation(known).is_some()) {

@@ -122,8 +122,8 @@ pub fn abort_edit(key: &AgentKey, agent: &Object, in_cluster: &Object) -> Option
     decide(key, agent, in_cluster, Outcome::Reverted(RollbackReason::Withdrawn))
 }
 
-/// Gives the spec the versions from before the last change of them, as a revert of a rollback
-/// would. `earlier` has the previous versions of `agent`, newest first.
+/// Undoes the last change of the versions in the spec, as a revert of a rollback would. `earlier`
+/// has the previous versions of `agent`, newest first.
 pub fn retry_edit(key: &AgentKey, agent: &Object, earlier: &[Object]) -> Option<ManualEdit> {
     retry_edit_with(key, agent, earlier, OnEdit::of(agent))
 }
@@ -148,8 +148,8 @@ fn retried_edit(key: &AgentKey, agent: Object, candidate: String) -> ManualEdit 
     ManualEdit { agent, outcome: ManualOutcome::Retried, candidate, subject }
 }
 
-/// Makes the edit of `agent` that Serin would make after a decision about `candidate`, which is
-/// `agent` or what the cluster gets from it.
+/// Makes the edit of `agent` that Serin would make after a decision about `candidate`. `candidate`
+/// is either `agent`, or the AgentRuntime that the cluster gets from it.
 fn decide(key: &AgentKey, agent: &Object, candidate: &Object, outcome: Outcome) -> Option<ManualEdit> {
     let manual = if outcome == Outcome::Promoted { ManualOutcome::Promoted } else { ManualOutcome::RolledBack };
     let decision = Decision::new(key, candidate, outcome, title(candidate)?);

@@ -1,5 +1,5 @@
 //! Follow the base: a commit removes the patches with which Serin has hidden values that the base
-//! of an overlay no longer has. The edit is one of the overlay, so `kustomize` makes it.
+//! of an overlay no longer has. The edit changes the overlay, so the module `kustomize` makes it.
 
 use crate::ids::AgentKey;
 use crate::object::Object;

@@ -1,5 +1,6 @@
-//! A rollback never leaves git naming an object that git does not have. If a commit has deleted or
-//! replaced the pack of stable, or another object that its pods read, the rollback brings it back.
+//! Restores the objects that a rollback needs. If a commit has deleted or replaced the pack of
+//! stable, or another object that its pods read, the rollback brings it back. So git never names an
+//! object that it does not have.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -20,7 +21,7 @@ use crate::object::{Kind, Object, ObjectKey};
 pub(crate) enum NeededObject {
     /// A PromptPack with its ConfigMap.
     Pack { namespace: String, reference: PromptPackRef },
-    /// Another object, with those that it names.
+    /// Another object, with the objects that it names.
     Object(ObjectKey),
 }
 
@@ -29,7 +30,8 @@ pub(crate) enum NeededObject {
 pub(crate) struct LostObject {
     key: ObjectKey,
     is_of_pack: bool,
-    /// The file that gets it: the one with another object of this name, or else its earlier one.
+    /// The file to restore it to. That is the file with another object of this name, or else its
+    /// earlier file.
     pub(crate) file: TreePath,
     earlier_file: TreePath,
     earlier_contents: Arc<[u8]>,
@@ -52,7 +54,7 @@ impl NeededObject {
             .collect()
     }
 
-    /// Whether the manifests lack it or a part of it for certain.
+    /// Whether the manifests certainly lack the object or a part of it.
     pub(crate) fn is_missing(&self, now: &Desired) -> bool {
         let is_lacking = match self {
             Self::Pack { namespace, .. } => {

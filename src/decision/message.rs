@@ -44,7 +44,7 @@ pub fn commit_message(decision: &Decision, cluster: &ClusterName) -> String {
     message.list(&MetricSummary::warnings(metrics)).trailers(&trailers.collect::<Vec<_>>())
 }
 
-/// The version of `stable` if `candidate` is of the same pack, else both.
+/// Only the version of `stable` if `candidate` is of the same pack, otherwise its pack and version.
 fn without_same_name<'a>(stable: &'a str, candidate: &str) -> &'a str {
     match (stable.split_once(' '), candidate.split_once(' ')) {
         (Some((name, version)), Some((other, _))) if name == other => version,
@@ -53,8 +53,8 @@ fn without_same_name<'a>(stable: &'a str, candidate: &str) -> &'a str {
 }
 
 impl ManualEdit {
-    /// The commit message. `stable` has pack and version of the stable version, and `reason` is
-    /// that of the person.
+    /// The commit message. `stable` has pack and version of the stable version. `reason` is the
+    /// reason that the person has given.
     pub fn commit_message(
         &self,
         agent: &AgentKey,

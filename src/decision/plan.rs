@@ -73,7 +73,7 @@ pub fn plan(decision: &Decision, file: &TreePath, text: &[u8], default_namespace
 pub fn plan_object(decision: &Decision, agent: &Object) -> PlannedObject {
     let mut planned = decision.outcome.kind().plan(decision, agent);
     if let PlannedObject::Changed(agent) = &mut planned {
-        // They were for a rollout that has ended.
+        // These annotations were for the rollout that the decision ends.
         agent.remove_annotation(RESUME_ANNOTATION);
         agent.remove_annotation(PROMOTE_ANNOTATION);
     }

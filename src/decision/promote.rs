@@ -61,8 +61,8 @@ fn promoted(agent: &Object, overrides: Vec<(&'static str, Value)>) -> Object {
     promoted
 }
 
-/// What the rollout of an agent can end with: the promotion of its candidate, and its removal.
-/// Empty: the object is no agent with a candidate.
+/// The agent after each possible end of its rollout, a promotion and a rollback. Empty: the object
+/// is not an agent with a candidate.
 pub fn possible_outcomes(agent: &Object) -> Vec<Object> {
     let Some(candidate) = candidate::find(agent).filter(|_| agent.is_of(&Kind::AGENT_RUNTIME)) else {
         return Vec::new();
@@ -71,8 +71,8 @@ pub fn possible_outcomes(agent: &Object) -> Vec<Object> {
     vec![promoted(agent, overrides), promoted(agent, Vec::new())]
 }
 
-/// The fields of `spec` that `candidate` changes, with their new values. Beside a change, the spec
-/// also gets the order and the spelling of the candidate.
+/// The fields of `spec` that `candidate` changes, with their new values. If the version changes,
+/// this includes fields that differ only in order or spelling.
 fn overrides(candidate: &Value, spec: &Value, namespace: &str) -> Vec<(&'static str, Value)> {
     let old = Version::references_of(spec);
     let new = old.clone().with_candidate(candidate);

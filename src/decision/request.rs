@@ -40,7 +40,7 @@ impl RequestKey {
         Self { agent: agent.clone(), outcome: outcome.as_str().to_owned(), id }
     }
 
-    /// A key before all those of an agent.
+    /// A key that sorts before all keys of an agent.
     pub(crate) fn first_of(agent: &AgentKey) -> Self {
         Self { agent: agent.clone(), outcome: String::new(), id: String::new() }
     }

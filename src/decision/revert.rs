@@ -26,8 +26,8 @@ impl DecisionKind for Revert {
         RollBack(self.0).reason()
     }
 
-    /// Changes only the fields that were rolled out, and none of them if somebody else has changed
-    /// one since.
+    /// Changes only the fields that were rolled out. Changes nothing if somebody has edited one of
+    /// them since.
     fn plan(&self, decision: &Decision, agent: &Object) -> PlannedObject {
         let namespace = &decision.agent.namespace;
         let proven = Version::read(&decision.baseline);

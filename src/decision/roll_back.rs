@@ -48,8 +48,8 @@ impl RollbackReason {
         Self::RoutingChanged,
     ];
 
-    /// Whether the candidate itself failed, or a person has said so. Otherwise the candidate or the
-    /// routing is another one now, and each evaluation finds the same reason again.
+    /// Whether the candidate itself failed, or a person has rejected it. For the other reasons, the
+    /// candidate or the routing has changed, and each evaluation finds the same reason again.
     pub fn is_failure(self) -> bool {
         match self {
             Self::PodUnhealthy | Self::AnalysisFailed | Self::Declined | Self::Aborted | Self::Unknown => true,

@@ -1,7 +1,7 @@
 //! Comments that steer other tools, such as release-please, Renovate and yamllint.
 //!
-//! They are not about the element below them, so they stay when it is removed. To keep a comment by
-//! mistake does no harm. To remove one half of a pair changes what a tool does to the whole file.
+//! They are not about the element below them, so they stay when it is removed. Keeping a comment by
+//! mistake does no harm. Removing one half of a pair changes what a tool does to the whole file.
 
 use std::sync::LazyLock;
 
@@ -39,8 +39,8 @@ fn pattern(forms: &[&str]) -> Regex {
     Regex::new(&format!(r"^#+\s*({})", forms.join("|"))).expect("the pattern is valid")
 }
 
-/// The comments that stay of an element, whose `lines` begin with the comments above it. Inside of
-/// the element, a comment about one line goes with that line.
+/// The comments that stay when an element is removed. `lines` begin with the comments above the
+/// element. Inside the element, a comment about one line is removed with that line.
 pub(super) fn surviving(lines: &str) -> impl Iterator<Item = &str> {
     let mut is_above = true;
     lines.lines().map(str::trim_start).filter_map(move |line| {

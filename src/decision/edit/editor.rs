@@ -31,7 +31,7 @@ pub(super) struct Editor<'a> {
     new_aliases: Vec<NewAlias>,
 }
 
-/// An alias that needs a new value. It stays as it is, if its anchor gets the same one.
+/// An alias that needs a new value. The alias stays if its anchor gets the same value.
 struct NewAlias {
     anchor: (String, Value),
     within: Range<usize>,
@@ -260,7 +260,8 @@ impl<'a> Editor<'a> {
             return Ok(());
         }
         let is_scalar = matches!(node.kind, SyntaxKind::Scalar | SyntaxKind::Tagged);
-        // A prompt has variables in braces too. One with Windows line endings is no literal.
+        // A prompt has variables in braces too, but is no template. A prompt with Windows line
+        // endings is not written as a literal block.
         let is_prompt = old.starts_with(['|', '>']) || new.as_str().is_some_and(|new| new.contains("{{"));
         if is_scalar && old.contains("{{") && !is_prompt {
             let why = format!("Serin cannot edit the template in {}; edit it by hand", self.here());

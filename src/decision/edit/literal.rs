@@ -7,7 +7,8 @@ use super::scalar::is_printable;
 pub(super) fn literal(text: &str) -> Option<(&'static str, Vec<&str>)> {
     let (header, body) = text.strip_suffix('\n').map_or(("|-", text), |body| ("|", body));
     let is_allowed = |c: char| c == '\n' || c == '\t' || c >= ' ' && is_printable(c);
-    // The first line tells the indentation, and blank lines at the end need another header.
+    // The first line sets the indentation, so it cannot be indented itself. Blank lines at the end
+    // would need another header.
     let is_plain = !body.starts_with(['\n', ' ', '\t']) && !body.ends_with('\n') && body.chars().all(is_allowed);
     (text.contains('\n') && !body.is_empty() && is_plain).then(|| (header, body.split('\n').collect()))
 }

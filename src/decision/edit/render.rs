@@ -191,7 +191,7 @@ pub(super) fn indent_first(mut lines: Vec<String>, column: usize) -> Vec<String>
     lines
 }
 
-/// The style of the first places in a document that show it.
+/// The style of a document, each part taken from the first place that shows it.
 #[derive(Default)]
 struct StyleHints {
     indent: Option<String>,

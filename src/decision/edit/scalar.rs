@@ -7,7 +7,8 @@ use serde_json::Value;
 pub(super) enum Quotes {
     /// No quotes, if that is safe.
     Plain,
-    /// The same where a value with a colon had none, such as an image.
+    /// Like `Plain`, but also allows the colon of an image. For values that had a colon and no
+    /// quotes.
     PlainWithColon,
     /// `'...'`, if that allows all characters of the string.
     Single,

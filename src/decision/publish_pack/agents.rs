@@ -22,7 +22,7 @@ pub(crate) struct AgentChoice<'a> {
 /// Which agents get the new version in their spec, and not as `spec.rollout.candidate`.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct EditChoice {
-    /// `--as-edit`: also those with `on-edit: rollout`.
+    /// `--as-edit`: the agents with `on-edit: rollout` get an edit too.
     pub(crate) is_asked_for: bool,
     /// What the settings of their source say about agents without the annotation.
     pub(crate) of_source: BTreeMap<AgentKey, OnEdit>,
@@ -48,7 +48,7 @@ impl EditChoice {
 /// The agents that get the new version.
 pub(crate) struct ChosenAgents {
     pub(crate) agents: Vec<AgentKey>,
-    /// Those of them that get it in their spec.
+    /// The agents among `agents` that get it in their spec.
     pub(crate) as_edit: BTreeSet<AgentKey>,
     /// What the user may not expect.
     pub(crate) notes: Vec<String>,

@@ -35,7 +35,7 @@ pub struct NewPackVersion {
     pub config_map: ObjectKey,
     /// The files of the ConfigMap that differ from the copied ones.
     pub content: BTreeMap<String, String>,
-    /// PromptPacks and ConfigMaps that get back what they had before somebody edited them.
+    /// PromptPacks and ConfigMaps that somebody has edited, with the earlier contents to restore.
     pub restored: Vec<Arc<Object>>,
     /// The agents whose candidate it becomes.
     pub agents: Vec<AgentKey>,
@@ -144,8 +144,8 @@ impl ManifestFiles<'_> {
 }
 
 /// Copies the PromptPack or the ConfigMap `key` in `file` for the `new` version, and returns the
-/// file with the copy. If its path contains the old version, that is a file with the new one,
-/// otherwise the same file.
+/// file with the copy. If the path of `file` contains the old version, the copy goes to the same
+/// path with the new version. Otherwise it goes to `file`, or to a new file if that is JSON.
 pub(crate) fn add_copy(
     new: &NewPackVersion,
     removed: &BTreeSet<String>,
