@@ -70,7 +70,7 @@ impl SourceRecord {
 pub(crate) struct RefusedObject {
     /// Its kind, namespace and name.
     pub(crate) object: String,
-    /// Why. Only the first objects have one.
+    /// Why. Empty for all but the first objects.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub(crate) message: String,
 }

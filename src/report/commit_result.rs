@@ -33,7 +33,7 @@ pub(crate) struct CommittedChange {
 /// What one commit of the status branch says, after Serin has applied the change.
 pub(crate) struct LaterState<'a> {
     pub(crate) record: &'a SourceRecord,
-    /// The manifest that Serin had then.
+    /// The manifest that Serin had applied at that commit.
     pub(crate) manifest: Option<Object>,
     /// Whether a patch of Serin still hides that manifest.
     pub(crate) is_hidden: bool,
@@ -62,7 +62,7 @@ impl CommittedChange {
         match (&later.manifest, &later.status, &later.record.not_deleted) {
             (None, _, Some(why)) => ChangeResult::Failed(format!("not deleted: {why}")),
             (None, Some(_), None) => ChangeResult::Pending("being deleted".to_owned()),
-            // It stays in the cluster while an agent needs it.
+            // An object other than an agent stays in the cluster while an agent needs it.
             (None, None, None) if self.key.as_agent().is_none() => ChangeResult::Live("removed from git".to_owned()),
             (None, None, None) => ChangeResult::Live("removed".to_owned()),
             _ if later.is_hidden => ChangeResult::Pending("waiting for Serin to remove its patch".to_owned()),
@@ -84,15 +84,16 @@ impl CommittedChange {
         Some(verdict(&last.candidate, last.outcome, &last.reason, None).unwrap_or(ChangeResult::Replaced))
     }
 
-    /// The fields that the commit has changed in the version that the agent is to end up with.
+    /// The fields that the commit has changed in the agent's target version, which is the version
+    /// after the promotion of its candidate.
     fn rolled_out_fields(&self, later: &LaterState<'_>) -> Vec<&'static VersionField> {
         let (Some(after), Some(status)) = (&self.after, &later.status) else { return Vec::new() };
         let before = self.before.as_ref().map(|before| target(before, status.on_edit())).unwrap_or_default();
         target(after, status.on_edit()).changes(&before, &self.key.namespace)
     }
 
-    /// The verdict of the first rollout of these fields that has one. Another commit can start it
-    /// again, for example with other steps.
+    /// The verdict of the first rollout of these fields that has one. There can be several
+    /// rollouts, because another commit can restart one, for example with other steps.
     fn result_of_rollouts(&self, fields: &[&VersionField], later: &LaterState<'_>) -> Option<ChangeResult> {
         let (after, status) = self.after.as_ref().zip(later.status.as_ref()).filter(|_| !fields.is_empty())?;
         let version = |manifest: &Object| target(manifest, OnEdit::RolloutAll);

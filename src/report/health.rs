@@ -65,7 +65,7 @@ impl AgentCondition {
             (Some(ConditionType::Reconciling), _) => AgentHealth::Progressing,
             // It repeats what another condition says.
             (Some(ConditionType::Stalled), _) => AgentHealth::Healthy,
-            // The agent runs. What is missing may exist already.
+            // The agent runs, and the user may already have created the missing objects.
             (Some(ConditionType::Supported), _) => AgentHealth::Healthy,
             // The version in git is not promoted. `RolloutActive` says whether that needs a
             // person.

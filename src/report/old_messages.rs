@@ -8,7 +8,7 @@ use crate::rollout::rules::waiting::WaitCause;
 use crate::rollout::status::waits_for::WaitsFor;
 
 pub(super) fn waits_for(status: &AgentStatus) -> Option<WaitsFor> {
-    // The end of the last rollout can quote any words.
+    // Cut off the result of the last rollout, which can quote any words.
     let message = status.message.split("last rollout: ").next().unwrap_or_default();
     let rollout = status.rollout.as_ref();
     let step = rollout.filter(|_| status.phase == PhaseName::Stepping);

@@ -43,7 +43,8 @@ impl AgentView {
         AgentOutlook { awaited: what, needs_person, until: next.or(until), then: Some(then) }
     }
 
-    /// What the engine has said, unless the agent has a problem. `None`: it is at rest.
+    /// The wait that the engine has reported, unless the agent has a problem. `None`: the agent is
+    /// at rest.
     fn awaited(&self) -> Option<WaitsFor> {
         let said = self.status.waits_for.clone();
         match self.health {

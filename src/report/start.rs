@@ -16,7 +16,7 @@ const IMAGES: &str = "images";
 pub struct RolloutStart {
     /// The references of stable as a spec has them. With an edit of the pods, also its `images`.
     pub stable: Value,
-    /// The same for the candidate.
+    /// The references of the candidate, in the same form as `stable`.
     pub candidate: Value,
     /// All steps in words.
     #[serde(default)]
@@ -27,7 +27,8 @@ pub struct RolloutStart {
 }
 
 impl RolloutStart {
-    /// That of the rollout in progress. `None`: there is none, or Serin 0.1.0 has started it.
+    /// The start of the rollout in progress. `None`: there is no rollout, or Serin 0.1.0 has
+    /// started it.
     pub(crate) fn of(agent: &Object, state: &RolloutState) -> Option<Self> {
         let rollout = state.active.as_ref()?;
         let (mut stable, candidate) = (Version::references_of(&rollout.baseline), rollout.version()?);

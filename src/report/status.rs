@@ -274,7 +274,7 @@ impl AgentStatus {
     }
 }
 
-/// The problems that the message of the rollout does not name, and that message.
+/// The message of the rollout, after the problems that it does not name.
 fn message(status: &AgentStatus, report: &RolloutReport) -> String {
     let of_rollout = rollout_message(report);
     let mut texts: Vec<&str> = vec![&of_rollout];

@@ -297,8 +297,8 @@ impl AgentView {
     }
 }
 
-/// The agent without a condition that says that no pod is ready. The status follows the Deployments
-/// after a few seconds.
+/// The agent without `Ready: False`. That condition can be outdated, because the status follows the
+/// Deployments only after a few seconds.
 fn without_unready_condition(agent: &Object) -> Cow<'_, Object> {
     let is_outdated = |it: &&Value| it["type"] == *ConditionType::Ready.to_string() && it["status"] == "False";
     let conditions = || agent.at("/status/conditions").and_then(Value::as_array).into_iter().flatten();
@@ -422,7 +422,8 @@ fn steps(rollout: &RolloutStatus, phase: PhaseName) -> Vec<StepView> {
             state,
             entered_at: match state {
                 StepState::Done => entered_at,
-                // The start of a pause moves by the time that does not count.
+                // Prefer the end of the previous step, because the recorded start of a pause moves
+                // by the time that does not count.
                 StepState::Current => entered_at.or(rollout.step_started_at),
                 StepState::Pending | StepState::Skipped => None,
             },

@@ -133,7 +133,7 @@ fn pack_texts(lookup: &Lookup<'_>, version: &Version) -> Result<Texts, String> {
 fn add_fields(texts: &mut Texts, path: &[&str], value: &Value) {
     let plain = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
     let (part, name, text) = match (path, value) {
-        // Each new pack changes them.
+        // Skip the fields that change with each new pack.
         (["version"] | ["prompts", _, "version"] | ["compilation"], _) => return,
         // Only their names: a default or an example can be secret.
         ([.., "variables"], variables) => {
