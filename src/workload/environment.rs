@@ -86,7 +86,7 @@ pub(super) fn a2a_only(inputs: &Inputs<'_>, facades: &Facades<'_>) -> Vec<Value>
     env.identity();
     env.value("OMNIA_FACADE_TYPE", "a2a");
     env.value("OMNIA_FACADE_PORT", facades.port());
-    // The directory, while the runtime container gets the file.
+    // This container gets the directory of the pack. The runtime container gets the file.
     env.value("OMNIA_PROMPTPACK_PATH", PACK_MOUNT);
     env.value(VARIANT, inputs.side.omnia_variant());
     env.value("OMNIA_HANDLER_MODE", facades.handler());

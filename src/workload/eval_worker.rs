@@ -121,7 +121,7 @@ fn redis(session_api: &Value) -> Option<Value> {
     from_secret.cloned().or_else(|| Some(json!({"name": "REDIS_URL", "value": url()?})))
 }
 
-/// The image from the registry and of the version of session-api.
+/// The image of the eval worker, with the registry and the version of the image of session-api.
 fn image(session_api: &str) -> String {
     let tagged = session_api.split('@').next().unwrap_or_default();
     match tagged.split_once("omnia-session-api") {

@@ -44,8 +44,8 @@ pub struct Inputs<'a> {
     pub agent: &'a Object,
     /// The side to render.
     pub side: AgentSide,
-    /// The side whose references it gets. During a promotion, the pods of the candidate run what is
-    /// in the spec, and `spec.rollout.candidate` may already be the next one.
+    /// The side whose references the pods get. During a promotion, the pods of the candidate run
+    /// the version in the spec, and `spec.rollout.candidate` may already be the next candidate.
     pub references: AgentSide,
     /// The PromptPack of this side.
     pub pack: &'a Object,
@@ -116,8 +116,8 @@ pub enum MeshUse {
 }
 
 impl WorkloadSettings {
-    /// The Workspace whose labels and annotations the pods get. They belong to its ServiceAccount,
-    /// so an agent that names another one does without them.
+    /// The Workspace whose labels and annotations the pods get. These belong to the ServiceAccount
+    /// of the Workspace, so an agent that names another account does not get them.
     pub(crate) fn pod_defaults(&self, agent: &Object) -> Option<&Workspace> {
         let named = agent.text("/spec/podOverrides/serviceAccountName");
         self.workspaces.get(agent.namespace()).filter(|_| named.is_none_or(str::is_empty))

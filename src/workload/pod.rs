@@ -160,9 +160,9 @@ pub(super) fn security_context() -> Value {
     })
 }
 
-/// Depends on the replicas of the agent and not on those of the Deployment, which change with the
-/// weight: the template must stay the same. A standalone agent always has it, so that it keeps its
-/// pod when it gets a second one.
+/// The topology spread of the pods. It depends on the replicas of the agent, because those of the
+/// Deployment change with the weight, and the template must stay the same. A standalone agent
+/// always has it, so that adding a second pod does not replace the first.
 fn topology_spread(inputs: &Inputs<'_>) -> Option<Value> {
     let spec = inputs.spec();
     let most = match Autoscaling::read(spec) {
