@@ -36,7 +36,7 @@ pub(crate) struct Build {
     pub(crate) failure: Option<Diagnostic>,
     origins: OnceLock<Origins>,
     hiding_patches: OnceLock<Vec<HidingPatch>>,
-    /// The build without these patches.
+    /// The build without the `hiding_patches`.
     pub(super) bare: OnceLock<Arc<Self>>,
 }
 

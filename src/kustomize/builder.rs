@@ -17,7 +17,7 @@ use crate::ids::{BlobId, TreePath};
 /// How many builds are kept. They share the files that they have in common.
 const MAX_KEPT: usize = 40;
 
-/// One build at a time, for the memory of the pod.
+/// Allows only one build at a time, to limit the memory that the pod needs.
 static PROGRAM: Mutex<()> = Mutex::new(());
 
 /// The builds of a source.
@@ -30,7 +30,7 @@ struct KeptBuilds {
     builds: VecDeque<Arc<Build>>,
     /// The inputs and outputs of all builds that are in use.
     texts: BTreeMap<BlobId, Weak<[u8]>>,
-    /// The paths of the outputs among them.
+    /// The paths of the outputs in `texts`.
     paths: BTreeMap<BlobId, TreePath>,
 }
 
@@ -56,7 +56,7 @@ impl Builder {
         let result = match inputs.refusal.clone() {
             Some(refusal) => Err(refusal),
             None => match program::run(&inputs) {
-                // It would delete all objects.
+                // An empty output would prune all objects.
                 Ok(output) if output.trim().is_empty() => Err(failure_of(&inputs, "its output is empty")),
                 Ok(output) => Ok(self.split(&inputs.root, &output)),
                 Err(ProgramFailure::Inputs(why)) => Err(failure_of(&inputs, &why)),
@@ -118,8 +118,9 @@ fn id_of(text: &[u8]) -> BlobId {
     BlobId::new(format!("{:032x}", u128::from_be_bytes(*digest.first_chunk().expect("32 bytes"))))
 }
 
-/// Does work that runs the program. The daemon goes on meanwhile. A command has nothing else to do,
-/// and in a simulation nothing may wait.
+/// Runs `work`, which starts the program. The daemon runs it on a blocking thread, and goes on
+/// meanwhile. Other callers run it directly, because a command has nothing else to do, and in a
+/// simulation nothing may wait.
 pub(crate) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
     match Handle::try_current() {
         Ok(runtime) if runtime.runtime_flavor() == RuntimeFlavor::MultiThread => {

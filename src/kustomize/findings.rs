@@ -47,7 +47,8 @@ impl Build {
         self.moved(diagnostic, spot.file.clone(), self.position(spot, &part))
     }
 
-    /// Does the same for the diagnostics of a commit. After a failure, nothing is known or pruned.
+    /// Applies `locate` to all diagnostics of a commit. After a failed build, the objects are
+    /// unknown, so nothing is pruned.
     pub(crate) fn explain(&self, desired: &mut Desired) {
         let mut moved = BTreeMap::new();
         for diagnostic in &mut desired.diagnostics {

@@ -15,8 +15,8 @@ use crate::object::Object;
 
 const HEADER: &str = "# Serin removes this patch when the base no longer has these values:\n";
 
-/// The parts of an agent that are hidden and revealed separately. The first that has a field
-/// counts. A version is hidden as a whole, so that no mix of two versions appears.
+/// The parts of an agent that are hidden and revealed separately. A field belongs to the first part
+/// that contains it. A version is hidden as a whole, so that no mix of two versions appears.
 const PARTS: [&str; 3] = ["/spec/rollout/candidate", "/spec", ""];
 
 /// A patch of Serin in the kustomization of the source.
@@ -78,7 +78,8 @@ pub(super) fn replace(inputs: &mut BuildInputs, old: &[HidingPatch], new: Vec<Va
     })
 }
 
-/// The entries of `patches` that make `changes` of `object`, which is `base` without them.
+/// The entries of `patches` that apply `changes` to `object`. `base` is the object without these
+/// patches.
 pub(super) fn entries(object: &Object, origin: &ObjectOrigin, base: &Value, changes: FieldChanges) -> Vec<Value> {
     let mut parts: BTreeMap<usize, FieldChanges> = BTreeMap::new();
     for (field, value) in changes {

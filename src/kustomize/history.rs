@@ -13,7 +13,7 @@ use super::write_back::Overlay;
 use crate::git::{FileVersion, LastChange, Repository, RepositoryError};
 use crate::ids::{BlobId, CommitSha, TreePath};
 
-/// How many commits and how many builds a search without an end may need.
+/// The limits on commits and on builds for a search that has no commit to stop at.
 const MAX_COMMITS: usize = 200;
 const MAX_BUILDS: usize = 20;
 
@@ -56,7 +56,8 @@ impl BuiltCommits {
         Arc::clone(&self.builder.lock())
     }
 
-    /// Takes over the builds of others. A commit may stand for another working tree there.
+    /// Takes over the builds of another source. Does not take its map of commits, where a commit
+    /// may stand for another working tree.
     pub(crate) fn reuse(&self, others: &Self) {
         *self.builder.lock() = others.builder();
     }
@@ -90,7 +91,7 @@ impl BuiltCommits {
     pub(crate) async fn file_at(&self, commit: &CommitSha, path: &TreePath) -> Result<Option<BlobId>, RepositoryError> {
         match self.at(commit).await {
             Ok(build) => Ok(build.files.get(path).map(|file| file.id.clone())),
-            // The directory is newer.
+            // The commit does not have the directory yet.
             Err(RepositoryError::NotFound { .. }) => Ok(None),
             Err(error) => Err(error),
         }
@@ -131,7 +132,7 @@ impl BuiltCommits {
                 (None, _) => return Ok(versions),
             }
         }
-        // Nobody must search on from there.
+        // Remove the last parent, so that no caller searches beyond the limits.
         versions.last_mut().into_iter().for_each(|oldest| oldest.parent = None);
         Ok(versions)
     }

@@ -16,7 +16,7 @@ use crate::object::{Kind, Object, ObjectKey};
 /// The lists whose entries can have a `target`.
 const TARGETED: [&str; 2] = ["patches", "patchesJson6902"];
 
-/// A reference that has kept the name from which `kustomize` has renamed its object.
+/// A reference that still has the old name of an object that `kustomize` has renamed.
 pub(crate) struct StaleReference {
     /// The built file with the reference.
     pub(crate) file: TreePath,
@@ -44,7 +44,7 @@ impl Overlay {
             for (i, entry) in std::mem::take(entries).into_iter().enumerate() {
                 let in_file = super::resolve(&inputs.root, text(&entry["path"])).and_then(|it| inputs.files.get(&it));
                 let patch = in_file.map_or(text(&entry["patch"]).into(), |it| String::from_utf8_lossy(it));
-                // A deleted object takes its mark with it.
+                // Skip patches with `$patch`. They can delete an object, and its mark with it.
                 if entry["target"].is_object() && !patch.contains("$patch") {
                     let mark = format!("serin-probe-{list}-{i}-x");
                     let probe = json!([{"op": "add", "path": format!("/{mark}"), "value": "x"}]);
@@ -97,7 +97,7 @@ impl Build {
         for (_, agent) in self.objects().filter(|(_, object)| object.is_of(&Kind::AGENT_RUNTIME)) {
             for (path, image) in images(&agent).map(|it| (it.path, it.text)) {
                 let mut named: Vec<_> = entries.iter().filter(|(_, it)| it["name"] == image_parts(image)[0]).collect();
-                // The overlay has the last word.
+                // The entries of the overlay take precedence over those of its bases.
                 if named.iter().any(|(spot, _)| spot.file == own) {
                     named.retain(|(spot, _)| spot.file == own);
                 }
@@ -129,11 +129,12 @@ impl Build {
         unused.map(warning).collect()
     }
 
-    /// The generated objects that nothing names. With its hash, nothing outside of the build can.
+    /// The generated objects that nothing in the build names. Their names have a hash, so nothing
+    /// outside of the build can name them.
     fn unused_generators(&self) -> Vec<Diagnostic> {
         let unused = self.objects().filter_map(|(path, object)| {
             let origin = self.origin(&object).filter(|it| it.is_generated() && !it.was_named(object.name()))?;
-            // A reference that has not followed it has its own warning.
+            // The declared name counts as a use too, because a stale reference has its own warning.
             let names = [object.name(), &format!(": {}\n", origin.declared_name())].map(str::to_owned);
             let is_named = |text: &[u8]| names.iter().any(|name| String::from_utf8_lossy(text).contains(name));
             self.texts().all(|(other, text)| other == path || !is_named(text)).then(|| {

@@ -1,5 +1,6 @@
 //! Which documents make an object. `kustomize` does not say which patch has set a field, so this
-//! follows its rules. A mistake here changes no wrong field, because a build proves each edit.
+//! follows its rules. A mistake here cannot change the wrong field, because a build checks each
+//! edit.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -177,7 +177,7 @@ pub(super) fn image_entry(inputs: &BuildInputs, image: &str) -> Option<Spot> {
     Some(Spot::new(&file, 0, format!("/images/{index}")))
 }
 
-/// An image after an entry of `images` for it.
+/// The result of applying an entry of `images` to an image.
 pub(super) fn with_entry(image: &str, entry: &Value) -> String {
     let [name, old_tag, old_digest] = image_parts(image);
     let (tag, digest) = match (text(&entry["newTag"]), text(&entry["digest"])) {

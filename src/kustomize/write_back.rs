@@ -63,7 +63,7 @@ pub(crate) struct Overlay {
 /// One way to write an edit.
 #[derive(Clone, Copy)]
 struct Approach {
-    /// Otherwise all fields get a patch of Serin.
+    /// Whether to edit the overlay's own files. Otherwise, all fields get a patch of Serin.
     edits_own_files: bool,
     /// Whether references get the names of objects as they are declared, without a prefix.
     uses_declared_names: bool,
@@ -143,8 +143,9 @@ impl Overlay {
                         setter.write(&mut inputs, &part, &written(&part, value))?;
                     }
                 }
-                // A patch would give it the text "null". The annotations of a rollout name it, so
-                // they mean nothing after its end.
+                // A patch cannot remove an annotation, and would set it to the text "null". So
+                // leave it. The annotations of a rollout contain its id, and have no effect after
+                // its end.
                 None if value.is_null() && below(&field, ANNOTATIONS).is_some() => {
                     put(&mut intended, &field, before(&field));
                 }
@@ -314,8 +315,8 @@ impl Overlay {
         self.patches_at(path).into_iter().flat_map(fields).collect()
     }
 
-    /// Removes the patches whose hidden values the base no longer has. Returns the agent without
-    /// them too. `None`: there are none.
+    /// Removes the patches whose hidden values the base no longer has. Also returns the agent
+    /// without these patches. `None`: there are no such patches.
     pub(crate) fn follow_base(&self, path: &TreePath) -> Result<Option<(Self, Object)>, WriteFailure> {
         let (own, mut moved) = (self.patches_at(path), Vec::new());
         let version = self.patches_of_version(&own, path);
@@ -339,8 +340,8 @@ impl Overlay {
         Ok(after.build.object(path).map(|agent| (after, agent)))
     }
 
-    /// The patches that hide one failed version together: those of the generated objects among
-    /// `own`, and those of the versions of all agents that name one.
+    /// The patches that together hide one failed version. These are the patches of the generated
+    /// objects in `own`, and the version patches of all agents that name one of these objects.
     fn patches_of_version<'a>(
         &'a self,
         own: &[(&TreePath, HidingPatch)],
@@ -360,7 +361,8 @@ impl Overlay {
         let inputs = &self.build.inputs;
         let own = Spot::new(&inputs.own_kustomization(), 0, "").read(inputs);
         let approach = Approach { edits_own_files: false, uses_declared_names: false };
-        // Then a patch of Serin has the last word, and no build is needed.
+        // If no field acts after the patches, a patch of Serin always takes effect, and no build is
+        // needed.
         if AFTER_PATCHES.iter().all(|field| own[field].is_null()) && self.edited(path, &old, &new, approach).is_ok() {
             return Ok(());
         }
