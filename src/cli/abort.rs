@@ -40,7 +40,7 @@ fn plan(agent: &AgentInGit) -> Result<PlannedCommit, Failure> {
     Ok(PlannedCommit { edit, effect, during_freeze: DuringFreeze::GoesOn, notes: Vec::new(), hint: None })
 }
 
-/// How to undo a promotion. It may be in progress.
+/// How to undo a promotion, which may still be in progress.
 fn undo_hint(agent: &AgentInGit) -> String {
     if agent.rolls_out_edits() {
         return "to return to the version from before, revert the commit that has changed it".to_owned();

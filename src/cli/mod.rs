@@ -158,7 +158,7 @@ fn run_command() -> Result<ExitStatus, Failure> {
     if let Command::Demo(args) = &command {
         return demo::run(args, &log);
     }
-    // A simulated cluster has the same log as a real one, and nobody wants to read it.
+    // These commands start no log. A simulated cluster would log as much as a real one.
     match &command {
         Command::Preview(args) => return preview::run(args, &given, &environment),
         Command::Test(args) => return test::run(args, &environment),

@@ -70,7 +70,7 @@ enum TestFailure {
     /// It cannot run.
     #[error("{0}")]
     Invalid(String),
-    /// The timeline is another one. Has the diff.
+    /// The timeline differs. Has the diff.
     #[error("{0}")]
     Different(String),
 }

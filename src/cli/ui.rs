@@ -38,7 +38,8 @@ Examples:
 const REPO_HELP: &str =
     "Repository with the history of the agents: a URL or a clone [default with --from-git: the current directory]";
 
-/// What a change is read from, besides the objects of `serin status`.
+/// The kinds that the page reads to show what a rollout changes, besides the objects of
+/// `serin status`.
 const REFERENCES: [Kind; 4] = [Kind::PROMPT_PACK, Kind::CONFIG_MAP, Kind::PROVIDER, Kind::TOOL_REGISTRY];
 
 /// When a fetch takes longer, the page says that it may be old.
@@ -133,7 +134,8 @@ fn set_sources(report: &SharedReport, serin: &SerinStates, selection: &Selection
     (report.sources, report.warnings) = (sources, serin.warnings(selection));
 }
 
-/// Reads whether Serin runs, as `serin status --watch` does: at a pace that no page changes.
+/// Reads whether Serin runs, as `serin status --watch` does. The interval is fixed, however many
+/// pages are requested.
 async fn follow_serin(server: ApiServer, selection: Selection, report: SharedReport) {
     loop {
         tokio::time::sleep(FETCH_INTERVAL).await;

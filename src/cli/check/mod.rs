@@ -103,7 +103,7 @@ pub struct CheckReport {
     pub files: usize,
     /// The number of objects in them, valid or not.
     pub objects: usize,
-    /// What a change does that is not wrong, but may surprise.
+    /// Effects of the change that are not wrong, but may surprise.
     pub notes: Vec<String>,
 }
 

@@ -50,7 +50,7 @@ pub(super) struct UnpushedCommit {
     base: CommitSha,
     /// The files as they were before, which may have had uncommitted changes. `None`: a new file.
     before: BTreeMap<TreePath, Option<Vec<u8>>>,
-    /// What the user had staged of these files, in the format of `git ls-files --stage`.
+    /// The entries of these files in the user's index, in the format of `git ls-files --stage`.
     staged: String,
 }
 
@@ -265,8 +265,8 @@ impl UserClone {
         run_git(self.git(commit).args(paths())).map_err(not_ready)
     }
 
-    /// Stores the files that a hook has changed, or a person while the hook was running. Returns
-    /// where they are.
+    /// Stores the files that were changed during the commit, by a hook or by a person while the
+    /// hook ran. Returns where they are.
     fn keep_changes(&self, files: &FileContents) -> Result<Vec<String>, Failure> {
         let mut kept = Vec::new();
         for (path, written) in files {
@@ -278,7 +278,8 @@ impl UserClone {
         Ok(kept)
     }
 
-    /// A file of a commit that was not planned. A hook may add all files that the user has changed.
+    /// A file that the commit has although it was not planned. A hook may add all files that the
+    /// user has changed.
     pub(super) fn added_file(&self, new: &UnpushedCommit) -> Result<Option<String>, Failure> {
         let changed = self.read(&["diff", "--name-only", "-z", new.base.as_str(), new.commit.as_str()])?;
         let is_planned = |path: &str| new.before.contains_key(&TreePath::new(path));

@@ -135,7 +135,7 @@ impl DecidingCluster {
             Err(failure) => failure,
         };
         let given = self.status_branch.iter().fold(given.clone(), |given, branch| {
-            // Otherwise, the repository must have only one.
+            // Without a known status branch, the repository must have only one.
             given.with("statusBranch.name", branch.as_str())
         });
         status_on_branch(agent, &given, environment).await.map_err(|on_branch| {
@@ -166,8 +166,8 @@ impl DecidingCluster {
 type Decider<'a> = (&'a BranchName, &'a ClusterRecord);
 
 impl Destination {
-    /// The cluster that decides about the file. `source` is that of the live agent, and `own` the
-    /// status branch of its cluster. `None`: unknown.
+    /// The cluster that decides about the file. `source` is the source of the live agent, and `own`
+    /// is the status branch of its cluster. `None`: unknown.
     fn decider(&self, source: Option<&SourceStatus>, own: Option<&BranchName>) -> Result<Option<Decider<'_>>, Failure> {
         match (source, own) {
             // The cluster has no status branch, so the others say nothing about it.

@@ -144,7 +144,7 @@ impl AgentInGit {
     pub(crate) fn check_rollout_of(&self, candidate: &str) -> Result<(), Failure> {
         let Some(rollout) = self.rollout() else { return Ok(()) };
         let on_trial = self.as_applied().on_trial().unwrap_or_default();
-        // Without a version, it depends on the PromptPacks in the cluster.
+        // If the candidate pins no version, its version depends on the PromptPacks in the cluster.
         let started = rollout.candidate_version.split(' ').next().unwrap_or_default();
         let has_its_pack = on_trial.pack_ref().version.is_none_or(|version| is_same_version(&version, started));
         let digest = on_trial.known_digest(&self.key.namespace).filter(|_| on_trial.has_pods());
@@ -240,7 +240,7 @@ pub(crate) struct PlannedCommit {
     pub(crate) edit: ManualEdit,
     /// What happens to traffic when Serin fetches the commit, as the end of a sentence.
     pub(crate) effect: String,
-    /// Whether that waits for the end of a freeze.
+    /// Whether the effect waits for the end of a freeze.
     pub(crate) during_freeze: DuringFreeze,
     /// What the user may not expect.
     pub(crate) notes: Vec<String>,
@@ -279,7 +279,8 @@ pub(crate) fn run(
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(Failure::internal)?;
     let (manifest, cluster, planned, message, lost, rollout) = runtime.block_on(async {
         let mut manifest = AgentManifest::find(clone.root(), tip.clone(), &selection, &given, environment).await?;
-        // Before the status branch is fetched, which can make the clone shallow.
+        // Read the history before the status branch is fetched, because that fetch can make the
+        // clone shallow.
         let earlier = if depth == CloneDepth::All { manifest.earlier_versions().await? } else { Vec::new() };
         let live = find_live_agent(&manifest.agent, &given, environment).await;
         let source = live.as_ref().ok().and_then(|live| live.source.as_ref());
@@ -337,7 +338,8 @@ pub(crate) fn run(
     let commit = ManualCommit { planned_at: &tip, message: &message, paths: &paths, aborts };
     args.commit.finish(&clone, &cluster, &commit, (&given, environment), || {
         check_unchanged()?;
-        // Git may have converted the line endings, so these are not the files in the commit.
+        // Read the working tree and not the commit, because git may have converted the line
+        // endings.
         let read = |path: &TreePath| {
             let file = clone.root().join(path.as_str());
             let text = fs::read(&file).map_err(|error| not_ready(format!("cannot read {}: {error}", file.display())));

@@ -1,5 +1,5 @@
-//! What Serin follows in a repository. Commands take the settings of that source from its status
-//! branch or from the cluster, unless flags or variables set them.
+//! Finds the sources that Serin follows in a repository. Commands take the settings of a source
+//! from its status branch or from the cluster, unless flags or variables set them.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -30,11 +30,11 @@ const MAX_BYTES: u64 = 4 << 20;
 pub(crate) enum Reach {
     /// The status branches that the clone has.
     Clone,
-    /// Also those that the user's own git can fetch.
+    /// Also the status branches that the user's own git can fetch.
     Git,
     /// Also the cluster.
     GitAndCluster,
-    /// The same for a command that reads `--repo` with the credentials in its flags.
+    /// Like `GitAndCluster`, for a command that reads `--repo` with the credentials in its flags.
     MirrorAndCluster,
 }
 
@@ -50,8 +50,8 @@ struct Place {
     checked_out: Option<BranchName>,
 }
 
-/// The settings `given`, and those of the source that has `directory`, by default the current one.
-/// What cannot be read has its default.
+/// The settings `given`, completed with the settings of the source that has `directory`, by default
+/// the current directory. A setting that cannot be read keeps its default.
 pub(crate) fn with_followed(
     given: &GivenSettings,
     environment: &Environment,
@@ -85,7 +85,7 @@ pub(crate) fn with_followed(
     let mut taken = settings_of(&records, given.text(BRANCH), &place);
     taken.retain(|(key, _)| given.text(key).is_none());
     let given = taken.iter().fold(given.clone(), |given, (key, value)| given.with_items(key, value));
-    // These decide which files count.
+    // Show the branch and the path, because they decide which files count.
     let shown = taken.iter().filter(|(key, _)| [BRANCH, PATH].contains(key));
     let shown: Vec<String> =
         shown.map(|(key, value)| format!("{} {value}", key.trim_start_matches("sources[]."))).collect();
@@ -101,7 +101,8 @@ pub(crate) async fn followed_branch(repository: &dyn Repository, status_branch: 
     settings_of(&records, None, &Place::default()).pop().map(|(_, branch)| branch)
 }
 
-/// The settings on which all sources agree that a command in this place can mean, without defaults.
+/// The settings, other than defaults, on which the sources agree. Only the sources that a command
+/// in this `place` can mean count.
 fn settings_of(records: &[SourceRecord], branch: Option<&str>, place: &Place) -> Vec<(&'static str, String)> {
     let has_branch =
         |record: &&SourceRecord| branch.is_none_or(|it| record.branch.as_ref().is_some_and(|own| own.as_str() == it));

@@ -27,7 +27,8 @@ pub(crate) fn load_checkout(checkout: Checkout, options: &SourceOptions) -> Resu
 }
 
 /// Adds warnings about overlay entries that have no effect, and about those `agents` whose
-/// decisions cannot be written to it. They replace what is `found` about the same references.
+/// decisions cannot be written to it. These warnings replace the diagnostics in `found` about the
+/// same references.
 pub(crate) fn check_overlay(
     loaded: &LoadedCommit,
     agents: impl Iterator<Item = ObjectKey>,

@@ -89,7 +89,7 @@ impl PublishedPacks {
         let mut published = tip;
         for parent in versions.get(file).into_iter().flatten().filter_map(|version| version.parent.as_ref()) {
             let before = match self.source.load(parent).await {
-                // The directory is newer.
+                // The commit does not have the directory yet.
                 Err(RepositoryError::NotFound { .. }) => break,
                 before => before?,
             };
@@ -98,7 +98,7 @@ impl PublishedPacks {
                 continue;
             }
             if in_use(&before.desired).changed_by(&old, &published).is_none() {
-                // It was a draft until then.
+                // No agent used the version before this commit, so it was still a draft.
                 break;
             }
             published = old;

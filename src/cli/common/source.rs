@@ -33,8 +33,8 @@ pub(crate) fn find_source<'a>(
     Err(Failure::message(ExitStatus::Usage, message))
 }
 
-/// The source that `--source` names. Without a settings file (`config`), this is its name in the
-/// daemon.
+/// The source that `--source` names. Without a settings file (`config`), the flag gives the name
+/// that the source has in the daemon.
 pub(crate) fn source_of(
     settings: &Settings,
     config: Option<&str>,
@@ -58,7 +58,8 @@ pub(crate) fn on_edit_note(desired: &Desired, live: impl Fn(&AgentKey) -> Option
     Some(format!("a setting of the source rolls out edits of {agent}; to see that, add --on-edit {value} or --config"))
 }
 
-/// Whether two addresses can name the same repository. It may have one for https and one for ssh.
+/// Whether two addresses can name the same repository. A repository may have one address for https
+/// and one for ssh.
 pub(crate) fn is_same_repository(a: &str, b: &str) -> bool {
     let [a, b] = [a, b].map(|address| RepoAddress::parse(address, Path::new("/")));
     matches!((a, b), (Ok(a), Ok(b)) if a.has_path_of(&b))

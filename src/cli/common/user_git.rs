@@ -25,7 +25,7 @@ pub(crate) fn read_git(command: &mut Command) -> Result<String, String> {
 
 /// Runs a git command that may talk to the user: a hook, or a program that signs.
 pub(crate) fn run_git(command: &mut Command) -> Result<(), String> {
-    // The result of Serin is on stdout.
+    // Redirect the output of git, because stdout is for the result of Serin.
     let status = command.stdout(io::stderr()).status().map_err(|error| cannot_run(&error))?;
     if status.success() { Ok(()) } else { Err(format!("{} failed", name_of(command))) }
 }

@@ -61,7 +61,7 @@ fn without_server_fields(object: &Object) -> Map<String, Value> {
     fields.remove("status");
     if let Some(Value::Object(metadata)) = fields.get_mut("metadata") {
         metadata.retain(|name, _| !SERVER_METADATA.contains(&name.as_str()));
-        // It changes with each change, and says nothing more.
+        // This hash changes with every other change, so it adds nothing to the diff.
         if let Some(annotations) = metadata.get_mut("annotations").and_then(Value::as_object_mut) {
             annotations.remove(APPLIED_ANNOTATION);
         }

@@ -60,7 +60,8 @@ impl ClusterReader for ClusterAfterSync<'_> {
             return Ok(Some(Arc::clone(object)));
         }
         match self.cluster.get(key).await {
-            // Their absence only hides name conflicts, and few people may read them.
+            // Few people may read these kinds, and without them the outlook only misses name
+            // conflicts.
             Err(ClusterError::Forbidden { kind, .. })
                 if [Kind::SERVICE_ACCOUNT, Kind::ROLE, Kind::ROLE_BINDING].contains(&kind) =>
             {

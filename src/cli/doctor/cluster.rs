@@ -27,8 +27,8 @@ const MAX_CLOCK_DIFFERENCE: SignedDuration = SignedDuration::from_secs(10);
 /// How many questions are asked at the same time.
 const CONCURRENT_QUESTIONS: usize = 16;
 
-/// Checks the cluster, and the rights of `user` in it. `None`: those of the connection. Skips what
-/// depends on a failed check. Also returns the agents in the cluster.
+/// Checks the cluster, and the rights of `user` in it. `None`: the user of the connection. Skips
+/// the checks that depend on a failed check. Also returns the agents in the cluster.
 pub(super) async fn check(
     connection: &Connection,
     user: Option<&str>,
@@ -131,7 +131,7 @@ async fn examine(
             Ok(missing) => {
                 checks.extend(rights::judge(tenant.as_deref().unwrap_or(&user), needed.len(), &missing));
             }
-            // Serin may not act as the tenant, as the check of its own rights says.
+            // Serin may not impersonate the tenant. The check of its own rights reports that.
             Err(ClusterError::Forbidden { .. }) if tenant.is_some() => {}
             Err(error) => return Err(error),
         }

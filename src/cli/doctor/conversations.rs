@@ -1,4 +1,5 @@
-//! Whether Serin can hold the test conversations of the agents in the cluster. It holds none.
+//! Whether Serin can hold the test conversations of the agents in the cluster. The check itself
+//! holds no conversation.
 
 use std::sync::Arc;
 

@@ -45,7 +45,8 @@ fn kind(name: &'static str) -> Kind {
     Kind { kind: name.into(), ..Kind::HTTP_ROUTE }
 }
 
-/// The status of the agent reports a route that cannot be read.
+/// The Gateways of an agent. Ignores a route that cannot be read, because the status of the agent
+/// reports it.
 async fn gateways_of(cluster: &dyn ClusterReader, agent: &Object) -> Vec<ObjectKey> {
     let Some(GatewaySpec { routing, mut parents, .. }) = agent.at(FIELD).map(GatewaySpec::read) else {
         return Vec::new();

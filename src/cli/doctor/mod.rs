@@ -123,7 +123,8 @@ fn check_recipient(recipient: &RecipientSettings) -> DoctorCheck {
     }
 }
 
-/// Checks what Serin needs for webhooks. Whether the git host reaches it shows only a delivery.
+/// Checks what Serin needs for webhooks. Only a real delivery can show whether the git host reaches
+/// Serin.
 fn check_webhooks(settings: &Settings) -> Vec<DoctorCheck> {
     let check = |source: &SourceSettings| {
         let secret = source.webhook.as_ref()?;

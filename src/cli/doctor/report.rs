@@ -15,16 +15,16 @@ use crate::text::{counted, one_line, without_controls};
 pub(super) enum CheckResult {
     Ok,
     Failed,
-    /// Only the daemon's work will show it.
+    /// The result is not known until the daemon runs.
     Unknown,
 }
 
 /// One check. Scripts read it with `-o json`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(super) struct DoctorCheck {
-    /// What is checked: `cluster`, `clock`, `crds`, `gateway`, `rights`, `sessions`,
-    /// `conversations`, `credentials`, `git read`, `git push`, `clusters`, `manifests`, `webhook`
-    /// or `images`.
+    /// What is checked: `cluster`, `clock`, `crds`, `gateway`, `permissions`, `namespaces`,
+    /// `sessions`, `conversations`, `credentials`, `git read`, `git push`, `git host`, `clusters`,
+    /// `manifests`, `webhook`, `notification` or `images`.
     pub(super) check: &'static str,
     pub(super) result: CheckResult,
     pub(super) message: String,

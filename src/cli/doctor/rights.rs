@@ -153,7 +153,8 @@ pub(super) fn needed_rights(
     needed
 }
 
-/// Only some clusters require it, and only after a restore from a backup.
+/// Whether a right is only needed to adopt objects after a restore from a backup. Only some
+/// clusters require it.
 fn is_for_adoption(right: &AccessRight) -> bool {
     right.verb == "delete"
         && ["services", "serviceaccounts", "roles", "rolebindings"].contains(&right.resource.as_str())

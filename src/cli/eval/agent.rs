@@ -19,7 +19,7 @@ pub(super) fn credentials(headers: &[String], token: Option<String>) -> Result<A
     Credentials::of_headers(all).map(Arc::new).map_err(|why| invalid("--header or SERIN_AGENT_TOKEN", &why))
 }
 
-/// The agent `name` at a URL. What the URL leaves open comes from `query`.
+/// The agent `name` at a URL. Settings that the URL does not have come from `query`.
 pub(super) fn endpoint(
     url: &str,
     query: &ConversationQuery,

@@ -55,7 +55,7 @@ pub(super) struct CaseReport {
     baseline: Option<AttemptReport>,
 }
 
-/// What one agent has made of a case.
+/// The result of one case for one agent.
 #[derive(Serialize)]
 struct AttemptReport {
     result: EvalResult,

@@ -76,8 +76,9 @@ impl ClonedManifests<'_> {
         Ok(CopiedVersion { pack, version, restored: Vec::new(), files, users: None, notes })
     }
 
-    /// Reads the files of a pack. Beside a `pack.json`, only those of the ConfigMap belong to it,
-    /// unless its agents are standalone containers. Otherwise the whole directory does.
+    /// Reads the files of a pack. If the directory has a `pack.json`, only the files of the
+    /// ConfigMap belong to the pack. Otherwise, or if its agents are standalone containers, the
+    /// whole directory does.
     fn files(
         &self,
         directory: &Path,

@@ -200,7 +200,8 @@ async fn on_edit_of_source(
         let status =
             cluster.status_of(agent, find_live_agent(agent, given, environment).await, given, environment).await;
         match status.map(|status| status.on_edit()) {
-            // The others most likely have the same source, and a candidate is never wrong.
+            // Stop asking. The other agents most likely have the same source, and a candidate is
+            // never wrong.
             Ok(OnEdit::Apply) | Err(_) => break,
             Ok(setting) => found.insert(agent.clone(), setting),
         };

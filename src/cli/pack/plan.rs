@@ -51,7 +51,7 @@ pub(super) struct PlannedVersion {
     pub(super) pack_file: TreePath,
     /// The agents whose candidate it becomes.
     pub(super) agents: Vec<AgentKey>,
-    /// Those of them whose manifest does not say which edits are rolled out.
+    /// The agents among `agents` whose manifest does not say which edits are rolled out.
     pub(super) without_on_edit: Vec<AgentKey>,
     /// The files of these agents, without those of the pack. They must not have other changes.
     pub(super) agent_files: BTreeSet<TreePath>,
@@ -97,7 +97,8 @@ pub(super) async fn plan(
     let paths = planned.files.keys().chain(planned.sources.keys());
     planned.before = contents(&*in_git, base, paths).await.map_err(repository_failure)?;
     manifests.check_other_changes(&planned)?;
-    // A new file joins the others in git. Otherwise the next version of a colleague would lack it.
+    // Commit a new file if the other prompts are in git. Otherwise the next version that a
+    // colleague publishes would lack it.
     let is_in_git = planned.sources.keys().any(|path| planned.before.contains_key(path));
     let is_committed = |(path, text): &(TreePath, Vec<u8>)| match planned.before.get(path) {
         Some(before) => before != text,
@@ -107,8 +108,8 @@ pub(super) async fn plan(
     Ok(planned)
 }
 
-/// The same for a source that is built. It starts from the commit, because the user may have edited
-/// the files of a published version. They get their contents back.
+/// Like `plan`, for a source that is built. Starts from the commit, because the user may have
+/// edited the files of a published version. These files get their contents back.
 async fn plan_in_overlay(
     request: &PublishRequest,
     root: &Path,

@@ -35,7 +35,8 @@ impl ClonedManifests<'_> {
             if found.is_empty() {
                 continue;
             }
-            // What the user has written has the old version, but the lines to correct.
+            // Prefer the problems in the files as the user wrote them. These have the old version,
+            // but also the lines to correct.
             let written = self.problems_as_written(&check, new, directory)?;
             let problems = if written.is_empty() { found.iter().map(without_place).collect() } else { written };
             let why = format!("cannot publish {title}: the pack is invalid\n{}", problems.join("\n"));
@@ -68,8 +69,8 @@ impl ClonedManifests<'_> {
     }
 }
 
-/// What the agents need that get the new version: as their candidate, or from a release channel. If
-/// none does, what all `users` of the pack need.
+/// The checks for the agents that get the new version, as their candidate or from a release
+/// channel. If no agent gets it, the checks for all `users` of the pack.
 fn checks(users: &[Arc<Object>], new: &NewPackVersion) -> BTreeSet<PackCheck> {
     let gets_it = |agent: &Arc<Object>| {
         new.agents.contains(&agent.agent_key()) || agent.text("/spec/promptPackRef/version").is_none()

@@ -86,8 +86,9 @@ fn manifest_of(live: &Object, loaded: &LoadedCommit, all_live: &[Arc<Object>]) -
             applied.merge(&json!({"spec": {"rollout": {"candidate": null}}}));
         }
     } else if AgentCondition::of_edit_on_trial(live).is_some() {
-        // Serin 0.1.0 does not note the edit. If the manifest still translates to the spec, it
-        // is the one. Otherwise, the candidate most likely was an edit of the spec.
+        // Serin 0.1.0 does not note the edit. If the manifest in git still translates to the live
+        // spec, it is the applied manifest. Otherwise, the candidate most likely was an edit of the
+        // spec.
         let manifest = loaded.desired.objects.get(&live.key()).map(|manifest| manifest.object());
         let is_applied = |manifest: &Arc<Object>| {
             cluster_manifest(Arc::clone(manifest), all_live).object.at("/spec") == applied.at("/spec")

@@ -55,7 +55,7 @@ pub(super) struct AgentPreview {
     pub(super) timeline: Vec<Moment>,
     /// The time until the last change, in seconds.
     pub(super) earliest_end: i64,
-    /// The same, if each pod takes almost as long as it may.
+    /// Like `earliest_end`, if each pod takes almost as long as it may.
     pub(super) latest_end: i64,
     /// The last message of the agent, or why it does not change.
     pub(super) message: String,

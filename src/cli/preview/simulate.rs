@@ -241,7 +241,8 @@ impl<'a> Run<'a> {
         if let (Some(branch), Some(status)) = (status_branch, push.status) {
             // A new cluster takes over what the status branch has, such as rejected candidates.
             let mut status = status.clone();
-            // A person has removed these from git, so they start again if they are back.
+            // Forget the rejected versions that a person has removed from git. They start again if
+            // the push adds them.
             if let Some(state) = &mut status.state {
                 state.forget_removed_rejections();
             }
@@ -267,8 +268,8 @@ impl<'a> Run<'a> {
     }
 
     /// Runs the passes that are due. Stops at the start of a rollback, which takes no simulated
-    /// time and would have no row. If the rollout starts again, that is of interest only if stable
-    /// needs pods back.
+    /// time and would have no row. A rollback that only restarts the rollout is of interest only if
+    /// stable needs pods back.
     fn settle(&mut self) {
         let agent = self.push.agent;
         let lacks_pods = |simulation: &Simulation| {

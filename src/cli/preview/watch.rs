@@ -40,7 +40,7 @@ pub(super) async fn run(
             let is_of_git = path.components().any(|part| part.as_os_str() == ".git");
             !is_of_git && (path.extension().is_none() || is_manifest(&TreePath::new(path.to_string_lossy())))
         };
-        // After too many changes, any file may be another one.
+        // If the watcher has dropped events, any file may have changed.
         let all = event.need_rescan().then(|| PathBuf::from(ANY));
         for path in event.paths.into_iter().filter(is_relevant).chain(all) {
             // The receiver is gone at the end of the command.

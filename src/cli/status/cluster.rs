@@ -70,14 +70,15 @@ impl LiveAgents {
         let namespace = selection.namespace.as_deref();
         let agents = cluster.list(&Kind::AGENT_RUNTIME, namespace).await.map_err(cluster_failure)?;
         let mut objects = cluster.list(&Kind::DEPLOYMENT, namespace).await.map_err(cluster_failure)?;
-        // Without them, the pods tell the weight.
+        // Without routes and Services, the weight follows from the pods.
         for kind in RouterKind::of_routes().chain([Kind::SERVICE]) {
             objects.extend(match cluster.list(&kind, namespace).await {
                 Err(ClusterError::NotServed { .. } | ClusterError::Forbidden { .. }) => Vec::new(),
                 listed => listed.map_err(cluster_failure)?,
             });
         }
-        // Last, because Serin writes the state first. So no traffic is newer than its step.
+        // Read the state last. Serin writes it first, so the traffic that was read is never ahead
+        // of the step.
         objects.extend(match cluster.list(&Kind::AGENT_ROLLOUT, namespace).await {
             // Without this CRD, no rollout starts, and the status of the agents says so.
             Err(ClusterError::NotServed { .. }) => Vec::new(),

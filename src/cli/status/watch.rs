@@ -97,7 +97,7 @@ pub(crate) fn repeated(error: Option<String>, failures: &mut u32) -> Option<Stri
 /// The watches of the selected agents.
 pub(crate) struct WatchedCluster {
     pub(crate) server: ApiServer,
-    /// The same server, for what is read from time to time.
+    /// The same server without watches, for periodic reads.
     pub(crate) unwatched: ApiServer,
     pub(crate) serin: SerinStates,
 }

@@ -24,7 +24,8 @@ pub(super) struct ManifestReader {
 }
 
 impl ManifestReader {
-    /// Only Serin knows its rules and policies, so this also reads what they would refuse.
+    /// Opens the source with all kinds allowed and without policies, because only the daemon knows
+    /// the real ones. So this also reads manifests that the daemon would refuse.
     pub(super) fn new(clone: &Path, record: &SourceRecord, commit: &CommitSha) -> Result<Self, RepositoryError> {
         let checkout = Checkout::find(clone)?.at(commit.as_str())?.allow_missing();
         let mut options: SourceOptions = source("default", record.path.as_str());

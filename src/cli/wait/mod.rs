@@ -146,7 +146,7 @@ impl Poll<'_> {
     fn fetch_after_pause(&mut self, patterns: &[String]) {
         let pause = (self.started.elapsed() / 10).clamp(FIRST_POLL, SLOWEST_POLL);
         std::thread::sleep(self.time_left().map_or(pause, |left| left.min(pause)));
-        // An outage is no result.
+        // A failed fetch does not end the wait.
         let error = self.clone.fetch_branches(patterns, CloneDepth::All).err();
         if let Some(why) = error.as_ref().filter(|_| !self.is_failing) {
             print_note(&format!("warning: {why}; trying again"));

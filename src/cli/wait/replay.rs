@@ -35,7 +35,7 @@ pub(super) struct FollowedSource {
     broken: Vec<(String, ChangeResult)>,
     /// The last commit of the status branch that was read.
     read: Option<CommitSha>,
-    /// The histories that were read. `None`: of an earlier commit.
+    /// The histories that were read. `None`: the rollout belongs to an earlier commit.
     histories: BTreeMap<BlobId, Option<RolloutHistory>>,
 }
 
