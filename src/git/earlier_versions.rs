@@ -12,8 +12,8 @@ use crate::ids::{BlobId, CommitSha, TreePath};
 const MAX_SEARCHES: usize = if cfg!(test) { 100 } else { 1_000_000 };
 
 /// The versions that each file had since it was last created, newest first. Follows the first
-/// parent of each merge, as the branch did. Paths that were a directory are missing in the result,
-/// and those whose history is too long.
+/// parent of each merge, as the branch did. A path is missing in the result if it was a directory,
+/// or if its history is too long.
 ///
 /// Also returns whether the history is complete. In a shallow repository, it may end too early;
 /// files that existed until then are missing in the result.

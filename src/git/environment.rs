@@ -41,12 +41,12 @@ const SETTINGS: [(&str, &str); 11] = [
     // Each thread needs memory of its own, and so does the comparison of large files.
     ("pack.threads", "1"),
     ("core.bigFileThreshold", "16m"),
-    // Unfinished packs are easy to find and delete.
+    // Store each fetch as a pack, because unfinished packs are easy to find and delete.
     ("fetch.unpackLimit", "1"),
 ];
 
-/// The variables for the proxy, and those of Serin that they come from. Curl reads `HTTP_PROXY`
-/// only in lower case. The last ones take precedence.
+/// The variables for the proxy, and the variables of Serin that they come from. Curl reads
+/// `HTTP_PROXY` only in lower case. Later entries take precedence.
 const PROXY: [(&str, &str); 8] = [
     ("http_proxy", "HTTP_PROXY"),
     ("https_proxy", "HTTPS_PROXY"),
@@ -58,7 +58,8 @@ const PROXY: [(&str, &str); 8] = [
     ("no_proxy", "no_proxy"),
 ];
 
-/// The same for the certificate authorities of the system.
+/// The variables for the certificate authorities of the system, and the variables of Serin that
+/// they come from.
 const AUTHORITIES: [(&str, &str); 2] = [("GIT_SSL_CAINFO", "SSL_CERT_FILE"), ("GIT_SSL_CAPATH", "SSL_CERT_DIR")];
 
 /// The directory of the private files in a mirror. Git and ssh run in the mirror, so they need no

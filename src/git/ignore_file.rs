@@ -48,7 +48,7 @@ impl IgnoreFiles {
         self.bytes += contents.len();
         self.patterns
             .push((directory_and_name(path).0.to_owned(), builder.build().unwrap_or_else(|_| Gitignore::empty())));
-        // Those of inner directories take precedence.
+        // The ignore files of inner directories take precedence.
         self.patterns.sort_by_key(|(directory, _)| std::cmp::Reverse(directory.len()));
         Ok(())
     }
@@ -79,7 +79,7 @@ impl IgnoreFiles {
     /// Whether a file, or a directory that contains it, is ignored.
     pub fn ignores(&self, path: &TreePath) -> bool {
         let path = path.as_str();
-        // No pattern includes a file again whose directory is ignored.
+        // As in git, no pattern can re-include a file whose directory is ignored.
         let mut directories = path.match_indices('/').map(|(end, _)| &path[..end]);
         directories.any(|directory| self.matches(directory, true)) || self.matches(path, false)
     }

@@ -112,7 +112,8 @@ impl Remote {
         new: Oid,
         expected: Option<Oid>,
     ) -> Result<(), PushFailure> {
-        // The lease would also allow a commit beside the branch.
+        // Check the ancestry here, because `--force-with-lease` would also accept a commit that is
+        // not based on the tip.
         if expected.is_some_and(|expected| !mirror.graph_descendant_of(new, expected).unwrap_or(false)) {
             return Err(PushFailure::Refused(format!("{new} is not based on the tip of the branch")));
         }
@@ -213,7 +214,7 @@ impl Remote {
 }
 
 /// Whether a push with this output has ended before the server took any of it. Each host has its
-/// own words for a key that may only read, so only those of git count.
+/// own message for a read-only key, so only the messages of git itself count.
 fn has_sent_nothing(output: &str) -> bool {
     const BEFORE_THE_COMMITS: [&str; 3] =
         ["Could not read from remote repository", "fatal: remote error:", "RPC failed; HTTP 4"];

@@ -33,7 +33,8 @@ const SHALLOW: &str = "shallow";
 const EMPTY_MIRROR_SIZE: usize = 64 << 10;
 
 impl Drop for MirrorDirectory {
-    /// A child that another thread starts has a copy of the file for a moment, and so of its lock.
+    /// Unlocks explicitly. A child process that another thread starts shares the file, and so its
+    /// lock, for a moment.
     fn drop(&mut self) {
         let _unlocked = self.lock.unlock();
     }

@@ -109,7 +109,8 @@ impl Mirror {
         let (commit, root, last) = (commit.clone(), root.clone(), Arc::clone(&self.last_listing));
         let list = move |mirror: &git2::Repository| match endings {
             Some(_) => last.list(mirror, &commit, &root, endings),
-            // The files of the status branch must not replace the manifests, or stay in memory.
+            // Bypass the cached listing. The files of the status branch must not replace the
+            // manifests in it, or stay in memory.
             None => listing::list(mirror, &commit, &root, endings),
         };
         // Without older commits, an empty directory looks like one that never existed.

@@ -141,8 +141,8 @@ impl MirrorStore {
             }
         }
         let is_followed = self.revision == Revision::Branch(branch.clone());
-        // Others may write to the status branch. With a signature of Serin, their files would be
-        // allowed on the config branch too.
+        // Sign only commits of the followed branch. Others may write to the status branch, and with
+        // a signature of Serin their files would be allowed on the config branch too.
         let ids = self.create_commits(mirror, expected, commits, is_followed)?;
         let published = PublishOutcome::Published(ids.iter().copied().map(sha).collect());
         let Some(new) = ids.last().copied() else { return Ok(published) };
