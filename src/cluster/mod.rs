@@ -101,8 +101,9 @@ pub trait ClusterReader: Send + Sync {
 /// A Kubernetes cluster. Writes go to the server at once.
 #[async_trait]
 pub trait Cluster: ClusterReader {
-    /// The same cluster, with the writes of another `user`. The server allows what this user may
-    /// do, and Serin may only impersonate it. Reads and Events stay those of Serin.
+    /// The same cluster, with writes that impersonate `user`. The server checks the rights of this
+    /// user, and Serin needs only the right to impersonate. Reads and Events still use Serin's own
+    /// identity.
     fn acting_as(self: Arc<Self>, user: &str) -> Arc<dyn Cluster>;
 
     /// Applies fields (server-side apply) and returns the live object.

@@ -134,7 +134,8 @@ pub(super) async fn client(connection: &Connection) -> Result<kube::Client, Conn
     })
 }
 
-/// Why there is no usable kubeconfig. That a person's machine has no ServiceAccount is no news.
+/// Why there is no usable kubeconfig. Leaves out the missing ServiceAccount, which is normal on a
+/// person's machine.
 fn missing_kubeconfig(error: &InferConfigError) -> String {
     match error.source().and_then(|source| source.downcast_ref()) {
         Some(KubeconfigError::ReadConfig(cause, path)) if cause.kind() == io::ErrorKind::NotFound => {

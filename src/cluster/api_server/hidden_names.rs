@@ -18,7 +18,7 @@ use super::request::{ApiOperation, Http, RequestTarget};
 use crate::cluster::ClusterError;
 use crate::object::{Kind, ObjectKey};
 
-/// How long reads and lists count.
+/// How long the results of reads and lists stay valid.
 const CACHE_TIME: Duration = Duration::from_secs(5);
 
 /// How many names are read within [`CACHE_TIME`] before all names are listed.

@@ -57,7 +57,7 @@ pub struct ApiServer {
     writer: Http,
     discovery: Arc<Discovery>,
     informers: Arc<BTreeMap<Kind, Vec<Arc<Informer>>>>,
-    /// The namespaces that stand for all. `None`: all of the server.
+    /// The namespaces that a list without a namespace covers. `None`: all namespaces of the server.
     namespaces: Arc<[Option<String>]>,
     changes: broadcast::Sender<ObjectKey>,
     hidden_names: Arc<HiddenNames>,

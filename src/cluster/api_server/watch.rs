@@ -116,8 +116,9 @@ async fn list_and_watch(
     }
 }
 
-/// Whether a watch that has failed can continue from `version`. A server that is away may come back
-/// with a restored etcd. It would accept that version, and report nothing until it has reached it.
+/// Whether a watch that has failed can continue from `version`. An unreachable server may come back
+/// with a restored etcd. It would accept `version`, and report nothing until its own version has
+/// caught up.
 async fn can_resume(informer: &Informer, http: &Http, resource: &Resource, version: &str) -> bool {
     let target = RequestTarget::collection(&resource.kind, informer.namespace.as_deref());
     let answer = http.send(&target, resource, &ApiOperation::ListNames(ListParams::default().limit(1))).await;

@@ -51,13 +51,14 @@ impl ApiServer {
 
     /// Creates an object. If another client has created it first, that object stays unchanged.
     async fn create(&self, key: &ObjectKey, write: &Apply) -> Result<ApiResponse, ClusterError> {
-        // Admission comes before a conflict, so its refusal could hide that the name is taken.
+        // Check the name first. Admission runs before the check for a conflict, so its refusal
+        // could hide that the name is taken.
         let is_absent = self.informer(&key.kind, &key.namespace).is_some_and(|informer| informer.is_absent(key));
         if !is_absent && self.request_hidden_object(key).await?.is_some() {
             return Err(ClusterError::Exists { key: key.clone() });
         }
-        // After a POST, no apply could remove a field: the server records it as an update. The
-        // elector only patches its Lease.
+        // Create only the Lease with a POST. The server records a POST as an update, so no later
+        // apply could remove a field. The elector only patches its Lease.
         let result = if (&key.kind, write.manager, write.part) == (&Kind::LEASE, FieldManager::Rollout, Part::Main) {
             self.send(key, &ApiOperation::Create { body: &write.object.clone().into_value() }).await
         } else {

@@ -243,7 +243,7 @@ impl Changes {
         self.removed.insert_child(element, below.removed);
     }
 
-    /// The entries without the removed fields. Those for which `is_other` holds also lose the
+    /// The entries without the removed fields. The entries that `is_other` selects also lose the
     /// written fields.
     fn taken_from(&self, entries: &[ManagerEntry], is_other: impl Fn(&ManagerEntry) -> bool) -> Vec<ManagerEntry> {
         let rest = entries.iter().map(|entry| {

@@ -209,7 +209,7 @@ fn sync(state: &mut ClusterState, key: &ObjectKey, now: Timestamp) {
     (workload.synced_at, workload.next_event_at) = (now, workload.next_event(&spec, now));
     write_status(state, live, &workload, now);
     if workload.pods().any(SimulatedPod::has_had_outage) {
-        // It stands for the notifications about its pods.
+        // This notification replaces the notifications about the pods of the Deployment.
         state.notify(key);
     }
     // The controller does not react to its own write.
