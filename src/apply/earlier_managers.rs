@@ -31,8 +31,9 @@ pub(super) fn with_earlier_fields(live: &Object) -> Option<Object> {
     Some(taken)
 }
 
-/// The result of the apply of `desired` to `live`, from that of its dry run, which cannot take
-/// fields over. It lacks the defaults of removed fields. `None`: the dry run is right.
+/// Corrects the dry run of an apply of `desired` to `live`. A dry run cannot take fields over, so
+/// it keeps fields that the real apply removes. The result lacks the defaults of removed fields.
+/// `None`: the dry run is right.
 pub(crate) fn without_earlier_fields(dry_run: &Object, live: &Object, desired: &Object) -> Option<Object> {
     let taken = with_earlier_fields(live)?;
     let mut result = dry_run.clone();

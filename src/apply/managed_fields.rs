@@ -103,7 +103,7 @@ pub(super) fn take_entries(live: &Object, manager: FieldManager, is_taken: impl 
     for tree in own.into_iter().chain(taken).filter_map(|entry| entry["fieldsV1"].as_object()) {
         add_fields(&mut fields, tree);
     }
-    // Finalizers are those of controllers, whoever has written them down.
+    // Never take over finalizers. They belong to controllers, whichever manager has written them.
     fields.get_mut("f:metadata").and_then(Value::as_object_mut).and_then(|metadata| metadata.remove("f:finalizers"));
     entry["apiVersion"] = live.text("/apiVersion").into();
     entry["manager"] = manager.as_str().into();

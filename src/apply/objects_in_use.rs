@@ -21,8 +21,8 @@ impl ObjectsInUse {
         FIELDS.iter().any(|field| field.target == *kind && field.reader == ReadBy::Pods)
     }
 
-    /// Finds them among `objects`. An optional object counts only for an agent that `is_changing`.
-    /// For any other agent, deleting an optional object is an intended change.
+    /// Finds the objects in use among `objects`. An optional object counts only for an agent that
+    /// `is_changing`. For any other agent, deleting an optional object is an intended change.
     pub(crate) fn among(objects: &[Arc<Object>], is_changing: impl Fn(&Object) -> bool) -> Self {
         let by_key: BTreeMap<ObjectKey, &Arc<Object>> = objects.iter().map(|object| (object.key(), object)).collect();
         let mut found: BTreeMap<ObjectKey, BTreeSet<AgentKey>> = BTreeMap::new();

@@ -60,8 +60,8 @@ pub struct PackEdit {
 }
 
 impl PacksInUse {
-    /// Finds them among `objects`, of which a sync is about to delete some. Only AgentRuntimes and
-    /// PromptPacks matter.
+    /// Finds the versions in use among `objects`. A sync is about to delete the `deleted` ones.
+    /// Only AgentRuntimes and PromptPacks matter.
     pub fn among(objects: &[Arc<Object>], deleted: &BTreeSet<&ObjectKey>) -> Self {
         let of_kind = |kind: Kind| objects.iter().filter(move |object| object.is_of(&kind));
         let packs: Vec<Arc<Object>> = of_kind(Kind::PROMPT_PACK).cloned().collect();
@@ -155,7 +155,7 @@ pub fn refuse_pack_edits(plan: &mut SyncPlan, live: &[Arc<Object>], directory: &
     refuse_pack_edits_with(plan, live, &publish_command(directory));
 }
 
-/// The same with the `command` that makes a new version.
+/// Like `refuse_pack_edits`. `command` is the command that makes a new version.
 pub(crate) fn refuse_pack_edits_with(plan: &mut SyncPlan, live: &[Arc<Object>], command: &str) {
     let deleted: BTreeSet<&ObjectKey> = plan.deletes.iter().map(|(key, _)| key).collect();
     let staying = live.iter().filter(|object| !object.is_of(&Kind::AGENT_RUNTIME) || !deleted.contains(&object.key()));

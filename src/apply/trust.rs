@@ -1,4 +1,4 @@
-//! What counts from git only, because people who may not push can change live objects.
+//! Values that Serin takes only from git, because people who may not push can change live objects.
 
 use std::sync::Arc;
 
@@ -33,8 +33,8 @@ impl<'a> SourceViews<'a> {
 
     /// The other ServiceAccounts that an agent may run as. `managing` has its manifest.
     ///
-    /// Only the source that owns the agent can allow them. An agent that was applied by hand has
-    /// none: another source could take it over, and give their rights to another image.
+    /// Only the source that owns the agent can allow them. An agent that was applied by hand gets
+    /// none, because another source could take it over, and give their rights to another image.
     pub(crate) fn trusted_accounts(&self, live: &Object, managing: Option<&SourceName>) -> Option<&'a [String]> {
         let owner = match managing {
             Some(managing) => self.0.iter().find(|view| view.source == managing),
