@@ -84,7 +84,7 @@ pub(crate) struct AgentPage<'a> {
     details: &'a AgentDetails,
     /// The path of this page.
     path: String,
-    /// Whether that is the lasting one of a rollout.
+    /// Whether `path` is the permanent address of a rollout.
     is_lasting: bool,
     /// The agent now, unless the page is about a rollout that has ended.
     live: Option<(&'a AgentView, AgentOutlook)>,

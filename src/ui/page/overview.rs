@@ -17,7 +17,8 @@ use crate::ui::page::RepositoryLinks;
 #[derive(Default)]
 pub(crate) struct AgentOverview {
     pub(crate) by_name: BTreeMap<AgentKey, Arc<ListedAgent>>,
-    /// Those that need a person, then from bad to good health, then by name.
+    /// The agents that need a person come first. The further order is from bad to good health, then
+    /// by name.
     pub(crate) by_urgency: Vec<Arc<ListedAgent>>,
     pub(crate) warnings: Vec<String>,
     /// Why the agents may be old.
@@ -45,7 +46,7 @@ impl AgentOverview {
 pub(crate) struct ListedAgent {
     pub(crate) view: AgentView,
     pub(super) outlook: AgentOutlook,
-    /// That of its rollout in progress. Only the cluster has it.
+    /// The start of its rollout in progress. Only the cluster has it.
     pub(crate) start: Option<RolloutStart>,
 }
 

@@ -144,7 +144,8 @@ fn badge(record: &MetricRecord) -> StateBadge {
     StateBadge { look, label }
 }
 
-/// Where a value lies from `least` to `most`, from 0 to 1. Halves cannot overflow.
+/// Where a value lies from `least` to `most`, from 0 to 1. Halves the values first, so that their
+/// difference cannot overflow.
 fn share(value: f64, least: f64, most: f64) -> f64 {
     let range = most / 2.0 - least / 2.0;
     if range > 0.0 { (value / 2.0 - least / 2.0) / range } else { 0.5 }

@@ -59,7 +59,7 @@ impl ClusterAgents {
         Ok(agents.clone())
     }
 
-    /// `routes` has those of the last namespace with a rollout.
+    /// Reads one agent. `routes` caches the routes of the last namespace with a rollout.
     async fn agent(
         &self,
         key: &AgentKey,

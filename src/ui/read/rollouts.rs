@@ -23,7 +23,8 @@ const LAST_ROLLOUTS: usize = 5;
 
 const ROLLOUTS_PER_PAGE: usize = 20;
 
-/// How long a change is kept: briefly if an object is missing, which may arrive.
+/// How long a computed change is cached. The shorter time applies if an object is missing, because
+/// it may still arrive.
 const RETRY_CHANGE: Duration = Duration::from_secs(15);
 const KEEP_CHANGE: Duration = Duration::from_secs(600);
 
@@ -170,8 +171,9 @@ impl PageReader {
         recent.get(if is_complete { KEEP_CHANGE } else { RETRY_CHANGE }, read).await
     }
 
-    /// The cluster has what a rollout in progress runs. For one that has ended, its commit comes
-    /// first, because a Provider may have been edited since.
+    /// Compares the versions of a rollout. For a rollout in progress, the objects in the cluster
+    /// count. For one that has ended, the objects in its commit come first, because a Provider may
+    /// have been edited since.
     async fn compare(
         &self,
         rollout: &RolloutHistory,
