@@ -35,7 +35,7 @@ pub struct Overview {
 
 impl Overview {
     /// The overview of all agents. If they do not fit on one page, agents with a rollout in
-    /// progress come first, then agents that wait for something, then agents that were rolled back.
+    /// progress come first, then agents with the worst health, then agents that were rolled back.
     pub(crate) fn of_agents<'a>(statuses: impl IntoIterator<Item = &'a AgentStatus>) -> Self {
         let mut all: Vec<&AgentStatus> = statuses.into_iter().collect();
         let (agents, rollouts) = (all.len(), all.iter().filter(|status| status.rollout.is_some()).count());

@@ -114,7 +114,8 @@ impl ContentDigest {
 }
 
 /// The edits that turn the `old` files of the branch into the `new` ones: the contents of each file
-/// that differs, and `None` for the status of a deleted agent. History files are never deleted.
+/// that differs, and `None` for the status of a deleted agent. Deletes no history file; `retention`
+/// does that.
 pub fn changed_files(
     old: &BTreeMap<TreePath, ContentDigest>,
     new: &BTreeMap<TreePath, Vec<u8>>,
