@@ -127,7 +127,7 @@ pub struct DeliveryError {
     pub(crate) why: String,
     /// The pause that the recipient asks for.
     pub(crate) retry_after: Option<Duration>,
-    /// Whether it refuses this notification, so that others may still arrive.
+    /// Whether the recipient refuses only this notification, so that others may still arrive.
     pub(crate) is_refusal: bool,
 }
 

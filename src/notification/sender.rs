@@ -1,4 +1,5 @@
-//! Posts notifications. Each reads the URL and the key, so a new Secret needs no restart.
+//! Posts notifications. Reads the URL and the key for each notification, so a new Secret needs no
+//! restart.
 
 use std::time::Duration;
 
@@ -56,7 +57,7 @@ impl NotificationSender for HttpSender {
             return Ok(());
         }
         if status == StatusCode::GONE {
-            // The Secret can get a new URL at any time, so this is not the last attempt.
+            // Keep retrying, because the Secret can get a new URL at any time.
             let why = format!("HTTP status {status}; the recipient no longer exists, so replace its URL or remove it");
             return Err(DeliveryError { retry_after: Some(http::MAX_RETRY_AFTER), ..failed(why) });
         }
