@@ -62,7 +62,7 @@ impl Scenario {
         self.run_in(&TreePath::new(""), manifests)
     }
 
-    /// The same for a source in the `directory` of the repository.
+    /// Like `run`, for a source in the `directory` of the repository.
     pub(crate) fn run_in(
         &self,
         directory: &TreePath,
@@ -283,8 +283,8 @@ impl Run {
         self.simulation.push_manifest(&format!("Publish {pack} {version}"), file, text.into_bytes())
     }
 
-    /// The files for a new ConfigMap `name`: those of the pack in the spec of an agent. `None` if
-    /// the manifests have such a ConfigMap, or lack that of the spec.
+    /// The files for a new ConfigMap `name`, copied from the pack in the spec of an agent. `None`
+    /// if the manifests already have a ConfigMap `name`, or lack the ConfigMap of that pack.
     fn pack_files(&self, agent: &Object, name: &str) -> Option<Value> {
         let (objects, namespace) = (self.desired().objects, &self.agent.namespace);
         let config_map = |name: &str| objects.get(&ObjectKey::new(Kind::CONFIG_MAP, namespace, name));

@@ -96,7 +96,7 @@ impl Timeline {
         }
     }
 
-    /// Leaves the commits out that the repository has now.
+    /// Leaves the existing commits of the repository out of the timeline.
     pub(super) fn skip_commits(&mut self, simulation: &Simulation) {
         self.new_commits(simulation);
     }
