@@ -37,7 +37,7 @@ pub fn check_policies(
         if old.as_ref() == Some(&object) {
             continue;
         }
-        // An error is in `problems`.
+        // `problems` already reports an error in the policies.
         let new = policies.review(&Request { object: &object, old: old.as_ref(), namespace: None });
         let new = new.unwrap_or_default().into_iter().map(|finding| (key, manifest.as_ref(), finding));
         findings.entry(&manifest.file).or_default().extend(new);

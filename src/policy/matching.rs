@@ -37,7 +37,7 @@ impl Doubt {
     }
 }
 
-/// Whether all conditions hold. One that does not outweighs all doubts.
+/// Whether all conditions hold. One false condition outweighs all doubts.
 pub(super) fn all_of(conditions: impl IntoIterator<Item = Result<bool, Doubt>>) -> Result<bool, Doubt> {
     let mut doubt = None;
     for condition in conditions {

@@ -100,7 +100,7 @@ impl Policies {
             let is_spent = budget.is_spent();
             found.extend(policy.review(request.object, globals, budget));
             if is_spent {
-                // The result would be the same for all others.
+                // The budget is spent, so all other parameters would have the same result.
                 break;
             }
         }
@@ -128,7 +128,8 @@ impl Policies {
             };
             object.text("/apiVersion") == Some(api_version)
                 && object.text("/kind") == Some(kind)
-                // A cluster-scoped object has none, and kubectl adds it to a ConfigMap.
+                // Cluster-scoped parameters have no namespace. A ConfigMap without one gets
+                // `default`, as with kubectl.
                 && match object.namespace() {
                     "" if object.is_of(&Kind::CONFIG_MAP) => namespace == "default",
                     own => ["", namespace].contains(&own),

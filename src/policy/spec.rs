@@ -38,7 +38,7 @@ pub(super) struct PolicyValidation {
 #[derive(Clone, Debug)]
 pub(super) struct Parameters {
     pub(super) object: Object,
-    /// The same for expressions.
+    /// `object` as a value for expressions.
     pub(super) value: Value,
 }
 

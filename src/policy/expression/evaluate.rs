@@ -16,7 +16,7 @@ const MAX_DEPTH: usize = 160;
 /// Why an expression has no value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(in crate::policy) enum Failure {
-    /// It has none in the API server either.
+    /// The expression has no value in the API server either.
     Error(String),
     /// Serin cannot tell what the API server would say.
     Unknown(String),

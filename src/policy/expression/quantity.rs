@@ -30,7 +30,7 @@ const BINARY: [(&str, usize); 6] = [("Ki", 11), ("Mi", 8), ("Gi", 5), ("Ti", 2),
 const DECIMAL_DIGITS: usize = 18;
 
 impl Quantity {
-    /// Parses a quantity. One that is valid and too large for its billionths is not supported.
+    /// Parses a quantity. A valid quantity whose billionths overflow an `i128` is not supported.
     pub(super) fn parse(text: &str) -> Result<Self, Failure> {
         let invalid = || Failure::Error(format!("invalid quantity {text:?}"));
         let (whole, rest) = split_digits(text.strip_prefix(['+', '-']).unwrap_or(text));

@@ -29,9 +29,9 @@ pub(in crate::policy) enum Value {
     Version(Arc<semver::Version>),
     Optional(Option<Arc<Self>>),
     Type(&'static str),
-    /// A field that exists. Only the API server knows its value. Has its name.
+    /// A field that exists, but whose value only the API server knows. Holds the name of the field.
     Opaque(&'static str),
-    /// Only the API server knows whether there is a value. Has its name.
+    /// A field that may exist, which only the API server knows. Holds the name of the field.
     Unknown(&'static str),
 }
 
