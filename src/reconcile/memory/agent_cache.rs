@@ -13,6 +13,7 @@ use crate::api::names::EDIT_ANNOTATION;
 use crate::decision::{Decision, Outcome};
 use crate::ids::{AgentKey, CommitSha, RolloutId, SourceName, TreePath};
 use crate::object::{Object, ObjectKey, short_hash};
+use crate::reconcile::memory::start_of_wait;
 use crate::reconcile::source::LoadedCommit;
 use crate::report::status::AgentStatus;
 use crate::report::{RolloutHistory, RolloutOutcome, RolloutStart};
@@ -167,8 +168,7 @@ impl AgentCache {
             known.deferred_since = None;
             return None;
         }
-        // If the clock was set back, the start can be in the future.
-        let since = (*known.deferred_since.get_or_insert(now)).min(now);
+        let since = start_of_wait(&mut known.deferred_since, now);
         let due = since.saturating_add(MAX_DELAY).unwrap_or(now);
         if due > now {
             return Some(due);

@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 
 use crate::api::duration::after;
 use crate::ids::{AgentKey, CommitSha, SourceName, TreePath};
+use crate::reconcile::memory::start_of_wait;
 use crate::reconcile::source::Source;
 use crate::status_branch::{
     ContentDigest, SOURCES, agent_directory, changed_among, changed_files, source_path, status_path,
@@ -165,8 +166,7 @@ impl StatusBranches {
             if branch.knows_all_agents {
                 return None;
             }
-            // If the clock was set back, the start can be in the future.
-            let since = (*branch.waiting_since.get_or_insert(now)).min(now);
+            let since = start_of_wait(&mut branch.waiting_since, now);
             let until = since.saturating_add(FIRST_PASS_TIMEOUT).unwrap_or(now);
             (until > now).then(|| after(now, FIRST_PASS_POLL).min(until))
         };

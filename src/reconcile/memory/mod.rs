@@ -7,6 +7,8 @@ pub(crate) mod reference_index;
 
 use std::sync::Arc;
 
+use jiff::Timestamp;
+
 use crate::reconcile::memory::agent_cache::AgentCache;
 use crate::reconcile::memory::applied::AppliedCommits;
 use crate::reconcile::memory::branches::StatusBranches;
@@ -26,5 +28,25 @@ impl StatusMemory {
             branches: StatusBranches::new(sources),
             applied: AppliedCommits::default(),
         }
+    }
+}
+
+/// When a wait has begun. It begins `now` if it has not begun yet, or if the clock was set back.
+fn start_of_wait(since: &mut Option<Timestamp>, now: Timestamp) -> Timestamp {
+    *since.insert(since.map_or(now, |since| since.min(now)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ids::AgentKey;
+
+    #[test]
+    fn a_deferred_write_is_due_after_its_delay_although_the_clock_was_set_back() {
+        let (cache, agent) = (AgentCache::default(), AgentKey::new("shop", "bot"));
+        let at = |second| Timestamp::from_second(second).unwrap();
+        assert_eq!(cache.deferred_until(&agent, true, at(5_000)), Some(at(5_003)));
+        assert_eq!(cache.deferred_until(&agent, true, at(1_000)), Some(at(1_003)));
+        assert_eq!(cache.deferred_until(&agent, true, at(1_003)), None);
     }
 }
