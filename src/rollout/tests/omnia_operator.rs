@@ -146,7 +146,7 @@ fn an_agent_that_leaves_git_keeps_only_the_conditions_of_the_operator() {
     agent.set(&["metadata", "annotations"], json!({}));
     let ready = json!({"type": "Ready", "status": "True"});
     let mut conditions = agent.at("/status/conditions").and_then(Value::as_array).unwrap().clone();
-    conditions.push(ready.clone());
+    conditions.extend([ready.clone(), json!({"type": "Reconciled", "status": "False"})]);
     agent.set(&["status", "conditions"], conditions);
     bench.pass();
     assert_eq!(bench.status("/conditions"), json!([ready]));

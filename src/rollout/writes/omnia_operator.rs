@@ -213,8 +213,8 @@ fn plan_removal_of_finalizer(agent: &Object, annotations: &Value, plan: &mut Pla
 /// Plans the removal of the conditions that only Serin updates. The operator updates the rest of
 /// the status.
 fn plan_removal_of_conditions(agent: &Object, plan: &mut Plan) {
-    use ConditionType::{PodsReady, Reconciling, Stalled, Supported, Synced};
-    let own = [Synced, Supported, Reconciling, Stalled, PodsReady].map(|kind| kind.to_string());
+    use ConditionType::{PodsReady, Reconciled, Reconciling, Stalled, Supported, Synced};
+    let own = [Synced, Supported, Reconciling, Stalled, PodsReady, Reconciled].map(|kind| kind.to_string());
     let all = agent.at("/status/conditions").and_then(Value::as_array).map(Vec::as_slice).unwrap_or_default();
     let others: Vec<&Value> =
         all.iter().filter(|condition| !own.iter().any(|own| condition["type"] == **own)).collect();
