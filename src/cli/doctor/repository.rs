@@ -183,10 +183,12 @@ pub(super) async fn check_clusters(
     }
 }
 
-/// Whether the source is the first one with this repository. They share the status branch.
-fn writes_status(settings: &Settings, source: &SourceSettings) -> bool {
-    let first = settings.sources.iter().find(|other| other.repo.is_same_repository(&source.repo));
-    first.is_some_and(|first| first.name == source.name)
+/// Whether the daemon pushes the status branch of a repository with the credentials of this source.
+/// It takes the first source that follows a branch, or else the first one.
+pub(super) fn writes_status(settings: &Settings, source: &SourceSettings) -> bool {
+    let sharing = settings.sources.iter().filter(|other| other.repo.is_same_repository(&source.repo));
+    let writer = sharing.min_by_key(|other| !matches!(other.revision, Revision::Branch(_)));
+    writer.is_some_and(|writer| writer.name == source.name)
 }
 
 /// Pushes an empty commit.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use serde_json::json;
 
 use super::report::{CheckResult, DoctorCheck, DoctorReport};
-use super::repository::{check_clusters, check_credentials};
+use super::repository::{check_clusters, check_credentials, writes_status};
 use super::rights::{AddedKinds, added_kinds, judge, needed_rights, right};
 use crate::cli::common::paint::Paint;
 use crate::cli::exit::ExitStatus;
@@ -198,4 +198,13 @@ fn the_url_of_a_retired_connector_of_teams_is_a_warning() {
     };
     assert_eq!(result("https://example.webhook.office.com/a"), super::report::CheckResult::Unknown);
     assert_eq!(result("https://workflows.example.com/a"), super::report::CheckResult::Ok);
+}
+
+#[test]
+fn the_push_of_the_status_is_tried_with_the_first_source_that_follows_a_branch() {
+    let mut settings = settings(&[]);
+    let mut pinned = settings.sources[0].clone();
+    (pinned.name, pinned.revision) = (crate::ids::SourceName::new("packs"), Revision::Tag("v1".to_owned()));
+    settings.sources.insert(0, pinned);
+    assert_eq!(Vec::from_iter(settings.sources.iter().map(|source| writes_status(&settings, source))), [false, true]);
 }
