@@ -239,6 +239,11 @@ fn json_has_the_fields_of_the_status_branch_and_more() {
       },
       "stableVersion": "1.0.0",
       "message": "refused:\nno; step 3: pause 10m",
+      "waitsFor": {
+        "reason": "Pods",
+        "what": "the pods of the candidate",
+        "needsPerson": false
+      },
       "conditions": [
         {
           "type": "RolloutActive",

@@ -11,7 +11,8 @@ use crate::rollout::input::freeze::FREEZE_FILE;
 const STEPS: &str = "[{setWeight: 50}, {pause: {duration: 10m}}, {pause: {}}]";
 
 impl AgentTest {
-    /// `waitsFor` in the JSON of `serin status`, which must be the same from the cluster and from git.
+    /// `waitsFor` in the JSON of `serin status`, which must be the same from the cluster and from
+    /// git.
     #[track_caller]
     fn waits_for(&self) -> Value {
         let published: AgentStatus = parse(self.published("prod/agent/status.yaml").as_bytes()).unwrap();

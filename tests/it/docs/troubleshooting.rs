@@ -19,6 +19,9 @@ fn is_known(quoted: &str, code: &str) -> bool {
 fn each_quoted_message_is_in_the_code() {
     let (page, code) = (page("guides/troubleshooting.md"), product_code("src").concat());
     let code = Regex::new(r"\{[\w:?]*\}").unwrap().replace_all(&code, "...");
+    // `WaitReason` puts these words before each thing that it can wait for.
+    let awaited = Regex::new(r#"\((?:Pods|Routes|Connections|Measurements|Commit|State), (?:format!\()?""#).unwrap();
+    let code = awaited.replace_all(&code, "waiting for ");
     let messages: Vec<&str> = rows(&page).iter().map(|row| row[0].trim_matches('`')).collect();
     assert!(!messages.is_empty());
     assert!(!is_known("not found", &code) && !is_known("pods of ... have vanished", &code));
