@@ -12,7 +12,6 @@ const PURE: &[&str] = &[
     "ids",
     "chain",
     "object",
-    "packed",
     "encoding",
     "characters",
     "spelling",
@@ -35,8 +34,15 @@ const PURE: &[&str] = &[
 ];
 
 /// Plain data of other modules that pure modules may use.
-const PLAIN_DATA: &[&str] =
-    &["git::CommitInfo", "git::CommitMessage", "git::RepoAddress", "git::SkippedEntry", "git::checkout::MAIN_BRANCH"];
+const PLAIN_DATA: &[&str] = &[
+    "cluster::ClusterError",
+    "packed::PackedObject",
+    "git::CommitInfo",
+    "git::CommitMessage",
+    "git::RepoAddress",
+    "git::SkippedEntry",
+    "git::checkout::MAIN_BRANCH",
+];
 
 /// The parts of the standard library and the libraries that pure modules may use.
 const PURE_LIBRARIES: &[&str] = &[
@@ -48,6 +54,7 @@ const PURE_LIBRARIES: &[&str] = &[
     "std::error",
     "std::fmt",
     "std::hash",
+    "std::io",
     "std::iter",
     "std::mem",
     "std::ops",
@@ -65,7 +72,6 @@ const PURE_LIBRARIES: &[&str] = &[
     "jiff",
     "json_patch",
     "jsonpath_rust",
-    "lz4_flex",
     "percent_encoding",
     "regex",
     "semver",
@@ -81,7 +87,7 @@ const PURE_LIBRARIES: &[&str] = &[
 ];
 
 /// What is impure in the language, and in the types of those libraries.
-const IMPURE: &str = r"::now\b|\basync\b|\bstatic mut\b|\b(thread_local|e?print(ln)?|dbg)!|\.(exists|is_file|is_dir|canonicalize|read_dir|read_link)\(\)";
+const IMPURE: &str = r"::now\b|\basync\b|\bstatic mut\b|\b(thread_local|e?print(ln)?|dbg)!|\bstd(in|out|err)\(|\.(exists|is_file|is_dir|canonicalize|read_dir|read_link)\(\)";
 
 /// Libraries that only these directories may use, so that they are easy to replace.
 const RESERVED: &[(&str, &[&str])] = &[
