@@ -1,20 +1,21 @@
 # docker build --tag registry.example.com/serin:0.3.0 .
-FROM rust:1.95-trixie AS build
+# The base images have full names, because buildah has no default registry.
+FROM docker.io/library/rust:1.95-trixie AS build
 WORKDIR /src
 COPY . .
-RUN cargo build --release --locked --bin serin
+RUN cargo build --profile dist --locked --bin serin
 
 # The version of the tests. That of Debian is older, and fails on some overlays.
-FROM golang:1.25-trixie AS kustomize
+FROM docker.io/library/golang:1.25-trixie AS kustomize
 RUN CGO_ENABLED=0 go install sigs.k8s.io/kustomize/kustomize/v5@v5.8.1
 
-FROM debian:trixie-slim
+FROM docker.io/library/debian:trixie-slim
 # ssh does not start for a user without a name. libnss-unknown gives every user id one, because OpenShift chooses the id.
 RUN apt-get update \
     && DEBIAN_FRONTEND=noninteractive apt-get install --yes --no-install-recommends ca-certificates git libnss-unknown openssh-client tini \
     && rm -rf /var/lib/apt/lists/* \
     && install --directory --mode=1777 /var/cache/serin
-COPY --from=build /src/target/release/serin /usr/bin/
+COPY --from=build /src/target/dist/serin /usr/bin/
 COPY --from=kustomize /go/bin/kustomize /usr/bin/
 # kustomize runs in a temporary directory, and the root is read-only.
 ENV TMPDIR=/var/cache/serin
