@@ -32,7 +32,9 @@ pub(crate) fn plan_record(
     if let Some(live) = agent.agent_rollout() {
         let recorded = live.at("/status").unwrap_or(&Value::Null);
         let mut desired = state.to_status();
-        if let Some(waits_for) = waits_for.filter(|waits_for| !waits_for.is_null()) {
+        let scale = autoscaler::prepare_scale(agent, live);
+        // An earlier CRD drops this field, so its write must not keep that of the scale waiting.
+        if let Some(waits_for) = waits_for.filter(|waits_for| !waits_for.is_null() && scale.is_none()) {
             desired["summary"]["waitsFor"] = waits_for;
         }
         next.pods.add_to(&mut desired);
@@ -47,7 +49,7 @@ pub(crate) fn plan_record(
             if let Some(patch) = MergePatch::of(live, Part::Status, patch) {
                 plan.add(Stage::Record, Write::Patch(Box::new(patch)));
             }
-        } else if let Some(patch) = autoscaler::prepare_scale(agent, live) {
+        } else if let Some(patch) = scale {
             plan.add(Stage::Record, Write::Patch(Box::new(patch)));
         }
         return false;
