@@ -2,7 +2,7 @@
 //!
 //! | Path | Contents |
 //! |---|---|
-//! | `<namespace>/<agent>/status.yaml` | [`AgentStatus`] |
+//! | `<namespace>/<agent>/status.yaml` | [`AgentStatus`](crate::report::AgentStatus) |
 //! | `<namespace>/<agent>/history/<rollout>.yaml` | [`RolloutHistory`] |
 //! | `cluster.yaml` | [`ClusterRecord`] |
 //! | `_sources/<source>.yaml` | the commit that the statuses are about, and what is refused |
@@ -88,7 +88,7 @@ fn to_yaml<T: Serialize>(value: &T) -> String {
 #[error("{0}")]
 pub struct InvalidStatusFile(String);
 
-/// Reads an [`AgentStatus`] or a [`RolloutHistory`] from its file.
+/// Reads an [`AgentStatus`](crate::report::AgentStatus) or a [`RolloutHistory`] from its file.
 ///
 /// # Errors
 /// If the file is invalid or has a later version.
