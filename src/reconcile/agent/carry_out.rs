@@ -146,7 +146,11 @@ impl Controller {
     ) -> Result<bool, PassError> {
         let cluster = self.cluster.as_writer(leading, writer.filter(|_| !is_record(write)))?;
         let answer = match write {
-            Write::Apply(apply) => cluster.apply(apply).await.map(drop),
+            Write::Apply(apply) => match cluster.apply(apply).await {
+                // The next evaluation leaves these fields out.
+                Ok(stored) if self.agents.refused_writes.add_dropped_fields(&apply.object, &stored) => return Ok(true),
+                answer => answer.map(drop),
+            },
             Write::Delete(key, uid) => cluster.delete(key, uid).await,
             Write::Patch(patch) => cluster.patch(patch).await.and_then(|stored| check_recorded(patch, &stored)),
         };

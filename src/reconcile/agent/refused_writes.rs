@@ -8,10 +8,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
 use parking_lot::Mutex;
+use serde_json::Value;
 
 use crate::api::duration::after;
 use crate::ids::AgentKey;
-use crate::object::ObjectKey;
+use crate::object::{Object, ObjectKey};
 use crate::reconcile::sync::REFUSED_RETRY;
 use crate::rollout::WriteRefusal;
 use crate::text::has_same_words;
@@ -106,9 +107,22 @@ impl RefusedWrites {
     pub(super) fn add_unknown_fields(&self, why: &str) -> bool {
         let named = why.match_indices(": field not declared in schema");
         let fields = named.filter_map(|(end, _)| why[..end].rsplit(char::is_whitespace).next()?.strip_prefix('.'));
+        self.add_fields(fields.map(str::to_owned))
+    }
+
+    /// Remembers the fields of `status.rollout` that the API server has accepted and not stored, as
+    /// it does with an earlier CRD of Serin. Returns whether one of them is new.
+    pub(super) fn add_dropped_fields(&self, applied: &Object, stored: &Object) -> bool {
+        let [applied, stored] = [applied, stored].map(|agent| agent.at("/status/rollout").and_then(Value::as_object));
+        let Some((applied, stored)) = applied.zip(stored) else { return false };
+        let dropped = applied.keys().filter(|field| !stored.contains_key(*field));
+        self.add_fields(dropped.map(|field| format!("status.rollout.{field}")))
+    }
+
+    fn add_fields(&self, fields: impl Iterator<Item = String>) -> bool {
         let mut known = self.unknown_fields.lock();
         let count = known.len();
-        known.extend(fields.map(str::to_owned));
+        known.extend(fields);
         known.len() > count
     }
 

@@ -162,3 +162,20 @@ async fn conversations_and_verdicts_run_from_git_although_the_crd_lacks_them() {
     site.until_rollout("the conversations need their credential", needs_secret).await;
     assert_eq!(site.get("rolloutanalyses", "smoke").await.unwrap()["spec"]["metrics"][0]["provider"], json!({}));
 }
+
+#[tokio::test]
+#[ignore = "needs a control plane"]
+async fn what_an_agent_waits_for_moves_to_its_state_if_the_crd_drops_the_field() {
+    let plane = ControlPlane::start_private();
+    plane.install_crd(&earlier_crd("agentruntimes.yaml", "status/properties/rollout", &["waitsFor"])).await;
+    let site = Site::owning(plane).await;
+    let manifest = Manifest::new(&["50", "forever"]);
+    site.start_with(&manifest).await;
+    site.push_file(AGENT_FILE, &manifest.candidate("2.0.0").render(&site.namespace), "try 2.0.0");
+    site.until("the summary has the value", || async {
+        site.get("agentrollouts", AGENT).await.unwrap()["status"]["summary"]["waitsFor"]["reason"] == "Resume"
+    })
+    .await;
+    let rollout = site.until_rollout("the pause", |rollout| rollout["currentStep"] == 1).await;
+    assert_eq!(rollout["waitsFor"], Value::Null);
+}
