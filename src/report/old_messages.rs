@@ -21,8 +21,7 @@ pub(super) fn waits_for(status: &AgentStatus) -> Option<WaitsFor> {
     } else if message.contains("is not in git yet: waiting for") {
         WaitsFor::of(WaitCause::Review)
     } else if message.contains("frozen until ") || message.contains("frozen: ") {
-        let until = between(message, "frozen until ", ": ").and_then(|time| time.parse().ok());
-        WaitsFor { until, ..WaitsFor::of(WaitCause::Freeze) }
+        WaitsFor::of_freeze(between(message, "frozen until ", ": ").and_then(|time| time.parse().ok()))
     } else if is_paused && is_analysis {
         WaitsFor::of(WaitCause::Undecided)
     } else if is_paused {

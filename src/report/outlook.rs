@@ -36,10 +36,13 @@ impl AgentView {
                 "the candidate's pods are deleted".to_owned()
             }
         };
-        let Some(WaitsFor { reason, what, needs_person, until, .. }) = waits_for else {
+        let Some(WaitsFor { what, needs_person, until, .. }) = waits_for else {
             return AgentOutlook { awaited: "your next push".to_owned(), needs_person: false, until: None, then: None };
         };
-        let next = self.next.as_ref().and_then(|next| next.at).filter(|_| reason != WaitCause::Freeze);
+        // The end of a pause or a deadline does not end any other wait.
+        let is_timed =
+            self.status.waits_for.as_ref().is_none_or(|it| matches!(it.reason, WaitCause::Pause | WaitCause::Pods));
+        let next = self.next.as_ref().and_then(|next| next.at).filter(|_| is_timed);
         AgentOutlook { awaited: what, needs_person, until: next.or(until), then: Some(then) }
     }
 
@@ -48,7 +51,7 @@ impl AgentView {
     fn awaited(&self) -> Option<WaitsFor> {
         let said = self.status.waits_for.clone();
         match self.health {
-            AgentHealth::Invalid => Some(WaitsFor::new(WaitCause::Problem, "a person to correct its manifests")),
+            AgentHealth::Invalid => Some(WaitsFor::of_manifests()),
             AgentHealth::Degraded => Some(match said {
                 Some(said) if said.reason == WaitCause::MetricValue => WaitsFor { needs_person: true, ..said },
                 Some(_) | None => WaitsFor::of(WaitCause::Problem),

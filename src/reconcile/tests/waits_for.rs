@@ -76,3 +76,20 @@ fn a_metric_named_frozen_is_no_freeze() {
     assert_eq!((&waits_for["reason"], &waits_for["maxSamples"]), (&json!("Measurements"), &json!({"frozen": 500})));
     assert_eq!(test.view().outlook().awaited, "the measurements of its analysis");
 }
+
+#[test]
+fn an_invalid_manifest_and_an_invalid_freeze_need_a_person() {
+    let mut test = AgentTest::alone(STEPS);
+    test.run_for(60);
+    test.push_candidate("2.0.0", STEPS);
+    test.run_for(200);
+    test.edit(&agent("2.0.0", STEPS).replace("replicas", "replcas"));
+    test.run_for(120);
+    let invalid = json!({"reason": "Problem", "what": "a person to correct its manifests", "needsPerson": true});
+    assert_eq!((test.waits_for(), test.view().outlook().until), (invalid, None));
+
+    test.write(FREEZE_FILE, "windws: []\n");
+    test.push_candidate("2.0.0", STEPS);
+    test.run_for(700);
+    assert_eq!(test.waits_for(), json!({"reason": "Freeze", "what": "the end of a freeze", "needsPerson": true}));
+}

@@ -92,8 +92,21 @@ pub(crate) fn report(
 
 /// What an agent with a valid spec waits for. `decision` is the one that is due.
 pub(crate) fn waits_for(agent: &AgentContext<'_>, next: &Transition, decision: Option<&Decision>) -> Option<WaitsFor> {
-    if is_held_up(agent, decision) && is_in_review(agent) {
-        return Some(WaitsFor::of(WaitCause::Review));
+    if let Some((Reason::ManifestInvalid | Reason::ManifestRefused, _)) = why_not_synced(agent.world) {
+        return Some(WaitsFor::of_manifests());
+    }
+    if is_held_up(agent, decision) {
+        if is_in_review(agent) {
+            return Some(WaitsFor::of(WaitCause::Review));
+        }
+        // In all other cases, Serin pushes again by itself.
+        if let AgentOrigin::Git(GitView {
+            decision: DecisionProgress::Blocked { .. } | DecisionProgress::ReadOnly,
+            ..
+        }) = agent.world.origin
+        {
+            return Some(WaitsFor::of(WaitCause::Problem));
+        }
     }
     let in_phase = next.state.active.as_ref().map(WaitsFor::in_phase);
     match &next.waiting {

@@ -65,6 +65,16 @@ impl WaitsFor {
         Self::new(reason, what)
     }
 
+    /// A wait for the correction of a manifest that is not applied.
+    pub(crate) fn of_manifests() -> Self {
+        Self::new(WaitCause::Problem, "a person to correct its manifests")
+    }
+
+    /// A wait for the end of a freeze. Without an end, a person has to lift the freeze.
+    pub(crate) fn of_freeze(until: Option<Timestamp>) -> Self {
+        Self { until, needs_person: until.is_none(), ..Self::of(WaitCause::Freeze) }
+    }
+
     /// What a rollout waits for, as far as its phase and its step tell.
     pub(super) fn in_phase(rollout: &ActiveRollout) -> Self {
         let progress = match &rollout.phase {
@@ -89,7 +99,7 @@ impl WaitsFor {
     /// from the phase alone.
     pub(super) fn because(reason: &WaitReason, in_phase: Option<Self>) -> Option<Self> {
         Some(match reason {
-            WaitReason::Frozen { freeze, .. } => Self { until: freeze.until, ..Self::of(WaitCause::Freeze) },
+            WaitReason::Frozen { freeze, .. } => Self::of_freeze(freeze.until),
             WaitReason::Resume { .. } => Self::of(WaitCause::Resume),
             WaitReason::Undecided { .. } => Self::of(WaitCause::Undecided),
             WaitReason::CannotMeasure { message, is_overdue, .. } => {

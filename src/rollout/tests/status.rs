@@ -4,6 +4,7 @@ use serde_json::json;
 
 use super::{Bench, step};
 use crate::ids::Weight;
+use crate::rollout::DecisionProgress;
 
 #[test]
 fn replicas_are_those_of_stable() {
@@ -87,4 +88,21 @@ fn fields_without_an_effect_are_reported() {
                    spec.evals.podOverrides: create the Deployment arena-eval-worker-default yourself; \
                    spec.evals: no eval worker can run, because session-api has no Redis";
     assert!(bench.status("/conditions").to_string().contains(message));
+}
+
+#[test]
+fn a_promotion_that_serin_cannot_push_needs_a_person() {
+    let mut bench = Bench::with_candidate(json!({"steps": [{"setWeight": 100}]}));
+    let (rollout, why) = (bench.run().decision.unwrap().rollout, "protected branch".to_owned());
+    for (progress, reason, needs_person) in [
+        (DecisionProgress::Pending { rollout: rollout.clone(), why: why.clone() }, "Commit", false),
+        (DecisionProgress::Blocked { rollout: rollout.clone(), why: why.clone() }, "Problem", true),
+        (DecisionProgress::Proposed { rollout, why }, "Review", true),
+        (DecisionProgress::ReadOnly, "Problem", true),
+    ] {
+        bench.publish(progress);
+        bench.settle();
+        let waits_for = bench.status("/rollout/waitsFor");
+        assert_eq!((&waits_for["reason"], &waits_for["needsPerson"]), (&json!(reason), &json!(needs_person)));
+    }
 }
