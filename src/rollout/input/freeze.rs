@@ -22,6 +22,9 @@ pub const WRONG_FREEZE_FILES: [&str; 2] = [".serin/freeze.yaml", ".serin/freeze.
 /// The reason is part of the status of each agent, whose size is limited.
 const MAX_REASON: usize = 200;
 
+/// How many windows are joined. Windows that repeat can follow each other for ever.
+const MAX_JOINED: usize = 50;
+
 /// A freeze, from [`FREEZE_FILE`] or from the settings.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -73,10 +76,20 @@ pub struct ActiveFreeze {
     pub until: Option<Timestamp>,
 }
 
-/// The freeze that is in effect at `now`. Of several, the one that ends last.
+/// The freeze that is in effect at `now`. Of several, the one that ends last. Its end is that of
+/// the windows that follow without a gap.
 pub fn active_freeze<'a>(freezes: impl IntoIterator<Item = &'a Freeze>, now: Timestamp) -> Option<ActiveFreeze> {
-    let active = freezes.into_iter().filter_map(|freeze| freeze.at(now));
-    active.max_by_key(|freeze| freeze.until.unwrap_or(Timestamp::MAX))
+    let freezes: Vec<&Freeze> = freezes.into_iter().collect();
+    let at = |time| {
+        let active = freezes.iter().filter_map(|freeze| freeze.at(time));
+        active.max_by_key(|freeze| freeze.until.unwrap_or(Timestamp::MAX))
+    };
+    let mut active = at(now)?;
+    for _ in 0..MAX_JOINED {
+        let Some(next) = active.until.and_then(at) else { break };
+        active.until = next.until;
+    }
+    Some(active)
 }
 
 impl Freeze {
@@ -189,6 +202,14 @@ mod tests {
     #[test]
     fn a_freeze_without_windows_is_always_in_effect() {
         assert_eq!(at("reason: the team is away", "2026-01-01T00:00:00Z"), "frozen: the team is away");
+    }
+
+    #[test]
+    fn windows_that_touch_or_overlap_have_one_end() {
+        let window = |from, until| format!("{{from: '2026-01-01T{from}:00:00Z', until: '2026-01-01T{until}:00:00Z'}}");
+        let windows = [window(10, 12), window(12, 15), window(14, 18), window(19, 20)].join(", ");
+        let freeze = format!("{{reason: sale, windows: [{windows}]}}");
+        assert_eq!(at(&freeze, "2026-01-01T11:00:00Z"), "frozen until 2026-01-01T18:00:00Z: sale");
     }
 
     #[test]
