@@ -12,22 +12,27 @@ use crate::rollout::rules::pods::room;
 use crate::rollout::rules::replicas::{DeploymentTarget, DeploymentTargets};
 use crate::rollout::state::pods::PodRecord;
 
-#[test]
-fn a_new_pod_that_only_its_deployment_counts_yet_has_used_the_free_room() {
+/// The pods that stable asks for after its third one has used the last room. Its Deployment has
+/// `counted` pods, and the watch of pods has `listed`.
+fn asked(counted: u32, listed: usize) -> u32 {
     let steps = json!([{"setWeight": 25}, {"pause": {}}]);
     let mut bench = Bench::with_candidate(json!({"steps": steps, "trafficRouting": {"mode": "replicaWeighted"}}));
     bench.run();
     assert_eq!(bench.wanted(), (Some(3), Some(1)));
-    bench.pods("support", 3, 2);
+    bench.pods("support", counted, 2);
     let pod = |track| {
         let pod = json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "a", "labels": {TRACK_LABEL: track}}});
         Arc::new(Object::from_value(pod).unwrap())
     };
-    bench.world.pods = Some(["stable", "stable", "canary"].map(pod).into());
+    bench.world.pods = Some(std::iter::repeat_n("stable", listed).chain(["canary"]).map(pod).collect());
 
     let agent = AgentContext::read(&bench.world, bench.now).unwrap();
     let (stable, candidate) = (DeploymentTarget::Update { replicas: 4 }, DeploymentTarget::Update { replicas: 1 });
     let targets = DeploymentTargets { stable, candidate, scale_down_can_wait: false };
-    let limited = room::limit(&agent, None, &PodRecord { room: Some(4), ..PodRecord::default() }, targets);
-    assert_eq!(limited.stable.replicas(), 3);
+    room::limit(&agent, None, &PodRecord { room: Some(4), ..PodRecord::default() }, targets).stable.replicas()
+}
+
+#[test]
+fn a_new_pod_has_used_the_free_room_whichever_watch_shows_it_first() {
+    assert_eq!([asked(2, 2), asked(3, 2), asked(2, 3), asked(3, 3)], [3; 4]);
 }

@@ -60,6 +60,8 @@ pub(crate) fn limit(
     let shrinks = |side, target: DeploymentTarget| present(agent, side) > target.replicas();
     let is_changing = is_any_terminating(agent)
         || deployments(agent).any(|it| !it.is_observed || it.available < it.pods)
+        // The pod that was asked for last may exist before its Deployment counts it.
+        || deployments(agent).any(|it| it.pods < it.desired && it.refusal.is_none())
         || shrinks(AgentSide::Stable, targets.stable)
         || shrinks(AgentSide::Candidate, targets.candidate);
     // If no pod is leaving, ask for one more. It either finds room or makes the quota's refusal
