@@ -93,7 +93,12 @@ impl Controller {
 /// All agents of a commit. They have a pass after the first sync even if they do not differ,
 /// because an earlier pass may have seen no manifest, or missing references.
 pub(super) fn agents_of(loaded: &LoadedCommit) -> impl Iterator<Item = Task> {
-    loaded.desired.objects.keys().filter_map(ObjectKey::as_agent).map(Task::Agent)
+    agents_among(loaded.desired.objects.keys())
+}
+
+/// A task for each of these keys that names an agent.
+pub(super) fn agents_among<'a>(keys: impl IntoIterator<Item = &'a ObjectKey>) -> impl Iterator<Item = Task> {
+    keys.into_iter().filter_map(ObjectKey::as_agent).map(Task::Agent)
 }
 
 /// The time after `interval`, up to [`POLL_JITTER_PERCENT`] earlier or later, so that many daemons

@@ -39,7 +39,7 @@ impl AgentView {
         let Some(WaitsFor { what, needs_person, until, .. }) = waits_for else {
             return AgentOutlook { awaited: "your next push".to_owned(), needs_person: false, until: None, then: None };
         };
-        // The end of a pause or a deadline does not end any other wait.
+        // `next.at` is the end of a pause or the deadline for pods, so it applies only to these.
         let is_timed =
             self.status.waits_for.as_ref().is_none_or(|it| matches!(it.reason, WaitCause::Pause | WaitCause::Pods));
         let next = self.next.as_ref().and_then(|next| next.at).filter(|_| is_timed);
@@ -49,17 +49,19 @@ impl AgentView {
     /// The wait that the engine has reported, unless the agent has a problem. `None`: the agent is
     /// at rest.
     fn awaited(&self) -> Option<WaitsFor> {
-        let said = self.status.waits_for.clone();
+        let reported = self.status.waits_for.clone();
         match self.health {
             AgentHealth::Invalid => Some(WaitsFor::of_manifests()),
-            AgentHealth::Degraded => Some(match said {
-                Some(said) if said.reason == WaitCause::MetricValue => WaitsFor { needs_person: true, ..said },
+            AgentHealth::Degraded => Some(match reported {
+                Some(reported) if reported.reason == WaitCause::MetricValue => {
+                    WaitsFor { needs_person: true, ..reported }
+                }
                 Some(_) | None => WaitsFor::of(WaitCause::Problem),
             }),
             AgentHealth::Paused | AgentHealth::Progressing => {
-                said.or_else(|| Some(WaitsFor::new(WaitCause::Pods, "its pods")))
+                reported.or_else(|| Some(WaitsFor::new(WaitCause::Pods, "its pods")))
             }
-            AgentHealth::Healthy => said,
+            AgentHealth::Healthy => reported,
         }
     }
 

@@ -275,7 +275,7 @@ pub(crate) async fn own_objects(cluster: &dyn ClusterReader, live: &Object) -> R
             Ok(None) if is_needed(&key, &agent, live) => cluster.get_unfiltered(&key).await?,
             // An agent can run without autoscalers and routes.
             Err(ClusterError::Forbidden { .. })
-                if SCALING_KINDS.contains(&key.kind) || RouterKind::exists(&key.kind) =>
+                if SCALING_KINDS.contains(&key.kind) || RouterKind::includes(&key.kind) =>
             {
                 None
             }
@@ -301,7 +301,7 @@ pub(crate) async fn all_of(
 /// object with this name has to be read from the server.
 fn is_needed(key: &ObjectKey, agent: &AgentKey, live: &Object) -> bool {
     let unfiltered = [Kind::CONFIG_MAP, Kind::AGENT_RUNTIME, Kind::AGENT_ROLLOUT];
-    if unfiltered.contains(&key.kind) || RouterKind::exists(&key.kind) || SCALING_KINDS.contains(&key.kind) {
+    if unfiltered.contains(&key.kind) || RouterKind::includes(&key.kind) || SCALING_KINDS.contains(&key.kind) {
         // The watches of these kinds show all objects.
         return false;
     }

@@ -35,9 +35,9 @@ impl Controller {
             }
             _ => self.reference_index.to_object(changed),
         };
-        if RouterKind::exists(&changed.kind) {
+        if RouterKind::includes(&changed.kind) {
             let live = self.get(changed).await?;
-            let found = ROUTERS.iter().flat_map(|router| router.agents_of(changed, live.as_deref()));
+            let found = ROUTERS.iter().flat_map(|router| router.affected_agents(changed, live.as_deref()));
             agents.extend(found.filter(|agent| self.reference_index.has(agent)));
         }
         let shared = [

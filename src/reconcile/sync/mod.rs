@@ -19,7 +19,7 @@ use crate::apply::{
 use crate::cluster::ClusterError;
 use crate::ids::{AgentKey, SourceName};
 use crate::object::{Expect, Kind, Object, ObjectKey};
-use crate::reconcile::fetch::agents_of;
+use crate::reconcile::fetch::{agents_among, agents_of};
 use crate::reconcile::leader::Leading;
 use crate::reconcile::source::{LoadedCommit, Source, SourceOptions};
 use crate::reconcile::sync::apply_manifest::Applied;
@@ -299,10 +299,6 @@ fn fields_of(
     let manifest = agent.annotation(OMITTED_FIELDS_ANNOTATION).and_then(|_| manifest(&agent.agent_key()));
     let whole = manifest.iter().fold(Arc::clone(agent), |agent, manifest| with_omitted_fields(agent, manifest));
     RoutedFields::of(whole, recorded)
-}
-
-fn agents_among<'a>(keys: impl IntoIterator<Item = &'a ObjectKey>) -> impl Iterator<Item = Task> {
-    keys.into_iter().filter_map(ObjectKey::as_agent).map(Task::Agent)
 }
 
 /// The kinds that a sync compares: [`SYNCED_KINDS`] and the kinds in git.

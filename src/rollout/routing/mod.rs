@@ -13,14 +13,12 @@ pub(crate) mod istio;
 pub(crate) mod owned_fields;
 mod router;
 
-use jiff::Timestamp;
 use serde_json::Value;
 
 use crate::api::AgentRuntime;
 use crate::ids::AgentKey;
 use crate::object::{Object, ObjectKey, short_hash};
 use crate::rollout::input::context::AgentContext;
-use crate::rollout::input::routes::hides_candidate;
 use crate::rollout::input::world::World;
 use crate::rollout::state::routing::Routing;
 use crate::rollout::state::{ObservedRoutes, RolloutState};
@@ -29,7 +27,8 @@ use crate::workload::{AgentSide, version_keys};
 pub use crate::rollout::state::routing::{Replicas, RoutingMode};
 pub(crate) use router::{RouteChanges, RoutedAgent, Router, RouterKind, RouterLookup, SeenRoutes};
 
-/// All routers. After a change of its mode, an agent can have routes of several. The first counts.
+/// All routers. After a change of its mode, an agent can have the routes of several routers. Serin
+/// then reads its weight from the first of them in this list.
 pub(crate) static ROUTERS: &[&dyn Router] = &[&istio::Istio, &gateway::GatewayApi];
 
 /// The router that the spec of an agent asks for.
@@ -55,7 +54,7 @@ pub(crate) fn observe(mut agent: AgentContext<'_>) -> AgentContext<'_> {
     let (world, state) = (agent.world, &agent.state);
     let seen = SeenRoutes::read(RoutedAgent { object: &world.agent, state, spec: Some(&agent.spec) }, world.objects());
     agent.routes = seen.routes;
-    agent.observed_routes = observed_routes(world, seen, agent.state.routes.as_ref(), agent.now);
+    agent.observed_routes = observed_routes(&agent, seen);
     agent.routing = choose(world, &agent.spec);
     agent.routers_know_pods = ROUTERS.iter().all(|router| router.knows_pods(&agent));
     agent.route_record = ROUTERS.iter().find_map(|router| router.record(&agent)).unwrap_or_default();
@@ -77,18 +76,14 @@ fn choose(world: &World, spec: &AgentRuntime) -> Result<Routing, String> {
 
 /// The hash of the routes of an agent, and when Serin first saw it. `None`: the agent has no
 /// routes.
-fn observed_routes(
-    world: &World,
-    seen: SeenRoutes,
-    recorded: Option<&ObservedRoutes>,
-    now: Timestamp,
-) -> Option<ObservedRoutes> {
+fn observed_routes(agent: &AgentContext<'_>, seen: SeenRoutes) -> Option<ObservedRoutes> {
+    let (recorded, now) = (agent.state.routes.as_ref(), agent.now);
     let mut routes = seen.content;
     if routes.is_empty() {
         return None;
     }
     // Proxies also need time to learn which pods the Service selects.
-    routes.extend(hides_candidate(&world.agent, &world.live).then_some(Value::Null));
+    routes.extend(agent.is_candidate_hidden.then_some(Value::Null));
     routes.extend(seen.routes.filter(|routes| routes.added.has_preview).map(|_| Value::from(true)));
     let revision = short_hash(&serde_json::to_vec(&routes).expect("maps with string keys"));
     // If the clock was set back, the recorded time says nothing.

@@ -98,7 +98,7 @@ pub(crate) trait Router: Sync {
     }
 
     /// The agents whose lookups may find a changed object. `live` is `None` after its deletion.
-    fn agents_of(&self, _changed: &ObjectKey, _live: Option<&Object>) -> Vec<AgentKey> {
+    fn affected_agents(&self, _changed: &ObjectKey, _live: Option<&Object>) -> Vec<AgentKey> {
         Vec::new()
     }
 
@@ -181,7 +181,7 @@ impl RouterKind {
     }
 
     /// Whether a router reads this kind.
-    pub(crate) fn exists(kind: &Kind) -> bool {
+    pub(crate) fn includes(kind: &Kind) -> bool {
         ROUTERS.iter().flat_map(|router| router.kinds()).any(|it| it.kind == *kind)
     }
 

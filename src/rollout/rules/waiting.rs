@@ -238,7 +238,7 @@ impl WaitReason {
 
     /// What Serin waits for, with the words after "waiting for". `None`: it waits for a person, or
     /// for nothing that has a name.
-    pub(crate) fn object(&self) -> Option<(WaitCause, String)> {
+    pub(crate) fn cause_and_words(&self) -> Option<(WaitCause, String)> {
         use WaitCause::{Commit, Connections, EarlierStage, Measurements, Pods, Routes, State};
         Some(match self {
             Self::CandidatePods { needed } => (Pods, format!("{} of the candidate", counted(needed, "available pod"))),
@@ -286,7 +286,7 @@ impl WaitReason {
 
 impl fmt::Display for WaitReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let what = self.object().map(|(_, words)| words).unwrap_or_default();
+        let what = self.cause_and_words().map(|(_, words)| words).unwrap_or_default();
         match self {
             Self::CandidatePods { .. }
             | Self::ScaleDown { .. }

@@ -109,7 +109,7 @@ impl WaitsFor {
                 Self { max_samples: max_samples.clone(), ..Self::of(WaitCause::Measurements) }
             }
             _ if reason.awaited() == Some(Awaited::Person) => Self::of(WaitCause::Problem),
-            _ => return reason.object().map(|(reason, what)| Self::new(reason, what)).or(in_phase),
+            _ => return reason.cause_and_words().map(|(reason, what)| Self::new(reason, what)).or(in_phase),
         })
     }
 

@@ -119,7 +119,7 @@ impl Router for GatewayApi {
         track_services(agent.name()).map(slices).into()
     }
 
-    fn agents_of(&self, changed: &ObjectKey, live: Option<&Object>) -> Vec<AgentKey> {
+    fn affected_agents(&self, changed: &ObjectKey, live: Option<&Object>) -> Vec<AgentKey> {
         // The name of a deleted slice is that of its Service with a suffix.
         let of_name = || changed.name.rsplit_once('-').map(|(service, _)| service);
         let service = live.and_then(|slice| slice.text(SERVICE_OF_SLICE)).or_else(of_name);

@@ -86,7 +86,7 @@ impl Router for Istio {
         mesh::lookups(agent, settings)
     }
 
-    fn agents_of(&self, changed: &ObjectKey, live: Option<&Object>) -> Vec<AgentKey> {
+    fn affected_agents(&self, changed: &ObjectKey, live: Option<&Object>) -> Vec<AgentKey> {
         let hosts = live.iter().filter(|live| live.is_of(&Kind::VIRTUAL_SERVICE)).flat_map(|live| live.texts(HOSTS));
         hosts.filter_map(|host| names::service_of_host(&changed.namespace, host)).collect()
     }
@@ -94,8 +94,8 @@ impl Router for Istio {
     /// The labels of the namespace matter if a rollout uses the mesh, or if the spec asks for it
     /// and the pods are not in one.
     fn wake_at(&self, agent: &AgentContext<'_>, state: &RolloutState) -> Option<Timestamp> {
-        let is_missed = mode_of(&agent.spec) == Some(TrafficMode::Mesh) && !agent.routing.as_ref().is_ok_and(is_mesh);
-        let matters = is_installed(agent.world) && (is_missed || state.routing().as_ref().is_some_and(is_mesh));
+        let lacks_mesh = mode_of(&agent.spec) == Some(TrafficMode::Mesh) && !agent.routing.as_ref().is_ok_and(is_mesh);
+        let matters = is_installed(agent.world) && (lacks_mesh || state.routing().as_ref().is_some_and(is_mesh));
         matters.then(|| after(agent.now, NAMESPACE_RETRY))
     }
 
