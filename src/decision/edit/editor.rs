@@ -260,8 +260,8 @@ impl<'a> Editor<'a> {
             return Ok(());
         }
         let is_scalar = matches!(node.kind, SyntaxKind::Scalar | SyntaxKind::Tagged);
-        // A prompt has variables in braces too, but is no template. A prompt with Windows line
-        // endings is not written as a literal block.
+        // A prompt has variables in braces too, but is no template. It is usually a literal block.
+        // With Windows line endings it is quoted, and only the braces in its new value show it.
         let is_prompt = old.starts_with(['|', '>']) || new.as_str().is_some_and(|new| new.contains("{{"));
         if is_scalar && old.contains("{{") && !is_prompt {
             let why = format!("Serin cannot edit the template in {}; edit it by hand", self.here());
@@ -423,10 +423,13 @@ fn match_items(old: &[Value], new: &[Value]) -> Vec<Option<usize>> {
         let found = candidates.next().map(|(i, _)| i);
         matches.push(found);
     }
-    // An object without a name that has changed in its place, such as a patch.
+    // An item that has changed in its place: an object without a name, such as a patch, or the
+    // value in a text such as `LEVEL=1`.
+    let key = |item: &Value| Some(item.as_str()?.split_once('=')?.0.to_owned());
     let is_nameless = |item: &Value| item.is_object() && item.get("name").is_none();
     for (i, (old, new)) in old.iter().zip(new).enumerate() {
-        if matches[i].is_none() && !matches.contains(&Some(i)) && is_nameless(old) && is_nameless(new) {
+        let has_changed = is_nameless(old) && is_nameless(new) || key(old).is_some_and(|it| key(new) == Some(it));
+        if matches[i].is_none() && !matches.contains(&Some(i)) && has_changed {
             matches[i] = Some(i);
         }
     }

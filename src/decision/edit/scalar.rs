@@ -7,9 +7,9 @@ use serde_json::Value;
 pub(super) enum Quotes {
     /// No quotes, if that is safe.
     Plain,
-    /// Like `Plain`, but also allows the colon of an image. For values that had a colon and no
-    /// quotes.
-    PlainWithColon,
+    /// Like `Plain`, but also allows the signs in `bot:1` and `LEVEL=1`. For values that had such
+    /// a sign and no quotes.
+    PlainWithSigns,
     /// `'...'`, if that allows all characters of the string.
     Single,
     /// `"..."`.
@@ -22,21 +22,23 @@ impl Quotes {
         match text.as_bytes().first() {
             Some(b'\'') => Self::Single,
             Some(b'"') => Self::Double,
-            Some(first) if first.is_ascii_alphabetic() && text.contains(':') => Self::PlainWithColon,
+            Some(first) if first.is_ascii_alphabetic() && text.contains(SIGNS) => Self::PlainWithSigns,
             _ => Self::Plain,
         }
     }
 }
+
+const SIGNS: [char; 2] = [':', '='];
 
 /// Writes a scalar.
 pub(super) fn render_scalar(value: &Value, quotes: Quotes) -> String {
     let Value::String(text) = value else { return value.to_string() };
     let can_be_single = text.chars().all(|c| c >= ' ' && c != '\u{7f}' && is_printable(c));
     match quotes {
-        Quotes::Plain | Quotes::PlainWithColon if is_safe_plain(text) => text.clone(),
-        Quotes::PlainWithColon if is_image(text) => text.clone(),
+        Quotes::Plain | Quotes::PlainWithSigns if is_safe_plain(text) => text.clone(),
+        Quotes::PlainWithSigns if is_plain_with_signs(text) => text.clone(),
         Quotes::Single if can_be_single => format!("'{}'", text.replace('\'', "''")),
-        Quotes::Plain | Quotes::PlainWithColon | Quotes::Single | Quotes::Double => render_double_quoted(text),
+        Quotes::Plain | Quotes::PlainWithSigns | Quotes::Single | Quotes::Double => render_double_quoted(text),
     }
 }
 
@@ -81,11 +83,11 @@ fn is_safe_plain(text: &str) -> bool {
     first.is_ascii_alphabetic() || (first == '_' && text.len() > 1)
 }
 
-/// Whether only colons within words keep `text` from being safe without quotes.
-fn is_image(text: &str) -> bool {
+/// Whether only [`SIGNS`] within words keep `text` from being safe without quotes.
+fn is_plain_with_signs(text: &str) -> bool {
     text.starts_with(|c: char| c.is_ascii_alphabetic())
         && !text.ends_with(':')
-        && is_safe_plain(&text.replace(':', "-"))
+        && is_safe_plain(&text.replace(SIGNS, "-"))
 }
 
 /// Whether YAML allows the character without an escape. Parsers disagree on line separators.
