@@ -175,6 +175,7 @@ async fn names_versions_and_replicas_have_limits() {
 async fn a_rollout_needs_steps() {
     rollout(json!({"steps": []})).await.rejected("spec.rollout.steps");
     rollout(json!({})).await.rejected("spec.rollout.steps");
+    rollout(json!({"preset": "safe"})).await.accepted();
 }
 
 #[tokio::test]

@@ -14,8 +14,7 @@ const INTRODUCTION: &str = "\
 # Fields of the resources
 
 This page has the fields of Serin's CustomResourceDefinitions. `kubectl explain` shows the same descriptions, and so can
-[your editor](../guides/editor-setup.md). A field is required only if the object that contains it is set. Most fields without a
-description are settings of [Omnia's images](../guides/omnia-images.md), or have the meaning that they have in a pod.
+[your editor](../guides/editor-setup.md). A field is required only if the object that contains it is set.
 ";
 
 const ABOUT_ADDED_FIELDS: &str = "\
@@ -200,6 +199,16 @@ fn the_reference_has_the_fields_of_the_crds() {
     let (links, chapters) = (Vec::from_iter(links).join(", "), String::from_iter(tables.iter().map(Tables::chapter)));
     let added = format!("## Fields that Serin adds\n\n{ABOUT_ADDED_FIELDS}\n| Kind | Fields |\n|---|---|\n{added}");
     check_or_update("reference/resource-fields.md", &format!("{INTRODUCTION}\nKinds: {links}.\n\n{added}{chapters}"));
+}
+
+#[test]
+fn each_field_has_a_description() {
+    for resource in resources() {
+        let fields = parts(&resource).into_iter().flat_map(|part| part.descendants());
+        let is_described = |schema: &Value| [schema, &schema["items"]].iter().any(|it| it["description"].is_string());
+        let missing = Vec::from_iter(fields.filter(|field| !is_described(field.schema)).map(|field| field.path));
+        assert!(missing.is_empty(), "{} has no description of {missing:?}", resource.kind);
+    }
 }
 
 #[test]

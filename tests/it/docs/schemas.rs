@@ -7,8 +7,11 @@ use std::path::Path;
 use std::process::Command;
 
 use serde_json::{Map, Value, json};
+use serin::api::duration::PATTERN;
+use serin::api::names::{DRAIN_TIMEOUT_ANNOTATION, PROGRESS_DEADLINE_ANNOTATION};
+use serin::object::SERVER_METADATA;
 
-use super::{ROOT, Resource, check_or_update, files, page, resources};
+use super::{ROOT, Resource, check_or_update, files, find_all, page, resources};
 
 /// Prints the errors of each document. An independent validator shows what an editor would say.
 const VALIDATE: &str = "
@@ -19,9 +22,44 @@ validator = jsonschema.Draft7Validator(schema)
 json.dump([[error.message for error in validator.iter_errors(it)] for it in documents], sys.stdout)
 ";
 
+/// The fields below `spec` that `serin check` reads as durations, although the CRD takes any
+/// string. `*` stands for the items of a list, and `{a,b}` for both fields.
+const DURATIONS: [(&str, &str); 8] = [
+    ("AgentRuntime", "context.ttl"),
+    ("AgentRuntime", "facades.*.{drainTimeout,clientToolTimeout}"),
+    ("AgentRuntime", "facades.*.a2a.{taskTTL,conversationTTL}"),
+    ("Provider", "defaults.{requestTimeout,streamIdleTimeout}"),
+    ("RolloutAnalysis", "metrics.*.provider.conversation.timeout"),
+    ("ToolRegistry", "handlers.*.timeout"),
+    ("ToolRegistry", "handlers.*.{grpcConfig,httpConfig}.retryPolicy.{initialBackoff,maxBackoff}"),
+    ("ToolRegistry", "handlers.*.{mcpConfig,openAPIConfig}.retryPolicy.{initialBackoff,maxBackoff}"),
+];
+
+/// Requires a duration in the fields at `path`.
+fn require_duration(schema: &mut Value, path: &str) {
+    let (names, rest) = path.split_once('.').unwrap_or((path, ""));
+    match names {
+        "" => schema["pattern"] = PATTERN.into(),
+        "*" => require_duration(&mut schema["items"], rest),
+        _ => {
+            for name in names.trim_matches(['{', '}']).split(',') {
+                require_duration(schema["properties"].get_mut(name).expect(name), rest);
+            }
+        }
+    }
+}
+
+/// The pattern of a CEL rule that only matches the value. Editors evaluate no CEL.
+fn pattern_in_rules(schema: &Value) -> Option<&str> {
+    let mut rules = schema["x-kubernetes-validations"].as_array()?.iter().filter_map(|rule| rule["rule"].as_str());
+    rules.find_map(|rule| find_all(r#"^self\.matches\(r['"](.*)['"]\)$"#, rule).pop())
+}
+
 /// The JSON schema for the OpenAPI schema of a CRD.
 fn converted(schema: &Value) -> Value {
+    let pattern = pattern_in_rules(schema);
     let mut schema = schema.as_object().unwrap().clone();
+    schema.extend(pattern.map(|pattern| ("pattern".to_owned(), pattern.into())));
     // Editors do not know the formats and the extensions of Kubernetes.
     schema.retain(|keyword, _| keyword != "format" && !keyword.starts_with("x-kubernetes-"));
     for keyword in ["items", "additionalProperties"] {
@@ -35,12 +73,32 @@ fn converted(schema: &Value) -> Value {
     schema.into()
 }
 
+/// The fields of `metadata` that `serin check` knows. CRDs leave them to the API server.
+fn metadata() -> Value {
+    let (text, duration) = (json!({"type": "string"}), json!({"type": "string", "pattern": PATTERN}));
+    let mut fields = json!({
+        "name": text,
+        "namespace": text,
+        "labels": {"type": "object", "additionalProperties": text},
+        "annotations": {
+            "type": "object",
+            "properties": {DRAIN_TIMEOUT_ANNOTATION: duration, PROGRESS_DEADLINE_ANNOTATION: duration},
+            "additionalProperties": text,
+        },
+        "ownerReferences": {"type": "array"},
+    });
+    for name in SERVER_METADATA.into_iter().chain(["finalizers"]) {
+        fields[name] = json!({"description": "Serin does not apply this field."});
+    }
+    json!({"type": "object", "required": ["name"], "properties": fields, "additionalProperties": false})
+}
+
 fn definition(resource: &Resource) -> Value {
     let mut schema = converted(&resource.schema);
-    let (name, texts) =
-        (json!({"type": "string"}), json!({"type": "object", "additionalProperties": {"type": "string"}}));
-    schema["properties"]["metadata"]["properties"] =
-        json!({"name": name, "namespace": name, "labels": texts, "annotations": texts});
+    for (_, path) in DURATIONS.iter().filter(|(kind, _)| *kind == resource.kind) {
+        require_duration(&mut schema["properties"]["spec"], path);
+    }
+    schema["properties"]["metadata"] = metadata();
     schema["properties"]["status"] = json!({"description": "Serin does not apply the status of a manifest."});
     schema
 }
@@ -126,9 +184,21 @@ fn the_examples_and_the_manifests_in_the_manual_are_valid() {
 #[ignore = "needs python3-jsonschema"]
 fn a_mistake_in_a_manifest_is_reported() {
     let (agent, analysis) = (page("concepts/rollouts.md"), page("concepts/analyses.md"));
-    let mistakes = [("setWeight", "setWieght"), ("runtime", "runtmie"), ("automatic", "auto"), ("100", "101")];
+    let mistakes = [
+        ("setWeight", "setWieght"),
+        ("runtime", "runtmie"),
+        ("safe", "save"),
+        ("100", "101"),
+        ("namespace", "namspace"),
+        ("1h", "5 min"),
+    ];
     assert_reported("manifest.schema.json", yaml_blocks(&agent).next().unwrap(), &mistakes);
-    assert_reported("manifest.schema.json", yaml_blocks(&analysis).next().unwrap(), &[("failureLimit", "failures")]);
+    let mistakes = [("failureLimit", "failures"), ("1m", "1d"), ("result[0] <= 0.05", "result < 5%")];
+    assert_reported("manifest.schema.json", yaml_blocks(&analysis).next().unwrap(), &mistakes);
+    let durations = "{apiVersion: omnia.altairalabs.ai/v1alpha1, kind: AgentRuntime,
+        metadata: {name: a, creationTimestamp: null, annotations: {serin.dev/progress-deadline: 2m}},
+        spec: {promptPackRef: {name: a}, facades: [{type: websocket, drainTimeout: 3m}]}}";
+    assert_reported("manifest.schema.json", durations, &[("2m", "2 min"), ("3m", "3d")]);
 }
 
 #[test]

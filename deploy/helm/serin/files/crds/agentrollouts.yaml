@@ -41,6 +41,7 @@ spec:
             kind: { type: string }
             metadata: { type: object }
             spec:
+              description: What an autoscaler writes.
               type: object
               properties:
                 replicas:
@@ -56,10 +57,10 @@ spec:
                   description: For people and for `kubectl get`. No decision depends on it.
                   type: object
                   properties:
-                    phase: { type: string }
+                    phase: { type: string, description: "The phase of the rollout, or Idle." }
                     step: { type: string, description: "The current step and the number of steps, such as 2/4." }
-                    candidate: { type: string }
-                    lastResult: { type: string }
+                    candidate: { type: string, description: Pack and version of the candidate. }
+                    lastResult: { type: string, description: How the last rollout ended. }
                     waitsFor:
                       description: "`status.rollout.waitsFor` of the AgentRuntime, if its CRD lacks that field."
                       type: object
@@ -80,8 +81,8 @@ spec:
                   type: object
                   required: [digest]
                   properties:
-                    digest: { type: string }
-                    version: { type: string }
+                    digest: { type: string, description: A hash that identifies the version. }
+                    version: { type: string, description: The version of its prompt pack. }
                 proven:
                   description: The last good versions of the agent, as in the spec. The current one is the last.
                   type: array
@@ -92,17 +93,17 @@ spec:
                   type: object
                   required: [id, startedAt, candidate, stable, steps, routing, phase]
                   properties:
-                    id: { type: string }
-                    startedAt: { type: string, format: date-time }
+                    id: { type: string, description: The id of the rollout. }
+                    startedAt: { type: string, format: date-time, description: When the rollout started. }
                     candidate: &candidate
                       description: The candidate.
                       type: object
                       required: [digest, title, version]
                       properties:
-                        digest: { type: string }
-                        title: { type: string }
-                        version: { type: string }
-                        pinnedVersion: { type: string }
+                        digest: { type: string, description: A hash that identifies the version. }
+                        title: { type: string, description: "Its name in messages, such as support-pack 1.1.0." }
+                        version: { type: string, description: "The version of its prompt pack, or else its track or name. A new image follows in parentheses." }
+                        pinnedVersion: { type: string, description: "The version of the prompt pack, if the candidate sets one." }
                     stable: { type: string, description: The digest of the stable version. }
                     baseline:
                       description: The fields of the spec that a candidate can change, at the start of the rollout, and the version on trial.
@@ -130,15 +131,15 @@ spec:
                         required: [step, name, condition, passed, failed, last]
                         properties:
                           step: { type: integer, description: "The number of the step, from 1. The background analysis has 0." }
-                          name: { type: string }
-                          condition: { type: string }
-                          passed: { type: integer }
-                          failed: { type: integer }
+                          name: { type: string, description: The name of the metric. }
+                          condition: { type: string, description: Its successCondition. }
+                          passed: { type: integer, description: The number of measurements that have passed. }
+                          failed: { type: integer, description: The number of measurements that have failed. }
                           last: { type: number, description: The last value. }
                           series: { type: integer, description: "The number of series of the query, if more than one. Only the first counts." }
-                    phase: { type: string, enum: [Stepping, AwaitingPromotion, Promoting, RollingBack] }
+                    phase: { type: string, enum: [Stepping, AwaitingPromotion, Promoting, RollingBack], description: Where the rollout stands. }
                     stepsDone: { type: integer, description: The number of completed steps. }
-                    stepStartedAt: { type: string, format: date-time }
+                    stepStartedAt: { type: string, format: date-time, description: "When the current step started. For a pause, plus the time in which its weight was not delivered." }
                     since: { type: string, format: date-time, description: When the last step was completed. }
                     commit: { type: string, description: A commit that has the candidate. Only a later commit can have promoted it. }
                     pods:
@@ -146,34 +147,36 @@ spec:
                       type: object
                       required: [state]
                       properties:
-                        state: { type: string, enum: [Starting, Available, Missing] }
-                        available: { type: integer }
-                        since: { type: string, format: date-time }
+                        state: { type: string, enum: [Starting, Available, Missing], description: "Whether the pods are starting, are all available, or are missing after they were." }
+                        available: { type: integer, description: "With the state Missing, the most pods that were available so far." }
+                        since: { type: string, format: date-time, description: "With the state Missing, when that number was reached. The progress deadline counts from then." }
                     analysis:
                       description: The measurements of the current step, if it is an analysis.
                       type: object
                       required: [template, startedAt]
                       properties:
                         template:
+                          description: The RolloutAnalysis. If it changes, the measurements start again.
                           type: object
                           required: [uid]
                           properties:
-                            uid: { type: string }
-                            digest: { type: string }
+                            uid: { type: string, description: Its UID. }
+                            digest: { type: string, description: A hash of its content. }
                         failedRuns: { type: integer, description: The number of failed runs. }
                         startedAt: { type: string, format: date-time, description: When the current run started. }
                         metrics:
+                          description: The metrics of the current run.
                           type: array
                           x-kubernetes-list-type: atomic
                           items:
                             type: object
                             required: [name, query, condition, passed, failed, last]
                             properties:
-                              name: { type: string }
-                              query: { type: string }
-                              condition: { type: string }
-                              passed: { type: integer }
-                              failed: { type: integer }
+                              name: { type: string, description: The name of the metric. }
+                              query: { type: string, description: "Its query, shortened." }
+                              condition: { type: string, description: Its successCondition. }
+                              passed: { type: integer, description: The number of measurements that have passed. }
+                              failed: { type: integer, description: The number of measurements that have failed. }
                               last:
                                 description: The last measurements, oldest first.
                                 type: array
@@ -182,10 +185,10 @@ spec:
                                   type: object
                                   required: [at, value, passed]
                                   properties:
-                                    at: { type: string, format: date-time }
-                                    value: { type: number }
-                                    passed: { type: boolean }
-                                    warnings: { type: array, x-kubernetes-list-type: atomic, items: { type: string } }
+                                    at: { type: string, format: date-time, description: When it was taken. }
+                                    value: { type: number, description: Its value. }
+                                    passed: { type: boolean, description: Whether it has passed. }
+                                    warnings: { type: array, x-kubernetes-list-type: atomic, items: { type: string }, description: Warnings about the value. Only the history keeps them. }
                                     evidence: { type: object, x-kubernetes-preserve-unknown-fields: true, description: What all samples of a verdict show. }
                                     cases: { type: object, x-kubernetes-preserve-unknown-fields: true, description: The results of test conversations. }
                         earlier: *metrics
@@ -203,8 +206,8 @@ spec:
                       type: object
                       required: [since, message]
                       properties:
-                        since: { type: string, format: date-time }
-                        message: { type: string }
+                        since: { type: string, format: date-time, description: When the first measurement had no value. }
+                        message: { type: string, description: The latest reason. }
                     reason: { type: string, description: The reason of the rollback. }
                 background:
                   description: The measurements of the background analysis of the rollout in progress.
@@ -230,8 +233,8 @@ spec:
                   type: object
                   required: [destinationRule, hashOn]
                   properties:
-                    destinationRule: { type: string }
-                    hashOn: { type: string }
+                    destinationRule: { type: string, description: The name of the DestinationRule. }
+                    hashOn: { type: string, description: The header that Serin has set as the hash. }
                     original: { type: object, x-kubernetes-preserve-unknown-fields: true, description: The value from before. }
                 rejected:
                   description: Candidates that are not retried automatically, oldest first.
@@ -241,12 +244,12 @@ spec:
                     type: object
                     required: [rollout, candidate, reason, at]
                     properties:
-                      rollout: { type: string }
+                      rollout: { type: string, description: The id of the rollout that rejected the candidate. }
                       candidate: *candidate
-                      reason: { type: string }
-                      detail: { type: string }
+                      reason: { type: string, description: The reason of the rollback. }
+                      detail: { type: string, description: "More about the reason, such as the metric that failed." }
                       metrics: *metrics
-                      at: { type: string, format: date-time }
+                      at: { type: string, format: date-time, description: When the candidate was rejected. }
                       commit: { type: string, description: A commit with this candidate. }
                       removedBy: { type: string, description: The first commit without this candidate. }
                 promotions:
@@ -257,7 +260,7 @@ spec:
                     type: object
                     required: [rollout, from, candidate]
                     properties:
-                      rollout: { type: string }
+                      rollout: { type: string, description: The id of the rollout. }
                       from: { type: string, description: The digest of the previous stable version. }
                       candidate: *candidate
                 settled:
@@ -275,19 +278,19 @@ spec:
                     type: object
                     required: [rollout, candidate, at, recipients]
                     properties:
-                      rollout: { type: string }
-                      candidate: { type: string }
-                      rolledBack: { type: string }
-                      detail: { type: string }
-                      at: { type: string, format: date-time }
-                      recipients: { type: array, items: { type: string } }
+                      rollout: { type: string, description: The id of the rollout. }
+                      candidate: { type: string, description: Pack and version of the candidate. }
+                      rolledBack: { type: string, description: The reason of the rollback. Not set after a promotion. }
+                      detail: { type: string, description: "More about the result, such as the metric that failed." }
+                      at: { type: string, format: date-time, description: When the rollout ended. }
+                      recipients: { type: array, items: { type: string }, description: The recipients that have not got it yet. }
                 lastResult:
                   description: The result of the last rollout.
                   type: object
                   required: [rollout, candidate, at]
                   properties:
-                    rollout: { type: string }
-                    candidate: { type: string }
+                    rollout: { type: string, description: The id of the rollout. }
+                    candidate: { type: string, description: Pack and version of the candidate. }
                     rolledBack: { type: string, description: "The reason of the rollback. Not set after a promotion." }
                     detail: { type: string, description: "More about the result, such as the metric that failed." }
-                    at: { type: string, format: date-time }
+                    at: { type: string, format: date-time, description: When the rollout ended. }

@@ -159,10 +159,20 @@ spec:
                     namespace: { type: string, description: "Must be the namespace of the agent, if set." }
                 rollout:
                   description: >-
-                    How a candidate is rolled out. Other changes are applied at once. With the annotation serin.dev/on-edit: rollout-all, edits of the pods are rolled out too.
+                    How a candidate is rolled out. Other changes are applied at once. With preset: safe, each edit in git that reaches the pods is rolled out too.
                   type: object
-                  required: [steps]
+                  x-kubernetes-validations:
+                    - rule: has(self.steps) || has(self.preset)
+                      message: rollout needs steps or a preset
+                      fieldPath: .steps
+                      reason: FieldValueRequired
                   properties:
+                    preset: # not in Omnia
+                      description: >-
+                        With safe, whatever reaches the pods from git is tested first, and reverted if it fails. Fields that the
+                        manifest sets take precedence. With none, the agent does not get the preset of its source.
+                      type: string
+                      enum: [safe, none]
                     candidate:
                       description: >-
                         The changes to try. Fields that are not set have the value of the spec. Setting or changing the candidate
@@ -509,33 +519,36 @@ spec:
                       handler: { type: string, enum: [echo, demo, runtime], default: runtime, description: What answers the requests. }
                       image: { type: string, description: An image to use instead of the default one. }
                       drainTimeout: { type: string, description: How long a stopping pod serves its open requests. }
-                      clientToolTimeout: { type: string }
-                      managementPlane: { type: boolean }
-                      expose: { type: object, x-kubernetes-preserve-unknown-fields: true }
-                      extraEnv: { type: array, items: { type: object, x-kubernetes-preserve-unknown-fields: true } }
+                      clientToolTimeout: { type: string, description: "How long a turn waits for the result of a tool that the client runs, such as 60s." }
+                      managementPlane: { type: boolean, description: Whether the facade has an internal port for the dashboard of Omnia. The default is true. }
+                      expose: { type: object, x-kubernetes-preserve-unknown-fields: true, description: Asks the Omnia operator for an HTTPRoute. Serin creates none from this field. }
+                      extraEnv: { type: array, items: { type: object, x-kubernetes-preserve-unknown-fields: true }, description: More variables for the facade container. Only those of the main facade count. }
                       a2a:
+                        description: Settings of a facade of the type a2a.
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
                         properties:
-                          enabled: { type: boolean }
-                          port: { type: integer, format: int32, default: 9999 }
-                          taskTTL: { type: string, default: 1h }
-                          conversationTTL: { type: string, default: 30m }
+                          enabled: { type: boolean, description: Has no effect with Serin. A facade of the type a2a always serves. }
+                          port: { type: integer, format: int32, default: 9999, description: "The port for A2A, if the agent also has a WebSocket facade." }
+                          taskTTL: { type: string, default: 1h, description: How long a task is kept after its end. }
+                          conversationTTL: { type: string, default: 30m, description: How long an idle conversation is kept. }
                           taskStore:
+                            description: Where tasks are stored.
                             type: object
                             x-kubernetes-preserve-unknown-fields: true
                             properties:
-                              type: { type: string, enum: [memory, redis], default: memory }
-                              redisURL: { type: string }
-                              redisSecretRef: { type: object, x-kubernetes-preserve-unknown-fields: true }
-                          agentCard: { type: object, x-kubernetes-preserve-unknown-fields: true }
-                          clients: { type: array, items: { type: object, x-kubernetes-preserve-unknown-fields: true } }
+                              type: { type: string, enum: [memory, redis], default: memory, description: "The kind of store. With memory, a restart loses the tasks." }
+                              redisURL: { type: string, description: The URL of Redis. }
+                              redisSecretRef: { type: object, x-kubernetes-preserve-unknown-fields: true, description: A Secret with the URL of Redis in the key url. It takes precedence over redisURL. }
+                          agentCard: { type: object, x-kubernetes-preserve-unknown-fields: true, description: The description of the agent that other agents can read. }
+                          clients: { type: array, items: { type: object, x-kubernetes-preserve-unknown-fields: true }, description: "The other agents that this agent calls, each an AgentRuntime or a URL." }
                       mcp:
+                        description: Settings of a facade of the type mcp.
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
                         properties:
-                          enabled: { type: boolean }
-                          port: { type: integer, format: int32, minimum: 1, maximum: 65535 }
+                          enabled: { type: boolean, description: Has no effect with Serin. A facade of the type mcp always serves. }
+                          port: { type: integer, format: int32, minimum: 1, maximum: 65535, description: The port for MCP. The default is 9998. }
                 inputSchema: { type: object, x-kubernetes-preserve-unknown-fields: true, description: JSON Schema of the requests of a function. }
                 outputSchema: { type: object, x-kubernetes-preserve-unknown-fields: true, description: JSON Schema of the responses of a function. }
                 outputFormat: { type: string, enum: [text, json, json_schema], description: Format of the responses of a function. }
@@ -548,9 +561,9 @@ spec:
                     - rule: "!has(self.standalone) || (self.type == 'custom' && has(self.image) && self.image != '')"
                       message: spec.framework.standalone requires the type 'custom' and an image
                   properties:
-                    type: { type: string, enum: [promptkit, langchain, custom], default: promptkit }
+                    type: { type: string, enum: [promptkit, langchain, custom], default: promptkit, description: The framework. Only promptkit has a default image. }
                     image: { type: string, description: An image to use instead of the default one. }
-                    version: { type: string }
+                    version: { type: string, description: The version of the framework. It does not select the image. }
                     standalone: # not in Omnia
                       description: Runs the image as the only container. It serves HTTP on the port of the facade.
                       type: object
@@ -583,9 +596,9 @@ spec:
                     - rule: self.type == 'memory' || has(self.storeRef)
                       message: spec.context.storeRef is required when context.type is 'redis'
                   properties:
-                    type: { type: string, enum: [memory, redis], default: memory }
-                    ttl: { type: string, default: 24h }
-                    storeRef: { type: object, x-kubernetes-map-type: atomic, x-kubernetes-preserve-unknown-fields: true }
+                    type: { type: string, enum: [memory, redis], default: memory, description: "The kind of store. With memory, each pod has its own conversations." }
+                    ttl: { type: string, default: 24h, description: How long a conversation is kept. }
+                    storeRef: { type: object, x-kubernetes-map-type: atomic, x-kubernetes-preserve-unknown-fields: true, description: A Secret with the URL of Redis in the key url. }
                 runtime:
                   description: The pods of the agent.
                   type: object
@@ -600,54 +613,56 @@ spec:
                       maximum: 10000
                       default: 1
                     autoscaling:
+                      description: Lets an autoscaler decide how many pods the agent has. Serin splits them between both versions.
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
                       properties:
-                        enabled: { type: boolean, default: false }
-                        type: { type: string, enum: [hpa, keda], default: hpa }
-                        minReplicas: { type: integer, format: int32, minimum: 0, maximum: 10000, default: 1 }
-                        maxReplicas: { type: integer, format: int32, minimum: 1, maximum: 10000, default: 100 }
-                        scaleDownStabilizationSeconds: { type: integer, format: int32, default: 300 }
-                        targetCPUUtilizationPercentage: { type: integer, format: int32, default: 90 }
-                        targetMemoryUtilizationPercentage: { type: integer, format: int32, default: 70 }
+                        enabled: { type: boolean, default: false, description: Whether Serin creates the autoscaler. }
+                        type: { type: string, enum: [hpa, keda], default: hpa, description: "A HorizontalPodAutoscaler, or a ScaledObject of KEDA." }
+                        minReplicas: { type: integer, format: int32, minimum: 0, maximum: 10000, default: 1, description: The fewest pods. Only KEDA can scale to 0. }
+                        maxReplicas: { type: integer, format: int32, minimum: 1, maximum: 10000, default: 100, description: The most pods. }
+                        scaleDownStabilizationSeconds: { type: integer, format: int32, default: 300, description: "With hpa, how long the load has to stay low until pods are removed." }
+                        targetCPUUtilizationPercentage: { type: integer, format: int32, default: 90, description: "With hpa, the average use of CPU to aim for, in percent of the requests." }
+                        targetMemoryUtilizationPercentage: { type: integer, format: int32, default: 70, description: "With hpa, the average use of memory to aim for, in percent of the requests." }
                         keda:
+                          description: Settings for the type keda.
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
                           properties:
-                            cooldownPeriod: { type: integer, format: int32, default: 300 }
-                            pollingInterval: { type: integer, format: int32, default: 30 }
-                            connectionThreshold: { type: integer, format: int32 }
-                            triggers: { type: array, items: { type: object, x-kubernetes-preserve-unknown-fields: true } }
+                            cooldownPeriod: { type: integer, format: int32, default: 300, description: The seconds without an active trigger until KEDA scales to 0. }
+                            pollingInterval: { type: integer, format: int32, default: 30, description: The seconds between two checks of the triggers. }
+                            connectionThreshold: { type: integer, format: int32, description: The open connections for each pod that the default trigger aims for. The default is 200. }
+                            triggers: { type: array, items: { type: object, x-kubernetes-preserve-unknown-fields: true }, description: "The triggers, as in a ScaledObject. The default trigger counts open connections." }
                     resources:
                       description: The resources of the runtime container.
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
                       properties:
-                        requests: { type: object, x-kubernetes-preserve-unknown-fields: true }
-                        limits: { type: object, x-kubernetes-preserve-unknown-fields: true }
-                        claims: { type: array, items: { type: object, x-kubernetes-preserve-unknown-fields: true } }
-                    nodeSelector: { type: object, x-kubernetes-preserve-unknown-fields: true }
-                    affinity: { type: object, x-kubernetes-preserve-unknown-fields: true }
-                    tolerations: { type: array, items: { type: object, x-kubernetes-preserve-unknown-fields: true } }
-                    extraEnv: { type: array, items: { type: object, x-kubernetes-preserve-unknown-fields: true } }
-                    volumes: { type: array, items: { type: object, x-kubernetes-preserve-unknown-fields: true } }
-                    volumeMounts: { type: array, items: { type: object, x-kubernetes-preserve-unknown-fields: true } }
+                        requests: { type: object, x-kubernetes-preserve-unknown-fields: true, description: "The resources to reserve, as in a container." }
+                        limits: { type: object, x-kubernetes-preserve-unknown-fields: true, description: The most resources that the container may use. }
+                        claims: { type: array, items: { type: object, x-kubernetes-preserve-unknown-fields: true }, description: The resource claims that the container uses. }
+                    nodeSelector: { type: object, x-kubernetes-preserve-unknown-fields: true, description: The labels that the node of a pod must have. }
+                    affinity: { type: object, x-kubernetes-preserve-unknown-fields: true, description: "The affinity of the pods, as in a pod." }
+                    tolerations: { type: array, items: { type: object, x-kubernetes-preserve-unknown-fields: true }, description: The taints of nodes that the pods tolerate. }
+                    extraEnv: { type: array, items: { type: object, x-kubernetes-preserve-unknown-fields: true }, description: "More variables for the runtime container, or for your own container." }
+                    volumes: { type: array, items: { type: object, x-kubernetes-preserve-unknown-fields: true }, description: More volumes of the pods. Serin refuses hostPath. }
+                    volumeMounts: { type: array, items: { type: object, x-kubernetes-preserve-unknown-fields: true }, description: "More mounts for the runtime container, or for your own container." }
                 podOverrides:
                   description: Fields to add to the pods.
                   type: object
                   x-kubernetes-preserve-unknown-fields: true
                   properties:
-                    serviceAccountName: { type: string }
-                    priorityClassName: { type: string }
-                    labels: { type: object, x-kubernetes-preserve-unknown-fields: true }
-                    annotations: { type: object, x-kubernetes-preserve-unknown-fields: true }
-                    nodeSelector: { type: object, x-kubernetes-preserve-unknown-fields: true }
-                    tolerations: { type: array, items: { type: object, x-kubernetes-preserve-unknown-fields: true } }
-                    imagePullSecrets: { type: array, items: { type: object, x-kubernetes-preserve-unknown-fields: true } }
-                    extraEnv: { type: array, items: { type: object, x-kubernetes-preserve-unknown-fields: true } }
-                    extraEnvFrom: { type: array, items: { type: object, x-kubernetes-preserve-unknown-fields: true } }
-                    extraVolumes: { x-kubernetes-preserve-unknown-fields: true }
-                    extraVolumeMounts: { x-kubernetes-preserve-unknown-fields: true }
+                    serviceAccountName: { type: string, description: Another ServiceAccount for the pods. The settings of the source have to allow it. }
+                    priorityClassName: { type: string, description: The PriorityClass of the pods. }
+                    labels: { type: object, x-kubernetes-preserve-unknown-fields: true, description: More labels of the pods. }
+                    annotations: { type: object, x-kubernetes-preserve-unknown-fields: true, description: More annotations of the pods. }
+                    nodeSelector: { type: object, x-kubernetes-preserve-unknown-fields: true, description: More labels that the node of a pod must have. }
+                    tolerations: { type: array, items: { type: object, x-kubernetes-preserve-unknown-fields: true }, description: More taints of nodes that the pods tolerate. }
+                    imagePullSecrets: { type: array, items: { type: object, x-kubernetes-preserve-unknown-fields: true }, description: The Secrets with the credentials for image registries. }
+                    extraEnv: { type: array, items: { type: object, x-kubernetes-preserve-unknown-fields: true }, description: More variables for the containers. }
+                    extraEnvFrom: { type: array, items: { type: object, x-kubernetes-preserve-unknown-fields: true }, description: ConfigMaps and Secrets whose keys become variables of the containers. }
+                    extraVolumes: { x-kubernetes-preserve-unknown-fields: true, description: More volumes of the pods. Serin refuses hostPath. }
+                    extraVolumeMounts: { x-kubernetes-preserve-unknown-fields: true, description: More mounts for the containers. }
                 extraPodAnnotations:
                   description: Annotations of the pods.
                   type: object
@@ -659,79 +674,89 @@ spec:
                   maxLength: 63
                   description: The group of shared services that the agent uses.
                 console:
+                  description: Settings of the chat in the dashboard of Omnia.
                   type: object
                   x-kubernetes-preserve-unknown-fields: true
                   properties:
-                    maxFiles: { type: integer, format: int32, default: 5 }
-                    maxFileSize: { type: integer, format: int64, default: 10485760 }
-                    allowedAttachmentTypes: { type: array, items: { type: string } }
-                    allowedExtensions: { type: array, items: { type: string } }
-                    mediaRequirements: { type: object, x-kubernetes-preserve-unknown-fields: true }
+                    maxFiles: { type: integer, format: int32, default: 5, description: The most attachments of one message. }
+                    maxFileSize: { type: integer, format: int64, default: 10485760, description: The most bytes of one attachment. }
+                    allowedAttachmentTypes: { type: array, items: { type: string }, description: "The MIME types that attachments may have, such as image/png." }
+                    allowedExtensions: { type: array, items: { type: string }, description: "The file extensions that attachments may have, if the browser knows no MIME type." }
+                    mediaRequirements: { type: object, x-kubernetes-preserve-unknown-fields: true, description: What the provider requires of each kind of media. }
                 duplex:
+                  description: Conversations by voice, with Omnia's images.
                   type: object
                   x-kubernetes-preserve-unknown-fields: true
                   properties:
-                    enabled: { type: boolean }
-                    mode: { type: string, default: audio }
-                    audio: { type: object, x-kubernetes-preserve-unknown-fields: true }
+                    enabled: { type: boolean, description: Whether the agent has them. }
+                    mode: { type: string, default: audio, description: What is streamed. }
+                    audio: { type: object, x-kubernetes-preserve-unknown-fields: true, description: The audio format that the runtime requires. }
                 evals:
+                  description: Evaluations of the sessions, with Omnia's images.
                   type: object
                   x-kubernetes-preserve-unknown-fields: true
                   properties:
-                    enabled: { type: boolean }
-                    inline: { type: object, x-kubernetes-preserve-unknown-fields: true }
-                    worker: { type: object, x-kubernetes-preserve-unknown-fields: true }
-                    podOverrides: { type: object, x-kubernetes-preserve-unknown-fields: true }
+                    enabled: { type: boolean, description: Whether sessions are evaluated. }
+                    inline: { type: object, x-kubernetes-preserve-unknown-fields: true, description: The groups of evaluations that the runtime runs itself. }
+                    worker: { type: object, x-kubernetes-preserve-unknown-fields: true, description: The groups of evaluations that an eval worker runs. }
+                    podOverrides: { type: object, x-kubernetes-preserve-unknown-fields: true, description: Fields that the Omnia operator adds to the pods of the eval worker. Serin does not. }
                     rateLimit:
+                      description: Limits for the load from evaluations.
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
                       properties:
-                        maxConcurrentJudgeCalls: { type: integer, format: int32, default: 5 }
-                        maxEvalsPerSecond: { type: integer, format: int32, default: 50 }
+                        maxConcurrentJudgeCalls: { type: integer, format: int32, default: 5, description: The most calls of a judge at the same time. }
+                        maxEvalsPerSecond: { type: integer, format: int32, default: 50, description: The most evaluations in a second. }
                     sampling:
+                      description: Which share of the evaluations runs.
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
                       properties:
-                        defaultRate: { type: integer, format: int32, default: 100 }
-                        extendedRate: { type: integer, format: int32, default: 10 }
+                        defaultRate: { type: integer, format: int32, default: 100, description: The share in percent. }
+                        extendedRate: { type: integer, format: int32, default: 10, description: The share in percent for evaluations that ask a model. }
                     sessionCompletion:
+                      description: When a session counts as ended.
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
                       properties:
-                        inactivityTimeout: { type: string, default: 5m }
+                        inactivityTimeout: { type: string, default: 5m, description: The time without a message after which a session has ended. }
                 externalAuth:
+                  description: How callers sign in to Omnia's facade. Without a method, it refuses all callers.
                   type: object
                   x-kubernetes-preserve-unknown-fields: true
                   properties:
                     clientKeys:
+                      description: Accepts keys that Omnia has stored in Secrets. The pods can then read all Secrets of the namespace.
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
                       properties:
-                        defaultRole: { type: string, default: viewer }
-                        trustEndUserHeader: { type: boolean }
-                    oidc: { type: object, x-kubernetes-preserve-unknown-fields: true }
-                    edgeTrust: { type: object, x-kubernetes-preserve-unknown-fields: true }
+                        defaultRole: { type: string, default: viewer, description: The role of a key that has no claims. }
+                        trustEndUserHeader: { type: boolean, description: Whether a caller may name its user in the header X-End-User-Id. }
+                    oidc: { type: object, x-kubernetes-preserve-unknown-fields: true, description: Accepts the tokens of an OIDC issuer. }
+                    edgeTrust: { type: object, x-kubernetes-preserve-unknown-fields: true, description: "Accepts the user in the headers of a request, without a check. Only a proxy that signs users in may reach the agent." }
                 media:
+                  description: Files in conversations, with Omnia's images.
                   type: object
                   x-kubernetes-preserve-unknown-fields: true
                   properties:
-                    basePath: { type: string, default: /etc/omnia/media }
+                    basePath: { type: string, default: /etc/omnia/media, description: The directory with the files that answers of the mock provider refer to. }
                     storage:
+                      description: Where uploaded files are stored.
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
                       properties:
-                        type: { type: string, enum: [none, local, s3, gcs, azure], default: none }
-                        local: { type: object, x-kubernetes-preserve-unknown-fields: true }
-                        s3: { type: object, x-kubernetes-preserve-unknown-fields: true }
-                        gcs: { type: object, x-kubernetes-preserve-unknown-fields: true }
-                        azure: { type: object, x-kubernetes-preserve-unknown-fields: true }
-                        secretRef: { type: object, x-kubernetes-preserve-unknown-fields: true }
-                        defaultTTL: { type: string }
-                        downloadURLTTL: { type: string }
-                        uploadURLTTL: { type: string }
-                        maxFileSizeBytes: { type: integer, format: int64 }
-                memory: { type: object, x-kubernetes-preserve-unknown-fields: true }
-                privacyPolicyRef: { type: object, x-kubernetes-map-type: atomic, x-kubernetes-preserve-unknown-fields: true }
+                        type: { type: string, enum: [none, local, s3, gcs, azure], default: none, description: The kind of store. }
+                        local: { type: object, x-kubernetes-preserve-unknown-fields: true, description: Settings for a directory in the pod. }
+                        s3: { type: object, x-kubernetes-preserve-unknown-fields: true, description: Settings for an S3 bucket. }
+                        gcs: { type: object, x-kubernetes-preserve-unknown-fields: true, description: Settings for Google Cloud Storage. }
+                        azure: { type: object, x-kubernetes-preserve-unknown-fields: true, description: Settings for Azure Blob Storage. }
+                        secretRef: { type: object, x-kubernetes-preserve-unknown-fields: true, description: A Secret with the credentials for S3 or Azure. }
+                        defaultTTL: { type: string, description: How long a file is kept. }
+                        downloadURLTTL: { type: string, description: How long the URL for a download is valid. }
+                        uploadURLTTL: { type: string, description: How long the URL for an upload is valid. }
+                        maxFileSizeBytes: { type: integer, format: int64, description: The most bytes of one file. }
+                memory: { type: object, x-kubernetes-preserve-unknown-fields: true, description: "What the agent remembers from one session to the next, with Omnia's images." }
+                privacyPolicyRef: { type: object, x-kubernetes-map-type: atomic, x-kubernetes-preserve-unknown-fields: true, description: A SessionPrivacyPolicy of Omnia in the namespace of the agent. }
             status:
               description: The observed state of the agent.
               type: object
@@ -747,9 +772,9 @@ spec:
                   required: [desired, ready, available]
                   x-kubernetes-preserve-unknown-fields: true
                   properties:
-                    desired: { type: integer, format: int32 }
-                    ready: { type: integer, format: int32 }
-                    available: { type: integer, format: int32 }
+                    desired: { type: integer, format: int32, description: The number of pods that the Deployment asks for. }
+                    ready: { type: integer, format: int32, description: The number of ready pods. }
+                    available: { type: integer, format: int32, description: The number of available pods. }
                 conditions:
                   description: The conditions of the agent.
                   type: array
@@ -759,12 +784,12 @@ spec:
                     type: object
                     required: [type, status, reason, message, lastTransitionTime]
                     properties:
-                      type: { type: string, maxLength: 316 }
-                      status: { type: string, enum: ["True", "False", Unknown] }
-                      observedGeneration: { type: integer, format: int64, minimum: 0 }
-                      lastTransitionTime: { type: string, format: date-time }
-                      reason: { type: string, minLength: 1, maxLength: 1024 }
-                      message: { type: string, maxLength: 32768 }
+                      type: { type: string, maxLength: 316, description: "What the condition is about, such as Ready." }
+                      status: { type: string, enum: ["True", "False", Unknown], description: Whether the condition holds. }
+                      observedGeneration: { type: integer, format: int64, minimum: 0, description: The generation of the spec that the condition describes. }
+                      lastTransitionTime: { type: string, format: date-time, description: When the status last changed. }
+                      reason: { type: string, minLength: 1, maxLength: 1024, description: The reason in one word. }
+                      message: { type: string, maxLength: 32768, description: The reason in a sentence. }
                 rollout:
                   description: The current or the last rollout.
                   type: object

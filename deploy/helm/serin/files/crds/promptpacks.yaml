@@ -99,9 +99,9 @@ spec:
                     type: object
                     required: [type, status, reason, message, lastTransitionTime]
                     properties:
-                      type: { type: string, maxLength: 316 }
-                      status: { type: string, enum: ["True", "False", Unknown] }
-                      observedGeneration: { type: integer, format: int64, minimum: 0 }
-                      lastTransitionTime: { type: string, format: date-time }
-                      reason: { type: string, minLength: 1, maxLength: 1024 }
-                      message: { type: string, maxLength: 32768 }
+                      type: { type: string, maxLength: 316, description: "What the condition is about, such as Ready." }
+                      status: { type: string, enum: ["True", "False", Unknown], description: Whether the condition holds. }
+                      observedGeneration: { type: integer, format: int64, minimum: 0, description: The generation of the spec that the condition describes. }
+                      lastTransitionTime: { type: string, format: date-time, description: When the status last changed. }
+                      reason: { type: string, minLength: 1, maxLength: 1024, description: The reason in one word. }
+                      message: { type: string, maxLength: 32768, description: The reason in a sentence. }
