@@ -12,6 +12,7 @@ use reqwest::Url;
 use serde_json::Value;
 
 use super::client::HttpClient;
+use super::no_value::NoValue;
 use super::{Explanations, Observation, SessionApi, parse_value};
 use crate::api::provider_text::parse_url;
 use crate::api::verdict::Samples;
@@ -37,7 +38,7 @@ pub(super) async fn measure(
     evaluation: &str,
     api: &SessionApi,
     explanations: Explanations,
-) -> Result<Observation, String> {
+) -> Result<Observation, NoValue> {
     let from = api.since.strftime("%FT%TZ").to_string();
     let of_agent = [("namespace", api.namespace.as_str()), ("agent", &api.agent), ("from", &from)];
     let mut candidates = BTreeSet::new();
@@ -68,14 +69,14 @@ pub(super) async fn measure(
     .await?;
     let scores: Vec<f64> = by_session.values().flatten().copied().collect();
     if scores.is_empty() {
-        return Err(format!("evaluation {evaluation:?} has no score for the candidate yet"));
+        return Err(NoValue::without_data(format!("evaluation {evaluation:?} has no score for the candidate yet")));
     }
     let is_cut = [sessions, results].contains(&Listed::UpToLimit);
     let cut = is_cut.then(|| format!("only the newest {} sessions and results count", MAX_OFFSET + PAGE));
     let warnings = cut.into_iter().chain(name_failed(&failed, explanations)).collect();
     let measured = MeasuredValue { value: parse_value(&average(&scores).to_string())?, warnings };
     let samples = Samples::of_scores(by_session.values().map(|scores| average(scores)));
-    Ok(Observation { measured, details: MeasuredDetails { samples, cases: None } })
+    Ok(Observation { measured, details: MeasuredDetails { samples, ..MeasuredDetails::default() } })
 }
 
 #[expect(clippy::cast_precision_loss, reason = "there are at most 10000 scores")]

@@ -17,6 +17,7 @@ mod client;
 mod connections;
 pub(crate) mod conversation;
 mod credentials;
+mod no_value;
 mod oidc;
 mod places;
 mod prometheus;
@@ -32,6 +33,8 @@ use jiff::Timestamp;
 
 use crate::api::MetricQuery;
 use crate::ids::MetricValue;
+use crate::measure::no_value::NoValue;
+use crate::measure::source::{MeasurementAttempt, into_attempt};
 use crate::rollout::input::measurement::{MeasuredDetails, MeasuredQuantity, MeasuredValue, MeasurementRequest};
 use crate::text::{one_line, shorten};
 
@@ -130,8 +133,26 @@ impl HttpMetricSource {
         arena_eval::check(&self.client, api).await.map_err(|why| shorten(&one_line(&api.mask(&why)), MAX_TEXT))
     }
 
+    async fn take(&self, request: &MeasurementRequest, access: &dyn MeasurementAccess) -> Result<Observation, NoValue> {
+        match &request.quantity {
+            MeasuredQuantity::Metric { query: MetricQuery::ArenaEval { evaluation }, .. } => {
+                self.scores(evaluation, &access.session_api().await?).await
+            }
+            MeasuredQuantity::Metric { query, credentials } => {
+                self.ask(query, access::credentials(access, credentials.as_deref()).await?.as_ref()).await
+            }
+            MeasuredQuantity::Conversations(conversations) => {
+                let observed = conversation::measure(self, &request.target, conversations, access).await;
+                clean(observed.map_err(NoValue::from), str::to_owned)
+            }
+            MeasuredQuantity::Connections(side) => {
+                Ok(connections::count(&self.client, &connections::addresses(&access.pods(*side).await?)).await?.into())
+            }
+        }
+    }
+
     /// Asks the server that a query names.
-    async fn ask(&self, query: &MetricQuery, credentials: Option<&Credentials>) -> Result<Observation, String> {
+    async fn ask(&self, query: &MetricQuery, credentials: Option<&Credentials>) -> Result<Observation, NoValue> {
         let observed = match query {
             MetricQuery::Prometheus { address, query } => {
                 prometheus::measure(&self.client, address, query, credentials).await.map(Observation::from)
@@ -140,12 +161,14 @@ impl HttpMetricSource {
                 prometheus::measure_share(&self.client, address, [events, total], credentials).await
             }
             MetricQuery::Web(query) => web::measure(&self.client, query, credentials).await.map(Observation::from),
-            MetricQuery::ArenaEval { .. } | MetricQuery::Conversation(_) => Err("it needs the cluster".to_owned()),
+            MetricQuery::ArenaEval { .. } | MetricQuery::Conversation(_) => {
+                Err("it needs the cluster".to_owned().into())
+            }
         };
         clean(observed, |text| mask(credentials, text))
     }
 
-    async fn scores(&self, evaluation: &str, api: &SessionApi) -> Result<Observation, String> {
+    async fn scores(&self, evaluation: &str, api: &SessionApi) -> Result<Observation, NoValue> {
         clean(arena_eval::measure(&self.client, evaluation, api, self.explanations).await, |text| api.mask(text))
     }
 }
@@ -157,9 +180,9 @@ fn mask(credentials: Option<&Credentials>, text: &str) -> String {
 
 /// Shortens the error and the warnings of a server to one line each. `mask` hides credentials in
 /// them. It runs first, because it would not recognize a secret that was cut off.
-fn clean(observed: Result<Observation, String>, mask: impl Fn(&str) -> String) -> Result<Observation, String> {
+fn clean(observed: Result<Observation, NoValue>, mask: impl Fn(&str) -> String) -> Result<Observation, NoValue> {
     let clean = |text: String| shorten(&one_line(&mask(&text)), MAX_TEXT);
-    let mut observed = observed.map_err(clean)?;
+    let mut observed = observed.map_err(|error| error.reworded(clean))?;
     observed.measured.warnings = observed.measured.warnings.into_iter().take(MAX_WARNINGS).map(clean).collect();
     Ok(observed)
 }
@@ -171,20 +194,11 @@ impl MetricSource for HttpMetricSource {
         request: &MeasurementRequest,
         access: &dyn MeasurementAccess,
     ) -> Result<Observation, String> {
-        match &request.quantity {
-            MeasuredQuantity::Metric { query: MetricQuery::ArenaEval { evaluation }, .. } => {
-                self.scores(evaluation, &access.session_api().await?).await
-            }
-            MeasuredQuantity::Metric { query, credentials } => {
-                self.ask(query, access::credentials(access, credentials.as_deref()).await?.as_ref()).await
-            }
-            MeasuredQuantity::Conversations(conversations) => {
-                clean(conversation::measure(self, &request.target, conversations, access).await, str::to_owned)
-            }
-            MeasuredQuantity::Connections(side) => {
-                Ok(connections::count(&self.client, &connections::addresses(&access.pods(*side).await?)).await?.into())
-            }
-        }
+        Ok(self.take(request, access).await?)
+    }
+
+    async fn attempt(&self, request: &MeasurementRequest, access: &dyn MeasurementAccess) -> MeasurementAttempt {
+        into_attempt(self.take(request, access).await)
     }
 
     async fn measure(
@@ -219,10 +233,12 @@ impl MetricSource for HttpMetricSource {
 const NO_FINISHED_REQUEST: &str = "the candidate may get no requests, or finish none";
 
 /// The value that a server sent as text.
-fn parse_value(text: &str) -> Result<MetricValue, String> {
+fn parse_value(text: &str) -> Result<MetricValue, NoValue> {
     let value: f64 = text.trim().parse().map_err(|_| "the result is not a number".to_owned())?;
     MetricValue::new(value).ok_or_else(|| {
         let shown = if value.is_nan() { "NaN" } else { "infinite" };
-        format!("the result is {shown}, usually because of a division by zero; {NO_FINISHED_REQUEST}")
+        NoValue::without_data(format!(
+            "the result is {shown}, usually because of a division by zero; {NO_FINISHED_REQUEST}"
+        ))
     })
 }

@@ -6,6 +6,7 @@ use reqwest::{Client, Method, StatusCode, Url};
 use serde_json::Value;
 
 use super::client::{HttpClient, HttpResponse};
+use super::no_value::NoValue;
 use super::{Credentials, NO_FINISHED_REQUEST, Observation, parse_value};
 use crate::api::provider_text::parse_url;
 use crate::api::several_series::SeveralSeries;
@@ -41,7 +42,7 @@ pub(super) async fn measure(
     address: &str,
     query: &str,
     credentials: Option<&Credentials>,
-) -> Result<MeasuredValue, String> {
+) -> Result<MeasuredValue, NoValue> {
     let mut url = parse_url(address)?;
     if let Ok(mut path) = url.path_segments_mut() {
         path.pop_if_empty().extend(["api", "v1", "query"]);
@@ -49,10 +50,10 @@ pub(super) async fn measure(
     let answer = ask(client, &url, query, credentials).await?;
     let texts = |name: &str| answer[name].as_array().into_iter().flatten().filter_map(Value::as_str);
     if let Some(warning) = texts("warnings").find(|warning| is_about_missing_data(warning)) {
-        return Err(format!("the answer is partial: {warning}"));
+        return Err(format!("the answer is partial: {warning}").into());
     }
     if answer["isPartial"] == true {
-        return Err("the answer is partial: the server has not reached all of its storage nodes".to_owned());
+        return Err("the answer is partial: the server has not reached all of its storage nodes".to_owned().into());
     }
     let value = read_result(&answer)?;
     // This warning is the first, because only a few are kept.
@@ -67,12 +68,14 @@ pub(super) async fn measure_share(
     address: &str,
     [events, total]: [&str; 2],
     credentials: Option<&Credentials>,
-) -> Result<Observation, String> {
+) -> Result<Observation, NoValue> {
     let events = measure(client, address, events, credentials).await?;
-    let total = measure(client, address, total, credentials).await.map_err(|why| format!("totalQuery: {why}"))?;
+    let total = measure(client, address, total, credentials)
+        .await
+        .map_err(|error| error.reworded(|why| format!("totalQuery: {why}")))?;
     let (of_events, of_all) = (events.value.get(), total.value.get());
     if of_all == 0.0 {
-        return Err(format!("totalQuery is 0; {NO_FINISHED_REQUEST}"));
+        return Err(NoValue::without_data(format!("totalQuery is 0; {NO_FINISHED_REQUEST}")));
     }
     let share = Some(of_events / of_all).filter(|_| of_events <= of_all * MAX_EXTRAPOLATION).map(|it| it.min(1.0));
     let (samples, value) = (share.and_then(|share| Samples::of_share(share, of_all)), share.and_then(MetricValue::new));
@@ -83,7 +86,7 @@ pub(super) async fn measure_share(
         )
     })?;
     let measured = MeasuredValue { value, warnings: [events.warnings, total.warnings].concat() };
-    Ok(Observation { measured, details: MeasuredDetails { samples, cases: None } })
+    Ok(Observation { measured, details: MeasuredDetails { samples, ..MeasuredDetails::default() } })
 }
 
 /// The successful response to a query. A server that refuses the form of the request gets another.
@@ -136,13 +139,15 @@ fn several_series(answer: &Value) -> Option<SeveralSeries> {
 }
 
 /// The first sample of a successful response.
-fn read_result(answer: &Value) -> Result<MetricValue, String> {
+fn read_result(answer: &Value) -> Result<MetricValue, NoValue> {
     let text = |pointer: &str| answer.pointer(pointer).and_then(Value::as_str);
     let why = match text("/data/resultType") {
         // An error can come with the data that the server has found until then.
         Some(_) if text("/status") == Some("error") => "the answer is partial: its status is \"error\"",
         Some("vector") if answer.pointer("/data/result/0").is_none() => {
-            "the query selects no series; check its metric names and labels, and whether a request has finished"
+            let why =
+                "the query selects no series; check its metric names and labels, and whether a request has finished";
+            return Err(NoValue::without_data(why));
         }
         Some("vector") => match text("/data/result/0/value/1") {
             Some(value) => return parse_value(value),
@@ -155,5 +160,5 @@ fn read_result(answer: &Value) -> Result<MetricValue, String> {
         Some("string") => "the query returns a string, not a number",
         _ => "the response is not one of Prometheus; check the address",
     };
-    Err(why.to_owned())
+    Err(why.to_owned().into())
 }

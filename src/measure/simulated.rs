@@ -1,11 +1,14 @@
 //! Measurements without a server, for simulations and the demo.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
 use parking_lot::Mutex;
 
+use super::no_value::NoValue;
+use super::source::{MeasurementAttempt, into_attempt};
 use crate::api::MetricQuery;
 use crate::api::conversation::{Answer, TestTurn};
 use crate::api::verdict::Samples;
@@ -31,6 +34,8 @@ pub struct SimulatedMetrics {
     script: Mutex<MetricScript>,
     /// If set, this script answers the test conversations, and their cases decide the value.
     answers: Mutex<Option<AnswerScript>>,
+    /// Whether an error of the script stands for a server that has no data.
+    pub(crate) lacks_data: AtomicBool,
 }
 
 struct ScriptedAgent(AnswerScript, AgentSide);
@@ -47,7 +52,7 @@ impl SimulatedMetrics {
     /// A source without any values.
     pub fn new() -> Self {
         let script: MetricScript = Box::new(|request| Err(format!("no value for metric {:?}", request.target.metric)));
-        Self { script: Mutex::new(script), answers: Mutex::default() }
+        Self { script: Mutex::new(script), answers: Mutex::default(), lacks_data: AtomicBool::default() }
     }
 
     /// Replaces the script.
@@ -101,7 +106,12 @@ impl MetricSource for SimulatedMetrics {
         };
         let measured = (self.script.lock())(request)?;
         let samples = count.and_then(|count| Samples::of_share(measured.value.get(), count.into()));
-        Ok(Observation { measured, details: MeasuredDetails { samples, cases: None } })
+        Ok(Observation { measured, details: MeasuredDetails { samples, ..MeasuredDetails::default() } })
+    }
+
+    async fn attempt(&self, request: &MeasurementRequest, access: &dyn MeasurementAccess) -> MeasurementAttempt {
+        let lacks_data = self.lacks_data.load(Ordering::Relaxed);
+        into_attempt(self.observe(request, access).await.map_err(|why| NoValue { why, lacks_data }))
     }
 
     async fn measure(

@@ -2,12 +2,16 @@
 
 use async_trait::async_trait;
 
+use super::no_value::NoValue;
 use super::{Credentials, MeasurementAccess, Observation, SessionApi, access, connections};
 use crate::api::MetricQuery;
-use crate::rollout::input::measurement::{MeasuredQuantity, MeasuredValue, MeasurementRequest};
+use crate::rollout::input::measurement::{MeasuredDetails, MeasuredQuantity, MeasuredValue, MeasurementRequest};
 
-/// Takes measurements. Serin calls only [`Self::observe`] and [`Self::signing_keys`]. The other
-/// methods remain for programs that were written before `observe` existed.
+/// The value of a measurement or why there is none, and what is behind either.
+pub(super) type MeasurementAttempt = (Result<MeasuredValue, String>, MeasuredDetails);
+
+/// Takes measurements. Serin calls only [`Self::attempt`] and [`Self::signing_keys`]. The other
+/// methods remain for programs that were written before `attempt` existed.
 #[async_trait]
 pub trait MetricSource: Send + Sync {
     /// Takes one measurement of any kind. The default serves sources that implement only the
@@ -35,6 +39,11 @@ pub trait MetricSource: Send + Sync {
             }
         };
         measured.map(Observation::from)
+    }
+
+    /// Like [`Self::observe`], but an error has details too.
+    async fn attempt(&self, request: &MeasurementRequest, access: &dyn MeasurementAccess) -> MeasurementAttempt {
+        into_attempt(self.observe(request, access).await.map_err(NoValue::from))
     }
 
     /// The keys with which an OIDC issuer signs its tokens, as a JSON Web Key Set.
@@ -71,4 +80,11 @@ pub trait MetricSource: Send + Sync {
     /// # Errors
     /// If no pod answers.
     async fn count_connections(&self, pods: &[String]) -> Result<MeasuredValue, String>;
+}
+
+pub(super) fn into_attempt(observed: Result<Observation, NoValue>) -> MeasurementAttempt {
+    match observed {
+        Ok(Observation { measured, details }) => (Ok(measured), details),
+        Err(NoValue { why, lacks_data }) => (Err(why), MeasuredDetails { lacks_data, ..MeasuredDetails::default() }),
+    }
 }

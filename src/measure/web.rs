@@ -4,6 +4,7 @@ use reqwest::Method;
 use reqwest::header::{CONTENT_LENGTH, HeaderMap, HeaderName, HeaderValue};
 
 use super::client::HttpClient;
+use super::no_value::NoValue;
 use super::{Credentials, parse_value};
 use crate::api::provider_text::parse_url;
 use crate::api::{WebMethod, WebQuery, json_path};
@@ -14,7 +15,7 @@ pub(super) async fn measure(
     client: &HttpClient,
     query: &WebQuery,
     credentials: Option<&Credentials>,
-) -> Result<MeasuredValue, String> {
+) -> Result<MeasuredValue, NoValue> {
     let url = parse_url(&query.url)?;
     let method = match query.method {
         WebMethod::Get => Method::GET,
@@ -34,10 +35,11 @@ pub(super) async fn measure(
     let response = client.send(&url, credentials, query.timeout.unsigned_abs(), request).await?;
     response.check_status()?;
     let value = match &query.json_path {
-        Some(path) => parse_value(&json_path::select_number(&response.json()?, path)?)?,
+        // Without requests, a server may leave the number out.
+        Some(path) => parse_value(&json_path::select_number(&response.json()?, path).map_err(NoValue::without_data)?)?,
         None => match str::from_utf8(&response.body) {
             Ok(text) if text.trim().parse::<f64>().is_ok() => parse_value(text)?,
-            _ => return Err(response.is_not("a number")),
+            _ => return Err(response.is_not("a number").into()),
         },
     };
     Ok(MeasuredValue { value, warnings: Vec::new() })

@@ -148,7 +148,7 @@ fn sum_up(total: u32, mut failed: Vec<FailedCase>) -> Result<Observation, String
     let (samples, cases) = (Samples::of_share(value.get(), total.into()), Some(TestedCases { total, passed, failed }));
     Ok(Observation {
         measured: MeasuredValue { value, warnings: Vec::new() },
-        details: MeasuredDetails { samples, cases },
+        details: MeasuredDetails { samples, cases, lacks_data: false },
     })
 }
 

@@ -22,7 +22,7 @@ use parking_lot::Mutex;
 use crate::clock::Clock;
 use crate::cluster::ClusterReader;
 use crate::ids::AgentKey;
-use crate::measure::{FinishedConversations, MetricSource, Observation, Places};
+use crate::measure::{FinishedConversations, MetricSource, Places};
 use crate::reconcile::agent::access::AgentAccess;
 use crate::rollout::input::measurement::{MeasuredDetails, Measurement, MeasurementRequest};
 use crate::telemetry::{Metrics, event};
@@ -169,11 +169,9 @@ impl Measurements {
         let _place = self.places.take(&agent.namespace).await;
         let access = AgentAccess { cluster: &*self.cluster, agent, finished };
         // A panic must not end the other measurements.
-        let observed = AssertUnwindSafe(self.source.observe(&request, &access)).catch_unwind().await;
-        let (result, details) = match observed.unwrap_or_else(|_| Err("internal error".to_owned())) {
-            Ok(Observation { measured, details }) => (Ok(measured), details),
-            Err(why) => (Err(why), MeasuredDetails::default()),
-        };
+        let attempt = AssertUnwindSafe(self.source.attempt(&request, &access)).catch_unwind().await;
+        let (result, details) =
+            attempt.unwrap_or_else(|_| (Err("internal error".to_owned()), MeasuredDetails::default()));
         let mut agents = self.agents.lock();
         let entry = agents.get_mut(agent).and_then(|entries| entries.iter_mut().find(|entry| entry.request == request));
         if let Some(entry) = entry {

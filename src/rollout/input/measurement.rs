@@ -114,6 +114,8 @@ pub struct MeasuredDetails {
     /// providers all samples so far.
     pub(crate) samples: Option<Samples>,
     pub(crate) cases: Option<TestedCases>,
+    /// Whether there is no value because the server has no data, as without requests.
+    pub(crate) lacks_data: bool,
 }
 
 /// The value of a metric at one time.
