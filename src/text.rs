@@ -98,6 +98,17 @@ pub(crate) fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
+/// The first names of a list, and the number of the others: `a, b, c, d, e and 7 more`.
+pub(crate) fn some_of<T: Display>(all: impl IntoIterator<Item = T>) -> String {
+    const MAX_NAMED: usize = 5;
+    let mut all = all.into_iter();
+    let named: Vec<String> = all.by_ref().take(MAX_NAMED).map(|name| name.to_string()).collect();
+    match all.count() {
+        0 => named.join(", "),
+        others => format!("{} and {others} more", named.join(", ")),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -6,10 +6,9 @@ use std::fmt;
 use jiff::SignedDuration;
 use serde_json::Value;
 
-use crate::api::After;
 use crate::api::duration::{parse_duration, render_duration};
 use crate::api::names::CANARY;
-use crate::api::{Autoscaling, Candidate, GatewaySpec, HeaderRouting, IstioRouting};
+use crate::api::{After, Autoscaling, Candidate, GatewaySpec, HeaderRouting, IstioRouting, preset};
 use crate::ids::Weight;
 use crate::object::{Object, non_null};
 
@@ -333,7 +332,7 @@ impl AgentRuntime {
             tool_registry_ref: reader.registry_ref("spec.toolRegistryRef", non_null(spec, "/toolRegistryRef")),
             replicas,
             autoscaling: Autoscaling::read(spec),
-            rollout: non_null(spec, "/rollout").map(|rollout| reader.rollout(rollout)),
+            rollout: preset::rollout_of(spec).map(|rollout| reader.rollout(&rollout)),
         };
         reader.check_trigger(&view);
         reader.check_volumes(spec);

@@ -25,6 +25,7 @@ pub(crate) mod json_path;
 pub(crate) mod metric_providers;
 pub mod names;
 pub(crate) mod placeholders;
+pub(crate) mod preset;
 pub mod prompt_pack;
 pub(crate) mod promql;
 pub(crate) mod provider_text;

@@ -65,6 +65,11 @@ pub(crate) const EDIT_ANNOTATION: &str = "serin.dev/edit";
 /// Annotation on live AgentRuntimes with [`ON_EDIT_ROLLOUT_ALL`]: the digest of the fields of the
 /// pods.
 pub(crate) const PODS_ANNOTATION: &str = "serin.dev/pods";
+/// Annotation on live AgentRuntimes whose versions include content: the digests of the objects that
+/// the spec and the candidate name.
+pub(crate) const CONTENT_ANNOTATION: &str = "serin.dev/content";
+/// Label on the copy of an object that pods read: the source that has made it.
+pub(crate) const COPY_LABEL: &str = "serin.dev/copied-by";
 /// Annotation on objects from git: what happens when the manifest is deleted. With the value
 /// [`ON_DELETE_RELEASE`], the object stays and no longer belongs to a source.
 pub const ON_DELETE_ANNOTATION: &str = "serin.dev/on-delete";

@@ -43,6 +43,16 @@ pub(crate) struct Reference {
     pub(crate) field: &'static ReferenceField,
 }
 
+impl Reference {
+    /// Writes another name into its field of `object`.
+    pub(crate) fn rename(&self, object: &mut Object, name: String) {
+        let pointer = self.place.trim_start_matches("spec").replace(['.', '['], "/").replace(']', "");
+        if let Some(field) = object.fields_mut().get_mut("spec").and_then(|spec| spec.pointer_mut(&pointer)) {
+            *field = name.into();
+        }
+    }
+}
+
 /// All fields that name an object by `metadata.name`. `promptPackRef` names `spec.packName`.
 pub(crate) static FIELDS: LazyLock<Vec<ReferenceField>> = LazyLock::new(|| {
     use ReadBy::{Others, Pods};

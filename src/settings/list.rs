@@ -89,6 +89,8 @@ const SETTINGS: &[(&str, &[Setting])] = &[
             "Ignore candidates and never push to the branch, because another cluster promotes them"),
         setting("sources[].onEdit", Shared, "run diff check preview publish", "--on-edit ACTION", "apply",
             "Which edits of an agent are rolled out: none (apply), its references (rollout), or also its pods (rollout-all)"),
+        setting("sources[].preset", Shared, "run diff check preview publish", "--preset NAME", "none",
+            "Rollout preset of the agents that name none: safe or none"),
         setting("sources[].maxPrune", Shared, "run", "--max-prune PERCENT", "50%",
             "Share of the objects that a commit may delete without a confirmation; 10 objects are always allowed"),
     ]),

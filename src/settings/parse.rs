@@ -8,6 +8,7 @@ use jiff::Timestamp;
 
 use super::validated::{LogFormat, LogLevel};
 use crate::api::duration::parse_duration;
+use crate::api::preset::Preset;
 use crate::ids::{BranchName, CommitSha, SourceName, TenantAccount, TreePath};
 use crate::manifest::{BuildTool, KindRule, OnEdit};
 use crate::spelling::did_you_mean;
@@ -69,6 +70,10 @@ pub(crate) fn parse_percent(text: &str) -> Parsed<u8> {
 /// What an edit of an agent's versions does.
 pub(crate) fn parse_on_edit(text: &str) -> Parsed<OnEdit> {
     OnEdit::parse(text).ok_or_else(|| Invalid::new("must be apply, rollout or rollout-all"))
+}
+
+pub(crate) fn parse_preset(text: &str) -> Parsed<Preset> {
+    Preset::parse(text).ok_or_else(|| Invalid::new("must be safe or none"))
 }
 
 pub(crate) fn parse_build(text: &str) -> Parsed<Option<BuildTool>> {

@@ -22,8 +22,8 @@ use super::validated::{ClusterAccess, ImageSettings, LeaseSettings, LogSettings,
 use crate::encoding::text_of;
 use crate::git::{Access, NetworkLimits, RepoAddress};
 use crate::git_host::HostSettings;
-use crate::ids::ClusterName;
-use crate::manifest::Namespaces;
+use crate::ids::{ClusterName, SourceName};
+use crate::manifest::{AddedSettings, Namespaces};
 use crate::measure::{Explanations, FailedAnswers, MetadataServices};
 use crate::rollout::input::freeze::{Freeze, FreezeWindow};
 use crate::status_branch::DEFAULT_PREFIX;
@@ -47,7 +47,17 @@ pub struct LoadedSettings {
     pub settings: Settings,
     /// What is allowed but probably a mistake.
     pub warnings: Vec<String>,
+    /// The settings of each source that `settings` cannot hold.
+    pub(crate) added: BTreeMap<SourceName, AddedSettings>,
     pub(super) values: Vec<EffectiveValue>,
+}
+
+impl LoadedSettings {
+    /// The added settings of a source. A command can give the only source another name.
+    pub(crate) fn added_to(&self, source: &SourceName) -> AddedSettings {
+        let only = self.added.values().next().filter(|_| self.added.len() == 1);
+        self.added.get(source).or(only).cloned().unwrap_or_default()
+    }
 }
 
 /// Loads the settings from flags, environment variables and the settings file `config`.
@@ -89,9 +99,9 @@ pub(super) fn load_with_file(
         None => SettingsFile::default(),
     };
     let settings = resolver.settings(&given, file);
-    let Resolver { problems, values, warnings, .. } = resolver;
+    let Resolver { problems, values, warnings, added, .. } = resolver;
     if problems.is_empty() {
-        Ok(LoadedSettings { settings, warnings, values })
+        Ok(LoadedSettings { settings, warnings, added, values })
     } else {
         Err(SettingProblems::new(problems))
     }
@@ -128,13 +138,14 @@ pub(super) struct Resolver<'a> {
     file_dir: PathBuf,
     pub(super) problems: Vec<SettingProblem>,
     pub(super) warnings: Vec<String>,
+    pub(super) added: BTreeMap<SourceName, AddedSettings>,
     values: Vec<EffectiveValue>,
 }
 
 impl<'a> Resolver<'a> {
     fn new(environment: &'a Environment, usage: SettingsUse) -> Self {
         let (problems, warnings, values) = (Vec::new(), Vec::new(), Vec::new());
-        Self { environment, usage, file_dir: PathBuf::new(), problems, warnings, values }
+        Self { environment, usage, file_dir: PathBuf::new(), problems, warnings, added: BTreeMap::new(), values }
     }
 
     /// Fields are resolved in the order in which `--print-config` prints them.

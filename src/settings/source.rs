@@ -7,8 +7,8 @@ use super::host::resolve_host;
 use super::list::{Scope, Setting};
 use super::parse::{
     Invalid, Parsed, parse_account_name, parse_bool, parse_branch, parse_build, parse_commit, parse_directory,
-    parse_email, parse_kind_rule, parse_label, parse_on_edit, parse_percent, parse_seconds, parse_source_name,
-    parse_tag, parse_tenant_account, parse_text, parse_variable_name,
+    parse_email, parse_kind_rule, parse_label, parse_on_edit, parse_percent, parse_preset, parse_seconds,
+    parse_source_name, parse_tag, parse_tenant_account, parse_text, parse_variable_name,
 };
 use super::print::yaml_string;
 use super::problem::SettingProblem;
@@ -17,7 +17,7 @@ use super::validated::{ClusterAccess, Settings, SourceSettings, WebhookSecret};
 use crate::git::{Access, Author, RepoAddress, Revision};
 use crate::git_host::HostKind;
 use crate::ids::ClusterName;
-use crate::manifest::{DEFAULT_OWN_NAMESPACE, Namespaces, Rules};
+use crate::manifest::{AddedSettings, DEFAULT_OWN_NAMESPACE, Namespaces, Rules};
 
 const SIGNING_KEY: &str = "sources[].signingKeyFile";
 const ALLOWED_SIGNERS: &str = "sources[].allowedSignersFile";
@@ -102,6 +102,7 @@ fn resolve_source(
     let own_namespace = resolver.environment.pod_namespace.as_deref().unwrap_or(DEFAULT_OWN_NAMESPACE).to_owned();
     let decides = resolver.value(&given, "sources[].decisions", parse_bool);
     let on_edit = resolver.value(&given, "sources[].onEdit", parse_on_edit);
+    let added = AddedSettings { preset: resolver.value(&given, "sources[].preset", parse_preset) };
     let max_prune_percent = resolver.value(&given, "sources[].maxPrune", parse_percent);
     let poll_interval = resolver.value(&given, "sources[].pollInterval", parse_seconds);
     let author = Author {
@@ -160,8 +161,10 @@ fn resolve_source(
         resolver.problems.push(SettingProblem::new(&signers.origin, message));
     }
     let access = Access { signing_key, allowed_signers, ..access };
+    let name = name?;
+    resolver.added.insert(name.clone(), added);
     Some(SourceSettings {
-        name: name?,
+        name,
         repo,
         access,
         revision: revision?,

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::resolve::load_with_file;
 use super::*;
 use crate::git::{Access, Revision};
-use crate::ids::{BranchName, CommitSha};
+use crate::ids::{BranchName, CommitSha, SourceName};
 use crate::manifest::{KindRule, Namespaces, OnEdit};
 use crate::object::Kind;
 use crate::rollout::input::freeze::active_freeze;
@@ -69,6 +69,7 @@ fn two_flags_are_enough() {
       kinds: ["*.omnia.altairalabs.ai", ConfigMap] # default
       decisions: true # default
       onEdit: apply # default
+      preset: none # default
       maxPrune: "50%" # default
       pollInterval: 60s # default
       author:
@@ -145,6 +146,7 @@ fn every_flag_reaches_its_setting() {
         "--build=kustomize",
         "--no-decisions",
         "--on-edit=rollout",
+        "--preset=safe",
         "--annotate-outcomes",
         "--history-limit=20",
         "--freeze=holidays",
@@ -245,6 +247,21 @@ fn secrets_are_not_printed() {
         let problems = bad(&["--cluster-name=c"], Some(file));
         assert!(!problems.contains("u:secret") && !problems.contains("the-secret"), "{problems}");
     }
+}
+
+#[test]
+fn each_source_has_its_own_preset() {
+    let presets = |loaded: LoadedSettings| -> Vec<&str> {
+        loaded.settings.sources.iter().map(|source| loaded.added_to(&source.name).preset.as_str()).collect()
+    };
+    assert_eq!(presets(good(&[], Some(TWO_SOURCES))), ["none", "none"]);
+    let file = TWO_SOURCES.replace("defaults:\n", "defaults:\n  preset: safe\n") + "  preset: none\n";
+    assert_eq!(presets(good(&[], Some(&file))), ["safe", "none"]);
+
+    let alone = good(&["--repo=a.git", "--cluster-name=c", "--preset=safe"], None);
+    assert_eq!(alone.added_to(&SourceName::new("renamed")).preset.as_str(), "safe");
+    let problem = bad(&["--repo=a.git", "--cluster-name=c", "--preset=save"], None);
+    assert_eq!(problem, "--preset: invalid value \"save\": must be safe or none");
 }
 
 #[test]

@@ -6,10 +6,12 @@
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::content::VersionContent;
 use super::{FIELDS, Pods, Version, VersionField};
 use crate::api::names::{
     EDIT_ANNOTATION, ON_EDIT_ANNOTATION, ON_EDIT_APPLY, ON_EDIT_ROLLOUT, ON_EDIT_ROLLOUT_ALL, PODS_ANNOTATION,
 };
+use crate::api::preset::Preset;
 use crate::object::{Kind, Object, non_null};
 
 /// What an edit of the versions in the spec of an agent does.
@@ -40,9 +42,13 @@ impl OnEdit {
         [Self::Apply, Self::Rollout, Self::RolloutAll].into_iter().find(|value| value.as_str() == text)
     }
 
-    /// What the annotation of an agent asks for.
+    /// What the annotation of an agent asks for, or else its preset.
     pub(crate) fn annotated(agent: &Object) -> Self {
-        agent.annotation(ON_EDIT_ANNOTATION).and_then(Self::parse).unwrap_or(Self::Apply)
+        agent
+            .annotation(ON_EDIT_ANNOTATION)
+            .or(Preset::of(agent).on_edit())
+            .and_then(Self::parse)
+            .unwrap_or(Self::Apply)
     }
 
     /// What an edit of this agent does. Without steps, there is no rollout.
@@ -50,9 +56,9 @@ impl OnEdit {
         if has_steps(agent) { Self::annotated(agent) } else { Self::Apply }
     }
 
-    /// Gives an agent this value, unless it has the annotation.
+    /// Gives an agent this value, unless it has the annotation or a preset.
     pub(crate) fn set_default(self, agent: &mut Object) {
-        if self != Self::Apply && agent.annotation(ON_EDIT_ANNOTATION).is_none() {
+        if self != Self::Apply && agent.annotation(ON_EDIT_ANNOTATION).or(Preset::of(agent).on_edit()).is_none() {
             agent.set(&["metadata", "annotations", ON_EDIT_ANNOTATION], self.as_str());
         }
     }
@@ -61,7 +67,7 @@ impl OnEdit {
 /// Whether an object is an agent that can have rollouts.
 pub(crate) fn has_steps(agent: &Object) -> bool {
     let steps = agent.at("/spec/rollout/steps").and_then(Value::as_array);
-    agent.is_of(&Kind::AGENT_RUNTIME) && steps.is_some_and(|steps| !steps.is_empty())
+    agent.is_of(&Kind::AGENT_RUNTIME) && steps.map_or(Preset::of(agent) != Preset::None, |steps| !steps.is_empty())
 }
 
 /// The version in git, while stable runs another one.
@@ -117,7 +123,7 @@ impl Version {
     /// The version in the spec of a live agent, as its manifest had it.
     pub(crate) fn of_live(agent: &Object) -> Self {
         let pods = agent.annotation(PODS_ANNOTATION).map_or(Pods::Any, |digest| Pods::Digest(digest.to_owned()));
-        Self { pods, ..Self::references_of(agent.spec()) }
+        Self { pods, content: VersionContent::of(agent), ..Self::references_of(agent.spec()) }
     }
 
     /// This version with the overrides of the `spec.rollout.candidate` of an agent, if it has one.
@@ -148,6 +154,7 @@ pub(crate) fn skipped_edit(before: &Object, now: &Object) -> Option<SkippedEdit>
     let hint = match OnEdit::of(now) {
         _ if !has_steps(now) => return None,
         _ if !new.can_run_beside(&old) => "pods with other containers cannot run beside those of stable",
+        OnEdit::Apply if now.annotation(ON_EDIT_ANNOTATION).is_none() => "to roll it out, set `rollout.preset: safe`",
         OnEdit::Apply | OnEdit::Rollout => "to roll it out, set the annotation `serin.dev/on-edit: rollout-all`",
         OnEdit::RolloutAll => return None,
     };

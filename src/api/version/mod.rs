@@ -1,19 +1,24 @@
 //! A version of an agent: the fields of its spec that a rollout tries before all pods get them.
 //!
 //! `fields` has the table of these fields. [`Version::with_candidate`] is the only overlay, and
-//! [`Version::changes`] the only comparison. `title` is for people, and is never compared.
+//! [`Version::changes`] the only comparison. `content` has what the pods get from other objects.
+//! `title` is for people, and is never compared.
 
+pub(crate) mod content;
 mod edit;
 mod fields;
 #[cfg(test)]
 mod tests;
 mod title;
+mod with_content;
 
+use serde::Deserialize as _;
 use serde_json::{Map, Value, json};
 
 use crate::api::agent_runtime::SpecReader;
 use crate::api::facade::{facade_type, primary_facade};
 use crate::api::prompt_pack::canonical_version;
+use crate::api::version::content::VersionContent;
 use crate::api::{DEFAULT_ROLE, PackTrack, PromptPackRef, ProviderRef, ToolRegistryRef};
 use crate::ids::Digest;
 use crate::object::{Object, non_null, short_hash};
@@ -25,6 +30,9 @@ pub(crate) use fields::{ACCOUNT, FIELDS, PACK, PROVIDERS, REGISTRY, VersionField
 /// The key of the pods in a stored version. The other keys are those of 0.1.0.
 const PODS: &str = "pods";
 
+/// The key of the content in a stored version.
+pub(crate) const CONTENT: &str = "content";
+
 /// The key among the fields of the pods that says which containers they have.
 const LAYOUT: &str = "layout";
 
@@ -34,6 +42,7 @@ pub(crate) struct Version {
     /// The references that are set, by their path.
     references: Map<String, Value>,
     pods: Pods,
+    content: Option<VersionContent>,
 }
 
 /// What a version says about the other fields.
@@ -51,7 +60,7 @@ enum Pods {
 impl Version {
     /// The references in a spec, with any pods.
     pub(crate) fn references_of(spec: &Value) -> Self {
-        Self { references: read_fields(spec, |field| field.in_candidate().is_some()), pods: Pods::Any }
+        Self { references: read_fields(spec, |field| field.in_candidate().is_some()), ..Self::default() }
     }
 
     /// All fields in a spec.
@@ -65,9 +74,10 @@ impl Version {
         Self { pods: Pods::Fields(pods), ..Self::references_of(spec) }
     }
 
-    /// The version in the spec of an agent. The pods are part of it if their edits are rolled out.
+    /// The version in the spec of an agent. The pods are part of it if their edits are rolled out,
+    /// and so is the content that the agent is annotated with.
     pub(crate) fn of(agent: &Object) -> Self {
-        Self::as_rolled_out(agent.spec(), OnEdit::of(agent))
+        Self::as_rolled_out(agent.spec(), OnEdit::of(agent)).with_content(VersionContent::of(agent))
     }
 
     /// The fields in a spec that make a version with this `on_edit`.
@@ -85,7 +95,8 @@ impl Version {
             Some(Value::Object(fields)) => Pods::Fields(fields.clone()),
             _ => Pods::Any,
         };
-        Self { pods, ..Self::references_of(stored) }
+        let content = stored.get(CONTENT).and_then(|content| VersionContent::deserialize(content).ok());
+        Self { pods, content, ..Self::references_of(stored) }
     }
 
     /// The version as states and annotations have it.
@@ -96,6 +107,7 @@ impl Version {
             Pods::Digest(digest) => drop(stored.insert(PODS.to_owned(), digest.as_str().into())),
             Pods::Fields(fields) => drop(stored.insert(PODS.to_owned(), fields.clone().into())),
         }
+        stored.extend(self.content.iter().map(|content| (CONTENT.to_owned(), json!(content))));
         stored.into()
     }
 
@@ -131,9 +143,9 @@ impl Version {
             .filter_map(|field| self.get(field)?.as_str())
     }
 
-    /// This version with any pods.
+    /// This version with any pods and any content.
     pub(crate) fn without_pods(self) -> Self {
-        Self { pods: Pods::Any, ..self }
+        Self { pods: Pods::Any, content: None, ..self }
     }
 
     /// This version with only the digest of its pods.
@@ -230,7 +242,7 @@ impl Version {
 
     /// Whether both are the same version.
     pub(crate) fn is_same(&self, other: &Self, namespace: &str) -> bool {
-        self.has_pods_of(other) && self.changes(other, namespace).is_empty()
+        self.has_pods_of(other) && self.changes(other, namespace).is_empty() && self.has_content_of(other, namespace)
     }
 
     /// Whether nothing is known to differ in the pods.
@@ -260,6 +272,9 @@ impl Version {
         });
         if let Some(pods) = self.pods_digest() {
             content[PODS] = pods.into();
+        }
+        if let Some(identity) = self.content_identity(namespace) {
+            content[CONTENT] = json!(identity);
         }
         // serde_json sorts the keys of objects, so equal values have equal texts.
         Digest::new(short_hash(content.to_string().as_bytes()))

@@ -1,24 +1,35 @@
-//! Versions in words. Of the pods, only images are shown: other values can be secret.
+//! Versions in words. Only images, models and names are shown: other values can be secret.
+
+use std::collections::BTreeSet;
 
 use serde_json::Value;
 
+use super::content::{ContentChange, without_hash};
 use super::fields::FieldKind;
 use super::{PACK, Version, VersionField};
-use crate::text::{one_line, shorten};
+use crate::object::ObjectKey;
+use crate::text::{counted, one_line, shorten};
 
 /// How many digits of the digest of an image are shown, as by `docker images`.
 const DIGEST_DIGITS: usize = 12;
 
-/// The longest name of an image in a title.
-const MAX_IMAGE: usize = 100;
+/// The longest name of an image, a model or an object in a title.
+const MAX_NAME: usize = 100;
+
+/// How many edited objects or files a title names.
+const MAX_OBJECTS: usize = 3;
 
 impl Version {
-    /// What this version changes in `stable`, such as `support 2.0.0`, `image bot:1.4 (was 1.3)` or
-    /// `support 1.0.0 with other providers and variables`.
+    /// What this version changes in `stable`, such as `support 2.0.0`, `image bot:1.4 (was 1.3)`,
+    /// `prompt.md edited` or `support 1.0.0 with other providers and variables`.
     pub(crate) fn title(&self, stable: &Self, namespace: &str) -> String {
-        let changes = self.changes(stable, namespace);
+        let content = self.content_changes(stable, namespace);
+        let changes = self.changes(&stable.with_names_after(&content), namespace);
         let has_other_pack = changes.contains(&PACK);
         let mut parts: Vec<String> = images(&changes).map(|field| self.image_change(stable, field)).collect();
+        let more = content.len().saturating_sub(MAX_OBJECTS);
+        parts.extend(content.iter().take(MAX_OBJECTS).map(ContentChange::describe));
+        parts.extend((more > 0).then(|| counted(more, "other edit")));
         let head = if has_other_pack || parts.is_empty() { self.pack_ref().to_string() } else { parts.remove(0) };
         let is_named = |field: &&&VersionField| match field.kind {
             FieldKind::Reference { .. } => !has_other_pack,
@@ -34,7 +45,11 @@ impl Version {
     /// This version as stable beside `candidate`, such as `support 1.0.0` or `image bot:1.3`.
     pub(crate) fn title_beside(&self, candidate: &Self, namespace: &str) -> String {
         match self.other_image(candidate) {
-            None => self.pack_ref().to_string(),
+            None => {
+                let changes = candidate.content_changes(self, namespace);
+                let model = changes.iter().find_map(ContentChange::models).map(|[old, _]| format!("model {old}"));
+                model.unwrap_or_else(|| self.pack_ref().to_string())
+            }
             Some(image) if self.agrees_with(candidate, &[PACK], namespace) => format!("image {image}"),
             Some(image) => format!("{} with image {image}", self.pack_ref()),
         }
@@ -57,6 +72,24 @@ impl Version {
         images(&self.changes(other, "")).find_map(|field| self.get(field)).map(|image| Image::of(image).short())
     }
 
+    /// The first image or content that differs from `stable`, such as `bot:1.4` or `small-2`.
+    pub(crate) fn first_difference(&self, stable: &Self, namespace: &str) -> Option<String> {
+        self.other_image(stable).or_else(|| {
+            let change = self.content_changes(stable, namespace).into_iter().next()?;
+            Some(change.models().map_or_else(|| change.describe(), |[_, new]| new))
+        })
+    }
+
+    /// This version with the new names of generated ConfigMaps. They follow from the content, and
+    /// are no change of their own.
+    fn with_names_after(&self, changes: &[ContentChange<'_>]) -> Self {
+        let mut text = self.to_value().to_string();
+        for (before, after) in changes.iter().filter_map(|change| Some((change.before, change.after?))) {
+            text = text.replace(&format!("{:?}", before.name), &format!("{:?}", after.name));
+        }
+        serde_json::from_str(&text).map_or_else(|_| self.clone(), |renamed| Self::read(&renamed))
+    }
+
     fn image_change(&self, before: &Self, field: &VersionField) -> String {
         let noun = field.noun;
         match [self, before].map(|version| version.get(field).map(Image::of)) {
@@ -67,6 +100,36 @@ impl Version {
             [Some(new), None] => format!("{noun} {} (was the default)", new.short()),
             [None, old] => format!("the default {noun} (was {})", old.map(|old| old.short()).unwrap_or_default()),
         }
+    }
+}
+
+impl ContentChange<'_> {
+    /// Such as `model small-2 (was small-1)` or `prompt.md edited`.
+    pub(crate) fn describe(&self) -> String {
+        let ObjectKey { kind, name, .. } = self.before.key();
+        let object = format!("{} {}", kind.kind, shorten(without_hash(&name), MAX_NAME));
+        let Some(after) = self.after else { return format!("{object} removed from git") };
+        if let Some([old, new]) = self.models() {
+            return format!("model {new} (was {old})");
+        }
+        let Some((old, new)) = self.before.pack.as_ref().zip(after.pack.as_ref()) else {
+            return format!("{object} edited");
+        };
+        if old.version != new.version {
+            return format!("{} {}", new.name, new.version);
+        }
+        let names: BTreeSet<&String> = old.files.keys().chain(new.files.keys()).collect();
+        let files: Vec<_> = names.into_iter().filter(|name| old.files.get(*name) != new.files.get(*name)).collect();
+        if old.files.is_empty() || new.files.is_empty() || !(1..=MAX_OBJECTS).contains(&files.len()) {
+            return format!("files of {} {} edited", new.name, new.version);
+        }
+        format!("{} edited", list(&files))
+    }
+
+    /// The models before and after, if they differ.
+    fn models(&self) -> Option<[String; 2]> {
+        let (old, new) = self.before.model.as_ref().zip(self.after?.model.as_ref())?;
+        (old != new).then(|| [old, new].map(|model| shorten(&one_line(model), MAX_NAME)))
     }
 }
 
@@ -101,15 +164,15 @@ impl Image {
     }
 
     fn full(&self) -> String {
-        shorten(&format!("{}{}", self.repository, self.ending), MAX_IMAGE)
+        shorten(&format!("{}{}", self.repository, self.ending), MAX_NAME)
     }
 
     /// Without registry and path.
     fn short(&self) -> String {
-        shorten(&format!("{}{}", self.repository.rsplit('/').next().unwrap_or_default(), self.ending), MAX_IMAGE)
+        shorten(&format!("{}{}", self.repository.rsplit('/').next().unwrap_or_default(), self.ending), MAX_NAME)
     }
 
     fn version(&self) -> String {
-        shorten(if self.ending.is_empty() { "latest" } else { self.ending.trim_start_matches(':') }, MAX_IMAGE)
+        shorten(if self.ending.is_empty() { "latest" } else { self.ending.trim_start_matches(':') }, MAX_NAME)
     }
 }

@@ -1,0 +1,194 @@
+//! `spec.rollout.preset`: one switch for the settings that make a rollout safe.
+//!
+//! Only this file knows what a preset means. It fills the fields that a manifest does not set, and
+//! gives the rules their [`Safeguards`].
+
+use std::borrow::Cow;
+use std::sync::Arc;
+
+use jiff::SignedDuration;
+use serde_json::{Value, json};
+
+use crate::api::names::{ON_EDIT_ANNOTATION, ON_EDIT_ROLLOUT_ALL};
+use crate::object::{Kind, Object, non_null};
+
+/// Long enough for a registry or a dependency that fails for a moment.
+const FAILURE_DEADLINE: SignedDuration = SignedDuration::from_mins(2);
+
+/// A value of `spec.rollout.preset`, or of the setting of a source.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Preset {
+    /// Only the fields of the manifest count.
+    #[default]
+    None,
+    /// Whatever reaches the pods from git is tested first, and reverted if it fails.
+    Safe,
+}
+
+/// The protections that have no field of their own.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Safeguards {
+    /// How long pods of a candidate may definitely fail. `None`: for the progress deadline.
+    pub(crate) failure_deadline: Option<SignedDuration>,
+    /// Whether a candidate that cannot be measured loses its traffic.
+    pub(crate) withholds_traffic: bool,
+    /// Whether the content of the objects that the pods read is part of a version.
+    pub(crate) includes_content: bool,
+}
+
+impl Preset {
+    pub(crate) fn as_str(self) -> &'static str {
+        match self {
+            Self::None => "none",
+            Self::Safe => "safe",
+        }
+    }
+
+    pub(crate) fn parse(text: &str) -> Option<Self> {
+        [Self::None, Self::Safe].into_iter().find(|preset| preset.as_str() == text)
+    }
+
+    /// The preset that a spec names.
+    pub(crate) fn in_spec(spec: &Value) -> Option<Self> {
+        Self::parse(spec["rollout"]["preset"].as_str()?)
+    }
+
+    pub(crate) fn of(agent: &Object) -> Self {
+        Self::in_spec(agent.spec()).unwrap_or_default()
+    }
+
+    /// Gives an agent this preset, unless it names one.
+    pub(crate) fn set_default(self, agent: &mut Object) {
+        if self != Self::None && agent.is_of(&Kind::AGENT_RUNTIME) && Self::in_spec(agent.spec()).is_none() {
+            agent.set(&["spec", "rollout", "preset"], self.as_str());
+        }
+    }
+
+    pub(crate) fn safeguards(self) -> Safeguards {
+        match self {
+            Self::None => Safeguards::default(),
+            Self::Safe => {
+                Safeguards { failure_deadline: Some(FAILURE_DEADLINE), withholds_traffic: true, includes_content: true }
+            }
+        }
+    }
+
+    /// The value of `serin.dev/on-edit` for an agent without this annotation.
+    pub(crate) fn on_edit(self) -> Option<&'static str> {
+        (self == Self::Safe).then_some(ON_EDIT_ROLLOUT_ALL)
+    }
+}
+
+/// `rollout` of a spec, with the fields of its preset. `None`: the agent has no rollouts.
+pub(crate) fn rollout_of(spec: &Value) -> Option<Cow<'_, Value>> {
+    let written = non_null(spec, "/rollout")?;
+    match Preset::in_spec(spec) {
+        Some(Preset::None) if written.as_object().is_some_and(|fields| fields.len() == 1) => None,
+        Some(Preset::None) | None => Some(Cow::Borrowed(written)),
+        Some(Preset::Safe) => {
+            let mut rollout = written.clone();
+            let defaults = [("trafficRouting", json!({})), ("rollback", json!({})), ("steps", default_steps(spec))];
+            for (field, value) in defaults.into_iter().filter(|(field, _)| written[field].is_null()) {
+                rollout[field] = value;
+            }
+            if let Some(rollback) =
+                rollout["rollback"].as_object_mut().filter(|_| written["rollback"]["mode"].is_null())
+            {
+                rollback.insert("mode".to_owned(), "automatic".into());
+            }
+            Some(Cow::Owned(rollout))
+        }
+    }
+}
+
+fn default_steps(spec: &Value) -> Value {
+    let routing = &spec["rollout"]["trafficRouting"];
+    let has_routes = routing["mode"] == "mesh" || !routing["gateway"].is_null() || !routing["istio"].is_null();
+    let has_one_pod =
+        spec["runtime"]["replicas"].as_u64().unwrap_or(1) <= 1 && spec["runtime"]["autoscaling"]["enabled"] != true;
+    // A quarter of one pod is no pod, so that step would test nothing.
+    let weights: &[u8] = if has_one_pod && !has_routes { &[50] } else { &[25, 50] };
+    let steps = weights.iter().flat_map(|weight| [json!({"setWeight": weight}), json!({"pause": {"duration": "5m"}})]);
+    steps.chain([json!({"setWeight": 100})]).collect()
+}
+
+/// Undoes [`Preset::set_default`].
+pub(crate) fn unset(agent: &mut Object) {
+    if Preset::in_spec(agent.spec()).is_some() {
+        let has_more = agent.spec()["rollout"].as_object().is_some_and(|fields| fields.len() > 1);
+        agent.merge(&json!({"spec": {"rollout": has_more.then(|| json!({"preset": null}))}}));
+    }
+}
+
+/// Writes the fields of its preset into an agent.
+pub(crate) fn resolve(agent: &mut Object) {
+    let Some(preset) = Preset::in_spec(agent.spec()) else { return };
+    match rollout_of(agent.spec()).map(Cow::into_owned) {
+        Some(rollout) => agent.set(&["spec", "rollout"], rollout),
+        None => agent.merge(&json!({"spec": {"rollout": null}})),
+    }
+    if let Some(on_edit) = preset.on_edit().filter(|_| agent.annotation(ON_EDIT_ANNOTATION).is_none()) {
+        agent.set(&["metadata", "annotations", ON_EDIT_ANNOTATION], on_edit);
+    }
+}
+
+/// A live agent with the fields of its preset. An agent from git has them already.
+pub(crate) fn resolved(live: Arc<Object>) -> Arc<Object> {
+    if rollout_of(live.spec()).as_deref() == non_null(live.spec(), "/rollout") {
+        return live;
+    }
+    let mut agent = Arc::unwrap_or_clone(live);
+    resolve(&mut agent);
+    Arc::new(agent)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::object::ObjectKey;
+
+    fn agent(spec: Value) -> Object {
+        let mut agent = Object::bare(&ObjectKey::new(Kind::AGENT_RUNTIME, "shop", "bot"));
+        agent.set(&["spec"], spec);
+        agent
+    }
+
+    fn with_preset(mut agent: Object) -> Object {
+        Preset::Safe.set_default(&mut agent);
+        resolve(&mut agent);
+        agent
+    }
+
+    #[test]
+    fn the_preset_fills_what_the_manifest_does_not_set() {
+        let filled = with_preset(agent(json!({"runtime": {"replicas": 4}})));
+        let pause = json!({"pause": {"duration": "5m"}});
+        let steps = json!([{"setWeight": 25}, pause, {"setWeight": 50}, pause, {"setWeight": 100}]);
+        let expected =
+            json!({"preset": "safe", "steps": steps, "trafficRouting": {}, "rollback": {"mode": "automatic"}});
+        assert_eq!(filled.at("/spec/rollout"), Some(&expected));
+        assert_eq!(filled.annotation(ON_EDIT_ANNOTATION), Some("rollout-all"));
+        assert_eq!(with_preset(filled.clone()), filled);
+        assert_eq!(with_preset(agent(json!({}))).integer("/spec/rollout/steps/0/setWeight"), Some(50));
+    }
+
+    #[test]
+    fn the_fields_of_the_manifest_win() {
+        let rollout = json!({
+            "preset": "safe", "steps": [{"setWeight": 1}], "trafficRouting": {"mode": "mesh"},
+            "rollback": {"mode": "manual"},
+        });
+        let mut written = agent(json!({"rollout": rollout}));
+        written.set(&["metadata", "annotations", ON_EDIT_ANNOTATION], "apply");
+        assert_eq!(with_preset(written.clone()), written);
+        let with_cooldown = with_preset(agent(json!({"rollout": {"rollback": {"cooldown": "1h"}}})));
+        assert_eq!(with_cooldown.spec()["rollout"]["rollback"], json!({"cooldown": "1h", "mode": "automatic"}));
+    }
+
+    #[test]
+    fn an_agent_can_refuse_the_preset_of_its_source() {
+        assert_eq!(with_preset(agent(json!({"rollout": {"preset": "none"}}))), agent(json!({})));
+        let own_steps = agent(json!({"rollout": {"preset": "none", "steps": [{"setWeight": 1}]}}));
+        assert_eq!(with_preset(own_steps.clone()), own_steps);
+    }
+}
