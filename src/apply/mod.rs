@@ -39,7 +39,7 @@ pub use large_prune::{CONFIRM_PRUNE, stop_large_prune};
 pub use managed_fields::{owned_fields, take_ownership};
 pub(crate) use objects_in_use::ObjectsInUse;
 pub use ownership::{ObjectOwner, SourceView, SourceViews, tracked_by, tracking_id};
-pub(crate) use packs_in_use::refuse_pack_edits_with;
 pub use packs_in_use::{PackEdit, PackInUse, PacksInUse, is_same_version, publish_command, refuse_pack_edits};
+pub(crate) use packs_in_use::{has_other_config_map, refuse_pack_edits_with};
 pub use plan::{Prune, SkippedObject, SyncPlan, is_of_source};
 pub use protected_fields::remove_additions;

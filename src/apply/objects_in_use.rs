@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use crate::api::names::EDIT_ANNOTATION;
 use crate::api::references::{FIELDS, ReadBy, read_by_pods};
+use crate::api::version::content::VersionContent;
 use crate::apply::plan::{SkippedObject, SyncPlan};
 use crate::ids::AgentKey;
 use crate::object::{Kind, Object, ObjectKey};
@@ -31,6 +32,12 @@ impl ObjectsInUse {
                 let indirect = by_key.get(&named.key).into_iter().flat_map(|it| read_by_pods(it, it.namespace()));
                 for key in indirect.map(|reference| reference.key).chain([named.key]) {
                     found.entry(key).or_default().insert(agent.agent_key());
+                }
+            }
+            // The copy of a Provider can name a Secret that the Provider in git no longer names.
+            for copy in VersionContent::of_all_versions(agent).iter().filter_map(|item| by_key.get(&item.copy_key())) {
+                for named in read_by_pods(copy, copy.namespace()) {
+                    found.entry(named.key).or_default().insert(agent.agent_key());
                 }
             }
         }

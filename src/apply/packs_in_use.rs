@@ -1,7 +1,8 @@
 //! Keeps the PromptPack versions that agents use as they are.
 //!
 //! Pods mount the content of a version from a ConfigMap. A change of that ConfigMap would reach all
-//! stable pods without a rollout, and two prompts would have the same version.
+//! stable pods without a rollout, and two prompts would have the same version. That does not apply
+//! to agents whose pods mount a copy.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -11,6 +12,7 @@ use serde_json::Value;
 use crate::api::candidate::pack_refs;
 use crate::api::names::APPLIED_ANNOTATION;
 use crate::api::prompt_pack::{PromptPack, resolve_pack};
+use crate::api::version::content::VersionContent;
 use crate::apply::managed_fields::owned_fields;
 use crate::apply::objects_in_use::keep_objects_in_use;
 use crate::apply::plan::{SkippedObject, SyncPlan};
@@ -46,7 +48,11 @@ impl PackInUse {
 /// The PromptPack versions that agents use, by the PromptPack and by the ConfigMap with its
 /// content.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct PacksInUse(BTreeMap<ObjectKey, PackInUse>);
+pub struct PacksInUse {
+    versions: BTreeMap<ObjectKey, PackInUse>,
+    /// The agents whose pods mount the ConfigMap itself. For the others, an edit is a rollout.
+    without_copy: BTreeMap<ObjectKey, BTreeSet<AgentKey>>,
+}
 
 /// A change of a PromptPack version that agents use.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -65,9 +71,9 @@ impl PacksInUse {
     pub fn among(objects: &[Arc<Object>], deleted: &BTreeSet<&ObjectKey>) -> Self {
         let of_kind = |kind: Kind| objects.iter().filter(move |object| object.is_of(&kind));
         let packs: Vec<Arc<Object>> = of_kind(Kind::PROMPT_PACK).cloned().collect();
-        let mut found: BTreeMap<ObjectKey, PackInUse> = BTreeMap::new();
+        let mut found = Self::default();
         for agent in of_kind(Kind::AGENT_RUNTIME) {
-            let key = agent.agent_key();
+            let (key, copies) = (agent.agent_key(), VersionContent::new(VersionContent::of_all_versions(agent)));
             for reference in pack_refs(agent) {
                 let Ok(pack) = resolve_pack(&packs, agent.namespace(), &reference) else { continue };
                 // An agent with a track leaves a deleted PromptPack for another one. Until then,
@@ -78,7 +84,10 @@ impl PacksInUse {
                     && resolve_pack(staying, agent.namespace(), &reference).is_ok();
                 let (version, config_map) = (PromptPack::read(pack).version, PromptPack::content_of(pack));
                 for object in [(!is_left).then(|| pack.key()), config_map].into_iter().flatten() {
-                    let in_use = found.entry(object).or_insert_with(|| PackInUse {
+                    if copies.of_pack(&reference).is_none() {
+                        found.without_copy.entry(object.clone()).or_default().insert(key.clone());
+                    }
+                    let in_use = found.versions.entry(object).or_insert_with(|| PackInUse {
                         pack: pack.key(),
                         name: reference.name.clone(),
                         version: version.clone(),
@@ -88,24 +97,37 @@ impl PacksInUse {
                 }
             }
         }
-        Self(found)
+        found
     }
 
     /// The version that needs this PromptPack or ConfigMap.
     pub fn get(&self, key: &ObjectKey) -> Option<&PackInUse> {
-        self.0.get(key)
+        self.versions.get(key)
     }
 
     /// The PromptPacks and ConfigMaps, each with a version that needs it.
     pub fn iter(&self) -> impl Iterator<Item = (&ObjectKey, &PackInUse)> {
-        self.0.iter()
+        self.versions.iter()
     }
 
-    /// The version that changes if `before` becomes `after`. `None`: no agent uses it, or it stays
-    /// the same.
+    /// The version that changes if `before` becomes `after`. `None`: no agent uses it, it stays the
+    /// same, or all its agents roll the change out.
     pub fn changed_by(&self, before: &Object, after: &Object) -> Option<&PackInUse> {
-        self.get(&before.key()).filter(|_| !is_same_version(before, after))
+        let is_rolled_out = has_only_other_content(before, after) && !self.without_copy.contains_key(&before.key());
+        self.get(&before.key()).filter(|_| !is_same_version(before, after) && !is_rolled_out)
     }
+}
+
+fn has_only_other_content(before: &Object, after: &Object) -> bool {
+    before.is_of(&Kind::CONFIG_MAP) || has_other_config_map(before, after)
+}
+
+/// Whether a PromptPack has the same version, and names another ConfigMap. A generator of kustomize
+/// does that after each edit of a file. Its spec is immutable, so it has to be created again.
+pub(crate) fn has_other_config_map(before: &Object, after: &Object) -> bool {
+    before.is_of(&Kind::PROMPT_PACK)
+        && ["/spec/packName", "/spec/version"].iter().all(|field| before.at(field) == after.at(field))
+        && !is_same_version(before, after)
 }
 
 /// Whether two states of a PromptPack or ConfigMap are the same version: only labels, annotations
@@ -181,10 +203,11 @@ pub(crate) fn refuse_pack_edits_with(plan: &mut SyncPlan, live: &[Arc<Object>], 
         let Some(pack) = in_use.changed_by(before, &after).filter(|_| !is_correction) else { return true };
         let why = format!(
             "{key} has changed in git, but {} is in use and cannot change; to roll out the change as a new version, run \
-             `{command}`; to undo it, revert the commit",
+             `{command}`, or give its agents `rollout.preset: safe`; to undo it, revert the commit",
             pack.title()
         );
-        edits.push(PackEdit { key, why, agents: pack.agents.clone() });
+        let without_copy = in_use.without_copy.get(&key).filter(|_| has_only_other_content(before, &after));
+        edits.push(PackEdit { agents: without_copy.unwrap_or(&pack.agents).clone(), key, why });
         false
     });
 }
@@ -324,7 +347,8 @@ mod tests {
         assert_eq!(
             edits[0].why,
             "ConfigMap shop/a has changed in git, but support 1.0.0 is in use and cannot change; to roll out the change as \
-             a new version, run `serin pack publish .`; to undo it, revert the commit"
+             a new version, run `serin pack publish .`, or give its agents `rollout.preset: safe`; to undo \
+             it, revert the commit"
         );
         assert_eq!(edits[0].agents, [AgentKey::new("shop", "agent")].into());
         let mut changed_by_hand = applied("old");

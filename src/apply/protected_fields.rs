@@ -8,7 +8,7 @@ use std::sync::LazyLock;
 use serde_json::{Map, Value};
 
 use crate::api::DEFAULT_ROLE;
-use crate::api::names::{CANARY, EDIT_ANNOTATION, MOCK_PROVIDER_ANNOTATION, PODS_ANNOTATION};
+use crate::api::names::{CANARY, CONTENT_ANNOTATION, EDIT_ANNOTATION, MOCK_PROVIDER_ANNOTATION, PODS_ANNOTATION};
 use crate::apply::added_fields::added_fields;
 use crate::object::{Kind, Object};
 
@@ -17,14 +17,18 @@ const STEPS: &[&str] = &["spec", "rollout", "steps"];
 const FACADES: &[&str] = &["spec", "facades"];
 
 /// The annotations that say which versions run.
-const VERSIONS: [&[&str]; 2] =
-    [&["metadata", "annotations", EDIT_ANNOTATION], &["metadata", "annotations", PODS_ANNOTATION]];
+const VERSIONS: [&[&str]; 3] = [
+    &["metadata", "annotations", EDIT_ANNOTATION],
+    &["metadata", "annotations", PODS_ANNOTATION],
+    &["metadata", "annotations", CONTENT_ANNOTATION],
+];
 
 /// Only git may set the fields below these paths, and below those of [`ADDED`].
 const PROTECTED: &[&[&str]] = &[
     &["metadata", "annotations", MOCK_PROVIDER_ANNOTATION],
     VERSIONS[0],
     VERSIONS[1],
+    VERSIONS[2],
     &["spec", "promptPackRef"],
     PROVIDERS,
     &["spec", "toolRegistryRef"],

@@ -1,19 +1,24 @@
 //! Checks of AgentRuntimes that a schema cannot express.
 
-use crate::api::names::candidate_deployment;
-use crate::api::prompt_pack::parse_version;
-use crate::api::version::{OnEdit, has_steps};
-use crate::api::{AgentRuntime, Standalone};
-use crate::object::Object;
+use std::sync::Arc;
 
 use super::diagnostic::{CheckRule, Diagnostic};
 use super::names::{self, MAX_LABEL};
 use super::node::{Node, quote};
 use super::{keda, rollout, standalone};
+use crate::api::names::candidate_deployment;
+use crate::api::preset::{self, Preset};
+use crate::api::prompt_pack::parse_version;
+use crate::api::version::{OnEdit, has_steps};
+use crate::api::{AgentRuntime, Standalone};
+use crate::object::Object;
+
+const STEPS: &str = "spec.rollout.steps";
 
 /// Checks the AgentRuntime `object`, whose document is `root`.
 pub(super) fn check(object: &Object, root: &Node) -> Vec<Diagnostic> {
     let mut found: Vec<Diagnostic> = check_name(object, root).into_iter().collect();
+    let object = &*preset::resolved(Arc::new(object.clone()));
     found.extend(check_on_edit(object, root));
     check_facades(root, &mut found);
     check_references(object, root, &mut found);
@@ -29,14 +34,23 @@ pub(super) fn check(object: &Object, root: &Node) -> Vec<Diagnostic> {
             found.extend(rollout::check(&agent, object, root));
             found.extend(keda::check(&agent, object.name(), root));
         }
-        Err(invalid) => found.extend(root.diagnostics(invalid)),
+        Err(mut invalid) => {
+            // The CRD has this rule in CEL.
+            if object.at("/spec/rollout").is_some_and(|rollout| rollout.is_object() && rollout["steps"].is_null()) {
+                invalid.errors.retain(|error| error.path != STEPS);
+                let missing = root.diagnostic(CheckRule::MissingField, STEPS, "this field is required");
+                found.push(missing.hint("add steps, or `preset: safe`"));
+            }
+            found.extend(root.diagnostics(invalid));
+        }
     }
     found
 }
 
 /// Checks what a rollout of an edit needs.
 fn check_on_edit(object: &Object, root: &Node) -> Option<Diagnostic> {
-    if OnEdit::annotated(object) == OnEdit::Apply {
+    // With a preset, the manifest can differ from it only on purpose.
+    if OnEdit::annotated(object) == OnEdit::Apply || Preset::of(object) != Preset::None {
         return None;
     }
     let field = "metadata.annotations[serin.dev/on-edit]";

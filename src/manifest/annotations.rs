@@ -1,18 +1,18 @@
 //! Checks of the annotations with the domain of Serin.
 
-use crate::api::duration::parse_duration;
-use crate::api::names::{
-    CREDENTIALS_ANNOTATION, DRAIN_TIMEOUT_ANNOTATION, IGNORE_ANNOTATION, ON_DELETE_ANNOTATION, ON_DELETE_DELETE,
-    ON_DELETE_RELEASE, ON_EDIT_ANNOTATION, PROGRESS_DEADLINE_ANNOTATION, PROMOTE_ANNOTATION, PROMOTION_ANNOTATION,
-    RESUME_ANNOTATION, ROLLBACK_ANNOTATION,
-};
-use crate::api::version::OnEdit;
-use crate::object::Kind;
-use crate::spelling::did_you_mean;
-
 use super::diagnostic::{CheckRule, Diagnostic};
 use super::names;
 use super::node::{Content, MapEntry, Node, quote};
+use crate::api::duration::parse_duration;
+use crate::api::names::{
+    CREDENTIALS_ANNOTATION, DRAIN_TIMEOUT_ANNOTATION, IGNORE_ANNOTATION, ON_DELETE_ANNOTATION, ON_DELETE_DELETE,
+    ON_DELETE_RELEASE, ON_EDIT_ANNOTATION, ON_EDIT_APPLY, PROGRESS_DEADLINE_ANNOTATION, PROMOTE_ANNOTATION,
+    PROMOTION_ANNOTATION, RESUME_ANNOTATION, ROLLBACK_ANNOTATION,
+};
+use crate::api::version::OnEdit;
+use crate::api::version::content::CONTENT_KINDS;
+use crate::object::Kind;
+use crate::spelling::did_you_mean;
 
 const DOMAIN: &str = "serin.dev/";
 
@@ -35,6 +35,8 @@ fn known(kind: &Kind) -> &'static [&'static str] {
         &[CREDENTIALS_ANNOTATION, IGNORE_ANNOTATION, ON_DELETE_ANNOTATION]
     } else if *kind == Kind::PROMPT_PACK {
         &[IGNORE_ANNOTATION, ON_DELETE_ANNOTATION]
+    } else if CONTENT_KINDS.contains(kind) {
+        &[ON_DELETE_ANNOTATION, ON_EDIT_ANNOTATION]
     } else {
         &[ON_DELETE_ANNOTATION]
     }
@@ -45,9 +47,9 @@ pub(super) fn check(kind: &Kind, root: &Node) -> Vec<Diagnostic> {
     let known = known(kind);
     let annotations = root.get("metadata").map_or(&[][..], |metadata| metadata.entries("annotations"));
     let ours = annotations.iter().filter(|entry| entry.key.starts_with(DOMAIN) && !NOTES.contains(&entry.key.as_str()));
-    ours.filter_map(
-        |entry| if known.contains(&entry.key.as_str()) { invalid(entry) } else { Some(unknown(entry, known)) },
-    )
+    ours.filter_map(|entry| {
+        if known.contains(&entry.key.as_str()) { invalid(kind, entry) } else { Some(unknown(entry, known)) }
+    })
     .collect()
 }
 
@@ -58,7 +60,7 @@ fn unknown(entry: &MapEntry, known: &[&str]) -> Diagnostic {
 }
 
 /// Checks the value of a known annotation. The schema reports values that are not strings.
-fn invalid(entry: &MapEntry) -> Option<Diagnostic> {
+fn invalid(kind: &Kind, entry: &MapEntry) -> Option<Diagnostic> {
     let Content::String(text) = &entry.value.content else { return None };
     if [DRAIN_TIMEOUT_ANNOTATION, PROGRESS_DEADLINE_ANNOTATION].contains(&entry.key.as_str()) {
         let error = parse_duration(text).err()?;
@@ -78,6 +80,10 @@ fn invalid(entry: &MapEntry) -> Option<Diagnostic> {
         let hint =
             did_you_mean(unknown, rules.iter().copied()).unwrap_or_else(|| format!("use one of {}", rules.join(", ")));
         return Some(Diagnostic::new(entry.value.at, CheckRule::Suspicious, field(entry), message).hint(hint));
+    }
+    if entry.key == ON_EDIT_ANNOTATION && *kind != Kind::AGENT_RUNTIME {
+        let warning = Diagnostic::new(entry.value.at, CheckRule::Suspicious, field(entry), "this value has no effect");
+        return (text != ON_EDIT_APPLY).then(|| warning.hint("write `apply`, or remove the annotation"));
     }
     let values = match entry.key.as_str() {
         ON_EDIT_ANNOTATION => Some(&OnEdit::NAMES[..]),

@@ -10,13 +10,13 @@ use imbl::ordmap::DiffItem;
 use imbl::ordset::DiffItem as SetDiffItem;
 use imbl::{OrdMap, OrdSet};
 
-use crate::api::names::{candidate_deployment, candidate_of};
-use crate::ids::TreePath;
-use crate::object::{Kind, ObjectKey};
-
+use super::content::ContentUsers;
 use super::diagnostic::{CheckRule, Diagnostic};
 use super::file::{FileHistory, LoadedFile, Manifest, NamedObject};
 use super::limits::SourceUsage;
+use crate::api::names::{candidate_deployment, candidate_of};
+use crate::ids::TreePath;
+use crate::object::{Kind, ObjectKey};
 
 /// The desired state of one commit.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -92,6 +92,7 @@ pub struct Assembly {
     places: OrdSet<(ObjectKey, TreePath)>,
     /// A stand-in for the files that exceeded the limits of the source.
     refused: Option<LoadedFile>,
+    content_users: ContentUsers,
     desired: Desired,
 }
 
@@ -112,7 +113,7 @@ impl Assembly {
     ///
     /// `refused` stands for all files that exceeded the limits. It is given anew with each commit.
     pub fn update(&mut self, removed: &[TreePath], loaded: Vec<LoadedFile>, refused: Option<LoadedFile>) {
-        let mut changed = BTreeSet::new();
+        let (before, mut changed) = (self.desired.clone(), BTreeSet::new());
         for path in removed.iter().chain(loaded.iter().map(|file| &file.path)) {
             for NamedObject { key, .. } in self.files.remove(path).iter().flat_map(|file| &file.objects) {
                 self.desired.objects.remove(key);
@@ -137,6 +138,7 @@ impl Assembly {
         self.refused = refused;
         self.desired.unbuilt = self.files.values().filter(|it| it.marks_unbuilt).map(|it| it.path.clone()).collect();
         self.update_unreadable();
+        self.content_users.update(&mut self.desired, &before, &changed);
         self.update_diagnostics();
     }
 
@@ -153,7 +155,9 @@ impl Assembly {
             file.history =
                 objects.map_or(FileHistory::Unknown, |objects| FileHistory::Objects(objects.into_iter().collect()));
         }
+        let before = self.desired.clone();
         self.update_unreadable();
+        self.content_users.update(&mut self.desired, &before, &BTreeSet::new());
         self.update_diagnostics();
     }
 

@@ -2,21 +2,19 @@
 //!
 //! `serin check` and `serin diff` need this. The daemon compares with the cluster.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
-
-use crate::api::version::{OnEdit, SkippedEdit, skipped_edit};
-use crate::api::{AgentRuntime, Version};
-use crate::ids::TreePath;
-use crate::object::{Kind, Object, ObjectKey};
-use crate::text::counted;
 
 use super::assemble::Desired;
 use super::diagnostic::{CheckRule, Diagnostic};
 use super::omnia_images::untested_tools;
-use super::references::{about_field, add_positions, ignores, object_references};
-
-/// How many agents a note names.
-const MAX_NAMED: usize = 5;
+use super::references::{about_field, add_positions, ignores};
+use crate::api::version::content::{CONTENT_KINDS, VersionContent, references_to_content};
+use crate::api::version::{OnEdit, SkippedEdit, skipped_edit};
+use crate::api::{AgentRuntime, Version};
+use crate::ids::{AgentKey, TreePath};
+use crate::object::{Kind, Object, ObjectKey};
+use crate::text::{counted, some_of};
 
 /// Warns of edits that wait because the manifest also has a candidate, and of edits that are not
 /// rolled out. `before` has the earlier manifests, and `read` returns the contents of a file.
@@ -38,12 +36,17 @@ pub fn check_edits(
         if rolls_out_first_registry(&earlier, &manifest.object()) {
             found.extend(untested_tools(key, manifest, "spec.toolRegistryRef"));
         }
+        for edited in edited_without_copy(&earlier, &manifest.object(), before) {
+            let message = format!(
+                "the new content of {edited} reaches all pods without steps, because stable has no copy of it yet"
+            );
+            let warning = about_field(key, manifest, CheckRule::SkipsSteps, "spec.rollout", message);
+            found.push(warning.hint("first push the preset and the content that the pods have now, and then the edit"));
+        }
         if skips_steps(&earlier, &manifest.object()) {
             let message = "this edit replaces all pods at once, without the steps of the rollout".to_owned();
             let warning = about_field(key, manifest, CheckRule::SkipsSteps, "spec.promptPackRef", message);
-            found.push(
-                warning.hint("set `rollout.candidate` instead, or add the annotation `serin.dev/on-edit: rollout-all`"),
-            );
+            found.push(warning.hint("set `rollout.candidate` instead, or roll out edits with `rollout.preset: safe`"));
         }
     }
     found.retain(|warning| !ignores(desired, warning));
@@ -68,6 +71,18 @@ pub(crate) fn check_edits_of_pods(
     let mut found: Vec<Diagnostic> = warnings.filter(|warning| !ignores(desired, warning)).collect();
     add_positions(&mut found, read);
     found
+}
+
+/// The objects that change, and that the pods have read without a copy so far. The edit of a pack
+/// is rolled out even then.
+fn edited_without_copy(earlier: &Object, now: &Object, before: &Desired) -> Vec<ObjectKey> {
+    let [copied, content] = [earlier, now].map(|agent| VersionContent::of(agent).unwrap_or_default());
+    let is_edited = |key: &ObjectKey| {
+        let item = content.of_object(key).filter(|_| copied.of_object(key).is_none() && !before.invalid.contains(key));
+        item.is_some_and(|item| before.objects.get(key).is_none_or(|old| !item.is_in(&old.object())))
+    };
+    let named: BTreeSet<ObjectKey> = references_to_content(earlier).map(|reference| reference.key).collect();
+    named.into_iter().filter(is_edited).collect()
 }
 
 fn rolls_out_first_registry(before: &Object, now: &Object) -> bool {
@@ -97,34 +112,42 @@ fn waiting_edits(before: &Object, now: &Object) -> Vec<&'static str> {
     changes.into_iter().filter(|field| overrides.get(field).is_some()).map(|field| field.path).collect()
 }
 
-/// Which agents a change of `shared` restarts at once, and how to try it on one of them first.
-/// `None`: it is no Provider or ToolRegistry, or no agent uses it.
+/// The agents whose versions include the content of an object, and those that name the object
+/// itself.
+pub(crate) fn users_of(desired: &Desired, shared: &ObjectKey) -> [Vec<AgentKey>; 2] {
+    let [mut with_copy, mut others] = [Vec::new(), Vec::new()];
+    for (agent, manifest) in desired.objects.iter().filter_map(|(key, it)| Some((key.as_agent()?, it.object()))) {
+        if VersionContent::of(&manifest).is_some_and(|content| content.items.iter().any(|item| item.key() == *shared)) {
+            with_copy.push(agent);
+        } else if references_to_content(&manifest).any(|reference| reference.key == *shared) {
+            others.push(agent);
+        }
+    }
+    [with_copy, others]
+}
+
+/// Which agents a change of `shared` reaches at once, and which roll it out. `None`: it is no
+/// Provider, ToolRegistry or ConfigMap, or no agent names it.
 pub fn restart_note(desired: &Desired, shared: &ObjectKey) -> Option<String> {
-    let field = if shared.kind == Kind::PROVIDER {
-        "providers"
-    } else if shared.kind == Kind::TOOL_REGISTRY {
-        "toolRegistryRef"
-    } else {
-        return None;
-    };
-    let agents = desired.objects.iter().filter_map(|(key, manifest)| Some((key.as_agent()?, manifest)));
-    let uses = |manifest: &Object| {
-        let references = AgentRuntime::read(manifest).map(|agent| object_references(&agent, manifest.namespace()));
-        references.is_ok_and(|references| references.iter().any(|(_, key)| key == shared))
-    };
-    let agents: Vec<String> =
-        agents.filter(|(_, manifest)| uses(&manifest.object())).map(|(agent, _)| agent.to_string()).collect();
-    if agents.is_empty() {
+    if !CONTENT_KINDS.contains(&shared.kind) {
         return None;
     }
-    let others = agents.len().saturating_sub(MAX_NAMED);
-    let more = if others > 0 { format!(" and {others} more") } else { String::new() };
-    let named = agents[..agents.len() - others].join(", ");
+    let [with_steps, at_once] = users_of(desired, shared);
     let ObjectKey { kind, namespace, name } = shared;
-    Some(format!(
-        "the change of {0} {namespace}/{name} restarts {1} at once: {named}{more}; to test the change on one \
-         agent first, add a copy of the {0} with another name, and refer to the copy in `{field}`",
-        kind.kind,
-        counted(agents.len(), "agent"),
-    ))
+    let (count, named) = (counted(at_once.len(), "agent"), some_of(&at_once));
+    let at_once = (!at_once.is_empty()).then(|| {
+        if *kind == Kind::CONFIG_MAP {
+            return format!("reaches {count} at once, without a rollout: {named}");
+        }
+        let field = if *kind == Kind::PROVIDER { "providers" } else { "toolRegistryRef" };
+        format!(
+            "restarts {count} at once: {named}; to test the change on one agent first, add a copy of the {} with \
+             another name, and refer to the copy in `{field}`",
+            kind.kind
+        )
+    });
+    let with_steps = (!with_steps.is_empty())
+        .then(|| format!("is rolled out to {}: {}", counted(with_steps.len(), "agent"), some_of(&with_steps)));
+    let effects: Vec<String> = with_steps.into_iter().chain(at_once).collect();
+    (!effects.is_empty()).then(|| format!("the change of {} {namespace}/{name} {}", kind.kind, effects.join("; it ")))
 }

@@ -21,7 +21,7 @@ use super::object_rules::{self, Identity, identify, to_object};
 use super::parse::{ParseBudget, check_keys, parse_document};
 use super::prompt_pack;
 use super::provider_and_tools;
-use super::rules::Rules;
+use super::rules::{AddedSettings, Rules};
 use super::schema::Schemas;
 use super::secrecy::{contains_secret, may_contain_secret};
 use super::source_text::{Lines, Position, Snippet, end_of};
@@ -39,15 +39,26 @@ const MAX_DOCUMENTS: usize = 20_000;
 
 /// Loads one file.
 pub fn load_file(path: &TreePath, bytes: &[u8], rules: &Rules, schemas: &Schemas) -> LoadedFile {
+    load_file_with(path, bytes, rules, &AddedSettings::default(), schemas)
+}
+
+/// Like [`load_file`], with all settings of the source.
+pub(crate) fn load_file_with(
+    path: &TreePath,
+    bytes: &[u8],
+    rules: &Rules,
+    added: &AddedSettings,
+    schemas: &Schemas,
+) -> LoadedFile {
     if bytes.len() > rules.max_file_bytes {
         return LoadedFile::too_large(path, rules.max_file_bytes);
     }
     let text = match decode(bytes) {
         Ok(text) => text,
-        Err(error) => return invalid_encoding(path, bytes, &error, rules, schemas),
+        Err(error) => return invalid_encoding(path, bytes, &error, rules, added, schemas),
     };
     let text = text.strip_prefix('\u{feff}').unwrap_or(&text);
-    let mut loader = Loader::new(path, text, rules, schemas);
+    let mut loader = Loader::new(path, text, rules, added, schemas);
     match documents(path, text) {
         _ if text.starts_with("version https://git-lfs.github.com/spec/") => {
             let error = Diagnostic::of_file(path, Position::START, "Git LFS is not supported");
@@ -73,10 +84,11 @@ fn invalid_encoding(
     bytes: &[u8],
     error: &InvalidEncoding,
     rules: &Rules,
+    added: &AddedSettings,
     schemas: &Schemas,
 ) -> LoadedFile {
     let before = error.before.strip_prefix('\u{feff}').unwrap_or(&error.before);
-    let mut loader = Loader::new(path, before, rules, schemas);
+    let mut loader = Loader::new(path, before, rules, added, schemas);
     loader.hides_source |= may_contain_secret(&decode_lossy(bytes));
     loader.unreadable(Diagnostic::of_file(path, end_of(before), error.to_string()).hint("save the file as UTF-8"));
     loader.finish()
@@ -88,6 +100,7 @@ struct Loader<'a> {
     /// The lines of `text`, once a diagnostic needs them.
     lines: Option<Lines<'a>>,
     rules: &'a Rules,
+    added: &'a AddedSettings,
     schemas: &'a Schemas,
     budget: ParseBudget,
     /// The file may contain a Secret.
@@ -101,13 +114,14 @@ struct Loader<'a> {
 }
 
 impl<'a> Loader<'a> {
-    fn new(path: &TreePath, text: &'a str, rules: &'a Rules, schemas: &'a Schemas) -> Self {
+    fn new(path: &TreePath, text: &'a str, rules: &'a Rules, added: &'a AddedSettings, schemas: &'a Schemas) -> Self {
         let has_secret = may_contain_secret(text);
         Self {
             file: LoadedFile { bytes: text.len(), ..LoadedFile::empty(path) },
             text,
             lines: None,
             rules,
+            added,
             schemas,
             budget: ParseBudget::of_file(text),
             has_secret,
@@ -226,7 +240,7 @@ impl<'a> Loader<'a> {
             // Without a valid name, the other fields are validated all the same.
             let namespace = key.as_ref().map_or(&self.rules.default_namespace, |key| &key.namespace);
             let name = key.as_ref().map_or("", |key| &key.name);
-            validate_object(root, &ObjectKey::new(kind, namespace, name), self.schemas, &mut found)
+            validate_object(root, &ObjectKey::new(kind, namespace, name), self.added, self.schemas, &mut found)
         });
         if key.is_none() {
             // A stray `---` in a Secret leaves a part without a kind.
@@ -252,7 +266,7 @@ impl<'a> Loader<'a> {
         }
         if let Some(key) = key {
             let name_at = root.locate("metadata.name");
-            let manifest = object.filter(|_| is_valid).map(|object| self.rules.translate(object));
+            let manifest = object.filter(|_| is_valid).map(|object| self.rules.translate_with(self.added, object));
             let manifest = manifest.map(|object| Arc::new(Manifest::new(object, self.file.path.clone(), root.at.line)));
             let name_snippet = self.snippet(name_at);
             self.file.objects.push(NamedObject { key, name_at, name_snippet, manifest });
@@ -267,7 +281,13 @@ fn is_scenario(root: &Node) -> bool {
 
 /// Validates everything but the identity of an object, and returns what is applied if there are no
 /// errors.
-fn validate_object(root: &Node, key: &ObjectKey, schemas: &Schemas, found: &mut Vec<Diagnostic>) -> Option<Object> {
+fn validate_object(
+    root: &Node,
+    key: &ObjectKey,
+    added: &AddedSettings,
+    schemas: &Schemas,
+    found: &mut Vec<Diagnostic>,
+) -> Option<Object> {
     let (values, text_bytes) = root.size();
     // JSON has at least two characters around each value.
     let bytes = text_bytes + 2 * values;
@@ -288,7 +308,8 @@ fn validate_object(root: &Node, key: &ObjectKey, schemas: &Schemas, found: &mut 
     }
     let (object, warnings) = to_object(root, key, schemas);
     found.extend(warnings);
-    let object = object?;
+    let mut object = object?;
+    added.preset.set_default(&mut object);
     let more = if key.kind == Kind::AGENT_RUNTIME {
         agent::check(&object, root)
     } else if key.kind == Kind::ROLLOUT_ANALYSIS {

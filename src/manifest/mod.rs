@@ -16,6 +16,8 @@
 //!    what a schema cannot express.
 //! 6. `look_alikes` names the invisible characters behind a problem.
 //!
+//! `content` annotates agents with the digests of the objects that they name.
+//!
 //! [`check_references`] checks what depends on several manifests, such as the content of a `pack`
 //! and `conversation_cases`.
 
@@ -24,6 +26,7 @@ mod analysis_template;
 mod annotations;
 mod assemble;
 mod changes;
+mod content;
 mod conversation_cases;
 mod diagnostic;
 mod documents;
@@ -64,8 +67,8 @@ mod validate;
 mod tests;
 
 pub use assemble::{Assembly, Desired, assemble};
-pub(crate) use changes::check_edits_of_pods;
 pub use changes::{check_edits, restart_note};
+pub(crate) use changes::{check_edits_of_pods, users_of};
 pub(crate) use conversation_cases::read_cases;
 pub use diagnostic::{CheckRule, Diagnostic, DiagnosticSeverity};
 pub(crate) use documents::{Document, documents, only_documents_at};
@@ -74,6 +77,7 @@ pub use file_words::FileWords;
 pub use limits::SourceUsage;
 pub(crate) use list::objects_in;
 pub use load::load_file;
+pub(crate) use load::load_file_with;
 pub(crate) use look_alikes::misplaced_character;
 pub(crate) use names::{check_label_value, check_qualified_name};
 pub(crate) use node::{Content, MapEntry, Node, pointer_of};
@@ -83,6 +87,7 @@ pub(crate) use pack::{ACCEPT_INVALID_PACK, PackCheck, has_invalid_candidate, pla
 pub(crate) use parse::{ParseBudget, check_keys, parse_document, parse_strings};
 pub(crate) use references::{FileFields, unresolved};
 pub use references::{add_positions, changed_in_use, check_references, rejected_before};
+pub(crate) use rules::AddedSettings;
 pub use rules::{BuildTool, DEFAULT_MAX_FILE_BYTES, DEFAULT_OWN_NAMESPACE, KindRule, Namespaces, Rules};
 
 pub use crate::api::version::OnEdit;

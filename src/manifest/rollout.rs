@@ -31,11 +31,15 @@ pub(super) fn check(agent: &AgentRuntime, object: &Object, root: &Node) -> Vec<D
         let warning = root.diagnostic(CheckRule::Suspicious, "spec.context.type", message);
         check.found.push(warning.hint("use `redis`"));
     }
-    check.steps(rollout);
+    // The steps of a preset are not in the manifest, so no warning could point at them.
+    let has_own_steps = root.get("spec").and_then(|spec| spec.get("rollout")).is_some_and(|it| it.is_set("steps"));
+    if has_own_steps {
+        check.steps(rollout);
+    }
     if let Some(routing) = &rollout.traffic_routing {
         check.istio(routing, &object.agent_key());
     }
-    if let Some(rollout) = split_by_fixed_pods(agent) {
+    if let Some(rollout) = split_by_fixed_pods(agent).filter(|_| has_own_steps) {
         check.pods(rollout, agent.total_replicas().max(1));
     }
     check.found

@@ -4,7 +4,8 @@ use std::fmt;
 
 use serde_json::Value;
 
-use crate::api::names::{EDIT_ANNOTATION, facade_account};
+use crate::api::names::{CONTENT_ANNOTATION, EDIT_ANNOTATION, facade_account};
+use crate::api::preset::{self, Preset};
 use crate::api::version::{OnEdit, annotate_pods};
 use crate::object::{Kind, Object};
 
@@ -39,6 +40,16 @@ pub struct Rules {
     pub build: Option<BuildTool>,
     /// Whether `rollout.after` counts. A simulation has no other cluster.
     pub waits_for_others: bool,
+}
+
+/// The settings of a source that came after the release of [`Rules`].
+///
+/// A new field in a released type breaks programs that compile today. So each new setting of a
+/// source is a field here, and its default keeps the released behaviour.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct AddedSettings {
+    /// The preset of the agents that name none.
+    pub(crate) preset: Preset,
 }
 
 /// A program that builds a source.
@@ -99,12 +110,20 @@ impl Rules {
 
     /// The object that the cluster gets for a valid manifest. Without decisions, no candidate in it
     /// starts a rollout.
-    pub fn translate(&self, mut manifest: Object) -> Object {
+    pub fn translate(&self, manifest: Object) -> Object {
+        self.translate_with(&AddedSettings::default(), manifest)
+    }
+
+    /// Like [`Self::translate`], with all settings of the source.
+    pub(crate) fn translate_with(&self, added: &AddedSettings, mut manifest: Object) -> Object {
         let is_agent = manifest.is_of(&Kind::AGENT_RUNTIME);
         if is_agent {
+            added.preset.set_default(&mut manifest);
+            preset::resolve(&mut manifest);
             self.on_edit.set_default(&mut manifest);
             // The manifest may be a copy of a live object.
             manifest.remove_annotation(EDIT_ANNOTATION);
+            manifest.remove_annotation(CONTENT_ANNOTATION);
             annotate_pods(&mut manifest);
         }
         if is_agent

@@ -426,11 +426,9 @@ fn renamed(path: &str) -> Option<String> {
 fn edit_instead(path: &str) -> Option<String> {
     let name = path.strip_prefix("spec.rollout.candidate.")?;
     let mut of_pods = FIELDS.iter().filter(|field| field.in_candidate().is_none());
-    of_pods.any(|field| field.path.split(['.', '[']).next() == Some(name)).then(|| {
-        format!(
-            "to roll out a change of `spec.{name}`, edit it there, with the annotation `serin.dev/on-edit: rollout-all`"
-        )
-    })
+    of_pods
+        .any(|field| field.path.split(['.', '[']).next() == Some(name))
+        .then(|| format!("to roll out a change of `spec.{name}`, edit it there, with `rollout.preset: safe`"))
 }
 
 /// The patterns of the CRDs in words.

@@ -4,7 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use super::{ACCEPT_INVALID_PACK, PackCheck, ignores, pack_file};
 use crate::api::candidate::pack_refs;
+use crate::api::preset::Preset;
 use crate::api::prompt_pack::{PACK_FILE, PromptPack, resolve_pack};
 use crate::ids::TreePath;
 use crate::manifest::assemble::Desired;
@@ -15,8 +17,6 @@ use crate::manifest::file::Manifest;
 use crate::manifest::references::{FileFields, PacksByName, of_kind};
 use crate::object::{Kind, Object, ObjectKey};
 
-use super::{ACCEPT_INVALID_PACK, PackCheck, ignores, pack_file};
-
 /// One `promptPackRef` of an agent.
 struct PackUse {
     agent: ObjectKey,
@@ -24,6 +24,8 @@ struct PackUse {
     /// The name of the PromptPack that it selects.
     selected: Option<String>,
     is_candidate: bool,
+    /// Whether an edit of the pack is rolled out.
+    includes_content: bool,
 }
 
 /// Warns of invalid packs. Only checks a pack if `is_checked` selects its PromptPack, its ConfigMap
@@ -87,7 +89,14 @@ fn uses(desired: &Desired, packs: &PacksByName) -> BTreeMap<(String, String), Ve
             let Some(versions) = packs.get(&name) else { continue };
             let selected = resolve_pack(versions, &key.namespace, &reference).ok().map(|pack| pack.name().to_owned());
             let check = PackCheck::of_agent(&agent);
-            uses.entry(name).or_default().push(PackUse { agent: key.clone(), check, selected, is_candidate: i > 0 });
+            let includes_content = Preset::of(&agent).safeguards().includes_content;
+            uses.entry(name).or_default().push(PackUse {
+                agent: key.clone(),
+                check,
+                selected,
+                is_candidate: i > 0,
+                includes_content,
+            });
         }
     }
     uses
@@ -106,11 +115,15 @@ fn check_version(pack: &Arc<Object>, config_map: &Object, uses: &[PackUse], dire
     let mut found = checks.iter().map(|check| check.of_config_map(config_map));
     let mut found = found.find(|found| !found.is_empty()).unwrap_or_default();
     if let Some(first) = found.first_mut() {
-        let publish = "A pushed version that agents use cannot change: correct it, and run `serin pack publish`.";
+        let correct = if direct.iter().all(|it| it.includes_content) {
+            "Correct this version."
+        } else {
+            "A pushed version that agents use cannot change: correct it, and run `serin pack publish`."
+        };
         let (advice, object) = match direct {
             [] => ("Correct this version, or delete it.", "its PromptPack"),
-            _ if is_candidate => (publish, "the agent"),
-            _ => (publish, "its PromptPack"),
+            _ if is_candidate => (correct, "the agent"),
+            _ => (correct, "its PromptPack"),
         };
         let fix = first.hint.take().map(|hint| if hint.ends_with('?') { hint + " " } else { hint + ". " });
         let fix = fix.unwrap_or_default();

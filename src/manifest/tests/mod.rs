@@ -9,6 +9,7 @@ mod granting;
 mod lists;
 mod never_works;
 mod omnia_images;
+mod preset_of_source;
 mod provider_and_tools;
 mod reading;
 mod rollouts;

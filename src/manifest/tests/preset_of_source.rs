@@ -1,0 +1,42 @@
+//! Manifests in a source with the setting `preset: safe`.
+
+use crate::api::preset::Preset;
+use crate::ids::TreePath;
+use crate::manifest::{AddedSettings, LoadedFile, Rules, Schemas, load_file, load_file_with};
+
+fn agent(rollout: &str) -> String {
+    format!(
+        "apiVersion: omnia.altairalabs.ai/v1alpha1\nkind: AgentRuntime\nmetadata: {{name: bot}}\nspec:\n  \
+         facades: [{{type: websocket}}]\n  promptPackRef: {{name: pack, version: 1.0.0}}\n  \
+         runtime: {{replicas: 4}}\n  rollout: {rollout}\n"
+    )
+}
+
+fn fields(file: &LoadedFile) -> Vec<String> {
+    file.diagnostics().map(|found| found.field.clone()).collect()
+}
+
+/// The fields with a problem, without and with the preset.
+fn problems(rollout: &str) -> [Vec<String>; 2] {
+    let (path, text, rules, schemas) = (TreePath::new("a.yaml"), agent(rollout), Rules::default(), Schemas::embedded());
+    let added = AddedSettings { preset: Preset::Safe };
+    [
+        fields(&load_file(&path, text.as_bytes(), &rules, &schemas)),
+        fields(&load_file_with(&path, text.as_bytes(), &rules, &added, &schemas)),
+    ]
+}
+
+#[test]
+fn a_manifest_is_validated_with_the_fields_of_the_preset() {
+    for rollout in ["{rollback: {mode: manual}}", "{steps: [{setWeight: 50}, {pause: {}}, {setWeight: 100}]}"] {
+        let [without, with] = problems(rollout);
+        assert!(!without.is_empty() && with.is_empty(), "{rollout}: {without:?}, {with:?}");
+    }
+}
+
+#[test]
+fn the_preset_hides_no_mistake() {
+    assert_eq!(problems("{preset: saef}")[1], ["spec.rollout.preset"]);
+    assert_eq!(problems("safe")[1], ["spec.rollout"]);
+    assert_eq!(problems("{preset: none, rollback: {mode: manual}}")[1], ["spec.rollout.steps"]);
+}
