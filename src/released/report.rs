@@ -91,7 +91,7 @@ impl AgentStatus {
     fn to_successor(&self) -> status::AgentStatus {
         convert!(self into status::AgentStatus {
             version, agent, labels, created_at, config_commit, rolls_out_edits, phase, rollout, stable_version, message,
-            conditions, last_outcome, state; waits_for: None
+            conditions, last_outcome, state; waits_for: None, preset: None
         })
     }
 }
@@ -172,7 +172,7 @@ impl AgentView {
     fn change(&mut self, change: impl FnOnce(&mut view::AgentView)) {
         let mut view = convert!(self into view::AgentView {
             health, next, pods, unready_pods, steps, metrics, decisions, has_history;
-            status: self.status.to_successor()
+            status: self.status.to_successor(), pause_ends_at: None
         });
         change(&mut view);
         *self = Self::of(&view);

@@ -13,8 +13,9 @@ use crate::rollout::input::routes::{hides_candidate, reaching_users};
 use crate::rollout::input::world::World;
 use crate::rollout::plan::Plan;
 use crate::rollout::routing::{self, ROUTERS, RoutedAgent, SeenRoutes};
+use crate::rollout::rules::transition::{self, Transition};
 use crate::rollout::rules::waiting::Awaited;
-use crate::rollout::rules::{decision, pods, replicas, transition};
+use crate::rollout::rules::{decision, pods, replicas};
 use crate::rollout::status;
 use crate::rollout::status::report::{self, RolloutReport};
 use crate::rollout::status::waits_for::WaitsFor;
@@ -40,6 +41,8 @@ pub(crate) struct Evaluation {
     pub(crate) measurements: Vec<MeasurementRequest>,
     /// The state of the agent, for people.
     pub(crate) report: RolloutReport,
+    /// Whether no pod of an earlier version is left, which could need a copy of its content.
+    pub(crate) has_only_current_pods: bool,
 }
 
 /// Decides what to do about one agent.
@@ -79,7 +82,16 @@ pub(crate) fn evaluate(world: &World, now: Timestamp) -> Evaluation {
     let pod_check = pods::next_change(&agent, &next.pods);
     let wake_at = [record_at, next.wake_at, agent.routes_effective_at(), router_check, autoscaler_check, pod_check];
     let wake_at = wake_at.into_iter().flatten().min();
-    Evaluation { plan, facts: next.facts, decision, wake_at, measurements: next.measurements, report }
+    let Transition { facts, measurements, .. } = next;
+    Evaluation {
+        plan,
+        facts,
+        decision,
+        wake_at,
+        measurements,
+        report,
+        has_only_current_pods: agent.has_only_current_pods(),
+    }
 }
 
 /// The evaluation of an agent that the Omnia operator manages. `None`: Serin manages the agent.

@@ -16,7 +16,7 @@
 //!
 //! `engine` calls the modules below in their order. Each uses only the modules before it.
 //!
-//! | Room | Contents |
+//! | Module | Contents |
 //! |---|---|
 //! | [`state`] | what is stored, and from which Serin continues after a crash |
 //! | [`plan`], [`fact`] | the output: writes in a safe order, and what has happened |

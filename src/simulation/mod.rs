@@ -37,7 +37,7 @@ use crate::reconcile::daemon::queue::{Priority, WorkQueue};
 use crate::reconcile::daemon::{LONGEST_RETRY, RESYNC, retry_after};
 use crate::reconcile::leader::Leading;
 use crate::reconcile::source::host::SourceHost;
-use crate::reconcile::source::{Source, SourceOptions};
+use crate::reconcile::source::{Source, SourceConfig, SourceOptions};
 use crate::reconcile::{Controller, ControllerOptions, PassError, Task};
 use crate::rollout::{Phase, RolloutState};
 use crate::telemetry::Metrics;
@@ -75,7 +75,7 @@ pub struct Simulation {
     pub queue: WorkQueue<Task>,
     /// How often Serin reconciles everything. Without faults, it never has to.
     pub resync_interval: Duration,
-    sources: Vec<SourceOptions>,
+    sources: Vec<SourceConfig>,
     host: Option<(Arc<SimulatedHost>, RequestPolicy)>,
     changes: BoxStream<'static, ObjectKey>,
     measured: BoxStream<'static, AgentKey>,
@@ -86,6 +86,11 @@ pub struct Simulation {
 impl Simulation {
     /// Starts with an empty cluster and an empty repository. No reconcile is due yet.
     pub fn new(start: Timestamp, sources: Vec<SourceOptions>) -> Self {
+        Self::with_configs(start, sources.into_iter().map(SourceConfig::from).collect())
+    }
+
+    /// Like [`Self::new`], with all settings of the sources.
+    pub(crate) fn with_configs(start: Timestamp, sources: Vec<SourceConfig>) -> Self {
         let clock = Arc::new(SimulatedClock::starting_at(start));
         let cluster = Arc::new(SimulatedCluster::new(Arc::clone(&clock) as Arc<dyn Clock>));
         let branch = BranchName::new(CONFIG_BRANCH);
@@ -177,8 +182,8 @@ impl Simulation {
         let files = self.manifests()?;
         let (path, manifest) = find_manifest(&files, agent, &self.sources[0].rules.default_namespace)
             .ok_or_else(|| format!("manifest of {agent} not found"))?;
-        let steps =
-            AgentRuntime::read(manifest.object()).ok().and_then(|spec| spec.rollout).map(|rollout| rollout.steps);
+        let applied = self.sources[0].rules.translate_with(&self.sources[0].added, manifest.object().clone());
+        let steps = AgentRuntime::read(&applied).ok().and_then(|spec| spec.rollout).map(|rollout| rollout.steps);
         let recorded = self.cluster.live(&ObjectKey::agent_rollout(agent));
         let live = self.cluster.live(&ObjectKey::agent(agent));
         let rollout = live.and_then(|live| RolloutState::read(&live, recorded.as_deref()).active);
@@ -350,14 +355,14 @@ fn controller(
     cluster: &Arc<SimulatedCluster>,
     metrics: &Arc<SimulatedMetrics>,
     repository: &SimulatedRepository,
-    sources: &[SourceOptions],
+    sources: &[SourceConfig],
     host: Option<&(Arc<SimulatedHost>, RequestPolicy)>,
 ) -> Controller {
     let allowance = Arc::new(Allowance::new(HostKind::GitHub));
     // As in the daemon, each source has a mirror of its own.
-    let source = |(index, options): (usize, &SourceOptions)| {
+    let source = |(index, config): (usize, &SourceConfig)| {
         let mirror = if index == 0 { repository.clone() } else { repository.of_other_source() };
-        let mut source = Source::new(options.clone(), Arc::new(mirror), Arc::clone(&SCHEMAS));
+        let mut source = Source::with_config(config.clone(), Arc::new(mirror), Arc::clone(&SCHEMAS));
         source.host = host
             .map(|(host, policy)| SourceHost::new("github", Arc::clone(host) as _, *policy, Arc::clone(&allowance)));
         Arc::new(source)

@@ -19,7 +19,7 @@ use crate::decision::edit::{ObjectInFile, find_object};
 use crate::git::simulated::LoggedCommit;
 use crate::ids::{AgentKey, MetricValue, TreePath, Weight};
 use crate::kustomize::resolve;
-use crate::manifest::{Desired, Rules, assemble, is_manifest, load_file};
+use crate::manifest::{Desired, Rules, assemble, is_manifest, load_file_with};
 use crate::object::{Kind, Object, ObjectKey};
 use crate::rollout::input::measurement::{MeasuredValue, MeasurementRequest};
 use crate::simulation::scenario::{Component, Event, Lost, MetricEvent, Move, Push, Resumed, Scenario, WrittenFile};
@@ -72,7 +72,7 @@ impl Scenario {
         let mut followed = source("main", directory.as_str());
         followed.rules =
             Rules { decides: self.decisions, build: self.build, waits_for_others: false, ..followed.rules };
-        let mut run = Run::new(self, Simulation::new(start, vec![followed]));
+        let mut run = Run::new(self, Simulation::with_configs(start, vec![followed.into()]));
         let files = manifests.into_iter().map(|(path, text)| (path, Some(text)));
         run.simulation.push("Add the manifests", files.collect());
         run.follow(&self.events)
@@ -239,10 +239,10 @@ impl Run {
 
     /// The manifests on the config branch.
     fn desired(&self) -> Desired {
-        let rules = &self.simulation.sources[0].rules;
+        let source = &self.simulation.sources[0];
         let manifests =
             self.simulation.manifests().unwrap_or_default().into_iter().filter(|(path, _)| is_manifest(path));
-        assemble(manifests.map(|(path, text)| load_file(&path, &text, rules, &SCHEMAS)))
+        assemble(manifests.map(|(path, text)| load_file_with(&path, &text, &source.rules, &source.added, &SCHEMAS)))
     }
 
     /// The names of all metrics that the manifests have.

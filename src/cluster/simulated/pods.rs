@@ -26,6 +26,8 @@ pub(super) struct PodFault {
     template_contains: String,
     /// How much longer a container needs to become ready.
     starts_in: u32,
+    /// The reason with which its container waits for ever, such as `ImagePullBackOff`.
+    waits: Option<String>,
     /// How long a deleted pod terminates.
     ends_in: u32,
     /// How a pod fails each time that it has been ready for `fails_after`.
@@ -92,6 +94,7 @@ struct Restart {
 impl SimulatedPod {
     /// A pod that is not scheduled yet.
     pub(super) fn new(name: String, number: u64, behaviour: PodBehaviour, fault: PodFault, now: Timestamp) -> Self {
+        let behaviour = if fault.waits.is_some() { PodBehaviour::NeverReady } else { behaviour };
         let start = match behaviour {
             PodBehaviour::ReadyAfter(delay) => Some(delay + duration(fault.starts_in)),
             PodBehaviour::NeverReady => None,
@@ -232,6 +235,9 @@ impl SimulatedPod {
     fn container_status(&self, scheduled: Timestamp, now: Timestamp) -> Value {
         let running = |since| json!({"running": {"startedAt": seconds(since)}});
         let mut status = json!({"ready": self.is_ready(now), "restartCount": 0, "state": running(scheduled)});
+        if let Some(reason) = &self.fault.waits {
+            status["state"] = json!({"waiting": {"reason": reason}});
+        }
         let (Some(restart), Some((count, since))) = (self.restart(), self.outages) else { return status };
         let run = duration(self.fault.fails_after) + self.start.unwrap_or_default();
         let last_start = since.checked_sub(run).unwrap_or(scheduled);

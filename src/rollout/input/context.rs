@@ -4,6 +4,7 @@ use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
 
 use crate::api::duration::{after, parse_duration};
+use crate::api::preset::{Preset, Safeguards};
 use crate::api::{AgentRuntime, AutoscalerKind, Autoscaling, FieldError, Rollout, Step, Version, names};
 use crate::ids::{AgentKey, Uid, Weight};
 use crate::object::{Kind, Object, ObjectKey};
@@ -16,7 +17,7 @@ use crate::rollout::input::version::{AgentVersion, read_versions};
 use crate::rollout::input::world::World;
 use crate::rollout::state::pods::PodRecord;
 use crate::rollout::state::routing::Routing;
-use crate::rollout::state::{ActiveRollout, ObservedRoutes, RolloutState};
+use crate::rollout::state::{ActiveRollout, ObservedRoutes, Phase, RolloutState};
 use crate::workload::AgentSide;
 
 /// The default of `progressDeadlineSeconds` in Kubernetes.
@@ -44,6 +45,7 @@ pub(crate) struct AgentContext<'a> {
     pub(crate) key: AgentKey,
     pub(crate) uid: Uid,
     pub(crate) spec: AgentRuntime,
+    pub(crate) safeguards: Safeguards,
     /// The version in `spec`.
     pub(crate) stable: AgentVersion,
     /// The version on trial: that of `spec.rollout.candidate`, or an edit in git.
@@ -89,6 +91,7 @@ impl<'a> AgentContext<'a> {
         Ok(Self {
             world,
             now,
+            safeguards: Preset::of(agent).safeguards(),
             candidate,
             stable,
             stable_deployment,
@@ -213,6 +216,19 @@ impl<'a> AgentContext<'a> {
             ))
     }
 
+    /// The weight that the candidate is to get: that of its step, unless its traffic is withheld.
+    pub(crate) fn granted_weight(&self, rollout: &ActiveRollout) -> Option<Weight> {
+        let desired = rollout.desired_weight(self.total_replicas());
+        if self.withholds_traffic(rollout) { Some(Weight::ZERO) } else { desired }
+    }
+
+    /// Whether the candidate is on trial, and has no traffic because it cannot be measured.
+    pub(crate) fn withholds_traffic(&self, rollout: &ActiveRollout) -> bool {
+        self.pod_record.withholds_traffic()
+            && self.state.rollout() == Some(&rollout.id)
+            && matches!(rollout.phase, Phase::Stepping(_) | Phase::AwaitingPromotion { .. })
+    }
+
     /// The share of traffic that may reach available pods with the version of `rollout`. Proxies
     /// can follow routes before they say so.
     pub(crate) fn delivered_weight(&self, rollout: &ActiveRollout) -> Weight {
@@ -260,12 +276,28 @@ impl<'a> AgentContext<'a> {
 
     /// The version of stable as people have written it, without the defaults of the API server.
     pub(crate) fn stable_as_edited(&self) -> Version {
-        Version::references_of(self.edited_object().spec()).with_pods_of(&self.stable.written)
+        let (references, live) = (Version::references_of(self.edited_object().spec()), &self.stable.written);
+        references.with_pods_of(live).with_content(live.content().cloned())
     }
 
     /// Whether all pods of stable run the version in the spec.
     pub(crate) fn is_stable_complete(&self) -> bool {
         self.stable_deployment.as_ref().is_some_and(|deployment| deployment.is_complete(&self.stable.digest))
+    }
+
+    /// Whether stable may have pods of another version than that in the spec.
+    pub(crate) fn has_old_stable_pods(&self) -> bool {
+        self.stable_deployment.as_ref().is_some_and(|stable| {
+            stable.digest.as_ref() != Some(&self.stable.digest) || !stable.is_observed || stable.pods > stable.updated
+        })
+    }
+
+    /// Whether all pods run one of the versions that the agent has now.
+    pub(crate) fn has_only_current_pods(&self) -> bool {
+        let on_trial = self.candidate.as_ref().map(|candidate| &candidate.digest);
+        self.world.deployments_are_current
+            && !self.has_old_stable_pods()
+            && self.candidate_deployment.as_ref().is_none_or(|it| on_trial.is_some() && it.digest.as_ref() == on_trial)
     }
 
     /// Whether stable has `total` pods, and all of them run the version in the spec.

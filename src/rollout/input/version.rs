@@ -8,9 +8,10 @@ use std::sync::Arc;
 
 use serde_json::Value;
 
+use crate::api::version::content::{ContentItem, VersionContent};
 use crate::api::{DEFAULT_ROLE, PackTrack, PromptPackRef, ProviderRef, Reason, ToolRegistryRef, Version, prompt_pack};
 use crate::ids::Digest;
-use crate::object::Object;
+use crate::object::{Kind, Object, ObjectKey};
 use crate::rollout::input::git::{AgentOrigin, GitView};
 use crate::rollout::input::world::World;
 use crate::rollout::state::CandidateVersion;
@@ -21,8 +22,8 @@ pub(crate) struct AgentVersion {
     pub(crate) written: Version,
     pub(crate) digest: Digest,
     title: String,
-    /// The image of a candidate that has another one than stable.
-    pub(crate) image: Option<String>,
+    /// The first image or content of a candidate that differs from stable.
+    pub(crate) difference: Option<String>,
     pub(crate) pack_ref: PromptPackRef,
     /// The version as the pack writes it, or as pinned if there is no such pack.
     pub(crate) pack_version: Option<String>,
@@ -50,7 +51,7 @@ pub(crate) fn read_versions(world: &World) -> (AgentVersion, Option<AgentVersion
     let references = Version::references_of(live.spec());
     let stable = match &world.origin {
         AgentOrigin::Git(GitView { synced: Some(_), manifest: Some(manifest), .. }) => {
-            references.with_pods_of(&Version::of(manifest))
+            references.with_pods_of(&Version::of(manifest)).with_content(VersionContent::of(manifest))
         }
         AgentOrigin::Git(_) => Version::of_live(live),
         AgentOrigin::ByHand => references,
@@ -65,7 +66,7 @@ pub(crate) fn read_versions(world: &World) -> (AgentVersion, Option<AgentVersion
     let new = candidate.as_ref().map(AgentVersion::pinned);
     stable.title = old.title_beside(new.as_ref().unwrap_or(&old), namespace);
     if let Some((candidate, new)) = candidate.as_mut().zip(new) {
-        (candidate.title, candidate.image) = (new.title(&old, namespace), new.other_image(&old));
+        (candidate.title, candidate.difference) = (new.title(&old, namespace), new.first_difference(&old, namespace));
     }
     (stable, candidate)
 }
@@ -78,7 +79,7 @@ impl AgentVersion {
         CandidateVersion {
             digest: self.digest.clone(),
             title: self.title(),
-            version: self.image.as_ref().map_or_else(|| label.to_owned(), |image| format!("{label} ({image})")),
+            version: self.difference.as_ref().map_or_else(|| label.to_owned(), |what| format!("{label} ({what})")),
             pinned_version: version.clone(),
         }
     }
@@ -86,14 +87,22 @@ impl AgentVersion {
     /// Finds the objects that a version refers to. The result has no title.
     pub(crate) fn resolve(world: &World, written: Version) -> Self {
         let (namespace, pack_ref, registry_ref) = (world.agent.namespace(), written.pack_ref(), written.registry_ref());
-        let pack = prompt_pack::resolve_pack(&world.references.packs, namespace, &pack_ref);
+        let copied = written.pack_content().and_then(ContentItem::as_pack).map(Arc::new);
+        let pack = copied
+            .as_ref()
+            .map_or_else(|| prompt_pack::resolve_pack(&world.references.packs, namespace, &pack_ref), Ok);
+        let name_of_copy = |kind, other: Option<&str>, name: &str| {
+            let item = written.content_of(&ObjectKey::new(kind, other.unwrap_or(namespace), name));
+            item.map_or_else(|| name.to_owned(), |item| item.copy_key().name)
+        };
         let found = pack.as_ref().ok().and_then(|pack| pack.text("/spec/version"));
         let pack_version = found.or(pack_ref.version.as_deref()).map(str::to_owned);
         let pack = match pack {
             Ok(pack) => usable_pack(pack),
             Err(error) => Err(UnresolvedReference { reason: error.reason(), message: error.to_string() }),
         };
-        let providers = written.provider_refs().into_iter().map(|reference| {
+        let providers = written.provider_refs().into_iter().map(|mut reference| {
+            reference.provider = name_of_copy(Kind::PROVIDER, reference.namespace.as_deref(), &reference.provider);
             let provider =
                 world.references.providers.as_ref().map(|live| provider(live, namespace, &reference)).transpose()?;
             Ok((reference.name, provider))
@@ -101,12 +110,15 @@ impl AgentVersion {
         Self {
             digest: written.clone().pinned_to(pack_version.as_deref()).digest(namespace),
             title: String::new(),
-            image: None,
+            difference: None,
             pack_ref,
             pack_version,
             pack,
             providers: providers.collect(),
-            registry: registry_ref.as_ref().map_or(Ok(None), |reference| registry(world, reference)),
+            registry: registry_ref.clone().map_or(Ok(None), |ToolRegistryRef { name, namespace }| {
+                let name = name_of_copy(Kind::TOOL_REGISTRY, namespace.as_deref(), &name);
+                registry(world, &ToolRegistryRef { name, namespace })
+            }),
             registry_ref,
             written,
         }

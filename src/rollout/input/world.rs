@@ -94,6 +94,8 @@ pub(crate) struct AnalysisInputs {
     /// The ConfigMaps and Providers that the test conversations of a candidate name, if they exist.
     /// An error says why one cannot be used now.
     pub(crate) test_inputs: BTreeMap<ObjectKey, Result<Arc<Object>, String>>,
+    /// Whether one of these errors may end with the first fetch of a source, which is in progress.
+    pub(crate) awaits_source: bool,
     /// The last measurement of each metric, as far as a step has requested it.
     pub(crate) measurements: Vec<Measurement>,
 }

@@ -19,15 +19,26 @@ impl Release {
         let number = canonical_version(version.pack_version.as_deref().unwrap_or_default());
         let whole = version.written.clone().or_pods_in(agent.world.agent.spec());
         let images = whole.images().map(|image| image.rsplit('/').next().unwrap_or(image).to_owned());
-        Self { pack: format!("{} {number}", version.pack_ref.name), images: images.collect() }
+        let files = version.written.pack_content().map(|content| content.digest.clone());
+        Self { pack: format!("{} {number}", version.pack_ref.name), images: images.collect(), files }
+    }
+
+    /// Whether the earlier stage has tried this release if it has run `other`. If one of them does
+    /// not know its files, a new version of the pack stands for them, but an edit of them does not.
+    fn is_tried_by(&self, other: &Self, stable: &Self) -> bool {
+        let is_edit = self.pack == stable.pack && self.files != stable.files;
+        let has_files = match (&self.files, &other.files) {
+            (Some(own), Some(others)) => own == others,
+            (Some(_), None) => !is_edit,
+            (None, _) => true,
+        };
+        self.pack == other.pack && self.images == other.images && has_files
     }
 
     fn title(&self) -> String {
-        if self.images.is_empty() {
-            self.pack.clone()
-        } else {
-            format!("{} with {}", self.pack, self.images.join(" and "))
-        }
+        let files = self.files.iter().map(|digest| format!("files {digest:.7}"));
+        let parts: Vec<String> = self.images.iter().cloned().chain(files).collect();
+        if parts.is_empty() { self.pack.clone() } else { format!("{} with {}", self.pack, parts.join(" and ")) }
     }
 }
 
@@ -70,9 +81,11 @@ fn note_past(state: &mut RolloutState, past: PastRelease) {
 pub(crate) fn why_held(agent: &AgentContext<'_>, candidate: &AgentVersion) -> Option<WaitReason> {
     let rule = agent.rollout_spec()?.after.as_ref()?;
     let (release, other) = (Release::of(agent, candidate), rule.describe(&agent.key));
-    if release == Release::of(agent, &agent.stable) {
+    let stable = Release::of(agent, &agent.stable);
+    if release == stable {
         return None;
     }
+    let is_release = |other: &Release| release.is_tried_by(other, &stable);
     let held_for = |what: String, why: String, until| {
         Some(WaitReason::EarlierStage { message: format!("{} not started: {why}", release.title()), what, until })
     };
@@ -86,16 +99,16 @@ pub(crate) fn why_held(agent: &AgentContext<'_>, candidate: &AgentVersion) -> Op
         EarlierStage::Read { state: Ok(state), again_at } => (state, *again_at),
     };
     let runs: Vec<ReleaseRun> = state.release_runs().into_iter().flatten().collect();
-    let past = state.past_releases().into_iter().find(|past| past.release == release).map(|past| past.ran);
+    let past = state.past_releases().into_iter().rfind(|past| is_release(&past.release)).map(|past| past.ran);
     let soak = render_duration(rule.soak);
     // 0.2.0 records only these runs, and no past releases.
-    let before = runs.first().zip(runs.get(1)).filter(|(run, _)| run.release == release);
+    let before = runs.first().zip(runs.get(1)).filter(|(run, _)| is_release(&run.release));
     let ran = past.unwrap_or_else(|| before.map(|(run, next)| elapsed(run.since, next.since).as_secs()));
     if ran.is_some_and(|ran| ran.max(0) >= rule.soak.as_secs()) {
         return None;
     }
     let why = match runs.last() {
-        Some(run) if run.release == release => {
+        Some(run) if is_release(&run.release) => {
             let end = after(run.since, rule.soak);
             let why =
                 format!("waiting until {}, when {other} has run it for {soak}", end.strftime("%Y-%m-%dT%H:%M:%SZ"));

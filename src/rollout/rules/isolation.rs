@@ -32,8 +32,12 @@ pub(crate) fn hide_candidate_beside_gateway(service: &mut Object) {
     service.set(&["metadata", "annotations", BESIDE_GATEWAY_ANNOTATION], "true");
 }
 
-/// Whether the steps from the last `setWeight: 0` to the next weight have test conversations.
+/// Whether the steps from the last `setWeight: 0` to the next weight have test conversations, or
+/// the traffic of the candidate is withheld.
 pub(crate) fn is_due(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> bool {
+    if agent.withholds_traffic(rollout) {
+        return !rollout.routing().bypasses_service();
+    }
     let Phase::Stepping(progress) = &rollout.phase else { return false };
     let passed = rollout.steps.iter().take(progress.number()).enumerate();
     let Some((start, step)) = passed.rev().find(|(_, step)| !step["setWeight"].is_null()) else { return false };

@@ -20,7 +20,7 @@ use crate::rollout::input::measurement::{
     MeasurementTarget,
 };
 use crate::rollout::input::version::AgentVersion;
-use crate::rollout::rules::waiting::{Wait, WaitReason};
+use crate::rollout::rules::waiting::{Lack, Wait, WaitReason};
 use crate::rollout::state::AnalysisProblem;
 use crate::rollout::state::cases::TestedCases;
 use crate::rollout::state::measurements::{MetricRecord, TakenMeasurement, TemplateVersion};
@@ -120,7 +120,9 @@ impl<'a> Measuring<'a> {
             }
             Some((at, Err(why))) => {
                 if !metric.is_dry_run {
-                    self.note_problem(format!("{}: {why}", metric.name));
+                    // A verdict without samples has a value.
+                    let lacks_data = result.is_some_and(|result| result.details.lacks_data || result.result.is_ok());
+                    self.note(format!("{}: {why}", metric.name), if lacks_data { Lack::Data } else { Lack::Answer });
                 }
                 let lasted = self.problem_since.filter(|_| metric.query.conversation().is_some());
                 let retry = lasted.map_or(retry, |since| at.duration_since(since).min(MAX_RETRY).max(retry));
@@ -166,7 +168,12 @@ impl<'a> Measuring<'a> {
     }
 
     pub(super) fn note_problem(&mut self, why: String) {
+        self.note(why, Lack::Answer);
+    }
+
+    fn note(&mut self, why: String, lack: Lack) {
         self.problem.get_or_insert(why);
+        self.wait.lack = self.wait.lack.max(Some(lack));
     }
 
     pub(super) fn wake_at(&mut self, at: Timestamp) {
@@ -175,12 +182,17 @@ impl<'a> Measuring<'a> {
 
     /// Updates the recorded problem, and returns the requests and the time of the next one.
     pub(super) fn finish(self, recorded: &mut Option<AnalysisProblem>) -> Wait {
+        if self.problem.is_some() && self.agent.world.analysis.awaits_source {
+            // A start of Serin is no problem of a metric, and must not replace the recorded one.
+            let reason = recorded.as_ref().map_or(WaitReason::NotSynced, |it| it.to_wait_reason(self.agent));
+            return Wait { reason: Some(reason), ..self.wait };
+        }
         *recorded = match self.problem {
             Some(why) => Some(update_problem(self.agent, recorded, why)),
             // Without an answer, the problem may still exist.
             None => recorded.take().filter(|_| self.awaits_answer),
         };
-        Wait { reason: recorded.as_ref().map(|problem| problem.to_wait_reason(self.agent.now)), ..self.wait }
+        Wait { reason: recorded.as_ref().map(|problem| problem.to_wait_reason(self.agent)), ..self.wait }
     }
 }
 
@@ -272,8 +284,9 @@ fn update_problem(agent: &AgentContext<'_>, before: &Option<AnalysisProblem>, me
 }
 
 impl AnalysisProblem {
-    fn to_wait_reason(&self, now: Timestamp) -> WaitReason {
-        let is_overdue = now.duration_since(self.since) >= PROBLEM_DEADLINE;
-        WaitReason::CannotMeasure { message: self.message.clone(), since: self.since, is_overdue }
+    fn to_wait_reason(&self, agent: &AgentContext<'_>) -> WaitReason {
+        let (record, lasted) = (&agent.pod_record, agent.now.duration_since(self.since));
+        let (is_overdue, unmeasured) = (lasted >= PROBLEM_DEADLINE || record.withholds_traffic(), record.unmeasured);
+        WaitReason::CannotMeasure { message: self.message.clone(), since: self.since, is_overdue, unmeasured }
     }
 }

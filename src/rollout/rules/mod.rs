@@ -9,6 +9,7 @@
 //! | What does a freeze hold? | `start`, and `held_by` in `transition` |
 //! | When is a step done? | `steps`, with one file for each kind |
 //! | When does an analysis pass? | `steps/analysis`, `background`, `measuring`, `conversations` |
+//! | What if a metric has no value for a long time? | `unmeasured` |
 //! | What if pods fail, do not start, or have no room? | `pods`, then `steps/pods` |
 //! | How is an edit of the spec rolled out and reverted? | `on_edit` |
 //! | Which change is committed? | `decision` |
@@ -39,5 +40,6 @@ mod start;
 pub(crate) mod steps;
 pub(crate) mod transition;
 mod trigger;
+mod unmeasured;
 mod untold;
 pub(crate) mod waiting;

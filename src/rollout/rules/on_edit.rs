@@ -16,6 +16,7 @@ use serde_json::Value;
 
 use crate::api::Version;
 use crate::api::names::PROMOTE_ANNOTATION;
+use crate::api::version::content::VersionContent;
 use crate::api::version::{Edit, FIELDS, OnEdit, annotate_pods};
 use crate::object::Object;
 use crate::rollout::input::context::AgentContext;
@@ -34,6 +35,7 @@ pub struct ClusterManifest {
 impl ClusterManifest {
     /// Translates a manifest in git. `state` is the recorded state of the agent.
     pub fn new(manifest: Arc<Object>, state: &RolloutState) -> Self {
+        let manifest = with_last_content(manifest, state);
         match translate(&manifest, state) {
             Some((object, edit)) => Self { object: Arc::new(object), edit: Some(edit) },
             None => Self { object: manifest, edit: None },
@@ -46,6 +48,19 @@ impl ClusterManifest {
     }
 }
 
+/// An object whose manifest cannot be read keeps the content that it has in the rollout, or else in
+/// stable. A typo must not look like the removal of the object.
+fn with_last_content(manifest: Arc<Object>, state: &RolloutState) -> Arc<Object> {
+    let Some(content) = VersionContent::of(&manifest).filter(|content| !content.unknown.is_empty()) else {
+        return manifest;
+    };
+    let versions = state.active.as_ref().and_then(ActiveRollout::version).into_iter().chain(state.last_proven());
+    let last: Vec<VersionContent> = versions.filter_map(|version| version.content().cloned()).collect();
+    let mut manifest = Arc::unwrap_or_clone(manifest);
+    content.or_last(&manifest, &last).annotate(&mut manifest);
+    Arc::new(manifest)
+}
+
 /// `None`: the cluster gets the manifest as it is in git.
 fn translate(manifest: &Object, state: &RolloutState) -> Option<(Object, PendingEdit)> {
     if !rolls_out_edits(manifest) {
@@ -53,7 +68,7 @@ fn translate(manifest: &Object, state: &RolloutState) -> Option<(Object, Pending
     }
     let (version, namespace) = (Version::of(manifest), manifest.namespace());
     // Without a proven version, this is the first deployment.
-    let stable = kept_beside(state.last_proven()?, &version);
+    let mut stable = kept_beside(state.last_proven()?, &version);
     if version.is_same(&stable, namespace)
         || state.is_proven(&version, namespace)
         || is_promoted_by_hand(manifest, state, &version)
@@ -70,7 +85,15 @@ fn translate(manifest: &Object, state: &RolloutState) -> Option<(Object, Pending
     // it.
     let shown = || version.as_candidate(&stable, namespace);
     object.set(&["spec", "rollout", "candidate"], candidate.unwrap_or_else(shown));
-    let title = version.title(&stable, namespace);
+    if let Some(content) = version.content() {
+        let kept = content.kept_by(&object, stable.content());
+        kept.annotate(&mut object);
+        stable = stable.with_content(Some(kept));
+        if version.is_same(&stable, namespace) {
+            return None;
+        }
+    }
+    let (title, version) = (version.title(&stable, namespace), version.with_used_content(namespace));
     Edit { version, waits }.annotate(&mut object);
     Some((object, PendingEdit { title, stage: if waits { EditStage::Waiting } else { EditStage::Candidate } }))
 }
@@ -198,9 +221,14 @@ pub(crate) fn is_promoted_in_place(agent: &AgentContext<'_>) -> bool {
     is_candidate_edit(agent) || overwrites
 }
 
-/// Names the edits that reached all pods after the candidate was added. A rollback leaves them in
-/// place.
-pub(crate) fn left_in_place(agent: &AgentContext<'_>, state: &RolloutState) -> Option<String> {
+/// Names the edits that have reached all pods since the start of a rollout. A rollback leaves them
+/// in place.
+pub(crate) fn left_in_place(agent: &AgentContext<'_>, state: &RolloutState, rollout: &ActiveRollout) -> Option<String> {
+    let (tried, stable) = (rollout.version().unwrap_or_default(), &agent.stable.written);
+    let is_edit_of_pods = tried.has_pods() && rollout.version_of_candidate().is_none();
+    if tried.content().is_some() && stable.content().is_none() || is_edit_of_pods && !stable.has_pods() {
+        return Some("such edits are no longer rolled out, so all pods get what git has now, without steps".to_owned());
+    }
     let before = state.pods_before_candidate().filter(|_| agent.is_synced() && !agent.stable.written.has_pods())?;
     let changes = Version::whole_of(agent.edited_object().spec()).changes_of_pods(&before)?;
     Some(format!("not rolled back, and still in all pods: {changes}"))

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use crate::api::candidate::pack_refs;
 use crate::api::prompt_pack::{PACK_FILE, PromptPack, is_newer_version, resolve_pack};
+use crate::api::version::content::{ContentItem, VersionContent, original_of};
 use crate::manifest::{ACCEPT_INVALID_PACK, Diagnostic, PackCheck};
 use crate::object::{Object, ObjectKey};
 use crate::rollout::input::context::AgentContext;
@@ -26,7 +27,9 @@ pub(crate) fn needed_pack_contents(agent: &Object, state: &RolloutState, packs: 
     let is_newer = |pack: &&Arc<Object>| is_newer_version(pack.text("/spec/version").unwrap_or_default(), stable);
     let has_trigger = agent.at("/spec/rollout/trigger").is_some();
     let newer = packs.iter().filter(|pack| has_trigger && !selected.is_empty() && is_newer(pack));
-    selected.iter().copied().chain(newer).filter_map(|pack| PromptPack::content_of(pack)).collect()
+    let content = if state.active.is_none() { VersionContent::of_all_versions(agent) } else { Vec::new() };
+    let copies = content.iter().filter(|item| item.pack.is_some()).map(ContentItem::copy_key);
+    selected.iter().copied().chain(newer).filter_map(|pack| PromptPack::content_of(pack)).chain(copies).collect()
 }
 
 /// Why a version with this PromptPack must not start. `None` also if the pack of stable is invalid:
@@ -49,7 +52,9 @@ pub(crate) fn why_invalid(agent: &AgentContext<'_>, pack: &Object) -> Option<Str
     let problems = PackCheck::of_agent(agent.edited_object())?.of_config_map(content(agent, &key)?);
     // A misspelt field is reported both as unknown and as missing. Prefer the problem with a hint.
     let problem = problems.iter().find(|problem| problem.hint.is_some()).or(problems.first())?;
-    Some(with_way_out(&format!("invalid pack in {key}: {}", describe(problem))))
+    let (key, advice) =
+        original_of(&key).map_or((key, "publish a corrected version"), |key| (key, "correct it in git"));
+    Some(with_way_out(&format!("invalid pack in {key}: {}; {advice}", describe(problem))))
 }
 
 fn content<'a>(agent: &AgentContext<'a>, key: &ObjectKey) -> Option<&'a Arc<Object>> {
@@ -64,5 +69,5 @@ fn describe(Diagnostic { position, field, message, hint, .. }: &Diagnostic) -> S
     let field = if field.is_empty() { String::new() } else { format!("{}: ", shorten(field, MAX_FIELD_CHARS)) };
     let place = if message.starts_with(PACK_FILE) { String::new() } else { format!("{PACK_FILE}:{}: ", position.line) };
     let hint = hint.as_ref().map(|hint| format!(" ({})", shorten(hint, MAX_FIELD_CHARS))).unwrap_or_default();
-    one_line(&format!("{place}{field}{message}{hint}; publish a corrected version"))
+    one_line(&format!("{place}{field}{message}{hint}"))
 }

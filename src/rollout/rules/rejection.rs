@@ -45,7 +45,7 @@ pub(crate) fn roll_back(
     // The commit of an abort has already removed the version.
     let is_removed = reason == RollbackReason::Aborted && !is_in_spec;
     if reason.is_failure() && !is_removed || is_reverted {
-        let left = on_edit::left_in_place(agent, &next.state).filter(|_| reason.is_failure());
+        let left = on_edit::left_in_place(agent, &next.state, &rollout).filter(|_| reason.is_failure());
         let detail = [detail].into_iter().chain(left).collect::<Vec<_>>().join("; ");
         after::record_rejection(agent, &mut next.state, &rollout.candidate.digest);
         next.state.reject(RejectedCandidate {

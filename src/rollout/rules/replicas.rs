@@ -58,7 +58,7 @@ pub(crate) fn needed(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> Repli
     if isolation::is_due(agent, rollout) {
         return Replicas { candidate: 1, stable: total };
     }
-    rollout.routing().replicas(total, rollout.desired_weight(total))
+    rollout.routing().replicas(total, agent.granted_weight(rollout))
 }
 
 /// Decides what happens to the Deployments of an agent.

@@ -64,7 +64,7 @@ fn weight(agent: &AgentContext<'_>, rollout: Option<&ActiveRollout>) -> Option<W
         Phase::Promoting if live == Weight::ZERO && stable_has_pods && !has_old_template(agent) => Weight::ZERO,
         Phase::RollingBack { .. } => live,
         Phase::Stepping(_) | Phase::AwaitingPromotion { .. } | Phase::Promoting => {
-            rollout.desired_weight(total).unwrap_or_default()
+            agent.granted_weight(rollout).unwrap_or_default()
         }
     };
     let is_unknown_to_proxies = live == Weight::ZERO && isolation::may_have_ended(agent);

@@ -159,7 +159,11 @@ pub(crate) fn start_unchecked(agent: &AgentContext<'_>, next: &mut Transition, r
             Some(rollout) => rollout.baseline.clone(),
             None => {
                 let edit = on_edit::pending_edit(agent).map(|edit| edit.stage);
-                baseline(agent.stable_as_edited(), candidate.written.clone(), edit)
+                baseline(
+                    agent.stable_as_edited(),
+                    candidate.written.clone().with_used_content(&agent.key.namespace),
+                    edit,
+                )
             }
         },
         steps: agent.steps_as_written().to_vec(),

@@ -21,7 +21,7 @@ use crate::rollout::rules::pods::room;
 use crate::rollout::rules::steps::{self, CandidateFailure, StepOutcome};
 use crate::rollout::rules::waiting::{Wait, WaitReason};
 use crate::rollout::rules::{
-    background, on_edit, rejection, replicas, rollback, routes, settled, start, trigger, untold,
+    background, on_edit, rejection, replicas, rollback, routes, settled, start, trigger, unmeasured, untold,
 };
 use crate::rollout::state::pods::PodRecord;
 use crate::rollout::state::routing::Routing;
@@ -170,8 +170,10 @@ fn decide(agent: &AgentContext<'_>) -> Transition {
     let outcome = veto(agent, &rollout).map_or(outcome, PhaseOutcome::Vetoed);
     // After any change, the next evaluation follows at once.
     next.wake_at = Some(agent.now);
+    let mut lack = watch.lack;
     match outcome {
-        PhaseOutcome::Stay(Wait { reason, until, measurements }) => {
+        PhaseOutcome::Stay(Wait { reason, until, measurements, lack: of_step }) => {
+            lack = lack.max(of_step);
             (next.waiting, next.wake_at, next.measurements) = (reason, until, measurements);
             next.state.active = Some(rollout);
         }
@@ -211,7 +213,9 @@ fn decide(agent: &AgentContext<'_>) -> Transition {
         PhaseOutcome::Finish => finish(agent, &mut next, rollout),
     }
     next.measurements.extend(watch.measurements);
-    next.wake_at = next.wake_at.into_iter().chain(watch.until).min();
+    let (unmeasured, until) = unmeasured::next(agent, &next.state, lack);
+    next.pods.unmeasured = unmeasured;
+    next.wake_at = next.wake_at.into_iter().chain(watch.until).chain(until).min();
     next
 }
 
@@ -467,6 +471,7 @@ fn completed_step(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> Option<F
 
 /// Ends the rollout and records its result.
 fn finish(agent: &AgentContext<'_>, next: &mut Transition, rollout: ActiveRollout) {
+    let left = on_edit::left_in_place(agent, &next.state, &rollout);
     let ActiveRollout { id, candidate, stable, phase, metrics, .. } = rollout;
     let rolled_back = match phase {
         Phase::RollingBack { reason } => Some(reason),
@@ -475,7 +480,7 @@ fn finish(agent: &AgentContext<'_>, next: &mut Transition, rollout: ActiveRollou
     let rejected = next.state.rejection_by(&id).filter(|_| rolled_back.is_some());
     let detail = rejected.map(|rejected| rejected.detail.clone()).filter(|detail| !detail.is_empty());
     let is_withdrawn = matches!(rolled_back, Some(RollbackReason::Withdrawn | RollbackReason::Aborted));
-    let detail = detail.or_else(|| on_edit::left_in_place(agent, &next.state).filter(|_| is_withdrawn));
+    let detail = detail.or(left.filter(|_| is_withdrawn));
     let warnings = MetricSummary::warnings(rejected.map_or(&metrics, |rejected| &rejected.metrics));
     let detail = detail.into_iter().chain(warnings).collect::<Vec<_>>().join("; ");
     let (rollout, candidate_title) = (id.clone(), candidate.title.clone());

@@ -15,6 +15,7 @@ use crate::ids::{AgentKey, RolloutId};
 use crate::rollout::input::freeze::ActiveFreeze;
 use crate::rollout::input::measurement::MeasurementRequest;
 use crate::rollout::rules::trigger::TriggerWait;
+use crate::rollout::state::pods::Unmeasured;
 use crate::text::{counted, shorten};
 use crate::workload::AgentSide;
 
@@ -30,6 +31,17 @@ pub(crate) struct Wait {
     pub(crate) until: Option<Timestamp>,
     /// Measurements that are due. The next evaluation follows after their results.
     pub(crate) measurements: Vec<MeasurementRequest>,
+    /// Why the last attempts at measurements had no value.
+    pub(crate) lack: Option<Lack>,
+}
+
+/// What a measurement without a value lacks. Of several, the greatest counts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Lack {
+    /// Data, as without requests.
+    Data,
+    /// A usable answer, or a template.
+    Answer,
 }
 
 impl From<ActiveFreeze> for Wait {
@@ -40,7 +52,7 @@ impl From<ActiveFreeze> for Wait {
 
 impl From<WaitReason> for Wait {
     fn from(reason: WaitReason) -> Self {
-        Self { reason: Some(reason), until: None, measurements: Vec::new() }
+        Self { reason: Some(reason), ..Self::default() }
     }
 }
 
@@ -79,7 +91,7 @@ pub(crate) enum WaitReason {
     /// Metrics of an `analysis` that have failed, if `rollback.mode` is not `automatic`.
     AnalysisFailed { message: String, is_stopped: bool, is_in_git: bool },
     /// A value of a metric.
-    CannotMeasure { message: String, since: Timestamp, is_overdue: bool },
+    CannotMeasure { message: String, since: Timestamp, is_overdue: bool, unmeasured: Option<Unmeasured> },
     /// More samples for the verdicts of these metrics. `message` says what their samples show.
     Samples { message: String, max_samples: BTreeMap<String, u32> },
     /// A person, because the samples have not decided. `resume` is the value of the annotation that
@@ -313,7 +325,7 @@ impl fmt::Display for WaitReason {
             ),
             Self::OtherFault(fault) => {
                 let why = match fault {
-                    OtherFault::Shared => "the pods of stable fail too",
+                    OtherFault::Shared => "the pods of stable fail too, or have failed recently",
                     OtherFault::Disruption => "the cluster has no place for them",
                 };
                 write!(f, "waiting for {what}; the progress deadline does not count while {why}")
@@ -337,8 +349,22 @@ impl fmt::Display for WaitReason {
                 "analysis failed: {message}; to measure again, change the spec or the RolloutAnalysis; to roll back, {}",
                 how_to_abort(*is_in_git)
             ),
-            Self::CannotMeasure { message, since, .. } => {
-                write!(f, "cannot measure since {}, retrying: {message}", since.strftime("%Y-%m-%dT%H:%M:%SZ"))
+            Self::CannotMeasure { message, since, unmeasured, .. } => {
+                let time = |at: &Timestamp| at.strftime("%Y-%m-%dT%H:%M:%SZ").to_string();
+                match unmeasured {
+                    Some(Unmeasured::Withheld) => {
+                        f.write_str("Serin takes the traffic off the candidate until it can be measured; ")?;
+                    }
+                    Some(Unmeasured::Suspended { until }) => {
+                        write!(
+                            f,
+                            "Serin takes the traffic off the candidate until it can be measured, or until {}; ",
+                            time(until)
+                        )?;
+                    }
+                    Some(Unmeasured::Returned { .. }) | None => {}
+                }
+                write!(f, "cannot measure since {}, retrying: {message}", time(since))
             }
             Self::Samples { message, .. } => f.write_str(message),
             Self::Undecided { message, resume, is_in_git } => {

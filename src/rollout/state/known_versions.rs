@@ -16,7 +16,8 @@ use serde_json::{Value, json};
 use crate::api::Version;
 use crate::api::names::SOURCE_LABEL;
 use crate::api::prompt_pack::canonical_version;
-use crate::api::version::has_steps;
+use crate::api::version::content::VersionContent;
+use crate::api::version::{CONTENT, has_steps};
 use crate::ids::{CommitSha, Digest, RolloutId};
 use crate::object::Object;
 use crate::rollout::state::releases::{PastRelease, ReleaseRun};
@@ -57,11 +58,16 @@ pub(crate) enum RejectionUpdate {
 /// Proven versions.
 impl RolloutState {
     /// The proven versions, oldest first. An older version without recorded pods gets the pods of
-    /// the last version. Otherwise it would let any change of the pods skip the steps.
+    /// the last version. Otherwise it would let any change of the pods skip the steps. For the same
+    /// reason, it does not stand for any content.
     pub(crate) fn proven_versions(&self) -> Vec<Version> {
         let last = self.last_proven().unwrap_or_default();
         let versions = self.proven.iter().map(|entry| with_pods_at(entry, APPLIED));
-        versions.map(|version| if version.has_pods() { version } else { version.with_pods_of(&last) }).collect()
+        let versions = versions.map(|version| if version.has_pods() { version } else { version.with_pods_of(&last) });
+        let lacks_content = |version: &Version| version.content().is_none() && last.content().is_some();
+        versions
+            .map(|it| if lacks_content(&it) { it.with_content(Some(VersionContent::default())) } else { it })
+            .collect()
     }
 
     /// The version that stable keeps during the rollout of an edit.
@@ -76,6 +82,7 @@ impl RolloutState {
     /// Records that stable runs this version, or is about to. If stable returns to the previous
     /// version, the newer version is no longer proven.
     pub(crate) fn prove(&mut self, version: &Version, namespace: &str) {
+        let version = &version.clone().with_used_content(namespace);
         let past = self.proven.last_mut().and_then(|last| last.as_object_mut()?.remove(PAST_RELEASES));
         let known = self.proven_versions().iter().position(|proven| proven.is_same(version, namespace));
         // After a return to the previous version, the run of its release starts anew.
@@ -135,6 +142,13 @@ impl RolloutState {
             && live.label(SOURCE_LABEL).is_some()
         {
             self.note_pods(&Version::whole_of(live.spec()), None);
+        }
+    }
+
+    /// Sets the content of the last proven version.
+    pub(crate) fn set_proven_content(&mut self, content: VersionContent) {
+        if let Some(last) = self.proven.last_mut() {
+            last[CONTENT] = json!(content);
         }
     }
 

@@ -35,6 +35,21 @@ pub(crate) struct PodRecord {
     /// How many pods of the agent fit into a quota that has refused more.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) room: Option<u32>,
+    /// What has become of the traffic of a candidate that could not be measured.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) unmeasured: Option<Unmeasured>,
+}
+
+/// The traffic of a candidate whose analysis has had no value for the progress deadline.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "traffic", rename_all = "camelCase", rename_all_fields = "camelCase")]
+pub(crate) enum Unmeasured {
+    /// The candidate has none, because of an error. Ends when the servers answer.
+    Withheld,
+    /// The candidate has none, because the servers have no data. Ends with a value, or at `until`.
+    Suspended { until: Timestamp },
+    /// The candidate has its traffic again. The deadline counts from `since`.
+    Returned { since: Timestamp },
 }
 
 impl PodRecord {
@@ -47,6 +62,11 @@ impl PodRecord {
     /// The failures of the candidate's pods, if there were several.
     pub(crate) fn repeated_failures(&self) -> Option<&Instability> {
         self.candidate.instability.as_ref().filter(|instability| instability.is_repeated())
+    }
+
+    /// Whether the candidate has no traffic because it cannot be measured.
+    pub(crate) fn withholds_traffic(&self) -> bool {
+        matches!(self.unmeasured, Some(Unmeasured::Withheld | Unmeasured::Suspended { .. }))
     }
 
     /// Adds the record to the status of an AgentRollout.

@@ -12,6 +12,9 @@ pub(crate) struct Release {
     /// The images in the spec, without their registries and directories.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) images: Vec<String>,
+    /// The digest of the files of the pack, if they are part of the version.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) files: Option<String>,
 }
 
 /// A release that stable has run with all its pods.

@@ -109,10 +109,18 @@ pub(crate) fn waits_for(agent: &AgentContext<'_>, next: &Transition, decision: O
         }
     }
     let in_phase = next.state.active.as_ref().map(WaitsFor::in_phase);
-    match &next.waiting {
+    let waits_for = match &next.waiting {
         Some(reason) => WaitsFor::because(reason, in_phase),
         None => in_phase,
-    }
+    }?;
+    let waits_for = waits_for.with_freezes(&agent.world.gates.freezes);
+    Some(WaitsFor { problem: waits_for.problem.or_else(|| background_problem(agent, next)), ..waits_for })
+}
+
+/// Why a metric of the background analysis has no value, if that holds the next step.
+fn background_problem(agent: &AgentContext<'_>, next: &Transition) -> Option<String> {
+    let (rollout, problem) = (next.state.active.as_ref()?, next.state.background.as_ref()?.problem.as_ref()?);
+    (agent.delivered_weight(rollout) > Weight::ZERO).then(|| problem.message.clone())
 }
 
 fn awaited(agent: &AgentContext<'_>, next: &Transition, decision: Option<&Decision>) -> Option<Awaited> {

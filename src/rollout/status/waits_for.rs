@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use crate::api::duration::after;
 use crate::api::{Pause, Step};
 use crate::object::Object;
+use crate::rollout::input::freeze::{Freeze, active_freeze};
 use crate::rollout::input::world::World;
 use crate::rollout::rules::waiting::{Awaited, WaitCause, WaitReason};
 use crate::rollout::state::{ActiveRollout, Phase, PodProgress};
@@ -28,7 +29,8 @@ pub(crate) struct WaitsFor {
     /// The end of a pause or a freeze.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) until: Option<Timestamp>,
-    /// Why a metric has no value, such as NaN.
+    /// Why a metric has no value, such as NaN. A background metric can hold the rollout in addition
+    /// to the `reason`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) problem: Option<String>,
     /// `maxSamples` of the metrics whose samples it waits for.
@@ -73,6 +75,13 @@ impl WaitsFor {
     /// A wait for the end of a freeze. Without an end, a person has to lift the freeze.
     pub(crate) fn of_freeze(until: Option<Timestamp>) -> Self {
         Self { until, needs_person: until.is_none(), ..Self::of(WaitCause::Freeze) }
+    }
+
+    /// A pause that ends during a freeze becomes a wait for the end of that freeze.
+    pub(super) fn with_freezes(self, freezes: &[Freeze]) -> Self {
+        let end = self.until.filter(|_| self.reason == WaitCause::Pause);
+        let Some(freeze) = end.and_then(|end| active_freeze(freezes, end)) else { return self };
+        Self { what: "the end of a pause and of a freeze".to_owned(), ..Self::of_freeze(freeze.until) }
     }
 
     /// What a rollout waits for, as far as its phase and its step tell.

@@ -65,7 +65,7 @@ pub(crate) fn render(
     let has_routes = agent.routing.as_ref().is_ok_and(|mode| mode.has_routes());
     let min_ready = (has_routes && side == AgentSide::Candidate).then_some(SECONDS_BEFORE_TRAFFIC);
     let objects = workload::render(&Inputs {
-        agent: &with_version(agent, version),
+        agent: &with_copies(with_version(agent, version), version),
         side,
         references: AgentSide::Stable,
         pack,
@@ -110,6 +110,14 @@ fn with_version<'a>(agent: &AgentContext<'a>, version: &AgentVersion) -> Cow<'a,
         reference.entry("role").or_insert_with(|| DEFAULT_ROLE.into());
     }
     Cow::Owned(object)
+}
+
+/// An agent that names the copies of the content of `version`, and not the objects from git.
+fn with_copies<'a>(mut agent: Cow<'a, Object>, version: &AgentVersion) -> Cow<'a, Object> {
+    if version.written.content().is_some() {
+        version.written.name_copies(agent.to_mut());
+    }
+    agent
 }
 
 /// The ServiceAccounts that may differ from the one in the spec. These are the candidate's, and
@@ -173,10 +181,7 @@ fn credentials(agent: &AgentContext<'_>) -> BTreeSet<String> {
     // A Role has no effect in other namespaces.
     let secrets = secrets.filter(|secret| secret.namespace == agent.key.namespace).map(|secret| secret.name);
     let role = agent.world.live(&Kind::ROLE, &names::facade_account(&agent.key.name));
-    let has_old_pods = agent.stable_deployment.as_ref().is_some_and(|stable| {
-        stable.digest.as_ref() != Some(&agent.stable.digest) || !stable.is_observed || stable.pods > stable.updated
-    });
-    let role = role.filter(|_| agent.candidate_deployment.is_some() || has_old_pods);
+    let role = role.filter(|_| agent.candidate_deployment.is_some() || agent.has_old_stable_pods());
     let known = role.into_iter().flat_map(|role| workload::readable_secrets(role)).map(str::to_owned);
     secrets.chain(known).collect()
 }

@@ -25,6 +25,17 @@ const SHORTEST_OUTAGE: SignedDuration = SignedDuration::from_secs(2);
 /// The exit codes after SIGKILL and SIGTERM.
 const KILLED: [i64; 2] = [137, 143];
 
+/// The reasons of the kubelet for a container that it cannot start.
+const CANNOT_START: [&str; 7] = [
+    "ErrImagePull",
+    "ImagePullBackOff",
+    "InvalidImageName",
+    "ErrImageNeverPull",
+    "CreateContainerConfigError",
+    "CreateContainerError",
+    "RunContainerError",
+];
+
 /// A pod of an agent.
 pub(crate) struct Pod<'a> {
     pub(crate) object: &'a Object,
@@ -200,6 +211,19 @@ impl<'a> Pod<'a> {
         let container = unready_containers(self.object).find(is_failing)?;
         let message = container["state"]["waiting"]["message"].as_str();
         Some((container["image"].as_str().unwrap_or_default(), message.unwrap_or_default()))
+    }
+
+    /// Since when the kubelet has tried to run the pod, if a container cannot start or keeps
+    /// crashing. A container that only starts slowly is running.
+    pub(crate) fn broken_since(&self) -> Option<Timestamp> {
+        let is_broken = |container: &Value| match container["state"]["waiting"]["reason"].as_str() {
+            Some("CrashLoopBackOff") => container["restartCount"].as_u64() > Some(1),
+            reason => reason.is_some_and(|reason| CANNOT_START.contains(&reason)),
+        };
+        let is_broken =
+            matches!(self.state, PodState::Starting | PodState::Down) && unready_containers(self.object).any(is_broken);
+        let started = self.object.at("/status/startTime").and_then(time);
+        is_broken.then(|| started.map_or(self.since, |started| started.max(self.since)))
     }
 
     /// Whether its containers have been started, and it is not ready.

@@ -4,8 +4,10 @@
 //! |---|---|
 //! | `stability` | pods that fail after they were ready |
 //! | `missing` | why a version does not get its pods |
+//! | `broken` | pods that definitely fail, and need not get the whole deadline |
 //! | `room` | how many pods fit into a quota |
 
+pub(crate) mod broken;
 pub(crate) mod missing;
 pub(crate) mod room;
 mod stability;
@@ -28,7 +30,7 @@ pub(crate) fn next_change(agent: &AgentContext<'_>, record: &PodRecord) -> Optio
     let times = unstable.flat_map(|(side, it)| [it.end(side, deadline), Some(after(it.since, deadline))]);
     times
         .chain(agent.all_pods().map(Pod::down_at))
-        .chain([missing::next_change(agent), room::next_change(agent, record)])
+        .chain([broken::deadline(agent, record), missing::next_change(agent), room::next_change(agent, record)])
         .flatten()
         .filter(|at| *at > agent.now)
         .min()

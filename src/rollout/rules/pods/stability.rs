@@ -9,8 +9,9 @@
 //! | one failure | half of the progress deadline, to see whether it repeats |
 //! | more failures | the whole deadline |
 //!
-//! Stable always needs the whole deadline. Otherwise, after an outage of both versions, stable
-//! could recover first. The outage would then count against the candidate, which has more pods.
+//! Stable always needs the whole deadline. In an outage of both versions, a candidate with more
+//! pods can count more failures than stable. If stable's record ended first, the outage would count
+//! against the candidate alone.
 
 use jiff::Timestamp;
 

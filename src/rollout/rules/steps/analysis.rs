@@ -190,8 +190,8 @@ impl Pass<'_> {
     /// passes only if the failure is new.
     ///
     /// If the run fails at its first measurements, and for the same reason as the run before, no
-    /// run follows until the spec changes. Conversations cost money, so they stop after any
-    /// repeated failure.
+    /// run follows until the spec changes. Conversations cost money, so they stop whenever the same
+    /// metric fails again.
     fn fail(&mut self, metric: &Metric, facts: Option<&mut Vec<Fact>>) -> StepOutcome {
         // Without the value, so that equal failures have equal messages.
         let Metric { name, condition, failure_limit, interval, .. } = metric;

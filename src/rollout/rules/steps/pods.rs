@@ -56,7 +56,9 @@ pub(crate) fn check(
             PodProgress::Starting | PodProgress::Available => {}
         }
     }
-    if let Some(instability) = record.repeated_failures().filter(|it| it.is_overdue(allowed, agent.now)) {
+    let is_broken = pods::broken::deadline(agent, record).is_some_and(|due| agent.now >= due);
+    let allowed = agent.safeguards.failure_deadline.filter(|_| is_broken).map_or(allowed, |it| it.min(allowed));
+    if let Some(instability) = record.repeated_failures().filter(|it| is_broken || it.is_overdue(allowed, agent.now)) {
         let (failures, is_in_git) = (instability.to_string(), agent.is_in_git());
         return StepOutcome::Failed(CandidateFailure {
             reason: RollbackReason::PodUnhealthy,
@@ -74,8 +76,8 @@ pub(crate) fn check(
         // No evaluation is scheduled after a failure, so the progress is recorded now.
         *progress = PodProgress::Missing { available, since: requested_at };
     }
-    if has_exceeded || agent.now >= due {
-        return StepOutcome::Failed(overdue(agent, needed, available));
+    if is_broken || has_exceeded || agent.now >= due {
+        return StepOutcome::Failed(overdue(agent, needed, available, allowed));
     }
     StepOutcome::Waiting(Wait { until: Some(due), ..WaitReason::CandidatePods { needed }.into() })
 }
@@ -114,8 +116,8 @@ fn other_fault(agent: &AgentContext<'_>, rollout: &ActiveRollout, record: &PodRe
 }
 
 /// The failure of a candidate that does not get its pods.
-fn overdue(agent: &AgentContext<'_>, needed: u32, available: u32) -> CandidateFailure {
-    let (expected, deadline) = (counted(needed, "available pod"), agent.progress_deadline());
+fn overdue(agent: &AgentContext<'_>, needed: u32, available: u32, deadline: SignedDuration) -> CandidateFailure {
+    let expected = counted(needed, "available pod");
     let key = ObjectKey::new(Kind::DEPLOYMENT, &agent.key.namespace, candidate_deployment(&agent.key.name));
     let overdue = format!(
         "expected {expected} of the candidate, got {available}, without progress for {}",
