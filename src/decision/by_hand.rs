@@ -122,6 +122,12 @@ pub fn abort_edit(key: &AgentKey, agent: &Object, in_cluster: &Object) -> Option
     decide(key, agent, in_cluster, Outcome::Reverted(RollbackReason::Withdrawn))
 }
 
+/// [`abort_edit`] for an edit of content only, which leaves the manifest as it is.
+pub(crate) fn abort_content(key: &AgentKey, agent: &Object, candidate: String) -> ManualEdit {
+    let subject = Outcome::Reverted(RollbackReason::Withdrawn).kind().subject(key, &candidate);
+    ManualEdit { agent: agent.clone(), outcome: ManualOutcome::RolledBack, candidate, subject }
+}
+
 /// Undoes the last change of the versions in the spec, as a revert of a rollback would. `earlier`
 /// has the previous versions of `agent`, newest first.
 pub fn retry_edit(key: &AgentKey, agent: &Object, earlier: &[Object]) -> Option<ManualEdit> {
@@ -138,9 +144,14 @@ pub(crate) fn retry_edit_with(
     let (namespace, current) = (&key.namespace, Version::as_rolled_out(agent.spec(), on_edit));
     let mut earlier = earlier.iter().map(|earlier| Version::whole_of(earlier.spec()));
     let removed = earlier.find(|earlier| !earlier.is_same(&current, namespace))?;
+    Some(retry_version(key, agent, &current, &removed))
+}
+
+/// Gives the spec of `agent`, which has the `current` version, a version that was `removed`.
+pub(crate) fn retry_version(key: &AgentKey, agent: &Object, current: &Version, removed: &Version) -> ManualEdit {
     let mut retried = agent.clone();
-    removed.write(&mut retried, removed.changes(&current, namespace));
-    Some(retried_edit(key, retried, removed.title(&current, namespace)))
+    removed.write(&mut retried, removed.changes(current, &key.namespace));
+    retried_edit(key, retried, removed.title(current, &key.namespace))
 }
 
 fn retried_edit(key: &AgentKey, agent: Object, candidate: String) -> ManualEdit {

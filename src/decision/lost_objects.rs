@@ -11,6 +11,7 @@ use crate::api::prompt_pack::{PromptPack, resolve_pack};
 use crate::api::references::read_by_pods;
 use crate::api::version::FIELDS;
 use crate::api::{PromptPackRef, Version};
+use crate::decision::content::ContentEdit;
 use crate::encoding::Encoding;
 use crate::ids::TreePath;
 use crate::manifest::{Desired, Manifest};
@@ -52,6 +53,14 @@ impl NeededObject {
             .into_iter()
             .chain(objects.into_iter().map(Self::Object))
             .collect()
+    }
+
+    /// What is `needed` if a rollback also has these edits of content. An edit brings its own
+    /// object back, and the earlier content of a Provider can name another Secret.
+    pub(crate) fn with_content(mut needed: Vec<Self>, edits: &[ContentEdit]) -> Vec<Self> {
+        needed.retain(|it| !matches!(it, Self::Object(key) if edits.iter().any(|edit| edit.new_key == *key)));
+        let named = edits.iter().flat_map(|edit| read_by_pods(&edit.wanted, &edit.new_key.namespace));
+        needed.into_iter().chain(named.map(|reference| Self::Object(reference.key))).collect()
     }
 
     /// Whether the manifests certainly lack the object or a part of it.

@@ -2,12 +2,12 @@
 
 use serde_json::Value;
 
+use super::{Decision, DecisionKind, PlannedObject, candidate};
 use crate::api::Version;
+use crate::api::preset::{self, Preset};
 use crate::api::version::{PACK, PROVIDERS, REGISTRY, VersionField};
 use crate::ids::AgentKey;
 use crate::object::{Kind, Object};
-
-use super::{Decision, DecisionKind, PlannedObject, candidate};
 
 /// The fields of a candidate, and the fields of the spec that they override.
 pub const OVERRIDES: [(&str, &str); 3] = [names(PACK), names(PROVIDERS), names(REGISTRY)];
@@ -39,7 +39,11 @@ impl DecisionKind for Promote {
         if !candidate::equals_without_defaults(candidate, &decision.candidate) {
             return decision.void(candidate::REPLACED);
         }
-        if !candidate::equals_without_defaults(&steps_and_routing(spec), &decision.steps_and_routing) {
+        // The preset can be a setting of the source.
+        let mut with_preset = agent.clone();
+        let preset = decision.steps_and_routing["preset"].as_str().and_then(Preset::parse);
+        preset.unwrap_or_default().set_default(&mut with_preset);
+        if !candidate::equals_without_defaults(&steps_and_routing(with_preset.spec()), &decision.steps_and_routing) {
             return decision.void("the steps or the traffic routing have changed since the rollout");
         }
         let overrides = overrides(candidate, spec, namespace);
@@ -97,9 +101,9 @@ pub fn set_version_fields(agent: &mut Object, fields: &Value) {
     Version::read(fields).write(agent, [PACK, PROVIDERS, REGISTRY]);
 }
 
-/// `steps` and `trafficRouting` of a spec's `rollout`.
+/// `steps` and `trafficRouting` of a spec's `rollout`, and the `preset` that may have set them.
 pub fn steps_and_routing(spec: &Value) -> Value {
-    let rollout = spec.get("rollout").unwrap_or(&Value::Null);
-    let fields = ["steps", "trafficRouting"].into_iter();
+    let rollout = preset::rollout_of(spec).unwrap_or_default();
+    let fields = ["preset", "steps", "trafficRouting"].into_iter();
     Value::Object(fields.filter_map(|field| Some((field.to_owned(), rollout.get(field)?.clone()))).collect())
 }

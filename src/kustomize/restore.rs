@@ -1,21 +1,28 @@
 //! Gives an overlay an object of an earlier build back, under the same name.
 //!
 //! The name of a generated object has a hash of its content. So a patch of Serin gives it its
-//! earlier content, and `kustomize` changes all references to it, as it would after a revert.
+//! earlier content, and `kustomize` changes all references to it, as it would after a revert. If
+//! the content is part of a version, and the overlay has the generator, its files are edited
+//! instead.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use serde_json::{Value, json};
 
 use super::build::{Build, objects, path_of};
 use super::hiding;
-use super::origins::{HASH_CHARS, Spot, text};
+use super::inputs::is_below;
+use super::origins::{HASH_CHARS, ObjectOrigin, Spot, text};
 use super::own_files::{Lists, changes};
 use super::write_back::{Overlay, WriteFailure};
+use crate::api::PromptPackRef;
+use crate::api::prompt_pack::{PromptPack, resolve_pack};
 use crate::api::references::read_by_pods;
+use crate::api::version::content::digest_of;
 use crate::decision::edit::render_object;
 use crate::ids::TreePath;
-use crate::object::Object;
+use crate::object::{Kind, Object};
 
 impl Build {
     /// The built file `path`, or else the one that its generator makes in this build.
@@ -33,7 +40,65 @@ impl Build {
     }
 }
 
+impl Build {
+    /// The built file with the ConfigMap of the pack in the spec of an agent.
+    pub(super) fn pack_content_of(&self, agent: &Object) -> Option<&TreePath> {
+        let reference = PromptPackRef::read(agent.at("/spec/promptPackRef")?)?;
+        let files = self.files.keys().filter(|path| path.as_str().contains("/PromptPack."));
+        let packs: Vec<Arc<Object>> = files.filter_map(|path| self.object(path)).map(Arc::new).collect();
+        self.file_of(&PromptPack::content_of(resolve_pack(&packs, agent.namespace(), &reference).ok()?)?)
+    }
+}
+
 impl Overlay {
+    /// Lets generators make the content that `edits` give to their objects. Returns the other edits
+    /// too.
+    pub(super) fn with_generated_content(
+        &self,
+        edits: &BTreeMap<TreePath, Vec<u8>>,
+    ) -> Result<(Self, BTreeMap<TreePath, Vec<u8>>), WriteFailure> {
+        let (mut overlay, mut others) = (self.clone(), edits.clone());
+        for (path, text) in edits {
+            let is_generated = |it: &Object| overlay.build.origin(it).is_some_and(ObjectOrigin::is_generated);
+            let current = overlay.build.object(path).filter(|it| it.is_of(&Kind::CONFIG_MAP) && is_generated(it));
+            let Some((current, wanted)) = current.zip(objects(path, text).pop()) else { continue };
+            others.remove(path);
+            overlay = match overlay.with_own_files(path, &current, &wanted) {
+                Ok(Some(edited)) => edited,
+                Ok(None) | Err(WriteFailure::Blocked(_)) => overlay.regenerated(path, &current, &wanted)?,
+                Err(failure) => return Err(failure),
+            };
+        }
+        Ok((overlay, others))
+    }
+
+    /// Writes the content of `wanted` into the files and literals of the generator. `None`: other
+    /// environments share them, or they do not make this content.
+    fn with_own_files(&self, path: &TreePath, current: &Object, wanted: &Object) -> Result<Option<Self>, WriteFailure> {
+        let mut inputs = self.build.inputs.clone();
+        let root = inputs.root.clone();
+        let Some(origin) = self.build.origin(current).filter(|it| is_below(&it.declared.file, &root)) else {
+            return Ok(None);
+        };
+        let files = self.build.files_of_generator(origin);
+        for (key, value) in wanted.at("/data").and_then(Value::as_object).into_iter().flatten() {
+            match files.get(key) {
+                _ if current.at("/data").is_some_and(|data| data[key] == *value) => {}
+                Some(file) => drop(inputs.files.insert(file.clone(), text(value).as_bytes().into())),
+                None => inputs.edit(&origin.declared, |generator| {
+                    let mut literals =
+                        generator.get_mut("literals").and_then(Value::as_array_mut).into_iter().flatten();
+                    if let Some(literal) = literals.find(|it| text(it).split('=').next() == Some(key)) {
+                        *literal = format!("{key}={}", text(value)).into();
+                    }
+                })?,
+            }
+        }
+        let after = self.rebuilt(inputs, &[path], 0)?;
+        let made = after.build.namesake(path).and_then(|path| after.build.object(path));
+        Ok(made.is_some_and(|made| digest_of(&made) == digest_of(wanted)).then_some(after))
+    }
+
     /// Brings back the built files among `edits` that this build lacks, and the generated objects
     /// that they name and that a patch of Serin hides. Returns the other edits too.
     pub(super) fn with_restored(

@@ -78,7 +78,8 @@ impl Overlay {
 
     /// Writes the new contents of built files. Any other file becomes a resource of the overlay.
     pub(crate) fn write(&self, edits: &BTreeMap<TreePath, Vec<u8>>) -> Result<Self, WriteFailure> {
-        let (restored, edits) = self.with_restored(edits)?;
+        let (regenerated, edits) = self.with_generated_content(edits)?;
+        let (restored, edits) = regenerated.with_restored(&edits)?;
         edits.iter().try_fold(restored, |overlay, (path, text)| match overlay.build.object(path) {
             Some(old) => overlay.change(path, &old, objects(path, text).first().unwrap_or(&old)),
             None => overlay.add(path.as_str().rsplit('/').next().unwrap_or_default(), text),
@@ -285,7 +286,8 @@ impl Overlay {
         };
         let files_named_by =
             |object: Object| read_by_pods(&object, object.namespace()).filter_map(|it| self.build.file_of(&it.key));
-        let direct: Vec<&TreePath> = files_named_by(object).collect();
+        let of_pack = self.build.pack_content_of(&object);
+        let direct: Vec<&TreePath> = files_named_by(object).chain(of_pack).collect();
         // A restored Provider can name a generated Secret.
         let named =
             direct.iter().filter_map(|path| self.build.object(path)).flat_map(files_named_by).chain(direct.clone());
