@@ -34,7 +34,8 @@
 //! | Word | Meaning |
 //! |---|---|
 //! | agent | an AgentRuntime, and the objects that it runs as |
-//! | version | the references of an agent, and with `on-edit: rollout-all` also the fields of its pods |
+//! | version | the references of an agent, and with `on-edit: rollout-all` also the fields of its pods. With `preset: safe`, it includes its content |
+//! | content, copy | what pods get from ConfigMaps, Providers and ToolRegistries in git; an object with one such content, which pods read instead of the original |
 //! | stable, candidate | the two versions of an agent: the one in the live `spec`, and the one on trial, from `spec.rollout.candidate` or from an edit in git |
 //! | step, phase | a step is an entry of `spec.rollout.steps`; a phase says where a rollout stands, such as `Promoting` |
 //! | promotion, rollback | the two ends of a rollout. A promotion is a commit that gives stable the candidate's version, and the change of the pods that follows. An edit of the spec is already in git, and needs no commit |
@@ -100,6 +101,8 @@
 //! | How many pods and how much traffic does each version get? | `rollout/rules/replicas.rs` and `rollout/rules/routes.rs` |
 //! | When does stable take the traffic in a rollback? | `rollout/rules/rollback.rs` |
 //! | How is an edit of the spec rolled out and reverted? | `rollout/rules/on_edit.rs` |
+//! | What does `preset: safe` mean? | `api/preset.rs` |
+//! | How does stable keep its content, and how is that reverted? | `api/version/content.rs` and `reconcile/sync/copies.rs`; `decision/content.rs` |
 //! | Where does Serin continue after a crash? | `rollout/state` |
 //! | How does a decision become a commit, and where is it pushed? | `decision`, then `reconcile/decisions` |
 //! | What protects a live agent if its manifest has a typo? | `manifest/assemble.rs` |
@@ -108,6 +111,7 @@
 //! | How do I add a router? | `rollout/routing/mod.rs` |
 //! | How do I add a metric provider or a conversation protocol? | `api/metric_providers/mod.rs`; `measure/conversation/protocols/mod.rs` |
 //! | How do I add a git host? | `git_host/mod.rs` |
+//! | How do I add a setting of a source? | `settings/list.rs`, then `AddedSettings` in `manifest/rules.rs` |
 //! | How do I add a field that Omnia's CRD lacks? | `apply/added_fields.rs` |
 //!
 //! # Rules

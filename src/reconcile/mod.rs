@@ -64,6 +64,7 @@ use crate::measure::MetricSource;
 use crate::notification::DeliveryError;
 use crate::object::{Kind, Object, ObjectKey};
 use crate::reconcile::memory::StatusMemory;
+use crate::reconcile::memory::copies::CopyUsers;
 use crate::reconcile::memory::reference_index::ReferenceIndex;
 use crate::rollout::input::freeze::Freeze;
 use crate::telemetry::{Metrics, event};
@@ -246,6 +247,7 @@ pub struct Controller {
     sources: Sources,
     agents: AgentMemory,
     reference_index: ReferenceIndex,
+    copies: CopyUsers,
     status: StatusMemory,
     failures: Failures,
     pub(crate) telling: Telling,
@@ -266,6 +268,7 @@ impl Controller {
         Self {
             agents: AgentMemory::new(Arc::clone(&metric_source), reader, Arc::clone(&clock), metrics.clone()),
             reference_index: ReferenceIndex::default(),
+            copies: CopyUsers::default(),
             status: StatusMemory::new(&sources),
             sources: Sources::new(sources),
             failures: Failures::default(),
@@ -369,6 +372,7 @@ impl Controller {
         self.status.cache.clear().iter().for_each(|agent| self.metrics.forget(agent));
         self.agents.start_over();
         self.reference_index.clear();
+        self.copies.clear();
         self.failures.clear();
         self.metrics.problems.forget_sources();
         self.status.branches.start_over();

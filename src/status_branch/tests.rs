@@ -27,6 +27,7 @@ fn idle(name: &str) -> AgentStatus {
         created_at: Some(at("2025-12-01T00:00:00Z")),
         config_commit: Some(CommitSha::new("1111111111111111111111111111111111111111")),
         rolls_out_edits: false,
+        preset: None,
         phase: PhaseName::Idle,
         rollout: None,
         stable_version: Some("1.0.0".to_owned()),

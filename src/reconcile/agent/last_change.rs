@@ -7,8 +7,7 @@ use crate::git::RepositoryError;
 use crate::ids::{AgentKey, CommitSha};
 use crate::object::Object;
 use crate::reconcile::Controller;
-use crate::reconcile::source::Source;
-use crate::reconcile::source::manifest_history::ManifestHistory;
+use crate::reconcile::source::{Source, manifest_history};
 use crate::rollout::{Fact, Veto};
 
 impl Controller {
@@ -54,18 +53,6 @@ pub(super) async fn abort_in_git(source: &Source, agent: &AgentKey, tip: &Commit
     is_abort.then(|| Veto { rollout, reason: RollbackReason::Aborted, url: commit.short().to_owned() })
 }
 
-/// The newest commit that has changed the manifest of an agent, and not only other agents in the
-/// same file.
 async fn search(source: &Source, agent: &AgentKey, tip: &CommitSha) -> Result<Option<CommitSha>, RepositoryError> {
-    let mut history = ManifestHistory::new(source, agent, tip);
-    let Some(mut newest) = history.next_in_file().await? else { return Ok(None) };
-    // A built file has no other agents, and each older version takes a build.
-    while source.options.rules.build.is_none()
-        && newest.manifest.is_some()
-        && history.peek_in_file().await? == newest.manifest
-        && let Some(before) = history.next_in_file().await?
-    {
-        newest = before;
-    }
-    Ok(Some(newest.commit))
+    Ok(manifest_history::last_change(source, agent, tip).await?.map(|change| change.commit))
 }

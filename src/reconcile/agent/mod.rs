@@ -3,6 +3,7 @@
 
 pub(crate) mod access;
 mod carry_out;
+mod content;
 pub(crate) mod credential_digests;
 pub(super) mod evidence;
 mod last_change;
@@ -27,7 +28,7 @@ use crate::reconcile::source::Source;
 use crate::reconcile::source::outbox::Retraction;
 use crate::reconcile::sync::REFUSED_RETRY;
 use crate::reconcile::{Controller, NextTasks, PassError, Task};
-use crate::rollout::engine::evaluate;
+use crate::rollout::engine::{Evaluation, evaluate};
 use crate::rollout::input::world::World;
 use crate::rollout::{AgentOrigin, ClusterManifest, DecisionProgress, GitView, RolloutState, is_contested};
 use crate::telemetry::event;
@@ -39,7 +40,7 @@ pub(super) use memory::AgentMemory;
 const NAME_RETRY: SignedDuration = SignedDuration::from_secs(30);
 
 /// How long until a pass checks again whether all sources were loaded. Until then, any of them may
-/// contain an agent that has no tracking annotation.
+/// contain an agent that has no tracking annotation, or the template of an analysis.
 const UNLOADED_RETRY: SignedDuration = SignedDuration::from_secs(3);
 
 impl Controller {
@@ -54,6 +55,11 @@ impl Controller {
         }
         let managing = self.sources.managing(agent, live.as_deref());
         let source = managing.as_ref().map(|(source, _)| source);
+        // Only a sync finds out which of the objects that the agent uses are not applied.
+        let knows_source = match &managing {
+            Some((source, loaded)) => source.has_synced() || !loaded.has_manifest(agent),
+            None => live.as_ref().and_then(|live| self.sources.owner_of(live)).is_none_or(|it| it.loaded().is_some()),
+        };
         let refusal = || source.and_then(|source| source.unapplied.refusal(&ObjectKey::agent(agent)));
         let refusal_before = refusal();
         let mut remembered = self.remembered_state(agent, live.as_deref(), recorded.as_deref(), source).await?;
@@ -61,10 +67,16 @@ impl Controller {
             self.forget_unusable_versions(source, loaded, agent, &mut remembered).await?;
         }
         let state_of = |live: &Object| RolloutState::read_or(live, recorded.as_deref(), &remembered);
-        let manifest = managing.as_ref().and_then(|(_, loaded)| loaded.manifest(agent)).map(|manifest| {
-            let state = live.as_deref().map_or_else(|| remembered.clone(), state_of);
-            ClusterManifest::new(manifest, &state)
-        });
+        let manifest = managing.as_ref().and_then(|(_, loaded)| loaded.manifest(agent));
+        let mut state = live.as_deref().map_or_else(|| remembered.clone(), state_of);
+        if let Some(live) = &live {
+            self.hold_copies(agent, live, &state);
+        }
+        if let Some((manifest, live)) = manifest.as_ref().zip(live.as_ref()) {
+            self.assume_content(&mut state, manifest, live).await?;
+        }
+        let manifest = manifest.map(|manifest| ClusterManifest::new(manifest, &state));
+        let as_applied = manifest.as_ref().map(|manifest| Arc::clone(&manifest.object));
         let is_contested = live.as_ref().is_some_and(|live| is_contested(live, self.clock.now()));
         let synced = match (&managing, &manifest) {
             (Some((source, loaded)), Some(manifest)) if !is_contested => {
@@ -93,7 +105,8 @@ impl Controller {
         else {
             // The status branch shows why the agent does not exist.
             let news = source.filter(|_| refusal() != refusal_before);
-            let now = news.map(|source| Task::Status(source.options.name.clone())).into_iter().collect();
+            let mut now = self.release_copies(agent, as_applied.as_deref());
+            now.extend(news.map(|source| Task::Status(source.options.name.clone())));
             self.agents.forget(agent);
             self.reference_index.remove(agent);
             return Ok(NextTasks { now, later: self.remove_status(agent).into_iter().chain(retry).collect() });
@@ -128,11 +141,20 @@ impl Controller {
         }
 
         // 4. Carry out the plan.
+        let has_only_current_pods = evaluation.has_only_current_pods;
+        let is_informed = knows_source && !world.analysis.awaits_source && !awaits_push(&world, &evaluation);
         let mut next = self.carry_out(leading, agent, &world, managing.as_ref(), evaluation, now).await?;
+        // After a refused write, the next pass reports the refusal.
+        if is_informed && !next.now.contains(&Task::Agent(agent.clone())) {
+            self.status.cache.confirm_status(agent);
+        }
+        if has_only_current_pods {
+            next.now.extend(self.release_copies(agent, as_applied.as_deref().into_iter().chain([&*world.agent])));
+        }
         next.later.extend(retry);
         next.later.extend(self.retry_for_signing_keys(agent, &world));
         next.now.extend(other_syncs);
-        if source.is_none() && self.sources.possible_owner_of(&world.agent).is_some() {
+        if world.analysis.awaits_source || source.is_none() && self.sources.possible_owner_of(&world.agent).is_some() {
             next.later.push(self.later(Task::Agent(agent.clone()), UNLOADED_RETRY));
         }
         if is_name_taken(&world) {
@@ -153,6 +175,12 @@ impl Controller {
         }
         syncs
     }
+}
+
+/// Whether a decision is due, and no push has shown yet whether the git server takes it.
+fn awaits_push(world: &World, evaluation: &Evaluation) -> bool {
+    let (AgentOrigin::Git(git), Some(decision)) = (&world.origin, &evaluation.decision) else { return false };
+    git.decision != DecisionProgress::Elsewhere && git.decision.obstacle(decision.rollout.as_ref()).is_none()
 }
 
 /// Whether an object that the agent does not control has a name that the agent needs.

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::api::names;
 use crate::api::prompt_pack::PACK_NAME;
+use crate::api::{names, preset};
 use crate::cluster::{ClusterError, ClusterReader};
 use crate::ids::AgentKey;
 use crate::object::{Kind, Object, ObjectKey};
@@ -51,6 +51,7 @@ impl Controller {
         if let Some(source) = source {
             note_unapplied_reference(source, &mut world);
         }
+        let is_loading = self.sources.iter().any(|source| !source.was_tried());
         for template in world.analysis.templates.iter_mut().flat_map(BTreeMap::values_mut) {
             *template = template.clone().and_then(|live| self.sources.current_views().source_views().trusted(live));
         }
@@ -61,6 +62,9 @@ impl Controller {
         for live in all_of(&*self.cluster, &inputs).await? {
             world.analysis.test_inputs.insert(live.key(), self.sources.current_views().source_views().trusted(live));
         }
+        let AnalysisInputs { templates, test_inputs, awaits_source, .. } = &mut world.analysis;
+        *awaits_source =
+            is_loading && templates.iter().flat_map(BTreeMap::values).chain(test_inputs.values()).any(Result::is_err);
         let (providers, now) = (world.references.providers.as_deref().unwrap_or_default(), self.clock.now());
         let name_if_deleted =
             |pack: &Arc<Object>| Some(self.sources.is_deleted_in_git(pack)?.then(|| pack.name().to_owned()));
@@ -106,6 +110,7 @@ pub(crate) async fn observe(
     mut settings: Arc<WorkloadSettings>,
     note_references: impl Fn(BTreeSet<Referent>) -> bool,
 ) -> Result<World, ClusterError> {
+    let live = preset::resolved(live);
     let (agent, namespace) = (live.agent_key(), live.namespace());
     // Checked before the Deployments are read. A watch that recovers in between may still have old
     // objects.
@@ -189,7 +194,7 @@ pub(crate) async fn workspace_of(
         all => all?,
     };
     let of_namespace = all.into_iter().filter(|workspace| workspace.text("/spec/namespace/name") == Some(namespace));
-    // The oldest Workspace counts, so that a later one gets no tokens for its sessions.
+    // The oldest Workspace counts, so that nobody gets tokens for its sessions by adding another.
     let age = |workspace: &Arc<Object>| workspace.text("/metadata/creationTimestamp").map(str::to_owned);
     Ok(of_namespace.min_by_key(age))
 }

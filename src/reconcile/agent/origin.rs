@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use crate::api::PromptPackRef;
 use crate::api::prompt_pack::{PromptPack, resolve_pack};
+use crate::api::version::content::VersionContent;
 use crate::ids::AgentKey;
 use crate::object::{Kind, Object, ObjectKey};
 use crate::reconcile::memory::reference_index::AgentReferences;
@@ -94,7 +95,15 @@ impl Controller {
 /// An agent does not run as git says if the manifest of an object that it uses is not applied.
 pub(super) fn note_unapplied_reference(source: &Source, world: &mut World) {
     let Some(loaded) = source.loaded().filter(|_| source.unapplied.has_others()) else { return };
-    let why = used_objects(source, &loaded, world).iter().find_map(|key| source.why_unapplied(&loaded, key));
+    // The edit of a pack is refused for the agents that mount it, and not for those with a copy.
+    let copied = VersionContent::of_all_versions(&world.agent)
+        .into_iter()
+        .filter_map(|it| Some([it.as_pack()?.key(), it.key()]));
+    let copied: BTreeSet<ObjectKey> = copied.flatten().collect();
+    let why = used_objects(source, &loaded, world).iter().find_map(|key| match copied.contains(key) {
+        true => loaded.why_invalid(key),
+        false => source.why_unapplied(&loaded, key),
+    });
     if let (Some(why), AgentOrigin::Git(GitView { manifest_status: status @ ManifestStatus::Valid, .. })) =
         (why, &mut world.origin)
     {
@@ -114,5 +123,6 @@ fn used_objects(source: &Source, loaded: &LoadedCommit, world: &World) -> Vec<Ob
     let references = references.filter_map(|field| PromptPackRef::read(agent.at(field)?));
     let used = references.filter_map(|reference| resolve_pack(&packs, namespace, &reference).ok());
     let with_content = used.flat_map(|pack| PromptPack::content_of(pack).into_iter().chain([pack.key()]));
-    with_content.chain(providers).chain(tool_registries).chain(routes).collect()
+    let copied = VersionContent::of_all_versions(agent).into_iter().map(|item| item.key());
+    with_content.chain(providers).chain(tool_registries).chain(routes).chain(copied).collect()
 }

@@ -51,7 +51,7 @@ impl Controller {
     }
 
     /// Forgets the proven versions from the status branch that are forged, or whose PromptPack was
-    /// deleted.
+    /// deleted, and content that is lost.
     pub(super) async fn forget_unusable_versions(
         &self,
         source: &Source,
@@ -66,6 +66,7 @@ impl Controller {
         };
         let live = self.cluster.list(&Kind::PROMPT_PACK, Some(&agent.namespace)).await?;
         remembered::forget_deleted(state, &manifest.object(), &loaded.desired, &live);
+        self.forget_lost_content(source, loaded, state).await?;
         let mut earlier: Vec<Object> = Vec::new();
         let mut next = Some((loaded.commit.clone(), manifest.file.clone()));
         while let Some((commit, file)) = next.take() {

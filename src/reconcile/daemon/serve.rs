@@ -19,7 +19,7 @@ use crate::git::RepositoryError;
 use crate::git::mirror::{Mirror, MirrorSettings};
 use crate::git_host::allowance::Allowance;
 use crate::ids::SourceName;
-use crate::manifest::{Namespaces, Schemas};
+use crate::manifest::{AddedSettings, Namespaces, Schemas};
 use crate::measure::MetricSource;
 use crate::object::{Kind, ObjectKey};
 use crate::reconcile::agent::observe::SCALING_KINDS;
@@ -27,7 +27,7 @@ use crate::reconcile::agent::pods::AGENT_OF_POD;
 use crate::reconcile::daemon::{Daemon, StopReason};
 use crate::reconcile::leader::{Elector, HolderIdentity, Leadership};
 use crate::reconcile::source::host::SourceHost;
-use crate::reconcile::source::{Source, SourceOptions};
+use crate::reconcile::source::{Source, SourceConfig, SourceOptions};
 use crate::reconcile::sync::live_reader::PARTLY_WATCHED;
 use crate::reconcile::telling::Recipient;
 use crate::reconcile::{Controller, ControllerOptions};
@@ -104,12 +104,23 @@ impl AnyCluster {
 
 impl DaemonProcess {
     /// Connects to the cluster, opens the mirrors and binds the port. Nothing runs until
-    /// [`Self::run`].
+    /// [`Self::run`]. [`Settings`] has no field for `sources[].preset`, so no source has a preset.
     ///
     /// # Errors
     /// If one of these fails.
     pub async fn new(
         settings: &Settings,
+        metric_source: Arc<dyn MetricSource>,
+        metrics: Metrics,
+        clock: Arc<dyn Clock>,
+    ) -> Result<Self, ServeError> {
+        Self::with_added(settings, &BTreeMap::new(), metric_source, metrics, clock).await
+    }
+
+    /// Like [`Self::new`], with all settings of the sources.
+    pub(crate) async fn with_added(
+        settings: &Settings,
+        added: &BTreeMap<SourceName, AddedSettings>,
         metric_source: Arc<dyn MetricSource>,
         metrics: Metrics,
         clock: Arc<dyn Clock>,
@@ -122,7 +133,9 @@ impl DaemonProcess {
         let (mut sources, mut allowances) = (Vec::new(), BTreeMap::new());
         for source in &settings.sources {
             let mirror = open_mirror(source, mirror_settings(source, settings))?;
-            let mut new = Source::new(SourceOptions::new(source, settings), Arc::new(mirror), Arc::clone(&schemas));
+            let added = added.get(&source.name).cloned().unwrap_or_default();
+            let config = SourceConfig { options: SourceOptions::new(source, settings), added };
+            let mut new = Source::with_config(config, Arc::new(mirror), Arc::clone(&schemas));
             new.commit_prefix.clone_from(&source.commit_prefix);
             new.host = source.host.as_ref().map(|(host, policy)| {
                 let allowance = allowances.entry(&host.url).or_insert_with(|| Arc::new(Allowance::new(host.kind)));

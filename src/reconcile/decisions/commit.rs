@@ -41,8 +41,15 @@ impl EditedFiles<'_> {
             return void(format!("the manifest of {} was deleted or is invalid", decision.agent));
         };
         let follows_base = decision.outcome == Outcome::FollowsBase;
+        let content = self.plan_content(decision).await?;
+        if let Some(key) = &content.superseded {
+            return void(format!("{}: {key} has other content now", decision.agent));
+        }
         let mut edits = match self.plan(decision, file).await? {
             _ if follows_base => FileEdits::new(),
+            Planned::Edit { .. } if content.keeps_manifest => return blocked(content.why_blocked()),
+            Planned::Unchanged if !content.edits.is_empty() => FileEdits::new(),
+            Planned::Unchanged if !content.kept.is_empty() => return blocked(content.why_blocked()),
             Planned::Edit { path, contents } => FileEdits::from([(path, self.annotated(decision, at, file, contents))]),
             Planned::Unchanged => {
                 source.outbox.remove(decision);
@@ -58,7 +65,11 @@ impl EditedFiles<'_> {
             return set(QueueState::Pending(why), Made::Held);
         }
         let mut noted = decision.clone();
-        match self.restore_objects(decision, file, &mut edits).await? {
+        noted.step_log.extend(content.kept.iter().map(|why| format!("Not reverted: {why}.")));
+        if let Err(why) = self.edit_content(&content, &mut edits).await? {
+            return blocked(why);
+        }
+        match self.restore_objects(decision, file, &content.edits, &mut edits).await? {
             Ok(restored) => noted.step_log.extend(restored),
             Err(why) => return blocked(why.to_string()),
         }

@@ -1,14 +1,15 @@
 //! The edits of files for the decisions of one push.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::api::prompt_pack::{PACK_NAME, PromptPack, resolve_pack};
 use crate::apply::{is_same_version, tracked_by};
+use crate::decision::content::ContentEdit;
 use crate::decision::edit::find_object;
 use crate::decision::lost_objects::{LostObject, NeededObject, edits_of_overlay};
 use crate::decision::{Blocked, Decision, Outcome, Planned, needs_history, plan, with_history};
 use crate::git::RepositoryError;
-use crate::ids::TreePath;
+use crate::ids::{AgentKey, TreePath};
 use crate::kustomize::{Overlay, WriteFailure, blocking};
 use crate::object::{Kind, Object, ObjectKey};
 use crate::reconcile::source::manifest_history::recent_manifests;
@@ -30,6 +31,8 @@ pub(crate) struct EditedFiles<'a> {
     contents: FileEdits,
     /// The results of searches in the history, by namespace and title. Agents can share an object.
     lost: BTreeMap<(String, String), Vec<LostObject>>,
+    /// The agents that have promoted the content of a copy.
+    pub(super) promoters: BTreeMap<ObjectKey, BTreeSet<AgentKey>>,
 }
 
 impl<'a> EditedFiles<'a> {
@@ -41,6 +44,7 @@ impl<'a> EditedFiles<'a> {
             overlay: loaded.overlay.clone(),
             contents: BTreeMap::new(),
             lost: BTreeMap::new(),
+            promoters: BTreeMap::new(),
         }
     }
 
@@ -99,6 +103,7 @@ impl<'a> EditedFiles<'a> {
         &mut self,
         decision: &Decision,
         file: &TreePath,
+        content: &[ContentEdit],
         edits: &mut FileEdits,
     ) -> Result<Result<Vec<String>, Blocked>, PassError> {
         let (agent, namespace) = (&decision.agent, &self.source.options.rules.default_namespace);
@@ -109,7 +114,7 @@ impl<'a> EditedFiles<'a> {
         let needs = manifests
             .map(|(before, after)| NeededObject::by_rollback(&before.object(), after.object(), &agent.namespace));
         let mut notes = Vec::new();
-        for needed in needs.into_iter().flatten() {
+        for needed in NeededObject::with_content(needs.unwrap_or_default(), content) {
             let key = (agent.namespace.clone(), needed.to_string());
             if !self.lost.contains_key(&key) && self.is_kept_by_cluster(&needed).await? {
                 self.lost.insert(key.clone(), self.source.lost_objects(self.loaded, file, &needed).await?);
@@ -177,7 +182,7 @@ impl<'a> EditedFiles<'a> {
     }
 
     /// `None`: file not found.
-    async fn read(&mut self, path: &TreePath) -> Result<Option<&[u8]>, RepositoryError> {
+    pub(super) async fn read(&mut self, path: &TreePath) -> Result<Option<&[u8]>, RepositoryError> {
         if let Some(overlay) = &self.overlay {
             return Ok(overlay.build.text(path).map(AsRef::as_ref));
         }

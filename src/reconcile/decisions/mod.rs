@@ -2,6 +2,7 @@
 //! push for as many as the git server accepts. Decisions that need a review go on to `requests`.
 
 mod commit;
+mod content;
 pub(super) mod edits;
 
 use std::collections::{BTreeSet, VecDeque};

@@ -9,7 +9,7 @@ use jiff::Timestamp;
 use parking_lot::Mutex;
 
 use crate::api::ConditionType;
-use crate::api::names::EDIT_ANNOTATION;
+use crate::api::names::{CONTENT_ANNOTATION, EDIT_ANNOTATION};
 use crate::decision::{Decision, Outcome};
 use crate::ids::{AgentKey, CommitSha, RolloutId, SourceName, TreePath};
 use crate::object::{Object, ObjectKey, short_hash};
@@ -53,20 +53,24 @@ struct CachedAgent {
     unseen_decision: Option<CommitSha>,
     report: Option<RolloutReport>,
     status: Option<AgentStatus>,
+    /// See [`AgentCache::confirm_status`].
+    is_confirmed: bool,
     /// The last rollouts, oldest first.
     histories: Vec<CachedHistory>,
     /// Whether something is not on the status branch yet.
     is_unpublished: bool,
 }
 
-/// Changes with the spec of an agent in git. A second edit of the pods during a rollout changes
-/// only an annotation, and so not `metadata.generation`.
+/// Changes with the spec of an agent in git. An edit of content, or a second edit of the pods,
+/// changes only an annotation, and so not `metadata.generation`.
 #[derive(Clone, PartialEq, Eq)]
 struct SpecStamp(i64, Option<String>);
 
 impl SpecStamp {
     fn of(live: &Object) -> Self {
-        Self(live.generation(), live.annotation(EDIT_ANNOTATION).map(|edit| short_hash(edit.as_bytes())))
+        let versions: String =
+            [EDIT_ANNOTATION, CONTENT_ANNOTATION].iter().filter_map(|it| live.annotation(it)).collect();
+        Self(live.generation(), (!versions.is_empty()).then(|| short_hash(versions.as_bytes())))
     }
 }
 
@@ -205,6 +209,19 @@ impl AgentCache {
         known.is_unpublished |= is_changed;
         let before = known.report.replace(evaluation.report.clone());
         StatusUpdate { before, left: source_before.filter(|_| has_moved), is_changed, problem }
+    }
+
+    /// Notes that a pass knew what a restart loses: the manifests, and what the API server and the
+    /// git server refuse. The status of an earlier pass can lack a problem.
+    pub(crate) fn confirm_status(&self, agent: &AgentKey) {
+        if let Some(known) = self.0.lock().live.get_mut(agent) {
+            known.is_confirmed = true;
+        }
+    }
+
+    /// Whether the statuses of all known agents of these sources are confirmed.
+    pub(crate) fn are_statuses_confirmed(&self, sources: &BTreeSet<SourceName>) -> bool {
+        self.0.lock().live.values().all(|known| known.is_confirmed || !known.is_of(sources))
     }
 
     /// Replaces the status of an agent whose passes fail, unless it has this message already.

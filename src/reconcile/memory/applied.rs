@@ -9,6 +9,7 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use parking_lot::Mutex;
 
+use crate::api::preset::Preset;
 use crate::api::version::OnEdit;
 use crate::ids::{AgentKey, SourceName};
 use crate::manifest::Rules;
@@ -116,6 +117,7 @@ pub(crate) fn record_of(source: &Source, loaded: Option<&LoadedCommit>) -> Sourc
         build: source.options.rules.build,
         default_namespace: source.options.rules.default_namespace.clone(),
         on_edit: Some(source.options.rules.on_edit).filter(|it| *it != OnEdit::Apply).map(|it| it.as_str().to_owned()),
+        preset: Some(source.added.preset).filter(|it| *it != Preset::None).map(|it| it.as_str().to_owned()),
         host: source.host.as_ref().map(|host| host.name.to_owned()),
         commit_prefix: source.commit_prefix.clone(),
         commit: loaded.map(|loaded| loaded.commit.clone()),

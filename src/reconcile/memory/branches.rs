@@ -19,10 +19,10 @@ use crate::status_branch::{
 /// How often the records of other clusters are read. It takes a request for each cluster.
 const RIVALS_INTERVAL: SignedDuration = SignedDuration::from_hours(1);
 
-/// How long the first commit after a start waits for agents that had no pass yet.
+/// How long the first commit after a start waits for agents without a confirmed status.
 const FIRST_PASS_TIMEOUT: SignedDuration = SignedDuration::from_secs(30);
 
-/// How often it checks whether all agents had a pass.
+/// How often it checks whether all agents have one.
 const FIRST_PASS_POLL: SignedDuration = SignedDuration::from_secs(1);
 
 /// The status branches of all sources. If several sources share a branch, one of them writes it.
@@ -42,7 +42,7 @@ struct State {
 
 #[derive(Default)]
 struct Branch {
-    /// When the first commit began to wait for agents that had no pass yet.
+    /// When the first commit began to wait for the statuses of agents.
     waiting_since: Option<Timestamp>,
     /// Whether all agents had a pass. From then on, statuses of unknown agents are deleted.
     knows_all_agents: bool,
@@ -159,11 +159,18 @@ impl StatusBranches {
         });
     }
 
-    /// When to check again whether all agents had a pass, so that the first commit after a start
-    /// shows all agents. `None`: all had one, or the time is over.
-    pub(crate) fn wait_for_agents(&self, pass: &StatusPass, now: Timestamp) -> Option<Timestamp> {
+    /// When to check again, so that the first commit after a start has a confirmed status of each
+    /// agent. `None`: all have one, or the time is over.
+    pub(crate) fn wait_for_agents(
+        &self,
+        pass: &StatusPass,
+        are_confirmed: impl FnOnce() -> bool,
+        now: Timestamp,
+    ) -> Option<Timestamp> {
+        let is_first = self.with(pass, |branch| branch.written_at.is_none())?;
+        let are_confirmed = !is_first || are_confirmed();
         let wait = |branch: &mut Branch| {
-            if branch.knows_all_agents {
+            if branch.knows_all_agents && are_confirmed {
                 return None;
             }
             let since = start_of_wait(&mut branch.waiting_since, now);

@@ -3,6 +3,7 @@
 pub(crate) mod agent_cache;
 pub(crate) mod applied;
 pub(crate) mod branches;
+pub(crate) mod copies;
 pub(crate) mod reference_index;
 
 use std::sync::Arc;

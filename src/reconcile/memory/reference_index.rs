@@ -10,6 +10,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use serde_json::Value;
 
+use crate::api::version::content::{ContentItem, VersionContent};
 use crate::ids::AgentKey;
 use crate::object::{Kind, Object, ObjectKey};
 use crate::rollout::{ROUTERS, RolloutState};
@@ -124,6 +125,8 @@ pub(crate) struct AgentReferences {
     pub(crate) peers: BTreeSet<ObjectKey>,
     /// Routes of the user, and the objects that belong to them.
     pub(crate) routes: BTreeSet<ObjectKey>,
+    /// The copies that its pods read instead of objects from git.
+    pub(crate) copies: BTreeSet<ObjectKey>,
 }
 
 impl AgentReferences {
@@ -145,13 +148,23 @@ impl AgentReferences {
         let background = agent.at("/spec/rollout/backgroundAnalysis").and_then(Value::as_array).into_iter().flatten();
         let analyses = steps.map(|step| &step["analysis"]).chain(background);
         let templates = analyses.filter_map(|analysis| analysis["templateName"].as_str());
+        let copies: BTreeSet<ObjectKey> =
+            VersionContent::of_all_versions(agent).iter().map(ContentItem::copy_key).collect();
+        let copies_of = |kind: Kind| copies.iter().filter(move |copy| copy.kind == kind).cloned();
         Self {
             routes: ROUTERS.iter().flat_map(|router| router.references(agent, state)).collect(),
             analyses: templates.map(|name| ObjectKey::new(Kind::ROLLOUT_ANALYSIS, namespace, name)).collect(),
             packs: packs.iter().filter_map(|field| agent.text(field)).map(str::to_owned).collect(),
-            providers: providers.filter_map(|reference| key(Kind::PROVIDER, reference)).collect(),
-            tool_registries: registries.filter_map(|reference| key(Kind::TOOL_REGISTRY, reference)).collect(),
+            providers: providers
+                .filter_map(|reference| key(Kind::PROVIDER, reference))
+                .chain(copies_of(Kind::PROVIDER))
+                .collect(),
+            tool_registries: registries
+                .filter_map(|reference| key(Kind::TOOL_REGISTRY, reference))
+                .chain(copies_of(Kind::TOOL_REGISTRY))
+                .collect(),
             peers: workload::peers(agent).map(|peer| ObjectKey::agent(&peer)).collect(),
+            copies,
         }
     }
 
@@ -159,7 +172,7 @@ impl AgentReferences {
     pub(crate) fn referents(&self, namespace: &str) -> BTreeSet<Referent> {
         let packs = self.packs.iter().map(|name| Referent::Pack(namespace.to_owned(), name.clone()));
         let objects = self.providers.iter().chain(&self.tool_registries).chain(&self.analyses);
-        let objects = objects.chain(&self.peers).chain(&self.routes);
+        let objects = objects.chain(&self.peers).chain(&self.routes).chain(&self.copies);
         packs.chain(objects.cloned().map(Referent::Object)).collect()
     }
 }

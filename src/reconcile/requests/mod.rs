@@ -232,7 +232,10 @@ impl<'a> RequestPass<'a> {
             Some(id) => {
                 report.state.active.is_some_and(|it| it.id == id && matches!(it.phase, Phase::AwaitingPromotion { .. }))
             }
-            None => self.source.outbox.request_of(&key.agent).as_ref() == Some(key),
+            None => {
+                self.source.outbox.request_of(&key.agent).as_ref() == Some(key)
+                    && !self.source.outbox.is_blocked(&key.agent)
+            }
         }
     }
 

@@ -7,6 +7,7 @@ use jiff::SignedDuration;
 use super::{Interruption, RequestPass};
 use crate::api::duration::elapsed;
 use crate::decision::Decision;
+use crate::decision::content::ContentReturn;
 use crate::decision::request::{RequestKey, WITHDRAWN, advice, request_text, split_message, withdrawal};
 use crate::git::{Proposal, ProposedCommit, PublishOutcome};
 use crate::git_host::allowance::{HostCall, Urgency};
@@ -172,7 +173,9 @@ impl RequestPass<'_> {
         let (name, tip, method) = (open.request.branch.clone(), self.loaded.commit.clone(), self.host.policy.merge);
         let last_wait = open.recheck.take().map(|(wait, _)| wait);
         let is_checked = |it: &CheckedBranch| it.head == open.request.head && it.manifest == self.manifest_of(decision);
-        if !open.branch.as_ref().is_some_and(is_checked) {
+        // Another agent can promote shared content at any time, and without a commit.
+        let has_content = ContentReturn::of(decision).is_some_and(|it| !it.needs(&self.loaded.desired).is_empty());
+        if has_content || !open.branch.as_ref().is_some_and(is_checked) {
             open.branch = self.write_branch(decision, &name, false).await?;
         }
         let is_own = open.branch.as_ref().is_some_and(|branch| branch.message.is_some());

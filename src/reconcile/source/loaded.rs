@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use crate::api::version::content::ContentItem;
 use crate::git::Snapshot;
 use crate::ids::{AgentKey, CommitSha, TreePath};
 use crate::kustomize::Overlay;
@@ -30,6 +31,11 @@ impl LoadedCommit {
     /// The manifest of an agent, if it is valid.
     pub fn manifest(&self, agent: &AgentKey) -> Option<Arc<Object>> {
         self.desired.objects.get(&ObjectKey::agent(agent)).map(|located| located.object())
+    }
+
+    /// The manifest of an object, if it has this content.
+    pub(crate) fn with_content(&self, item: &ContentItem) -> Option<Arc<Object>> {
+        self.desired.objects.get(&item.key()).map(|manifest| manifest.object()).filter(|object| item.is_in(object))
     }
 
     /// Whether an agent has a valid manifest.

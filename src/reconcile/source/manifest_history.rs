@@ -4,7 +4,9 @@
 use std::slice::from_ref;
 use std::sync::Arc;
 
+use crate::api::Version;
 use crate::api::candidate::spec_has;
+use crate::api::version::content::VersionContent;
 use crate::decision::edit::find_object;
 use crate::encoding::decode;
 use crate::git::{LastChange, RepositoryError};
@@ -44,14 +46,20 @@ pub(crate) async fn removal_since(
     let Some(current) = loaded.manifest(agent).filter(|_| *since != loaded.commit) else { return Ok(Removal::None) };
     let candidate = current.at(CANDIDATE);
     let has_candidate = |manifest: &Object| {
-        let as_applied = || ClusterManifest::new(Arc::new(source.options.rules.translate(manifest.clone())), state);
+        let as_applied = || {
+            ClusterManifest::new(Arc::new(source.options.rules.translate_with(&source.added, manifest.clone())), state)
+        };
         if candidate.is_some() { manifest.at(CANDIDATE).is_some() } else { as_applied().on_trial().is_some() }
     };
     let is_promoted = |manifest: &Object| {
         manifest.at("/spec").zip(candidate).is_some_and(|(spec, candidate)| spec_has(spec, candidate, &agent.namespace))
     };
+    let edit = ClusterManifest::new(Arc::clone(&current), state).on_trial().filter(|_| candidate.is_none());
     if !has_candidate(&current) {
-        return Ok(Removal::None);
+        return match edit.zip(state.last_proven()) {
+            Some((edit, proven)) => removal_of_content(source, agent, since, loaded, [&proven, &edit]).await,
+            None => Ok(Removal::None),
+        };
     }
     let mut history = ManifestHistory::new(source, agent, &loaded.commit);
     (history.since, history.left) = (Some(since), MAX_CHANGES);
@@ -63,6 +71,71 @@ pub(crate) async fn removal_since(
         }
     }
     Ok(history.gap.map_or(Removal::None, Removal::Unknown))
+}
+
+/// Like [`removal_since`] for an edit of content only: finds a commit in which one of its objects
+/// had the proven content.
+async fn removal_of_content(
+    source: &Source,
+    agent: &AgentKey,
+    since: &CommitSha,
+    loaded: &LoadedCommit,
+    [proven, edit]: [&Version; 2],
+) -> Result<Removal, RepositoryError> {
+    for change in edit.content_changes(proven, &agent.namespace) {
+        let mut history = ManifestHistory::of_object(source, change.before.key(), &loaded.commit);
+        (history.since, history.left) = (Some(since), MAX_CHANGES);
+        while let Some(ManifestVersion { commit, manifest }) = history.next().await? {
+            if manifest.is_some_and(|manifest| change.before.is_in(&manifest)) {
+                return Ok(Removal::Found(CandidateRemoval { commit, is_reverted_promotion: false }));
+            }
+        }
+    }
+    Ok(Removal::None)
+}
+
+/// The newest commit up to `tip` that has changed the manifest of an agent, or its content.
+pub(crate) async fn last_change(
+    source: &Source,
+    agent: &AgentKey,
+    tip: &CommitSha,
+) -> Result<Option<LastChange>, RepositoryError> {
+    let mut newest = last_change_of(source, ObjectKey::agent(agent), tip).await?;
+    let content = source.loaded().and_then(|loaded| VersionContent::of(&*loaded.manifest(agent)?)).unwrap_or_default();
+    for item in content.items {
+        // Most files have not changed since, and this search is short.
+        let since = newest.as_ref().map(|newest| &newest.commit);
+        if source.tree.last_change(tip, &item.file, since).await?.is_some()
+            && let Some(change) = last_change_of(source, item.key(), tip).await?
+        {
+            let is_older = match &newest {
+                Some(newest) => source.repository.contains(&newest.commit, &change.commit).await?,
+                None => false,
+            };
+            newest = if is_older { newest } else { Some(change) };
+        }
+    }
+    Ok(newest)
+}
+
+/// The newest commit that has changed an object, and not only others in the same file.
+async fn last_change_of(
+    source: &Source,
+    key: ObjectKey,
+    tip: &CommitSha,
+) -> Result<Option<LastChange>, RepositoryError> {
+    let mut history = ManifestHistory::of_object(source, key, tip);
+    let Some(mut newest) = history.next_in_file().await? else { return Ok(None) };
+    let mut parent = history.from.clone();
+    // A built file has no other objects, and each older version takes a build.
+    while source.options.rules.build.is_none()
+        && newest.manifest.is_some()
+        && history.peek_in_file().await? == newest.manifest
+        && let Some(before) = history.next_in_file().await?
+    {
+        (newest, parent) = (before, history.from.clone());
+    }
+    Ok(Some(LastChange { commit: newest.commit, parent }))
 }
 
 /// The last valid versions of an agent's manifest, up to the commit `tip`.
@@ -95,10 +168,10 @@ pub(crate) async fn restore_proven_pods(
     Ok(true)
 }
 
-/// The versions of an agent's manifest, newest first.
-pub(crate) struct ManifestHistory<'a> {
+/// The versions of a manifest, newest first.
+struct ManifestHistory<'a> {
     source: &'a Source,
-    agent: ObjectKey,
+    key: ObjectKey,
     /// The file that is being searched.
     file: Option<TreePath>,
     /// The next version is the one in this commit.
@@ -113,19 +186,22 @@ pub(crate) struct ManifestHistory<'a> {
     gap: Option<String>,
 }
 
-/// A version of the file with an agent's manifest.
-pub(crate) struct ManifestVersion {
+/// A version of the file with a manifest.
+struct ManifestVersion {
     /// The commit that has written it.
-    pub(crate) commit: CommitSha,
+    commit: CommitSha,
     /// `None`: it is missing or invalid, or the file is too large.
-    pub(crate) manifest: Option<Object>,
+    manifest: Option<Object>,
 }
 
 impl<'a> ManifestHistory<'a> {
-    pub(crate) fn new(source: &'a Source, agent: &AgentKey, tip: &CommitSha) -> Self {
-        let agent = ObjectKey::agent(agent);
-        let file = source.loaded().and_then(|loaded| Some(loaded.desired.objects.get(&agent)?.file.clone()));
-        Self { source, agent, file, from: Some(tip.clone()), child: None, since: None, left: RECENT_CHANGES, gap: None }
+    fn new(source: &'a Source, agent: &AgentKey, tip: &CommitSha) -> Self {
+        Self::of_object(source, ObjectKey::agent(agent), tip)
+    }
+
+    fn of_object(source: &'a Source, key: ObjectKey, tip: &CommitSha) -> Self {
+        let file = source.loaded().and_then(|loaded| Some(loaded.desired.objects.get(&key)?.file.clone()));
+        Self { source, key, file, from: Some(tip.clone()), child: None, since: None, left: RECENT_CHANGES, gap: None }
     }
 
     /// The next older version. If a person has moved the manifest, the search continues in its
@@ -137,7 +213,7 @@ impl<'a> ManifestHistory<'a> {
             && let (Some(from), Some(child), Some(file)) = (from, child, &self.file)
             && !self.is_past_end(&from).await?
         {
-            match earlier_file(self.source, &self.agent, &from, &child, file).await {
+            match earlier_file(self.source, &self.key, &from, &child, file).await {
                 Ok(None) => {}
                 Ok(earlier) => {
                     (self.file, self.from) = (earlier, Some(from));
@@ -152,14 +228,14 @@ impl<'a> ManifestHistory<'a> {
 
     /// The manifest of [`Self::next_in_file`], without the search for its commit, which can be a
     /// thousand commits away.
-    pub(crate) async fn peek_in_file(&self) -> Result<Option<Object>, RepositoryError> {
+    async fn peek_in_file(&self) -> Result<Option<Object>, RepositoryError> {
         let (Some(file), Some(from)) = (&self.file, &self.from) else { return Ok(None) };
         let Some(blob) = self.source.tree.blob_at(from, file).await? else { return Ok(None) };
-        read_manifest(self.source, &self.agent, file, &blob).await
+        read_manifest(self.source, &self.key, file, &blob).await
     }
 
     /// The next older version of the same file.
-    pub(crate) async fn next_in_file(&mut self) -> Result<Option<ManifestVersion>, RepositoryError> {
+    async fn next_in_file(&mut self) -> Result<Option<ManifestVersion>, RepositoryError> {
         let (Some(file), Some(from)) = (self.file.clone(), self.from.take()) else { return Ok(None) };
         let Some(change) = self.last_change(from, &file).await? else { return Ok(None) };
         if self.left == 0 {
@@ -173,20 +249,19 @@ impl<'a> ManifestHistory<'a> {
         if text == Some(None) {
             self.gap = Some(format!("{file} is too large in commit {}", change.commit.short()));
         }
-        let manifest = text.flatten().and_then(|text| find_manifest(self.source, &self.agent, &file, &text));
+        let manifest = text.flatten().and_then(|text| find_manifest(self.source, &self.key, &file, &text));
         self.child = manifest.is_some().then(|| change.commit.clone());
         (self.from, self.left) = (change.parent, self.left - 1);
         Ok(Some(ManifestVersion { commit: change.commit, manifest }))
     }
 
-    /// The last change of `file` that may concern the agent.
+    /// The last change of `file` that may concern the object.
     async fn last_change(&self, mut from: CommitSha, file: &TreePath) -> Result<Option<LastChange>, RepositoryError> {
         let Source { tree, own_commits, .. } = self.source;
         let Some(since) = self.since else { return tree.last_change(&from, file, None).await };
-        let agent = AgentKey::new(&self.agent.namespace, &self.agent.name);
         while !self.is_past_end(&from).await? {
             let Some(change) = tree.last_change(&from, file, Some(since)).await? else { break };
-            match own_commits.skip(&change.commit, &agent) {
+            match self.key.as_agent().and_then(|agent| own_commits.skip(&change.commit, &agent)) {
                 Some(earlier) => from = earlier,
                 None => return Ok((!self.is_past_end(&change.commit).await?).then_some(change)),
             }
@@ -242,7 +317,7 @@ pub(crate) async fn read_manifest(
 }
 
 /// `None` if the file is larger than a manifest may be.
-async fn read_file(source: &Source, blob: &BlobId) -> Result<Option<Arc<[u8]>>, RepositoryError> {
+pub(super) async fn read_file(source: &Source, blob: &BlobId) -> Result<Option<Arc<[u8]>>, RepositoryError> {
     let limit = u64::try_from(source.options.rules.max_file_bytes).unwrap_or(u64::MAX);
     Ok(source.tree.read(from_ref(blob), limit).await?.into_iter().flatten().next())
 }

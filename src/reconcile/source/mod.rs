@@ -5,6 +5,8 @@
 
 pub(super) mod all;
 pub(crate) mod commit_board;
+mod config;
+mod content_history;
 mod file_loader;
 mod files;
 mod history;
@@ -27,6 +29,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use content_history::LostContent;
 use files::Files;
 use host::SourceHost;
 use jiff::{SignedDuration, Timestamp};
@@ -41,7 +44,7 @@ use crate::apply::{SkippedObject, SyncPlan, publish_command};
 use crate::decision::Decision;
 use crate::git::{Author, RepoAddress, Repository, RepositoryError, Revision};
 use crate::ids::{AgentKey, BranchName, ClusterName, CommitSha, SourceName, TenantAccount, TreePath};
-use crate::manifest::{Rules, Schemas};
+use crate::manifest::{AddedSettings, Rules, Schemas};
 use crate::object::ObjectKey;
 use crate::policy::Policies;
 use crate::reconcile::source::outbox::Outbox;
@@ -53,6 +56,7 @@ use crate::rollout::DecisionProgress;
 use crate::rollout::input::freeze::Freeze;
 use crate::settings::{Settings, SourceSettings};
 
+pub(crate) use config::SourceConfig;
 pub(crate) use files::FetchGuard;
 pub use loaded::LoadedCommit;
 pub(crate) use status::MAX_NAMED;
@@ -132,6 +136,8 @@ impl SourceOptions {
 pub struct Source {
     /// Its settings.
     pub options: SourceOptions,
+    /// The settings that `options` cannot hold.
+    pub(crate) added: AddedSettings,
     /// Its repository.
     pub repository: Arc<dyn Repository>,
     pub(crate) tree: ManifestTree,
@@ -153,17 +159,27 @@ pub struct Source {
     /// The problems that the status branch was told about.
     pub(crate) known_problems: Mutex<Vec<String>>,
     pub(crate) own_commits: OwnCommits,
+    /// Locked while a copy of content is made or deleted.
+    pub(crate) copying: tokio::sync::Mutex<()>,
+    lost_content: LostContent,
     summary: watch::Sender<Option<String>>,
 }
 
 impl Source {
     /// A source that was not fetched yet.
     pub fn new(options: SourceOptions, repository: Arc<dyn Repository>, schemas: Arc<Schemas>) -> Self {
+        Self::with_config(options.into(), repository, schemas)
+    }
+
+    /// Like [`Self::new`], with all settings of the source.
+    pub(crate) fn with_config(config: SourceConfig, repository: Arc<dyn Repository>, schemas: Arc<Schemas>) -> Self {
+        let SourceConfig { options, added } = config;
         Self {
             tree: ManifestTree::new(Arc::clone(&repository), &options),
             overlay_views: OverlayViews::default(),
             other_branches: OtherBranches::default(),
             options,
+            added,
             repository,
             schemas,
             remote: RemoteState::default(),
@@ -177,8 +193,15 @@ impl Source {
             rivals: Mutex::default(),
             known_problems: Mutex::default(),
             own_commits: OwnCommits::default(),
+            copying: tokio::sync::Mutex::default(),
+            lost_content: LostContent::default(),
             summary: watch::Sender::new(None),
         }
+    }
+
+    /// The settings that it was created with.
+    pub(crate) fn config(&self) -> SourceConfig {
+        SourceConfig { options: self.options.clone(), added: self.added.clone() }
     }
 
     /// Starts with the files of another source, so that it only parses those that differ.
@@ -231,7 +254,7 @@ impl Source {
         guard: &FetchGuard<'_>,
         commit: &CommitSha,
     ) -> Result<Arc<LoadedCommit>, RepositoryError> {
-        let loaded = self.files.load(guard, commit, &self.tree, &self.options, &self.schemas).await;
+        let loaded = self.files.load(guard, commit, &self.tree, &self.options, &self.added, &self.schemas).await;
         loaded.inspect_err(|error| self.remote.load_failed(commit, error))
     }
 
@@ -241,7 +264,7 @@ impl Source {
     /// # Errors
     /// If they cannot be read.
     pub async fn read_history(&self) -> Result<bool, RepositoryError> {
-        self.files.read_history(&self.tree, &self.options, &self.schemas).await
+        self.files.read_history(&self.tree, &self.options, &self.added, &self.schemas).await
     }
 
     /// Whether a commit was loaded, or could not be fetched or loaded. Until then, other sources

@@ -7,7 +7,7 @@ use crate::decision::lost_objects::{LostObject, NeededObject};
 use crate::encoding::decode_lossy;
 use crate::git::{LastChange, RepositoryError};
 use crate::ids::{BlobId, CommitSha, TreePath};
-use crate::manifest::{assemble, load_file};
+use crate::manifest::{assemble, load_file_with};
 use crate::reconcile::source::{LoadedCommit, Source};
 
 /// How many changes of the agent's file are searched for a deleted object. Usually the commit
@@ -28,8 +28,9 @@ impl Source {
             let Some(LastChange { commit, parent }) = self.last_change_of(&from, file).await? else { break };
             for commit in [commit].iter().chain(&parent) {
                 let files = self.files_with(needed, loaded, commit).await?;
-                let load =
-                    |(path, text): (&TreePath, &Arc<[u8]>)| load_file(path, text, &self.options.rules, &self.schemas);
+                let load = |(path, text): (&TreePath, &Arc<[u8]>)| {
+                    load_file_with(path, text, &self.options.rules, &self.added, &self.schemas)
+                };
                 let lost = needed.lost_objects(&loaded.desired, &assemble(files.iter().map(load)), &files);
                 if !lost.is_empty() {
                     return Ok(lost);

@@ -117,6 +117,11 @@ impl Outbox {
         self.0.lock().get(agent).map(|queued| RequestKey::of(&queued.decision))
     }
 
+    /// Whether the decision about an agent has no commit that could be merged.
+    pub(crate) fn is_blocked(&self, agent: &AgentKey) -> bool {
+        self.0.lock().get(agent).is_some_and(|queued| matches!(queued.state, QueueState::Blocked { .. }))
+    }
+
     /// Why the git server refuses to take decisions. `None`: it does not.
     pub(crate) fn rejection(&self) -> Option<String> {
         self.0.lock().values().filter(|queued| queued.refused_at.is_some()).find_map(|queued| match &queued.state {
@@ -133,7 +138,8 @@ impl Outbox {
         let mut all = self.0.lock();
         for queued in all.values_mut() {
             match &queued.state {
-                QueueState::Blocked { at, .. } if at != tip => queued.state = QueueState::Pending(String::new()),
+                // The reason stays visible until the next attempt has a result.
+                QueueState::Blocked { at, why } if at != tip => queued.state = QueueState::Pending(why.clone()),
                 QueueState::Pushing(why) if queued.made_at != *tip => queued.state = QueueState::Pending(why.clone()),
                 _ => {}
             }

@@ -58,7 +58,8 @@ impl Controller {
         if !self.status.branches.knows_all_agents(&target.pass) && self.has_seen_all_agents(&target.sources).await? {
             self.status.branches.found_all_agents(&target.pass);
         }
-        if let Some(due) = self.status.branches.wait_for_agents(&target.pass, self.clock.now()) {
+        let are_confirmed = || self.status.cache.are_statuses_confirmed(&target.sources);
+        if let Some(due) = self.status.branches.wait_for_agents(&target.pass, are_confirmed, self.clock.now()) {
             return Ok(later(due));
         }
         if let Err(error) = self.write_status_branch(leading, &target).await {

@@ -9,8 +9,8 @@ use futures::stream::FuturesUnordered;
 
 use crate::apply::plan::plan_sync;
 use crate::apply::{
-    Prune, SyncPlan, remove_additions, take_earlier_fields, with_omitted_fields, without_dropped_fields,
-    without_refused_fields, write_of_edited_pods,
+    Prune, SyncPlan, has_other_config_map, remove_additions, take_earlier_fields, with_omitted_fields,
+    without_dropped_fields, without_refused_fields, write_of_edited_pods,
 };
 use crate::cluster::{Cluster, ClusterError};
 use crate::object::{Apply, Expect, Kind, MergePatch, Object, ObjectKey, Part};
@@ -36,15 +36,16 @@ pub(super) struct Applied {
 
 /// Whether a manifest is stored, or only checked.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Sending {
+pub(super) enum Sending {
     Write,
     DryRun,
 }
 
 impl Controller {
-    /// Reverts changes of one live object that is in git and is no agent.
+    /// Reverts changes of one live object that is in git and is no agent, or deletes a copy that no
+    /// version needs.
     pub(crate) async fn sync_object(&self, leading: &Leading, key: &ObjectKey) -> Result<NextTasks, PassError> {
-        let mut next = NextTasks::default();
+        let mut next = self.delete_unused_copy(leading, key).await?;
         for source in self.sources.iter() {
             let Some(loaded) = source.loaded() else { continue };
             // The manifest may have another API version.
@@ -78,6 +79,11 @@ impl Controller {
         mut live: Option<Arc<Object>>,
     ) -> Result<Option<Arc<Object>>, PassError> {
         let plan = self.plan_one(source, loaded, Arc::clone(manifest), live.as_slice(), &[]);
+        let is_applied = plan.refused.is_empty() && plan.undecided.is_empty() && plan.terminating.is_empty();
+        if is_applied && let Some(why) = self.copy_content(leading, source, loaded, manifest).await? {
+            source.unapplied.set_refusal(&manifest.key(), Some(why));
+            return Ok(None);
+        }
         for apply in &plan.applies {
             if let Some(pods) = write_of_edited_pods(apply, live.as_deref())
                 && self.send_manifest(leading, source, loaded, &pods, Sending::DryRun).await?.is_none()
@@ -93,7 +99,6 @@ impl Controller {
                 live = self.apply_manifest(leading, source, loaded, apply).await?;
             }
         }
-        let is_applied = plan.refused.is_empty() && plan.undecided.is_empty() && plan.terminating.is_empty();
         let Some(applied) = live.filter(|_| is_applied) else { return Ok(None) };
         let synced = self.remove_additions(leading, source, loaded, manifest, applied).await?;
         if synced.is_some() {
@@ -104,7 +109,7 @@ impl Controller {
     }
 
     /// The plan for a single object. It never deletes the object; [`Self::sync`] does.
-    fn plan_one(
+    pub(super) fn plan_one(
         &self,
         source: &Source,
         loaded: &LoadedCommit,
@@ -269,10 +274,24 @@ impl Controller {
         loaded: &LoadedCommit,
         apply: &Apply,
     ) -> Result<Option<Arc<Object>>, PassError> {
+        let key = apply.object.key();
+        if key.kind == Kind::PROMPT_PACK
+            && let Expect::Uid(uid) = &apply.expect
+            && self.get(&key).await?.is_some_and(|live| has_other_config_map(&live, &apply.object))
+        {
+            // No pod depends on it, or `protect_objects_in_use` would have kept it.
+            let writer = source.options.writer(&key.namespace);
+            let deleted = self.cluster.as_writer(leading, writer.as_deref())?.delete(&key, uid).await;
+            if let Err(error) = deleted {
+                return self.handle_answer(source, loaded, &key, SyncVerb::Update, Err(error));
+            }
+            let create = Apply { expect: Expect::Absent, ..apply.clone() };
+            return self.send_manifest(leading, source, loaded, &create, Sending::Write).await;
+        }
         self.send_manifest(leading, source, loaded, apply, Sending::Write).await
     }
 
-    async fn send_manifest(
+    pub(super) async fn send_manifest(
         &self,
         leading: &Leading,
         source: &Source,
@@ -306,7 +325,7 @@ impl Controller {
     }
 
     /// Why a policy refuses a write. `None`: none does.
-    async fn policy_denial(
+    pub(super) async fn policy_denial(
         &self,
         cluster: &dyn Cluster,
         source: &Source,
@@ -406,7 +425,7 @@ pub(crate) fn next_attempt(apply: &Apply, answer: &Result<Arc<Object>, ClusterEr
 }
 
 /// Whether the same write may succeed soon. After other errors a person has to change something.
-fn is_transient(error: &ClusterError) -> bool {
+pub(super) fn is_transient(error: &ClusterError) -> bool {
     match error {
         ClusterError::Conflict { .. } | ClusterError::TooManyRequests { .. } | ClusterError::Unavailable { .. } => true,
         ClusterError::NotServed { .. }

@@ -2,6 +2,7 @@
 //! for each agent that differs.
 
 pub(crate) mod apply_manifest;
+mod copies;
 pub(crate) mod live_reader;
 pub(crate) mod policies;
 
@@ -87,6 +88,11 @@ impl Controller {
         }
         let sync_in = |wait| self.later(Task::Sync(source.options.name.clone()), wait);
         let mut later: Vec<_> = retry.map(sync_in).into_iter().collect();
+        if run.before.is_none() {
+            // The last agent that needed a copy may have changed while Serin was down.
+            let unheld = self.unheld_copies(source).await?.into_iter();
+            later.extend(unheld.map(|copy| self.later(Task::Object(copy), copies::UNUSED_RETRY)));
+        }
         if !(plan.prune_suspended.is_empty() && plan.kept.is_empty()) {
             match source.read_history().await {
                 Ok(true) => agents.extend(source.loaded().iter().flat_map(|loaded| self.after_load(source, loaded))),

@@ -148,3 +148,26 @@ fn no_promotion_follows_a_failed_measurement() {
     test.run_for(600);
     assert_eq!((test.commits("promote"), log.lock().len()), (1, 2));
 }
+
+const TIMED: &str = "[{setWeight: 50}, {pause: {duration: 1h}}, {setWeight: 100}]";
+
+#[test]
+fn a_restart_is_no_problem_of_a_metric() {
+    for value in [(|_, _| Some(1.0)) as fn(&str, u32) -> Option<f64>, |_, _| None] {
+        let (mut test, _) = rollout(&["name: errors, interval: 1s, count: 1"], TIMED, QUALITY, value);
+        test.run_for(60);
+        test.assert_restart_keeps_wait();
+    }
+}
+
+#[test]
+fn a_pause_shows_the_metric_that_holds_the_next_step() {
+    for (steps, next) in [(PAUSED, "promotion"), (TIMED, "step 3: setWeight 100")] {
+        let two_values = |_: &str, number| (number < 3).then_some(1.0);
+        let (mut test, _) = rollout(&["name: errors, interval: 10s, count: 1"], steps, QUALITY, two_values);
+        test.run_for(60);
+        let view = test.view();
+        assert_eq!(view.measurement_problem(), Some("errors: no data"));
+        assert_eq!(json!(view.next), json!({"what": format!("{next}, once all metrics have a value")}));
+    }
+}

@@ -93,3 +93,83 @@ fn an_invalid_manifest_and_an_invalid_freeze_need_a_person() {
     test.run_for(700);
     assert_eq!(test.waits_for(), json!({"reason": "Freeze", "what": "the end of a freeze", "needsPerson": true}));
 }
+
+#[test]
+fn the_next_step_waits_for_a_freeze_that_outlasts_the_pause() {
+    let next = |test: &AgentTest| json!(test.view().next);
+    for (window, end) in [
+        ("{until: '2026-01-01T01:00:00Z'}", json!("2026-01-01T01:00:00Z")),
+        ("{from: '2026-01-01T00:10:00Z', until: '2026-01-01T01:00:00Z'}", json!("2026-01-01T01:00:00Z")),
+        ("{}", Value::Null),
+    ] {
+        let mut test = AgentTest::alone(STEPS);
+        test.run_for(60);
+        test.push_candidate("2.0.0", STEPS);
+        test.run_for(60);
+        let unfrozen = next(&test);
+        test.write(FREEZE_FILE, "{reason: sale, windows: [{until: '2026-01-01T00:05:00Z'}]}\n");
+        test.fetch();
+        test.run_for(60);
+        assert_eq!(next(&test), unfrozen, "this freeze ends before the pause");
+
+        test.write(FREEZE_FILE, &format!("{{reason: sale, windows: [{window}]}}\n"));
+        test.fetch();
+        // During the pause, and after it.
+        for seconds in [60, 600] {
+            test.run_for(seconds);
+            let (next, waits_for) = (next(&test), test.waits_for());
+            assert_eq!((&next["at"], &waits_for["until"]), (&end, &end), "{window}");
+            assert_eq!(next["what"], "step 3: pause until resumed, after the freeze");
+        }
+    }
+}
+
+impl AgentTest {
+    /// Restarts Serin with a slow git server, and checks that the status branch never says that the
+    /// agent waits for something else.
+    #[track_caller]
+    pub(super) fn assert_restart_keeps_wait(&mut self) {
+        let published = |test: &Self| {
+            let status: AgentStatus = parse(test.published("prod/agent/status.yaml").as_bytes()).unwrap();
+            (status.waits_for, status.message)
+        };
+        let before = published(self);
+        self.restart();
+        let (name, agent) = (SourceName::new("main"), Task::Agent(AgentKey::new("prod", "agent")));
+        let (fetch, sync) = (Task::Fetch(name.clone()), Task::Sync(name.clone()));
+        // Measurements and pushes take longer than these passes.
+        for task in [&agent, &fetch, &agent, &sync, &agent] {
+            self.clock.set(self.clock.now() + SignedDuration::from_secs(2));
+            self.run(task).unwrap();
+            self.run(&Task::Status(name.clone())).unwrap();
+            assert_eq!(published(self), before, "after {task:?}");
+        }
+        for _ in 0..60 {
+            self.run_for(1);
+            assert_eq!(published(self), before);
+        }
+    }
+}
+
+#[test]
+fn a_restart_does_not_hide_a_refused_push() {
+    let steps = "[{setWeight: 100}]";
+    let mut test = AgentTest::alone(steps);
+    test.run_for(60);
+    test.push_candidate("2.0.0", steps);
+    test.repository.refuse_changes_of(AGENT);
+    test.run_for(200);
+    assert_eq!(test.waits_for()["reason"], "Problem");
+    test.assert_restart_keeps_wait();
+}
+
+#[test]
+fn a_restart_does_not_hide_an_invalid_pack() {
+    let mut test = AgentTest::alone(STEPS);
+    test.run_for(60);
+    test.write("prod/pack-1.0.0.yaml", &pack("prod", "1.0.0").replace("source", "sorce"));
+    test.fetch();
+    test.run_for(120);
+    assert_eq!(test.waits_for()["reason"], "Problem");
+    test.assert_restart_keeps_wait();
+}

@@ -1,0 +1,129 @@
+//! What the preset adds to the rules: pods that definitely fail, and metrics without a value.
+
+use super::unstable_pods::CANDIDATE;
+use super::*;
+use crate::ids::MetricValue;
+use crate::rollout::MeasuredValue;
+
+const PAUSED: &str = "[{setWeight: 50}, {pause: {duration: 30m}}, {setWeight: 100}]";
+const MEASURED: &str = "[{setWeight: 50}, {analysis: {templateName: errors}}, {setWeight: 100}]";
+const IN_BACKGROUND: &str = "    backgroundAnalysis: [{templateName: errors}]\n";
+
+const TEMPLATE: &str = "apiVersion: omnia.altairalabs.ai/v1alpha1\nkind: RolloutAnalysis\n\
+    metadata: {name: errors, namespace: prod}\nspec:\n  metrics:\n  - {name: errors, interval: 30s, count: 2, \
+    successCondition: 'result[0] == 0', provider: {web: {url: 'http://metrics/errors'}}}\n";
+
+/// Starts the rollout of a candidate. `rest` has more fields of `rollout`.
+fn rolling_out(steps: &str, rest: &str, fault: Option<Value>) -> AgentTest {
+    let mut test = AgentTest::alone(steps);
+    test.set_mesh("prod", rest.contains("mesh"));
+    test.write("prod/errors.yaml", TEMPLATE);
+    test.edit(&(agent("", steps) + rest));
+    fault.into_iter().for_each(|fault| test.add_pod_fault(CANDIDATE, fault));
+    test.push_agent(&(agent("2.0.0", steps) + rest));
+    test
+}
+
+fn safe(rest: &str) -> String {
+    format!("    preset: safe\n{rest}")
+}
+
+impl AgentTest {
+    fn delivered_weight(&self) -> u32 {
+        let report = self.controller.status.cache.report(&AgentKey::new("prod", "agent")).unwrap();
+        report.delivered_weight.percent()
+    }
+
+    /// The metric has a value while `has_value` says so.
+    fn measure_if(&self, has_value: impl Fn() -> bool + Send + 'static) {
+        let value = MeasuredValue { value: MetricValue::ZERO, warnings: Vec::new() };
+        self.metrics.set_script(Box::new(move |_| has_value().then(|| value.clone()).ok_or_else(|| "nothing".into())));
+    }
+}
+
+#[test]
+fn pods_that_definitely_fail_are_rolled_back_after_two_minutes() {
+    let crashing = json!({"failure": "crash", "failsAfter": 5});
+    let hanging = json!({"failure": "hang", "failsAfter": 5, "downFor": 30});
+    for fault in
+        [json!({"waits": "ImagePullBackOff"}), json!({"waits": "CreateContainerConfigError"}), crashing, hanging]
+    {
+        let mut test = rolling_out(PAUSED, &safe(""), Some(fault.clone()));
+        let seconds = test.seconds_until(|test| test.commits("roll back") == 1);
+        assert!((120..180).contains(&seconds), "{fault}: {seconds}");
+        let mut test = rolling_out(PAUSED, "    rollback: {mode: automatic}\n", Some(fault.clone()));
+        assert!(test.seconds_until(|test| test.commits("roll back") == 1) >= 600, "{fault}");
+    }
+}
+
+#[test]
+fn pods_that_start_slowly_or_fail_once_keep_the_whole_deadline() {
+    let once = json!({"failure": "crash", "failsAfter": 5, "times": 1});
+    for fault in [json!({"startsIn": 550}), json!({"waits": "ContainerCreating"}), once] {
+        let mut test = rolling_out(PAUSED, &safe(""), Some(fault.clone()));
+        test.run_for(590);
+        assert_eq!(test.commits("roll back"), 0, "{fault}");
+    }
+}
+
+#[test]
+fn a_candidate_has_no_traffic_while_its_metrics_are_down() {
+    let mesh = "    trafficRouting: {mode: mesh}\n";
+    for (steps, rest) in
+        [(MEASURED, ""), (PAUSED, IN_BACKGROUND), (MEASURED, mesh), ("[{setWeight: 100}]", IN_BACKGROUND)]
+    {
+        let mut test = rolling_out(steps, &safe(rest), None);
+        test.run_for(590);
+        assert!(test.delivered_weight() >= 50, "{steps}");
+        test.run_for(90);
+        for _ in 0..12 {
+            assert_eq!((test.delivered_weight(), test.available("agent"), test.available("agent-canary")), (0, 2, 1));
+            assert!(test.message().contains("off the candidate until it can be measured"), "{}", test.message());
+            test.restart();
+            test.run_for(600);
+        }
+        assert_eq!((test.commits("roll back"), test.promoted().0), (0, 0));
+
+        test.measure_if(|| true);
+        let seconds = test.seconds_until(|test| test.promoted().0 == 1);
+        // The pause has not counted the time without traffic.
+        assert_eq!(seconds > 1100, steps == PAUSED, "{steps}: {seconds}");
+    }
+}
+
+#[test]
+fn without_the_preset_a_candidate_keeps_its_traffic() {
+    let mut test = rolling_out(MEASURED, "    trafficRouting: {}\n", None);
+    test.run_for(3600);
+    assert_eq!(test.delivered_weight(), 50);
+}
+
+#[test]
+fn an_agent_without_requests_is_promoted_once_it_has_some() {
+    for (steps, rest) in [(MEASURED, ""), ("[{setWeight: 50}]", IN_BACKGROUND)] {
+        let mut test = rolling_out(steps, &safe(rest), None);
+        test.metrics.lacks_data.store(true, Ordering::Relaxed);
+        let with_traffic = (0..240).filter(|_| {
+            test.run_for(60);
+            test.delivered_weight() > 0
+        });
+        assert!((50..70).contains(&with_traffic.count()));
+        assert_eq!(test.promoted().0, 0);
+
+        // From now on there are requests, and the query has data if they reach the candidate.
+        test.seconds_until(|test| test.delivered_weight() == 0);
+        let cluster = Arc::clone(&test.cluster);
+        let service = ObjectKey::new(Kind::SERVICE, "prod", "agent");
+        test.measure_if(move || !cluster.live(&service).unwrap().spec()["selector"].to_string().contains("stable"));
+        assert!(test.seconds_until(|test| test.promoted().0 == 1) < 2000);
+    }
+}
+
+#[test]
+fn the_traffic_returns_as_soon_as_a_server_answers_that_it_has_no_data() {
+    let mut test = rolling_out(MEASURED, &safe(""), None);
+    test.run_for(700);
+    assert_eq!(test.delivered_weight(), 0);
+    test.metrics.lacks_data.store(true, Ordering::Relaxed);
+    assert!(test.seconds_until(|test| test.delivered_weight() == 50) < 60);
+}
