@@ -2,8 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::api::preset::Preset;
 use crate::ids::{BranchName, CommitSha, SourceName, TreePath};
-use crate::manifest::BuildTool;
+use crate::manifest::{AddedSettings, BuildTool};
 use crate::object::Kind;
 use crate::report::FormatVersion;
 
@@ -23,6 +24,9 @@ pub(crate) struct SourceRecord {
     /// The setting `onEdit`, unless it has its default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) on_edit: Option<String>,
+    /// The setting `preset`, unless it has its default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) preset: Option<String>,
     /// The settings `kinds` and `serviceAccounts` with commas, unless they have their defaults.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) kinds: Option<String>,
@@ -51,6 +55,11 @@ impl SourceRecord {
     /// The key in the ConfigMap of the sources. It has their records by name, without a commit.
     pub(crate) const KEY: &str = "settings.json";
 
+    /// A value that only a later release knows counts as the default.
+    pub(crate) fn added_settings(&self) -> AddedSettings {
+        AddedSettings { preset: self.preset.as_deref().and_then(Preset::parse).unwrap_or_default() }
+    }
+
     /// What is wrong with the source, apart from the manifests of agents.
     pub(crate) fn warnings(&self, name: &SourceName) -> Vec<String> {
         let refused =
@@ -70,7 +79,7 @@ impl SourceRecord {
 pub(crate) struct RefusedObject {
     /// Its kind, namespace and name.
     pub(crate) object: String,
-    /// Why. Empty for all but the first objects.
+    /// Why it was refused. Only the first objects of a record have a message, to limit its size.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub(crate) message: String,
 }

@@ -3,6 +3,7 @@
 use serde_json::Value;
 
 use crate::api::names::{PROMOTE_ANNOTATION, RESUME_ANNOTATION};
+use crate::api::version::content::{ContentItem, VersionContent};
 use crate::api::version::{FIELDS, OnEdit, VersionField};
 use crate::api::{ConditionType, Reason, Version};
 use crate::object::{Object, ObjectKey};
@@ -42,14 +43,36 @@ pub(crate) struct LaterState<'a> {
     pub(crate) rollouts: Vec<(RolloutHistory, Option<Object>)>,
 }
 
+/// What a commit has changed in the version of an agent.
+#[derive(Default)]
+struct ChangedParts {
+    fields: Vec<&'static VersionField>,
+    content: Vec<ContentItem>,
+    /// Whether the content differs, also by an object that was removed.
+    has_content: bool,
+}
+
+impl ChangedParts {
+    fn is_empty(&self) -> bool {
+        self.fields.is_empty() && !self.has_content
+    }
+
+    /// Whether a later version of the agent still has the content of the commit.
+    fn has_content_in(&self, later: &Version, namespace: &str) -> bool {
+        let used = later.used_content(namespace);
+        self.content.iter().all(|item| used.iter().any(|other| other.copy_key() == item.copy_key()))
+    }
+}
+
 impl CommittedChange {
     pub(crate) fn result(&self, later: &LaterState<'_>) -> ChangeResult {
-        let fields = self.rolled_out_fields(later);
-        if let Some(result) = self.result_of_rollouts(&fields, later) {
+        let parts = self.rolled_out_parts(later);
+        if let Some(result) = self.result_of_rollouts(&parts, later) {
             return result;
         }
         let [before, after, now] = [&self.before, &self.after, &later.manifest].map(|it| wanted(it.as_ref()));
-        if !keeps(&before, &after, &now) {
+        let has_content = |it: &Object| parts.has_content_in(&target(it, OnEdit::RolloutAll), &self.key.namespace);
+        if !keeps(&before, &after, &now) || !later.manifest.as_ref().is_none_or(has_content) {
             return ChangeResult::Replaced;
         }
         if let Some(refused) = later.record.not_applied.iter().find(|it| it.object == self.key.to_string()) {
@@ -66,7 +89,7 @@ impl CommittedChange {
             (None, None, None) if self.key.as_agent().is_none() => ChangeResult::Live("removed from git".to_owned()),
             (None, None, None) => ChangeResult::Live("removed".to_owned()),
             _ if later.is_hidden => ChangeResult::Pending("waiting for Serin to remove its patch".to_owned()),
-            (Some(manifest), Some(status), _) => result_of_agent(manifest, status, &fields),
+            (Some(manifest), Some(status), _) => result_of_agent(manifest, status, &parts),
             (Some(_), None, _) if self.key.as_agent().is_some() => ChangeResult::Pending("being created".to_owned()),
             (Some(_), None, _) => ChangeResult::Live("applied".to_owned()),
         }
@@ -84,24 +107,31 @@ impl CommittedChange {
         Some(verdict(&last.candidate, last.outcome, &last.reason, None).unwrap_or(ChangeResult::Replaced))
     }
 
-    /// The fields that the commit has changed in the agent's target version, which is the version
+    /// What the commit has changed in the agent's target version, which is the version
     /// after the promotion of its candidate.
-    fn rolled_out_fields(&self, later: &LaterState<'_>) -> Vec<&'static VersionField> {
-        let (Some(after), Some(status)) = (&self.after, &later.status) else { return Vec::new() };
+    fn rolled_out_parts(&self, later: &LaterState<'_>) -> ChangedParts {
+        let (Some(after), Some(status)) = (&self.after, &later.status) else { return ChangedParts::default() };
         let before = self.before.as_ref().map(|before| target(before, status.on_edit())).unwrap_or_default();
-        target(after, status.on_edit()).changes(&before, &self.key.namespace)
+        let (after, namespace) = (target(after, status.on_edit()), &self.key.namespace);
+        let content = after.content_changes(&before, namespace);
+        ChangedParts {
+            fields: after.changes(&before, namespace),
+            has_content: !content.is_empty(),
+            content: content.iter().filter_map(|change| change.after.cloned()).collect(),
+        }
     }
 
-    /// The verdict of the first rollout of these fields that has one. There can be several
+    /// The verdict of the first rollout of these parts that has one. There can be several
     /// rollouts, because another commit can restart one, for example with other steps.
-    fn result_of_rollouts(&self, fields: &[&VersionField], later: &LaterState<'_>) -> Option<ChangeResult> {
-        let (after, status) = self.after.as_ref().zip(later.status.as_ref()).filter(|_| !fields.is_empty())?;
+    fn result_of_rollouts(&self, parts: &ChangedParts, later: &LaterState<'_>) -> Option<ChangeResult> {
+        let (after, status) = self.after.as_ref().zip(later.status.as_ref()).filter(|_| !parts.is_empty())?;
         let version = |manifest: &Object| target(manifest, OnEdit::RolloutAll);
+        let namespace = &self.key.namespace;
+        let has_parts = |it: Version| {
+            it.agrees_with(&version(after), &parts.fields, namespace) && parts.has_content_in(&it, namespace)
+        };
         for (history, manifest) in &later.rollouts {
-            if !manifest
-                .as_ref()
-                .is_some_and(|it| version(it).agrees_with(&version(after), fields, &self.key.namespace))
-            {
+            if !manifest.as_ref().map(version).is_some_and(has_parts) {
                 return None;
             }
             // A crash can lose the end of a history.
@@ -138,15 +168,15 @@ fn verdict(
 }
 
 /// The result of a change that the manifest of an agent still has, and that no rollout has decided.
-fn result_of_agent(manifest: &Object, status: &AgentStatus, fields: &[&VersionField]) -> ChangeResult {
+fn result_of_agent(manifest: &Object, status: &AgentStatus, parts: &ChangedParts) -> ChangeResult {
     let (namespace, message) = (&status.agent.namespace, status.message.clone());
     let has = |reason: Reason| status.conditions.iter().any(|condition| condition.reason == reason.to_string());
     let version = target(manifest, status.on_edit());
-    let is_candidate = !version.agrees_with(&Version::references_of(manifest.spec()), fields, namespace);
+    let is_candidate = !version.agrees_with(&Version::references_of(manifest.spec()), &parts.fields, namespace);
     if status.health() == AgentHealth::Invalid {
         return ChangeResult::Failed(format!("not applied: {message}"));
     }
-    if is_candidate || !fields.is_empty() && has(Reason::NotPromoted) {
+    if is_candidate || !parts.is_empty() && has(Reason::NotPromoted) {
         let rejection = |digest| status.state.as_ref()?.rejection(&digest);
         let is_rejected = version.known_digest(namespace).and_then(rejection).is_some();
         let never_starts = status.rollout.is_none() && (is_rejected || has(Reason::CandidateNotStarted));
@@ -168,7 +198,7 @@ fn result_of_agent(manifest: &Object, status: &AgentStatus, fields: &[&VersionFi
 
 /// The version that an agent has after the promotion of its candidate.
 fn target(manifest: &Object, on_edit: OnEdit) -> Version {
-    let spec = Version::as_rolled_out(manifest.spec(), on_edit);
+    let spec = Version::as_rolled_out(manifest.spec(), on_edit).with_content(VersionContent::of(manifest));
     spec.with_candidate_of(manifest).unwrap_or(spec)
 }
 

@@ -139,7 +139,7 @@ impl WithDeprecatedKeys {
         let keys = [
             ("rollout", json!(rollout)),
             ("waitingFor", json!(Some(&status.message).filter(|message| !message.is_empty()))),
-            ("waitingUntil", json!(view.next.as_ref().and_then(|next| next.at).filter(|_| is_paused))),
+            ("waitingUntil", json!(view.pause_ends_at.filter(|_| is_paused))),
             ("rejectedCandidates", rejected.collect()),
             ("warnings", status.problems().map(warning).collect()),
         ];

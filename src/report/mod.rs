@@ -24,6 +24,7 @@ mod next;
 mod old_messages;
 pub(crate) mod outlook;
 mod pods;
+pub(crate) mod preset;
 mod sources;
 mod start;
 pub(crate) mod status;

@@ -6,8 +6,10 @@ use serde::Serialize;
 use crate::api::duration::after;
 use crate::api::{AgentRuntime, Pause, RollbackMode, Step};
 use crate::object::Object;
+use crate::rollout::rules::waiting::WaitCause;
 use crate::rollout::state::pods::PodRecord;
 use crate::rollout::state::{PodProgress, StepProgress};
+use crate::rollout::status::waits_for::WaitsFor;
 use crate::rollout::{Deployment, Phase, RolloutState, progress_deadline};
 use crate::workload::AgentSide;
 
@@ -27,6 +29,7 @@ pub(super) fn next_event(
     state: &RolloutState,
     record: &PodRecord,
     candidate: Option<&Deployment>,
+    waits_for: Option<&WaitsFor>,
     now: Timestamp,
 ) -> Option<NextEvent> {
     let event = |at: Option<Timestamp>, what: &str| Some(NextEvent { at, what: what.to_owned() });
@@ -69,18 +72,32 @@ pub(super) fn next_event(
         return goes_on(failure.end(AgentSide::Candidate, allowed));
     }
     let Phase::Stepping(StepProgress { steps_done, .. }) = rollout.phase else {
-        return event(None, "rolling update of stable");
-    };
-    let at = match rollout.steps.get(steps_done).and_then(Step::read) {
-        Some(Step::Pause(Pause::For(duration))) => {
-            Some(after(started_at, duration)).filter(|_| !record.pause_stopped.is_stopped())
-        }
-        Some(Step::Pause(Pause::Indefinite) | Step::SetWeight(_) | Step::Analysis(_)) | None => None,
+        return Some(after_holds(None, "rolling update of stable", waits_for));
     };
     let next = steps_done + 1;
     let what = match rollout.steps.get(next).and_then(Step::read) {
         Some(step) => format!("step {}: {step}", next + 1),
         None => "promotion".to_owned(),
     };
-    event(at.filter(|at| *at > now), &what)
+    Some(after_holds(end_of_pause(state, record, now), &what, waits_for))
+}
+
+/// The event that is due `at`, delayed by a freeze or by a metric without a value.
+fn after_holds(at: Option<Timestamp>, what: &str, waits_for: Option<&WaitsFor>) -> NextEvent {
+    let freeze = waits_for.filter(|it| it.reason == WaitCause::Freeze);
+    let (at, condition) = match (freeze, waits_for.and_then(|it| it.problem.as_ref())) {
+        (None, None) => (at, ""),
+        (Some(freeze), None) => (freeze.until, ", after the freeze"),
+        (None, Some(_)) => (None, ", once all metrics have a value"),
+        (Some(_), Some(_)) => (None, ", after the freeze and once all metrics have a value"),
+    };
+    NextEvent { at, what: format!("{what}{condition}") }
+}
+
+/// When the current step ends, if it is a pause whose time is running.
+pub(super) fn end_of_pause(state: &RolloutState, record: &PodRecord, now: Timestamp) -> Option<Timestamp> {
+    let rollout = state.active.as_ref()?;
+    let Phase::Stepping(progress) = &rollout.phase else { return None };
+    let Step::Pause(Pause::For(duration)) = Step::read(rollout.steps.get(progress.steps_done)?)? else { return None };
+    Some(after(progress.step_started_at, duration)).filter(|end| *end > now && !record.pause_stopped.is_stopped())
 }

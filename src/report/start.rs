@@ -14,7 +14,8 @@ const IMAGES: &str = "images";
 /// The two versions and the steps of a rollout. It has no prompt, and no value of a variable.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RolloutStart {
-    /// The references of stable as a spec has them. With an edit of the pods, also its `images`.
+    /// The references of stable as a spec has them, and the digests of their `content`. With an
+    /// edit of the pods, also its `images`.
     pub stable: Value,
     /// The references of the candidate, in the same form as `stable`.
     pub candidate: Value,
@@ -35,6 +36,7 @@ impl RolloutStart {
         if stable.pack_ref().version.is_none() {
             stable = stable.pinned_to(state.stable_version());
         }
+        let stable = stable.with_content(state.last_proven().and_then(|proven| proven.content().cloned()));
         let old_pods = state.last_proven().filter(|proven| proven.has_pod_fields() && !proven.has_pods_of(&candidate));
         let edit = Edit::of(agent).filter(|edit| !edit.waits);
         let is_edit = edit.is_some();
@@ -56,13 +58,14 @@ impl RolloutStart {
     pub(crate) fn versions(&self) -> [(Version, Vec<&str>); 2] {
         [&self.stable, &self.candidate].map(|recorded| {
             let images = recorded[IMAGES].as_array().into_iter().flatten().filter_map(Value::as_str);
-            (Version::references_of(recorded), images.collect())
+            (Version::read(recorded), images.collect())
         })
     }
 }
 
 fn record(references: Version, pods: Option<Version>) -> Value {
-    let mut recorded = references.without_pods().to_value();
+    let content = references.content().cloned();
+    let mut recorded = references.without_pods().with_content(content).to_value();
     if let Some(pods) = pods {
         recorded[IMAGES] = pods.images().collect();
     }

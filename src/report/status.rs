@@ -11,6 +11,7 @@ use crate::api::{ConditionType, Reason, Step};
 use crate::decision::MetricSummary;
 use crate::ids::{AgentKey, CommitSha, RolloutId, Weight};
 use crate::object::Object;
+use crate::report::preset::ResolvedPreset;
 use crate::report::{FormatVersion, RolloutOutcome};
 use crate::rollout::rules::on_edit::rolls_out_edits;
 use crate::rollout::state::{PodProgress, RolloutResult, StepProgress};
@@ -39,6 +40,9 @@ pub(crate) struct AgentStatus {
     /// Whether an edit of the versions in the spec is rolled out.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) rolls_out_edits: bool,
+    /// What its preset has resolved to.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) preset: Option<Box<ResolvedPreset>>,
     /// The phase of the rollout.
     pub(crate) phase: PhaseName,
     /// The rollout in progress.
@@ -217,6 +221,7 @@ impl AgentStatus {
             created_at: None,
             config_commit: None,
             rolls_out_edits: false,
+            preset: None,
             phase: PhaseName::Idle,
             rollout: None,
             stable_version: None,
@@ -250,6 +255,7 @@ impl AgentStatus {
             created_at: live.text("/metadata/creationTimestamp").and_then(|created| created.parse().ok()),
             config_commit: None,
             rolls_out_edits: rolls_out_edits(live),
+            preset: ResolvedPreset::of(live).map(Box::new),
             phase: report.phase,
             rollout: state.active.as_ref().map(|rollout| RolloutStatus::new(rollout, report)),
             stable_version: state.stable_version().map(str::to_owned),

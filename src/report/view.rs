@@ -15,7 +15,7 @@ use crate::decision::{AnalysisPlace, RollbackReason};
 use crate::git::CommitInfo;
 use crate::ids::{CommitSha, RolloutId};
 use crate::object::{Kind, Object, ObjectKey};
-use crate::report::next::{NextEvent, next_event};
+use crate::report::next::{NextEvent, end_of_pause, next_event};
 use crate::report::pods::{AgentPods, PodCounts, UnreadyPod, unready_pods};
 use crate::report::status::AgentStatus;
 use crate::report::{
@@ -46,6 +46,9 @@ pub(crate) struct AgentView {
     /// What happens next. Only the cluster shows it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) next: Option<NextEvent>,
+    /// When the current pause ends. Something else can delay `next` beyond that time.
+    #[serde(skip)]
+    pub(crate) pause_ends_at: Option<Timestamp>,
     /// The numbers of pods. Only the cluster has them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) pods: Option<AgentPods>,
@@ -141,10 +144,13 @@ impl AgentView {
         let state = RolloutState::read(agent, recorded.map(AsRef::as_ref));
         let deployments = own_deployments(agent, objects);
         let deployments @ [stable, candidate] = deployments.each_ref().map(Option::as_ref);
-        let next = next_event(agent, &state, &PodRecord::read(recorded.map(AsRef::as_ref)), candidate, now);
         let metrics = measurements(&state);
         // The state is written before the status, which may still be about the last step.
         let is_current = is_message_current(agent, &state);
+        let waits_for = WaitsFor::read(agent, recorded.map(AsRef::as_ref)).filter(|_| is_current);
+        let record = PodRecord::read(recorded.map(AsRef::as_ref));
+        let next = next_event(agent, &state, &record, candidate, waits_for.as_ref(), now);
+        let pause_ends_at = end_of_pause(&state, &record, now);
         let message = match agent.text("/status/rollout/message") {
             Some(message) if is_current => message.to_owned(),
             Some(_) if state.active.is_none() => state.last_summary().unwrap_or_default(),
@@ -155,9 +161,8 @@ impl AgentView {
         let has_ready_pod = deployments.iter().flatten().any(|deployment| deployment.ready > 0);
         let agent = &*if has_ready_pod { without_unready_condition(agent) } else { Cow::Borrowed(agent) };
         let mut report = RolloutReport::new(state, deployments, routes, message);
-        report.waits_for =
-            WaitsFor::read(agent, recorded.map(AsRef::as_ref)).filter(|_| is_current).or(report.waits_for);
-        let mut view = Self { next, metrics, ..Self::of(AgentStatus::new(agent, &report)) };
+        report.waits_for = waits_for.or(report.waits_for);
+        let mut view = Self { next, pause_ends_at, metrics, ..Self::of(AgentStatus::new(agent, &report)) };
         view.add_deployments(stable, candidate);
         let observed = agent.integer("/status/observedGeneration").unwrap_or(0);
         if agent.is_terminating() {
@@ -178,6 +183,7 @@ impl AgentView {
         Self {
             health: status.health(),
             next: None,
+            pause_ends_at: None,
             pods: None,
             unready_pods: Vec::new(),
             steps: status.rollout.as_ref().map(|rollout| steps(rollout, status.phase)).unwrap_or_default(),

@@ -15,7 +15,8 @@ use serde_json::Value;
 
 use crate::api::Version;
 use crate::api::prompt_pack::{PACK_FILE, PromptPack, resolve_pack};
-use crate::api::version::{PACK, PROVIDERS, REGISTRY};
+use crate::api::version::content::ContentItem;
+use crate::api::version::{PACK, PROVIDERS, REGISTRY, VersionField};
 use crate::object::{Kind, Object, ObjectKey};
 use crate::report::RolloutStart;
 
@@ -62,7 +63,8 @@ impl VersionChange {
         let [(stable, old_images), (candidate, new_images)] = start.versions();
         let mut change = Self::default();
         let readers: [(_, TextReader); 3] = [(PACK, pack_texts), (PROVIDERS, model_texts), (REGISTRY, tool_texts)];
-        let changed = candidate.changes(&stable, namespace);
+        let edited = candidate.content_changes(&stable, namespace).into_iter().filter_map(|it| field_of(it.before));
+        let changed: Vec<_> = candidate.changes(&stable, namespace).into_iter().chain(edited).collect();
         for (_, read) in readers.into_iter().filter(|(field, _)| changed.contains(field)) {
             match [&stable, &candidate].map(|version| read(&Lookup { namespace, objects }, version)) {
                 [Ok(old), Ok(new)] => change.add(&old, &new),
@@ -82,6 +84,22 @@ impl VersionChange {
             }
         }
     }
+}
+
+/// The reference that names an object. `None` for other ConfigMaps, which can be secret.
+fn field_of(content: &ContentItem) -> Option<&'static VersionField> {
+    match content.key().kind {
+        _ if content.pack.is_some() => Some(PACK),
+        kind if kind == Kind::PROVIDER => Some(PROVIDERS),
+        kind => (kind == Kind::TOOL_REGISTRY).then_some(REGISTRY),
+    }
+}
+
+/// The content of the packs, Providers and ToolRegistries of both versions that `objects` lacks.
+pub(crate) fn missing_content(start: &RolloutStart, namespace: &str, objects: &[Arc<Object>]) -> Vec<ContentItem> {
+    let (lookup, versions) = (Lookup { namespace, objects }, start.versions());
+    let all = versions.iter().flat_map(|(version, _)| version.used_content(namespace));
+    all.filter(|item| field_of(item).is_some() && lookup.find_content(item).is_err()).cloned().collect()
 }
 
 /// The names of the packs, Providers and ToolRegistries of both versions.
@@ -106,11 +124,25 @@ struct Lookup<'a> {
 
 impl Lookup<'_> {
     fn content_of(&self, version: &Version) -> Option<ObjectKey> {
+        if let Some(content) = version.pack_content() {
+            return Some(content.copy_key());
+        }
         let packs = self.objects.iter().filter(|object| object.is_of(&Kind::PROMPT_PACK));
         PromptPack::content_of(resolve_pack(packs, self.namespace, &version.pack_ref()).ok()?)
     }
 
-    fn find(&self, key: &ObjectKey) -> Result<&Object, String> {
+    /// The copy of some content, or the object as it was in git.
+    fn find_content(&self, item: &ContentItem) -> Result<&Object, String> {
+        let (key, copy) = (item.key(), item.copy_key());
+        let found = self.objects.iter().find(|it| it.is_named_by(&copy) || it.is_named_by(&key) && item.is_in(it));
+        found.map(AsRef::as_ref).ok_or_else(|| format!("{} {}", key.kind.kind, key.name))
+    }
+
+    /// An object as a version has it.
+    fn find(&self, version: &Version, key: &ObjectKey) -> Result<&Object, String> {
+        if let Some(item) = version.content_of(key).or(version.pack_content().filter(|it| it.copy_key() == *key)) {
+            return self.find_content(item);
+        }
         let found = self.objects.iter().find(|object| object.is_named_by(key));
         found.map(AsRef::as_ref).ok_or_else(|| format!("{} {}", key.kind.kind, key.name))
     }
@@ -118,7 +150,7 @@ impl Lookup<'_> {
 
 fn pack_texts(lookup: &Lookup<'_>, version: &Version) -> Result<Texts, String> {
     let content = lookup.content_of(version).ok_or_else(|| format!("PromptPack {}", version.pack_ref()))?;
-    let files = lookup.find(&content)?.at("/data").and_then(Value::as_object).into_iter().flatten();
+    let files = lookup.find(version, &content)?.at("/data").and_then(Value::as_object).into_iter().flatten();
     let mut texts = Texts::new();
     for (name, text) in files.filter_map(|(name, text)| Some((name, text.as_str()?))) {
         match Some(text).filter(|_| name == PACK_FILE).and_then(|text| serde_json::from_str(text).ok()) {
@@ -161,7 +193,7 @@ fn add_fields(texts: &mut Texts, path: &[&str], value: &Value) {
 fn model_texts(lookup: &Lookup<'_>, version: &Version) -> Result<Texts, String> {
     let models = version.provider_refs().into_iter().map(|reference| {
         let namespace = reference.namespace.as_deref().unwrap_or(lookup.namespace);
-        let provider = lookup.find(&ObjectKey::new(Kind::PROVIDER, namespace, &reference.provider))?;
+        let provider = lookup.find(version, &ObjectKey::new(Kind::PROVIDER, namespace, &reference.provider))?;
         let [kind, model] = ["/spec/type", "/spec/model"].map(|field| provider.text(field).unwrap_or_default());
         Ok(((VersionPart::Model, reference.name), format!("{kind} {model} from Provider {}", reference.provider)))
     });
@@ -170,7 +202,7 @@ fn model_texts(lookup: &Lookup<'_>, version: &Version) -> Result<Texts, String> 
 
 fn tool_texts(lookup: &Lookup<'_>, version: &Version) -> Result<Texts, String> {
     let Some(reference) = version.registry_ref() else { return Ok(Texts::new()) };
-    let registry = lookup.find(&ObjectKey::new(Kind::TOOL_REGISTRY, lookup.namespace, &reference.name))?;
+    let registry = lookup.find(version, &ObjectKey::new(Kind::TOOL_REGISTRY, lookup.namespace, &reference.name))?;
     let handlers = registry.at("/spec/handlers").and_then(Value::as_array).into_iter().flatten();
     let tools = handlers.filter_map(|handler| {
         let name = handler["tool"]["name"].as_str().or(handler["name"].as_str())?;

@@ -7,15 +7,18 @@ use crate::encoding::decode_lossy;
 use crate::git::{IgnoreFiles, Repository, RepositoryError};
 use crate::ids::{BlobId, CommitSha, TreePath};
 use crate::kustomize::{BuiltCommits, blocking};
-use crate::manifest::{BuildTool, Rules, Schemas, is_manifest, load_file};
+use crate::manifest::{AddedSettings, BuildTool, Rules, Schemas, is_manifest, load_file_with};
 use crate::object::{Kind, Object};
 use crate::report::RolloutStart;
 use crate::report::applied::SourceRecord;
-use crate::report::change::{pack_contents, referenced_names};
+use crate::report::change::{missing_content, pack_contents, referenced_names};
 use crate::ui::read::branch::MAX_BYTES;
 
 /// How many files are in memory at once.
 const BATCH: usize = 256;
+
+/// How many versions of a file are searched for the content of stable.
+const MAX_VERSIONS: usize = 10;
 
 static SCHEMAS: LazyLock<Schemas> = LazyLock::new(Schemas::embedded);
 
@@ -24,7 +27,7 @@ type ManifestTexts = Vec<(TreePath, Arc<[u8]>)>;
 /// The manifests of a source in one commit.
 enum Manifests<'a> {
     InGit(&'a dyn Repository, Vec<(TreePath, BlobId)>),
-    Built(ManifestTexts),
+    Read(ManifestTexts),
 }
 
 /// The objects of a source that the versions of a rollout may refer to.
@@ -35,10 +38,11 @@ pub(super) async fn references(
     start: &RolloutStart,
     namespace: &str,
 ) -> Result<Vec<Arc<Object>>, RepositoryError> {
-    let manifests = match source.build {
-        Some(BuildTool::Kustomize) => {
-            let build = BuiltCommits::new(Arc::clone(repository), source.path.clone()).at(commit).await?;
-            Manifests::Built(build.texts().map(|(path, text)| (path.clone(), Arc::clone(text))).collect())
+    let built = source.build.map(|BuildTool::Kustomize| BuiltCommits::new(Arc::clone(repository), source.path.clone()));
+    let manifests = match &built {
+        Some(built) => {
+            let build = built.at(commit).await?;
+            Manifests::Read(build.texts().map(|(path, text)| (path.clone(), Arc::clone(text))).collect())
         }
         None => {
             let snapshot = repository.snapshot(commit, &source.path).await?;
@@ -48,25 +52,65 @@ pub(super) async fn references(
     };
     let default_namespace = source.default_namespace.clone();
     let rules = Rules { default_namespace, own_namespace: String::new(), ..Rules::default() };
-    let mut objects = manifests.with_names(referenced_names(start), &rules).await?;
+    let added = source.added_settings();
+    let mut objects = manifests.with_names(referenced_names(start), &rules, &added).await?;
     let contents = pack_contents(start, namespace, &objects).into_iter();
     let missing = contents.filter(|key| !objects.iter().any(|object| object.is_named_by(key)));
     let missing: BTreeSet<String> = missing.map(|key| key.name).collect();
     if !missing.is_empty() {
-        objects.extend(manifests.with_names(missing, &rules).await?);
+        objects.extend(manifests.with_names(missing, &rules, &added).await?);
+    }
+    for item in missing_content(start, namespace, &objects) {
+        let texts = last_versions(&**repository, built.as_ref(), commit, &item.file).await?;
+        let found = Manifests::Read(texts).with_names([item.name.clone()].into(), &rules, &added).await?;
+        objects.extend(found.into_iter().filter(|object| item.is_in(object)));
     }
     Ok(objects)
 }
 
+/// The last [`MAX_VERSIONS`] versions of a file. Content that was edited in place is among them.
+async fn last_versions(
+    repository: &dyn Repository,
+    built: Option<&BuiltCommits>,
+    commit: &CommitSha,
+    file: &TreePath,
+) -> Result<ManifestTexts, RepositoryError> {
+    let mut texts = Vec::new();
+    let mut next = Some(commit.clone());
+    for _ in 0..MAX_VERSIONS {
+        let Some(commit) = next else { break };
+        let (text, change) = match built {
+            Some(built) => {
+                (built.at(&commit).await?.text(file).cloned(), built.last_change(&commit, file, None).await?)
+            }
+            None => {
+                let blob = repository.blob_at(&commit, file).await?;
+                let text = repository.read(blob.as_slice(), MAX_BYTES).await?.pop().flatten();
+                (text, repository.last_change(&commit, file).await?)
+            }
+        };
+        texts.extend(text.map(|text| (file.clone(), text)));
+        next = change.and_then(|change| change.parent);
+    }
+    Ok(texts)
+}
+
 impl Manifests<'_> {
     /// The objects of the files that have one of `names` as a word. Other files are not parsed.
-    async fn with_names(&self, names: BTreeSet<String>, rules: &Rules) -> Result<Vec<Arc<Object>>, RepositoryError> {
+    async fn with_names(
+        &self,
+        names: BTreeSet<String>,
+        rules: &Rules,
+        added: &AddedSettings,
+    ) -> Result<Vec<Arc<Object>>, RepositoryError> {
         let parse = |files: ManifestTexts| {
-            let (names, rules) = (names.clone(), rules.clone());
-            blocking(move || files.iter().flat_map(|(path, text)| objects_in(path, text, &names, &rules)).collect())
+            let (names, rules, added) = (names.clone(), rules.clone(), added.clone());
+            blocking(move || {
+                files.iter().flat_map(|(path, text)| objects_in(path, text, &names, &rules, &added)).collect()
+            })
         };
         let (repository, files) = match self {
-            Self::Built(files) => return Ok(parse(files.clone()).await),
+            Self::Read(files) => return Ok(parse(files.clone()).await),
             Self::InGit(repository, files) => (repository, files),
         };
         let mut objects = Vec::new();
@@ -79,7 +123,13 @@ impl Manifests<'_> {
     }
 }
 
-fn objects_in(path: &TreePath, contents: &[u8], names: &BTreeSet<String>, rules: &Rules) -> Vec<Arc<Object>> {
+fn objects_in(
+    path: &TreePath,
+    contents: &[u8],
+    names: &BTreeSet<String>,
+    rules: &Rules,
+    added: &AddedSettings,
+) -> Vec<Arc<Object>> {
     let text = decode_lossy(contents);
     let is_whole = |(at, name): (usize, &str)| {
         !text[at + name.len()..].starts_with(|next: char| next.is_ascii_alphanumeric() || next == '-')
@@ -87,7 +137,7 @@ fn objects_in(path: &TreePath, contents: &[u8], names: &BTreeSet<String>, rules:
     if !names.iter().any(|name| text.match_indices(name).any(is_whole)) {
         return Vec::new();
     }
-    let file = load_file(path, contents, rules, &SCHEMAS);
+    let file = load_file_with(path, contents, rules, added, &SCHEMAS);
     let is_wanted = |object: &Arc<Object>| {
         let pack = object.text("/spec/packName").filter(|_| object.is_of(&Kind::PROMPT_PACK));
         names.contains(pack.unwrap_or(object.name()))

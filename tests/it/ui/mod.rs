@@ -57,7 +57,7 @@ pub(crate) fn get_json(port: u16, path: &str) -> Value {
 }
 
 /// Waits until a page has `text`, and returns the page.
-async fn until_page(port: u16, path: &str, text: &str) -> String {
+pub(crate) async fn until_page(port: u16, path: &str, text: &str) -> String {
     let found = crate::support::poll(|| async { Some(get(port, path).body).filter(|page| page.contains(text)) }).await;
     found.unwrap_or_else(|| panic!("{path} does not have {text:?}:\n{}", get(port, path).body))
 }
