@@ -3,6 +3,7 @@
 use crate::cli::commit::{self, AgentInGit, CloneDepth, CommitArgs, DuringFreeze, PlannedCommit};
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::decision::by_hand;
+use crate::decision::content::ContentReturn;
 use crate::settings::{Environment, GivenSettings};
 
 pub(crate) const EXAMPLES: &str = "\
@@ -19,12 +20,11 @@ pub fn run(args: &CommitArgs, given: &GivenSettings, environment: &Environment) 
 }
 
 fn plan(agent: &AgentInGit) -> Result<PlannedCommit, Failure> {
-    let edit = match agent.edit_on_trial() {
-        Some(in_cluster) => by_hand::abort_edit(&agent.key, &agent.manifest, &in_cluster),
-        None => None,
-    };
-    let edit = match edit {
+    let in_cluster = agent.edit_on_trial();
+    let content = in_cluster.as_ref().and_then(ContentReturn::to_stable_of);
+    let edit = match in_cluster.and_then(|in_cluster| by_hand::abort_edit(&agent.key, &agent.manifest, &in_cluster)) {
         Some(edit) => edit,
+        None if content.is_some() => by_hand::abort_content(&agent.key, &agent.manifest, agent.candidate()?),
         None => agent.edit(by_hand::abort).map_err(|failure| failure.hint(&undo_hint(agent)))?,
     };
     let candidate = agent.candidate()?;
@@ -37,7 +37,7 @@ fn plan(agent: &AgentInGit) -> Result<PlannedCommit, Failure> {
             format!("all traffic returns to the stable version{now}, and the candidate's pods are deleted")
         }
     };
-    Ok(PlannedCommit { edit, effect, during_freeze: DuringFreeze::GoesOn, notes: Vec::new(), hint: None })
+    Ok(PlannedCommit { edit, content, effect, during_freeze: DuringFreeze::GoesOn, notes: Vec::new(), hint: None })
 }
 
 /// How to undo a promotion, which may still be in progress.

@@ -50,9 +50,9 @@ fn plan(agent: &AgentInGit) -> Result<PlannedCommit, Failure> {
     };
     let step = agent.rollout().and_then(|rollout| rollout.step);
     let is_paused =
-        step.is_some_and(|step| commit::step(&agent.manifest, step) == Some(Step::Pause(Pause::Indefinite)));
+        step.is_some_and(|step| commit::step(&agent.with_settings(), step) == Some(Step::Pause(Pause::Indefinite)));
     let hint = is_paused.then_some("to end only the pause, and continue with the next step, run serin resume");
-    Ok(PlannedCommit { edit, effect, during_freeze: DuringFreeze::GoesOn, notes: notes(agent), hint })
+    Ok(PlannedCommit { edit, content: None, effect, during_freeze: DuringFreeze::GoesOn, notes: notes(agent), hint })
 }
 
 /// What speaks against the promotion.

@@ -7,6 +7,8 @@ use crate::decision::by_hand;
 use crate::ids::Weight;
 use crate::report::RolloutStatus;
 use crate::rollout::PhaseName;
+use crate::rollout::rules::waiting::WaitCause;
+use crate::rollout::status::waits_for::WaitsFor;
 use crate::settings::{Environment, GivenSettings};
 
 pub(crate) const EXAMPLES: &str = "\
@@ -15,6 +17,8 @@ Examples:
   serin promote support-agent            skip all remaining steps";
 
 const PROMOTE_HINT: &str = "to skip all remaining steps, run serin promote";
+
+const BACKGROUND_NOTE: &str = "the promotion waits until the background analysis passes";
 
 /// Commits the end of a pause.
 ///
@@ -25,7 +29,7 @@ pub fn run(args: &CommitArgs, given: &GivenSettings, environment: &Environment) 
 }
 
 fn plan(agent: &AgentInGit) -> Result<PlannedCommit, Failure> {
-    let (key, candidate, steps) = (&agent.key, agent.candidate()?, commit::steps(&agent.manifest));
+    let (key, candidate, steps) = (&agent.key, agent.candidate()?, commit::steps(&agent.with_settings()));
     let status = agent.status.as_ref().map_err(|failure| Failure::message(failure.status(), failure.text()))?;
     let Some(rollout) = &status.rollout else {
         return Err(nothing_to_do(&format!("{key} has no rollout in progress")));
@@ -49,10 +53,25 @@ fn plan(agent: &AgentInGit) -> Result<PlannedCommit, Failure> {
     let edit = by_hand::resume(key, &agent.manifest, &candidate, &rollout.id, number).ok_or_else(|| {
         nothing_to_do(&format!("step {number} of {key} is already resumed in git, and Serin fetches it soon"))
     })?;
-    let effect = format!("the pause ends, and {candidate} {}", next(rollout, &steps, number));
+    let then = match status.waits_for.as_ref().and_then(other_hold) {
+        Some(hold) => format!("but the rollout waits for {hold}. After that,"),
+        None => "and".to_owned(),
+    };
+    let effect = format!("the pause ends, {then} {candidate} {}", next(rollout, &steps, number));
     let has_checks = steps.iter().skip(number).any(|step| !matches!(step, Step::SetWeight(_)));
     let hint = has_checks.then_some(PROMOTE_HINT);
-    Ok(PlannedCommit { edit, effect, during_freeze: DuringFreeze::Waits, notes: Vec::new(), hint })
+    let is_watched = agent.manifest.at("/spec/rollout/backgroundAnalysis/0").is_some();
+    let notes = Vec::from_iter((is_watched && !has_checks).then(|| BACKGROUND_NOTE.to_owned()));
+    Ok(PlannedCommit { edit, content: None, effect, during_freeze: DuringFreeze::Waits, notes, hint })
+}
+
+/// What holds the rollout besides its pause, as the words after "waits for". A freeze is named by
+/// [`DuringFreeze`].
+fn other_hold(waits_for: &WaitsFor) -> Option<String> {
+    if let Some(problem) = &waits_for.problem {
+        return Some(format!("{} ({problem})", WaitsFor::of(WaitCause::MetricValue).what));
+    }
+    matches!(waits_for.reason, WaitCause::Pods | WaitCause::Problem).then(|| waits_for.what.clone())
 }
 
 /// What happens to the candidate after the step `number`.
@@ -104,6 +123,27 @@ mod tests {
         last.manifest.set(&["spec", "rollout", "steps"], steps);
         assert_eq!(plan(&last).unwrap().hint, None);
         assert!(effect(plan(&last)).ends_with("instead of 25% (step 3 of 3), and is then promoted"));
+        assert!(plan(&last).unwrap().notes.is_empty());
+        last.manifest.set(&["spec", "rollout", "backgroundAnalysis"], json!([{"templateName": "errors"}]));
+        assert_eq!(plan(&last).unwrap().notes, [BACKGROUND_NOTE]);
+    }
+
+    #[test]
+    fn the_effect_names_what_else_holds_the_rollout() {
+        let no_value = |reason| WaitsFor { problem: Some("errors: no data".to_owned()), ..WaitsFor::of(reason) };
+        let metric = ", but the rollout waits for a metric to have a value (errors: no data). After that,";
+        for (waits_for, expected) in [
+            (WaitsFor::of(WaitCause::Resume), ", and"),
+            (no_value(WaitCause::Resume), metric),
+            (no_value(WaitCause::MetricValue), metric),
+            (WaitsFor::of(WaitCause::Pods), ", but the rollout waits for the pods of the candidate. After that,"),
+            (WaitsFor::of(WaitCause::Problem), ", but the rollout waits for a person to solve a problem. After that,"),
+        ] {
+            let mut agent = agent_at(2);
+            agent.status.as_mut().unwrap().waits_for = Some(waits_for);
+            let effect = effect(plan(&agent));
+            assert!(effect.starts_with(&format!("the pause ends{expected} support-pack 1.1.0 gets 50%")), "{effect}");
+        }
     }
 
     #[test]

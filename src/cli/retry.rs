@@ -6,6 +6,7 @@ use crate::cli::commit::{
 };
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::decision::by_hand::{self, RemovedCandidate};
+use crate::decision::content::ContentReturn;
 use crate::object::Object;
 use crate::report::RolloutOutcome;
 use crate::settings::{Environment, GivenSettings};
@@ -45,18 +46,20 @@ fn plan(agent: &AgentInGit) -> Result<PlannedCommit, Failure> {
         let hint = "run the command again when serin status shows no rollout";
         return Err(not_ready(format!("{key} is not rolled back yet")).hint(hint));
     }
+    let content = removed_version(agent);
     let (candidate, steps) = (&edit.candidate, commit::steps(&edit.agent));
     let first = steps.first().map(|step| format!(": {step}")).unwrap_or_default();
     let effect = format!("a new rollout of {candidate} starts at step 1 of {}{first}", steps.len());
-    let notes = notes(agent, &edit.agent);
-    Ok(PlannedCommit { edit, effect, during_freeze: DuringFreeze::Waits, notes, hint: None })
+    let notes = notes(agent, &edit.agent, content.as_ref());
+    Ok(PlannedCommit { edit, content, effect, during_freeze: DuringFreeze::Waits, notes, hint: None })
 }
 
 /// Why the last candidate was rolled back. It may be another one than the last in git.
-fn notes(agent: &AgentInGit, retried: &Object) -> Vec<String> {
+fn notes(agent: &AgentInGit, retried: &Object, content: Option<&ContentReturn>) -> Vec<String> {
     let last = agent.status.as_ref().ok().and_then(|status| status.last_outcome.as_ref());
     let reason = last.and_then(|last| Some((last, last.reason.as_ref()?)));
-    let spec = Version::as_rolled_out(retried.spec(), agent.on_edit());
+    let content = content.and_then(|versions| versions.to.content().cloned());
+    let spec = Version::as_rolled_out(retried.spec(), agent.on_edit()).with_content(content);
     let digest = spec.with_candidate_of(retried).unwrap_or(spec).known_digest(&agent.key.namespace);
     let note = reason.map(|(last, reason)| match digest.is_some_and(|digest| last.rollout.is_of_other_than(&digest)) {
         false => format!("its last rollout was rolled back: {reason}"),
@@ -68,6 +71,13 @@ fn notes(agent: &AgentInGit, retried: &Object) -> Vec<String> {
     note.into_iter().collect()
 }
 
+/// The return to the version before the current one, if both include content.
+fn removed_version(agent: &AgentInGit) -> Option<ContentReturn> {
+    let (from, namespace) = (Version::of(&agent.with_settings()), agent.key.namespace.clone());
+    let earlier = agent.earlier.iter().map(Version::of).find(|earlier| !earlier.is_same(&from, &namespace));
+    Some(ContentReturn { to: earlier.filter(|earlier| earlier.content().is_some())?, from, namespace })
+}
+
 fn retry(agent: &AgentInGit) -> RemovedCandidate {
     let AgentInGit { key, manifest, earlier, status, .. } = agent;
     if !agent.rolls_out_edits() {
@@ -77,7 +87,8 @@ fn retry(agent: &AgentInGit) -> RemovedCandidate {
     if last.is_some_and(|last| last.outcome == RolloutOutcome::Promoted) {
         return RemovedCandidate::Promoted;
     }
-    match by_hand::retry_edit_with(key, manifest, earlier, agent.on_edit()) {
+    let with_content = removed_version(agent).map(|it| by_hand::retry_version(key, manifest, &it.from, &it.to));
+    match with_content.or_else(|| by_hand::retry_edit_with(key, manifest, earlier, agent.on_edit())) {
         Some(edit) => RemovedCandidate::RolledBack(edit),
         None => by_hand::retry(key, manifest, earlier),
     }

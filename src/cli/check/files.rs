@@ -14,7 +14,7 @@ use crate::git::checkout::Checkout;
 use crate::git::working_tree::{WorkingTree, WorkingTreeFiles, read_file};
 use crate::ids::TreePath;
 use crate::manifest::{Desired, LoadedFile, Schemas, SourceUsage, assemble, is_manifest};
-use crate::reconcile::source::{LoadedCommit, SourceOptions};
+use crate::reconcile::source::{LoadedCommit, SourceConfig};
 
 /// The name of stdin in reports, and its path.
 const STDIN: (&str, &str) = ("<stdin>", "/dev/stdin");
@@ -34,7 +34,7 @@ pub(super) struct CheckedFiles {
 }
 
 impl CheckedFiles {
-    pub(super) fn plain(tree: &WorkingTree, paths: &[PathBuf], options: &SourceOptions) -> Result<Self, Failure> {
+    pub(super) fn plain(tree: &WorkingTree, paths: &[PathBuf], options: &SourceConfig) -> Result<Self, Failure> {
         let (root, rules) = (tree.root().join(options.root.as_str()), &options.rules);
         let mut found = WorkingTreeFiles::default();
         for path in paths.iter().filter(|path| !is_stdin(path)) {
@@ -74,7 +74,7 @@ impl CheckedFiles {
                     usage.refuse(path);
                     continue;
                 }
-                Some(bytes) => usage.load(path, &bytes, rules, &schemas),
+                Some(bytes) => usage.load(path, &bytes, rules, &options.added, &schemas),
                 None => LoadedFile::too_large(path, rules.max_file_bytes),
             };
             files.push(usage.add(file));
@@ -102,7 +102,7 @@ impl CheckedFiles {
         })
     }
 
-    pub(super) fn built(tree: &WorkingTree, paths: &[PathBuf], options: &SourceOptions) -> Result<Self, Failure> {
+    pub(super) fn built(tree: &WorkingTree, paths: &[PathBuf], options: &SourceConfig) -> Result<Self, Failure> {
         let [directory] = paths else { return Err(one_directory()) };
         if is_stdin(directory) || directory.is_file() {
             return Err(one_directory());
@@ -112,8 +112,8 @@ impl CheckedFiles {
         let is_below = !own.is_clone() && own.root().starts_with(tree.root());
         let find = || Checkout::find(if is_below { tree.root() } else { own.root() });
         let checkout = find().map_err(repository_failure)?;
-        let options =
-            SourceOptions { root: TreePath::new(checkout.path_of(directory).unwrap_or_default()), ..options.clone() };
+        let mut options = options.clone();
+        options.root = TreePath::new(checkout.path_of(directory).unwrap_or_default());
         let earlier = commit_before(&checkout, &options).and_then(|commit| find().ok()?.at(commit.as_str()).ok());
         let loaded = load_checkout(checkout, &options)?;
         let before = earlier.and_then(|earlier| load_checkout(earlier, &options).ok());

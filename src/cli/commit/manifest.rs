@@ -3,6 +3,10 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use crate::api::Version;
+use crate::api::preset::{self, Preset};
+use crate::api::version::content::VersionContent;
+use crate::cli::commit::PlannedCommit;
 use crate::cli::commit::clone::{FileContents, UserClone, not_ready};
 use crate::cli::common::connect::repository_failure;
 use crate::cli::common::overlay::{with_build_hint, write_failure};
@@ -10,26 +14,45 @@ use crate::cli::common::selection::Selection;
 use crate::cli::exit::Failure;
 use crate::cluster::simulated::with_defaults;
 use crate::decision::by_hand::{ManualEdit, ManualOutcome, title};
+use crate::decision::content::{ContentEdit, ContentNeed, ContentReturn};
 use crate::decision::edit::{Blocked, find_object};
 use crate::decision::lost_objects::{LostObject, NeededObject, edits_of_overlay};
+use crate::git::RepositoryError;
 use crate::git::checkout::Checkout;
 use crate::ids::{AgentKey, BlobId, CommitSha, TreePath};
-use crate::manifest::{KindRule, Schemas, has_invalid_candidate};
+use crate::manifest::{KindRule, Schemas, has_invalid_candidate, users_of};
 use crate::object::{Object, ObjectKey};
 use crate::policy::{Request, Verdict};
-use crate::reconcile::source::manifest_history::restore_proven_pods;
-use crate::reconcile::source::{LoadedCommit, Source, SourceOptions};
+use crate::reconcile::source::manifest_history::{last_change, restore_proven_pods};
+use crate::reconcile::source::{LoadedCommit, Source, SourceConfig};
 use crate::rollout::RolloutState;
 use crate::settings::{Environment, GivenSettings, SettingsUse, load};
+use crate::text::some_of;
 
 pub(super) struct AgentManifest {
     pub(super) agent: AgentKey,
     pub(super) path: TreePath,
+    /// The manifest, with the preset of its source.
     pub(super) object: Object,
+    /// Whether the manifest names a preset itself.
+    has_own_preset: bool,
     /// Whether the pack of its candidate is invalid, and that of stable is valid.
     pub(super) has_invalid_candidate: bool,
     source: Source,
     loaded: Arc<LoadedCommit>,
+}
+
+/// What a commit changes besides the manifest of its agent.
+#[derive(Default)]
+pub(super) struct OtherObjects {
+    content: Vec<ContentEdit>,
+    lost: Vec<LostObject>,
+}
+
+impl OtherObjects {
+    pub(super) fn files(&self) -> impl Iterator<Item = &TreePath> {
+        self.content.iter().map(|edit| &edit.file).chain(self.lost.iter().map(|lost| &lost.file))
+    }
 }
 
 impl AgentManifest {
@@ -41,8 +64,8 @@ impl AgentManifest {
         given: &GivenSettings,
         environment: &Environment,
     ) -> Result<Self, Failure> {
-        let settings = load(None, given.clone(), environment, SettingsUse::Files).map_err(Failure::usage)?.settings;
-        let mut options = SourceOptions::new(&settings.sources[0], &settings);
+        let configured = load(None, given.clone(), environment, SettingsUse::Files).map_err(Failure::usage)?;
+        let mut options = SourceConfig::new(&configured.settings.sources[0], &configured);
         // The cluster may allow more kinds than the default, and a rollback restores those too.
         options.rules.kinds = vec![KindRule::Any];
         let (directory, default_namespace) = (options.root.clone(), options.rules.default_namespace.clone());
@@ -69,9 +92,11 @@ impl AgentManifest {
         };
         let path = manifest.file.clone();
         let contents = read(&source, &loaded.snapshot.files[&path]).await?;
-        let object = find(&path, &contents, &agent, &default_namespace)?;
+        let mut object = find(&path, &contents, &agent, &default_namespace)?;
+        let has_own_preset = Preset::in_spec(object.spec()).is_some();
+        source.added.preset.set_default(&mut object);
         let has_invalid_candidate = has_invalid_candidate(&loaded.desired, &key);
-        Ok(Self { agent, path, object, has_invalid_candidate, source, loaded })
+        Ok(Self { agent, path, object, has_own_preset, has_invalid_candidate, source, loaded })
     }
 
     /// Why a policy refuses the edited agent. `serin run` would not apply it.
@@ -89,6 +114,11 @@ impl AgentManifest {
         }
     }
 
+    /// The manifest with the settings of its source and with its content.
+    pub(super) fn as_loaded(&self) -> Arc<Object> {
+        self.loaded.manifest(&self.agent).unwrap_or_else(|| Arc::new(self.object.clone()))
+    }
+
     fn default_namespace(&self) -> &str {
         &self.source.options.rules.default_namespace
     }
@@ -98,13 +128,21 @@ impl AgentManifest {
         self.loaded.overlay.as_ref().map_or_else(|| self.path.clone(), |overlay| overlay.build.kustomization())
     }
 
-    /// The new contents of the files of the overlay, for an edit and the `lost` objects. `None`:
+    /// The new contents of the files of the overlay, for an edit and the `others`. `None`:
     /// the source is not built.
-    pub(super) fn edit_overlay(&self, edit: &ManualEdit, lost: &[LostObject]) -> Result<Option<FileContents>, Failure> {
+    pub(super) fn edit_overlay(
+        &self,
+        edit: &ManualEdit,
+        others: &OtherObjects,
+    ) -> Result<Option<FileContents>, Failure> {
         let Some(overlay) = &self.loaded.overlay else { return Ok(None) };
-        let built = overlay.build.text(&self.path).map(|text| (self.path.clone(), text.to_vec()));
-        let mut edits = self.edit(&built.into_iter().collect(), edit, &[])?;
-        edits.extend(edits_of_overlay(lost, self.default_namespace()).map_err(|it| not_ready(it.to_string()))?);
+        let content = OtherObjects { content: others.content.clone(), lost: Vec::new() };
+        let built =
+            content.files().chain([&self.path]).filter_map(|it| Some((it.clone(), overlay.build.text(it)?.to_vec())));
+        let built: FileContents = built.collect();
+        let mut edits = self.edit(&built, edit, &content)?;
+        edits.retain(|path, text| built.get(path) != Some(text));
+        edits.extend(edits_of_overlay(&others.lost, self.default_namespace()).map_err(|it| not_ready(it.to_string()))?);
         Ok(Some(overlay.write(&edits).map_err(|failure| write_failure(&failure))?.edits_since(overlay)))
     }
 
@@ -122,19 +160,27 @@ impl AgentManifest {
         Ok(found)
     }
 
-    /// The files `before` with an edit of the agent, and with the `lost` objects.
+    /// The files `before` with an edit of the agent, and with the `others`.
     pub(super) fn edit(
         &self,
         before: &FileContents,
         edit: &ManualEdit,
-        lost: &[LostObject],
+        others: &OtherObjects,
     ) -> Result<FileContents, Failure> {
         let (mut files, namespace) = (before.clone(), self.default_namespace());
         let text = before.get(&self.path).map(Vec::as_slice).unwrap_or_default();
         let found = find_object(&self.path, text, &ObjectKey::agent(&self.agent), namespace);
         let failure = |blocked: Blocked| not_ready(blocked.to_string());
-        files.insert(self.path.clone(), found.and_then(|object| object.replace(&edit.agent)).map_err(failure)?);
-        for lost in lost {
+        let mut agent = edit.agent.clone();
+        if !self.has_own_preset {
+            preset::unset(&mut agent);
+        }
+        files.insert(self.path.clone(), found.and_then(|object| object.replace(&agent)).map_err(failure)?);
+        for edit in &others.content {
+            let edited = edit.apply(files.get(&edit.file).map(Vec::as_slice).unwrap_or_default(), namespace);
+            files.insert(edit.file.clone(), edited.map_err(failure)?);
+        }
+        for lost in &others.lost {
             let restored = lost.restore(files.get(&lost.file).map(Vec::as_slice), namespace).map_err(failure)?;
             files.insert(lost.file.clone(), restored);
         }
@@ -161,17 +207,48 @@ impl AgentManifest {
         Err(not_ready(why).hint("to return to it, edit the manifest"))
     }
 
-    /// The objects that git lacks after an edit that rolls back, and notes about them.
-    pub(super) async fn lost_objects(
+    /// The edits of content, and notes about the other agents that they reach.
+    async fn content_edits(
         &mut self,
         clone: &UserClone,
-        edit: &ManualEdit,
-    ) -> Result<(Vec<LostObject>, Vec<String>), Failure> {
-        let (mut lost, mut notes) = (Vec::new(), Vec::new());
-        if edit.outcome != ManualOutcome::RolledBack {
-            return Ok((lost, notes));
+        versions: &ContentReturn,
+    ) -> Result<(Vec<ContentEdit>, Vec<String>), Failure> {
+        let (mut edits, mut notes) = (Vec::new(), Vec::new());
+        let refusal = |why: String| not_ready(why).hint("revert the commit with git");
+        for need in versions.needs(&self.loaded.desired) {
+            let (now, wanted) = match need {
+                ContentNeed::Edit { now, wanted } => (now, wanted),
+                ContentNeed::Impossible(why) => return Err(refusal(why)),
+                ContentNeed::Superseded(key) => return Err(refusal(format!("{key} has other content now"))),
+            };
+            self.deepen(clone).await?;
+            let found = self.source.earlier_content(&self.loaded.commit, wanted).await.map_err(repository_failure)?;
+            edits.push(ContentEdit::new(now, wanted, found).map_err(refusal)?);
+            let users = users_of(&self.loaded.desired, &now.key()).concat();
+            let others: Vec<&AgentKey> = users.iter().filter(|agent| **agent != self.agent).collect();
+            notes.extend(
+                (!others.is_empty()).then(|| format!("the edit of {} also reaches {}", now.key(), some_of(others))),
+            );
         }
-        for needed in NeededObject::by_rollback(&self.object, &edit.agent, &self.agent.namespace) {
+        Ok((edits, notes))
+    }
+
+    /// The content that a commit edits, the objects that git lacks after a rollback, and notes.
+    pub(super) async fn other_objects(
+        &mut self,
+        clone: &UserClone,
+        PlannedCommit { edit, content, .. }: &PlannedCommit,
+    ) -> Result<(OtherObjects, Vec<String>), Failure> {
+        let (content, mut notes) = match content {
+            Some(versions) => self.content_edits(clone, versions).await?,
+            None => Default::default(),
+        };
+        let mut lost = Vec::new();
+        if edit.outcome != ManualOutcome::RolledBack {
+            return Ok((OtherObjects { content, lost }, notes));
+        }
+        let needed = NeededObject::by_rollback(&self.object, &edit.agent, &self.agent.namespace);
+        for needed in NeededObject::with_content(needed, &content) {
             if needed.is_missing(&self.loaded.desired) {
                 self.deepen(clone).await?;
                 let found =
@@ -180,20 +257,23 @@ impl AgentManifest {
                 lost.extend(found);
             }
         }
-        Ok((lost, notes))
+        Ok((OtherObjects { content, lost }, notes))
     }
 
     /// Gets the whole history of a shallow clone. Returns whether there is more of it now.
     async fn deepen(&mut self, clone: &UserClone) -> Result<bool, Failure> {
         let has_more = clone.deepen();
         if has_more {
-            (self.source, self.loaded) = open(clone.root(), &self.loaded.commit, self.source.options.clone()).await?;
+            (self.source, self.loaded) = open(clone.root(), &self.loaded.commit, self.source.config()).await?;
         }
         Ok(has_more)
     }
 
     /// The earlier versions of the agent, newest first, up to the first one with a candidate.
     pub(super) async fn earlier_versions(&self) -> Result<Vec<Object>, Failure> {
+        if VersionContent::of(&self.as_loaded()).is_some() {
+            return self.earlier_versions_with_content().await.map_err(repository_failure);
+        }
         let paths = [self.path.clone()];
         let found = self.source.tree.earlier_versions(&self.loaded.commit, &paths).await.map_err(repository_failure)?;
         let Some(versions) = found.get(&self.path) else {
@@ -204,7 +284,8 @@ impl AgentManifest {
         for version in versions.iter().skip(1) {
             let contents = read(&self.source, &version.blob).await?;
             // An earlier version of the file may be invalid, or not have the agent.
-            let Ok(object) = find(&self.path, &contents, &self.agent, self.default_namespace()) else { continue };
+            let Ok(mut object) = find(&self.path, &contents, &self.agent, self.default_namespace()) else { continue };
+            self.source.added.preset.set_default(&mut object);
             let has_candidate = title(&object).is_some();
             earlier.push(object);
             if has_candidate {
@@ -213,12 +294,28 @@ impl AgentManifest {
         }
         Ok(earlier)
     }
+
+    /// The same for an agent that an edit of content changes too, up to the first other version.
+    async fn earlier_versions_with_content(&self) -> Result<Vec<Object>, RepositoryError> {
+        let (current, mut earlier) = (Version::of(&self.as_loaded()), Vec::new());
+        let mut commit = self.loaded.commit.clone();
+        while let Some(parent) = last_change(&self.source, &self.agent, &commit).await?.and_then(|it| it.parent) {
+            let Some(manifest) = self.source.load(&parent).await?.manifest(&self.agent) else { break };
+            earlier.push(Object::clone(&manifest));
+            if title(&manifest).is_some() || !Version::of(&manifest).is_same(&current, &self.agent.namespace) {
+                break;
+            }
+            commit = parent;
+        }
+        self.source.load(&self.loaded.commit).await?;
+        Ok(earlier)
+    }
 }
 
 /// Reads the manifests of a commit in the clone at `root`.
-async fn open(root: &Path, commit: &CommitSha, options: SourceOptions) -> Result<(Source, Arc<LoadedCommit>), Failure> {
+async fn open(root: &Path, commit: &CommitSha, options: SourceConfig) -> Result<(Source, Arc<LoadedCommit>), Failure> {
     let checkout = Checkout::find(root).and_then(|clone| clone.at(commit.as_str())).map_err(repository_failure)?;
-    let source = Source::new(options, Arc::new(checkout), Arc::new(Schemas::embedded()));
+    let source = Source::with_config(options, Arc::new(checkout), Arc::new(Schemas::embedded()));
     let loaded = source.load(commit).await.map_err(repository_failure)?;
     Ok((source, loaded))
 }

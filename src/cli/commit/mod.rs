@@ -20,6 +20,7 @@ use similar::TextDiff;
 
 use crate::api::prompt_pack::is_same_version;
 use crate::api::version::OnEdit;
+use crate::api::version::content::VersionContent;
 use crate::api::{AgentRuntime, Step};
 use crate::cli::commit::clone::PushOutcome;
 use crate::cli::commit::manifest::AgentManifest;
@@ -33,6 +34,7 @@ use crate::cli::exit::{ExitStatus, Failure};
 use crate::cli::output::{print_note, print_result};
 use crate::clock::{Clock as _, SystemClock};
 use crate::decision::by_hand::{ManualEdit, ManualOutcome, Progress, pack, title};
+use crate::decision::content::ContentReturn;
 use crate::decision::request::{abort_branch, change_branch};
 use crate::encoding::decode_lossy;
 use crate::git::checkout::{Checkout, MAIN_BRANCH};
@@ -58,8 +60,8 @@ What happens to traffic, as soon as Serin fetches the commit:
 
 By default, Serin fetches once a minute. To follow the effect, run serin wait.
 
-The commit changes the manifest, and a rollback restores deleted objects. It is made by your own git,
-with your settings, keys and hooks.";
+The commit changes the manifest, and a rollback restores edited and deleted objects. It is made by
+your own git, with your settings, keys and hooks.";
 
 /// How often a commit is made again after somebody else has pushed first.
 const MAX_ATTEMPTS: usize = 5;
@@ -120,7 +122,10 @@ pub struct CommitFlags {
 /// What a command knows about its agent.
 pub(crate) struct AgentInGit {
     pub(crate) key: AgentKey,
+    /// The manifest, with the preset of its source.
     pub(crate) manifest: Object,
+    /// The content of its versions, if they include any.
+    pub(crate) content: Option<VersionContent>,
     /// Whether the pack of its candidate is invalid, and that of stable is valid.
     pub(crate) has_invalid_candidate: bool,
     /// Earlier versions of the manifest, newest first, for commands with [`CloneDepth::All`].
@@ -169,9 +174,10 @@ impl AgentInGit {
     }
 
     /// The manifest with the settings of its source.
-    fn with_settings(&self) -> Object {
+    pub(crate) fn with_settings(&self) -> Object {
         let mut manifest = self.manifest.clone();
         manifest.set(&["metadata", "namespace"], self.key.namespace.as_str());
+        self.content.iter().for_each(|content| content.annotate(&mut manifest));
         self.on_edit().set_default(&mut manifest);
         manifest
     }
@@ -238,6 +244,8 @@ pub(crate) fn step(manifest: &Object, number: usize) -> Option<Step> {
 #[derive(Debug)]
 pub(crate) struct PlannedCommit {
     pub(crate) edit: ManualEdit,
+    /// The version whose content the objects of the agent get.
+    pub(crate) content: Option<ContentReturn>,
     /// What happens to traffic when Serin fetches the commit, as the end of a sentence.
     pub(crate) effect: String,
     /// Whether the effect waits for the end of a freeze.
@@ -277,7 +285,7 @@ pub(crate) fn run(
     let (clone, tip) = args.commit.open_clone(given, environment, depth)?;
     let given = in_clone(given, &clone, environment)?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(Failure::internal)?;
-    let (manifest, cluster, planned, message, lost, rollout) = runtime.block_on(async {
+    let (manifest, cluster, planned, message, others, rollout) = runtime.block_on(async {
         let mut manifest = AgentManifest::find(clone.root(), tip.clone(), &selection, &given, environment).await?;
         // Read the history before the status branch is fetched, because that fetch can make the
         // clone shallow.
@@ -288,6 +296,7 @@ pub(crate) fn run(
         let mut agent = AgentInGit {
             key: manifest.agent.clone(),
             manifest: manifest.object.clone(),
+            content: VersionContent::of(&manifest.as_loaded()),
             has_invalid_candidate: manifest.has_invalid_candidate,
             earlier,
             status: cluster.status_of(&manifest.agent, live, &given, environment).await,
@@ -305,22 +314,22 @@ pub(crate) fn run(
         }
         planned.edit.annotate(SystemClock.now(), agent.progress().as_ref());
         let message = agent.commit_message(&planned.edit, args.commit.message.as_deref());
-        let (lost, notes) = manifest.lost_objects(&clone, &planned.edit).await?;
+        let (others, notes) = manifest.other_objects(&clone, &planned).await?;
         planned.notes.extend(notes);
-        Ok::<_, Failure>((manifest, cluster, planned, message, lost, agent.progress().map(|it| it.rollout)))
+        Ok::<_, Failure>((manifest, cluster, planned, message, others, agent.progress().map(|it| it.rollout)))
     })?;
-    let in_overlay = manifest.edit_overlay(&planned.edit, &lost)?;
+    let in_overlay = manifest.edit_overlay(&planned.edit, &others)?;
     let edit =
-        |before: &FileContents| in_overlay.clone().map_or_else(|| manifest.edit(before, &planned.edit, &lost), Ok);
+        |before: &FileContents| in_overlay.clone().map_or_else(|| manifest.edit(before, &planned.edit, &others), Ok);
     let paths: BTreeSet<&TreePath> = match &in_overlay {
         Some(files) => files.keys().collect(),
-        None => lost.iter().map(|lost| &lost.file).chain([&manifest.path]).collect(),
+        None => others.files().chain([&manifest.path]).collect(),
     };
     let paths: Vec<TreePath> = paths.into_iter().cloned().collect();
     let check_unchanged = || paths.iter().try_for_each(|path| clone.check_unchanged(path));
     check_unchanged()?;
     let before = runtime.block_on(manifest.contents_of(&paths))?;
-    for (path, after) in edit(&before)? {
+    for (path, after) in edit(&before)?.into_iter().filter(|(path, after)| before.get(path) != Some(after)) {
         print_diff(&path, before.get(&path).map(Vec::as_slice).unwrap_or_default(), &after)?;
     }
     let aborts = rollout.as_ref().filter(|_| planned.edit.outcome == ManualOutcome::RolledBack);

@@ -44,6 +44,7 @@ pub(crate) fn agent(candidate: &str) -> AgentInGit {
     AgentInGit {
         key,
         manifest,
+        content: None,
         has_invalid_candidate: false,
         earlier: Vec::new(),
         status: Ok(status),

@@ -134,6 +134,7 @@ fn settings_of(records: &[SourceRecord], branch: Option<&str>, place: &Place) ->
                 agreed(|it| Some(it.default_namespace.clone())).filter(|it| it != "default"),
             ),
             ("sources[].onEdit", agreed(|it| it.on_edit.clone())),
+            ("sources[].preset", agreed(|it| it.preset.clone())),
             ("sources[].kinds", agreed(|it| it.kinds.clone())),
             ("sources[].serviceAccounts", agreed(|it| it.service_accounts.clone())),
         ]);

@@ -9,7 +9,7 @@ use crate::git::{Repository, RepositoryError};
 use crate::ids::CommitSha;
 use crate::manifest::{Desired, Diagnostic, Schemas, changed_in_use};
 use crate::object::{Kind, Object, ObjectKey};
-use crate::reconcile::source::{LoadedCommit, Source, SourceOptions};
+use crate::reconcile::source::{LoadedCommit, Source, SourceConfig};
 
 /// The versions that agents use at a commit.
 pub(crate) struct PublishedPacks {
@@ -30,9 +30,9 @@ impl PublishedPacks {
     pub(crate) async fn read(
         repository: Arc<dyn Repository>,
         commit: &CommitSha,
-        options: SourceOptions,
+        options: SourceConfig,
     ) -> Result<Self, RepositoryError> {
-        let source = Source::new(options, repository, Arc::new(Schemas::embedded()));
+        let source = Source::with_config(options, repository, Arc::new(Schemas::embedded()));
         let tip = source.load(commit).await?;
         Ok(Self::new(source, tip))
     }
@@ -48,7 +48,14 @@ impl PublishedPacks {
         let error = |ChangedPack { key, version, .. }: ChangedPack| {
             changed_in_use(&key, &now.objects[&key], &version.title(), &command)
         };
-        Ok(self.changed_since(now).await?.into_iter().map(error).collect())
+        let (changed, in_use_now) = (self.changed_since(now).await?, in_use(now));
+        let is_rolled_out = |changed: &ChangedPack| {
+            let edited = now.objects[&changed.key].object();
+            [&self.in_use, &in_use_now].iter().any(|packs| {
+                packs.get(&changed.key).is_some() && packs.changed_by(&changed.published, &edited).is_none()
+            })
+        };
+        Ok(changed.into_iter().filter(|changed| !is_rolled_out(changed)).map(error).collect())
     }
 
     /// The versions that `now` changes and the commit does not.
@@ -98,7 +105,7 @@ impl PublishedPacks {
                 continue;
             }
             if in_use(&before.desired).changed_by(&old, &published).is_none() {
-                // No agent used the version before this commit, so it was still a draft.
+                // The version was still a draft, or its agents have rolled the edit out.
                 break;
             }
             published = old;

@@ -5,11 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::StreamExt as _;
-use futures::stream;
+use futures::{StreamExt as _, stream};
 use serde::{Serialize, Serializer};
 
-use crate::apply::{SyncPlan, remove_additions, without_earlier_fields, write_of_edited_pods};
+use crate::apply::{SyncPlan, has_other_config_map, remove_additions, without_earlier_fields, write_of_edited_pods};
 use crate::cli::diff::object_diff::ObjectDiff;
 use crate::cluster::simulated::with_defaults;
 use crate::cluster::{Cluster, ClusterError};
@@ -186,6 +185,10 @@ async fn preview_with_pods(
     write: &Apply,
     live: Option<&Object>,
 ) -> Result<Arc<Object>, ClusterError> {
+    if live.is_some_and(|live| has_other_config_map(live, &write.object)) {
+        // The PromptPack is created again, which no dry run can show.
+        return Ok(Arc::new(write.object.clone()));
+    }
     if let Some(pods) = write_of_edited_pods(write, live) {
         let stored = preview(cluster, &pods).await?;
         if let Some(why) = PolicyReview::of(&loaded.policies, cluster, &stored, live).await.denial {

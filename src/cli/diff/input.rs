@@ -15,8 +15,8 @@ use crate::git::{Repository, RepositoryError, Revision};
 use crate::ids::{BranchName, CommitSha, SourceName};
 use crate::manifest::{Rules, Schemas};
 use crate::object::ObjectKey;
-use crate::reconcile::source::{LoadedCommit, Source, SourceOptions};
-use crate::settings::{Environment, GivenSettings, Settings, SettingsUse, SourceSettings, load};
+use crate::reconcile::source::{LoadedCommit, Source, SourceConfig, SourceOptions};
+use crate::settings::{Environment, GivenSettings, LoadedSettings, Settings, SettingsUse, SourceSettings, load};
 
 /// Where the name of the source comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -71,16 +71,16 @@ impl DiffInput {
             Some(checkout)
         };
         let settings_use = if checkout.is_some() { SettingsUse::Files } else { SettingsUse::Repository };
-        let settings = load(config.as_deref(), given, environment, settings_use).map_err(Failure::usage)?.settings;
+        let configured = load(config.as_deref(), given, environment, settings_use).map_err(Failure::usage)?;
         let named_by = match (&config, &source_name) {
             (Some(_), _) => SourceNamedBy::SettingsFile,
             (None, Some(_)) => SourceNamedBy::Flag,
             (None, None) => SourceNamedBy::Default,
         };
-        let source = source_of(&settings, config.as_deref(), source_name.as_deref())?;
+        let source = source_of(&configured.settings, config.as_deref(), source_name.as_deref())?;
         let input = match checkout {
-            Some(checkout) => Self::from_checkout(settings, source, checkout, revision.as_deref()).await,
-            None => Self::from_remote(settings, source, revision.as_deref()).await,
+            Some(checkout) => Self::from_checkout(configured, source, checkout, revision.as_deref()).await,
+            None => Self::from_remote(configured, source, revision.as_deref()).await,
         };
         Ok(Self { named_by, ..input? })
     }
@@ -101,7 +101,7 @@ impl DiffInput {
     }
 
     async fn from_checkout(
-        settings: Settings,
+        configured: LoadedSettings,
         source: SourceSettings,
         checkout: Checkout,
         revision: Option<&str>,
@@ -119,24 +119,26 @@ impl DiffInput {
             _ => "the working tree".to_owned(),
         };
         let place = format!("{at} of {}", checkout.address());
-        behind_note(&checkout, &SourceOptions::new(&source, &settings)).iter().for_each(|note| print_note(note));
+        behind_note(&checkout, &SourceOptions::new(&source, &configured.settings))
+            .iter()
+            .for_each(|note| print_note(note));
         let repository: Arc<dyn Repository> = Arc::new(checkout);
         let commit = repository.fetch().await.map_err(repository_failure)?;
-        Self::load(settings, source, repository, &commit, place, None).await
+        Self::load(configured, source, repository, &commit, place, None).await
     }
 
     async fn from_remote(
-        settings: Settings,
+        configured: LoadedSettings,
         mut source: SourceSettings,
         revision: Option<&str>,
     ) -> Result<Self, Failure> {
         if let Some(revision) = revision {
             source.revision = commit_or_branch(revision);
         }
-        let mut fetched = fetch(&settings, &source).await;
+        let mut fetched = fetch(&configured.settings, &source).await;
         if let (Err(RepositoryError::NotFound { .. }), Some(revision)) = (&fetched, revision) {
             source.revision = Revision::Tag(revision.to_owned());
-            fetched = fetch(&settings, &source).await;
+            fetched = fetch(&configured.settings, &source).await;
             if let Err(RepositoryError::NotFound { what, .. }) = &mut fetched {
                 *what = format!("branch, tag or commit {revision:?}");
             }
@@ -144,20 +146,20 @@ impl DiffInput {
         let (mirror, commit) = fetched.map_err(repository_failure)?;
         let place = format!("{} of {}", commit.short(), mirror.mirror.address());
         let repository: Arc<dyn Repository> = mirror.mirror.clone();
-        Self::load(settings, source, repository, &commit, place, Some(mirror)).await
+        Self::load(configured, source, repository, &commit, place, Some(mirror)).await
     }
 
     async fn load(
-        settings: Settings,
+        configured: LoadedSettings,
         source: SourceSettings,
         repository: Arc<dyn Repository>,
         commit: &CommitSha,
         place: String,
         mirror: Option<CommandMirror>,
     ) -> Result<Self, Failure> {
-        let options = SourceOptions::new(&source, &settings);
+        let options = SourceConfig::new(&source, &configured);
         let rules = options.rules.clone();
-        let reader = Source::new(options, Arc::clone(&repository), Arc::new(Schemas::embedded()));
+        let reader = Source::with_config(options, Arc::clone(&repository), Arc::new(Schemas::embedded()));
         let mut loaded = reader.load(commit).await.map_err(repository_failure)?;
         // The mirror of a remote is shallow, and the whole history may be large.
         if mirror.is_none() && !loaded.desired.allows_pruning() && reader.read_history().await.unwrap_or(false) {
@@ -168,7 +170,7 @@ impl DiffInput {
             directory => format!("{directory} in {place}"),
         };
         Ok(Self {
-            settings,
+            settings: configured.settings,
             source,
             named_by: SourceNamedBy::Default,
             loaded,

@@ -42,6 +42,7 @@ use crate::object::{Kind, Object, ObjectKey};
 use crate::reconcile::sync::live_reader::of_unused_kinds;
 use crate::reconcile::sync::{UNREADABLE, plan_whole, synced_kinds};
 use crate::report::AgentCondition;
+use crate::report::preset::ResolvedPreset;
 use crate::rollout::routing::owned_fields::RoutedFields;
 use crate::rollout::rules::on_edit::rolls_out_edits;
 use crate::settings::{Environment, GivenSettings, setting_flags};
@@ -151,7 +152,8 @@ async fn compare(cluster: &dyn Cluster, mut input: DiffInput, clock: &dyn Clock)
     live.notes.extend(changed.filter_map(|entry| restart_note(&loaded.desired, &entry.object)));
     live.notes.extend(pending_edits(&live.objects, &entries));
     let find = |agent: &AgentKey| live.objects.iter().find(|object| object.is_named_by(&ObjectKey::agent(agent)));
-    let note = on_edit_note(&loaded.desired, |agent| find(agent).map(|live| OnEdit::of(live)));
+    let without_preset = |live: &&Arc<Object>| ResolvedPreset::of(live).is_none();
+    let note = on_edit_note(&loaded.desired, |agent| find(agent).filter(without_preset).map(|live| OnEdit::of(live)));
     live.notes.extend(note);
     add_outlooks(cluster, input, &mut entries, &mut live, clock).await;
     let problems = loaded.desired.diagnostics.iter().filter(|problem| problem.is_error()).count();
@@ -188,7 +190,7 @@ async fn add_outlooks(
     live: &mut LiveObjects,
     clock: &dyn Clock,
 ) {
-    let after = ClusterAfterSync::new(cluster, &live.objects, &input.loaded);
+    let after = ClusterAfterSync::new(cluster, &live.objects, &input.loaded, &input.source.name);
     for entry in entries.iter_mut().filter(|entry| entry.object.kind == Kind::AGENT_RUNTIME) {
         if entry.action == SyncAction::Prune {
             entry.rollout = Some("deletes all objects of the agent".to_owned());

@@ -11,12 +11,14 @@ use serde_json::Value;
 
 use crate::api::names::APPLIED_ANNOTATION;
 use crate::api::version::Edit;
+use crate::api::version::content::VersionContent;
 use crate::api::{AgentRuntime, Version};
 use crate::apply::with_omitted_fields;
 use crate::cli::diff::input::DiffInput;
 use crate::cluster::{Cluster, ClusterError, ClusterReader};
 use crate::decision::RollbackReason;
 use crate::decision::by_hand::title;
+use crate::ids::SourceName;
 use crate::object::{Kind, Object, ObjectKey, Part};
 use crate::reconcile::agent::credential_digests::CredentialDigests;
 use crate::reconcile::agent::observe::{all_of, observe};
@@ -43,11 +45,22 @@ pub(super) struct ClusterAfterSync<'a> {
 
 impl<'a> ClusterAfterSync<'a> {
     /// `live` are the current objects of all kinds in git.
-    pub(super) fn new(cluster: &'a dyn Cluster, live: &[Arc<Object>], loaded: &LoadedCommit) -> Self {
+    pub(super) fn new(
+        cluster: &'a dyn Cluster,
+        live: &[Arc<Object>],
+        loaded: &LoadedCommit,
+        source: &SourceName,
+    ) -> Self {
         let mut objects: BTreeMap<ObjectKey, Arc<Object>> =
             live.iter().map(|object| (object.key(), Arc::clone(object))).collect();
         for (key, manifest) in &loaded.desired.objects {
             objects.entry(key.clone()).or_insert_with(|| manifest.object());
+            for item in key.as_agent().map(|_| VersionContent::of_all_versions(&manifest.object())).unwrap_or_default()
+            {
+                if let Some(original) = loaded.with_content(&item) {
+                    objects.entry(item.copy_key()).or_insert_with(|| Arc::new(item.copy_of(&original, source)));
+                }
+            }
         }
         Self { cluster, objects, kinds: synced_kinds(loaded) }
     }
@@ -158,7 +171,9 @@ fn describe(world: &World, evaluation: &Evaluation) -> String {
     if parts.is_empty() && report.state.active.is_some() {
         parts.push("continues the current rollout".to_owned());
     }
-    if parts.is_empty() {
+    let is_withdrawn = |fact: &Fact| matches!(fact, Fact::RolledBack { reason: RollbackReason::Withdrawn, .. });
+    if parts.is_empty() || evaluation.facts.iter().any(is_withdrawn) {
+        let is_idle = parts.is_empty();
         match (hash_of_stable(world, evaluation), live_hash(world)) {
             (Some(_), None) => parts.push("starts the agent".to_owned()),
             (Some(new), Some(live)) if new != live => {
@@ -166,7 +181,7 @@ fn describe(world: &World, evaluation: &Evaluation) -> String {
             }
             _ => {}
         }
-        parts.extend(report.waiting_for.clone());
+        parts.extend(report.waiting_for.clone().filter(|_| is_idle));
     }
     if parts.is_empty() {
         parts.extend(failed_condition(evaluation));

@@ -73,22 +73,22 @@ pub enum DoctorFormat {
 pub fn run(args: &DoctorArgs, given: GivenSettings, environment: &Environment) -> Result<ExitStatus, Failure> {
     let loaded = load(args.config.as_deref(), given, environment, SettingsUse::Daemon).map_err(Failure::usage)?;
     loaded.warnings.iter().for_each(|warning| print_note(&format!("warning: {warning}")));
-    let settings = loaded.settings;
+    let settings = &loaded.settings;
     let connection = connection_of(&settings.cluster)?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(Failure::internal)?;
     let report = runtime.block_on(async {
-        let published = cluster::published(&connection, &settings).await;
+        let published = cluster::published(&connection, settings).await;
         let sources = published.map(|published| published.sources).unwrap_or_default();
         let published = |source: &SourceSettings| sources.iter().find(|status| status.name == source.name);
         let repositories =
-            join_all(settings.sources.iter().map(|source| repository::check(&settings, source, published(source))));
+            join_all(settings.sources.iter().map(|source| repository::check(&loaded, source, published(source))));
         let ((cluster, agents), repositories) =
-            tokio::join!(cluster::check(&connection, args.user.as_deref(), &settings), repositories);
+            tokio::join!(cluster::check(&connection, args.user.as_deref(), settings), repositories);
         let manifests = settings.sources.iter().filter_map(published).filter_map(check_manifests);
         let (repositories, namespaces): (Vec<_>, Vec<_>) = repositories.into_iter().unzip();
         let namespaces = cluster::check_namespaces(&connection, namespaces.into_iter().flatten().collect()).await;
         let repositories = repositories.into_iter().flatten().chain(namespaces).chain(manifests);
-        let checks = cluster.into_iter().chain(repositories).chain(check_webhooks(&settings));
+        let checks = cluster.into_iter().chain(repositories).chain(check_webhooks(settings));
         let checks = checks
             .chain(images::check(&settings.images, &agents))
             .chain(settings.recipients.iter().map(check_recipient));

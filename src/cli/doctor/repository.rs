@@ -16,10 +16,10 @@ use crate::git::{NewCommit, Publication, PublishOutcome, Repository, RepositoryE
 use crate::git_host::{HostError, RequestUse};
 use crate::ids::BranchName;
 use crate::manifest::Schemas;
-use crate::reconcile::source::{Source, SourceOptions};
+use crate::reconcile::source::{Source, SourceConfig};
 use crate::reconcile::status::other_clusters::read_clusters;
 use crate::report::{DecidedDirectory, SourceStatus, rival_clusters};
-use crate::settings::{Settings, SourceSettings, WebhookSecret};
+use crate::settings::{LoadedSettings, Settings, SourceSettings, WebhookSecret};
 
 const MESSAGE: &str =
     "Check that Serin can push\n\nThis commit is from `serin doctor`, and changes no file.\n\n[skip ci]\n";
@@ -30,17 +30,18 @@ const MAX_CONFLICTS: usize = 5;
 /// Checks the repository of one source. `published` is what the running daemon says about it. Also
 /// returns the namespaces of its manifests.
 pub(super) async fn check(
-    settings: &Settings,
+    configured: &LoadedSettings,
     source: &SourceSettings,
     published: Option<&SourceStatus>,
 ) -> (Vec<DoctorCheck>, BTreeSet<String>) {
-    let about = format!("{}: ", source.name);
+    let (settings, about) = (&configured.settings, format!("{}: ", source.name));
     let mut checks = Vec::from_iter(check_credentials(source));
     let read = async {
         let opened = command_mirror(source, settings)?;
         let commit = opened.mirror.fetch().await?;
         let repository = Arc::clone(&opened.mirror);
-        let reader = Source::new(SourceOptions::new(source, settings), repository, Arc::new(Schemas::embedded()));
+        let reader =
+            Source::with_config(SourceConfig::new(source, configured), repository, Arc::new(Schemas::embedded()));
         Ok::<_, RepositoryError>((opened, reader.load(&commit).await?))
     };
     let (opened, loaded) = match read.await {

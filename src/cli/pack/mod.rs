@@ -23,7 +23,7 @@ use crate::decision::publish_pack::EditChoice;
 use crate::git::checkout::Checkout;
 use crate::ids::{AgentKey, TreePath};
 use crate::manifest::OnEdit;
-use crate::reconcile::source::SourceOptions;
+use crate::reconcile::source::SourceConfig;
 use crate::settings::{Environment, GivenSettings, SettingsUse, load, setting_flags};
 
 pub(crate) const EXAMPLES: &str = "\
@@ -132,8 +132,8 @@ pub fn run(args: &PackArgs, given: &GivenSettings, environment: &Environment) ->
         let manifests = if content::is_pack(&directory) { &environment.current_dir } else { &directory };
         given = given.with("sources[].path", checkout.path_of(manifests).unwrap_or_default());
     }
-    let settings = load(None, given.clone(), environment, SettingsUse::Files).map_err(Failure::usage)?.settings;
-    let options = SourceOptions::new(&settings.sources[0], &settings);
+    let loaded = load(None, given.clone(), environment, SettingsUse::Files).map_err(Failure::usage)?;
+    let options = SourceConfig::new(&loaded.settings.sources[0], &loaded);
     let is_built = options.rules.build.is_some();
 
     // 2. Plan the commit, and show it.
@@ -168,7 +168,7 @@ pub fn run(args: &PackArgs, given: &GivenSettings, environment: &Environment) ->
     }
     // Several overlays can have this base, so the message names no cluster and no namespace.
     let cluster = if is_built { cluster.without_name() } else { cluster };
-    let built_from = is_built.then_some(&settings.sources[0].path);
+    let built_from = is_built.then_some(&loaded.settings.sources[0].path);
     print_note(&format!("{}, {}.", args.commit.when(&cluster, DuringFreeze::Waits), effect(&planned, built_from)));
     planned.notes.iter().for_each(|note| print_note(&format!("  note: {note}")));
 

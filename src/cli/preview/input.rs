@@ -7,6 +7,8 @@ use std::sync::Arc;
 use jiff::{SignedDuration, Timestamp};
 
 use crate::api::AgentRuntime;
+use crate::api::names::CONTENT_ANNOTATION;
+use crate::api::version::content::VersionContent;
 use crate::apply::{ObjectsInUse, PackInUse};
 use crate::cli::check::{behind_note, commit_before};
 use crate::cli::common::connect::repository_failure;
@@ -23,11 +25,11 @@ use crate::cli::preview::report::Change;
 use crate::cli::status::{BranchStatuses, statuses_on_branch};
 use crate::cluster::simulated::with_defaults;
 use crate::git::checkout::Checkout;
-use crate::ids::{AgentKey, CommitSha};
-use crate::manifest::{Diagnostic, POLICY_FILE};
+use crate::ids::{AgentKey, CommitSha, TreePath};
+use crate::manifest::{Diagnostic, POLICY_FILE, restart_note};
 use crate::object::{Kind, Object, ObjectKey};
 use crate::reconcile::memory::reference_index::Referent;
-use crate::reconcile::source::SourceOptions;
+use crate::reconcile::source::SourceConfig;
 use crate::report::status::AgentStatus;
 use crate::rollout::rules::remembered;
 use crate::settings::{Environment, GivenSettings, SettingsUse, load};
@@ -43,6 +45,8 @@ pub(super) struct KnownAgents {
     pub(super) statuses: BTreeMap<AgentKey, AgentStatus>,
     /// How long the pauses in progress still take. Only a cluster knows that.
     pub(super) pauses: BTreeMap<AgentKey, SignedDuration>,
+    /// The manifests with the content that stable keeps, each with its file.
+    pub(super) proven_content: BTreeMap<AgentKey, Vec<(TreePath, Arc<Object>)>>,
     /// How old the statuses are, or why they are not known.
     pub(super) note: Option<String>,
     /// The commit of the status branch that has the statuses.
@@ -78,7 +82,7 @@ pub(super) struct PreviewedSource {
     directory: PathBuf,
     /// The top directory of the clone.
     root: PathBuf,
-    pub(super) options: SourceOptions,
+    pub(super) options: SourceConfig,
     /// Whether the user has named it. Otherwise, the cluster may know another name.
     pub(super) is_named: bool,
     /// The settings that find its status branch.
@@ -105,9 +109,9 @@ impl PreviewedSource {
         let path = clone.path_of(&directory).unwrap_or_default();
         let in_directory = of_clone.clone().with("sources[].path", path);
         let given = if config.is_some() { given } else { &in_directory };
-        let settings = load(config, given.clone(), environment, SettingsUse::Files).map_err(Failure::usage)?.settings;
-        let source = source_of(&settings, config, args.source.as_deref())?;
-        let options = SourceOptions::new(&source, &settings);
+        let loaded = load(config, given.clone(), environment, SettingsUse::Files).map_err(Failure::usage)?;
+        let source = source_of(&loaded.settings, config, args.source.as_deref())?;
+        let options = SourceConfig::new(&source, &loaded);
         // The settings file names the cluster.
         let status_branch = options.status.as_ref().filter(|_| config.is_some()).map(|(branch, _)| branch.to_string());
         let given = match status_branch {
@@ -122,7 +126,7 @@ impl PreviewedSource {
 pub(super) struct PreviewInput {
     /// The top directory of the clone.
     pub(super) root: PathBuf,
-    pub(super) options: SourceOptions,
+    pub(super) options: SourceConfig,
     before: Arc<PreviewedManifests>,
     after: PreviewedManifests,
     pub(super) known: KnownAgents,
@@ -202,11 +206,14 @@ impl PreviewInput {
         let mut problems = errors(&before, &after, &changes).await?;
         mark_refused(&mut changes, &before, &after, &problems, prune_stop.is_some());
         let agents = affected_agents(&before, &after, &changes);
+        let edited = changes.iter().filter(|(_, change)| **change == Change::Changed);
+        notes.extend(edited.filter_map(|(key, _)| restart_note(&after.loaded.desired, key)));
         for (agent, status) in known.statuses.iter_mut().filter(|(agent, _)| agents.contains(*agent)) {
             if let Some((state, manifest)) = status.state.as_mut().zip(before.object(&ObjectKey::agent(agent)))
                 && remembered::are_needed(state, &manifest)
             {
                 in_git.restore_proven_pods(agent, state).await?;
+                known.proven_content.insert(agent.clone(), in_git.proven_content(state).await?);
             }
         }
         problems.extend(warnings(&before, &after, &changes, &agents, &known.statuses));
@@ -285,7 +292,7 @@ struct Compared {
 impl Compared {
     /// Finds the commits that `--rev` names. By default, the working tree is compared with the
     /// branch that Serin follows.
-    fn find(args: &PreviewArgs, directory: &Path, options: &SourceOptions) -> Result<Self, Failure> {
+    fn find(args: &PreviewArgs, directory: &Path, options: &SourceConfig) -> Result<Self, Failure> {
         let at = |revision: Option<&str>| {
             let clone = Checkout::find(directory)?;
             if let Some(revision) = revision { clone.at(revision) } else { Ok(clone) }
@@ -339,7 +346,12 @@ impl Compared {
 /// Finds the objects that the cluster would store differently.
 fn changes(before: &PreviewedManifests, after: &PreviewedManifests) -> BTreeMap<ObjectKey, Change> {
     let (changed, removed) = after.loaded.desired.changes_since(&before.loaded.desired);
-    let stored = |object: Arc<Object>| with_defaults(Arc::unwrap_or_clone(object));
+    let stored = |object: Arc<Object>| {
+        // An edit of content is a change of that object, and not of each agent that uses it.
+        let mut object = Arc::unwrap_or_clone(object);
+        object.remove_annotation(CONTENT_ANNOTATION);
+        with_defaults(object)
+    };
     let changed = changed.into_iter().filter_map(|(key, manifest)| match before.object(key) {
         None => Some((key.clone(), Change::New)),
         Some(old) => (stored(old) != stored(manifest.object())).then(|| (key.clone(), Change::Changed)),
@@ -357,6 +369,12 @@ fn affected_agents(
     let applied = changes.iter().filter(|(_, change)| **change != Change::Refused).map(|(key, _)| key);
     let (agents, shared): (Vec<&ObjectKey>, Vec<&ObjectKey>) = applied.partition(|key| key.as_agent().is_some());
     let mut affected: BTreeSet<AgentKey> = agents.into_iter().filter_map(ObjectKey::as_agent).collect();
+    // The deletion of an object that stays in the cluster is a change of content too.
+    let (with_content, _) = after.loaded.desired.changes_since(&before.loaded.desired);
+    let content = |side: &PreviewedManifests, key| VersionContent::of(&*side.object(key)?).map(|content| content.items);
+    let with_content = with_content.into_iter().map(|(key, _)| key).filter(|key| !changes.contains_key(key));
+    affected
+        .extend(with_content.filter(|key| content(before, key) != content(after, key)).filter_map(ObjectKey::as_agent));
     let sides = [before, after];
     let shared: BTreeSet<Referent> = shared
         .into_iter()

@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
-use crate::api::names::{APPLIED_ANNOTATION, EDIT_ANNOTATION, PODS_ANNOTATION, SOURCE_LABEL, TRACKING_ANNOTATION};
+use crate::api::names::{
+    APPLIED_ANNOTATION, CONTENT_ANNOTATION, EDIT_ANNOTATION, PODS_ANNOTATION, SOURCE_LABEL, TRACKING_ANNOTATION,
+};
 use crate::api::version::{Edit, FIELDS};
 use crate::apply::{owned_fields, tracked_by};
 use crate::cli::common::connect::{connection, with_cluster_timeout};
@@ -63,7 +65,7 @@ impl LiveManifests {
         for view in agent_views(&live_agents, &live, now) {
             let agent = view.status.agent.clone();
             let is_paused = view.status.rollout.as_ref().is_some_and(|rollout| rollout.is_paused);
-            if let Some(end) = view.next.and_then(|next| next.at).filter(|_| is_paused) {
+            if let Some(end) = view.pause_ends_at.filter(|_| is_paused) {
                 agents.pauses.insert(agent.clone(), end.duration_since(now));
             }
             agents.statuses.insert(agent, view.status);
@@ -96,7 +98,7 @@ fn manifest_of(live: &Object, loaded: &LoadedCommit, all_live: &[Arc<Object>]) -
         let manifest = manifest.filter(is_applied).map(Arc::unwrap_or_clone);
         applied = manifest.or_else(|| possible_outcomes(&applied).into_iter().next()).unwrap_or(applied);
     }
-    for annotation in [TRACKING_ANNOTATION, APPLIED_ANNOTATION, EDIT_ANNOTATION, PODS_ANNOTATION] {
+    for annotation in [TRACKING_ANNOTATION, APPLIED_ANNOTATION, EDIT_ANNOTATION, PODS_ANNOTATION, CONTENT_ANNOTATION] {
         applied.remove_annotation(annotation);
     }
     if let Some(metadata) = applied.fields_mut().get_mut("metadata").and_then(Value::as_object_mut) {

@@ -7,6 +7,7 @@ use futures::FutureExt as _;
 
 use crate::api::placeholders::BuiltInArguments;
 use crate::api::prompt_pack::PromptPack;
+use crate::api::version::content::{VersionContent, references_to_content};
 use crate::apply::{CONFIRM_PRUNE, SyncPlan, stop_large_prune};
 use crate::cli::common::connect::repository_failure;
 use crate::cli::common::published_packs::PublishedPacks;
@@ -17,7 +18,7 @@ use crate::manifest::{Diagnostic, only_documents_at};
 use crate::object::{Kind, Object, ObjectKey};
 use crate::reconcile::memory::reference_index::{AgentReferences, Referent};
 use crate::reconcile::source::manifest_history::restore_proven_pods;
-use crate::reconcile::source::{LoadedCommit, Source, SourceOptions};
+use crate::reconcile::source::{LoadedCommit, Source, SourceConfig};
 use crate::rollout::RolloutState;
 use crate::rollout::rules::conversations::inputs_of;
 use crate::simulation::{FileTexts, SCHEMAS};
@@ -37,11 +38,11 @@ impl PreviewedManifests {
     /// `known`.
     pub(super) async fn load(
         repository: Arc<dyn Repository>,
-        options: &SourceOptions,
+        options: &SourceConfig,
         known: Option<&Self>,
     ) -> Result<Self, Failure> {
         let commit = repository.fetch().await.map_err(repository_failure)?;
-        let source = Source::new(options.clone(), repository, Arc::clone(&SCHEMAS));
+        let source = Source::with_config(options.clone(), repository, Arc::clone(&SCHEMAS));
         if let Some(known) = known {
             source.reuse_files(&known.source);
         }
@@ -73,7 +74,9 @@ impl PreviewedManifests {
         let mut referents = AgentReferences::of(&manifest, &RolloutState::default()).referents(&agent.namespace);
         let template = |name: &str| self.object(&ObjectKey::new(Kind::ROLLOUT_ANALYSIS, &agent.namespace, name));
         let inputs = inputs_of(&manifest, template, BuiltInArguments::with_any_versions(agent));
-        referents.extend(inputs.into_iter().map(Referent::Object));
+        let content = VersionContent::of_all_versions(&manifest).into_iter().map(|item| item.key());
+        let named = references_to_content(&manifest).map(|reference| reference.key);
+        referents.extend(inputs.into_iter().chain(content).chain(named).map(Referent::Object));
         referents
     }
 
@@ -112,8 +115,8 @@ impl PreviewedManifests {
 
     /// The versions of prompt packs that agents use.
     pub(super) fn published_packs(&self) -> PublishedPacks {
-        let Source { options, repository, .. } = &self.source;
-        let source = Source::new(options.clone(), Arc::clone(repository), Arc::clone(&SCHEMAS));
+        let repository = &self.source.repository;
+        let source = Source::with_config(self.source.config(), Arc::clone(repository), Arc::clone(&SCHEMAS));
         source.reuse_files(&self.source);
         PublishedPacks::new(source, Arc::clone(&self.loaded))
     }
@@ -135,6 +138,17 @@ impl PreviewedManifests {
     /// Finds the pods of the last proven version of an agent in the history, if it has them.
     pub(super) async fn restore_proven_pods(&self, agent: &AgentKey, state: &mut RolloutState) -> Result<(), Failure> {
         restore_proven_pods(&self.source, agent, &self.loaded.commit, state).await.map(drop).map_err(repository_failure)
+    }
+
+    /// The manifests that had the content of the last proven version, where git has other content.
+    pub(super) async fn proven_content(&self, state: &RolloutState) -> Result<Vec<(TreePath, Arc<Object>)>, Failure> {
+        let content = state.last_proven().and_then(|proven| proven.content().cloned()).unwrap_or_default();
+        let mut found = Vec::new();
+        for item in content.items.into_iter().filter(|item| self.loaded.with_content(item).is_none()) {
+            let earlier = self.source.earlier_content(&self.loaded.commit, &item).await.map_err(repository_failure)?;
+            found.extend(earlier.map(|earlier| (item.file, earlier)));
+        }
+        Ok(found)
     }
 
     /// The contents of a file.

@@ -32,6 +32,7 @@ use crate::cli::preview::simulate::{Moment, PlannedPush, PodSpeed, PreviewEvent,
 use crate::encoding::text_of;
 use crate::ids::AgentKey;
 use crate::manifest::Diagnostic;
+use crate::report::preset::ResolvedPreset;
 use crate::settings::{Environment, GivenSettings, setting_flags};
 use crate::simulation::FileTexts;
 use crate::simulation::scenario::Scenario;
@@ -181,6 +182,11 @@ fn preview_agent(input: &PreviewInput, agent: &AgentKey) -> AgentPreview {
     }
     let files = input.files_of(&agent);
     let push = planned_push(input, &agent, &files);
+    AgentPreview { preset: push.manifest().as_ref().and_then(ResolvedPreset::of), ..simulate_agent(&push) }
+}
+
+fn simulate_agent(push: &PlannedPush<'_>) -> AgentPreview {
+    let agent = push.agent.clone();
     let SimulatedOutcome { moments, message, problem } = push.simulate(PodSpeed::Fast);
     if moments.is_empty() {
         return AgentPreview::without_timeline(agent, "the agent is deleted, with its pods".to_owned());
@@ -194,7 +200,14 @@ fn preview_agent(input: &PreviewInput, agent: &AgentKey) -> AgentPreview {
     }
     let slow = push.simulate(PodSpeed::Slow);
     let end = |moments: &[Moment]| moments.last().map_or(0, |moment| moment.seconds);
-    AgentPreview { earliest_end: end(&moments), latest_end: end(&slow.moments), timeline: moments, message, agent }
+    AgentPreview {
+        earliest_end: end(&moments),
+        latest_end: end(&slow.moments),
+        timeline: moments,
+        message,
+        agent,
+        preset: None,
+    }
 }
 
 fn planned_push<'a>(
@@ -208,6 +221,7 @@ fn planned_push<'a>(
         before,
         after,
         status: input.known.statuses.get(agent),
+        proven_content: input.known.proven_content.get(agent).map_or(&[], Vec::as_slice),
         pause_left: input.known.pauses.get(agent).copied(),
         at: input.time_for(agent),
     }

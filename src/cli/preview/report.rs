@@ -10,6 +10,7 @@ use crate::cli::common::paint::Paint;
 use crate::cli::common::rollout_row::{STEP_WIDTH, header};
 use crate::cli::preview::simulate::{Moment, PreviewEvent};
 use crate::ids::AgentKey;
+use crate::report::preset::ResolvedPreset;
 use crate::simulation::indented;
 use crate::text::{counted, one_line};
 
@@ -59,6 +60,8 @@ pub(super) struct AgentPreview {
     pub(super) latest_end: i64,
     /// The last message of the agent, or why it does not change.
     pub(super) message: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) preset: Option<ResolvedPreset>,
 }
 
 impl PreviewReport {
@@ -148,14 +151,15 @@ impl Change {
 
 impl AgentPreview {
     pub(super) fn without_timeline(agent: AgentKey, message: String) -> Self {
-        Self { agent, timeline: Vec::new(), earliest_end: 0, latest_end: 0, message }
+        Self { agent, timeline: Vec::new(), earliest_end: 0, latest_end: 0, message, preset: None }
     }
 
     fn text(&self, paint: Paint) -> String {
+        let preset = self.preset.as_ref().map(|it| one_line(&format!("preset {it}")) + "\n\n").unwrap_or_default();
         if self.timeline.is_empty() {
-            return one_line(&self.message);
+            return preset + &one_line(&self.message);
         }
-        format!("{}\n{}", self.timeline(paint), self.end())
+        format!("{preset}{}\n{}", self.timeline(paint), self.end())
     }
 
     fn timeline(&self, paint: Paint) -> String {

@@ -9,18 +9,19 @@ use serde_json::json;
 
 use crate::api::duration::after;
 use crate::api::version::FIELDS;
+use crate::api::version::content::with_content_of;
 use crate::api::{AgentRuntime, AnalysisStep, Pause, Rollout, RolloutAnalysis, Step, Version};
 use crate::cli::common::rollout_row::{RolloutRow, message_of, view_of};
 use crate::cli::preview::metric::PreviewedMetric;
 use crate::clock::Clock;
 use crate::cluster::simulated::PodBehaviour;
 use crate::decision::AnalysisPlace;
-use crate::decision::edit::ObjectInFile;
+use crate::decision::edit::{ObjectInFile, find_object};
 use crate::git::simulated::LoggedCommit;
 use crate::ids::{AgentKey, CommitSha, TreePath, Weight};
 use crate::manifest::{KindRule, Rules};
 use crate::object::{Kind, Object, ObjectKey};
-use crate::reconcile::source::SourceOptions;
+use crate::reconcile::source::{SourceConfig, SourceOptions};
 use crate::report::status::AgentStatus;
 use crate::report::view::AgentView;
 use crate::rollout::{ActiveRollout, ClusterManifest, Phase, RolloutState, progress_deadline};
@@ -55,13 +56,15 @@ const NEVER: SignedDuration = SignedDuration::from_hours(24 * 365);
 pub(super) struct PlannedPush<'a> {
     pub(super) agent: &'a AgentKey,
     /// The source that the manifests belong to.
-    pub(super) options: &'a SourceOptions,
+    pub(super) options: &'a SourceConfig,
     /// The files of the branch now.
     pub(super) before: &'a FileTexts,
     /// The files after the push.
     pub(super) after: &'a FileTexts,
     /// The last known status of the agent.
     pub(super) status: Option<&'a AgentStatus>,
+    /// The manifests with the content that stable keeps instead of that in `before`.
+    pub(super) proven_content: &'a [(TreePath, Arc<Object>)],
     /// How long the pause in progress still takes, if that is known.
     pub(super) pause_left: Option<SignedDuration>,
     /// The time of the push.
@@ -140,6 +143,7 @@ impl PlannedPush<'_> {
     }
 
     fn push_to(&self, simulation: &mut Simulation) {
+        simulation.repository.refuse_pushes(None);
         simulation.push_files("after", self.before, self.after);
     }
 
@@ -151,12 +155,38 @@ impl PlannedPush<'_> {
         }
     }
 
+    /// Whether a version was rolled back, and Serin could not take it out of git.
+    fn has_rejected_edit(&self) -> bool {
+        let mut state = self.status.and_then(|status| status.state.clone()).unwrap_or_default();
+        state.forget_removed_rejections();
+        state.active.is_none() && !state.rejected.is_empty()
+    }
+
+    /// The files before an edit that is on trial. `None`: there is no such edit.
+    fn proven_files(&self) -> Option<FileTexts> {
+        let (mut files, namespace) = (self.before.clone(), &self.options.rules.default_namespace);
+        files.extend(self.proven_manifest().map(|(path, text)| (path, text.into())));
+        for (index, (file, earlier)) in self.proven_content.iter().enumerate() {
+            let replaced = files.iter().find_map(|(path, text)| {
+                let found = find_object(path, text, &earlier.key(), namespace).ok()?;
+                Some((path.clone(), found.replace(&with_content_of(found.object(), earlier)).ok()?))
+            });
+            let added = || (TreePath::new(format!("{file}.{index}.json")), json!(earlier.fields()).to_string().into());
+            let (path, text) = replaced.unwrap_or_else(added);
+            files.insert(path, text.into());
+        }
+        (files != *self.before).then_some(files)
+    }
+
     /// The file of the agent before an edit that is on trial. `None`: there is no such edit.
     fn proven_manifest(&self) -> Option<(TreePath, Vec<u8>)> {
         let state = self.status?.state.as_ref()?;
         let (path, found) = self.find_manifest(self.before)?;
         let mut agent = found.object().clone();
-        let applied = ClusterManifest::new(Arc::new(self.options.rules.translate(agent.clone())), state);
+        let applied = ClusterManifest::new(
+            Arc::new(self.options.rules.translate_with(&self.options.added, agent.clone())),
+            state,
+        );
         applied.edit?;
         Version::of(&applied.object).write(&mut agent, &FIELDS);
         agent.merge(&json!({"spec": {"rollout": {"candidate": null}}}));
@@ -168,9 +198,10 @@ impl PlannedPush<'_> {
         find_manifest(files, self.agent, &self.options.rules.default_namespace)
     }
 
-    /// The manifest of the agent after the push.
-    fn manifest(&self) -> Option<Object> {
-        self.find_manifest(self.after).map(|(_, found)| found.object().clone())
+    /// The manifest of the agent after the push, with its preset and the settings of its source.
+    pub(super) fn manifest(&self) -> Option<Object> {
+        let agent = self.find_manifest(self.after)?.1.object().clone();
+        Some(self.options.rules.translate_with(&self.options.added, agent))
     }
 
     /// How long each pod takes to become available.
@@ -195,7 +226,7 @@ impl PlannedPush<'_> {
 
 /// When the pause in progress ends, if it has a duration.
 fn end_of_pause(view: AgentView) -> Option<Timestamp> {
-    view.next?.at.filter(|_| view.status.rollout.is_some_and(|rollout| rollout.is_paused))
+    view.pause_ends_at.filter(|_| view.status.rollout.is_some_and(|rollout| rollout.is_paused))
 }
 
 struct Run<'a> {
@@ -228,7 +259,8 @@ impl<'a> Run<'a> {
             ..simulated
         };
         let status_branch = options.status.clone().map(|(branch, _)| branch);
-        let mut simulation = Simulation::new(push.at, vec![options]);
+        let config = SourceConfig { options, added: push.options.added.clone() };
+        let mut simulation = Simulation::with_configs(push.at, vec![config]);
         let mode = push.manifest().and_then(|agent| agent.text("/spec/rollout/trafficRouting/mode").map(str::to_owned));
         if mode.as_deref() == Some("mesh") {
             simulation.set_mesh(&push.agent.namespace, true);
@@ -253,11 +285,14 @@ impl<'a> Run<'a> {
         let files = push.before.iter().map(|(path, text)| (path.clone(), Some(text.to_vec())));
         let files: BTreeMap<_, _> = files.collect();
         // If an edit is on trial, stable has other versions than git.
-        if let Some((path, text)) = push.proven_manifest() {
-            let mut proven = files.clone();
-            proven.insert(path, Some(text));
-            simulation.push("proven", proven);
-            simulation.run_until(push.at + SETTLED);
+        if let Some(proven) = push.proven_files() {
+            simulation.push("proven", proven.into_iter().map(|(path, text)| (path, Some(text.to_vec()))).collect());
+            if push.has_rejected_edit() {
+                // The edit has to stay rejected, and in git.
+                simulation.repository.refuse_pushes(Some("the preview has not begun"));
+            } else {
+                simulation.run_until(push.at + SETTLED);
+            }
         }
         simulation.push("before", files);
         Self { push, simulation, longest_wait: push.longest_wait() }
@@ -379,7 +414,7 @@ impl<'a> Run<'a> {
         outcome
     }
 
-    /// The title of the version on trial, if it has other pods than stable.
+    /// The title of the version on trial, if it has other pods or other content than stable.
     fn edit_of_pods(&self) -> Option<String> {
         let rollout = active_rollout(&self.simulation, self.push.agent)?;
         let version = rollout.version().filter(|version| version.has_pods() && rollout.steps_done().is_some())?;

@@ -63,9 +63,10 @@ fn simulate_from(
     after: &FileTexts,
     pause_left: Option<SignedDuration>,
 ) -> Vec<String> {
-    let (agent, options) = (AgentKey::new("shop", "support"), source("main", ""));
+    let (agent, options) = (AgentKey::new("shop", "support"), source("main", "").into());
     let at = Timestamp::UNIX_EPOCH;
-    let push = PlannedPush { agent: &agent, options: &options, before, after, status, pause_left, at };
+    let push =
+        PlannedPush { agent: &agent, options: &options, before, after, status, proven_content: &[], pause_left, at };
     let lines = push.simulate(PodSpeed::Fast).moments.into_iter().map(|moment| match moment.event {
         PreviewEvent::Rollout(row) => format!("{}s {}", moment.seconds, row.render(Paint::Plain, 0)),
         PreviewEvent::Commit { subject, .. } => format!("{}s {subject}", moment.seconds),

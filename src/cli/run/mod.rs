@@ -15,7 +15,7 @@ use crate::clock::SystemClock;
 use crate::measure::HttpMetricSource;
 use crate::reconcile::daemon::serve::{DaemonProcess, ServeError};
 use crate::reconcile::daemon::{Daemon, StopReason};
-use crate::settings::{Environment, GivenSettings, Settings, SettingsUse, load, render_config, setting_flags};
+use crate::settings::{Environment, GivenSettings, LoadedSettings, SettingsUse, load, render_config, setting_flags};
 use crate::telemetry::{Metrics, event, start_logging};
 
 /// Flags of `serin run`.
@@ -45,15 +45,16 @@ pub fn run(args: &RunArgs, given: GivenSettings, environment: &Environment) -> R
     }
     start_logging(&loaded.settings.log).map_err(Failure::internal)?;
     loaded.warnings.iter().for_each(|warning| event::daemon::doubtful_setting(warning));
-    run_daemon(&loaded.settings, args.config.as_deref(), given, environment)
+    run_daemon(&loaded, args.config.as_deref(), given, environment)
 }
 
 fn run_daemon(
-    settings: &Settings,
+    loaded: &LoadedSettings,
     config: Option<&str>,
     given: GivenSettings,
     environment: &Environment,
 ) -> Result<ExitStatus, Failure> {
+    let settings = &loaded.settings;
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().map_err(Failure::internal)?;
     let outcome = runtime.block_on(async {
         // Installed first: without a handler, SIGHUP ends the process.
@@ -64,12 +65,13 @@ fn run_daemon(
             .with_answers(settings.answers);
         let metric_source = Arc::new(metric_source);
         let metrics = Metrics::new();
-        let process = DaemonProcess::new(settings, metric_source, metrics.clone(), Arc::new(SystemClock));
+        let process =
+            DaemonProcess::with_added(settings, &loaded.added, metric_source, metrics.clone(), Arc::new(SystemClock));
         let process = process.await.map_err(serve_failure)?;
         let terminal_closed = follow_hangups(hangups, had_terminal, Arc::clone(&process.daemon));
         let stop = stop_signal(terminal_closed)?;
         let config = config.filter(|config| !config.is_empty());
-        let watch = SettingsWatch { config, given, environment, running: settings, metrics };
+        let watch = SettingsWatch { config, given, environment, running: loaded, metrics };
         let stop = async {
             tokio::select! {
                 () = stop => StopReason::Shutdown,

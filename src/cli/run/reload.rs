@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use crate::chain::Chain;
 use crate::reconcile::daemon::serve::check_start;
-use crate::settings::{Environment, GivenSettings, Settings, SettingsUse, load};
+use crate::settings::{Environment, GivenSettings, LoadedSettings, SettingsUse, load};
 use crate::telemetry::{Metrics, event};
 
 /// How often the file is read. The kubelet updates a mounted ConfigMap about once a minute.
@@ -22,7 +22,7 @@ pub(super) struct SettingsWatch<'a> {
     pub(super) config: Option<&'a str>,
     pub(super) given: GivenSettings,
     pub(super) environment: &'a Environment,
-    pub(super) running: &'a Settings,
+    pub(super) running: &'a LoadedSettings,
     pub(super) metrics: Metrics,
 }
 
@@ -36,7 +36,8 @@ impl SettingsWatch<'_> {
         let (mut last, mut reported) = (None, Vec::new());
         loop {
             tokio::time::sleep(READ_INTERVAL).await;
-            let found = load(config, given.clone(), environment, SettingsUse::Daemon).map(|loaded| loaded.settings);
+            let found = load(config, given.clone(), environment, SettingsUse::Daemon);
+            let found = found.map(|loaded| (loaded.settings, loaded.added));
             // An editor may write a file in parts, and the first part may be valid too.
             let is_complete = last.as_ref() == Some(&found);
             let found = last.insert(found);
@@ -44,8 +45,8 @@ impl SettingsWatch<'_> {
                 continue;
             }
             let problems = match found {
-                Ok(found) if found == running => Vec::new(),
-                Ok(found) => match check_start(found, running).await {
+                Ok((settings, added)) if *settings == running.settings && *added == running.added => Vec::new(),
+                Ok((settings, _)) => match check_start(settings, &running.settings).await {
                     Ok(()) => return event::daemon::settings_changed(),
                     Err(error) => vec![Chain(&error).to_string()],
                 },

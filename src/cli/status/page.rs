@@ -117,6 +117,7 @@ fn head(view: &AgentView, now: Timestamp) -> Vec<[String; 2]> {
         let step = rollout.position().map(|position| format!(", step {position}")).unwrap_or_default();
         line("rollout", Some(format!("{}{step}, started {}", rollout.id, moment(rollout.started_at, now))));
     }
+    line("preset", status.preset.as_ref().map(ToString::to_string));
     line("commit", status.config_commit.as_ref().map(|commit| commit.short().to_owned()));
     head
 }

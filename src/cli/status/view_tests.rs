@@ -490,6 +490,7 @@ fn branch_status() -> AgentStatus {
         created_at: None,
         config_commit: Some(CommitSha::new("c".repeat(40))),
         rolls_out_edits: false,
+        preset: None,
         phase: PhaseName::Stepping,
         rollout: Some(RolloutStatus {
             id: RolloutId::new("support-3"),

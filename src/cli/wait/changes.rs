@@ -4,13 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 
+use crate::api::version::content::VersionContent;
 use crate::git::RepositoryError;
 use crate::git::checkout::Checkout;
 use crate::ids::{AgentKey, CommitSha, TreePath};
-use crate::manifest::Diagnostic;
+use crate::manifest::{Diagnostic, assemble, load_file_with};
 use crate::object::{Object, ObjectKey};
 use crate::reconcile::source::manifest_history::read_manifest;
-use crate::reconcile::source::{LoadedCommit, Source, SourceOptions};
+use crate::reconcile::source::{LoadedCommit, Source, SourceConfig};
 use crate::report::applied::SourceRecord;
 use crate::report::commit_result::CommittedChange;
 use crate::simulation::{SCHEMAS, source};
@@ -28,10 +29,14 @@ impl ManifestReader {
     /// the real ones. So this also reads manifests that the daemon would refuse.
     pub(super) fn new(clone: &Path, record: &SourceRecord, commit: &CommitSha) -> Result<Self, RepositoryError> {
         let checkout = Checkout::find(clone)?.at(commit.as_str())?.allow_missing();
-        let mut options: SourceOptions = source("default", record.path.as_str());
+        let mut options =
+            SourceConfig { options: source("default", record.path.as_str()), added: record.added_settings() };
         options.rules.build = record.build;
         options.rules.default_namespace.clone_from(&record.default_namespace);
-        Ok(Self { source: Source::new(options, Arc::new(checkout), Arc::clone(&SCHEMAS)), loaded: BTreeMap::new() })
+        Ok(Self {
+            source: Source::with_config(options, Arc::new(checkout), Arc::clone(&SCHEMAS)),
+            loaded: BTreeMap::new(),
+        })
     }
 
     async fn load(&mut self, commit: &CommitSha) -> Result<Arc<LoadedCommit>, RepositoryError> {
@@ -56,8 +61,15 @@ impl ManifestReader {
         let loaded = self.load(commit).await?;
         let built = loaded.overlay.as_ref().zip(loaded.desired.objects.get(key));
         let revealed = built.and_then(|(overlay, manifest)| overlay.follow_base(&manifest.file).ok()?);
-        Ok(revealed.map(|(_, mut agent)| {
+        let has_content = built.is_some_and(|(_, manifest)| VersionContent::of(&manifest.object()).is_some());
+        Ok(revealed.map(|(overlay, mut agent)| {
             agent.set(&["metadata", "namespace"], key.namespace.as_str());
+            if has_content {
+                let (rules, added) = (&self.source.options.rules, &self.source.added);
+                let load = |(path, text): (_, &Arc<[u8]>)| load_file_with(path, text, rules, added, &SCHEMAS);
+                let with_content = assemble(overlay.build.texts().map(load)).objects.get(key).map(|it| it.object());
+                agent = with_content.map_or(agent, Arc::unwrap_or_clone);
+            }
             agent
         }))
     }
@@ -120,6 +132,10 @@ impl ManifestReader {
                 desired.diagnostics.iter().filter_map(|it| Some((it.object.as_ref()?, loaded.file_with(it).0)));
             let is_read = |file: &TreePath| is_changed(file) && broken.iter().all(|it| it.file != *file);
             keys.extend(valid.chain(invalid).filter(|(_, file)| is_read(file)).map(|(key, _)| key.clone()));
+        }
+        if let Some(before) = &before {
+            // An edit of content changes agents in other files.
+            keys.extend(after.desired.changes_since(&before.desired).0.into_iter().map(|(key, _)| key.clone()));
         }
         if let Some(overlay) = &after.overlay {
             let hiding = after.desired.objects.iter().filter(|(_, manifest)| overlay.has_patches(&manifest.file));

@@ -156,7 +156,9 @@ impl Poll<'_> {
 }
 
 fn fetch(clone: &UserClone, patterns: &[String]) -> Result<(), Failure> {
-    clone.fetch_branches(patterns, CloneDepth::All).map_err(|why| Failure::message(ExitStatus::Unavailable, why))
+    let attempt = || clone.fetch_branches(patterns, CloneDepth::All);
+    // A fetch fails if another one in the same clone moves a branch at the same time.
+    attempt().or_else(|_| attempt()).map_err(|why| Failure::message(ExitStatus::Unavailable, why))
 }
 
 fn not_found(message: String, hint: &'static str) -> Failure {

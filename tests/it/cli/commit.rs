@@ -275,6 +275,35 @@ fn the_commands_take_the_settings_of_the_source_from_the_status_branch() {
 }
 
 #[test]
+fn the_commands_take_the_preset_of_the_source_from_the_status_branch() {
+    let team = Team::new().with_cluster("prod", "{branch: main, path: prod}");
+    let agent = "apiVersion: omnia.altairalabs.ai/v1alpha1\nkind: AgentRuntime\n\
+        metadata: {name: assistant, namespace: shop}\nspec:\n  facades: [{type: websocket}]\n  \
+        promptPackRef: {name: pack, version: 1.0.0}\n  rollout:\n    candidate:\n      \
+        promptPackRef: {name: pack, version: 2.0.0}\n";
+    team.clone.push_file(FILE, agent, "leave the steps out");
+    let lacks_steps = |arguments: &[&str]| {
+        let output = team.serin(arguments);
+        (output.stdout + &output.stderr).contains("spec.rollout.steps")
+    };
+    let abort = ["abort", "shop/assistant", "--dry-run"];
+    assert!(lacks_steps(&abort) && lacks_steps(&["check"]) && !lacks_steps(&["check", "--preset", "safe"]));
+
+    let serin = team.colleague();
+    serin.git(&["switch", "--quiet", "serin/status/prod"]);
+    serin.write("_sources/a.yaml", "version: 1\nbranch: main\npath: prod\ndefaultNamespace: shop\npreset: safe\n");
+    serin.write("shop/assistant/status.yaml", "version: 1\nagent: {namespace: shop, name: assistant}\nphase: idle\n");
+    serin.commit("status");
+    serin.git(&["push", "--quiet", "origin", "serin/status/prod"]);
+    assert!(!lacks_steps(&abort) && !lacks_steps(&["check"]) && lacks_steps(&["check", "--preset", "none"]));
+
+    let output = team.serin(&["abort", "shop/assistant", "--yes"]);
+    assert_eq!(output.code, 0, "{}", output.stderr);
+    let aborted = team.clone.read(FILE);
+    assert!(aborted.contains("version: 1.0.0") && !aborted.contains("rollout:"), "{aborted}");
+}
+
+#[test]
 fn a_pull_request_may_go_to_any_branch() {
     let team = Team::new().with_cluster("prod", "{branch: production, path: prod}");
     team.clone.git(&["switch", "--quiet", "--create", "stop"]);

@@ -5,6 +5,7 @@ use std::process::Command;
 
 use crate::cli::program::{Output, serin_in, serin_with};
 use crate::support::git_clone::{Clone, hermetic_git};
+use crate::support::manifests::without_preset;
 use crate::support::process::scratch;
 
 /// Pushes the example, with these replacements in all files.
@@ -66,7 +67,7 @@ fn findings_are_at_the_files_that_people_edit() {
     assert!(succeeds(&clone, "check prod").contains("3 objects"));
     for (file, from, to, expected) in [
         ("prod/assistant.yaml", "replicas", "replicsa", "prod/assistant.yaml:7:"),
-        ("base/assistant.yaml", "setWeight: 50", "setWeight: 500", "base/assistant.yaml:25:20: spec.rollout.steps[0]"),
+        ("base/assistant.yaml", "setWeight: 50", "setWeight: 500", "base/assistant.yaml:23:20: spec.rollout.steps[0]"),
         ("prod/kustomization.yaml", "namespace: shop", "namespace: Shop_1", "prod/kustomization.yaml:1:"),
         ("prod/kustomization.yaml", "namespace: shop", "images: [{name: a, newTag: 1.10}]", "the number in quotes"),
         ("base/prompts/1.0.0/pack.json", "system_template", "template", "base/prompts/1.0.0/pack.json:7:"),
@@ -184,6 +185,7 @@ fn a_published_version_is_in_the_kustomization_and_can_be_previewed() {
 #[ignore = "needs kustomize"]
 fn commands_change_only_the_overlay() {
     let clone = example();
+    clone.write("base/assistant.yaml", &without_preset(&clone.read("base/assistant.yaml")));
     edit(&clone, "base/assistant.yaml", "    serin.dev/on-edit: rollout-all\n", "");
     clone.commit("use candidates");
     clone.push();

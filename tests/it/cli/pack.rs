@@ -9,6 +9,7 @@ use serde_json::json;
 
 use crate::cli::program::{Output, in_clone, run, serin_in};
 use crate::support::git_clone::{Clone, hermetic_git};
+use crate::support::manifests::without_preset;
 use crate::support::process;
 
 const PACK: &str = "prod/support-pack-1.0.0.yaml";
@@ -23,7 +24,7 @@ struct Team {
 fn example(name: &str) -> String {
     let path = format!("{}/examples/quickstart/{name}", env!("CARGO_MANIFEST_DIR"));
     // Most tests are about candidates.
-    fs::read_to_string(path).unwrap().replace("on-edit: rollout-all", "on-edit: rollout")
+    without_preset(&fs::read_to_string(path).unwrap()).replace("on-edit: rollout-all", "on-edit: rollout")
 }
 
 /// The example with another prompt.
@@ -518,6 +519,7 @@ fn an_agent_whose_edits_are_rolled_out_can_get_the_version_in_its_spec() {
         ("serin.dev/on-edit: rollout-all", &[][..], true, ""),
         ("serin.dev/on-edit: rollout", &["--as-edit"], true, ""),
         ("team: support", &["--on-edit", "rollout-all"], true, ""),
+        ("team: support", &["--preset", "safe"], true, ""),
         ("serin.dev/on-edit: rollout", &[], false, ""),
         ("serin.dev/on-edit: apply", &["--as-edit"], false, "gets a candidate: an edit would skip its steps"),
     ] {

@@ -8,7 +8,7 @@ use serde_json::Value;
 use crate::cli::program::{Output, in_clone, run, serin_in};
 use crate::support::control_plane::User;
 use crate::support::git_clone::{Clone, hermetic_git};
-use crate::support::manifests::Manifest;
+use crate::support::manifests::{Manifest, config_map, without_preset};
 use crate::support::process::{self, Running};
 use crate::support::site::{AGENT, AGENT_FILE, Site};
 use crate::support::until;
@@ -116,6 +116,7 @@ fn a_change_that_a_policy_denies_starts_no_rollout() {
 #[test]
 fn a_change_of_a_prompt_in_use_is_reported() {
     let clone = quickstart();
+    clone.push_file("agent.yaml", &without_preset(&clone.read("agent.yaml")), "no preset");
     clone.write(
         "support-pack-1.0.0.yaml",
         &clone.read("support-pack-1.0.0.yaml").replace("You answer", "You kindly answer"),
@@ -265,4 +266,22 @@ fn a_preview_needs_a_clone_and_a_known_revision() {
     assert!(bare.code == 3 && bare.stderr.contains("has no working tree"), "{}", bare.stderr);
     let unknown = serin_in(clone.directory(), &["preview", "--rev", "main..nowhere"]);
     assert!(unknown.code == 3 && unknown.stderr.contains("revision \"nowhere\" not found"), "{}", unknown.stderr);
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_config_map_that_pods_name_is_added_without_steps_and_deleted_with_them() {
+    let clone = quickstart();
+    let reference = "  podOverrides: { extraEnvFrom: [{ configMapRef: { name: more, optional: true } }] }\n  rollout:";
+    clone.push_file("agent.yaml", &clone.read("agent.yaml").replace("  rollout:", reference), "read more");
+    clone.write("more.yaml", &config_map("quickstart", "more", "a"));
+    let Output { stdout, stderr, .. } = serin_in(clone.directory(), &["check"]);
+    let said = stdout + &stderr;
+    assert!(said.contains("the new content of ConfigMap quickstart/more reaches all pods without steps"), "{said}");
+
+    clone.commit("add more");
+    clone.push();
+    clone.git(&["rm", "--quiet", "more.yaml"]);
+    let Output { stdout, stderr, .. } = serin_in(clone.directory(), &["preview"]);
+    assert!(stdout.contains("ConfigMap more removed from git"), "{stdout}{stderr}");
 }

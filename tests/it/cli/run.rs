@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::support::git_clone::hermetic_git;
+use crate::support::git_clone::{Clone, hermetic_git};
+use crate::support::manifests::Manifest;
 use crate::support::process::{Running, free_port, scratch, wait_for_port};
 use crate::support::until;
 
@@ -87,4 +88,29 @@ async fn a_second_daemon_with_the_same_mirror_or_port_exits_with_2() {
         assert_eq!(second.exit_status().unwrap().code(), Some(2), "{log}");
         assert!(log.contains(problem), "{log}");
     }
+}
+
+#[tokio::test]
+#[ignore = "slow"]
+async fn a_daemon_takes_over_a_new_preset_in_its_settings_file() {
+    let directory = scratch("preset");
+    let (repo, file) = (repository(&directory), directory.join("serin.yaml"));
+    let clone = Clone::of(repo.to_str().unwrap());
+    clone.push_file("agent.yaml", &Manifest::new(&["100"]).render("shop"), "add the agent");
+    let write = |preset: &str| {
+        let source = format!("{{name: a, repo: {}, preset: {preset}}}", repo.display());
+        let general = "clusterName: c\nlisten: none\nmirrorDir: mirrors\nstatusBranch: {interval: 1s}";
+        std::fs::write(&file, format!("{general}\nsources: [{source}]\n")).unwrap();
+    };
+    let record = || {
+        let shown = hermetic_git().arg("-C").arg(&repo).args(["show", "serin/status/c:_sources/a.yaml"]).output();
+        String::from_utf8(shown.unwrap().stdout).unwrap()
+    };
+    write("none");
+    let arguments = ["run", "--simulate", "--config", file.to_str().unwrap()].map(str::to_owned);
+    let _daemon = Running::start(Path::new(SERIN), &arguments, directory.join("log"));
+    until("the source has a record", || async { !record().is_empty() }).await;
+    assert!(!record().contains("preset"));
+    write("safe");
+    until("the record has the preset", || async { record().contains("preset: safe") }).await;
 }

@@ -194,7 +194,7 @@ async fn the_role_has_exactly_the_permissions_that_serin_uses() {
         let text = text.replace("namespace: quickstart", &format!("namespace: {namespace}"));
         // Other tests slow the machine down, so the deadline must be long.
         let text = text.replace("progress-deadline: 5s", "progress-deadline: 10m");
-        clone.write(name, &text.replace("mode: replicaWeighted", "mode: mesh"));
+        clone.write(name, &text.replace("    steps:", "    trafficRouting: { mode: mesh }\n    steps:"));
     }
     let provider = "\n  providers: [{name: default, providerRef: {name: other}}]\n  runtime:\n";
     clone.write("agent.yaml", &clone.read("agent.yaml").replace("\n  runtime:\n", provider));

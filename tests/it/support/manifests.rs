@@ -155,3 +155,11 @@ pub(crate) fn pack(namespace: &str, version: &str) -> String {
          \x20     name: {name}\n"
     )
 }
+
+/// An example with the settings that its preset stands for, but whose versions include no content.
+pub(crate) fn without_preset(example: &str) -> String {
+    let Some(preset) = example.lines().find(|line| line.contains("preset: safe")) else { return example.to_owned() };
+    example
+        .replace(preset, "    trafficRouting:\n      mode: replicaWeighted\n    rollback:\n      mode: automatic")
+        .replacen("  annotations:\n", "  annotations:\n    serin.dev/on-edit: rollout-all\n", 1)
+}
