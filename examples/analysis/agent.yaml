@@ -7,7 +7,6 @@ metadata:
   namespace: quickstart
   annotations:
     owner: support-team
-    serin.dev/on-edit: rollout-all
 spec:
   facades:
     - type: websocket
@@ -23,8 +22,7 @@ spec:
   runtime:
     replicas: 4
   rollout:
-    trafficRouting:
-      mode: replicaWeighted
+    preset: safe # each edit goes through the steps, and is reverted in git if it fails
     steps:
       - setWeight: 25
       - pause: { duration: 5m } # so that the metrics below are only about this candidate
@@ -40,5 +38,3 @@ spec:
       - analysis:
           templateName: answer-quality
       - setWeight: 100
-    rollback:
-      mode: automatic # without this, the rollout stays at a failed analysis

@@ -5,8 +5,6 @@ metadata:
   name: support-agent
   namespace: quickstart
   annotations:
-    # Another version in the spec is rolled out step by step. If it fails, Serin reverts it.
-    serin.dev/on-edit: rollout-all
     # A fixed answer instead of a model, so that you need no key. For a model, see ../analysis.
     omnia.altairalabs.ai/mock-provider: "true"
 spec:
@@ -21,13 +19,10 @@ spec:
   runtime:
     replicas: 4
   rollout:
-    trafficRouting:
-      mode: replicaWeighted # 25 % of the traffic means 25 % of the pods
+    preset: safe # each edit goes through the steps, and is reverted in git if it fails
     steps:
       - setWeight: 25
       - pause: { duration: 2s } # use minutes or hours in production
       - setWeight: 50
       - pause: { duration: 2s }
       - setWeight: 100
-    rollback:
-      mode: automatic

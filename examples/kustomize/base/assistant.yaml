@@ -3,7 +3,6 @@ kind: AgentRuntime
 metadata:
   name: assistant
   annotations:
-    serin.dev/on-edit: rollout-all
     serin.dev/progress-deadline: 2m
     # A fixed answer instead of a model, so that you need no key.
     omnia.altairalabs.ai/mock-provider: "true"
@@ -19,11 +18,8 @@ spec:
   runtime:
     replicas: 2
   rollout:
-    trafficRouting:
-      mode: replicaWeighted
+    preset: safe # each edit goes through the steps, and is reverted in git if it fails
     steps:
       - setWeight: 50
       - pause: { duration: 2s } # use minutes or hours in production
       - setWeight: 100
-    rollback:
-      mode: automatic

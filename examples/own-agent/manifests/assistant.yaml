@@ -1,5 +1,5 @@
-# To roll out another prompt, change the version to 1.1.0 and push. To roll out other code, change the
-# image. To roll out another model, add a Provider and name it below.
+# To start a rollout, edit the image, the prompt in pack-1.0.0.yaml or the model in provider.yaml, and
+# push. To roll out another version of the pack, change `version` to 1.1.0.
 apiVersion: omnia.altairalabs.ai/v1alpha1
 kind: AgentRuntime
 metadata:
@@ -7,7 +7,6 @@ metadata:
   namespace: shop
   annotations:
     owner: team-shop
-    serin.dev/on-edit: rollout-all
 spec:
   facades:
     - type: custom
@@ -32,8 +31,7 @@ spec:
       requests: { cpu: 50m, memory: 64Mi }
       limits: { memory: 256Mi }
   rollout:
-    trafficRouting:
-      mode: replicaWeighted
+    preset: safe # each edit goes through the steps, and is reverted in git if it fails
     steps:
       - setWeight: 0
       - analysis:
@@ -47,5 +45,3 @@ spec:
       - analysis:
           templateName: assistant-error-rate
       - setWeight: 100
-    rollback:
-      mode: automatic
