@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use super::support::installation::Installation;
 use super::support::outside::{BROKEN_MODEL, CHAT, Exchange, Question, Traffic, assert_none_failed, read_answer};
 use super::support::prometheus;
+use crate::cli::program::serin_in;
 use crate::support::site::{AGENT, AGENT_FILE, CANDIDATE};
 
 /// The steps that test conversations.
@@ -88,7 +89,7 @@ async fn a_bad_image_is_rolled_back_in_a_pause_and_a_good_one_is_promoted_withou
         site.clone.read(AGENT_FILE).replace("own-agent:1.0.0", "own-agent:1.0.0 # renovate: datasource=docker");
     let (head, _) = manifest.split_once("    steps:").unwrap();
     let rollout = "    backgroundAnalysis: [{ templateName: assistant-error-rate }]\n    \
-                   steps: [{ setWeight: 25 }, { pause: {} }, { setWeight: 100 }]\n    rollback: { mode: automatic }\n";
+                   steps: [{ setWeight: 25 }, { pause: {} }, { setWeight: 100 }]\n";
     let good = format!("{head}{rollout}");
     site.clone.push_file(AGENT_FILE, &good, "watch all rollouts");
 
@@ -160,6 +161,49 @@ async fn a_prompt_that_forgets_the_refund_rule_is_rolled_back_before_a_user_gets
 
     let message = format!("{}/assistant: the tests are valid, and a pod responds", site.namespace);
     assert_eq!(site.doctor("conversations"), [("ok".to_owned(), message)]);
+}
+
+#[tokio::test]
+#[ignore = "needs a node"]
+async fn a_prompt_and_a_model_that_are_edited_in_place_fail_no_request() {
+    let shop = Shop::open_with("in-place", &[]).await;
+    let site = &shop.site;
+    let old = Question { prompt: prompt("1.0.0"), model: "gpt-4o-mini".into(), key: "small".into(), tools: vec![] };
+    let new = Question { prompt: old.prompt.replace("Be brief", "Be kind"), ..old.clone() };
+    shop.until_all_answers_are("1.0.0", &old).await;
+    let traffic = shop.keep_posting(&[chat("hello"), streamed("hello")]).await;
+    let edit = |file: &str, from: &str, to: &str| {
+        site.clone.push_file(file, &site.clone.read(file).replace(from, to), to);
+    };
+
+    // 1. A pod of stable that starts during the rollout gets the old prompt.
+    edit("agents/pack-1.0.0.yaml", "Be brief", "Be kind");
+    site.until_step(3).await;
+    site.delete("pods", site.ready_pods().await.0[0]["metadata"]["name"].as_str().unwrap()).await;
+    for (step, weight) in [(3, 25), (6, 50)] {
+        site.until_step(step).await;
+        assert_eq!(shop.sample().await, [(Some(old.clone()), 100 - weight), (Some(new.clone()), weight)]);
+        shop.end_pause("success").await;
+    }
+    shop.until_all_answers_are("1.0.0", &new).await;
+
+    // 2. The model does not exist.
+    site.clone.pull();
+    let good = site.clone.read("agents/provider.yaml");
+    edit("agents/provider.yaml", "gpt-4o-mini", BROKEN_MODEL);
+    let waited = serin_in(site.clone.directory(), &["wait", "--timeout", "3m"]);
+    assert_eq!(waited.code, 1, "{}{}", waited.stdout, waited.stderr);
+    let message = site.until_rollback().await;
+    assert!(message.contains("model broken (was gpt-4o-mini)") && message.contains("smoke"), "{message}");
+    assert_eq!((site.server_file("agents/provider.yaml"), site.decisions().len()), (good, 1));
+    shop.until_all_answers_are("1.0.0", &new).await;
+
+    let exchanges = traffic.finish().await;
+    let failed = Vec::from_iter(exchanges.iter().filter(|it| answer(it).is_none()));
+    assert!(failed.is_empty(), "{} of {} requests failed: {failed:#?}", failed.len(), exchanges.len());
+    let broken = Question { model: BROKEN_MODEL.into(), ..new.clone() };
+    assert_eq!(site.outside.questions().await, BTreeSet::from([old, new, broken]));
+    println!("{} requests", exchanges.len());
 }
 
 #[tokio::test]

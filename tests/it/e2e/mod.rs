@@ -5,6 +5,7 @@ mod analysis;
 mod by_hand;
 pub(crate) mod cohorts;
 mod commands;
+mod content;
 mod daemon;
 mod edits;
 mod external;

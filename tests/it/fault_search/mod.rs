@@ -1,7 +1,7 @@
 //! The fault search: whole rollouts in a simulation, with random faults, and invariants that are
 //! checked after each reconcile. One seed makes one reproducible run.
 //!
-//! Run it with `cargo test --release --test it no_fault_breaks -- --ignored --nocapture`:
+//! Run it with `cargo test --release --test it no_fault_ -- --ignored --nocapture`:
 //!
 //! * `SEEDS=70000` runs a million rollouts.
 //! * `FIRST=70000` starts at this seed.
@@ -9,6 +9,7 @@
 
 mod agent_invariants;
 mod at_rest;
+mod content;
 mod desired;
 mod driver;
 mod faults;
