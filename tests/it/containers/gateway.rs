@@ -37,6 +37,8 @@ spec:
 
 fn push(site: &Installation, manifest: &Manifest, gateway: &str) -> String {
     let text = manifest.render(&site.namespace).replace("type: websocket", "type: custom");
+    // Without a request, a pod gets almost nothing of a busy processor, and fails its probes.
+    let text = text.replacen("  runtime:\n", "  runtime:\n    resources: { requests: { cpu: 50m } }\n", 1);
     let text = text.replacen("  promptPackRef:", &FRAMEWORK.replace("IMAGE", TOOLS_IMAGE), 1);
     site.clone.push_file(
         AGENT_FILE,
