@@ -6,7 +6,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use reqwest::dns::Resolve;
 use reqwest::header::CONTENT_TYPE;
-use reqwest::{Client, RequestBuilder, StatusCode, Url};
+use reqwest::{Client, RequestBuilder, Response, StatusCode, Url};
 use rustls::ClientConfig;
 use serde_json::Value;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -141,8 +141,12 @@ impl HttpResponse {
 }
 
 /// Sends a request, and reads the response.
-pub(super) async fn exchange(request: RequestBuilder) -> Result<HttpResponse, String> {
-    let response = request.send().await.map_err(|error| cause(&error))?;
+async fn exchange(request: RequestBuilder) -> Result<HttpResponse, String> {
+    read(request.send().await.map_err(|error| cause(&error))?).await
+}
+
+/// Reads a response to its end.
+pub(super) async fn read(response: Response) -> Result<HttpResponse, String> {
     let content_type = response.headers().get(CONTENT_TYPE).and_then(|kind| kind.to_str().ok());
     let (status, content_type) = (response.status(), content_type.unwrap_or("unknown").to_owned());
     let body = http::read_body(response, MAX_BODY).await.map_err(|error| cause(&error))?;

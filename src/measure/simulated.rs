@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
 
 use async_trait::async_trait;
 use parking_lot::Mutex;
@@ -43,7 +42,7 @@ struct ScriptedAgent(AnswerScript, AgentSide);
 #[async_trait]
 impl Respondent for ScriptedAgent {
     async fn converse(&self, _id: &str, turns: &[TestTurn]) -> Result<Vec<Answer>, String> {
-        let answer = |turn: &TestTurn| Answer { text: (self.0)(self.1, &turn.message), latency: Duration::ZERO };
+        let answer = |turn: &TestTurn| Answer::from((self.0)(self.1, &turn.message));
         Ok(turns.iter().map(answer).collect())
     }
 }

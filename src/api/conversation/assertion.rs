@@ -6,6 +6,7 @@ use std::time::Duration;
 use serde::de::IgnoredAny;
 use serde_json::Value;
 
+use super::Answer;
 use super::field::{MAX_QUOTED, TestField, TestsError};
 use super::pattern::{Dialect, Pattern, is_space};
 use super::variables::{TestVariables, within_limit};
@@ -36,14 +37,6 @@ const MAX_VALUES: usize = 100;
 
 /// The greatest weight, and the longest latency in milliseconds.
 const MAX_NUMBER: f64 = 1_000_000.0;
-
-/// The reply of an agent to one message.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Answer {
-    pub(crate) text: String,
-    /// The time from the message to the end of the answer.
-    pub(crate) latency: Duration,
-}
 
 /// An entry of `assert`.
 #[derive(Clone, Debug, PartialEq)]

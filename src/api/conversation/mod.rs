@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `cases` | reads the tests, in the form of Serin and in that of promptfoo |
 //! | `protocol` | how Serin talks to the agent |
+//! | `answer` | what the agent has said and done |
 //! | `assertion` | what an answer has to meet |
 //! | `pattern` | regular expressions of JavaScript |
 //! | `variables` | `vars` and `{{name}}` of promptfoo |
@@ -12,6 +13,7 @@
 //! | `field` | a value with its file and path, for errors |
 //! | `judge` | the Provider that grades answers |
 
+mod answer;
 mod assertion;
 mod cases;
 mod field;
@@ -33,7 +35,8 @@ use crate::api::facade::{facade_type, primary_facade};
 use crate::api::metric_providers::{MetricProvider, MetricQuery};
 use crate::object::{Kind, Object, ObjectKey, non_null};
 
-pub(crate) use assertion::{Answer, Grade, Judgement};
+pub(crate) use answer::Answer;
+pub(crate) use assertion::{Grade, Judgement};
 pub(crate) use cases::{TestCase, TestTurn, included_files, read_file, read_inline};
 pub(crate) use field::TestsError;
 pub(crate) use judge::{JudgeApi, JudgeModel};
@@ -103,7 +106,9 @@ impl ConversationQuery {
             (None, "websocket") => Ok(ChatProtocol::WebSocket),
             (None, "rest") => Ok(ChatProtocol::Rest),
             (None, "custom") => Ok(ChatProtocol::OpenAi),
-            (None, _) => Err("test conversations need a facade of the type websocket, rest or custom".to_owned()),
+            (None, _) => {
+                Err("test conversations need `protocol`, or a facade of the type websocket, rest or custom".to_owned())
+            }
         }
     }
 
@@ -172,9 +177,7 @@ impl SpecReader {
         Some(ConversationQuery {
             judge: non_null(value, "/judge").map(|_| self.name(path, value, "/judge/providerRef/name")),
             secret: non_null(value, "/secretRef").map(|_| self.name(path, value, "/secretRef/name")),
-            protocol: self
-                .choice(field("protocol"), value.get("protocol"), protocol::PROTOCOLS)
-                .and_then(|read| read(self, path, value)),
+            protocol: self.protocol(path, value),
             path: url_path,
             model: text(value, "/model"),
             concurrency: self.bounded(field("concurrency"), concurrency, DEFAULT_CONCURRENCY, MAX_CONCURRENCY)?,

@@ -13,17 +13,45 @@ pub(crate) enum ChatProtocol {
     Rest,
     /// OpenAI-compatible chat completions.
     OpenAi,
+    /// The same, with `stream: true` in each request.
+    OpenAiStream,
+    /// JSON-RPC of the Agent2Agent protocol.
+    A2a(A2aVersion),
+}
+
+/// `a2a.version`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum A2aVersion {
+    V1_0,
+    V0_3,
 }
 
 /// Reads the settings of a protocol from the path and the value of `provider.conversation`.
 type ReadProtocol = fn(&mut SpecReader, &str, &Value) -> Option<ChatProtocol>;
 
 /// The values of `protocol`.
-pub(super) const PROTOCOLS: &[(&str, ReadProtocol)] = &[
+const PROTOCOLS: &[(&str, ReadProtocol)] = &[
     ("websocket", |_, _, _| Some(ChatProtocol::WebSocket)),
     ("rest", |_, _, _| Some(ChatProtocol::Rest)),
-    ("openai", |_, _, _| Some(ChatProtocol::OpenAi)),
+    ("openai", |_, _, value| {
+        Some(if value["openai"]["stream"] == true { ChatProtocol::OpenAiStream } else { ChatProtocol::OpenAi })
+    }),
+    ("a2a", |reader, path, value| {
+        let versions = [("1.0", A2aVersion::V1_0), ("0.3", A2aVersion::V0_3)];
+        let version = reader.choice(format!("{path}.a2a.version"), value["a2a"].get("version"), &versions);
+        Some(ChatProtocol::A2a(version.unwrap_or(A2aVersion::V1_0)))
+    }),
 ];
+
+impl SpecReader {
+    /// `protocol` of the `provider.conversation` at `path`, with its block of settings.
+    pub(super) fn protocol(&mut self, path: &str, value: &Value) -> Option<ChatProtocol> {
+        for (name, _) in PROTOCOLS.iter().filter(|(name, _)| !value[name].is_null() && value["protocol"] != *name) {
+            self.error(format!("{path}.{name}"), format!("has no effect without `protocol: {name}`"));
+        }
+        self.choice(format!("{path}.protocol"), value.get("protocol"), PROTOCOLS)?(self, path, value)
+    }
+}
 
 impl ChatProtocol {
     /// The default of `path`.
@@ -31,7 +59,8 @@ impl ChatProtocol {
         match self {
             Self::WebSocket => "/ws".to_owned(),
             Self::Rest => format!("/functions/{agent}"),
-            Self::OpenAi => "/v1/chat/completions".to_owned(),
+            Self::OpenAi | Self::OpenAiStream => "/v1/chat/completions".to_owned(),
+            Self::A2a(_) => "/".to_owned(),
         }
     }
 }

@@ -42,7 +42,7 @@ pub(super) fn endpoint(
             .ok()
             .filter(|it| it.origin() == url.origin())
             .ok_or("the template has an invalid `path`")?;
-    } else if path.ends_with("/v1") && protocol == ChatProtocol::OpenAi {
+    } else if path.ends_with("/v1") && matches!(protocol, ChatProtocol::OpenAi | ChatProtocol::OpenAiStream) {
         url.set_path(&format!("{path}/chat/completions"));
     }
     AgentEndpoint::at(url, EndpointSettings::new(query, protocol, name, Arc::clone(credentials)))

@@ -7,14 +7,13 @@ use std::time::Duration;
 use async_trait::async_trait;
 use reqwest::{Client, ClientBuilder, Method, RequestBuilder, StatusCode, Url};
 use rustls::ClientConfig;
-use serde_json::Value;
 use tokio::time::{Instant, timeout};
 
 use super::protocols;
 use crate::api::ConversationQuery;
 use crate::api::conversation::{Answer, ChatProtocol, TestTurn};
 use crate::measure::Credentials;
-use crate::measure::client::{cause, exchange};
+use crate::measure::client::cause;
 use crate::{http, tls};
 
 /// Carries the id of a test conversation, so that an agent can avoid calling its real tools.
@@ -120,8 +119,8 @@ impl AgentEndpoint {
         let mut answers = Vec::new();
         for turn in turns {
             let start = Instant::now();
-            let text = session.say(&line, turn).await?;
-            answers.push(Answer { text: within_limit(text)?, latency: start.elapsed() });
+            let answer = session.say(&line, turn).await?;
+            answers.push(Answer { text: within_limit(answer.text)?, latency: start.elapsed() });
         }
         session.close().await;
         Ok(answers)
@@ -150,12 +149,9 @@ impl Line<'_> {
         request.headers(headers).header(VARIANT_HEADER.0, VARIANT_HEADER.1).header(TEST_HEADER, self.id)
     }
 
-    /// Posts JSON, and returns the JSON of the response. An error omits the response body, because
-    /// errors appear in statuses and commits.
-    pub(super) async fn post(&self, body: String) -> Result<Value, String> {
-        let response =
-            exchange(self.request(Method::POST).header("content-type", "application/json").body(body)).await?;
-        if response.status.is_success() { response.json() } else { Err(refusal(response.status)) }
+    /// A request that posts JSON.
+    pub(super) fn post(&self, body: String) -> RequestBuilder {
+        self.request(Method::POST).header("content-type", "application/json").body(body)
     }
 }
 

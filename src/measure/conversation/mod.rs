@@ -5,12 +5,14 @@
 //! | `runner` | runs one case with the candidate, and a failed case also with stable |
 //! | `endpoint` | the addresses of an agent, and what all protocols share |
 //! | `protocols` | the messages of each protocol, and how to add one |
+//! | `response` | reads a whole body, or server-sent events |
 //! | `judge`, `judge_reply` | asks a model about `llm-rubric`, and reads its verdict |
 
 mod endpoint;
 mod judge;
 mod judge_reply;
 mod protocols;
+mod response;
 mod runner;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -28,7 +28,7 @@ const REFUND: &str = "{description: refund, turns: [{message: money, assert: [{t
 const RUBRIC: &str = "{turns: [{message: a}, {message: b, assert: [{type: llm-rubric, value: Is polite}]}]}";
 
 /// The pods of an agent, its Secrets, and one measurement.
-struct Agent {
+pub(super) struct Agent {
     /// Of the candidate and of stable.
     urls: [String; 2],
     request: ConversationRequest,
@@ -72,7 +72,7 @@ impl MeasurementAccess for Agent {
 
 impl Agent {
     /// `fields` are those of the provider.
-    fn new(candidate: &str, stable: &str, fields: &str) -> Self {
+    pub(super) fn new(candidate: &str, stable: &str, fields: &str) -> Self {
         let metric = format!(
             "{{name: m, interval: 1m, count: 1, successCondition: 'result[0] > 0', provider: {{conversation: {{{fields}}}}}}}"
         );
@@ -100,7 +100,7 @@ impl Agent {
         agent
     }
 
-    async fn measure(&self) -> Result<TestedCases, String> {
+    pub(super) async fn measure(&self) -> Result<TestedCases, String> {
         let request = MeasurementRequest {
             target: MeasurementTarget { rollout: RolloutId::new("r1"), metric: "m".to_owned(), run: None },
             repeats: None,

@@ -2,6 +2,7 @@ mod arena_eval;
 mod conversation;
 mod prometheus_servers;
 mod promptfoo;
+mod protocols;
 mod server;
 
 use std::collections::BTreeMap;

@@ -8,6 +8,7 @@
 //! 3. In `rolloutanalyses.yaml`, add the name to `protocol`. Add a block of settings beside that
 //!    field, marked as `apply/added_fields.rs` describes.
 
+mod a2a;
 pub(super) mod openai;
 mod rest;
 mod websocket;
@@ -15,13 +16,13 @@ mod websocket;
 use async_trait::async_trait;
 
 use super::endpoint::Line;
-use crate::api::conversation::{ChatProtocol, TestTurn};
+use crate::api::conversation::{Answer, ChatProtocol, TestTurn};
 
 /// One conversation with an agent.
 #[async_trait]
 pub(super) trait ChatSession: Send {
     /// Sends the message of a turn, and returns the answer.
-    async fn say(&mut self, line: &Line<'_>, turn: &TestTurn) -> Result<String, String>;
+    async fn say(&mut self, line: &Line<'_>, turn: &TestTurn) -> Result<Answer, String>;
 
     /// Ends the conversation after its last answer.
     async fn close(&mut self) {}
@@ -37,5 +38,7 @@ pub(super) async fn open(
         ChatProtocol::WebSocket => Box::new(websocket::FacadeSession::open(line).await?),
         ChatProtocol::Rest => Box::new(rest::FunctionCalls),
         ChatProtocol::OpenAi => Box::new(openai::ChatHistory::new(model)),
+        ChatProtocol::OpenAiStream => Box::new(openai::ChatHistory::new(model).streamed()),
+        ChatProtocol::A2a(version) => Box::new(a2a::A2aContext::new(*version)),
     })
 }

@@ -4,27 +4,40 @@ use async_trait::async_trait;
 use serde_json::{Value, json};
 
 use super::ChatSession;
-use crate::api::conversation::TestTurn;
-use crate::measure::conversation::endpoint::Line;
+use crate::api::conversation::{Answer, TestTurn};
+use crate::measure::conversation::endpoint::{Line, within_limit};
+use crate::measure::conversation::response::{AgentResponse, EventStream};
+
+/// The fields of a message in which servers send the reasoning of a model.
+const THINKING: [&str; 2] = ["reasoning", "reasoning_content"];
 
 /// The messages of a conversation so far.
 pub(super) struct ChatHistory {
     model: String,
     messages: Vec<Value>,
+    asks_for_stream: bool,
 }
 
 impl ChatHistory {
     pub(super) fn new(model: &str) -> Self {
-        Self { model: model.to_owned(), messages: Vec::new() }
+        Self { model: model.to_owned(), messages: Vec::new(), asks_for_stream: false }
+    }
+
+    pub(super) fn streamed(self) -> Self {
+        Self { asks_for_stream: true, ..self }
     }
 }
 
 #[async_trait]
 impl ChatSession for ChatHistory {
-    async fn say(&mut self, line: &Line<'_>, turn: &TestTurn) -> Result<String, String> {
+    async fn say(&mut self, line: &Line<'_>, turn: &TestTurn) -> Result<Answer, String> {
         self.messages.push(json!({"role": "user", "content": turn.message}));
-        let request = json!({"model": self.model, "messages": self.messages, "stream": false});
-        let response = line.post(request.to_string()).await?;
+        let request = json!({"model": self.model, "messages": self.messages, "stream": self.asks_for_stream});
+        // Some servers send a stream although the request asks for none.
+        let response = match AgentResponse::to(line.post(request.to_string())).await? {
+            AgentResponse::Whole(response) => response.json()?,
+            AgentResponse::Events(mut events) => completion_of(&mut events).await?,
+        };
         let answer = content(&response).ok_or("the response is not a chat completion; check the protocol")?;
         let message = &response["choices"][0]["message"];
         if answer.trim().is_empty() && !message["tool_calls"][0].is_null() {
@@ -32,10 +45,28 @@ impl ChatSession for ChatHistory {
         }
         self.messages.push(json!({"role": "assistant", "content": answer}));
         let is_shown = |thinking: &&str| turn.shows_thinking && !thinking.is_empty() && !answer.trim().is_empty();
-        let thinking =
-            ["reasoning", "reasoning_content"].into_iter().filter_map(|it| message[it].as_str()).filter(is_shown);
-        Ok(thinking.fold(answer.clone(), |answer, thinking| format!("Thinking: {thinking}\n\n{answer}")))
+        let thinking = THINKING.into_iter().filter_map(|it| message[it].as_str()).filter(is_shown);
+        Ok(thinking.fold(answer.clone(), |answer, thinking| format!("Thinking: {thinking}\n\n{answer}")).into())
     }
+}
+
+/// Joins the chunks of a stream to the completion that a server would send without a stream.
+async fn completion_of(events: &mut EventStream) -> Result<Value, String> {
+    let mut completion = json!({"choices": [{}]});
+    while let Some(event) = events.next().await? {
+        let Some(chunk) = event.json()? else { continue };
+        let Some(delta) = chunk["choices"][0].get("delta") else { continue };
+        let message = &mut completion["choices"][0]["message"];
+        for field in THINKING.into_iter().chain(["content", "refusal"]) {
+            let piece = delta[field].as_str().map_or_else(|| joined(&delta[field]), str::to_owned);
+            let before = if let Value::String(text) = message[field].take() { text } else { String::new() };
+            message[field] = Some(within_limit(before + &piece)?).filter(|text| !text.is_empty()).into();
+        }
+        if !delta["tool_calls"][0].is_null() {
+            message["tool_calls"] = delta["tool_calls"].clone();
+        }
+    }
+    Ok(completion)
 }
 
 /// The text of a completion. Empty if the model only calls tools.

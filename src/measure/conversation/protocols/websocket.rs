@@ -11,7 +11,7 @@ use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
 
 use super::ChatSession;
 use super::openai::joined;
-use crate::api::conversation::TestTurn;
+use crate::api::conversation::{Answer, TestTurn};
 use crate::measure::client::cause;
 use crate::measure::conversation::endpoint::{Line, refusal, within_limit};
 use crate::text::shorten;
@@ -80,7 +80,7 @@ impl FacadeSession {
 
 #[async_trait]
 impl ChatSession for FacadeSession {
-    async fn say(&mut self, _line: &Line<'_>, turn: &TestTurn) -> Result<String, String> {
+    async fn say(&mut self, _line: &Line<'_>, turn: &TestTurn) -> Result<Answer, String> {
         self.send(json!({"type": "message", "session_id": self.id, "content": turn.message})).await?;
         let mut chunks = String::new();
         loop {
@@ -98,7 +98,7 @@ impl ChatSession for FacadeSession {
                 }
                 Some("done") => {
                     let forms = [content.to_owned(), joined(&frame["parts"]), chunks];
-                    return Ok(forms.into_iter().find(|text| !text.is_empty()).unwrap_or_default());
+                    return Ok(forms.into_iter().find(|text| !text.is_empty()).unwrap_or_default().into());
                 }
                 _ => {}
             }

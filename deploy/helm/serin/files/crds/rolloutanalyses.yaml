@@ -202,8 +202,18 @@ spec:
                                 required: [name]
                                 properties:
                                   name: { type: string, minLength: 1, description: "The name of the Secret. {{args.<name>}} is replaced." }
-                              protocol: { type: string, enum: [websocket, rest, openai], description: "The default is the type of the agent's facade, and openai for a custom one." }
-                              path: { type: string, description: "The path of the URL. The default is /ws, /functions/<agent> or /v1/chat/completions." }
+                              protocol: { type: string, enum: [websocket, rest, openai, a2a], description: "The default is the type of the agent's facade, and openai for a custom one." }
+                              openai: # not in Omnia
+                                description: Settings of the protocol openai.
+                                type: object
+                                properties:
+                                  stream: { type: boolean, description: Whether requests ask for a stream. Serin reads a stream in either case. }
+                              a2a: # not in Omnia
+                                description: Settings of the protocol a2a.
+                                type: object
+                                properties:
+                                  version: { type: string, enum: ["1.0", "0.3"], description: 'The version of A2A. The default is "1.0".' }
+                              path: { type: string, description: "The path of the URL. The default is /ws, /functions/<agent> or /v1/chat/completions, and / for other protocols." }
                               model: { type: string, description: The field model in requests with the protocol openai. The default is the name of the agent. }
                               concurrency: { type: integer, format: int32, minimum: 1, maximum: 16, description: How many conversations run at the same time. The default is 4. }
                               timeout: { type: string, maxLength: 64, description: "How long one conversation may take, at most 10m. The default is 2m." }
