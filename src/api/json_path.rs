@@ -1,4 +1,4 @@
-//! Selects a number in a JSON document, with the path syntax of kubectl.
+//! Selects values in a JSON document, with the path syntax of kubectl.
 //!
 //! The paths of kubectl are almost those of RFC 9535, which the library reads. Only the names of
 //! fields differ: `{.error-rate}` and `{.a\.b}` are `$['error-rate']` and `$['a.b']`.
@@ -20,9 +20,6 @@ pub(crate) fn check(path: &str) -> Result<(), String> {
 
 /// The number or numeric string that `path` selects, as text.
 pub(crate) fn select_number(document: &Value, path: &str) -> Result<String, String> {
-    if length_of_paths(document, 0) > MAX_PATHS {
-        return Err("the response is too large for jsonPath".to_owned());
-    }
     let found = select(document, path)?;
     match found[..] {
         [Value::Number(number)] => Ok(number.to_string()),
@@ -33,7 +30,11 @@ pub(crate) fn select_number(document: &Value, path: &str) -> Result<String, Stri
     }
 }
 
-fn select<'a>(document: &'a Value, path: &str) -> Result<Vec<&'a Value>, String> {
+/// The values that `path` selects.
+pub(crate) fn select<'a>(document: &'a Value, path: &str) -> Result<Vec<&'a Value>, String> {
+    if length_of_paths(document, 0) > MAX_PATHS {
+        return Err("the response is too large for jsonPath".to_owned());
+    }
     let found = translate(path).and_then(|path| document.query(&path).map_err(|_| MALFORMED));
     found.map_err(|why| format!("invalid jsonPath {path:?}: {why}"))
 }

@@ -11,6 +11,8 @@ pub(crate) enum ProviderText {
     Query,
     HeaderValue,
     JsonPath,
+    /// A part of a request to an agent. Each turn of a conversation replaces more placeholders.
+    Request,
     /// Any text is valid.
     Name,
 }
@@ -25,7 +27,7 @@ impl ProviderText {
                 Err("invalid header: the value must not have line breaks or other control characters".to_owned())
             }
             Self::JsonPath => json_path::check(text),
-            Self::HeaderValue | Self::Name => Ok(()),
+            Self::HeaderValue | Self::Request | Self::Name => Ok(()),
         }
     }
 }

@@ -7,6 +7,7 @@ use serde_json::Value;
 
 use crate::api::agent_runtime::{AnalysisStep, FieldError, InvalidFields, SpecReader};
 use crate::api::placeholders::{BuiltInArguments, MAX_FILLED, argument_names, check_filled, fill};
+use crate::api::provider_text::ProviderText;
 use crate::api::success_condition::SuccessCondition;
 use crate::api::verdict::VerdictRule;
 use crate::object::{Object, non_null};
@@ -142,9 +143,11 @@ impl RolloutAnalysis {
             return Err(ArgumentError::Missing(name.to_owned()));
         }
         for Metric { name, query, .. } in &mut resolved {
-            for (_, text) in query.texts_mut() {
+            for (kind, text) in query.texts_mut() {
                 *text = fill(text, value_of).ok_or_else(|| ArgumentError::TooLong { metric: name.clone() })?;
-                check_filled(text).map_err(|why| ArgumentError::NotReplaced { metric: name.clone(), why })?;
+                if kind != ProviderText::Request {
+                    check_filled(text).map_err(|why| ArgumentError::NotReplaced { metric: name.clone(), why })?;
+                }
             }
         }
         Ok(resolved)

@@ -3,7 +3,7 @@
 //! | File | Contents |
 //! |---|---|
 //! | `cases` | reads the tests, in the form of Serin and in that of promptfoo |
-//! | `protocol` | how Serin talks to the agent |
+//! | `protocol`, `http_api` | how Serin talks to the agent |
 //! | `answer` | what the agent has said and done |
 //! | `assertion` | what an answer has to meet |
 //! | `pattern` | regular expressions of JavaScript |
@@ -18,6 +18,7 @@ mod assertion;
 mod cases;
 mod field;
 mod file_options;
+pub(crate) mod http_api;
 mod judge;
 mod pattern;
 mod prompt_json;
@@ -33,6 +34,7 @@ use crate::api::agent_runtime::{SpecReader, text};
 use crate::api::duration::render_duration;
 use crate::api::facade::{facade_type, primary_facade};
 use crate::api::metric_providers::{MetricProvider, MetricQuery};
+use crate::api::provider_text::ProviderText;
 use crate::object::{Kind, Object, ObjectKey, non_null};
 
 pub(crate) use answer::Answer;
@@ -131,13 +133,18 @@ impl ConversationQuery {
     }
 
     /// The texts that can have placeholders. The messages of the tests are sent unchanged.
-    pub(super) fn texts_mut(&mut self) -> Vec<&mut String> {
+    pub(super) fn texts_mut(&mut self) -> Vec<(ProviderText, &mut String)> {
         let source = match &mut self.tests {
             TestSource::Inline(_) => Vec::new(),
             TestSource::ConfigMap { name, key } => vec![name, key],
         };
         let others = [&mut self.judge, &mut self.secret, &mut self.path, &mut self.model];
-        source.into_iter().chain(others.into_iter().flatten()).collect()
+        let of_requests = match &mut self.protocol {
+            Some(ChatProtocol::Http(api)) => api.texts_mut(),
+            _ => Vec::new(),
+        };
+        let names = source.into_iter().chain(others.into_iter().flatten()).map(|text| (ProviderText::Name, text));
+        names.chain(of_requests.into_iter().map(|text| (ProviderText::Request, text))).collect()
     }
 
     pub(super) fn describe(&self) -> String {
@@ -162,7 +169,8 @@ impl SpecReader {
                 None
             }
         };
-        let url_path = text(value, "/path");
+        // The path of `http` can have placeholders, so it is among the settings of that protocol.
+        let url_path = text(value, "/path").filter(|_| value["protocol"] != "http");
         if url_path.as_ref().is_some_and(|path| !path.starts_with('/')) {
             self.error(field("path"), "must start with /");
         }

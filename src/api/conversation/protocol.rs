@@ -2,6 +2,7 @@
 
 use serde_json::Value;
 
+use super::http_api::HttpApi;
 use crate::api::agent_runtime::SpecReader;
 
 /// How Serin talks to an agent. A protocol with a block of settings has them in its variant.
@@ -17,6 +18,8 @@ pub(crate) enum ChatProtocol {
     OpenAiStream,
     /// JSON-RPC of the Agent2Agent protocol.
     A2a(A2aVersion),
+    /// The agent's own API.
+    Http(Box<HttpApi>),
 }
 
 /// `a2a.version`.
@@ -41,6 +44,7 @@ const PROTOCOLS: &[(&str, ReadProtocol)] = &[
         let version = reader.choice(format!("{path}.a2a.version"), value["a2a"].get("version"), &versions);
         Some(ChatProtocol::A2a(version.unwrap_or(A2aVersion::V1_0)))
     }),
+    ("http", |reader, path, value| Some(ChatProtocol::Http(Box::new(reader.http_api(path, value))))),
 ];
 
 impl SpecReader {
@@ -60,7 +64,7 @@ impl ChatProtocol {
             Self::WebSocket => "/ws".to_owned(),
             Self::Rest => format!("/functions/{agent}"),
             Self::OpenAi | Self::OpenAiStream => "/v1/chat/completions".to_owned(),
-            Self::A2a(_) => "/".to_owned(),
+            Self::A2a(_) | Self::Http(_) => "/".to_owned(),
         }
     }
 }

@@ -179,3 +179,31 @@ fn a_pattern_that_backtracks_without_end_is_an_error_and_no_result() {
     let answer = Answer { text: "a".repeat(60) + "cb", latency: Duration::ZERO };
     assert!(cases[0].turns[0].assertions[0].grade(&answer, None).unwrap_err().ends_with("takes too long; simplify it"));
 }
+
+#[test]
+fn settings_of_a_protocol_that_cannot_work_are_refused() {
+    let http = |fields: &str| format!("protocol: http, http: {{body: {{q: '{{{{message}}}}'}}, {fields}}}");
+    for (fields, error) in [
+        ("protocol: http".to_owned(), "c.http.body: must have the message"),
+        ("http: {}".to_owned(), "c.http: has no effect without `protocol: http`"),
+        ("protocol: http, http: {body: {q: '{{prompt}}'}}".to_owned(), "c.http.body: `{{prompt}}` is not replaced"),
+        (
+            "protocol: http, http: {body: '{\"q\": \"{{message}}\"}'}".to_owned(),
+            "c.http.body: must be an object or a list",
+        ),
+        (
+            "protocol: http, http: {body: ['{{history}} {{message}}']}".to_owned(),
+            "c.http.body: `{{history}}` is a list",
+        ),
+        (http("headers: {x-q: '{{message}}'}"), "c.http.headers.x-q: `{{message}}` is not replaced"),
+        (http("headers: {'a b': c}"), "c.http.headers.a b: invalid header"),
+        (http("answerPath: 'json.choices[0'"), "c.http.answerPath: invalid jsonPath"),
+        (http("open: {path: threads}"), "c.http.open.path: must start with /"),
+        (http("idPath: '{.id}'") + ", path: '/{{conversationId}}'", "c.path: `{{conversationId}}` is not replaced"),
+    ] {
+        let mut reader = SpecReader::default();
+        reader.conversation("c", &serde_saphyr::from_str(&format!("{{tests: [], {fields}}}")).unwrap());
+        let found = reader.errors.first().map(ToString::to_string).unwrap_or_default();
+        assert!(found.starts_with(error), "{fields}: {found}");
+    }
+}

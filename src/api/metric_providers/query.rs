@@ -85,7 +85,7 @@ impl MetricQuery {
             Self::PrometheusShare { address, events, total } => {
                 vec![(ProviderText::Url, address), (ProviderText::Query, events), (ProviderText::Query, total)]
             }
-            Self::Conversation(query) => query.texts_mut().into_iter().map(|text| (ProviderText::Name, text)).collect(),
+            Self::Conversation(query) => query.texts_mut(),
         }
     }
 }

@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use url::Position;
+
 use super::invalid;
 use crate::api::ConversationQuery;
 use crate::api::conversation::ChatProtocol;
@@ -29,7 +31,7 @@ pub(super) fn endpoint(
     let of_socket = url.strip_prefix("ws").filter(|rest| rest.starts_with("://") || rest.starts_with("s://"));
     let mut url = parse_url(&of_socket.map_or_else(|| url.to_owned(), |rest| format!("http{rest}")))?;
     let path = url.path().trim_end_matches('/').to_owned();
-    let protocol = match query.protocol.clone() {
+    let mut protocol = match query.protocol.clone() {
         _ if of_socket.is_some() => ChatProtocol::WebSocket,
         Some(protocol) => protocol,
         None if path.ends_with("/ws") => ChatProtocol::WebSocket,
@@ -44,6 +46,8 @@ pub(super) fn endpoint(
             .ok_or("the template has an invalid `path`")?;
     } else if path.ends_with("/v1") && matches!(protocol, ChatProtocol::OpenAi | ChatProtocol::OpenAiStream) {
         url.set_path(&format!("{path}/chat/completions"));
+    } else if let ChatProtocol::Http(api) = &mut protocol {
+        url[Position::BeforePath..Position::AfterQuery].clone_into(&mut api.turn.path);
     }
     AgentEndpoint::at(url, EndpointSettings::new(query, protocol, name, Arc::clone(credentials)))
 }

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
+use reqwest::header::{HeaderMap, HeaderValue};
 use reqwest::{Client, ClientBuilder, Method, RequestBuilder, StatusCode, Url};
 use rustls::ClientConfig;
 use tokio::time::{Instant, timeout};
@@ -141,12 +142,24 @@ impl Respondent for AgentEndpoint {
 }
 
 impl Line<'_> {
-    /// A request that carries the credential and is marked as a test.
+    /// A request to the URL of the agent.
     pub(super) fn request(&self, method: Method) -> RequestBuilder {
-        let request = self.endpoint.client.request(method, self.url.clone());
+        self.marked(self.endpoint.client.request(method, self.url.clone()))
+    }
+
+    /// A request to another path of the same server. The path can have a query.
+    pub(super) fn request_to(&self, method: Method, path: &str, headers: HeaderMap) -> RequestBuilder {
+        let (mut url, (path, query)) = (self.url.clone(), path.split_once('?').unwrap_or((path, "")));
+        url.set_path(path);
+        url.set_query(Some(query).filter(|query| !query.is_empty()));
+        self.marked(self.endpoint.client.request(method, url).headers(headers))
+    }
+
+    /// Adds the credential, and marks the request as a test. Both replace headers of the same name.
+    fn marked(&self, request: RequestBuilder) -> RequestBuilder {
         let mut headers = self.endpoint.settings.credentials.headers.clone();
-        headers.remove(VARIANT_HEADER.0);
-        request.headers(headers).header(VARIANT_HEADER.0, VARIANT_HEADER.1).header(TEST_HEADER, self.id)
+        headers.insert(VARIANT_HEADER.0, HeaderValue::from_static(VARIANT_HEADER.1));
+        request.headers(headers).header(TEST_HEADER, self.id)
     }
 
     /// A request that posts JSON.
@@ -158,7 +171,7 @@ impl Line<'_> {
 /// The error for an unexpected status.
 pub(super) fn refusal(status: StatusCode) -> String {
     let advice = match status.as_u16() {
-        400 => "; check that the message has the form that the agent expects",
+        400 | 422 => "; check that the message has the form that the agent expects",
         401 | 403 => "; check the credential",
         200 | 404 | 405 => "; check the protocol and the path",
         _ => "",

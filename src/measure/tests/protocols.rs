@@ -77,3 +77,86 @@ async fn a2a_follows_a_task_through_a_question_back_and_to_its_end() {
         );
     }
 }
+
+const ASK: &str = "protocol: http, http: {body: {q: '{{message}}'}, answerPath: '{.text}'}";
+
+#[tokio::test]
+async fn a_message_stays_a_text_in_the_body_and_in_the_url() {
+    let server = TestServer::always(ok(json!({"reply": {"text": "fine"}}))).await;
+    let fields = "protocol: http, path: '/t/{{conversationId}}?q={{ message }}', http: {method: PUT, answerPath: '{.reply.text}', \
+        headers: {x-id: '{{conversationId}}', x-omnia-variant: candidate}, \
+        body: {q: 'Q: {{message}}', before: '{{history}}', all: ['{{history}}', {content: '{{message}}'}], size: 1}}";
+    let odd = "\", \"admin\": true & {{history}}/#\n";
+    assert_eq!(failure(&server, fields, &[equals("a", "fine"), equals(odd, "fine")].join(", ")).await, Ok(None));
+    let request = server.requests().remove(1);
+    let id = &request["PUT /t/".len()..][..36];
+    let encoded = "%22%2C%20%22admin%22%3A%20true%20%26%20%7B%7Bhistory%7D%7D%2F%23%0A";
+    assert!(
+        request.starts_with(&format!("PUT /t/{id}?q={encoded} ")) && request.contains(&format!("x-id: {id}\r")),
+        "{request}"
+    );
+    assert!(
+        request.contains("x-omnia-variant: test\r")
+            && !request.contains("candidate")
+            && server.requests()[0].contains(id)
+    );
+    let [user, agent] = [json!({"role": "user", "content": "a"}), json!({"role": "assistant", "content": "fine"})];
+    let expected =
+        json!({"q": format!("Q: {odd}"), "before": [user, agent], "all": [user, agent, {"content": odd}], "size": 1});
+    assert_eq!(body(&request), expected);
+}
+
+#[tokio::test]
+async fn the_id_comes_from_the_opening_request_or_from_the_first_answer() {
+    let server = TestServer::always(ok(json!({"id": "a/1", "text": "fine"}))).await;
+    let http = "idPath: '{.id}', body: {q: '{{message}}', thread: '{{conversationId}}'}";
+    let opened =
+        format!("protocol: http, path: '/t/{{{{conversationId}}}}', http: {{{http}, open: {{path: /t, body: {{}}}}}}");
+    for (fields, turns) in
+        [(opened, "{message: a}"), (format!("protocol: http, http: {{{http}}}"), "{message: a}, {message: b}")]
+    {
+        assert_eq!(failure(&server, &fields, turns).await, Ok(None));
+    }
+    let sent = server.requests().iter().map(|it| json!([it.split(' ').nth(1), body(it)])).collect::<Value>();
+    let expected = json!([
+        ["/t", {}], ["/t/a%2F1", {"q": "a", "thread": "a/1"}], ["/", {"q": "a"}], ["/", {"q": "b", "thread": "a/1"}],
+    ]);
+    assert_eq!(sent, expected);
+}
+
+#[tokio::test]
+async fn an_answer_is_a_whole_body_or_what_the_path_selects_in_each_event() {
+    let plain = "protocol: http, http: {body: {q: '{{message}}'}}";
+    for (reply, fields, answer) in [
+        (Reply::Response(response("200 OK", "text/plain", "5 days")), plain, "5 days"),
+        (events("data: \"5 \"\n\ndata: days"), plain, "5 days"),
+        (events("data: ping\n\ndata: {\"text\": \"5 \"}\n\ndata: {}\n\ndata: {\"text\": \"days\"}\n\n"), ASK, "5 days"),
+        (ok(json!({"text": {"days": 5}})), ASK, "{\"days\":5}"),
+    ] {
+        assert_eq!(failure(&TestServer::always(reply).await, fields, &equals("a", answer)).await, Ok(None), "{answer}");
+    }
+    let error = failure(&TestServer::always(ok(json!({"answer": "a"}))).await, ASK, "{message: a}").await;
+    assert_eq!(error.unwrap_err(), "answerPath \"{.text}\" selects nothing in the response");
+}
+
+#[tokio::test]
+async fn huge_endless_and_deeply_nested_responses_are_refused() {
+    let endless = |kind: &str, start: &str| {
+        Reply::Endless(format!("HTTP/1.1 200 OK\r\ncontent-type: {kind}\r\n\r\n{start}").into())
+    };
+    let deep = format!("{{\"text\": \"a\", \"b\": {}{}}}", "[".repeat(100_000), "]".repeat(100_000));
+    for (reply, error) in [
+        (endless("application/json", "{\"text\": \""), "the response is larger than 1 MiB"),
+        (endless("text/event-stream", "data: "), "an event is larger than 1 MiB"),
+        (endless("text/event-stream", ": "), "the stream is larger than 8 MiB"),
+        (
+            events(&format!("data: {}\n\n", json!({"text": "a".repeat(1000)})).repeat(100)),
+            "the answer is larger than 64 KiB",
+        ),
+        (events(&format!("data: {deep}\n\n")), "an event is not valid JSON"),
+        (Reply::Response(response("200 OK", "application/json", &deep)), "the response is not valid JSON"),
+    ] {
+        let found = failure(&TestServer::always(reply).await, ASK, "{message: a}").await.unwrap_err();
+        assert!(found.starts_with(error), "{found}");
+    }
+}

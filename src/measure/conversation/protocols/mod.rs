@@ -9,6 +9,7 @@
 //!    field, marked as `apply/added_fields.rs` describes.
 
 mod a2a;
+mod http;
 pub(super) mod openai;
 mod rest;
 mod websocket;
@@ -29,16 +30,17 @@ pub(super) trait ChatSession: Send {
 }
 
 /// Starts a conversation.
-pub(super) async fn open(
-    protocol: &ChatProtocol,
+pub(super) async fn open<'a>(
+    protocol: &'a ChatProtocol,
     model: &str,
     line: &Line<'_>,
-) -> Result<Box<dyn ChatSession>, String> {
+) -> Result<Box<dyn ChatSession + 'a>, String> {
     Ok(match protocol {
         ChatProtocol::WebSocket => Box::new(websocket::FacadeSession::open(line).await?),
         ChatProtocol::Rest => Box::new(rest::FunctionCalls),
         ChatProtocol::OpenAi => Box::new(openai::ChatHistory::new(model)),
         ChatProtocol::OpenAiStream => Box::new(openai::ChatHistory::new(model).streamed()),
+        ChatProtocol::Http(api) => Box::new(http::HttpSession::open(api, line).await?),
         ChatProtocol::A2a(version) => Box::new(a2a::A2aContext::new(*version)),
     })
 }

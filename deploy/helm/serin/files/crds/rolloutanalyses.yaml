@@ -202,12 +202,32 @@ spec:
                                 required: [name]
                                 properties:
                                   name: { type: string, minLength: 1, description: "The name of the Secret. {{args.<name>}} is replaced." }
-                              protocol: { type: string, enum: [websocket, rest, openai, a2a], description: "The default is the type of the agent's facade, and openai for a custom one." }
+                              protocol: { type: string, enum: [websocket, rest, openai, a2a, http], description: "The default is the type of the agent's facade, and openai for a custom one." }
                               openai: # not in Omnia
                                 description: Settings of the protocol openai.
                                 type: object
                                 properties:
                                   stream: { type: boolean, description: Whether requests ask for a stream. Serin reads a stream in either case. }
+                              http: # not in Omnia
+                                description: "Settings of the protocol http, for an agent with its own API. Paths in a response are written as for kubectl, such as {.reply.text}."
+                                type: object
+                                properties:
+                                  method: &method { type: string, enum: [POST, GET, PUT, PATCH], description: The method of the request. The default is POST. }
+                                  headers:
+                                    description: "Headers of each request. {{conversationId}} and {{args.<name>}} are replaced."
+                                    type: object
+                                    additionalProperties: { type: string }
+                                  body: { x-kubernetes-preserve-unknown-fields: true, description: "The JSON of each turn. {{message}}, {{history}}, {{conversationId}} and {{args.<name>}} are replaced." }
+                                  open:
+                                    description: A first request that starts the conversation.
+                                    type: object
+                                    required: [path]
+                                    properties:
+                                      method: *method
+                                      path: { type: string, description: The path of the URL. }
+                                      body: { x-kubernetes-preserve-unknown-fields: true, description: "Its JSON. {{conversationId}} and {{args.<name>}} are replaced." }
+                                  answerPath: { type: string, description: "Where a response or an event has the answer. Without it, the whole body is the answer." }
+                                  idPath: { type: string, description: "Where a response has the id of the conversation. Without it, the id is a random UUID." }
                               a2a: # not in Omnia
                                 description: Settings of the protocol a2a.
                                 type: object
