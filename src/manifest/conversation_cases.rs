@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::api::conversation::support::{unproven_tool_calls, unsupported};
 use crate::api::conversation::{JudgeModel, TestCase, TestSource, TestsError, included_files, read_file, read_inline};
 use crate::api::{AgentRuntime, ConversationQuery, Rollout, RolloutAnalysis};
 use crate::ids::TreePath;
@@ -28,16 +29,26 @@ const JUDGE_HINT: &str = "add `judge: {providerRef: {name: NAME}}` with a Provid
 /// The first problem, for a status.
 pub(crate) fn read_cases(query: &ConversationQuery, config_map: Option<&Object>) -> Result<Vec<TestCase>, String> {
     let cases = match (&query.tests, config_map) {
-        (TestSource::Inline(tests), _) => {
-            read_inline("tests", tests).map_err(|errors| format!("invalid {}: {}", errors[0].path, errors[0].why))?
-        }
+        (TestSource::Inline(tests), _) => supported(query, read_inline("tests", tests))
+            .map_err(|errors| format!("invalid {}: {}", errors[0].path, errors[0].why))?,
         (TestSource::ConfigMap { name, .. }, None) => return Err(format!("ConfigMap {name:?} not found")),
         (TestSource::ConfigMap { name, key }, Some(config_map)) => {
             let invalid = |found: Vec<Diagnostic>| format!("invalid tests in ConfigMap {name:?}: {}", found[0]);
-            read_config_map(config_map, key).map_err(invalid)?.0
+            read_config_map(query, config_map, key).map_err(invalid)?.0
         }
     };
     if lacks_judge(query, &cases) { Err(format!("{NO_JUDGE}; {JUDGE_HINT}")) } else { Ok(cases) }
+}
+
+/// Refuses the cases that the protocol of `query` cannot grade.
+fn supported(
+    query: &ConversationQuery,
+    cases: Result<Vec<TestCase>, Vec<TestsError>>,
+) -> Result<Vec<TestCase>, Vec<TestsError>> {
+    let cases = cases?;
+    let mut errors = unsupported(&cases, query.protocol.as_ref());
+    errors.truncate(MAX_DIAGNOSTICS);
+    if errors.is_empty() { Ok(cases) } else { Err(errors) }
 }
 
 fn lacks_judge(query: &ConversationQuery, cases: &[TestCase]) -> bool {
@@ -50,7 +61,11 @@ fn file_text<'a>(config_map: &'a Object, key: &str) -> Option<&'a str> {
 
 /// Reads the cases in the file `key`, and the warnings about them. Each diagnostic has the key of
 /// its file, and its position in that file.
-fn read_config_map(config_map: &Object, key: &str) -> Result<(Vec<TestCase>, Vec<Diagnostic>), Vec<Diagnostic>> {
+fn read_config_map(
+    query: &ConversationQuery,
+    config_map: &Object,
+    key: &str,
+) -> Result<(Vec<TestCase>, Vec<Diagnostic>), Vec<Diagnostic>> {
     let parse = |key: &str| {
         let in_file = |found: Diagnostic| Diagnostic { file: TreePath::new(key), ..found };
         let error = |message| vec![in_file(Diagnostic::new(Position::START, CheckRule::InvalidField, "", message))];
@@ -74,7 +89,7 @@ fn read_config_map(config_map: &Object, key: &str) -> Result<(Vec<TestCase>, Vec
         file: TreePath::new(&error.file),
         ..diagnostic(&nodes[&error.file], rule, error)
     };
-    match read_file(key, &files) {
+    match supported(query, read_file(key, &files)) {
         Ok(cases) => {
             let found = warnings(&cases).map(|warning| located(CheckRule::Suspicious, warning)).collect();
             Ok((cases, found))
@@ -85,7 +100,13 @@ fn read_config_map(config_map: &Object, key: &str) -> Result<(Vec<TestCase>, Vec
 
 /// One test can make many cases.
 fn warnings(cases: &[TestCase]) -> impl Iterator<Item = TestsError> + use<> {
-    cases.iter().filter_map(TestCase::warning).collect::<BTreeSet<_>>().into_iter().take(MAX_DIAGNOSTICS)
+    cases
+        .iter()
+        .filter_map(TestCase::warning)
+        .chain(unproven_tool_calls(cases))
+        .collect::<BTreeSet<_>>()
+        .into_iter()
+        .take(MAX_DIAGNOSTICS)
 }
 
 fn diagnostic(root: &Node, rule: CheckRule, TestsError { path, why, hint, .. }: TestsError) -> Diagnostic {
@@ -95,7 +116,7 @@ fn diagnostic(root: &Node, rule: CheckRule, TestsError { path, why, hint, .. }: 
 /// Checks the tests in a template. `path` is that of `query` in the document `root`.
 pub(super) fn check_inline(query: &ConversationQuery, path: &str, root: &Node) -> Vec<Diagnostic> {
     let TestSource::Inline(tests) = &query.tests else { return Vec::new() };
-    match read_inline(&format!("{path}.tests"), tests) {
+    match supported(query, read_inline(&format!("{path}.tests"), tests)) {
         Ok(cases) if lacks_judge(query, &cases) => {
             vec![root.diagnostic(CheckRule::MissingField, path, NO_JUDGE).hint(JUDGE_HINT)]
         }
@@ -165,7 +186,7 @@ fn check_config_map(
         report(CheckRule::InvalidField, ".testsFrom.key", message, hint.as_deref());
         return Vec::new();
     }
-    let found = match read_config_map(&config_map, file) {
+    let found = match read_config_map(query, &config_map, file) {
         Ok((cases, _)) if lacks_judge(query, &cases) => {
             report(CheckRule::MissingField, "", NO_JUDGE.to_owned(), Some(JUDGE_HINT));
             return Vec::new();

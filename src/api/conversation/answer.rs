@@ -2,12 +2,42 @@
 
 use std::time::Duration;
 
+use serde_json::Value;
+
+use crate::object::non_null;
+
 /// The reply of an agent to one message.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Answer {
     pub(crate) text: String,
     /// The time from the message to the end of the answer.
     pub(crate) latency: Duration,
+    /// The tools that the agent has called, in order. Empty if the protocol does not show them.
+    pub(crate) tool_calls: Vec<ToolCall>,
+}
+
+/// One call of a tool.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct ToolCall {
+    pub(crate) name: String,
+    /// `None`: the response does not show them.
+    pub(crate) arguments: Option<Value>,
+}
+
+/// Where APIs have the name of a tool, and its arguments.
+const NAME_FIELDS: [&str; 5] = ["/name", "/function/name", "/tool_name", "/toolName", "/tool"];
+const ARGUMENT_FIELDS: [&str; 5] = ["/args", "/arguments", "/function/arguments", "/input", "/parameters"];
+
+impl ToolCall {
+    /// Reads a name, or an object with a name. Arguments can be JSON in a string.
+    pub(crate) fn read(call: &Value) -> Option<Self> {
+        let name = call.as_str().or_else(|| NAME_FIELDS.iter().find_map(|field| call.pointer(field)?.as_str()))?;
+        let arguments = match ARGUMENT_FIELDS.iter().find_map(|field| non_null(call, field)) {
+            Some(Value::String(text)) => serde_json::from_str(text).ok(),
+            other => other.cloned(),
+        };
+        Some(Self { name: name.to_owned(), arguments })
+    }
 }
 
 impl From<String> for Answer {

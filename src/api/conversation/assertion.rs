@@ -8,13 +8,15 @@ use serde_json::Value;
 
 use super::Answer;
 use super::field::{MAX_QUOTED, TestField, TestsError};
+use super::json::is_same_json;
 use super::pattern::{Dialect, Pattern, is_space};
+use super::trajectory::Trajectory;
 use super::variables::{TestVariables, within_limit};
 use crate::spelling::did_you_mean;
 use crate::text::{one_line, shorten};
 
 /// All types. Each can have `not-` before it.
-const TYPES: [&str; 11] = [
+const TYPES: [&str; 14] = [
     "contains",
     "contains-any",
     "contains-all",
@@ -26,6 +28,9 @@ const TYPES: [&str; 11] = [
     "is-json",
     "latency",
     "llm-rubric",
+    "trajectory:tool-used",
+    "trajectory:tool-args-match",
+    "trajectory:tool-sequence",
 ];
 
 /// `metric` only names a column of promptfoo, and the template names the judge instead of
@@ -48,17 +53,28 @@ pub(crate) struct Assertion {
     /// Whether white space around the answer is removed first.
     trims: bool,
     pub(super) weight: f64,
+    /// Its `type`, for errors that only show with the protocol.
+    place: TestsError,
 }
 
 #[derive(Clone, Debug, PartialEq)]
 enum Expectation {
-    Contains { values: Vec<String>, needs_all: bool, ignores_case: bool },
+    Contains {
+        values: Vec<String>,
+        needs_all: bool,
+        ignores_case: bool,
+    },
     Equals(String),
     EqualsJson(Value),
     Matches(String, Pattern),
     IsJson,
     Latency(Duration),
-    Rubric { text: String, threshold: Option<f64> },
+    Rubric {
+        text: String,
+        threshold: Option<f64>,
+    },
+    /// With `value`, as it is written.
+    Tools(String, Trajectory),
 }
 
 /// What the judge says about an answer.
@@ -117,11 +133,23 @@ impl Assertion {
                 Expectation::Latency(Duration::from_secs_f64(limit / 1000.0))
             }
             "llm-rubric" => Expectation::Rubric { text: not_empty(&value)?, threshold: threshold.number(1.0)? },
+            "trajectory:tool-used" | "trajectory:tool-args-match" | "trajectory:tool-sequence" => {
+                let expected = Trajectory::read(kind.trim_start_matches("trajectory:"), &value, variables)?;
+                let written = value.value.to_string();
+                Expectation::Tools(variables.fill_text(&value, &written).unwrap_or(written), expected)
+            }
             _ => return Err(unknown_type(&written, kind)),
         };
         field.only(&FIELDS)?;
         let (is_negated, weight) = (kind != name, field.get("weight")?.number(MAX_NUMBER)?.unwrap_or(1.0));
-        Ok(Self { expectation, is_negated, trims: read_transform(field)? || trims, weight, name })
+        Ok(Self {
+            expectation,
+            is_negated,
+            trims: read_transform(field)? || trims,
+            weight,
+            name,
+            place: written.error(""),
+        })
     }
 
     /// What the judge has to check. `None`: no judge is needed.
@@ -130,6 +158,22 @@ impl Assertion {
             Expectation::Rubric { text, .. } => Some(text),
             _ => None,
         }
+    }
+
+    /// Whether it is about the calls of tools.
+    pub(crate) fn is_about_tools(&self) -> bool {
+        matches!(self.expectation, Expectation::Tools(..))
+    }
+
+    /// Whether it fails if the agent calls no tool.
+    pub(super) fn expects_a_call(&self) -> bool {
+        let Expectation::Tools(_, expected) = &self.expectation else { return false };
+        self.weight > 0.0 && expected.passes(&[], self.is_negated) == Ok(false)
+    }
+
+    /// An error at its type.
+    pub(super) fn error(&self, why: &str) -> TestsError {
+        TestsError { why: why.to_owned(), ..self.place.clone() }
     }
 
     /// The size of its value, for the limit on all tests.
@@ -157,6 +201,7 @@ impl Assertion {
             }
             Expectation::IsJson => serde_json::from_str::<IgnoredAny>(text).is_ok(),
             Expectation::Latency(limit) => answer.latency <= *limit,
+            Expectation::Tools(_, expected) => expected.passes(&answer.tool_calls, self.is_negated)? != self.is_negated,
             Expectation::Rubric { threshold, .. } => judgement
                 .as_ref()
                 .ok_or("llm-rubric needs a judge")
@@ -170,6 +215,18 @@ impl Assertion {
         })
     }
 
+    /// The assertion, and what a person needs to know of an answer that has failed it.
+    pub(crate) fn failure(&self, answer: &Answer) -> String {
+        let names = Vec::from_iter(answer.tool_calls.iter().map(|call| call.name.as_str()));
+        match self.expectation {
+            Expectation::Tools(..) if names.is_empty() => format!("{self}, but no tool was called"),
+            Expectation::Tools(..) => {
+                format!("{self}, but called {}", shorten(&one_line(&names.join(", ")), 2 * MAX_QUOTED))
+            }
+            _ => self.to_string(),
+        }
+    }
+
     fn value(&self) -> String {
         let quoted = |text: &String| format!("\"{text}\"");
         match &self.expectation {
@@ -178,6 +235,7 @@ impl Assertion {
                 quoted(text)
             }
             Expectation::EqualsJson(value) => value.to_string(),
+            Expectation::Tools(written, _) => written.clone(),
             Expectation::IsJson => String::new(),
             Expectation::Latency(limit) => format!("{}ms", limit.as_millis()),
         }
@@ -249,21 +307,4 @@ fn unknown_type(field: &TestField<'_>, kind: &str) -> TestsError {
     let hint =
         did_you_mean(kind, TYPES).unwrap_or_else(|| format!("supported, also with `not-`: {}", TYPES.join(", ")));
     field.error(format!("unsupported assertion {:?}{why}", shorten(kind, MAX_QUOTED))).hint(hint)
-}
-
-/// As in JavaScript, 1 equals 1.0, and 0 is not -0.
-fn is_same_json(one: &Value, other: &Value) -> bool {
-    match (one, other) {
-        (Value::Number(one), Value::Number(other)) => {
-            one.as_f64().map(f64::to_bits) == other.as_f64().map(f64::to_bits)
-        }
-        (Value::Array(one), Value::Array(other)) => {
-            one.len() == other.len() && one.iter().zip(other).all(|(one, other)| is_same_json(one, other))
-        }
-        (Value::Object(one), Value::Object(other)) => {
-            one.len() == other.len()
-                && one.iter().all(|(key, one)| other.get(key).is_some_and(|it| is_same_json(one, it)))
-        }
-        _ => one == other,
-    }
 }

@@ -45,6 +45,7 @@ pub(crate) struct HttpApi {
     pub(crate) headers: BTreeMap<String, String>,
     /// `None`: the whole body is the answer.
     pub(crate) answer_path: Option<String>,
+    pub(crate) tool_calls_path: Option<String>,
     /// `None`: Serin makes up the id of a conversation.
     pub(crate) id_path: Option<String>,
 }
@@ -124,6 +125,11 @@ fn strings_mut(value: &mut Value) -> Vec<&mut String> {
 }
 
 impl HttpApi {
+    /// Whether a path selects something in a response, which must then be JSON.
+    pub(crate) fn has_paths(&self) -> bool {
+        [&self.answer_path, &self.tool_calls_path, &self.id_path].iter().any(|path| path.is_some())
+    }
+
     /// The texts that can have arguments.
     pub(super) fn texts_mut(&mut self) -> Vec<&mut String> {
         let mut texts = Vec::from_iter(self.headers.values_mut());
@@ -154,7 +160,14 @@ impl SpecReader {
             self.error(format!("{path}.body"), "must have the message, as in {q: \"{{message}}\"}");
         }
         let headers = self.http_headers(&format!("{path}.headers"), &value["headers"]);
-        HttpApi { open, turn, headers, answer_path: self.json_path(&path, value, "answerPath"), id_path }
+        HttpApi {
+            open,
+            turn,
+            headers,
+            answer_path: self.json_path(&path, value, "answerPath"),
+            tool_calls_path: self.json_path(&path, value, "toolCallsPath"),
+            id_path,
+        }
     }
 
     fn url_path(&mut self, parent: &str, url_path: &str, allowed: &[&str]) {

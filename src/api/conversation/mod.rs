@@ -6,6 +6,8 @@
 //! | `protocol`, `http_api` | how Serin talks to the agent |
 //! | `answer` | what the agent has said and done |
 //! | `assertion` | what an answer has to meet |
+//! | `trajectory`, `json` | the assertions about tools and about JSON |
+//! | `support` | whether the protocol shows what the assertions need |
 //! | `pattern` | regular expressions of JavaScript |
 //! | `variables` | `vars` and `{{name}}` of promptfoo |
 //! | `prompt_json` | prompts that are JSON |
@@ -19,12 +21,15 @@ mod cases;
 mod field;
 mod file_options;
 pub(crate) mod http_api;
+mod json;
 mod judge;
 mod pattern;
 mod prompt_json;
 pub(crate) mod protocol;
+pub(crate) mod support;
 #[cfg(test)]
 mod tests;
+mod trajectory;
 mod variables;
 
 use jiff::SignedDuration;
@@ -37,7 +42,7 @@ use crate::api::metric_providers::{MetricProvider, MetricQuery};
 use crate::api::provider_text::ProviderText;
 use crate::object::{Kind, Object, ObjectKey, non_null};
 
-pub(crate) use answer::Answer;
+pub(crate) use answer::{Answer, ToolCall};
 pub(crate) use assertion::{Grade, Judgement};
 pub(crate) use cases::{TestCase, TestTurn, included_files, read_file, read_inline};
 pub(crate) use field::TestsError;

@@ -58,6 +58,12 @@ impl SpecReader {
 }
 
 impl ChatProtocol {
+    /// Whether a response has the tools that the agent has run. Those in a chat completion or in a
+    /// frame of Omnia are tools of the caller.
+    pub(crate) fn shows_tool_calls(&self) -> bool {
+        matches!(self, Self::Http(api) if api.tool_calls_path.is_some())
+    }
+
     /// The default of `path`.
     pub(crate) fn usual_path(&self, agent: &str) -> String {
         match self {

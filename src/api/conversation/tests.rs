@@ -22,7 +22,7 @@ fn messages(cases: &[TestCase]) -> Vec<String> {
 /// The assertion that makes a turn with these fields fail. The judge gives `score`.
 fn failure(fields: &str, answer: &str, score: f64) -> Option<String> {
     let turn = &file(&format!("[{{turns: [{{message: hi, {fields}}}]}}]")).unwrap()[0].turns[0];
-    let answer = Answer { text: answer.to_owned(), latency: Duration::from_millis(500) };
+    let answer = Answer { text: answer.to_owned(), latency: Duration::from_millis(500), ..Answer::default() };
     let judgement = Judgement { passed: score >= 0.5, score, reason: String::new() };
     let grades = turn.assertions.iter().map(|it| it.grade(&answer, it.rubric().map(|_| judgement.clone())).unwrap());
     turn.failed_assertion(&grades.collect::<Vec<_>>()).map(|index| turn.assertions[index].to_string())
@@ -136,6 +136,20 @@ fn what_serin_cannot_do_is_refused_and_never_skipped() {
         (assert("{type: not-contains, value: ''}"), "[0].assert[0].value: must not be empty"),
         (assert("{type: is-json, value: {type: object}}"), "[0].assert[0].value: schemas are not supported"),
         (assert("{type: regex, value: '('}"), "[0].assert[0].value: invalid regular expression"),
+        (assert("{type: 'trajectory:tool-used', value: 'a, b'}"), "[0].assert[0].value: must be the name of one tool"),
+        (assert("{type: 'trajectory:tool-used', value: []}"), "[0].assert[0].value: must have from 1 to 50 names"),
+        (
+            assert("{type: 'trajectory:tool-used', value: {name: a, max: 0}}"),
+            "[0].assert[0].value.max: must not be less",
+        ),
+        (
+            assert("{type: 'trajectory:tool-args-match', value: {name: a}}"),
+            "[0].assert[0].value.args: this field is required",
+        ),
+        (
+            assert("{type: 'trajectory:tool-sequence', value: {steps: [a], mode: any}}"),
+            "[0].assert[0].value.mode: must be",
+        ),
         (assert("{type: latency}"), "[0].assert[0].threshold: this field is required"),
         (assert("{$ref: '#/0/assert/0'}"), "[0].assert[0]: the references form a circle"),
         (assert("{$ref: 'other.yaml#/a'}"), "[0].assert[0].$ref: reference not found"),
@@ -176,7 +190,7 @@ fn tests_beyond_a_limit_are_refused() {
 #[test]
 fn a_pattern_that_backtracks_without_end_is_an_error_and_no_result() {
     let cases = file(r"[{vars: {q: a}, assert: [{type: regex, value: '^((?=a)a|a?)+\1b'}]}]").unwrap();
-    let answer = Answer { text: "a".repeat(60) + "cb", latency: Duration::ZERO };
+    let answer = Answer { text: "a".repeat(60) + "cb", latency: Duration::ZERO, ..Answer::default() };
     assert!(cases[0].turns[0].assertions[0].grade(&answer, None).unwrap_err().ends_with("takes too long; simplify it"));
 }
 
@@ -206,4 +220,48 @@ fn settings_of_a_protocol_that_cannot_work_are_refused() {
         let found = reader.errors.first().map(ToString::to_string).unwrap_or_default();
         assert!(found.starts_with(error), "{fields}: {found}");
     }
+}
+
+#[test]
+fn assertions_about_tools_mean_what_they_do_in_promptfoo() {
+    let calls =
+        json!([{"name": "search_orders", "args": {"id": 7, "page": 1, "by": {"a": 1, "b": [2]}}}, "Log", "reply"]);
+    let tool_calls = calls.as_array().unwrap().iter().map(|call| ToolCall::read(call).unwrap()).collect();
+    let answer = Answer { tool_calls, ..Answer::default() };
+    let passes = |kind: &str, value: &str| {
+        let cases = file(&format!("[{{turns: [{{message: a, assert: [{{type: '{kind}', value: {value}}}]}}]}}]"));
+        cases.unwrap()[0].turns[0].assertions[0].grade(&answer, None).map(|grade| grade.passed)
+    };
+    for (kind, value, expected) in [
+        ("used", "log", [true, false]),
+        ("used", "'s*_order?'", [true, false]),
+        ("used", "search", [false, true]),
+        ("used", "[log, reply]", [true, false]),
+        ("used", "[log, refund]", [false, false]),
+        ("used", "{pattern: '*', min: 3}", [true, false]),
+        ("used", "{pattern: '*r*', max: 1}", [false, true]),
+        ("used", "{name: refund, min: 0, max: 0}", [true, false]),
+        ("sequence", "[search_orders, reply]", [true, false]),
+        ("sequence", "[reply, log]", [false, true]),
+        ("sequence", "{steps: [search_orders, reply], mode: exact}", [false, true]),
+        ("sequence", "{steps: [{pattern: 's*'}, log, reply], mode: exact}", [true, false]),
+        ("args-match", "{name: search_orders, args: {id: 7.0, by: {b: [2]}}}", [true, false]),
+        ("args-match", "{name: search_orders, args: {id: '7'}}", [false, true]),
+        ("args-match", "{name: search_orders, args: {by: {b: []}}}", [false, true]),
+        ("args-match", "{name: search_orders, args: {id: 7}, mode: exact}", [false, true]),
+        (
+            "args-match",
+            "{name: search_orders, args: {id: 7}, mode: exact, ignore: 'b*', defaults: {page: 1}}",
+            [true, false],
+        ),
+        ("args-match", "{name: refund, args: {}}", [false, true]),
+    ] {
+        assert_eq!(
+            ["", "not-"].map(|not| passes(&format!("{not}trajectory:tool-{kind}"), value).unwrap()),
+            expected,
+            "{value}"
+        );
+    }
+    let unseen = passes("not-trajectory:tool-args-match", "{name: log, args: {id: 7}}");
+    assert_eq!(unseen.unwrap_err(), "the response does not show the arguments of \"Log\"");
 }

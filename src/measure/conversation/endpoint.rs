@@ -121,7 +121,7 @@ impl AgentEndpoint {
         for turn in turns {
             let start = Instant::now();
             let answer = session.say(&line, turn).await?;
-            answers.push(Answer { text: within_limit(answer.text)?, latency: start.elapsed() });
+            answers.push(Answer { text: within_limit(answer.text)?, latency: start.elapsed(), ..answer });
         }
         session.close().await;
         Ok(answers)

@@ -170,7 +170,7 @@ impl CaseRunner<'_> {
             }
             let of_turn = &grades[first..first + turn.assertions.len()];
             if let Some(failed) = turn.failed_assertion(of_turn) {
-                return failure(turn.assertions[failed].to_string(), of_turn[failed].reason.clone());
+                return failure(agent.mask(&turn.assertions[failed].failure(answer)), of_turn[failed].reason.clone());
             }
             first += turn.assertions.len();
         }
@@ -179,7 +179,7 @@ impl CaseRunner<'_> {
 }
 
 fn masked(agent: &dyn Respondent, answers: &[Answer]) -> Vec<Answer> {
-    answers.iter().map(|answer| Answer { text: agent.mask(&answer.text), ..*answer }).collect()
+    answers.iter().map(|answer| Answer { text: agent.mask(&answer.text), ..answer.clone() }).collect()
 }
 
 impl CaseResult {

@@ -160,3 +160,49 @@ async fn huge_endless_and_deeply_nested_responses_are_refused() {
         assert!(found.starts_with(error), "{found}");
     }
 }
+
+const WITH_TOOLS: &str =
+    "protocol: http, http: {body: {q: '{{message}}'}, answerPath: '{.text}', toolCallsPath: '{.calls}'}";
+
+const NO_REFUND: &str = "{message: a, assert: [{type: 'not-trajectory:tool-used', value: refund}]}";
+
+#[tokio::test]
+async fn a_forbidden_call_is_named_in_each_of_its_forms() {
+    let named = Ok(Some("not-trajectory:tool-used \"refund\", but called look, Refund".to_owned()));
+    for call in
+        [json!("Refund"), json!({"tool_name": "Refund"}), json!({"function": {"name": "Refund", "arguments": "{}"}})]
+    {
+        let whole = ok(json!({"text": "a", "calls": [{"name": "look"}, call]}));
+        // The last event has no end.
+        let stream =
+            events(&format!("data: {}\n\ndata: {}", json!({"text": "a", "calls": "look"}), json!({"calls": call})));
+        for reply in [whole, stream] {
+            assert_eq!(failure(&TestServer::always(reply).await, WITH_TOOLS, NO_REFUND).await, named);
+        }
+    }
+    for (calls, error) in
+        [(json!([{"op": "refund"}]), "without the name of a tool"), (json!(vec!["a"; 201]), "more than 200 calls")]
+    {
+        let server = TestServer::always(ok(json!({"text": "a", "calls": calls}))).await;
+        assert!(failure(&server, WITH_TOOLS, NO_REFUND).await.unwrap_err().contains(error));
+    }
+}
+
+#[tokio::test]
+async fn a_call_that_a_later_turn_repeats_with_its_id_counts_once() {
+    let turns = format!("{{message: a, assert: [{{type: 'trajectory:tool-used', value: refund}}]}}, {NO_REFUND}");
+    for (call, passes) in [(json!({"id": "1", "name": "refund"}), true), (json!({"name": "refund"}), false)] {
+        let server = TestServer::always(ok(json!({"text": "a", "calls": [call]}))).await;
+        assert_eq!(failure(&server, WITH_TOOLS, &turns).await.unwrap().is_none(), passes);
+    }
+}
+
+#[tokio::test]
+async fn an_assertion_about_tools_never_passes_with_a_protocol_that_shows_none() {
+    let server = TestServer::always(ok(json!({"text": "a"}))).await;
+    for fields in [ASK, "protocol: openai", "protocol: a2a", "concurrency: 1"] {
+        let error = failure(&server, fields, NO_REFUND).await.unwrap_err();
+        assert!(error.ends_with("the protocol does not show which tools the agent calls"), "{error}");
+    }
+    assert!(server.requests().is_empty());
+}

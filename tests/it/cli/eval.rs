@@ -158,3 +158,17 @@ fn preview_says_how_many_samples_a_verdict_needs() {
         "{shown}"
     );
 }
+
+#[test]
+fn check_refuses_an_assertion_about_tools_that_could_pass_unseen() {
+    let directory = manifests();
+    edit(&directory, "templates.yaml", "type: contains, value: Ann", "type: 'not-trajectory:tool-used', value: refund");
+    let check = || serin_in(directory.path(), &["check"]).stdout;
+    let (shown, error) = (check(), "the protocol does not show which tools the agent calls");
+    assert!(shown.contains(error) && shown.contains("value: refund"), "{shown}");
+    let http =
+        "protocol: http\n          http: {body: ['{{message}}'], toolCallsPath: '{.calls}'}\n          testsFrom:";
+    edit(&directory, "templates.yaml", "testsFrom:", http);
+    let shown = check();
+    assert!(!shown.contains(error) && shown.contains("would also pass with a wrong `toolCallsPath`"), "{shown}");
+}

@@ -1,5 +1,8 @@
 //! The agent's own API, as `http` of the template describes it.
 
+use std::collections::BTreeSet;
+use std::{mem, slice};
+
 use async_trait::async_trait;
 use reqwest::Method;
 use reqwest::header::{CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
@@ -8,13 +11,18 @@ use uuid::Uuid;
 
 use super::ChatSession;
 use crate::api::conversation::http_api::{HttpApi, HttpTemplate, TurnValues};
-use crate::api::conversation::{Answer, TestTurn};
+use crate::api::conversation::{Answer, TestTurn, ToolCall};
 use crate::api::json_path;
 use crate::measure::conversation::endpoint::{Line, within_limit};
 use crate::measure::conversation::response::{AgentResponse, EventData};
+use crate::object::short_hash;
 
-/// The length of an id that the agent sets.
-const MAX_ID_BYTES: usize = 1024;
+/// The length of an id that the agent sets, and of the name of a tool.
+const MAX_NAME_BYTES: usize = 512;
+
+/// The number and the size of the calls of tools in one turn.
+const MAX_CALLS: usize = 200;
+const MAX_CALL_BYTES: usize = 1 << 20;
 
 /// One conversation.
 pub(super) struct HttpSession<'a> {
@@ -22,6 +30,8 @@ pub(super) struct HttpSession<'a> {
     /// `None` until a response has the value for `idPath`.
     id: Option<String>,
     history: Vec<Value>,
+    /// The digests of the calls with an id. Some APIs repeat the calls of earlier turns or events.
+    known_calls: BTreeSet<String>,
 }
 
 /// What the paths have selected in a response so far.
@@ -29,6 +39,8 @@ pub(super) struct HttpSession<'a> {
 struct Selected {
     answer: Answer,
     has_answer: bool,
+    /// The size of the calls of tools.
+    call_bytes: usize,
     id: Option<String>,
 }
 
@@ -36,7 +48,7 @@ impl<'a> HttpSession<'a> {
     pub(super) async fn open(api: &'a HttpApi, line: &Line<'_>) -> Result<Self, String> {
         // A repeated attempt must not continue the session of the first one, so the id is random.
         let id = api.id_path.is_none().then(|| Uuid::new_v4().to_string());
-        let mut session = Self { api, id, history: Vec::new() };
+        let mut session = Self { api, id, history: Vec::new(), known_calls: BTreeSet::new() };
         let Some(open) = &api.open else { return Ok(session) };
         let opened = async {
             let response = session.send(line, open, "").await?;
@@ -69,7 +81,7 @@ impl<'a> HttpSession<'a> {
                 if is_plain {
                     selected.add_text(&String::from_utf8_lossy(&response.body))?;
                 }
-                if !is_plain || self.api.id_path.is_some() {
+                if self.api.has_paths() {
                     self.select(&response.json()?, &mut selected)?;
                 }
             }
@@ -80,7 +92,7 @@ impl<'a> HttpSession<'a> {
                         EventData::Json(json) if is_plain => selected.add_value(json)?,
                         EventData::Text(_) | EventData::Json(_) => {}
                     }
-                    if (!is_plain || self.api.id_path.is_some())
+                    if self.api.has_paths()
                         && let Some(document) = event.json()?
                     {
                         self.select(&document, &mut selected)?;
@@ -95,6 +107,14 @@ impl<'a> HttpSession<'a> {
     fn select(&mut self, document: &Value, selected: &mut Selected) -> Result<(), String> {
         let values = |path: &Option<String>| path.as_ref().map_or(Ok(Vec::new()), |it| json_path::select(document, it));
         values(&self.api.answer_path)?.into_iter().try_for_each(|value| selected.add_value(value))?;
+        for found in values(&self.api.tool_calls_path)?.into_iter().filter(|found| !found.is_null()) {
+            for call in found.as_array().map_or(slice::from_ref(found), Vec::as_slice) {
+                let text = call.to_string();
+                if call["id"].is_null() || self.known_calls.insert(short_hash(text.as_bytes())) {
+                    selected.add_call(call, text.len())?;
+                }
+            }
+        }
         if let Some(path) = self.api.id_path.as_ref().filter(|_| self.api.open.is_none()) {
             selected.id = select_id(document, path)?.or(selected.id.take());
         }
@@ -106,7 +126,7 @@ impl<'a> HttpSession<'a> {
 impl ChatSession for HttpSession<'_> {
     async fn say(&mut self, line: &Line<'_>, turn: &TestTurn) -> Result<Answer, String> {
         let response = self.send(line, &self.api.turn, &turn.message).await?;
-        let Selected { answer, has_answer, id } = self.read(response).await?;
+        let Selected { answer, has_answer, id, .. } = self.read(response).await?;
         if let Some(path) = self.api.answer_path.as_ref().filter(|_| !has_answer) {
             return Err(selects_nothing("answerPath", path));
         }
@@ -122,8 +142,18 @@ impl ChatSession for HttpSession<'_> {
 
 impl Selected {
     fn add_text(&mut self, text: &str) -> Result<(), String> {
-        self.answer.text = within_limit(std::mem::take(&mut self.answer.text) + text)?;
+        self.answer.text = within_limit(mem::take(&mut self.answer.text) + text)?;
         self.has_answer = true;
+        Ok(())
+    }
+
+    fn add_call(&mut self, call: &Value, bytes: usize) -> Result<(), String> {
+        self.call_bytes += bytes;
+        if self.answer.tool_calls.len() == MAX_CALLS || self.call_bytes > MAX_CALL_BYTES {
+            return Err(format!("the answer has more than {MAX_CALLS} calls of tools, or more than 1 MiB of them"));
+        }
+        let call = ToolCall::read(call).filter(|call| call.name.len() <= MAX_NAME_BYTES);
+        self.answer.tool_calls.push(call.ok_or("toolCallsPath selects a value without the name of a tool")?);
         Ok(())
     }
 
@@ -139,7 +169,7 @@ impl Selected {
 fn select_id(document: &Value, path: &str) -> Result<Option<String>, String> {
     match json_path::select(document, path)?.pop() {
         None | Some(Value::Null) => Ok(None),
-        Some(Value::String(id)) if id.len() <= MAX_ID_BYTES => Ok(Some(id.clone())),
+        Some(Value::String(id)) if id.len() <= MAX_NAME_BYTES => Ok(Some(id.clone())),
         Some(Value::Number(id)) => Ok(Some(id.to_string())),
         Some(_) => Err(format!("the value at idPath {path:?} is not an id")),
     }

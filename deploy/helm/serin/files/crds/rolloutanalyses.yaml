@@ -172,8 +172,8 @@ spec:
                                               type: object
                                               required: [type]
                                               properties:
-                                                type: { type: string, description: "contains, icontains, both also with -any or -all, equals, regex, is-json, latency or llm-rubric. not- before it inverts it." }
-                                                value: { x-kubernetes-preserve-unknown-fields: true, description: "The text, the list of texts, the pattern or the rubric." }
+                                                type: { type: string, description: "contains, icontains, both also with -any or -all, equals, regex, is-json, latency, llm-rubric, or trajectory: with tool-used, tool-args-match or tool-sequence. not- before it inverts it." }
+                                                value: { x-kubernetes-preserve-unknown-fields: true, description: "The text, the list of texts, the pattern, the rubric or the tools." }
                                                 threshold: { type: number, description: "For latency, the milliseconds. For llm-rubric, the lowest score." }
                                                 weight: { type: number, description: "The weight in the mean. The default is 1. With 0, the assertion always passes." }
                                                 transform: { type: string, description: "output.trim() removes white space around the answer." }
@@ -227,6 +227,7 @@ spec:
                                       path: { type: string, description: The path of the URL. }
                                       body: { x-kubernetes-preserve-unknown-fields: true, description: "Its JSON. {{conversationId}} and {{args.<name>}} are replaced." }
                                   answerPath: { type: string, description: "Where a response or an event has the answer. Without it, the whole body is the answer." }
+                                  toolCallsPath: { type: string, description: Where a response or an event has the tools that the agent has called. }
                                   idPath: { type: string, description: "Where a response has the id of the conversation. Without it, the id is a random UUID." }
                               a2a: # not in Omnia
                                 description: Settings of the protocol a2a.

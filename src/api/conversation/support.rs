@@ -1,0 +1,28 @@
+//! Whether the protocol of a metric shows what its assertions need.
+
+use std::collections::BTreeSet;
+
+use super::assertion::Assertion;
+use super::{ChatProtocol, TestCase, TestsError};
+
+/// The assertions that cannot be graded with this protocol. `None`: that of the agent's facade.
+pub(crate) fn unsupported(cases: &[TestCase], protocol: Option<&ChatProtocol>) -> Vec<TestsError> {
+    let error = |assertion: &Assertion| {
+        let hint = "use `protocol: http` with `http.toolCallsPath`";
+        (assertion.is_about_tools() && !protocol.is_some_and(ChatProtocol::shows_tool_calls))
+            .then(|| assertion.error("the protocol does not show which tools the agent calls").hint(hint))
+    };
+    Vec::from_iter(assertions(cases).filter_map(error).collect::<BTreeSet<_>>())
+}
+
+/// A warning if all assertions about tools would also pass with a path that selects nothing.
+pub(crate) fn unproven_tool_calls(cases: &[TestCase]) -> Option<TestsError> {
+    let first = assertions(cases).find(|assertion| assertion.is_about_tools())?;
+    let why = "no case expects the call of a tool, so this would also pass with a wrong `toolCallsPath`";
+    (!assertions(cases).any(Assertion::expects_a_call))
+        .then(|| first.error(why).hint("add a case with `trajectory:tool-used`"))
+}
+
+fn assertions(cases: &[TestCase]) -> impl Iterator<Item = &Assertion> {
+    cases.iter().flat_map(|case| &case.turns).flat_map(|turn| &turn.assertions)
+}
