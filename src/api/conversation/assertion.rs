@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::Answer;
 use super::field::{MAX_QUOTED, TestField, TestsError};
-use super::json::is_same_json;
+use super::json::{JsonSchema, is_same_json, objects_in};
 use super::pattern::{Dialect, Pattern, is_space};
 use super::trajectory::Trajectory;
 use super::variables::{TestVariables, within_limit};
@@ -16,7 +16,7 @@ use crate::spelling::did_you_mean;
 use crate::text::{one_line, shorten};
 
 /// All types. Each can have `not-` before it.
-const TYPES: [&str; 14] = [
+const TYPES: [&str; 16] = [
     "contains",
     "contains-any",
     "contains-all",
@@ -25,7 +25,9 @@ const TYPES: [&str; 14] = [
     "icontains-all",
     "equals",
     "regex",
+    "starts-with",
     "is-json",
+    "contains-json",
     "latency",
     "llm-rubric",
     "trajectory:tool-used",
@@ -67,7 +69,9 @@ enum Expectation {
     Equals(String),
     EqualsJson(Value),
     Matches(String, Pattern),
-    IsJson,
+    StartsWith(String),
+    IsJson(Option<JsonSchema>),
+    ContainsJson(Option<JsonSchema>),
     Latency(Duration),
     Rubric {
         text: String,
@@ -106,7 +110,8 @@ impl Assertion {
         let not_empty = |field: &TestField<'_>| {
             Some(variables.fill(field)?).filter(|text| !text.is_empty()).ok_or_else(|| field.error("must not be empty"))
         };
-        let needs_string = ["regex", "llm-rubric"].contains(&kind) || kind.ends_with("-any") || kind.ends_with("-all");
+        let needs_string =
+            ["regex", "starts-with", "llm-rubric"].contains(&kind) || kind.ends_with("-any") || kind.ends_with("-all");
         if needs_string && value.value.is_number() && variables.are_of_promptfoo() {
             return Err(value.error("expected a string, got a number").hint("write it in quotes"));
         }
@@ -125,8 +130,9 @@ impl Assertion {
                 let pattern = Pattern::read(&text, dialect).map_err(|why| value.error(why))?;
                 Expectation::Matches(text, pattern)
             }
-            "is-json" if value.is_set() => return Err(value.error("schemas are not supported").hint("remove `value`")),
-            "is-json" => Expectation::IsJson,
+            "starts-with" => Expectation::StartsWith(not_empty(&value)?),
+            "is-json" => Expectation::IsJson(JsonSchema::read(&value, variables)?),
+            "contains-json" => Expectation::ContainsJson(JsonSchema::read(&value, variables)?),
             "latency" => {
                 let limit = threshold.number(MAX_NUMBER)?;
                 let limit = limit.ok_or_else(|| threshold.error("this field is required, in milliseconds"))?;
@@ -199,7 +205,12 @@ impl Assertion {
             Expectation::Matches(_, pattern) => {
                 pattern.is_in(text).ok_or_else(|| format!("{self} takes too long; simplify it"))?
             }
-            Expectation::IsJson => serde_json::from_str::<IgnoredAny>(text).is_ok(),
+            Expectation::StartsWith(start) => text.starts_with(start),
+            Expectation::IsJson(None) => serde_json::from_str::<IgnoredAny>(text).is_ok(),
+            Expectation::IsJson(Some(schema)) => serde_json::from_str(text).is_ok_and(|json| schema.accepts(&json)),
+            Expectation::ContainsJson(schema) => {
+                objects_in(text).any(|object| schema.as_ref().is_none_or(|schema| schema.accepts(&object)))
+            }
             Expectation::Latency(limit) => answer.latency <= *limit,
             Expectation::Tools(_, expected) => expected.passes(&answer.tool_calls, self.is_negated)? != self.is_negated,
             Expectation::Rubric { threshold, .. } => judgement
@@ -231,12 +242,15 @@ impl Assertion {
         let quoted = |text: &String| format!("\"{text}\"");
         match &self.expectation {
             Expectation::Contains { values, .. } => values.iter().map(quoted).collect::<Vec<_>>().join(", "),
-            Expectation::Equals(text) | Expectation::Matches(text, _) | Expectation::Rubric { text, .. } => {
-                quoted(text)
-            }
+            Expectation::Equals(text)
+            | Expectation::StartsWith(text)
+            | Expectation::Matches(text, _)
+            | Expectation::Rubric { text, .. } => quoted(text),
             Expectation::EqualsJson(value) => value.to_string(),
             Expectation::Tools(written, _) => written.clone(),
-            Expectation::IsJson => String::new(),
+            Expectation::IsJson(schema) | Expectation::ContainsJson(schema) => {
+                schema.as_ref().map(|schema| format!("{schema:?}")).unwrap_or_default()
+            }
             Expectation::Latency(limit) => format!("{}ms", limit.as_millis()),
         }
     }

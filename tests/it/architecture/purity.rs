@@ -67,6 +67,7 @@ const PURE_LIBRARIES: &[&str] = &[
     "std::time::Duration",
     "askama",
     "base64",
+    "boon",
     "fancy_regex",
     "imbl",
     "jiff",
@@ -92,6 +93,7 @@ const IMPURE: &str = r"::now\b|\basync\b|\bstatic mut\b|\b(thread_local|e?print(
 /// Libraries that only these directories may use, so that they are easy to replace.
 const RESERVED: &[(&str, &[&str])] = &[
     ("askama", &["ui"]),
+    ("boon", &["api/conversation/json"]),
     ("cel", &["policy"]),
     ("git2", &["git"]),
     ("kube", &["cluster/api_server"]),

@@ -172,8 +172,8 @@ spec:
                                               type: object
                                               required: [type]
                                               properties:
-                                                type: { type: string, description: "contains, icontains, both also with -any or -all, equals, regex, is-json, latency, llm-rubric, or trajectory: with tool-used, tool-args-match or tool-sequence. not- before it inverts it." }
-                                                value: { x-kubernetes-preserve-unknown-fields: true, description: "The text, the list of texts, the pattern, the rubric or the tools." }
+                                                type: { type: string, description: "contains, icontains, both also with -any or -all, equals, regex, starts-with, is-json, contains-json, latency, llm-rubric, or trajectory: with tool-used, tool-args-match or tool-sequence. not- before it inverts it." }
+                                                value: { x-kubernetes-preserve-unknown-fields: true, description: "The text, the list of texts, the pattern, the schema, the rubric or the tools." }
                                                 threshold: { type: number, description: "For latency, the milliseconds. For llm-rubric, the lowest score." }
                                                 weight: { type: number, description: "The weight in the mean. The default is 1. With 0, the assertion always passes." }
                                                 transform: { type: string, description: "output.trim() removes white space around the answer." }
