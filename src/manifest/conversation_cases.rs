@@ -1,10 +1,13 @@
 //! Reads test conversations from the files of a ConfigMap, and checks them with their lines.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
-use crate::api::conversation::support::{unproven_tool_calls, unsupported};
-use crate::api::conversation::{JudgeModel, TestCase, TestSource, TestsError, included_files, read_file, read_inline};
-use crate::api::{AgentRuntime, ConversationQuery, Rollout, RolloutAnalysis};
+use crate::api::conversation::support::{NO_TOKENS, unproven_tool_calls, unsupported};
+use crate::api::conversation::{
+    JudgeModel, Pricing, TestCase, TestSource, TestsError, included_files, read_file, read_inline,
+};
+use crate::api::{AgentRuntime, ConversationQuery, Metric, Rollout, RolloutAnalysis};
 use crate::ids::TreePath;
 use crate::object::{Kind, Object, ObjectKey};
 use crate::spelling::did_you_mean;
@@ -133,8 +136,10 @@ pub(super) fn check_references(
 ) -> Vec<Diagnostic> {
     let (mut of_templates, mut of_files) = (Vec::new(), Vec::new());
     for (key, manifest) in of_kind(desired, &Kind::ROLLOUT_ANALYSIS) {
-        for (index, query) in queries_of(desired, key, &manifest.object()) {
-            if !is_checked(key) && !query.references(&key.namespace).any(|other| is_checked(&other)) {
+        for UsedQuery { index, query, agents } in queries_of(desired, key, &manifest.object()) {
+            let providers =
+                agents.iter().flat_map(|agent| Pricing::provider_of(agent).into_iter().chain([agent.key()]));
+            if !is_checked(key) && !query.references(&key.namespace).chain(providers).any(|other| is_checked(&other)) {
                 continue;
             }
             let mut report = |rule, field: &str, message: String, hint: Option<&str>| {
@@ -144,6 +149,9 @@ pub(super) fn check_references(
             };
             if let Some(wanted) = query.config_map(&key.namespace) {
                 of_files.extend(check_config_map(desired, &query, &wanted, &mut report, &mut read));
+            }
+            for why in lacks_prices(desired, &query, &key.namespace, &agents) {
+                report(CheckRule::InvalidField, "", why, None);
             }
             for wanted in query.references(&key.namespace) {
                 let is_judge = wanted.kind == Kind::PROVIDER;
@@ -203,21 +211,53 @@ fn check_config_map(
     found.into_iter().flat_map(place).collect()
 }
 
-/// The conversations of a template with the index of their metric: with its own arguments, and with
-/// those of each agent that uses it.
-fn queries_of(desired: &Desired, key: &ObjectKey, template: &Object) -> Vec<(usize, ConversationQuery)> {
+/// Why `cost` cannot be graded for some of these agents. A Provider that git lacks may have prices.
+fn lacks_prices(desired: &Desired, query: &ConversationQuery, namespace: &str, agents: &[Arc<Object>]) -> Vec<String> {
+    let object = |key: &ObjectKey| desired.objects.get(key).map(|manifest| manifest.object());
+    let check = |agent: &Object| {
+        query.protocol_of(agent).map_or(true, |protocol| protocol.shows_tokens()).then_some(()).ok_or(NO_TOKENS)?;
+        object(&Pricing::provider_of(agent)?).map_or(Ok(()), |provider| Pricing::read(&provider).map(drop))
+    };
+    let problem =
+        |agent: &Arc<Object>| check(agent).err().map(|why: String| format!("agent {:?}: {why}", agent.name()));
+    let problems = Vec::from_iter(agents.iter().filter_map(problem).take(MAX_DIAGNOSTICS));
+    let needs_prices = || {
+        let cases = read_cases(query, query.config_map(namespace).and_then(|key| object(&key)).as_deref());
+        cases.is_ok_and(|cases| cases.iter().any(TestCase::needs_prices))
+    };
+    if !problems.is_empty() && needs_prices() { problems } else { Vec::new() }
+}
+
+/// The conversations of a metric, with one set of arguments.
+struct UsedQuery {
+    /// The index of the metric.
+    index: usize,
+    query: ConversationQuery,
+    /// The agents that have these arguments.
+    agents: Vec<Arc<Object>>,
+}
+
+/// The conversations of a template: with its own arguments, and with those of each agent that uses
+/// it.
+fn queries_of(desired: &Desired, key: &ObjectKey, template: &Object) -> Vec<UsedQuery> {
     let template = Some(template).filter(|template| ConversationQuery::is_in(template));
     let Some(template) = template.and_then(|template| RolloutAnalysis::read(template).ok()) else { return Vec::new() };
-    let mut resolved = Vec::from_iter(template.resolve(&BTreeMap::new()).ok());
+    let mut found: Vec<UsedQuery> = Vec::new();
+    let mut add = |metrics: Vec<Metric>, agent: Option<&Arc<Object>>| {
+        for (index, query) in metrics.iter().enumerate().filter_map(|(i, it)| Some((i, it.query.conversation()?))) {
+            match found.iter_mut().find(|known| known.index == index && known.query == *query) {
+                Some(known) => known.agents.extend(agent.cloned()),
+                None => found.push(UsedQuery { index, query: query.clone(), agents: Vec::from_iter(agent.cloned()) }),
+            }
+        }
+    };
+    add(template.resolve(&BTreeMap::new()).unwrap_or_default(), None);
     for (agent, manifest) in of_kind(desired, &Kind::AGENT_RUNTIME).filter(|(it, _)| it.namespace == key.namespace) {
-        let rollout = AgentRuntime::read(&manifest.object()).ok().and_then(|agent| agent.rollout);
-        let steps = rollout.iter().flat_map(Rollout::analyses).filter(|(_, step)| step.template == key.name);
-        resolved.extend(steps.filter_map(|(_, step)| metrics_of_step(&template, step, agent).ok()));
-    }
-    let mut found = Vec::new();
-    for (index, metric) in resolved.iter().flat_map(|metrics| metrics.iter().enumerate()) {
-        let entry = metric.query.conversation().map(|query| (index, query.clone()));
-        found.extend(entry.filter(|entry| !found.contains(entry)));
+        let object = manifest.object();
+        let rollout = AgentRuntime::read(&object).ok().and_then(|agent| agent.rollout);
+        for (_, step) in rollout.iter().flat_map(Rollout::analyses).filter(|(_, step)| step.template == key.name) {
+            add(metrics_of_step(&template, step, agent).unwrap_or_default(), Some(&object));
+        }
     }
     found
 }

@@ -42,7 +42,7 @@ struct ScriptedAgent(AnswerScript, AgentSide);
 #[async_trait]
 impl Respondent for ScriptedAgent {
     async fn converse(&self, _id: &str, turns: &[TestTurn]) -> Result<Vec<Answer>, String> {
-        let answer = |turn: &TestTurn| Answer::from((self.0)(self.1, &turn.message));
+        let answer = |turn: &TestTurn| Answer { cost: Some(0.0), ..(self.0)(self.1, &turn.message).into() };
         Ok(turns.iter().map(answer).collect())
     }
 }

@@ -14,6 +14,16 @@ pub(crate) struct Answer {
     pub(crate) latency: Duration,
     /// The tools that the agent has called, in order. Empty if the protocol does not show them.
     pub(crate) tool_calls: Vec<ToolCall>,
+    pub(crate) tokens: TokenCounts,
+    /// What the tokens cost. `None` without their counts or their prices.
+    pub(crate) cost: Option<f64>,
+}
+
+/// The tokens that an agent reports for one turn.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct TokenCounts {
+    pub(crate) input: Option<u64>,
+    pub(crate) output: Option<u64>,
 }
 
 /// One call of a tool.

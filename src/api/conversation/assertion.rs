@@ -12,11 +12,12 @@ use super::json::{JsonSchema, is_same_json, objects_in};
 use super::pattern::{Dialect, Pattern, is_space};
 use super::trajectory::Trajectory;
 use super::variables::{TestVariables, within_limit};
+use crate::api::verdict::rounded;
 use crate::spelling::did_you_mean;
 use crate::text::{one_line, shorten};
 
 /// All types. Each can have `not-` before it.
-const TYPES: [&str; 16] = [
+const TYPES: [&str; 17] = [
     "contains",
     "contains-any",
     "contains-all",
@@ -29,6 +30,7 @@ const TYPES: [&str; 16] = [
     "is-json",
     "contains-json",
     "latency",
+    "cost",
     "llm-rubric",
     "trajectory:tool-used",
     "trajectory:tool-args-match",
@@ -42,7 +44,7 @@ const FIELDS: [&str; 7] = ["type", "value", "threshold", "weight", "transform", 
 /// The maximum number of values of `contains-any` and `contains-all`.
 const MAX_VALUES: usize = 100;
 
-/// The greatest weight, and the longest latency in milliseconds.
+/// The greatest weight and cost, and the longest latency in milliseconds.
 const MAX_NUMBER: f64 = 1_000_000.0;
 
 /// An entry of `assert`.
@@ -73,6 +75,7 @@ enum Expectation {
     IsJson(Option<JsonSchema>),
     ContainsJson(Option<JsonSchema>),
     Latency(Duration),
+    Cost(f64),
     Rubric {
         text: String,
         threshold: Option<f64>,
@@ -138,6 +141,9 @@ impl Assertion {
                 let limit = limit.ok_or_else(|| threshold.error("this field is required, in milliseconds"))?;
                 Expectation::Latency(Duration::from_secs_f64(limit / 1000.0))
             }
+            "cost" => Expectation::Cost(
+                threshold.number(MAX_NUMBER)?.ok_or_else(|| threshold.error("this field is required"))?,
+            ),
             "llm-rubric" => Expectation::Rubric { text: not_empty(&value)?, threshold: threshold.number(1.0)? },
             "trajectory:tool-used" | "trajectory:tool-args-match" | "trajectory:tool-sequence" => {
                 let expected = Trajectory::read(kind.trim_start_matches("trajectory:"), &value, variables)?;
@@ -169,6 +175,11 @@ impl Assertion {
     /// Whether it is about the calls of tools.
     pub(crate) fn is_about_tools(&self) -> bool {
         matches!(self.expectation, Expectation::Tools(..))
+    }
+
+    /// Whether it needs the counts and the prices of tokens.
+    pub(crate) fn is_about_cost(&self) -> bool {
+        matches!(self.expectation, Expectation::Cost(_))
     }
 
     /// Whether it fails if the agent calls no tool.
@@ -212,6 +223,9 @@ impl Assertion {
                 objects_in(text).any(|object| schema.as_ref().is_none_or(|schema| schema.accepts(&object)))
             }
             Expectation::Latency(limit) => answer.latency <= *limit,
+            Expectation::Cost(limit) => {
+                answer.cost.ok_or("`cost` needs counts of tokens, and the response has none")? <= *limit
+            }
             Expectation::Tools(_, expected) => expected.passes(&answer.tool_calls, self.is_negated)? != self.is_negated,
             Expectation::Rubric { threshold, .. } => judgement
                 .as_ref()
@@ -234,6 +248,7 @@ impl Assertion {
             Expectation::Tools(..) => {
                 format!("{self}, but called {}", shorten(&one_line(&names.join(", ")), 2 * MAX_QUOTED))
             }
+            Expectation::Cost(_) => format!("{self}, but cost {}", rounded(answer.cost.unwrap_or_default())),
             _ => self.to_string(),
         }
     }
@@ -247,6 +262,7 @@ impl Assertion {
             | Expectation::Matches(text, _)
             | Expectation::Rubric { text, .. } => quoted(text),
             Expectation::EqualsJson(value) => value.to_string(),
+            Expectation::Cost(limit) => limit.to_string(),
             Expectation::Tools(written, _) => written.clone(),
             Expectation::IsJson(schema) | Expectation::ContainsJson(schema) => {
                 schema.as_ref().map(|schema| format!("{schema:?}")).unwrap_or_default()

@@ -78,12 +78,20 @@ impl TestCase {
         misplaced.or_else(|| (!is_checked).then(|| self.unchecked.clone()))
     }
 
+    pub(crate) fn needs_prices(&self) -> bool {
+        self.turns.iter().any(TestTurn::needs_prices)
+    }
+
     pub(crate) fn needs_judge(&self) -> bool {
         self.turns.iter().flat_map(|turn| &turn.assertions).any(|assertion| assertion.rubric().is_some())
     }
 }
 
 impl TestTurn {
+    pub(crate) fn needs_prices(&self) -> bool {
+        self.assertions.iter().any(Assertion::is_about_cost)
+    }
+
     /// The index of the assertion that makes the turn fail. `grades` has one for each.
     pub(crate) fn failed_assertion(&self, grades: &[Grade]) -> Option<usize> {
         let first = grades.iter().position(|grade| !grade.passed);

@@ -46,6 +46,8 @@ pub(crate) struct HttpApi {
     /// `None`: the whole body is the answer.
     pub(crate) answer_path: Option<String>,
     pub(crate) tool_calls_path: Option<String>,
+    pub(crate) input_tokens_path: Option<String>,
+    pub(crate) output_tokens_path: Option<String>,
     /// `None`: Serin makes up the id of a conversation.
     pub(crate) id_path: Option<String>,
 }
@@ -127,7 +129,9 @@ fn strings_mut(value: &mut Value) -> Vec<&mut String> {
 impl HttpApi {
     /// Whether a path selects something in a response, which must then be JSON.
     pub(crate) fn has_paths(&self) -> bool {
-        [&self.answer_path, &self.tool_calls_path, &self.id_path].iter().any(|path| path.is_some())
+        [&self.answer_path, &self.tool_calls_path, &self.input_tokens_path, &self.output_tokens_path, &self.id_path]
+            .iter()
+            .any(|path| path.is_some())
     }
 
     /// The texts that can have arguments.
@@ -166,6 +170,8 @@ impl SpecReader {
             headers,
             answer_path: self.json_path(&path, value, "answerPath"),
             tool_calls_path: self.json_path(&path, value, "toolCallsPath"),
+            input_tokens_path: self.json_path(&path, value, "inputTokensPath"),
+            output_tokens_path: self.json_path(&path, value, "outputTokensPath"),
             id_path,
         }
     }

@@ -7,6 +7,7 @@
 //! | `answer` | what the agent has said and done |
 //! | `assertion` | what an answer has to meet |
 //! | `trajectory`, `json` | the assertions about tools and about JSON |
+//! | `pricing` | what tokens cost |
 //! | `support` | whether the protocol shows what the assertions need |
 //! | `pattern` | regular expressions of JavaScript |
 //! | `variables` | `vars` and `{{name}}` of promptfoo |
@@ -24,6 +25,7 @@ pub(crate) mod http_api;
 mod json;
 mod judge;
 mod pattern;
+mod pricing;
 mod prompt_json;
 pub(crate) mod protocol;
 pub(crate) mod support;
@@ -42,11 +44,12 @@ use crate::api::metric_providers::{MetricProvider, MetricQuery};
 use crate::api::provider_text::ProviderText;
 use crate::object::{Kind, Object, ObjectKey, non_null};
 
-pub(crate) use answer::{Answer, ToolCall};
+pub(crate) use answer::{Answer, TokenCounts, ToolCall};
 pub(crate) use assertion::{Grade, Judgement};
 pub(crate) use cases::{TestCase, TestTurn, included_files, read_file, read_inline};
 pub(crate) use field::TestsError;
 pub(crate) use judge::{JudgeApi, JudgeModel};
+pub(crate) use pricing::Pricing;
 pub(crate) use protocol::ChatProtocol;
 
 pub(super) const PROVIDER: MetricProvider = MetricProvider {

@@ -64,6 +64,15 @@ impl ChatProtocol {
         matches!(self, Self::Http(api) if api.tool_calls_path.is_some())
     }
 
+    /// Whether a response can have the counts of tokens.
+    pub(crate) fn shows_tokens(&self) -> bool {
+        match self {
+            Self::Rest | Self::OpenAi | Self::OpenAiStream => true,
+            Self::Http(api) => api.input_tokens_path.is_some() && api.output_tokens_path.is_some(),
+            Self::WebSocket | Self::A2a(_) => false,
+        }
+    }
+
     /// The default of `path`.
     pub(crate) fn usual_path(&self, agent: &str) -> String {
         match self {

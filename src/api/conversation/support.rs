@@ -5,12 +5,19 @@ use std::collections::BTreeSet;
 use super::assertion::Assertion;
 use super::{ChatProtocol, TestCase, TestsError};
 
+/// The error for `cost` with a protocol that has no counts.
+pub(crate) const NO_TOKENS: &str = "`cost` needs counts of tokens, and the protocol has none";
+
 /// The assertions that cannot be graded with this protocol. `None`: that of the agent's facade.
 pub(crate) fn unsupported(cases: &[TestCase], protocol: Option<&ChatProtocol>) -> Vec<TestsError> {
     let error = |assertion: &Assertion| {
-        let hint = "use `protocol: http` with `http.toolCallsPath`";
-        (assertion.is_about_tools() && !protocol.is_some_and(ChatProtocol::shows_tool_calls))
-            .then(|| assertion.error("the protocol does not show which tools the agent calls").hint(hint))
+        if assertion.is_about_tools() && !protocol.is_some_and(ChatProtocol::shows_tool_calls) {
+            let hint = "use `protocol: http` with `http.toolCallsPath`";
+            return Some(assertion.error("the protocol does not show which tools the agent calls").hint(hint));
+        }
+        let hint = "use `protocol: http` with `http.inputTokensPath` and `http.outputTokensPath`";
+        (assertion.is_about_cost() && protocol.is_some_and(|protocol| !protocol.shows_tokens()))
+            .then(|| assertion.error(NO_TOKENS).hint(hint))
     };
     Vec::from_iter(assertions(cases).filter_map(error).collect::<BTreeSet<_>>())
 }

@@ -3,10 +3,12 @@
 
 use std::sync::Arc;
 
+use futures::future::OptionFuture;
 use futures::{StreamExt as _, stream};
 
 use super::report::DoctorCheck;
 use crate::api::ConversationQuery;
+use crate::api::conversation::Pricing;
 use crate::api::placeholders::BuiltInArguments;
 use crate::chain::Chain;
 use crate::cluster::ClusterReader;
@@ -81,15 +83,16 @@ pub(super) async fn check(
 /// See [`conversation::check`].
 async fn examine(cluster: &dyn ClusterReader, live: &Object, query: ConversationQuery) -> Result<PodResponse, String> {
     let agent = live.agent_key();
-    let get = async |key: Option<ObjectKey>| {
-        let Some(key) = key else { return Ok::<_, String>(None) };
-        let found = cluster.get(&key).await.map_err(|error| Chain(&error).to_string())?;
-        found.map(Some).ok_or_else(|| format!("{key} not found"))
+    let get = async |key: ObjectKey| {
+        cluster.get(&key).await.map_err(|error| Chain(&error).to_string())?.ok_or_else(|| format!("{key} not found"))
     };
+    let get_any = async |key: Option<ObjectKey>| OptionFuture::from(key.map(&get)).await.transpose();
+    let pricing = async { Pricing::read(&*get(Pricing::provider_of(live)?).await?) }.await;
     let request = ConversationRequest {
+        prices: [pricing.clone(), pricing],
         protocol: query.protocol_of(live)?,
-        config_map: get(query.config_map(&agent.namespace)).await?,
-        judge: get(query.judge_provider(&agent.namespace)).await?,
+        config_map: get_any(query.config_map(&agent.namespace)).await?,
+        judge: get_any(query.judge_provider(&agent.namespace)).await?,
         draws: None,
         agent: agent.clone(),
         query,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use url::Position;
 
 use super::invalid;
-use crate::api::ConversationQuery;
+use super::template::MetricTests;
 use crate::api::conversation::ChatProtocol;
 use crate::api::provider_text::parse_url;
 use crate::cli::exit::Failure;
@@ -21,10 +21,10 @@ pub(super) fn credentials(headers: &[String], token: Option<String>) -> Result<A
     Credentials::of_headers(all).map(Arc::new).map_err(|why| invalid("--header or SERIN_AGENT_TOKEN", &why))
 }
 
-/// The agent `name` at a URL. Settings that the URL does not have come from `query`.
+/// The agent `name` at a URL. Settings that the URL does not have come from the template.
 pub(super) fn endpoint(
     url: &str,
-    query: &ConversationQuery,
+    MetricTests { query, pricing, .. }: &MetricTests,
     name: &str,
     credentials: &Arc<Credentials>,
 ) -> Result<AgentEndpoint, String> {
@@ -49,5 +49,5 @@ pub(super) fn endpoint(
     } else if let ChatProtocol::Http(api) = &mut protocol {
         url[Position::BeforePath..Position::AfterQuery].clone_into(&mut api.turn.path);
     }
-    AgentEndpoint::at(url, EndpointSettings::new(query, protocol, name, Arc::clone(credentials)))
+    AgentEndpoint::at(url, EndpointSettings::new(query, protocol, name, Arc::clone(credentials)).with_pricing(*pricing))
 }

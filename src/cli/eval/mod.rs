@@ -103,9 +103,8 @@ pub fn run(args: &EvalArgs, here: &Path, variable: impl Fn(&str) -> Option<Strin
     let judge = |model: &JudgeModel| Judge::new(&source, model.clone(), secret("SERIN_JUDGE_API_KEY").as_deref());
     let mut report = EvalReport { template, metrics: Vec::new() };
     for tests in &metrics {
-        let endpoint = |flag, url: &str| {
-            agent::endpoint(url, &tests.query, &name, &credentials).map_err(|why| invalid(flag, &why))
-        };
+        let endpoint =
+            |flag, url: &str| agent::endpoint(url, tests, &name, &credentials).map_err(|why| invalid(flag, &why));
         let candidate = endpoint("--url", &args.url)?;
         let baseline = args.baseline_url.as_deref().map(|url| endpoint("--baseline-url", url)).transpose()?;
         let runner = CaseRunner {

@@ -1,11 +1,11 @@
 //! Finds the template of `serin eval`, its tests and its judge in the files of a working tree.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::{EvalArgs, invalid};
-use crate::api::conversation::{JudgeApi, JudgeModel, TestCase};
+use crate::api::conversation::{JudgeApi, JudgeModel, Pricing, TestCase};
 use crate::api::placeholders::BuiltInArguments;
 use crate::api::rollout_analysis::ArgumentError;
 use crate::api::{ConversationQuery, Metric, RolloutAnalysis};
@@ -32,6 +32,8 @@ pub(super) struct MetricTests {
     pub(super) cases: Vec<TestCase>,
     /// `None`: no case needs one.
     pub(super) judge: Option<JudgeModel>,
+    /// `None`: no case has `cost`.
+    pub(super) pricing: Option<Pricing>,
 }
 
 /// The objects of each file. Several environments can have objects with the same names.
@@ -78,7 +80,8 @@ pub(super) fn find(args: &EvalArgs, here: &Path) -> Result<FoundTests, Failure> 
             true => Some(judge(args, object(query.judge_provider(&key.namespace))?.as_deref())?),
             false => None,
         };
-        found.push(MetricTests { metric, query, cases, judge });
+        let pricing = cases.iter().any(TestCase::needs_prices).then(|| files.pricing(&agent, place)).transpose()?;
+        found.push(MetricTests { metric, query, cases, judge, pricing });
     }
     Ok(FoundTests { template: key.name, agent: agent.name, metrics: found })
 }
@@ -160,6 +163,24 @@ impl ObjectsByFile {
                 Err(failure.hint(if named.is_some() { "name one of them" } else { "name the file of one of them" }))
             }
         }
+    }
+
+    /// The prices of the Provider of `agent`, or of the only agent in its namespace.
+    fn pricing(&self, agent: &AgentKey, near: &Path) -> Result<Pricing, Failure> {
+        let find = |key: ObjectKey| {
+            let missing = || {
+                not_found(format!("`cost` needs the prices of the agent's Provider, and {key} is not in these files"))
+            };
+            self.nearest(&key, near)?.ok_or_else(missing)
+        };
+        let usage = |why| Failure::message(ExitStatus::Usage, why);
+        let all = self.0.values().flat_map(|file| file.objects.keys());
+        let agents =
+            BTreeSet::from_iter(all.filter(|key| key.kind == Kind::AGENT_RUNTIME && key.namespace == agent.namespace));
+        let only = agents.first().filter(|_| agents.len() == 1).map(|key| (*key).clone());
+        let agent = find(only.unwrap_or_else(|| ObjectKey::agent(agent)));
+        let agent = agent.map_err(|failure| failure.hint("name the agent with --arg agent=NAME"))?;
+        Pricing::read(&*find(Pricing::provider_of(&agent).map_err(usage)?)?).map_err(usage)
     }
 
     /// The object from the file whose path has most in common with `near`.

@@ -12,7 +12,7 @@ use tokio::time::{Instant, timeout};
 
 use super::protocols;
 use crate::api::ConversationQuery;
-use crate::api::conversation::{Answer, ChatProtocol, TestTurn};
+use crate::api::conversation::{Answer, ChatProtocol, Pricing, TestTurn};
 use crate::measure::Credentials;
 use crate::measure::client::cause;
 use crate::{http, tls};
@@ -50,6 +50,7 @@ pub(crate) struct EndpointSettings {
     /// For one conversation.
     timeout: Duration,
     credentials: Arc<Credentials>,
+    pricing: Option<Pricing>,
 }
 
 impl EndpointSettings {
@@ -60,7 +61,12 @@ impl EndpointSettings {
         credentials: Arc<Credentials>,
     ) -> Self {
         let model = query.model.as_deref().unwrap_or(agent).to_owned();
-        Self { protocol, model, timeout: query.timeout.unsigned_abs(), credentials }
+        Self { protocol, model, timeout: query.timeout.unsigned_abs(), credentials, pricing: None }
+    }
+
+    /// The same settings, with the prices of the agent's model.
+    pub(crate) fn with_pricing(self, pricing: Option<Pricing>) -> Self {
+        Self { pricing, ..self }
     }
 }
 
@@ -121,7 +127,8 @@ impl AgentEndpoint {
         for turn in turns {
             let start = Instant::now();
             let answer = session.say(&line, turn).await?;
-            answers.push(Answer { text: within_limit(answer.text)?, latency: start.elapsed(), ..answer });
+            let cost = self.settings.pricing.and_then(|pricing| pricing.cost(answer.tokens));
+            answers.push(Answer { cost, text: within_limit(answer.text)?, latency: start.elapsed(), ..answer });
         }
         session.close().await;
         Ok(answers)

@@ -27,6 +27,7 @@ use sha2::{Digest as _, Sha256};
 use super::access::pod_address;
 use super::credentials::field;
 use super::{Credentials, HttpMetricSource, MeasurementAccess, Observation, Places};
+use crate::api::conversation::support::NO_TOKENS;
 use crate::api::conversation::{JudgeModel, TestCase};
 use crate::api::verdict::Samples;
 use crate::ids::MetricValue;
@@ -94,7 +95,7 @@ pub(crate) async fn check(
     request: &ConversationRequest,
     access: &dyn MeasurementAccess,
 ) -> Result<Result<(), String>, String> {
-    read_cases(&request.query, request.config_map.as_deref())?;
+    cases_of(request)?;
     if let Some(provider) = &request.judge {
         judge(source, provider, access).await?;
     }
@@ -110,7 +111,7 @@ pub(super) async fn hold(
     finished: &FinishedConversations,
     (places, answers): (&Places, FailedAnswers),
 ) -> Result<Observation, String> {
-    let cases = read_cases(&request.query, request.config_map.as_deref())?;
+    let cases = cases_of(request)?;
     // A measurement may be taken twice. It then has the same id, and draws the same cases.
     let id = format!("{}-{}", target.rollout, short_hash(format!("{target:?}").as_bytes()));
     let total = request.draws.map_or(cases.len(), |draws| draws as usize);
@@ -133,6 +134,16 @@ pub(super) async fn hold(
     }
     let failed = finished.cases.lock().values().flatten().cloned().collect();
     sum_up(u32::try_from(total).unwrap_or(u32::MAX), failed)
+}
+
+/// The cases of a request, if all can be graded.
+fn cases_of(request: &ConversationRequest) -> Result<Vec<TestCase>, String> {
+    let cases = read_cases(&request.query, request.config_map.as_deref())?;
+    if cases.iter().any(TestCase::needs_prices) {
+        request.protocol.shows_tokens().then_some(()).ok_or(NO_TOKENS)?;
+        request.pricing(AgentSide::Candidate)?;
+    }
+    Ok(cases)
 }
 
 /// Each draw is independent of the others, as a verdict requires. So a case can come twice.
@@ -176,7 +187,7 @@ async fn pods(
     let pods = access.pods(side).await?;
     let ready = pods.iter().filter(|pod| !pod.is_terminating() && !is_unready(pod));
     let urls = ready.filter_map(|pod| Url::parse(&format!("http://{}{path}", facade_address(pod)?)).ok());
-    AgentEndpoint::of_pods(urls.collect(), settings.clone())
+    AgentEndpoint::of_pods(urls.collect(), settings.clone().with_pricing(request.pricing(side).ok()))
 }
 
 fn facade_address(pod: &Object) -> Option<SocketAddr> {

@@ -31,7 +31,7 @@ const RUBRIC: &str = "{turns: [{message: a}, {message: b, assert: [{type: llm-ru
 pub(super) struct Agent {
     /// Of the candidate and of stable.
     urls: [String; 2],
-    request: ConversationRequest,
+    pub(super) request: ConversationRequest,
     answers: FailedAnswers,
     finished: FinishedConversations,
 }
@@ -82,7 +82,15 @@ impl Agent {
         let (agent, protocol) = (AgentKey::new("shop", "bot"), query.protocol.clone().unwrap_or(ChatProtocol::OpenAi));
         Self {
             urls: [candidate, stable].map(str::to_owned),
-            request: ConversationRequest { agent, query, protocol, config_map: None, judge: None, draws: None },
+            request: ConversationRequest {
+                agent,
+                query,
+                protocol,
+                config_map: None,
+                judge: None,
+                draws: None,
+                prices: [(); 2].map(|()| Err("no prices".to_owned())),
+            },
             answers: FailedAnswers::Quoted,
             finished: FinishedConversations::default(),
         }

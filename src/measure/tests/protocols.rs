@@ -4,6 +4,8 @@ use serde_json::{Value, json};
 
 use super::conversation::{Agent, body};
 use super::{Reply, TestServer, json_response, response};
+use crate::api::conversation::Pricing;
+use crate::object::{Kind, Object, ObjectKey};
 
 fn ok(body: Value) -> Reply {
     json_response("200 OK", &body)
@@ -205,4 +207,40 @@ async fn an_assertion_about_tools_never_passes_with_a_protocol_that_shows_none()
         assert!(error.ends_with("the protocol does not show which tools the agent calls"), "{error}");
     }
     assert!(server.requests().is_empty());
+}
+
+#[tokio::test]
+async fn the_cost_is_the_reported_tokens_at_the_prices_of_each_version() {
+    let pricing = |output: &str| {
+        let mut provider = Object::bare(&ObjectKey::new(Kind::PROVIDER, "shop", "model"));
+        provider.set(&["spec", "pricing"], json!({"inputCostPer1K": "0.001", "outputCostPer1K": output}));
+        Pricing::read(&provider)
+    };
+    let measure = async |reply: Reply, fields: &str, price: &str| {
+        let (server, tests) =
+            (TestServer::always(reply).await, "[{turns: [{message: '1', assert: [{type: cost, threshold: 0.01}]}]}]");
+        let mut agent = Agent::new(&server.url, &server.url, &format!("{fields}, tests: {tests}"));
+        agent.request.prices = [pricing(price), pricing("0.002")];
+        agent.measure().await.map(|cases| Vec::from_iter(cases.failed.iter().map(ToString::to_string)).concat())
+    };
+    let (choices, usage) =
+        (json!([{"message": {"content": "a"}}]), json!({"prompt_tokens": 2000, "completion_tokens": 500}));
+    let stream =
+        format!("data: {}\n\ndata: {}\n\n", json!({"choices": [{"delta": {"content": "a"}}]}), json!({"usage": usage}));
+    let http = "protocol: http, http: {body: ['{{message}}'], inputTokensPath: '{[*].i}', outputTokensPath: '{[*].o}'}";
+    for (reply, fields) in [
+        (ok(json!({"choices": choices, "usage": usage})), "protocol: openai"),
+        (events(&stream), "protocol: openai, openai: {stream: true}"),
+        (ok(json!({"output": "a", "usage": {"input_tokens": 2000, "output_tokens": 500}})), "protocol: rest"),
+        (ok(json!([{"i": 1500, "o": 100}, {"i": 500, "o": 400}])), http),
+    ] {
+        assert_eq!(measure(reply.clone(), fields, "0.016").await.unwrap(), "");
+        let failed = "case \"1\" failed: cost 0.01, but cost 0.012 (stable passes)";
+        assert_eq!(measure(reply.clone(), fields, "0.02").await.unwrap(), failed);
+        assert!(measure(reply, fields, "free").await.unwrap_err().contains("spec.pricing.outputCostPer1K"));
+    }
+    for usage in [json!(null), json!({"prompt_tokens": 0, "completion_tokens": 0})] {
+        let error = measure(ok(json!({"choices": choices, "usage": usage})), "protocol: openai", "1").await;
+        assert!(error.unwrap_err().ends_with("`cost` needs counts of tokens, and the response has none"));
+    }
 }

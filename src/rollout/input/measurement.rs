@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 
-use crate::api::conversation::ChatProtocol;
+use crate::api::conversation::{ChatProtocol, Pricing};
 use crate::api::verdict::Samples;
 use crate::api::{ConversationQuery, MetricQuery};
 use crate::decision::AnalysisPlace;
@@ -92,6 +92,14 @@ pub struct ConversationRequest {
     pub(crate) judge: Option<Arc<Object>>,
     /// How many cases to draw at random. `None`: each case runs once.
     pub(crate) draws: Option<u32>,
+    /// The prices of the candidate and of stable, or why `cost` cannot be graded.
+    pub(crate) prices: [Result<Pricing, String>; 2],
+}
+
+impl ConversationRequest {
+    pub(crate) fn pricing(&self, side: AgentSide) -> Result<Pricing, String> {
+        self.prices[usize::from(side == AgentSide::Stable)].clone()
+    }
 }
 
 /// A result of a [`MeasurementRequest`].

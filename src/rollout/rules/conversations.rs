@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use crate::api::conversation::Pricing;
 use crate::api::placeholders::BuiltInArguments;
 use crate::api::{AgentRuntime, ConversationQuery, Evidence, Metric, Rollout, RolloutAnalysis};
 use crate::object::{Object, ObjectKey};
@@ -47,8 +48,14 @@ impl ConversationRequest {
             config_map: query.config_map(&agent.key.namespace).map(find).transpose()?,
             judge: judge.map(find).transpose()?,
             draws: metric.verdict.as_ref().map(|rule| rule.max_samples.saturating_sub(drawn).min(DRAWS)),
+            prices: [agent.candidate.as_ref().unwrap_or(&agent.stable), &agent.stable].map(pricing),
         })
     }
+}
+
+fn pricing(version: &AgentVersion) -> Result<Pricing, String> {
+    let provider = Pricing::provider_among(version.providers.iter().flatten().cloned())?;
+    Pricing::read(&*provider.ok_or("`cost` needs the CRD of Providers")?)
 }
 
 /// The ConfigMaps and Providers that the conversations of a candidate need. None at rest.

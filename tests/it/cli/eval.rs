@@ -172,3 +172,36 @@ fn check_refuses_an_assertion_about_tools_that_could_pass_unseen() {
     let shown = check();
     assert!(!shown.contains(error) && shown.contains("would also pass with a wrong `toolCallsPath`"), "{shown}");
 }
+
+#[test]
+fn cost_needs_tokens_and_the_prices_of_the_agents_provider() {
+    let (directory, (_agent, url)) = (manifests(), saying("Ann: 5 days"));
+    edit(&directory, "templates.yaml", "type: contains, value: Ann", "type: cost, threshold: 0.01");
+    let assert_shows = |text: &str| {
+        let shown = serin_in(directory.path(), &["check"]).stdout;
+        assert_eq!(
+            shown.lines().find(|line| line.contains("`cost`")).is_some_and(|line| line.contains(text)),
+            !text.is_empty(),
+            "{shown}"
+        );
+    };
+    assert_shows("needs counts of tokens, and the protocol has none");
+    edit(&directory, "templates.yaml", "testsFrom:", "protocol: openai\n          testsFrom:");
+    assert_shows("needs an agent with one Provider");
+    edit(
+        &directory,
+        "agent.yaml",
+        "  rollout:\n",
+        "  providers: [{name: main, providerRef: {name: model}}]\n  rollout:\n",
+    );
+    let provider = "apiVersion: omnia.altairalabs.ai/v1alpha1\nkind: Provider\nmetadata: {name: model, namespace: shop}\n\
+        spec: {type: mock}\n";
+    fs::write(directory.path().join("model.yaml"), provider).unwrap();
+    assert_shows("needs a number in spec.pricing.inputCostPer1K");
+    edit(&directory, "model.yaml", "mock", "mock, pricing: {inputCostPer1K: '1', outputCostPer1K: '2'}");
+    assert_shows("");
+
+    // The only agent of the namespace needs no --arg.
+    let output = eval(&directory, &["smoke", "--url", &url]);
+    assert!(output.code == 4 && output.stdout.contains("the response has none"), "{}{}", output.stdout, output.stderr);
+}

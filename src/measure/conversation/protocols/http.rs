@@ -11,7 +11,7 @@ use uuid::Uuid;
 
 use super::ChatSession;
 use crate::api::conversation::http_api::{HttpApi, HttpTemplate, TurnValues};
-use crate::api::conversation::{Answer, TestTurn, ToolCall};
+use crate::api::conversation::{Answer, TestTurn, TokenCounts, ToolCall};
 use crate::api::json_path;
 use crate::measure::conversation::endpoint::{Line, within_limit};
 use crate::measure::conversation::response::{AgentResponse, EventData};
@@ -113,6 +113,12 @@ impl<'a> HttpSession<'a> {
                 if call["id"].is_null() || self.known_calls.insert(short_hash(text.as_bytes())) {
                     selected.add_call(call, text.len())?;
                 }
+            }
+        }
+        let TokenCounts { input, output } = &mut selected.answer.tokens;
+        for (path, sum) in [(&self.api.input_tokens_path, input), (&self.api.output_tokens_path, output)] {
+            for count in values(path)?.into_iter().filter_map(Value::as_u64) {
+                *sum = Some(count.saturating_add(sum.unwrap_or(0)));
             }
         }
         if let Some(path) = self.api.id_path.as_ref().filter(|_| self.api.open.is_none()) {

@@ -4,7 +4,7 @@ use async_trait::async_trait;
 use serde_json::{Value, json};
 
 use super::ChatSession;
-use crate::api::conversation::{Answer, TestTurn};
+use crate::api::conversation::{Answer, TestTurn, TokenCounts};
 use crate::measure::conversation::endpoint::{Line, within_limit};
 use crate::measure::conversation::response::{AgentResponse, EventStream};
 
@@ -32,7 +32,11 @@ impl ChatHistory {
 impl ChatSession for ChatHistory {
     async fn say(&mut self, line: &Line<'_>, turn: &TestTurn) -> Result<Answer, String> {
         self.messages.push(json!({"role": "user", "content": turn.message}));
-        let request = json!({"model": self.model, "messages": self.messages, "stream": self.asks_for_stream});
+        let mut request = json!({"model": self.model, "messages": self.messages, "stream": self.asks_for_stream});
+        // Not all servers accept this field.
+        if self.asks_for_stream && turn.needs_prices() {
+            request["stream_options"] = json!({"include_usage": true});
+        }
         // Some servers send a stream although the request asks for none.
         let response = match AgentResponse::to(line.post(request.to_string())).await? {
             AgentResponse::Whole(response) => response.json()?,
@@ -46,7 +50,9 @@ impl ChatSession for ChatHistory {
         self.messages.push(json!({"role": "assistant", "content": answer}));
         let is_shown = |thinking: &&str| turn.shows_thinking && !thinking.is_empty() && !answer.trim().is_empty();
         let thinking = THINKING.into_iter().filter_map(|it| message[it].as_str()).filter(is_shown);
-        Ok(thinking.fold(answer.clone(), |answer, thinking| format!("Thinking: {thinking}\n\n{answer}")).into())
+        let text = thinking.fold(answer.clone(), |answer, thinking| format!("Thinking: {thinking}\n\n{answer}"));
+        let [input, output] = ["prompt_tokens", "completion_tokens"].map(|field| response["usage"][field].as_u64());
+        Ok(Answer { tokens: TokenCounts { input, output }, ..text.into() })
     }
 }
 
@@ -55,6 +61,9 @@ async fn completion_of(events: &mut EventStream) -> Result<Value, String> {
     let mut completion = json!({"choices": [{}]});
     while let Some(event) = events.next().await? {
         let Some(chunk) = event.json()? else { continue };
+        if chunk["usage"].is_object() {
+            completion["usage"] = chunk["usage"].clone();
+        }
         let Some(delta) = chunk["choices"][0].get("delta") else { continue };
         let message = &mut completion["choices"][0]["message"];
         for field in THINKING.into_iter().chain(["content", "refusal"]) {

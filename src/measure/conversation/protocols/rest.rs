@@ -4,7 +4,7 @@ use async_trait::async_trait;
 use serde_json::Value;
 
 use super::ChatSession;
-use crate::api::conversation::{Answer, TestTurn};
+use crate::api::conversation::{Answer, TestTurn, TokenCounts};
 use crate::measure::conversation::endpoint::Line;
 use crate::measure::conversation::response::AgentResponse;
 
@@ -22,6 +22,7 @@ impl ChatSession for FunctionCalls {
             Value::Null => String::new(),
             output => output.to_string(),
         };
-        Ok(text.into())
+        let [input, output] = ["input_tokens", "output_tokens"].map(|field| response["usage"][field].as_u64());
+        Ok(Answer { tokens: TokenCounts { input, output }, ..text.into() })
     }
 }

@@ -172,9 +172,9 @@ spec:
                                               type: object
                                               required: [type]
                                               properties:
-                                                type: { type: string, description: "contains, icontains, both also with -any or -all, equals, regex, starts-with, is-json, contains-json, latency, llm-rubric, or trajectory: with tool-used, tool-args-match or tool-sequence. not- before it inverts it." }
+                                                type: { type: string, description: "contains, icontains, both also with -any or -all, equals, regex, starts-with, is-json, contains-json, latency, cost, llm-rubric, or trajectory: with tool-used, tool-args-match or tool-sequence. not- before it inverts it." }
                                                 value: { x-kubernetes-preserve-unknown-fields: true, description: "The text, the list of texts, the pattern, the schema, the rubric or the tools." }
-                                                threshold: { type: number, description: "For latency, the milliseconds. For llm-rubric, the lowest score." }
+                                                threshold: { type: number, description: "For latency, the milliseconds. For cost, the highest price. For llm-rubric, the lowest score." }
                                                 weight: { type: number, description: "The weight in the mean. The default is 1. With 0, the assertion always passes." }
                                                 transform: { type: string, description: "output.trim() removes white space around the answer." }
                                                 metric: { type: string, description: Not used. Tests of promptfoo can have it. }
@@ -228,6 +228,8 @@ spec:
                                       body: { x-kubernetes-preserve-unknown-fields: true, description: "Its JSON. {{conversationId}} and {{args.<name>}} are replaced." }
                                   answerPath: { type: string, description: "Where a response or an event has the answer. Without it, the whole body is the answer." }
                                   toolCallsPath: { type: string, description: Where a response or an event has the tools that the agent has called. }
+                                  inputTokensPath: { type: string, description: Where it has the count of input tokens. Several counts add up. }
+                                  outputTokensPath: { type: string, description: The same for output tokens. }
                                   idPath: { type: string, description: "Where a response has the id of the conversation. Without it, the id is a random UUID." }
                               a2a: # not in Omnia
                                 description: Settings of the protocol a2a.
