@@ -45,7 +45,7 @@ const FILE_FIELDS: [&str; 16] = [
     "$schema",
 ];
 
-const TEST_FIELDS: [&str; 6] = ["description", "vars", "assert", "threshold", "options", "metadata"];
+const TEST_FIELDS: [&str; 7] = ["description", "vars", "assert", "threshold", "options", "metadata", "required"];
 
 /// One conversation with a new session.
 #[derive(Clone, Debug, PartialEq)]
@@ -53,6 +53,8 @@ pub(crate) struct TestCase {
     /// One line that no other case has.
     pub(crate) name: String,
     pub(crate) turns: Vec<TestTurn>,
+    /// Whether its failure fails the metric, whatever the other cases do.
+    pub(crate) is_required: bool,
     /// The warning if no turn has an assertion, at the first test of the case.
     unchecked: TestsError,
 }
@@ -207,7 +209,7 @@ impl<'a> CaseReader<'a> {
     }
 
     fn with_turns(&mut self, test: &TestField<'a>) -> Result<(), TestsError> {
-        test.only(&["description", "turns", "metadata"])?;
+        test.only(&["description", "turns", "metadata", "required"])?;
         let (list, literal) = (test.get("turns")?, TestVariables::default());
         let fields = list.items()?;
         if !(1..=MAX_TURNS).contains(&fields.len()) {
@@ -239,11 +241,15 @@ impl<'a> CaseReader<'a> {
                 }
                 let turn = self.turn(test, message(self.prompts.get(index), test, &variables)?, &variables)?;
                 let key = if id.is_set() { Some((id.text()?, index)) } else { None };
-                match key.as_ref().and_then(|key| self.conversations.get(key)).map(|at| &mut self.cases[*at].turns) {
-                    Some(turns) if turns.len() == MAX_TURNS => {
+                let is_required = self.is_required(test)?;
+                match key.as_ref().and_then(|key| self.conversations.get(key)).map(|at| &mut self.cases[*at]) {
+                    Some(case) if case.turns.len() == MAX_TURNS => {
                         return Err(id.error(format!("a conversation can have at most {MAX_TURNS} turns")));
                     }
-                    Some(turns) => turns.push(turn),
+                    Some(case) => {
+                        case.turns.push(turn);
+                        case.is_required |= is_required;
+                    }
                     None => {
                         self.add_case(test, &variables.chosen, vec![turn])?;
                         self.conversations.extend(key.map(|key| (key, self.cases.len() - 1)));
@@ -304,6 +310,10 @@ impl<'a> CaseReader<'a> {
         })
     }
 
+    fn is_required(&self, test: &TestField<'a>) -> Result<bool, TestsError> {
+        Some(test.get("required")?).filter(TestField::is_set).map_or_else(|| self.default.get("required"), Ok)?.flag()
+    }
+
     /// `chosen` tells the case from the others of its test.
     fn add_case(&mut self, test: &TestField<'a>, chosen: &[String], turns: Vec<TestTurn>) -> Result<(), TestsError> {
         let description = test.get("description")?;
@@ -317,7 +327,7 @@ impl<'a> CaseReader<'a> {
         let mut names = std::iter::once(title.clone()).chain((2..).map(|number| format!("{title} ({number})")));
         let name = names.find(|name| !taken.contains(name)).unwrap_or_default();
         let unchecked = test.error("the case has no assertion that counts, so each answer passes").hint("add `assert`");
-        self.cases.push(TestCase { name, turns, unchecked });
+        self.cases.push(TestCase { name, turns, is_required: self.is_required(test)?, unchecked });
         Ok(())
     }
 }

@@ -48,6 +48,8 @@ enum EvalResult {
 #[derive(Serialize)]
 pub(super) struct CaseReport {
     name: String,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    required: bool,
     messages: Vec<String>,
     #[serde(flatten)]
     agent: AttemptReport,
@@ -116,10 +118,15 @@ impl CaseReport {
         let messages = case.turns.iter().map(|turn| turn.message.clone()).collect();
         Self {
             name: case.name.clone(),
+            required: case.is_required,
             messages,
             agent: AttemptReport::new(agent),
             baseline: baseline.map(AttemptReport::new),
         }
+    }
+
+    fn fails_the_metric(&self) -> bool {
+        self.required && self.agent.result == EvalResult::Failed
     }
 
     pub(super) fn headline(&self) -> String {
@@ -159,7 +166,9 @@ impl MetricReport {
         let value = value.filter(|_| count(EvalResult::Error) == 0);
         let result = match value {
             None => EvalResult::Error,
-            Some(value) if metric.condition.is_met_by(value) => EvalResult::Passed,
+            Some(value) if metric.condition.is_met_by(value) && !cases.iter().any(CaseReport::fails_the_metric) => {
+                EvalResult::Passed
+            }
             Some(_) => EvalResult::Failed,
         };
         Self {
@@ -208,6 +217,9 @@ impl MetricReport {
             None => format!("{name}: {passed}, and {} had an error{dry_run}", count(EvalResult::Error)),
             Some(value) if self.result == EvalResult::Passed => {
                 format!("{name}: {passed}; {value} meets {condition}{dry_run}")
+            }
+            Some(_) if self.cases.iter().any(CaseReport::fails_the_metric) => {
+                format!("{name}: {passed}; a required case has failed{dry_run}")
             }
             Some(value) => format!("{name}: {passed}; {value} does not meet {condition}{dry_run}"),
         }

@@ -2,12 +2,14 @@
 //!
 //! | File | Contents |
 //! |---|---|
+//! | `batch` | chooses the cases of one measurement, and sums up their results |
 //! | `runner` | runs one case with the candidate, and a failed case also with stable |
 //! | `endpoint` | the addresses of an agent, and what all protocols share |
 //! | `protocols` | the messages of each protocol, and how to add one |
 //! | `response` | reads a whole body, or server-sent events |
 //! | `judge`, `judge_reply` | asks a model about `llm-rubric`, and reads its verdict |
 
+mod batch;
 mod endpoint;
 mod judge;
 mod judge_reply;
@@ -15,30 +17,23 @@ mod protocols;
 mod response;
 mod runner;
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use futures::{StreamExt as _, future, stream};
-use parking_lot::Mutex;
 use reqwest::Url;
-use sha2::{Digest as _, Sha256};
 
 use super::access::pod_address;
 use super::credentials::field;
-use super::{Credentials, HttpMetricSource, MeasurementAccess, Observation, Places};
-use crate::api::conversation::support::NO_TOKENS;
-use crate::api::conversation::{JudgeModel, TestCase};
-use crate::api::verdict::Samples;
-use crate::ids::MetricValue;
-use crate::manifest::read_cases;
-use crate::object::{Object, short_hash};
-use crate::rollout::input::measurement::{ConversationRequest, MeasuredDetails, MeasuredValue, MeasurementTarget};
+use super::{Credentials, HttpMetricSource, MeasurementAccess, Observation};
+use crate::api::conversation::JudgeModel;
+use crate::object::Object;
+use crate::rollout::input::measurement::{ConversationRequest, MeasurementTarget};
 use crate::rollout::input::pod::is_unready;
-use crate::rollout::state::cases::{FailedCase, TestedCases};
-use crate::rollout::state::measurements::MAX_FAILED_CASES;
 use crate::workload::{AgentSide, credential_secret, secret_key};
 
+pub use batch::FinishedConversations;
+use batch::cases_of;
+pub(super) use batch::hold;
 pub(crate) use endpoint::{AgentEndpoint, EndpointSettings, Respondent};
 pub(crate) use judge::Judge;
 pub(crate) use runner::{CaseAttempt, CaseResult, CaseRunner, Comparison, UnfinishedCases};
@@ -54,14 +49,6 @@ pub enum FailedAnswers {
     Quoted,
     /// It only names the case and the assertion.
     Omitted,
-}
-
-/// The finished conversations of one measurement. A retry after an error does not repeat them.
-#[derive(Default)]
-pub struct FinishedConversations {
-    /// By the number of the conversation. `None`: it has passed.
-    cases: Mutex<BTreeMap<usize, Option<FailedCase>>>,
-    unfinished: UnfinishedCases,
 }
 
 /// Holds the conversations of one measurement.
@@ -101,68 +88,6 @@ pub(crate) async fn check(
     }
     let stable = pods(request, access, AgentSide::Stable, &endpoint_settings(request, access).await?).await?;
     Ok(stable.knock().await)
-}
-
-/// Runs the cases of a request that are not finished, and sums up all of them.
-pub(super) async fn hold(
-    runner: &CaseRunner<'_>,
-    target: &MeasurementTarget,
-    request: &ConversationRequest,
-    finished: &FinishedConversations,
-    (places, answers): (&Places, FailedAnswers),
-) -> Result<Observation, String> {
-    let cases = cases_of(request)?;
-    // A measurement may be taken twice. It then has the same id, and draws the same cases.
-    let id = format!("{}-{}", target.rollout, short_hash(format!("{target:?}").as_bytes()));
-    let total = request.draws.map_or(cases.len(), |draws| draws as usize);
-    let (first_error, cases, id) = (&Mutex::new(None), &cases, &id);
-    let run = |number: usize| async move {
-        let _place = places.take(&request.agent.namespace).await;
-        let id = format!("{id}-{number}");
-        let case = if request.draws.is_some() { draw(cases, &id) } else { &cases[number] };
-        match runner.run(&id, case, &finished.unfinished).await {
-            Ok(result) => drop(finished.cases.lock().insert(number, result.failed_case(case, answers))),
-            Err(why) => drop(first_error.lock().get_or_insert(format!("case {:?}: {why}", case.name))),
-        }
-    };
-    let open: Vec<usize> = (0..total).filter(|number| !finished.cases.lock().contains_key(number)).collect();
-    // No case starts after an error, because it would most likely get the same error.
-    let open = stream::iter(open).take_while(|_| future::ready(first_error.lock().is_none()));
-    open.for_each_concurrent(request.query.concurrency as usize, run).await;
-    if let Some(why) = first_error.lock().take() {
-        return Err(why);
-    }
-    let failed = finished.cases.lock().values().flatten().cloned().collect();
-    sum_up(u32::try_from(total).unwrap_or(u32::MAX), failed)
-}
-
-/// The cases of a request, if all can be graded.
-fn cases_of(request: &ConversationRequest) -> Result<Vec<TestCase>, String> {
-    let cases = read_cases(&request.query, request.config_map.as_deref())?;
-    if cases.iter().any(TestCase::needs_prices) {
-        request.protocol.shows_tokens().then_some(()).ok_or(NO_TOKENS)?;
-        request.pricing(AgentSide::Candidate)?;
-    }
-    Ok(cases)
-}
-
-/// Each draw is independent of the others, as a verdict requires. So a case can come twice.
-fn draw<'a>(cases: &'a [TestCase], id: &str) -> &'a TestCase {
-    let digest: [u8; 32] = Sha256::digest(id).into();
-    &cases[u32::from_be_bytes(*digest.first_chunk().expect("32 bytes")) as usize % cases.len()]
-}
-
-fn sum_up(total: u32, mut failed: Vec<FailedCase>) -> Result<Observation, String> {
-    let passed = total.saturating_sub(u32::try_from(failed.len()).unwrap_or(u32::MAX));
-    let value = MetricValue::new(f64::from(passed) / f64::from(total)).ok_or("no case is left to draw")?;
-    failed.sort_by_key(|case| case.stable);
-    let mut named = BTreeSet::new();
-    failed.retain(|case| named.len() < MAX_FAILED_CASES && named.insert(case.case.clone()));
-    let (samples, cases) = (Samples::of_share(value.get(), total.into()), Some(TestedCases { total, passed, failed }));
-    Ok(Observation {
-        measured: MeasuredValue { value, warnings: Vec::new() },
-        details: MeasuredDetails { samples, cases, lacks_data: false },
-    })
 }
 
 async fn endpoint_settings(

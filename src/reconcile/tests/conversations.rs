@@ -198,3 +198,34 @@ fn the_provider_that_a_rollout_tries_is_not_its_judge() {
     assert!(test.message().contains("the judge is the Provider that this rollout tries"), "{}", test.message());
     assert!(asked.lock().is_empty());
 }
+
+#[test]
+fn a_required_case_fails_the_metric_whatever_the_share_is() {
+    let tests = format!("tests: [{}{}", "{turns: [{message: a}]}, ".repeat(300), &TESTS[1..]);
+    let rest = "    rollback: {mode: automatic}\n";
+    for (required, verdict) in [(false, "count: 1"), (true, "count: 3, failureLimit: 2"), (true, "verdict: {}")] {
+        let tests = tests.replace("description:", &format!("required: {required}, description:"));
+        let (mut test, _) = prepared(&tests, rest, "right away");
+        test.write("prod/smoke.yaml", &template(&tests).replace("count: 1", verdict));
+        test.edit(&(agent("2.0.0", FIRST) + rest));
+        test.run_for(60);
+        let message = test.repository.log(&test.branch).remove(0).message.replace("\n  ", " ");
+        let reason = "smoke fails a required case: 0 of 1 case passed; case \"refund time\" failed";
+        assert_eq!(message.replace('\n', " ").contains(reason), required, "{verdict}: {message}");
+    }
+}
+
+#[test]
+fn a_required_case_fails_a_background_analysis() {
+    let rest = "    rollback: {mode: automatic}\n    backgroundAnalysis: [{templateName: smoke}]\n";
+    let tests = format!(
+        "tests: [{}{}",
+        "{turns: [{message: a}]}, ".repeat(19),
+        TESTS[1..].replace("description:", "required: true, description:")
+    );
+    let (mut test, _) = prepared(&tests, rest, "right away");
+    test.edit(&(agent("2.0.0", "[{setWeight: 50}, {pause: {}}]") + rest));
+    test.run_for(120);
+    let message = test.repository.log(&test.branch).remove(0).message;
+    assert!(message.starts_with("roll back") && message.contains("smoke (required cases)"), "{message}");
+}

@@ -122,6 +122,8 @@ pub struct MeasuredDetails {
     /// providers all samples so far.
     pub(crate) samples: Option<Samples>,
     pub(crate) cases: Option<TestedCases>,
+    /// The results of the cases with `required`, if one was held.
+    pub(crate) required: Option<TestedCases>,
     /// Whether there is no value because the server has no data, as without requests.
     pub(crate) lacks_data: bool,
 }

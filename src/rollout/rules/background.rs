@@ -11,16 +11,16 @@ use std::mem;
 
 use crate::api::duration::after;
 use crate::api::rollout_analysis::check_background;
-use crate::api::{AnalysisStep, Metric, Standing};
+use crate::api::{AnalysisStep, Evidence, Metric, Standing};
 use crate::decision::{AnalysisPlace, RollbackReason};
 use crate::ids::Weight;
 use crate::object::Object;
 use crate::rollout::fact::Fact;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::measurement::AnalysisRun;
+use crate::rollout::rules::judging;
 use crate::rollout::rules::measuring::{
-    self, FoundTemplate, MIN_INTERVAL, Measuring, NextMeasurement, RETRY, Reading, find_template, new_record,
-    with_findings,
+    FoundTemplate, MIN_INTERVAL, Measuring, NextMeasurement, RETRY, Reading, find_template, new_record,
 };
 use crate::rollout::rules::steps::CandidateFailure;
 use crate::rollout::rules::transition::{PhaseOutcome, Transition};
@@ -39,7 +39,8 @@ impl WatchedMetric {
     }
 
     fn is_failing(&self, metric: &Metric) -> bool {
-        !metric.is_dry_run && self.failures.len() > metric.failure_limit as usize
+        !metric.is_dry_run
+            && (self.failures.len() > metric.failure_limit as usize || self.records().has_failed_required_case())
     }
 
     /// Whether the last measurement has failed. With a verdict, all samples together count instead.
@@ -50,7 +51,8 @@ impl WatchedMetric {
     /// Whether the metric gets no more measurements. Only conversations end with their verdict.
     /// Other samples cost nothing, so they are measured until the promotion.
     fn has_ended(&self, metric: &Metric) -> bool {
-        metric.query.conversation().is_some() && self.record.evidence().is_some_and(|it| !it.standing.is_open())
+        let is_decided = |it: Evidence| !it.standing.is_open() || self.is_failing(metric);
+        metric.query.conversation().is_some() && self.record.evidence().is_some_and(is_decided)
     }
 
     /// Why the metric does not allow a promotion yet.
@@ -59,7 +61,7 @@ impl WatchedMetric {
             return Some(WaitReason::FirstMeasurement(metric.name.clone()));
         }
         let (rule, evidence) = (metric.verdict.as_ref()?, self.record.evidence()?);
-        let message = measuring::progress(metric, rule, evidence);
+        let message = judging::progress(metric, self.records())?;
         if evidence.standing == Standing::Held {
             return Some(WaitReason::Undecided { message, resume: None, is_in_git: agent.is_in_git() });
         }
@@ -184,12 +186,14 @@ impl BackgroundProgress {
                 let mut watched = index.map(|index| known.remove(index)).unwrap_or_else(|| WatchedMetric {
                     template: version.clone(),
                     record: new_record(metric),
+                    side_records: Vec::new(),
                     failures: Vec::new(),
                 });
                 let was_failing = watched.is_failing(metric);
                 self.read(&mut measuring, template, metric, &mut watched);
                 if watched.is_failing(metric) {
-                    let message = with_findings(&failure(metric), Some(&watched.record));
+                    let failure = judging::failure(metric, watched.records(), &how_often(metric));
+                    let message = judging::with_findings(&failure, watched.records());
                     findings.failure.get_or_insert_with(|| (message.clone(), watched.has_ended(metric)));
                     let (rollout, template) = (rollout.id.clone(), analysis.template.clone());
                     // A rollback has an Event of its own.
@@ -220,7 +224,7 @@ impl BackgroundProgress {
         let run = AnalysisRun { step, template: watched.template.clone(), failed_runs: 0, taken };
         let (delay, retry) = (metric.initial_delay, metric.interval.clamp(MIN_INTERVAL, RETRY));
         let next = NextMeasurement { template, metric, run, since: self.since, delay, retry };
-        if let Reading::Taken(taken) = measuring.read(next, &mut watched.record) {
+        if let Reading::Taken(taken) = measuring.read(next, &mut watched.record, &mut watched.side_records) {
             watched.count(metric, taken.passed);
         }
     }
@@ -229,12 +233,10 @@ impl BackgroundProgress {
 /// How many metrics of missing templates stay in the state.
 const MAX_KEPT: usize = 100;
 
-/// The message for a failing metric. It omits the value, so that equal failures have equal
-/// messages.
-fn failure(Metric { name, condition, count, failure_limit, .. }: &Metric) -> String {
-    let how_often = match failure_limit {
-        0 => String::new(),
-        limit => format!(", in {} of its last {count} measurements", limit.saturating_add(1)),
-    };
-    format!("{name} does not meet {condition} in the background{how_often}")
+/// The end of the message for a metric that does not meet its condition.
+fn how_often(Metric { count, failure_limit, .. }: &Metric) -> String {
+    match failure_limit {
+        0 => " in the background".to_owned(),
+        limit => format!(" in the background, in {} of its last {count} measurements", limit.saturating_add(1)),
+    }
 }

@@ -9,21 +9,21 @@ use jiff::{SignedDuration, Timestamp};
 use crate::api::duration::after;
 use crate::api::names::CREDENTIALS_ANNOTATION;
 use crate::api::placeholders::BuiltInArguments;
-use crate::api::verdict::Samples;
-use crate::api::{AnalysisStep, Evidence, FieldError, Metric, MetricQuery, RolloutAnalysis, VerdictRule};
+use crate::api::{AnalysisStep, FieldError, Metric, MetricQuery, RolloutAnalysis};
 use crate::ids::{AgentKey, RolloutId};
 use crate::object::Object;
 use crate::rollout::fact::Fact;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::measurement::{
-    AnalysisRun, ConversationRequest, MeasuredQuantity, MeasuredValue, Measurement, MeasurementRequest,
-    MeasurementTarget,
+    AnalysisRun, ConversationRequest, MeasuredQuantity, MeasurementRequest, MeasurementTarget,
 };
 use crate::rollout::input::version::AgentVersion;
+use crate::rollout::rules::judging::{JudgedValue, judge};
 use crate::rollout::rules::waiting::{Lack, Wait, WaitReason};
 use crate::rollout::state::AnalysisProblem;
 use crate::rollout::state::cases::TestedCases;
 use crate::rollout::state::measurements::{MetricRecord, TakenMeasurement, TemplateVersion};
+use crate::rollout::state::side_records::MetricRecords;
 use crate::text::has_same_words;
 
 /// The wait after an error.
@@ -41,9 +41,6 @@ const MAX_SHOWN: usize = 5;
 
 /// How long measurements may have no result until the agent counts as degraded.
 const PROBLEM_DEADLINE: SignedDuration = SignedDuration::from_mins(10);
-
-/// The warning of a failed measurement of a metric with `dryRun`.
-const DRY_RUN: &str = "failed, and ignored because of dryRun";
 
 /// One evaluation of some metrics.
 pub(super) struct Measuring<'a> {
@@ -92,9 +89,14 @@ impl<'a> Measuring<'a> {
         Self { agent, rollout, facts, problem: None, problem_since, awaits_answer: false, wait: Wait::default() }
     }
 
-    /// Adds the result of the next measurement to `record`. Without a result, requests it once it
-    /// is due.
-    pub(super) fn read(&mut self, next: NextMeasurement<'_>, record: &mut MetricRecord) -> Reading {
+    /// Adds the result of the next measurement to `record`, and to its side records among `others`.
+    /// Without a result, requests it once it is due.
+    pub(super) fn read(
+        &mut self,
+        next: NextMeasurement<'_>,
+        record: &mut MetricRecord,
+        others: &mut Vec<MetricRecord>,
+    ) -> Reading {
         let NextMeasurement { template, metric, run, since, delay, retry } = next;
         let (now, step, interval) = (self.agent.now, run.step, metric.interval.max(MIN_INTERVAL));
         // If the clock was set back, the last measurement counts as taken now.
@@ -109,14 +111,16 @@ impl<'a> Measuring<'a> {
             );
             return Reading::Error;
         }
-        let (due, repeats) = match result.map(|result| (result.at, judge(metric, result, before))) {
-            Some((at, Ok(taken))) => {
-                let taken = TakenMeasurement { at: at.min(now), ..taken };
-                self.report(template, metric, step, &taken);
-                let cases = taken.cases.clone().map(TestedCases::without_answers);
-                record.add(TakenMeasurement { warnings: Vec::new(), cases, ..taken.clone() }, MAX_SHOWN);
-                self.wake_at(after(taken.at, interval));
-                return Reading::Taken(taken);
+        let (due, repeats) = match result
+            .map(|result| (result.at, judge(metric, result, MetricRecords::of(record, &*others))))
+        {
+            Some((at, Ok(values))) => {
+                let own = values[0].taken.clone();
+                for value in values {
+                    self.add(template, metric, step, value, (record, others));
+                }
+                self.wake_at(after(at.min(now), interval));
+                return Reading::Taken(own);
             }
             Some((at, Err(why))) => {
                 if !metric.is_dry_run {
@@ -155,16 +159,26 @@ impl<'a> Measuring<'a> {
         if repeats.is_some() { Reading::Error } else { Reading::Open }
     }
 
-    fn report(&mut self, template: &Object, metric: &Metric, step: usize, measurement: &TakenMeasurement) {
-        self.facts.push(Fact::Measured {
-            rollout: self.rollout.clone(),
-            template: template.name().to_owned(),
-            step,
-            metric: metric.name.clone(),
-            query: metric.query.describe(),
-            condition: metric.condition.clone(),
-            measurement: measurement.clone(),
+    /// Reports a value, and adds it to its record.
+    fn add(
+        &mut self,
+        template: &Object,
+        metric: &Metric,
+        step: usize,
+        JudgedValue { side, condition, taken }: JudgedValue,
+        (own, others): (&mut MetricRecord, &mut Vec<MetricRecord>),
+    ) {
+        let taken = TakenMeasurement { at: taken.at.min(self.agent.now), ..taken };
+        let query = metric.query.describe();
+        let record = side.map(|side| side.name(&metric.name)).map_or(own, |name| {
+            let index = others.iter().position(|record| record.name == name).unwrap_or(others.len());
+            others.extend((index == others.len()).then(|| MetricRecord::new(&name, &query, &condition.to_string())));
+            &mut others[index]
         });
+        let cases = taken.cases.clone().map(TestedCases::without_answers);
+        record.add(TakenMeasurement { warnings: Vec::new(), cases, ..taken.clone() }, MAX_SHOWN);
+        let (rollout, template, metric) = (self.rollout.clone(), template.name().to_owned(), record.name.clone());
+        self.facts.push(Fact::Measured { rollout, template, step, metric, query, condition, measurement: taken });
     }
 
     pub(super) fn note_problem(&mut self, why: String) {
@@ -194,36 +208,6 @@ impl<'a> Measuring<'a> {
         };
         Wait { reason: recorded.as_ref().map(|problem| problem.to_wait_reason(self.agent)), ..self.wait }
     }
-}
-
-/// What a result counts as. `before` is what the samples have shown until then.
-fn judge(metric: &Metric, result: &Measurement, before: Option<Evidence>) -> Result<TakenMeasurement, String> {
-    let MeasuredValue { value, mut warnings } = result.result.clone()?;
-    let (value, passed, evidence) = match &metric.verdict {
-        None => (value, metric.condition.is_met_by(value), None),
-        Some(rule) => {
-            let samples = result.details.samples.clone().ok_or("a verdict needs scores from 0 to 1")?;
-            let earlier = before.filter(|_| metric.query.conversation().is_some());
-            let earlier = earlier.and_then(|it| Samples::of_share(it.mean.get(), it.samples as f64));
-            let evidence = rule.weigh(&samples.and(&earlier.unwrap_or_default()), before.map(|it| it.standing));
-            let evidence = evidence.ok_or("there are no samples yet")?;
-            (evidence.mean, !rule.fails(evidence.standing), Some(evidence))
-        }
-    };
-    warnings.extend((metric.is_dry_run && !passed).then(|| DRY_RUN.to_owned()));
-    Ok(TakenMeasurement { at: result.at, value, passed, warnings, evidence, cases: result.details.cases.clone() })
-}
-
-/// The name of a metric with a verdict, and what its samples show.
-pub(super) fn progress(metric: &Metric, rule: &VerdictRule, evidence: Evidence) -> String {
-    let limit =
-        if evidence.standing.is_open() { format!("; at most {} samples", rule.max_samples) } else { String::new() };
-    format!("{}: {evidence} ({}{limit})", metric.name, metric.condition)
-}
-
-/// The message of a failure, with the samples or the cases that have led to it.
-pub(super) fn with_findings(message: &str, record: Option<&MetricRecord>) -> String {
-    record.and_then(MetricRecord::findings).map_or_else(|| message.to_owned(), |found| format!("{message}: {found}"))
 }
 
 /// The record of a metric before its first measurement.

@@ -8,7 +8,7 @@
 //! | When does a new pack version become the candidate? | `trigger` |
 //! | What does a freeze hold? | `start`, and `held_by` in `transition` |
 //! | When is a step done? | `steps`, with one file for each kind |
-//! | When does an analysis pass? | `steps/analysis`, `background`, `measuring`, `conversations` |
+//! | When does an analysis pass? | `steps/analysis`, `background`, `measuring`, `judging`, `conversations` |
 //! | What if a metric has no value for a long time? | `unmeasured` |
 //! | What if pods fail, do not start, or have no room? | `pods`, then `steps/pods` |
 //! | How is an edit of the spec rolled out and reverted? | `on_edit` |
@@ -26,6 +26,7 @@ pub(crate) mod conversations;
 pub(crate) mod decision;
 pub(crate) mod draining;
 pub(crate) mod isolation;
+mod judging;
 mod measuring;
 pub(crate) mod on_edit;
 pub(crate) mod pack_content;

@@ -1,10 +1,13 @@
 //! The measurements of the background analysis.
 
+use std::iter;
+
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::rollout::state::AnalysisProblem;
 use crate::rollout::state::measurements::{MetricRecord, TemplateVersion};
+use crate::rollout::state::side_records::MetricRecords;
 
 /// The measurements of the background analysis of a rollout.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -24,15 +27,23 @@ pub(crate) struct WatchedMetric {
     /// Its template with the arguments. After a change, the measurements start again.
     pub(crate) template: TemplateVersion,
     pub(crate) record: MetricRecord,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) side_records: Vec<MetricRecord>,
     /// The numbers of the failed measurements among the last `count`. Has only as many as
     /// `failureLimit` needs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) failures: Vec<u32>,
 }
 
+impl WatchedMetric {
+    pub(crate) fn records(&self) -> MetricRecords<'_> {
+        MetricRecords::of(&self.record, &self.side_records)
+    }
+}
+
 impl BackgroundProgress {
     /// The metrics that have measurements.
     pub(crate) fn records(&self) -> impl Iterator<Item = &MetricRecord> {
-        self.metrics.iter().map(|metric| &metric.record)
+        self.metrics.iter().flat_map(|metric| iter::once(&metric.record).chain(&metric.side_records))
     }
 }

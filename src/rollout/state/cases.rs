@@ -4,6 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use crate::ids::MetricValue;
 use crate::text::counted;
 
 /// How many failed cases a message names.
@@ -64,6 +65,11 @@ pub struct QuotedAnswers {
 }
 
 impl TestedCases {
+    /// The share that has passed. `None` without a case.
+    pub(crate) fn share(&self) -> Option<MetricValue> {
+        MetricValue::new(f64::from(self.passed) / f64::from(self.total))
+    }
+
     /// Removes the answers of the agents, because more people can read the cluster than git.
     pub(crate) fn without_answers(mut self) -> Self {
         self.failed.iter_mut().for_each(|case| case.answers = None);

@@ -15,6 +15,7 @@ pub(crate) mod measurements;
 pub(crate) mod pods;
 pub(crate) mod releases;
 pub(crate) mod routing;
+pub(crate) mod side_records;
 pub(crate) mod stability;
 pub(crate) mod untold;
 

@@ -205,3 +205,23 @@ fn cost_needs_tokens_and_the_prices_of_the_agents_provider() {
     let output = eval(&directory, &["smoke", "--url", &url]);
     assert!(output.code == 4 && output.stdout.contains("the response has none"), "{}{}", output.stdout, output.stderr);
 }
+
+#[test]
+fn a_required_case_decides_the_exit_code() {
+    let (directory, (_agent, url)) = (manifests(), saying("Ann: soon"));
+    edit(&directory, "templates.yaml", "result[0] >= 0.9", "result[0] >= 0.1");
+    assert_eq!(eval(&directory, &["smoke", "--url", &url]).code, 0);
+    edit(
+        &directory,
+        "templates.yaml",
+        "- description: refund time",
+        "- description: refund time\n        required: true",
+    );
+    let output = eval(&directory, &["smoke", "--url", &url]);
+    assert!(
+        output.code == 1 && output.stdout.contains("a required case has failed"),
+        "{}{}",
+        output.stdout,
+        output.stderr
+    );
+}

@@ -1,8 +1,8 @@
 //! `analysis`: done when all metrics of a RolloutAnalysis have passed.
 //!
-//! A metric fails when more than `failureLimit` of its measurements fail, and then the whole run
-//! fails. With `rollback.mode: automatic`, that rolls back. Otherwise the next run begins from
-//! zero. A metric with `dryRun` fails no run, and its errors hold none.
+//! A metric fails when a required case or more than `failureLimit` of its measurements fail, and
+//! then the whole run fails. With `rollback.mode: automatic`, that rolls back. Otherwise the next
+//! run begins from zero. A metric with `dryRun` fails no run, and its errors hold none.
 //!
 //! A metric with a `verdict` is measured until its samples decide. No run follows its failure:
 //! repeating a test until it passes would let any candidate through.
@@ -18,13 +18,14 @@ use crate::object::Object;
 use crate::rollout::fact::Fact;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::measurement::AnalysisRun;
+use crate::rollout::rules::judging;
 use crate::rollout::rules::measuring::{
-    self, FoundTemplate, MIN_INTERVAL, Measuring, NextMeasurement, RETRY, Reading, find_template, new_record,
-    with_findings,
+    FoundTemplate, MIN_INTERVAL, Measuring, NextMeasurement, RETRY, Reading, find_template, new_record,
 };
 use crate::rollout::rules::steps::{CandidateFailure, StepOutcome, pause};
 use crate::rollout::rules::waiting::{Wait, WaitReason};
 use crate::rollout::state::measurements::{MetricRecord, TemplateVersion};
+use crate::rollout::state::side_records::MetricRecords;
 use crate::rollout::state::{ActiveRollout, AnalysisProgress, StepProgress};
 
 /// How many metrics with a verdict the status names.
@@ -109,8 +110,10 @@ impl Pass<'_> {
     ) -> StepOutcome {
         let had_failed = self.first_failed(metrics).is_some();
         let open = metrics.iter().filter(|metric| !self.measure(&mut measuring, metric)).count();
-        if let Some(failed) = self.first_failed(metrics) {
-            return self.fail(failed, (!had_failed).then_some(measuring.facts));
+        if let Some((metric, records)) = self.first_failed(metrics) {
+            let failure = judging::failure(metric, records, &beyond_limit(metric.failure_limit));
+            let message = judging::with_findings(&failure, records);
+            return self.fail(metric, &failure, message, (!had_failed).then_some(measuring.facts));
         }
         let wait = measuring.finish(&mut progress.problem);
         if open == 0 {
@@ -126,8 +129,8 @@ impl Pass<'_> {
     /// What the samples of the selected metrics show.
     fn verdicts(&self, metrics: &[Metric], select: fn(Standing) -> bool) -> Option<String> {
         let describe = |metric: &Metric| {
-            let (rule, evidence) = (metric.verdict.as_ref()?, self.analysis.metric(&metric.name)?.evidence()?);
-            select(evidence.standing).then(|| measuring::progress(metric, rule, evidence))
+            let records = self.analysis.records(metric)?;
+            judging::progress(metric, records).filter(|_| records.own.evidence().is_some_and(|it| select(it.standing)))
         };
         let found: Vec<String> =
             metrics.iter().filter(|it| !it.is_dry_run).filter_map(describe).take(MAX_NAMED).collect();
@@ -162,7 +165,8 @@ impl Pass<'_> {
         let delay = if failed_runs == 0 { metric.initial_delay } else { SignedDuration::ZERO };
         let since = analysis.started_at;
         let next = NextMeasurement { template: self.template, metric, run, since, delay, retry: RETRY };
-        let reading = measuring.read(next, &mut record);
+        let end = analysis.metrics.len();
+        let reading = measuring.read(next, &mut record, &mut analysis.metrics);
         // The state keeps no warnings and only the last measurements, so the summary records the
         // warning about several series.
         if let Reading::Taken(taken) = &reading
@@ -174,31 +178,29 @@ impl Pass<'_> {
         let is_done = is_complete(metric, &record) || metric.is_dry_run && matches!(reading, Reading::Error);
         match index {
             Some(index) => analysis.metrics[index] = record,
-            None => analysis.metrics.extend(Some(record).filter(|record| record.taken() > 0)),
+            None if record.taken() > 0 => analysis.metrics.insert(end, record),
+            None => {}
         }
         is_done
     }
 
     /// The first metric that has failed too often.
-    fn first_failed<'m>(&self, metrics: &'m [Metric]) -> Option<&'m Metric> {
-        let has_failed =
-            |metric: &&Metric| self.analysis.metric(&metric.name).is_some_and(|it| it.failed > metric.failure_limit);
-        metrics.iter().filter(|metric| !metric.is_dry_run).find(has_failed)
+    fn first_failed<'m>(&self, metrics: &'m [Metric]) -> Option<(&'m Metric, MetricRecords<'_>)> {
+        let deciding = metrics.iter().filter(|metric| !metric.is_dry_run);
+        let mut measured = deciding.filter_map(|metric| Some((metric, self.analysis.records(metric)?)));
+        measured
+            .find(|(metric, records)| records.own.failed > metric.failure_limit || records.has_failed_required_case())
     }
 
-    /// Ends a run in which `metric` has failed. Adds the failure to `facts`, which the caller
-    /// passes only if the failure is new.
+    /// Ends a run in which `metric` has failed. `message` is `failure` with its findings. Adds it to
+    /// `facts`, which the caller passes only if the failure is new.
     ///
     /// If the run fails at its first measurements, and for the same reason as the run before, no
     /// run follows until the spec changes. Conversations cost money, so they stop whenever the same
     /// metric fails again.
-    fn fail(&mut self, metric: &Metric, facts: Option<&mut Vec<Fact>>) -> StepOutcome {
-        // Without the value, so that equal failures have equal messages.
-        let Metric { name, condition, failure_limit, interval, .. } = metric;
-        let failure = format!("{name} does not meet {condition}{}", beyond_limit(*failure_limit));
-        let message = with_findings(&failure, self.analysis.metric(name));
+    fn fail(&mut self, metric: &Metric, failure: &str, message: String, facts: Option<&mut Vec<Fact>>) -> StepOutcome {
         let earlier =
-            self.analysis.failures.iter().position(|it| it == &failure || it.starts_with(&format!("{failure}: ")));
+            self.analysis.failures.iter().position(|it| it == failure || it.starts_with(&format!("{failure}: ")));
         let is_automatic = self.agent.rolls_back_automatically();
         if let Some(facts) = facts {
             facts.push(Fact::AnalysisFailed {
@@ -215,7 +217,7 @@ impl Pass<'_> {
             let reason = RollbackReason::AnalysisFailed;
             return StepOutcome::Failed(CandidateFailure { reason, detail: message, waiting });
         }
-        let start = after(self.agent.now, (*interval).max(MIN_INTERVAL));
+        let start = after(self.agent.now, metric.interval.max(MIN_INTERVAL));
         let is_repeated = earlier.is_some_and(|index| index + 1 == self.analysis.failures.len());
         let is_first_pass = self.analysis.metrics.iter().all(|metric| metric.taken() <= 1);
         let is_last =
@@ -228,6 +230,10 @@ impl Pass<'_> {
 }
 
 impl AnalysisProgress {
+    fn records(&self, metric: &Metric) -> Option<MetricRecords<'_>> {
+        Some(MetricRecords::of(self.metric(&metric.name)?, &self.metrics))
+    }
+
     /// If the clock was set back, the next run starts within one interval.
     fn follow_clock(&mut self, now: Timestamp, metrics: &[Metric]) {
         let longest = metrics.iter().map(|metric| metric.interval).fold(MIN_INTERVAL, SignedDuration::max);

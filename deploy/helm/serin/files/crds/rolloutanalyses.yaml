@@ -154,6 +154,9 @@ spec:
                                   required: [turns]
                                   properties:
                                     description: { type: string, description: The name of the case. The default is its first message. }
+                                    required: # not in Omnia
+                                      description: "If true, a failure of this case fails the metric, whatever the share is."
+                                      type: boolean
                                     turns:
                                       description: The messages, in order.
                                       type: array

@@ -1,0 +1,118 @@
+//! The conversations of one measurement: which cases run, and what their results add up to.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use futures::{StreamExt as _, future, stream};
+use parking_lot::Mutex;
+use sha2::{Digest as _, Sha256};
+
+use super::{CaseRunner, FailedAnswers, UnfinishedCases};
+use crate::api::conversation::TestCase;
+use crate::api::conversation::support::NO_TOKENS;
+use crate::api::verdict::Samples;
+use crate::manifest::read_cases;
+use crate::measure::{Observation, Places};
+use crate::object::short_hash;
+use crate::rollout::input::measurement::{ConversationRequest, MeasuredDetails, MeasuredValue, MeasurementTarget};
+use crate::rollout::state::cases::{FailedCase, TestedCases};
+use crate::rollout::state::measurements::MAX_FAILED_CASES;
+use crate::workload::AgentSide;
+
+/// The finished conversations of one measurement. A retry after an error does not repeat them.
+#[derive(Default)]
+pub struct FinishedConversations {
+    /// By the number of the conversation.
+    cases: Mutex<BTreeMap<usize, FinishedCase>>,
+    unfinished: UnfinishedCases,
+}
+
+struct FinishedCase {
+    /// `None`: the candidate has passed.
+    failed: Option<FailedCase>,
+    is_required: bool,
+}
+
+/// Runs the cases of a request that are not finished, and sums up all of them.
+pub(in crate::measure) async fn hold(
+    runner: &CaseRunner<'_>,
+    target: &MeasurementTarget,
+    request: &ConversationRequest,
+    finished: &FinishedConversations,
+    (places, answers): (&Places, FailedAnswers),
+) -> Result<Observation, String> {
+    let cases = cases_of(request)?;
+    // A measurement may be taken twice. It then has the same id, and draws the same cases.
+    let id = format!("{}-{}", target.rollout, short_hash(format!("{target:?}").as_bytes()));
+    let id_of = |number: usize| format!("{id}-{number}");
+    let mut chosen: Vec<&TestCase> = match request.draws {
+        Some(draws) => (0..draws as usize).map(|number| draw(&cases, &id_of(number))).collect(),
+        None => cases.iter().collect(),
+    };
+    let samples = chosen.len();
+    // A verdict could end before a required case is drawn. These conversations are no samples.
+    if target.run.as_ref().is_none_or(|run| run.taken == 0) {
+        let drawn = BTreeSet::from_iter(chosen.iter().map(|case| &case.name));
+        chosen.extend(cases.iter().filter(|case| case.is_required && !drawn.contains(&case.name)));
+    }
+    let (first_error, chosen) = (&Mutex::new(None), &chosen);
+    let run = |number: usize| async move {
+        let (_place, case) = (places.take(&request.agent.namespace).await, chosen[number]);
+        match runner.run(&id_of(number), case, &finished.unfinished).await {
+            Ok(result) => {
+                let done = FinishedCase { failed: result.failed_case(case, answers), is_required: case.is_required };
+                finished.cases.lock().insert(number, done);
+            }
+            Err(why) => drop(first_error.lock().get_or_insert(format!("case {:?}: {why}", case.name))),
+        }
+    };
+    let open: Vec<usize> = (0..chosen.len()).filter(|number| !finished.cases.lock().contains_key(number)).collect();
+    // No case starts after an error, because it would most likely get the same error.
+    let open = stream::iter(open).take_while(|_| future::ready(first_error.lock().is_none()));
+    open.for_each_concurrent(request.query.concurrency as usize, run).await;
+    if let Some(why) = first_error.lock().take() {
+        return Err(why);
+    }
+    observation(&Vec::from_iter(finished.cases.lock().values()), samples)
+}
+
+/// The cases of a request, if all can be graded.
+pub(super) fn cases_of(request: &ConversationRequest) -> Result<Vec<TestCase>, String> {
+    let cases = read_cases(&request.query, request.config_map.as_deref())?;
+    if cases.iter().any(TestCase::needs_prices) {
+        request.protocol.shows_tokens().then_some(()).ok_or(NO_TOKENS)?;
+        request.pricing(AgentSide::Candidate)?;
+    }
+    Ok(cases)
+}
+
+/// Each draw is independent of the others, as a verdict requires. So a case can come twice.
+fn draw<'a>(cases: &'a [TestCase], id: &str) -> &'a TestCase {
+    let digest: [u8; 32] = Sha256::digest(id).into();
+    &cases[u32::from_be_bytes(*digest.first_chunk().expect("32 bytes")) as usize % cases.len()]
+}
+
+/// The first `samples` of the conversations decide the value.
+fn observation(finished: &[&FinishedCase], samples: usize) -> Result<Observation, String> {
+    let cases = sum_up(finished.iter().copied().take(samples));
+    let value = cases.share().ok_or("no case is left to draw")?;
+    let details = MeasuredDetails {
+        samples: Samples::of_share(value.get(), cases.total.into()),
+        cases: Some(cases),
+        required: Some(sum_up(finished.iter().copied().filter(|case| case.is_required))).filter(|it| it.total > 0),
+        ..MeasuredDetails::default()
+    };
+    Ok(Observation { measured: MeasuredValue { value, warnings: Vec::new() }, details })
+}
+
+fn sum_up<'a>(finished: impl Iterator<Item = &'a FinishedCase>) -> TestedCases {
+    let mut cases = TestedCases::default();
+    for FinishedCase { failed, .. } in finished {
+        cases.total += 1;
+        cases.passed += u32::from(failed.is_none());
+        cases.failed.extend(failed.clone());
+    }
+    cases.failed.sort_by_key(|case| case.stable);
+    let mut named = BTreeSet::new();
+    cases.failed.retain(|case| named.len() < MAX_FAILED_CASES && named.insert(case.case.clone()));
+    cases
+}
