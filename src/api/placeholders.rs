@@ -59,6 +59,16 @@ pub(crate) fn fill<'a>(text: &str, value_of: impl Fn(&str) -> Option<&'a str>) -
     Some(filled + rest)
 }
 
+/// Replaces the placeholders whose arguments have a value, and keeps the others.
+pub(crate) fn fill_known(text: &str, value_of: impl Fn(&str) -> Option<&'static str>) -> String {
+    let (mut filled, mut rest) = (String::new(), text);
+    while let Some((before, name, after)) = split(rest) {
+        filled.extend([before, value_of(name).unwrap_or(&rest[before.len()..rest.len() - after.len()])]);
+        rest = after;
+    }
+    filled + rest
+}
+
 /// Replaces each placeholder by a value that is harmless in a query and in a header.
 pub(crate) fn fill_with_any(text: &str) -> Option<String> {
     fill(text, |_| Some("1"))

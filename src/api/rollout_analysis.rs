@@ -10,6 +10,7 @@ use crate::api::placeholders::{BuiltInArguments, MAX_FILLED, argument_names, che
 use crate::api::provider_text::ProviderText;
 use crate::api::success_condition::SuccessCondition;
 use crate::api::verdict::VerdictRule;
+use crate::api::verdict::comparison::{STABLE_SUFFIX, StableComparison};
 use crate::object::{Object, non_null};
 
 pub use crate::api::metric_providers::{MetricQuery, WebMethod, WebQuery};
@@ -105,6 +106,11 @@ impl RolloutAnalysis {
             }
             read.extend(reader.metric(&path, metric));
         }
+        let of_stable = read.iter().filter(|it| it.comparison().is_some()).map(|it| it.name.clone() + STABLE_SUFFIX);
+        for name in of_stable.filter(|name| names.contains(name.as_str())) {
+            reader
+                .error("spec.metrics", format!("duplicate name {name:?}: `compareWithStable` records stable under it"));
+        }
         if read.iter().filter_map(|metric| metric.query.conversation()).count() > MAX_CONVERSATION_METRICS {
             let why = format!("must have at most {MAX_CONVERSATION_METRICS} metrics with the provider `conversation`");
             reader.error("spec.metrics", why);
@@ -142,8 +148,9 @@ impl RolloutAnalysis {
         if let Some(name) = used.into_iter().find(|name| value_of(name).is_none()) {
             return Err(ArgumentError::Missing(name.to_owned()));
         }
-        for Metric { name, query, .. } in &mut resolved {
-            for (kind, text) in query.texts_mut() {
+        for Metric { name, query, verdict, .. } in &mut resolved {
+            let of_stable = verdict.iter_mut().flat_map(|rule| &mut rule.comparison).flat_map(|it| &mut it.live_query);
+            for (kind, text) in of_stable.chain([query]).flat_map(MetricQuery::texts_mut) {
                 *text = fill(text, value_of).ok_or_else(|| ArgumentError::TooLong { metric: name.clone() })?;
                 if kind != ProviderText::Request {
                     check_filled(text).map_err(|why| ArgumentError::NotReplaced { metric: name.clone(), why })?;
@@ -168,6 +175,21 @@ pub(crate) fn check_background(metrics: &[Metric]) -> Result<(), String> {
 }
 
 impl Metric {
+    /// `verdict.compareWithStable`.
+    pub(crate) fn comparison(&self) -> Option<&StableComparison> {
+        self.verdict.as_ref()?.comparison.as_ref()
+    }
+
+    /// What measures stable, if the metric compares live traffic.
+    pub(crate) fn query_of_stable(&self) -> Option<&MetricQuery> {
+        self.comparison()?.live_query.as_ref()
+    }
+
+    /// What the candidate has to meet, for people.
+    pub(crate) fn requirement(&self) -> SuccessCondition {
+        self.verdict.as_ref().map_or_else(|| self.condition.clone(), |rule| rule.requirement(&self.condition))
+    }
+
     /// The time from the start of an analysis to the last measurement.
     pub fn duration(&self) -> SignedDuration {
         let intervals = i32::try_from(self.count.saturating_sub(1)).unwrap_or(i32::MAX);
@@ -235,8 +257,8 @@ impl SpecReader {
             self.error(format!("{path}.successCondition"), format!("invalid value {condition:?}: {why}"));
         });
         let query = self.query(&format!("{path}.provider"), value.get("provider").unwrap_or(&Value::Null));
-        let (condition, query) = (condition.ok()?, query?);
-        let verdict = self.verdict(path, value, &condition, &query);
+        let (condition, mut query) = (condition.ok()?, query?);
+        let verdict = self.verdict(path, value, &condition, &mut query);
         Some(Metric {
             name,
             interval: interval?,

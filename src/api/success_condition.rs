@@ -86,6 +86,11 @@ impl SuccessCondition {
         MetricValue::new(value).unwrap_or(self.threshold)
     }
 
+    /// The same condition, with another text for people.
+    pub(crate) fn written_as(&self, text: String) -> Self {
+        Self { text, ..*self }
+    }
+
     /// Whether greater values are better. `None` for `==` and `!=`.
     pub(crate) fn is_lower_limit(&self) -> Option<bool> {
         match self.operator {

@@ -6,6 +6,7 @@ use crate::api::metric_providers::{MetricProvider, PROVIDERS, prometheus};
 use crate::api::placeholders::{BuiltInArguments, argument_names, check_filled, fill, fill_with_any};
 use crate::api::promql::{returns_range, selectors};
 use crate::api::provider_text::{ProviderText, is_header_name, parse_url};
+use crate::api::verdict::comparison::VERSION_ARGUMENTS;
 use crate::api::{AnalysisStep, Metric, RolloutAnalysis};
 use crate::ids::AgentKey;
 use crate::object::{Object, ObjectKey};
@@ -31,7 +32,7 @@ pub(super) fn check(object: &Object, root: &Node) -> Vec<Diagnostic> {
     let Some(spec) = root.get("spec") else { return found };
     let arguments = spec.items("args").iter().filter_map(|item| Some((item.text("name")?, item.text("value"))));
     let agent = AgentKey::new(object.namespace(), "agent");
-    let mut check = Check { root, arguments: arguments.collect(), agent, found };
+    let mut check = Check { root, arguments: arguments.collect(), agent, is_compared: false, found };
     for (i, metric) in spec.items("metrics").iter().enumerate() {
         check.metric(&format!("spec.metrics[{i}]"), metric);
     }
@@ -72,6 +73,8 @@ struct Check<'a> {
     arguments: BTreeMap<&'a str, Option<&'a str>>,
     /// An example of an agent that uses the template.
     agent: AgentKey,
+    /// Whether the metric in progress has `compareWithStable`.
+    is_compared: bool,
     found: Vec<Diagnostic>,
 }
 
@@ -105,6 +108,7 @@ impl Check<'_> {
             self.warn(&format!("{path}.successCondition"), message, "write a query that returns this value alone");
         }
         let has_verdict = metric.is_set("verdict");
+        self.is_compared = metric.get("verdict").is_some_and(|verdict| verdict.is_set("compareWithStable"));
         if !has_verdict && !metric.is_set("count") {
             // The schema cannot require it only without a verdict.
             let field = format!("{path}.count");
@@ -205,7 +209,10 @@ impl Check<'_> {
     }
 
     fn argument_names(&mut self, field: &str, text: &str) {
-        let is_known = |name: &&str| self.arguments.contains_key(name) || BuiltInArguments::NAMES.contains(name);
+        let selects_version = |name: &str| self.is_compared && VERSION_ARGUMENTS.iter().any(|it| it.0 == name);
+        let is_known = |name: &&str| {
+            self.arguments.contains_key(name) || selects_version(name) || BuiltInArguments::NAMES.contains(name)
+        };
         let unknown: BTreeSet<&str> = argument_names(text).filter(|name| !is_known(name)).collect();
         for name in unknown.into_iter().take(MAX_DIAGNOSTICS.saturating_sub(self.found.len())) {
             let hint = did_you_mean(name, self.arguments.keys().copied().chain(BuiltInArguments::NAMES));

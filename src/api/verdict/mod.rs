@@ -2,6 +2,7 @@
 //! mean is.
 
 mod betting;
+pub(crate) mod comparison;
 #[cfg(test)]
 mod tests;
 
@@ -18,6 +19,7 @@ use crate::object::non_null;
 use crate::text::counted;
 
 pub(crate) use betting::Samples;
+use comparison::{ComparedSamples, StableComparison};
 
 const DEFAULT_CONFIDENCE: f64 = 0.95;
 
@@ -35,6 +37,7 @@ pub struct VerdictRule {
     pub(crate) confidence: MetricValue,
     pub(crate) max_samples: u32,
     pub(crate) on_undecided: OnUndecided,
+    pub(crate) comparison: Option<StableComparison>,
     threshold: MetricValue,
     /// Whether a good candidate has a mean above the threshold.
     is_lower_limit: bool,
@@ -91,7 +94,17 @@ impl VerdictRule {
     /// samples.
     pub(crate) fn weigh(&self, samples: &Samples, before: Option<Standing>) -> Option<Evidence> {
         let (mean, count) = (MetricValue::new(samples.mean())?, samples.count().round());
-        let standing = match self.decide(samples) {
+        let looks_good = self.upright(mean.get()) >= self.upright(self.threshold.get());
+        Some(Evidence {
+            samples: count as u64,
+            mean,
+            standing: self.standing(self.decide(samples), before, count, looks_good),
+        })
+    }
+
+    /// The standing after `count` samples, which may have `shown` a verdict.
+    fn standing(&self, shown: Option<Standing>, before: Option<Standing>, count: f64, looks_good: bool) -> Standing {
+        match shown {
             Some(standing) => standing,
             // A verdict holds from the first moment at which the samples show it.
             None if before == Some(Standing::Passed) => Standing::Passed,
@@ -99,11 +112,14 @@ impl VerdictRule {
                 OnUndecided::Hold => Standing::Held,
                 OnUndecided::Pass | OnUndecided::Fail => Standing::Undecided,
             },
-            None if mean == self.threshold => Standing::LeansToPass,
-            None if (mean.get() > self.threshold.get()) == self.is_lower_limit => Standing::LeansToPass,
+            None if looks_good => Standing::LeansToPass,
             None => Standing::LeansToFail,
-        };
-        Some(Evidence { samples: count as u64, mean, standing })
+        }
+    }
+
+    /// A mean on a scale on which more is better.
+    fn upright(&self, mean: f64) -> f64 {
+        if self.is_lower_limit { mean } else { -mean }
     }
 
     fn decide(&self, samples: &Samples) -> Option<Standing> {
@@ -136,14 +152,21 @@ impl VerdictRule {
         self.example(0.5)
     }
 
-    /// The mean of a candidate that goes wrong twice as often as it may.
+    /// The mean of a candidate that goes wrong twice as often as it may. In a comparison, it is
+    /// worse than [`Self::good_mean`] by twice the margin.
     pub(crate) fn bad_mean(&self) -> f64 {
-        self.example(2.0)
+        let worse = |it: &StableComparison| (self.good_mean() - self.upright(2.0 * it.margin.get())).clamp(0.0, 1.0);
+        self.comparison.as_ref().map_or_else(|| self.example(2.0), worse)
     }
 
-    /// About how many scores of 0 or 1 decide about a candidate with this true mean.
+    /// About how many scores of 0 or 1 decide about a candidate with this true mean. In a
+    /// comparison, stable has [`Self::good_mean`] and as many samples.
     pub(crate) fn samples_needed(&self, mean: f64) -> u32 {
-        let decides = |count: u32| Samples::of_share(mean, count.into()).is_some_and(|it| self.decide(&it).is_some());
+        let decides = |count: u32| match &self.comparison {
+            None => Samples::of_share(mean, count.into()).is_some_and(|it| self.decide(&it).is_some()),
+            Some(comparison) => ComparedSamples::example(comparison, [mean, self.good_mean()], count)
+                .is_some_and(|it| self.decide_between(&it, comparison.margin.get()).is_some()),
+        };
         let (mut too_few, mut enough) = (0, u32::MAX);
         while enough - too_few > 1 {
             let middle = too_few.midpoint(enough);
@@ -153,8 +176,9 @@ impl VerdictRule {
     }
 }
 
-impl fmt::Display for Evidence {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+impl Evidence {
+    /// For people. `of_stable` is the mean that the candidate is compared with.
+    pub(crate) fn describe(&self, of_stable: Option<MetricValue>) -> String {
         let standing = match self.standing {
             Standing::LeansToPass => "leans towards passing",
             Standing::LeansToFail => "leans towards failing",
@@ -162,7 +186,14 @@ impl fmt::Display for Evidence {
             Standing::Failed => "failed",
             Standing::Undecided | Standing::Held => "undecided",
         };
-        write!(f, "{}, mean {}, {standing}", counted(self.samples, "sample"), rounded(self.mean.get()))
+        let stable = of_stable.map(|mean| format!(" (stable {})", rounded(mean.get()))).unwrap_or_default();
+        format!("{}, mean {}{stable}, {standing}", counted(self.samples, "sample"), rounded(self.mean.get()))
+    }
+}
+
+impl fmt::Display for Evidence {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.describe(None))
     }
 }
 
@@ -178,7 +209,7 @@ impl SpecReader {
         path: &str,
         metric: &Value,
         condition: &SuccessCondition,
-        query: &MetricQuery,
+        query: &mut MetricQuery,
     ) -> Option<VerdictRule> {
         let value = non_null(metric, "/verdict")?;
         let most = match query {
@@ -208,6 +239,7 @@ impl SpecReader {
         if confidence.is_none() {
             self.error(format!("{path}.verdict.confidence"), "must be at least 0.5 and less than 1, such as 0.95");
         }
+        let comparison = self.comparison(path, value, query);
         let path = |field: &str| format!("{path}.verdict.{field}");
         let max_samples = self.bounded(path("maxSamples"), non_null(value, "/maxSamples"), DEFAULT_MAX_SAMPLES, most);
         let choices = [("hold", OnUndecided::Hold), ("pass", OnUndecided::Pass), ("fail", OnUndecided::Fail)];
@@ -220,6 +252,7 @@ impl SpecReader {
                 None | Some(OnUndecided::Hold) if metric["dryRun"] == true => OnUndecided::Pass,
                 chosen => chosen.unwrap_or(OnUndecided::Hold),
             },
+            comparison,
             threshold,
             is_lower_limit: is_lower_limit?,
         })

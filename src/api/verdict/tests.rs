@@ -2,13 +2,15 @@ use std::collections::BTreeMap;
 
 use serde_json::json;
 
+use super::comparison::PairCounts;
 use super::*;
 
 const RUNS: u32 = 2000;
 
 fn rule(condition: &str, verdict: Value) -> Result<VerdictRule, String> {
-    let (mut reader, query) = (SpecReader::default(), MetricQuery::ArenaEval { evaluation: "a".to_owned() });
-    let rule = reader.verdict("m", &json!({"verdict": verdict}), &SuccessCondition::parse(condition).unwrap(), &query);
+    let (mut reader, mut query) = (SpecReader::default(), MetricQuery::ArenaEval { evaluation: "a".to_owned() });
+    let rule =
+        reader.verdict("m", &json!({"verdict": verdict}), &SuccessCondition::parse(condition).unwrap(), &mut query);
     reader.errors.first().map_or_else(|| Ok(rule.unwrap()), |error| Err(error.to_string()))
 }
 
@@ -90,8 +92,88 @@ fn a_rule_that_cannot_decide_is_refused() {
         ("result[0] > 0.5", json!({"confidence": 95}), "m.verdict.confidence"),
         ("result[0] > 0.5", json!({"maxSamples": 10_001}), "m.verdict.maxSamples"),
         ("result[0] > 0.5", json!({"onUndecided": "wait"}), "m.verdict.onUndecided"),
+        ("result[0] > 0.5", json!({"compareWithStable": {"margin": 0}}), "m.verdict.compareWithStable.margin"),
+        ("result[0] > 0.5", json!({"compareWithStable": {"margin": 10}}), "m.verdict.compareWithStable.margin"),
     ] {
         let error = rule(condition, verdict).unwrap_err();
         assert!(error.starts_with(field), "{error}");
     }
+}
+
+#[test]
+fn the_bets_on_two_versions_have_the_reference_values() {
+    for (high, low, lead, expected) in
+        [((450.0, 500.0), (4050.0, 4500.0), -0.05_f64, 6.268), ((810.0, 900.0), (80.0, 100.0), 0.0, 3.266)]
+    {
+        let [high, low] = [high, low].map(|(ones, total)| Samples::of_share(ones / total, total).unwrap());
+        let found = betting::minimum(betting::joint_capital(&high, &low, lead), -lead, 1.0).exp();
+        assert!((found - expected).abs() < 0.001, "{found}");
+        assert!(
+            high.show_ahead(&low, lead, 1.0 / (expected - 0.01))
+                && !high.show_ahead(&low, lead, 1.0 / (expected + 0.01))
+        );
+    }
+}
+
+/// The percentages of the comparisons that pass and that fail, with a look after each sample of the
+/// candidate. Stable has the true mean 0.9, and in live traffic four samples for each of them. The
+/// samples in `outage` fail for both versions.
+fn compared(is_paired: bool, mean: f64, outage: std::ops::Range<u32>) -> (f64, f64) {
+    let rule = rule("result[0] >= 0.8", json!({"compareWithStable": {}, "maxSamples": 600})).unwrap();
+    let (mut random, mut ends) = (random(50), BTreeMap::<_, f64>::new());
+    for _ in 0..RUNS {
+        let (mut pairs, mut others) = (PairCounts::default(), 0);
+        let look = |count: u32| {
+            let mut passes = |mean| random() < mean && !outage.contains(&count);
+            pairs = pairs.and(PairCounts::of_case([passes(mean), passes(0.9)]));
+            others += (0..3).filter(|_| passes(0.9)).count() as u32;
+            let share =
+                |ones: u32, total: u32| Samples::of_share(f64::from(ones) / f64::from(total), total.into()).unwrap();
+            let live = ComparedSamples::Live {
+                candidate: share(pairs.candidate, count),
+                stable: share(pairs.stable + others, 4 * count),
+            };
+            rule.compare(&if is_paired { ComparedSamples::Paired(pairs) } else { live }, None).unwrap().standing
+        };
+        let end = (1..).map(look).find(|standing| !standing.is_open()).unwrap();
+        *ends.entry(format!("{end:?}")).or_default() += 100.0 / f64::from(RUNS);
+    }
+    (ends.remove("Passed").unwrap_or(0.0), ends.remove("Failed").unwrap_or(0.0))
+}
+
+#[test]
+#[ignore = "looks at millions of samples"]
+fn chance_and_outages_rarely_decide_a_comparison() {
+    for is_paired in [false, true] {
+        let ends = [(0.9, 0..0), (0.8, 0..0), (0.7, 0..0), (0.9, 20..60), (0.6, 1..60)];
+        let ends = ends.map(|(mean, outage)| compared(is_paired, mean, outage));
+        println!("paired: {is_paired}; passed and failed in percent: {ends:.2?}");
+        let [equal, at_margin, worse, in_outage, broken_in_outage] = ends;
+        assert!(equal.0 > 90.0 && equal.1 <= 5.0, "{equal:?}");
+        assert!(at_margin.0 <= 5.0 && worse.1 > 99.0, "{at_margin:?} {worse:?}");
+        assert!(in_outage.0 > 85.0 && in_outage.1 < 1.0, "{in_outage:?}");
+        assert!(broken_in_outage.0 < 1.0, "{broken_in_outage:?}");
+    }
+}
+
+#[test]
+fn a_comparison_follows_the_direction_of_its_condition_and_passes_nobody_while_both_miss_it() {
+    let rule = rule(
+        "result[0] <= 0.05",
+        json!({"compareWithStable": {"margin": 0.02}, "maxSamples": 9000, "onUndecided": "fail"}),
+    )
+    .unwrap();
+    let standing = |means: [f64; 2], total| {
+        let [candidate, stable] = means.map(|mean| Samples::of_share(mean, total).unwrap());
+        rule.compare(&ComparedSamples::Live { candidate, stable }, None).unwrap().standing
+    };
+    assert_eq!(standing([0.01, 0.01], 5000.0), Standing::Passed);
+    assert_eq!(standing([0.01, 0.5], 5000.0), Standing::Passed);
+    assert_eq!(standing([0.045, 0.01], 5000.0), Standing::Failed);
+    assert_eq!(standing([0.9, 0.5], 5000.0), Standing::Failed);
+    assert_eq!([5000.0, 9000.0].map(|total| standing([1.0, 1.0], total)), [Standing::LeansToFail, Standing::Held]);
+    assert_eq!(
+        rule.requirement(&SuccessCondition::parse("result[0] <= 0.05").unwrap()).to_string(),
+        "result[0] <= stable + 0.02"
+    );
 }

@@ -109,6 +109,11 @@ spec:
                           confidence: { type: number, description: "How sure a verdict has to be, from 0.5 to less than 1. The default is 0.95." }
                           maxSamples: { type: integer, format: int32, minimum: 1, description: "After so many samples, the metric is undecided. The default is 300." }
                           onUndecided: { type: string, enum: [hold, pass, fail], description: "What an undecided metric does. The default is hold: the rollout waits for a person." }
+                          compareWithStable: # not in Omnia
+                            description: Compares the mean with that of stable instead of the number in successCondition. Queries of Prometheus select the version with {{args.track}} or {{args.variant}}.
+                            type: object
+                            properties:
+                              margin: { type: number, description: "By how much the mean of the candidate may be worse, between 0 and 1. The default is 0.1." }
                       provider:
                         description: The source of the measurement. If several are set, the first of prometheus, web, arenaEval and conversation is used.
                         type: object
