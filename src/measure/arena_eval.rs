@@ -4,10 +4,11 @@
 //! sessions of the candidate since the start of the rollout, and averages their single results.
 //! That also tells a score of 0 from a missing one, and which sessions have failed.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::iter;
 use std::time::Duration;
 
+use jiff::Timestamp;
 use reqwest::Url;
 use serde_json::Value;
 
@@ -16,8 +17,10 @@ use super::no_value::NoValue;
 use super::{Explanations, Observation, SessionApi, parse_value};
 use crate::api::provider_text::parse_url;
 use crate::api::verdict::Samples;
-use crate::rollout::input::measurement::{MeasuredDetails, MeasuredValue};
+use crate::ids::MetricValue;
+use crate::rollout::input::measurement::{MeasuredDetails, MeasuredValue, ScoredSession};
 use crate::text::{counted, one_line, without_controls};
+use crate::workload::AgentSide;
 
 /// How long one request may take.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -31,6 +34,13 @@ const MAX_OFFSET: usize = 10_000;
 /// How many failed sessions are named.
 const MAX_NAMED: usize = 5;
 
+/// The scores of one session, and the time of the first.
+struct SessionScores {
+    side: AgentSide,
+    at: Timestamp,
+    scores: Vec<f64>,
+}
+
 /// The average score that the sessions of the candidate have. The results of one session depend on
 /// each other, so they are one sample.
 pub(super) async fn measure(
@@ -41,25 +51,29 @@ pub(super) async fn measure(
 ) -> Result<Observation, NoValue> {
     let from = api.since.strftime("%FT%TZ").to_string();
     let of_agent = [("namespace", api.namespace.as_str()), ("agent", &api.agent), ("from", &from)];
-    let mut candidates = BTreeSet::new();
+    let mut sides = BTreeMap::new();
     let sessions = list(client, api, "sessions", "sessions", &of_agent, |session| {
-        if session["variant"] == "candidate" {
-            candidates.extend(session["id"].as_str().map(str::to_owned));
-        }
+        let side =
+            [AgentSide::Candidate, AgentSide::Stable].into_iter().find(|it| session["variant"] == it.omnia_variant());
+        sides.extend(session["id"].as_str().map(str::to_owned).zip(side));
         true
     })
     .await?;
-    let (mut by_session, mut failed) = (BTreeMap::<String, Vec<f64>>::new(), BTreeMap::new());
+    let (mut by_session, mut failed) = (BTreeMap::<String, SessionScores>::new(), BTreeMap::new());
     let of_evaluation = [("namespace", api.namespace.as_str()), ("agentName", &api.agent), ("evalId", evaluation)];
     // The newest come first.
     let results = list(client, api, "eval-results", "results", &of_evaluation, |result| {
-        let is_new = result["createdAt"].as_str().and_then(|time| time.parse().ok()).is_none_or(|at| api.since <= at);
+        let at = result["createdAt"].as_str().and_then(|time| time.parse().ok()).unwrap_or(api.since);
+        let is_new = api.since <= at;
         let session = result["sessionId"].as_str().unwrap_or_default();
-        if is_new && candidates.contains(session) {
+        if let Some(&side) = sides.get(session).filter(|_| is_new) {
             if let Some(score) = result["score"].as_f64() {
-                by_session.entry(session.to_owned()).or_default().push(score);
+                let known =
+                    by_session.entry(session.to_owned()).or_insert(SessionScores { side, at, scores: Vec::new() });
+                known.scores.push(score);
+                known.at = known.at.min(at);
             }
-            if result["passed"] == false {
+            if result["passed"] == false && side == AgentSide::Candidate {
                 let explanation = result["details"]["explanation"].as_str().unwrap_or_default();
                 failed.insert(session.to_owned(), explanation.to_owned());
             }
@@ -67,7 +81,8 @@ pub(super) async fn measure(
         is_new
     })
     .await?;
-    let scores: Vec<f64> = by_session.values().flatten().copied().collect();
+    let of_candidate = || by_session.values().filter(|it| it.side == AgentSide::Candidate).map(|it| &it.scores);
+    let scores: Vec<f64> = of_candidate().flatten().copied().collect();
     if scores.is_empty() {
         return Err(NoValue::without_data(format!("evaluation {evaluation:?} has no score for the candidate yet")));
     }
@@ -75,8 +90,12 @@ pub(super) async fn measure(
     let cut = is_cut.then(|| format!("only the newest {} sessions and results count", MAX_OFFSET + PAGE));
     let warnings = cut.into_iter().chain(name_failed(&failed, explanations)).collect();
     let measured = MeasuredValue { value: parse_value(&average(&scores).to_string())?, warnings };
-    let samples = Samples::of_scores(by_session.values().map(|scores| average(scores)));
-    Ok(Observation { measured, details: MeasuredDetails { samples, ..MeasuredDetails::default() } })
+    let samples = Samples::of_scores(of_candidate().map(|scores| average(scores)));
+    let scored = |it: &SessionScores| {
+        Some(ScoredSession { side: it.side, at: it.at, score: MetricValue::new(average(&it.scores))? })
+    };
+    let sessions = by_session.values().filter_map(scored).collect();
+    Ok(Observation { measured, details: MeasuredDetails { samples, sessions, ..MeasuredDetails::default() } })
 }
 
 #[expect(clippy::cast_precision_loss, reason = "there are at most 10000 scores")]

@@ -11,6 +11,7 @@ use super::source::{MeasurementAttempt, into_attempt};
 use crate::api::MetricQuery;
 use crate::api::conversation::{Answer, TestTurn};
 use crate::api::verdict::Samples;
+use crate::api::verdict::comparison::PairCounts;
 use crate::ids::MetricValue;
 use crate::measure::access::credentials;
 use crate::measure::conversation::{CaseRunner, Comparison, Respondent, hold};
@@ -63,6 +64,16 @@ impl SimulatedMetrics {
     pub fn set_answers(&self, answers: AnswerScript) {
         *self.answers.lock() = Some(answers);
     }
+
+    /// The script also has the share of stable. The worse version passes no case that the other
+    /// fails.
+    fn pairs(&self, request: &MeasurementRequest, share: MetricValue, total: u32) -> Result<PairCounts, String> {
+        let of_stable =
+            (self.script.lock())(&MeasurementRequest { target: request.target.of_stable(), ..request.clone() })?;
+        let passed = |share: MetricValue| (share.get().clamp(0.0, 1.0) * f64::from(total)).round() as u32;
+        let (candidate, stable) = (passed(share), passed(of_stable.value));
+        Ok(PairCounts { total, candidate, stable, only_stable: stable.saturating_sub(candidate) })
+    }
 }
 
 impl Default for SimulatedMetrics {
@@ -87,7 +98,7 @@ impl MetricSource for SimulatedMetrics {
                     candidate: &candidate,
                     stable: Some(&stable),
                     judge: None,
-                    comparison: Comparison::OfFailures,
+                    comparison: Comparison::of(cases),
                 };
                 let limits = (&Places::new(1), FailedAnswers::Quoted);
                 return hold(&runner, &request.target, cases, access.finished(), limits).await;
@@ -105,7 +116,9 @@ impl MetricSource for SimulatedMetrics {
         };
         let measured = (self.script.lock())(request)?;
         let samples = count.and_then(|count| Samples::of_share(measured.value.get(), count.into()));
-        Ok(Observation { measured, details: MeasuredDetails { samples, ..MeasuredDetails::default() } })
+        let is_paired = matches!(&request.quantity, MeasuredQuantity::Conversations(cases) if cases.is_paired);
+        let pairs = count.filter(|_| is_paired).map(|total| self.pairs(request, measured.value, total)).transpose()?;
+        Ok(Observation { measured, details: MeasuredDetails { samples, pairs, ..MeasuredDetails::default() } })
     }
 
     async fn attempt(&self, request: &MeasurementRequest, access: &dyn MeasurementAccess) -> MeasurementAttempt {

@@ -12,6 +12,7 @@ use crate::ids::{AgentKey, CommitSha, RolloutId, Weight};
 use crate::report::{FormatVersion, RolloutStart, StepState, StepView};
 use crate::rollout::Fact;
 use crate::rollout::state::measurements::MetricRecord;
+use crate::rollout::state::side_records::MetricRecords;
 use crate::rollout::status::report::RolloutReport;
 
 /// How many measurements of a metric the history has. It is a file in git, and each measurement
@@ -370,7 +371,9 @@ impl RolloutHistory {
             let mut warnings = last.warnings.clone();
             warnings.retain(|warning| SeveralSeries::read(warning).is_none());
             // The reason of a rollback has the findings of its metric.
-            let findings = metric.record.findings().filter(|_| last.passed || !warnings.is_empty());
+            let beside = self.metrics.iter().filter(|other| other.step == metric.step).map(|other| &other.record);
+            let of_stable = MetricRecords::of(&metric.record, beside).stable_mean();
+            let findings = metric.record.findings(of_stable).filter(|_| last.passed || !warnings.is_empty());
             warnings.splice(..0, findings);
             let remark = format!("{}: {}.", metric.record.name, warnings.join("; ").trim_end_matches('.'));
             (!warnings.is_empty()).then_some(remark)

@@ -8,6 +8,7 @@ use jiff::{SignedDuration, Timestamp};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 
+use crate::api::Metric;
 use crate::api::RolloutAnalysis;
 use crate::api::candidate::pack_refs;
 use crate::api::names::candidate_deployment;
@@ -22,6 +23,7 @@ use crate::kustomize::resolve;
 use crate::manifest::{Desired, Rules, assemble, is_manifest, load_file_with};
 use crate::object::{Kind, Object, ObjectKey};
 use crate::rollout::input::measurement::{MeasuredValue, MeasurementRequest};
+use crate::rollout::state::side_records::SideRecord;
 use crate::simulation::scenario::{Component, Event, Lost, MetricEvent, Move, Push, Resumed, Scenario, WrittenFile};
 use crate::simulation::timeline::{Timeline, images, is_candidate_hidden, pack_version, routed_weight};
 use crate::simulation::{RESYNC, SCHEMAS, Simulation, source};
@@ -411,7 +413,8 @@ pub(crate) fn passing_value(cluster: &SimulatedCluster, request: &MeasurementReq
     let is_template = |object: &Arc<Object>| object.is_of(&Kind::ROLLOUT_ANALYSIS) && object.uid().as_ref() == uid;
     let template = cluster.all_objects().into_iter().find(is_template);
     let metrics = template.and_then(|template| RolloutAnalysis::read(&template).ok()).map(|read| read.metrics);
-    let metric = metrics.into_iter().flatten().find(|metric| metric.name == request.target.metric);
+    let names = |metric: &Metric| [metric.name.clone(), SideRecord::Stable.name(&metric.name)];
+    let metric = metrics.into_iter().flatten().find(|metric| names(metric).contains(&request.target.metric));
     let metric = metric.ok_or("the metric was removed")?;
     // The threshold itself would leave a verdict undecided.
     let good = metric.verdict.and_then(|rule| MetricValue::new(rule.good_mean()));

@@ -94,6 +94,7 @@ async fn examine(cluster: &dyn ClusterReader, live: &Object, query: Conversation
         config_map: get_any(query.config_map(&agent.namespace)).await?,
         judge: get_any(query.judge_provider(&agent.namespace)).await?,
         draws: None,
+        is_paired: false,
         agent: agent.clone(),
         query,
     };

@@ -35,6 +35,9 @@ struct PreviewedVerdict {
     confidence: MetricValue,
     max_samples: u32,
     on_undecided: OnUndecided,
+    /// In a comparison, the mean that the estimates assume for stable.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    stable_mean: Option<f64>,
     good: SampleEstimate,
     bad: SampleEstimate,
 }
@@ -50,7 +53,15 @@ impl PreviewedVerdict {
     fn of(rule: &VerdictRule) -> Self {
         let [good, bad] = [rule.good_mean(), rule.bad_mean()]
             .map(|mean| SampleEstimate { mean: rounded(mean), samples: rule.samples_needed(mean) });
-        Self { confidence: rule.confidence, max_samples: rule.max_samples, on_undecided: rule.on_undecided, good, bad }
+        let stable_mean = rule.comparison.as_ref().map(|_| good.mean);
+        Self {
+            stable_mean,
+            confidence: rule.confidence,
+            max_samples: rule.max_samples,
+            on_undecided: rule.on_undecided,
+            good,
+            bad,
+        }
     }
 
     fn describe(&self, condition: &str) -> String {
@@ -60,8 +71,10 @@ impl PreviewedVerdict {
             OnUndecided::Pass => "passes",
             OnUndecided::Fail => "fails",
         };
+        let beside =
+            self.stable_mean.map(|mean| format!("if stable has {mean} and as many samples, ")).unwrap_or_default();
         format!(
-            "the samples decide on {condition}: a mean of {} passes after about {}, and one of {} fails after about {}; \
+            "the samples decide on {condition}: {beside}a mean of {} passes after about {}, and one of {} fails after about {}; \
              undecided after {max_samples}, it {then}",
             good.mean,
             counted(good.samples, "sample"),
@@ -77,7 +90,7 @@ impl PreviewedMetric {
             metric: one_line(&metric.name),
             count: metric.count,
             interval: metric.interval.as_secs(),
-            condition: one_line(&metric.condition.to_string()),
+            condition: one_line(&metric.requirement().to_string()),
             failure_limit: metric.failure_limit,
             initial_delay: Some(metric.initial_delay.as_secs()).filter(|delay| *delay > 0),
             dry_run: metric.is_dry_run,

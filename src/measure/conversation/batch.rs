@@ -10,6 +10,7 @@ use super::{CaseRunner, FailedAnswers, UnfinishedCases};
 use crate::api::conversation::TestCase;
 use crate::api::conversation::support::NO_TOKENS;
 use crate::api::verdict::Samples;
+use crate::api::verdict::comparison::PairCounts;
 use crate::manifest::read_cases;
 use crate::measure::{Observation, Places};
 use crate::object::short_hash;
@@ -30,6 +31,8 @@ struct FinishedCase {
     /// `None`: the candidate has passed.
     failed: Option<FailedCase>,
     is_required: bool,
+    /// The results of both versions, if each case goes to both.
+    pair: Option<PairCounts>,
 }
 
 /// Runs the cases of a request that are not finished, and sums up all of them.
@@ -59,7 +62,11 @@ pub(in crate::measure) async fn hold(
         let (_place, case) = (places.take(&request.agent.namespace).await, chosen[number]);
         match runner.run(&id_of(number), case, &finished.unfinished).await {
             Ok(result) => {
-                let done = FinishedCase { failed: result.failed_case(case, answers), is_required: case.is_required };
+                let done = FinishedCase {
+                    failed: result.failed_case(case, answers),
+                    is_required: case.is_required,
+                    pair: request.is_paired.then(|| PairCounts::of_case(result.passes())),
+                };
                 finished.cases.lock().insert(number, done);
             }
             Err(why) => drop(first_error.lock().get_or_insert(format!("case {:?}: {why}", case.name))),
@@ -98,6 +105,7 @@ fn observation(finished: &[&FinishedCase], samples: usize) -> Result<Observation
     let details = MeasuredDetails {
         samples: Samples::of_share(value.get(), cases.total.into()),
         cases: Some(cases),
+        pairs: finished.iter().take(samples).filter_map(|case| case.pair).reduce(PairCounts::and),
         required: Some(sum_up(finished.iter().copied().filter(|case| case.is_required))).filter(|it| it.total > 0),
         ..MeasuredDetails::default()
     };

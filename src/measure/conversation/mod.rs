@@ -64,11 +64,15 @@ pub(super) async fn measure(
         return Err("the candidate has no ready pod".to_owned());
     }
     let stable = pods(request, access, AgentSide::Stable, &settings).await?;
+    if request.is_paired && stable.is_empty() {
+        return Err("stable has no ready pod to compare with".to_owned());
+    }
     let judge = match &request.judge {
         Some(provider) => Some(judge(source, provider, access).await?),
         None => None,
     };
-    let runner = CaseRunner { candidate: &candidate, stable: Some(&stable), judge, comparison: Comparison::OfFailures };
+    let runner =
+        CaseRunner { candidate: &candidate, stable: Some(&stable), judge, comparison: Comparison::of(request) };
     hold(&runner, target, request, access.finished(), (&source.conversations, source.answers)).await
 }
 

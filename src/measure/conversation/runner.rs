@@ -6,6 +6,7 @@ use parking_lot::Mutex;
 
 use super::{FailedAnswers, Judge, Respondent};
 use crate::api::conversation::{Answer, Grade, TestCase};
+use crate::rollout::input::measurement::ConversationRequest;
 use crate::rollout::state::cases::{FailedCase, QuotedAnswers, StableResult};
 use crate::text::{one_line, shorten, without_controls};
 use crate::workload::AgentSide;
@@ -29,6 +30,14 @@ pub(crate) struct CaseRunner<'a> {
 pub(crate) enum Comparison {
     OfFailures,
     OfAll,
+    /// All, and the results of stable decide too.
+    Paired,
+}
+
+impl Comparison {
+    pub(in crate::measure) fn of(request: &ConversationRequest) -> Self {
+        if request.is_paired { Self::Paired } else { Self::OfFailures }
+    }
 }
 
 /// What one agent has made of a case.
@@ -92,7 +101,7 @@ impl CaseRunner<'_> {
             Ok(attempt) => Ok(attempt),
         };
         let has_passed = candidate.as_ref().is_ok_and(|attempt| attempt.failure.is_none());
-        let stable = match self.stable.filter(|_| !has_passed || self.comparison == Comparison::OfAll) {
+        let stable = match self.stable.filter(|_| !has_passed || self.comparison != Comparison::OfFailures) {
             Some(stable) => {
                 let id = format!("{id}-{}", AgentSide::Stable.label());
                 Some(self.attempt(stable, &id, case, &UnfinishedCases::default()).await)
@@ -114,8 +123,17 @@ impl CaseRunner<'_> {
                 CaseAttempt { answers: Vec::new(), failure: Some(TurnFailure { turn: 0, what, reason: None }) }
             }
         };
+        let is_paired = self.comparison == Comparison::Paired;
+        if let Some(Err(AttemptError::Grading(why))) = stable.as_ref().filter(|_| is_paired) {
+            return Err(format!("stable: {why}"));
+        }
         let stable = stable.map(|it| it.map_err(|(AttemptError::Agent(why) | AttemptError::Grading(why))| why));
-        Ok(CaseResult { candidate, stable })
+        let result = CaseResult { candidate, stable };
+        // In an outage of the model, both versions may answer with an apology.
+        if is_paired && case.is_required && result.passes() == [false, false] {
+            return Err("both versions fail this required case".to_owned());
+        }
+        Ok(result)
     }
 
     async fn attempt(
@@ -183,6 +201,11 @@ fn masked(agent: &dyn Respondent, answers: &[Answer]) -> Vec<Answer> {
 }
 
 impl CaseResult {
+    /// Whether the candidate and stable have passed. A version without an answer has not.
+    pub(super) fn passes(&self) -> [bool; 2] {
+        [self.candidate.failure.is_none(), matches!(self.stable, Some(Ok(CaseAttempt { failure: None, .. })))]
+    }
+
     /// What the state and the history say about a failure. `None`: the candidate has passed.
     pub(super) fn failed_case(&self, case: &TestCase, answers: FailedAnswers) -> Option<FailedCase> {
         let TurnFailure { turn, what, reason } = self.candidate.failure.as_ref()?;

@@ -50,15 +50,18 @@ async fn score_of(source: HttpMetricSource, server: &TestServer, token: &str) ->
         repeats: None,
         quantity: MeasuredQuantity::Connections(AgentSide::Candidate),
     };
-    let api = SessionApi {
+    let measured = source.score(&request, "quality", Ok(api(server, token))).await;
+    measured.map(|measured| (measured.value.get(), measured.warnings)).map_err(|why| why.replace(&server.url, "URL"))
+}
+
+fn api(server: &TestServer, token: &str) -> SessionApi {
+    SessionApi {
         url: format!("{}/", server.url),
         token: token.to_owned(),
         namespace: "prod".to_owned(),
         agent: "support".to_owned(),
         since: "2026-01-01T12:00:00Z".parse().unwrap(),
-    };
-    let measured = source.score(&request, "quality", Ok(api)).await;
-    measured.map(|measured| (measured.value.get(), measured.warnings)).map_err(|why| why.replace(&server.url, "URL"))
+    }
 }
 
 fn session(id: &str, variant: &str) -> Value {
@@ -137,4 +140,16 @@ async fn each_session_is_one_sample_and_test_conversations_are_none() {
     let observed = source().scores("quality", &api).await.unwrap();
     let samples = observed.details.samples.unwrap();
     assert_eq!((observed.measured.value.get(), samples.count(), samples.mean()), (0.625, 2.0, 0.5));
+}
+
+#[tokio::test]
+async fn the_sessions_of_both_versions_are_known_with_their_times() {
+    let sessions = vec![session("a", "candidate"), session("b", "stable"), session("c", "test")];
+    let mut results =
+        Vec::from_iter([("a", 1), ("b", 1), ("c", 0), ("b", 0)].map(|(id, score)| result(id, json!(score), true)));
+    results[3]["createdAt"] = "2026-01-01T12:10:00Z".into();
+    let server = session_api(sessions, results).await;
+    let found = source().scores("quality", &api(&server, "secret")).await.unwrap().details.sessions;
+    let found = Vec::from_iter(found.iter().map(|it| format!("{:?} {} {}", it.side, it.at.strftime("%R"), it.score)));
+    assert_eq!(found, ["Candidate 12:30 1", "Stable 12:10 0.5"]);
 }

@@ -16,7 +16,9 @@ use super::{Reply, TestServer, json_response, source};
 use crate::api::conversation::ChatProtocol;
 use crate::api::{MetricQuery, RolloutAnalysis};
 use crate::ids::{AgentKey, RolloutId};
-use crate::measure::{Credentials, FailedAnswers, FinishedConversations, MeasurementAccess, MetricSource, SessionApi};
+use crate::measure::{
+    Credentials, FailedAnswers, FinishedConversations, MeasurementAccess, MetricSource, Observation, SessionApi,
+};
 use crate::object::{Kind, Object, ObjectKey};
 use crate::rollout::input::measurement::{
     ConversationRequest, MeasuredQuantity, MeasuredValue, MeasurementRequest, MeasurementTarget,
@@ -89,6 +91,7 @@ impl Agent {
                 config_map: None,
                 judge: None,
                 draws: None,
+                is_paired: false,
                 prices: [(); 2].map(|()| Err("no prices".to_owned())),
             },
             answers: FailedAnswers::Quoted,
@@ -108,13 +111,17 @@ impl Agent {
         agent
     }
 
-    pub(super) async fn measure(&self) -> Result<TestedCases, String> {
+    async fn observe(&self) -> Result<Observation, String> {
         let request = MeasurementRequest {
             target: MeasurementTarget { rollout: RolloutId::new("r1"), metric: "m".to_owned(), run: None },
             repeats: None,
             quantity: MeasuredQuantity::Conversations(Box::new(self.request.clone())),
         };
-        let observed = source().with_answers(self.answers).observe(&request, self).await?;
+        source().with_answers(self.answers).observe(&request, self).await
+    }
+
+    pub(super) async fn measure(&self) -> Result<TestedCases, String> {
+        let observed = self.observe().await?;
         let cases = observed.details.cases.unwrap();
         assert_eq!(observed.measured.value.get(), f64::from(cases.passed) / f64::from(cases.total));
         Ok(cases)
@@ -430,4 +437,24 @@ async fn a_source_without_observe_gets_each_request_through_an_earlier_method() 
         let request = MeasurementRequest { target, repeats: None, quantity };
         assert_eq!(EarlierSource.observe(&request, &agent).await, Err(called.to_owned()));
     }
+}
+
+#[tokio::test]
+async fn in_a_comparison_each_drawn_case_goes_to_both_versions() {
+    let (good, bad, down) = (saying("5 days").await, saying("now").await, TestServer::always(Reply::Close).await);
+    let pairs = async |candidate: &TestServer, stable: &TestServer, required: bool| {
+        let case = REFUND.replace("description", &format!("required: {required}, description"));
+        let mut agent = Agent::new(&candidate.url, &stable.url, &format!("tests: [{case}]"));
+        (agent.request.draws, agent.request.is_paired) = (Some(3), true);
+        let pairs = agent.observe().await?.details.pairs.unwrap();
+        Ok::<_, String>([pairs.total, pairs.candidate, pairs.stable, pairs.only_stable])
+    };
+    assert_eq!(pairs(&good, &good, false).await, Ok([3, 3, 3, 0]));
+    assert_eq!(good.requests().len(), 6);
+    assert_eq!(pairs(&bad, &good, true).await, Ok([3, 0, 3, 3]));
+    assert_eq!(pairs(&down, &good, false).await, Ok([3, 0, 3, 3]));
+    assert_eq!(pairs(&good, &down, false).await, Ok([3, 3, 0, 0]));
+    assert_eq!(pairs(&bad, &bad, false).await, Ok([3, 0, 0, 0]));
+    assert!(pairs(&bad, &bad, true).await.unwrap_err().ends_with("both versions fail this required case"));
+    assert!(pairs(&down, &down, false).await.unwrap_err().contains("neither version answers"));
 }

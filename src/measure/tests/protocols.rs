@@ -1,4 +1,5 @@
-//! The protocols of agents that are not built on Omnia. `tests/it/cli/frameworks.rs` has real servers.
+//! The protocols of agents that are not built on Omnia. `tests/it/cli/frameworks.rs` has real
+//! servers.
 
 use serde_json::{Value, json};
 

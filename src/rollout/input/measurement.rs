@@ -6,12 +6,14 @@ use jiff::Timestamp;
 
 use crate::api::conversation::{ChatProtocol, Pricing};
 use crate::api::verdict::Samples;
+use crate::api::verdict::comparison::PairCounts;
 use crate::api::{ConversationQuery, MetricQuery};
 use crate::decision::AnalysisPlace;
 use crate::ids::{AgentKey, MetricValue, RolloutId};
 use crate::object::Object;
 use crate::rollout::state::cases::TestedCases;
 use crate::rollout::state::measurements::TemplateVersion;
+use crate::rollout::state::side_records::SideRecord;
 use crate::workload::AgentSide;
 
 /// Identifies a measurement. The engine ignores results for other targets.
@@ -26,6 +28,11 @@ pub struct MeasurementTarget {
 }
 
 impl MeasurementTarget {
+    /// The measurement of stable that this one is compared with.
+    pub(crate) fn of_stable(&self) -> Self {
+        Self { metric: SideRecord::Stable.name(&self.metric), ..self.clone() }
+    }
+
     /// Whether a request for `other` replaces one for this target. The analyses in the background
     /// run beside each other and beside the steps, and their metrics can have the same names.
     pub(crate) fn is_replaced_by(&self, other: &Self) -> bool {
@@ -92,6 +99,8 @@ pub struct ConversationRequest {
     pub(crate) judge: Option<Arc<Object>>,
     /// How many cases to draw at random. `None`: each case runs once.
     pub(crate) draws: Option<u32>,
+    /// Whether each case also goes to stable.
+    pub(crate) is_paired: bool,
     /// The prices of the candidate and of stable, or why `cost` cannot be graded.
     pub(crate) prices: [Result<Pricing, String>; 2],
 }
@@ -124,8 +133,21 @@ pub struct MeasuredDetails {
     pub(crate) cases: Option<TestedCases>,
     /// The results of the cases with `required`, if one was held.
     pub(crate) required: Option<TestedCases>,
+    /// The results of both versions, if each case has gone to both.
+    pub(crate) pairs: Option<PairCounts>,
+    /// The sessions of both versions that `arenaEval` has found since the start of the rollout.
+    pub(crate) sessions: Vec<ScoredSession>,
     /// Whether there is no value because the server has no data, as without requests.
     pub(crate) lacks_data: bool,
+}
+
+/// A session with the mean of its scores.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct ScoredSession {
+    pub(crate) side: AgentSide,
+    /// The time of its first score.
+    pub(crate) at: Timestamp,
+    pub(crate) score: MetricValue,
 }
 
 /// The value of a metric at one time.

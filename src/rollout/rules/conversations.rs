@@ -48,6 +48,7 @@ impl ConversationRequest {
             config_map: query.config_map(&agent.key.namespace).map(find).transpose()?,
             judge: judge.map(find).transpose()?,
             draws: metric.verdict.as_ref().map(|rule| rule.max_samples.saturating_sub(drawn).min(DRAWS)),
+            is_paired: metric.comparison().is_some(),
             prices: [agent.candidate.as_ref().unwrap_or(&agent.stable), &agent.stable].map(pricing),
         })
     }

@@ -1,13 +1,21 @@
 //! What the result of a measurement counts as, and how a failure is worded.
 
+use jiff::Timestamp;
+
 use crate::api::verdict::Samples;
-use crate::api::{Evidence, Metric, SuccessCondition, VerdictRule};
-use crate::rollout::input::measurement::{MeasuredValue, Measurement};
+use crate::api::verdict::comparison::ComparedSamples;
+use crate::api::{Evidence, Metric, Standing, SuccessCondition, VerdictRule};
+use crate::ids::MetricValue;
+use crate::rollout::input::measurement::{MeasuredDetails, MeasuredValue, Measurement};
+use crate::rollout::state::cases::TestedCases;
 use crate::rollout::state::measurements::TakenMeasurement;
 use crate::rollout::state::side_records::{MetricRecords, SideRecord};
+use crate::workload::AgentSide;
 
 /// The warning of a failed measurement of a metric with `dryRun`.
 const DRY_RUN: &str = "failed, and ignored because of dryRun";
+
+const NO_SCORES: &str = "a verdict needs scores from 0 to 1";
 
 /// The condition of [`SideRecord::RequiredCases`].
 const ALL_PASS: &str = "result[0] >= 1";
@@ -20,27 +28,99 @@ pub(super) struct JudgedValue {
     pub(super) taken: TakenMeasurement,
 }
 
-/// What a result counts as. `before` has the measurements until then. The value of the metric itself
-/// comes first.
+/// The results of one measurement.
+#[derive(Clone, Copy)]
+pub(super) struct MeasuredVersions<'a> {
+    pub(super) candidate: &'a Measurement,
+    /// In a comparison of live traffic, stable has a request of its own.
+    pub(super) stable: Option<&'a Measurement>,
+    /// When the samples begin to count.
+    pub(super) since: Timestamp,
+}
+
+impl MeasuredVersions<'_> {
+    /// Whether a result has no value although its server has answered. A verdict without samples
+    /// has a value.
+    pub(super) fn lacks_data(self) -> bool {
+        self.stable.into_iter().chain([self.candidate]).all(|it| it.details.lacks_data || it.result.is_ok())
+    }
+
+    fn compared(self, before: MetricRecords<'_>) -> Result<ComparedSamples, String> {
+        let Some(stable) = self.stable else {
+            let pairs = self.candidate.details.pairs.ok_or("the cases have not gone to stable")?;
+            return Ok(ComparedSamples::Paired(pairs.and(before.pairs().unwrap_or_default())));
+        };
+        stable.result.as_ref().map_err(|why| format!("stable: {why}"))?;
+        let samples = |result: &Measurement, side: AgentSide| {
+            let MeasuredDetails { samples, sessions, .. } = &result.details;
+            let counted = sessions.iter().filter(|session| session.side == side && session.at >= self.since);
+            let samples = if sessions.is_empty() {
+                samples.clone()
+            } else {
+                Samples::of_scores(counted.map(|it| it.score.get()))
+            };
+            samples.ok_or(NO_SCORES)
+        };
+        Ok(ComparedSamples::Live {
+            candidate: samples(self.candidate, AgentSide::Candidate)?,
+            stable: samples(stable, AgentSide::Stable)?,
+        })
+    }
+}
+
+/// What a measurement counts as. `before` has the measurements until then. The value of the metric
+/// itself comes first.
 pub(super) fn judge(
     metric: &Metric,
-    result: &Measurement,
+    measured: MeasuredVersions<'_>,
     before: MetricRecords<'_>,
 ) -> Result<Vec<JudgedValue>, String> {
+    let result = measured.candidate;
     let MeasuredValue { value, warnings } = result.result.clone()?;
-    let (at, cases) = (result.at, result.details.cases.clone());
     let mut own =
-        TakenMeasurement { at, value, passed: metric.condition.is_met_by(value), warnings, evidence: None, cases };
+        TakenMeasurement { warnings, ..plain(&metric.condition, result.at, value, result.details.cases.clone()) };
+    let mut stable = None;
     if let Some(rule) = &metric.verdict {
-        let evidence = weigh(metric, rule, result, before.own.evidence())?;
+        let evidence = if rule.comparison.is_some() {
+            let samples = measured.compared(before)?;
+            stable = of_stable(metric, result.at, &samples);
+            let standing = before.own.evidence().map(|it| it.standing);
+            rule.compare(&samples, standing).ok_or("one of the versions has no samples yet")?
+        } else {
+            weigh(metric, rule, result, before.own.evidence())?
+        };
         (own.value, own.passed, own.evidence) = (evidence.mean, !rule.fails(evidence.standing), Some(evidence));
     }
-    let mut values = vec![JudgedValue { side: None, condition: metric.condition.clone(), taken: own }];
+    let mut values = vec![JudgedValue { side: None, condition: metric.requirement(), taken: own }];
     values.extend(of_required_cases(result));
     for JudgedValue { taken, .. } in values.iter_mut().filter(|it| metric.is_dry_run && !it.taken.passed) {
         taken.warnings.push(DRY_RUN.to_owned());
     }
+    values.extend(stable);
     Ok(values)
+}
+
+/// A value that `condition` decides about.
+fn plain(
+    condition: &SuccessCondition,
+    at: Timestamp,
+    value: MetricValue,
+    cases: Option<TestedCases>,
+) -> TakenMeasurement {
+    TakenMeasurement { at, value, passed: condition.is_met_by(value), warnings: Vec::new(), evidence: None, cases }
+}
+
+fn of_stable(metric: &Metric, at: Timestamp, samples: &ComparedSamples) -> Option<JudgedValue> {
+    let cases = match samples {
+        ComparedSamples::Live { .. } => None,
+        ComparedSamples::Paired(pairs) => Some(TestedCases {
+            total: pairs.total.saturating_sub(pairs.candidate),
+            passed: pairs.only_stable,
+            failed: Vec::new(),
+        }),
+    };
+    let taken = plain(&metric.condition, at, samples.means()?[1], cases);
+    Some(JudgedValue { side: Some(SideRecord::Stable), condition: metric.condition.clone(), taken })
 }
 
 fn weigh(
@@ -49,7 +129,7 @@ fn weigh(
     result: &Measurement,
     before: Option<Evidence>,
 ) -> Result<Evidence, String> {
-    let samples = result.details.samples.clone().ok_or("a verdict needs scores from 0 to 1")?;
+    let samples = result.details.samples.clone().ok_or(NO_SCORES)?;
     let earlier = before.filter(|_| metric.query.conversation().is_some());
     let earlier = earlier.and_then(|it| Samples::of_share(it.mean.get(), it.samples as f64));
     let evidence = rule.weigh(&samples.and(&earlier.unwrap_or_default()), before.map(|it| it.standing));
@@ -58,9 +138,7 @@ fn weigh(
 
 fn of_required_cases(result: &Measurement) -> Option<JudgedValue> {
     let (cases, condition) = (result.details.required.clone()?, SuccessCondition::parse(ALL_PASS).ok()?);
-    let (at, value) = (result.at, cases.share()?);
-    let passed = condition.is_met_by(value);
-    let taken = TakenMeasurement { at, value, passed, warnings: Vec::new(), evidence: None, cases: Some(cases) };
+    let taken = plain(&condition, result.at, cases.share()?, Some(cases));
     Some(JudgedValue { side: Some(SideRecord::RequiredCases), condition, taken })
 }
 
@@ -69,17 +147,24 @@ pub(super) fn progress(metric: &Metric, records: MetricRecords<'_>) -> Option<St
     let (rule, evidence) = (metric.verdict.as_ref()?, records.own.evidence()?);
     let limit =
         if evidence.standing.is_open() { format!("; at most {} samples", rule.max_samples) } else { String::new() };
-    Some(format!("{}: {evidence} ({}{limit})", metric.name, metric.condition))
+    let shown = evidence.describe(records.stable_mean());
+    let is_outage = |of_stable| rule.comparison.is_some() && rule.is_missed_by_both([evidence.mean, of_stable]);
+    Some(match records.stable_mean().is_some_and(is_outage) {
+        true => format!("{}: {shown} (neither version meets {}{limit})", metric.name, metric.condition),
+        false => format!("{}: {shown} ({}{limit})", metric.name, metric.requirement()),
+    })
 }
 
-/// How a metric has failed. It has no value, so that equal failures have equal messages. `how_often`
-/// is about the measurements that have not met the condition.
+/// How a metric has failed. It has no value, so that equal failures have equal messages.
+/// `how_often` is about the measurements that have not met the condition.
 pub(super) fn failure(metric: &Metric, records: MetricRecords<'_>, how_often: &str) -> String {
-    let Metric { name, condition, .. } = metric;
-    if records.has_failed_required_case() {
-        return format!("{name} fails a required case");
+    let (name, is_shown) = (&metric.name, records.own.evidence().is_some_and(|it| it.standing == Standing::Failed));
+    match metric.comparison() {
+        _ if records.has_failed_required_case() => format!("{name} fails a required case"),
+        Some(_) if is_shown => format!("{name} is worse than stable{how_often}"),
+        Some(_) => format!("{name} is not shown to meet {}{how_often}", metric.requirement()),
+        None => format!("{name} does not meet {}{how_often}", metric.condition),
     }
-    format!("{name} does not meet {condition}{how_often}")
 }
 
 /// The message of a failure, with the samples or the cases that have led to it.

@@ -18,12 +18,12 @@ use crate::rollout::input::measurement::{
     AnalysisRun, ConversationRequest, MeasuredQuantity, MeasurementRequest, MeasurementTarget,
 };
 use crate::rollout::input::version::AgentVersion;
-use crate::rollout::rules::judging::{JudgedValue, judge};
+use crate::rollout::rules::judging::{JudgedValue, MeasuredVersions, judge};
 use crate::rollout::rules::waiting::{Lack, Wait, WaitReason};
 use crate::rollout::state::AnalysisProblem;
 use crate::rollout::state::cases::TestedCases;
 use crate::rollout::state::measurements::{MetricRecord, TakenMeasurement, TemplateVersion};
-use crate::rollout::state::side_records::MetricRecords;
+use crate::rollout::state::side_records::{MetricRecords, SideRecord};
 use crate::text::has_same_words;
 
 /// The wait after an error.
@@ -102,7 +102,15 @@ impl<'a> Measuring<'a> {
         // If the clock was set back, the last measurement counts as taken now.
         record.last.last_mut().into_iter().for_each(|last| last.at = last.at.min(now));
         let target = MeasurementTarget { rollout: self.rollout.clone(), metric: metric.name.clone(), run: Some(run) };
-        let result = self.agent.world.analysis.measurements.iter().find(|result| result.target == target);
+        let find =
+            |target: &MeasurementTarget| self.agent.world.analysis.measurements.iter().find(|it| it.target == *target);
+        let (candidate, stable) = (find(&target), metric.query_of_stable().map(|_| find(&target.of_stable())));
+        let is_complete = stable.is_none_or(|result| result.is_some());
+        let measured = candidate.filter(|_| is_complete).map(|candidate| MeasuredVersions {
+            candidate,
+            stable: stable.flatten(),
+            since,
+        });
         let before = record.evidence();
         if metric.verdict.is_some() && record.taken() > 0 && before.is_none() {
             // The API server has dropped the evidence, so the samples would never add up.
@@ -111,9 +119,8 @@ impl<'a> Measuring<'a> {
             );
             return Reading::Error;
         }
-        let (due, repeats) = match result
-            .map(|result| (result.at, judge(metric, result, MetricRecords::of(record, &*others))))
-        {
+        let judged = measured.map(|it| (it.candidate.at, judge(metric, it, MetricRecords::of(record, &*others))));
+        let due = match judged {
             Some((at, Ok(values))) => {
                 let own = values[0].taken.clone();
                 for value in values {
@@ -124,39 +131,47 @@ impl<'a> Measuring<'a> {
             }
             Some((at, Err(why))) => {
                 if !metric.is_dry_run {
-                    // A verdict without samples has a value.
-                    let lacks_data = result.is_some_and(|result| result.details.lacks_data || result.result.is_ok());
+                    let lacks_data = measured.is_some_and(MeasuredVersions::lacks_data);
                     self.note(format!("{}: {why}", metric.name), if lacks_data { Lack::Data } else { Lack::Answer });
                 }
                 let lasted = self.problem_since.filter(|_| metric.query.conversation().is_some());
                 let retry = lasted.map_or(retry, |since| at.duration_since(since).min(MAX_RETRY).max(retry));
                 // If the clock was set back, the retry is due.
-                (if at > now { now } else { after(at, retry) }, Some(at))
+                if at > now { now } else { after(at, retry) }
             }
             None => {
                 // A share has no samples at the start.
                 let is_share = matches!(metric.query, MetricQuery::PrometheusShare { .. });
                 let first_at = after(since, if is_share { delay.max(interval) } else { delay });
-                (record.last.last().map_or(first_at, |last| after(last.at, interval)), None)
+                record.last.last().map_or(first_at, |last| after(last.at, interval))
             }
         };
         if due > now {
             self.wake_at(due);
         } else {
-            let quantity = match metric.query.conversation() {
+            let credentials = template.annotation(CREDENTIALS_ANNOTATION).map(str::to_owned);
+            let ask = |query: &MetricQuery| MeasuredQuantity::Metric {
+                query: query.at(since, now),
+                credentials: credentials.clone(),
+            };
+            let of_candidate = match metric.query.conversation() {
                 // If the request cannot be built, `find_template` has already reported the error.
                 Some(query) => ConversationRequest::new(self.agent, metric, query, before)
                     .ok()
                     .map(|request| MeasuredQuantity::Conversations(Box::new(request))),
-                None => {
-                    let credentials = template.annotation(CREDENTIALS_ANNOTATION).map(str::to_owned);
-                    Some(MeasuredQuantity::Metric { query: metric.query.at(since, now), credentials })
-                }
+                None => Some(ask(&metric.query)),
             };
-            self.wait.measurements.extend(quantity.map(|quantity| MeasurementRequest { target, repeats, quantity }));
+            // An error of one version repeats both requests, so that they cover the same time.
+            let of_stable = metric.query_of_stable().map(|query| {
+                let repeats = measured.and_then(|it| Some(it.stable?.at));
+                MeasurementRequest { target: target.of_stable(), repeats, quantity: ask(query) }
+            });
+            let repeats = measured.map(|it| it.candidate.at);
+            let of_candidate = of_candidate.map(|quantity| MeasurementRequest { target, repeats, quantity });
+            self.wait.measurements.extend(of_candidate.into_iter().chain(of_stable));
             self.awaits_answer |= !metric.is_dry_run;
         }
-        if repeats.is_some() { Reading::Error } else { Reading::Open }
+        if measured.is_some() { Reading::Error } else { Reading::Open }
     }
 
     /// Reports a value, and adds it to its record.
@@ -169,7 +184,8 @@ impl<'a> Measuring<'a> {
         (own, others): (&mut MetricRecord, &mut Vec<MetricRecord>),
     ) {
         let taken = TakenMeasurement { at: taken.at.min(self.agent.now), ..taken };
-        let query = metric.query.describe();
+        let of_stable = metric.query_of_stable().filter(|_| side == Some(SideRecord::Stable));
+        let query = of_stable.unwrap_or(&metric.query).describe();
         let record = side.map(|side| side.name(&metric.name)).map_or(own, |name| {
             let index = others.iter().position(|record| record.name == name).unwrap_or(others.len());
             others.extend((index == others.len()).then(|| MetricRecord::new(&name, &query, &condition.to_string())));
@@ -212,7 +228,7 @@ impl<'a> Measuring<'a> {
 
 /// The record of a metric before its first measurement.
 pub(super) fn new_record(metric: &Metric) -> MetricRecord {
-    MetricRecord::new(&metric.name, &metric.query.describe(), &metric.condition.to_string())
+    MetricRecord::new(&metric.name, &metric.query.describe(), &metric.requirement().to_string())
 }
 
 /// The template of an analysis.

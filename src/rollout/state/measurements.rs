@@ -8,6 +8,7 @@ use serde_json::json;
 
 use crate::api::Evidence;
 use crate::api::names::CREDENTIALS_ANNOTATION;
+use crate::api::verdict::comparison::STABLE_SUFFIX;
 use crate::decision::{AnalysisPlace, MetricSummary};
 use crate::ids::{MetricValue, Uid};
 use crate::object::{Object, short_hash};
@@ -114,9 +115,12 @@ impl MetricRecord {
     }
 
     /// The samples or the cases behind the last value, for a status or a commit message.
-    pub(crate) fn findings(&self) -> Option<String> {
+    /// `of_stable` is the mean that they are compared with.
+    pub(crate) fn findings(&self, of_stable: Option<MetricValue>) -> Option<String> {
         let last = self.last.last()?;
-        let summary = last.evidence.map(|it| it.to_string()).or_else(|| Some(last.cases.as_ref()?.to_string()))?;
+        // The cases of stable are only a part of its samples.
+        let cases = last.cases.as_ref().filter(|_| !self.name.ends_with(STABLE_SUFFIX));
+        let summary = last.evidence.map(|it| it.describe(of_stable)).or_else(|| cases.map(ToString::to_string))?;
         let parts: Vec<String> = [summary].into_iter().chain(name_cases(self.failed_cases())).collect();
         Some(inert(&parts.join("; ")))
     }

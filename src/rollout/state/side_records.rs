@@ -1,8 +1,10 @@
 //! What a measurement finds besides the value of its metric.
 //!
-//! Each such finding has a [`MetricRecord`] of its own, whose name begins with that of the metric. So
-//! the state, the history, commits and the page show it as they show a metric.
+//! Each such finding has a [`MetricRecord`] of its own, whose name begins with that of the metric.
+//! So the state, the history, commits and the page show it as they show a metric.
 
+use crate::api::verdict::comparison::{PairCounts, STABLE_SUFFIX};
+use crate::ids::MetricValue;
 use crate::rollout::state::measurements::MetricRecord;
 
 /// A record beside that of a metric.
@@ -10,6 +12,9 @@ use crate::rollout::state::measurements::MetricRecord;
 pub(crate) enum SideRecord {
     /// The share of the cases with `required` that pass.
     RequiredCases,
+    /// The mean of stable in a comparison. With conversations, its `cases` count those that the
+    /// candidate has failed so far, and how many of them stable has passed.
+    Stable,
 }
 
 impl SideRecord {
@@ -17,6 +22,7 @@ impl SideRecord {
     pub(crate) fn name(self, metric: &str) -> String {
         match self {
             Self::RequiredCases => format!("{metric} (required cases)"),
+            Self::Stable => format!("{metric}{STABLE_SUFFIX}"),
         }
     }
 }
@@ -26,6 +32,7 @@ impl SideRecord {
 pub(crate) struct MetricRecords<'a> {
     pub(crate) own: &'a MetricRecord,
     required: Option<&'a MetricRecord>,
+    stable: Option<&'a MetricRecord>,
 }
 
 impl<'a> MetricRecords<'a> {
@@ -35,7 +42,7 @@ impl<'a> MetricRecords<'a> {
             let name = side.name(&own.name);
             all.clone().into_iter().find(|record| record.name == name)
         };
-        Self { own, required: find(SideRecord::RequiredCases) }
+        Self { own, required: find(SideRecord::RequiredCases), stable: find(SideRecord::Stable) }
     }
 
     /// Whether a required case has failed in the last measurement that had one.
@@ -43,8 +50,22 @@ impl<'a> MetricRecords<'a> {
         self.required.and_then(|record| record.last.last()).is_some_and(|taken| !taken.passed)
     }
 
+    /// The mean of stable in the last measurement of a comparison.
+    pub(crate) fn stable_mean(self) -> Option<MetricValue> {
+        Some(self.stable?.last.last()?.value)
+    }
+
+    /// The cases that both versions have got so far. `None` before the first.
+    pub(crate) fn pairs(self) -> Option<PairCounts> {
+        let (evidence, stable) = (self.own.evidence()?, self.stable?.last.last()?);
+        let total = u32::try_from(evidence.samples).ok()?;
+        let [candidate, of_stable] =
+            [evidence.mean, stable.value].map(|mean| (mean.get() * f64::from(total)).round() as u32);
+        Some(PairCounts { total, candidate, stable: of_stable, only_stable: stable.cases.as_ref()?.passed })
+    }
+
     /// The samples or the cases that decide, for a status or a commit message.
     pub(crate) fn findings(self) -> Option<String> {
-        self.required.filter(|_| self.has_failed_required_case()).unwrap_or(self.own).findings()
+        self.required.filter(|_| self.has_failed_required_case()).unwrap_or(self.own).findings(self.stable_mean())
     }
 }
