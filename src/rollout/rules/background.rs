@@ -6,12 +6,15 @@
 //! | more than `failureLimit` of the last `count` measurements of one have failed | is rolled back; without `rollback.mode: automatic`, it waits until that is over |
 //! | one has an error | does not go on to the next step while the candidate has traffic |
 //! | one has no measurement or no verdict yet, or its last measurement has failed | is not promoted |
+//! | one compares with stable, and has no verdict yet | does not go on to `setWeight: 100` |
 
 use std::mem;
 
+use jiff::Timestamp;
+
 use crate::api::duration::after;
 use crate::api::rollout_analysis::check_background;
-use crate::api::{AnalysisStep, Evidence, Metric, Standing};
+use crate::api::{AnalysisStep, Evidence, Metric, Standing, Step};
 use crate::decision::{AnalysisPlace, RollbackReason};
 use crate::ids::Weight;
 use crate::object::Object;
@@ -25,10 +28,31 @@ use crate::rollout::rules::measuring::{
 use crate::rollout::rules::steps::CandidateFailure;
 use crate::rollout::rules::transition::{PhaseOutcome, Transition};
 use crate::rollout::rules::waiting::{Wait, WaitReason};
-use crate::rollout::state::background::{BackgroundProgress, WatchedMetric};
+use crate::rollout::state::background::{BackgroundProgress, WatchedMetric, WeightPeriod};
+use crate::rollout::state::measurements::TemplateVersion;
 use crate::rollout::state::{ActiveRollout, Phase, RolloutState};
 
 impl WatchedMetric {
+    fn new(template: TemplateVersion, metric: &Metric) -> Self {
+        Self { template, record: new_record(metric), side_records: Vec::new(), failures: Vec::new(), period: None }
+    }
+
+    /// Starts the counts of a comparison of live traffic again if the delivered `weight` is new. A
+    /// failure stays, and so do the counts while the candidate's traffic is withheld.
+    fn follow_weight(&mut self, metric: &Metric, weight: Weight, now: Timestamp) {
+        let has_ended =
+            |period: WeightPeriod| period.weight != weight && weight > Weight::ZERO && !self.is_failing(metric);
+        if self.period.is_none_or(has_ended) {
+            let number = self.period.map_or(0, |period| period.number.saturating_add(1));
+            *self = Self {
+                period: Some(WeightPeriod { weight, since: now, number }),
+                ..Self::new(self.template.clone(), metric)
+            };
+        }
+        // The clock may have been set back.
+        self.period.iter_mut().for_each(|period| period.since = period.since.min(now));
+    }
+
     fn count(&mut self, metric: &Metric, has_passed: bool) {
         let number = self.record.taken();
         self.failures.extend((!has_passed).then_some(number));
@@ -131,7 +155,10 @@ pub(super) fn watch(
             Some(waiting)
         }
         None => {
-            let without_evidence = wait.reason.clone().or(findings.open.filter(|_| is_promotion));
+            let ends_stable = matches!(outcome, PhaseOutcome::StartStep(index)
+                if rollout.steps.get(index).and_then(Step::read) == Some(Step::SetWeight(Weight::FULL)));
+            let open = findings.open.filter(|_| is_promotion).or(findings.open_comparison.filter(|_| ends_stable));
+            let without_evidence = wait.reason.clone().or(open);
             without_evidence.filter(|_| has_traffic).or(findings.last_failure.filter(|_| is_promotion))
         }
     };
@@ -155,8 +182,29 @@ struct Findings {
     failure: Option<(String, bool)>,
     /// Why the first open metric does not allow a promotion yet. Ignores metrics with `dryRun`.
     open: Option<WaitReason>,
+    /// The same for the metrics that compare with stable.
+    open_comparison: Option<WaitReason>,
     /// The first metric whose last measurement has failed, within its `failureLimit`.
     last_failure: Option<WaitReason>,
+}
+
+impl Findings {
+    /// Adds what one metric says. Returns the message of its failure.
+    fn add(&mut self, agent: &AgentContext<'_>, metric: &Metric, watched: &WatchedMetric) -> Option<String> {
+        if watched.has_just_failed(metric) {
+            self.last_failure.get_or_insert_with(|| WaitReason::PassingMeasurement(metric.name.clone()));
+        }
+        if let Some(open) = watched.open_question(agent, metric).filter(|_| !metric.is_dry_run) {
+            if metric.comparison().is_some() {
+                self.open_comparison.get_or_insert_with(|| open.clone());
+            }
+            self.open.get_or_insert(open);
+        }
+        let records = Some(watched.records()).filter(|_| watched.is_failing(metric))?;
+        let message = judging::with_findings(&judging::failure(metric, records, &how_often(metric)), records);
+        self.failure.get_or_insert_with(|| (message.clone(), watched.has_ended(metric)));
+        Some(message)
+    }
 }
 
 impl BackgroundProgress {
@@ -183,31 +231,19 @@ impl BackgroundProgress {
             let version = version.with(&analysis.arguments);
             for metric in &metrics {
                 let index = known.iter().position(|it| it.template == version && it.record.name == metric.name);
-                let mut watched = index.map(|index| known.remove(index)).unwrap_or_else(|| WatchedMetric {
-                    template: version.clone(),
-                    record: new_record(metric),
-                    side_records: Vec::new(),
-                    failures: Vec::new(),
-                });
+                let mut watched = index
+                    .map(|index| known.remove(index))
+                    .unwrap_or_else(|| WatchedMetric::new(version.clone(), metric));
                 let was_failing = watched.is_failing(metric);
-                self.read(&mut measuring, template, metric, &mut watched);
-                if watched.is_failing(metric) {
-                    let failure = judging::failure(metric, watched.records(), &how_often(metric));
-                    let message = judging::with_findings(&failure, watched.records());
-                    findings.failure.get_or_insert_with(|| (message.clone(), watched.has_ended(metric)));
+                self.read(&mut measuring, (agent, rollout), template, metric, &mut watched);
+                if let Some(message) = findings.add(agent, metric, &watched).filter(|_| !was_failing) {
                     let (rollout, template) = (rollout.id.clone(), analysis.template.clone());
                     // A rollback has an Event of its own.
                     let is_event = !agent.rolls_back_automatically();
-                    let fact = Fact::AnalysisFailed { rollout, template, message, is_event };
-                    measuring.facts.extend(Some(fact).filter(|_| !was_failing));
+                    measuring.facts.push(Fact::AnalysisFailed { rollout, template, message, is_event });
                 }
-                if watched.has_just_failed(metric) {
-                    findings.last_failure.get_or_insert_with(|| WaitReason::PassingMeasurement(metric.name.clone()));
-                }
-                if findings.open.is_none() && !metric.is_dry_run {
-                    findings.open = watched.open_question(agent, metric);
-                }
-                self.metrics.extend(Some(watched).filter(|watched| watched.record.taken() > 0));
+                self.metrics
+                    .extend(Some(watched).filter(|watched| watched.record.taken() > 0 || watched.period.is_some()));
             }
         }
         // A template that is missing for a moment does not lose its failures.
@@ -215,20 +251,41 @@ impl BackgroundProgress {
         (findings, measuring.finish(&mut self.problem))
     }
 
-    fn read(&self, measuring: &mut Measuring<'_>, template: &Object, metric: &Metric, watched: &mut WatchedMetric) {
+    fn read(
+        &self,
+        measuring: &mut Measuring<'_>,
+        (agent, rollout): (&AgentContext<'_>, &ActiveRollout),
+        template: &Object,
+        metric: &Metric,
+        watched: &mut WatchedMetric,
+    ) {
+        // Without stable, the verdict of the last weight stays.
+        if metric.comparison().is_some() && rollout.desired_weight(agent.total_replicas()) == Some(Weight::FULL) {
+            if !metric.is_dry_run && watched.record.evidence().is_none_or(|it| it.standing.is_open()) {
+                measuring.note_problem(format!("{}: {NO_STABLE_TRAFFIC}", metric.name));
+            }
+            return;
+        }
+        if metric.query_of_stable().is_some() {
+            watched.follow_weight(metric, agent.delivered_weight(rollout), agent.now);
+        }
         if watched.has_ended(metric) {
             return;
         }
         let taken = watched.record.taken();
         let step = AnalysisPlace::Background.to_stored();
-        let run = AnalysisRun { step, template: watched.template.clone(), failed_runs: 0, taken };
+        // A result of an earlier period has another target.
+        let (failed_runs, since) = watched.period.map_or((0, self.since), |period| (period.number, period.since));
+        let run = AnalysisRun { step, template: watched.template.clone(), failed_runs, taken };
         let (delay, retry) = (metric.initial_delay, metric.interval.clamp(MIN_INTERVAL, RETRY));
-        let next = NextMeasurement { template, metric, run, since: self.since, delay, retry };
+        let next = NextMeasurement { template, metric, run, since, delay, retry };
         if let Reading::Taken(taken) = measuring.read(next, &mut watched.record, &mut watched.side_records) {
             watched.count(metric, taken.passed);
         }
     }
 }
+
+const NO_STABLE_TRAFFIC: &str = "stable has no traffic to compare with; add a step with a weight below 100";
 
 /// How many metrics of missing templates stay in the state.
 const MAX_KEPT: usize = 100;

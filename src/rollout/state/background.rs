@@ -5,6 +5,7 @@ use std::iter;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use crate::ids::Weight;
 use crate::rollout::state::AnalysisProblem;
 use crate::rollout::state::measurements::{MetricRecord, TemplateVersion};
 use crate::rollout::state::side_records::MetricRecords;
@@ -33,6 +34,20 @@ pub(crate) struct WatchedMetric {
     /// `failureLimit` needs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) failures: Vec<u32>,
+    /// Set if the metric compares live traffic.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) period: Option<WeightPeriod>,
+}
+
+/// The time with one weight. Over several weights, an outage would count more for the version that
+/// had more traffic then.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct WeightPeriod {
+    /// The delivered weight.
+    pub(crate) weight: Weight,
+    pub(crate) since: Timestamp,
+    /// How many periods came before.
+    pub(crate) number: u32,
 }
 
 impl WatchedMetric {
@@ -44,6 +59,9 @@ impl WatchedMetric {
 impl BackgroundProgress {
     /// The metrics that have measurements.
     pub(crate) fn records(&self) -> impl Iterator<Item = &MetricRecord> {
-        self.metrics.iter().flat_map(|metric| iter::once(&metric.record).chain(&metric.side_records))
+        self.metrics
+            .iter()
+            .flat_map(|metric| iter::once(&metric.record).chain(&metric.side_records))
+            .filter(|record| record.taken() > 0)
     }
 }

@@ -131,10 +131,8 @@ fn check_finds_the_line_of_each_unknown_assertion() {
     insta::assert_snapshot!(output.stdout);
 }
 
-#[test]
-fn preview_says_how_many_samples_a_verdict_needs() {
-    let directory = manifests();
-    edit(&directory, "templates.yaml", "maxSamples: 100", "maxSamples: 600");
+/// Commits the files, and previews a new candidate.
+fn preview_of_candidate(directory: &TempDir) -> String {
     for args in [
         &["init", "--quiet"][..],
         &["add", "."],
@@ -143,12 +141,19 @@ fn preview_says_how_many_samples_a_verdict_needs() {
         assert!(hermetic_git().current_dir(directory.path()).args(args).status().unwrap().success());
     }
     edit(
-        &directory,
+        directory,
         "agent.yaml",
         "  rollout:\n",
         "  rollout:\n    candidate: {promptPackRef: {name: support, version: 1.1.0}}\n",
     );
-    let shown = serin_in(directory.path(), &["preview"]).stdout;
+    serin_in(directory.path(), &["preview"]).stdout
+}
+
+#[test]
+fn preview_says_how_many_samples_a_verdict_needs() {
+    let directory = manifests();
+    edit(&directory, "templates.yaml", "maxSamples: 100", "maxSamples: 600");
+    let shown = preview_of_candidate(&directory);
     let estimate =
         "a mean of 0.05 passes after about 247 samples, and one of 0.2 fails after about 97; undecided after 600";
     assert!(
@@ -224,4 +229,18 @@ fn a_required_case_decides_the_exit_code() {
         output.stdout,
         output.stderr
     );
+}
+
+#[test]
+fn a_comparison_needs_queries_that_select_the_version_and_preview_estimates_its_samples() {
+    let directory = manifests();
+    edit(&directory, "templates.yaml", "maxSamples: 100", "maxSamples: 2000, compareWithStable: {margin: 0.05}");
+    let check = || serin_in(directory.path(), &["check", "templates.yaml"]).stdout;
+    assert_eq!(check().matches("must select the version to compare").count(), 2, "{}", check());
+    (0..2).for_each(|_| edit(&directory, "templates.yaml", "track=\"canary\"", "track=\"{{args.track}}\""));
+    assert!(check().contains("no problems"), "{}", check());
+    let shown = preview_of_candidate(&directory);
+    let estimate =
+        "result[0] <= stable + 0.05: if stable has 0.05 and as many samples, a mean of 0.05 passes after about";
+    assert!(shown.contains(estimate) && shown.trim_end().ends_with(": promoted"), "{shown}");
 }

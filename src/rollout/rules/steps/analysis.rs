@@ -192,8 +192,8 @@ impl Pass<'_> {
             .find(|(metric, records)| records.own.failed > metric.failure_limit || records.has_failed_required_case())
     }
 
-    /// Ends a run in which `metric` has failed. `message` is `failure` with its findings. Adds it to
-    /// `facts`, which the caller passes only if the failure is new.
+    /// Ends a run in which `metric` has failed. `message` is `failure` with its findings. Adds it
+    /// to `facts`, which the caller passes only if the failure is new.
     ///
     /// If the run fails at its first measurements, and for the same reason as the run before, no
     /// run follows until the spec changes. Conversations cost money, so they stop whenever the same
