@@ -4,9 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::api::conversation::support::{NO_TOKENS, unproven_tool_calls, unsupported};
-use crate::api::conversation::{
-    JudgeModel, Pricing, TestCase, TestSource, TestsError, included_files, read_file, read_inline,
-};
+use crate::api::conversation::{JudgeModel, Pricing, TestCase, TestSource, TestsError, read_file, read_inline};
 use crate::api::{AgentRuntime, ConversationQuery, Metric, Rollout, RolloutAnalysis};
 use crate::ids::TreePath;
 use crate::object::{Kind, Object, ObjectKey};
@@ -17,10 +15,8 @@ use super::assemble::Desired;
 use super::diagnostic::{CheckRule, Diagnostic, MAX_DIAGNOSTICS};
 use super::embedded_file::place_in_config_map;
 use super::node::Node;
-use super::parse::parse_yaml_1_2;
 use super::references::{ELSEWHERE, FileFields, about_field, add_positions, ignores, names_beside, not_found, of_kind};
-use super::source_text::Position;
-use super::unquoted;
+use super::test_files::{self, file_text};
 
 const NO_JUDGE: &str = "`llm-rubric` needs a judge";
 
@@ -58,10 +54,6 @@ fn lacks_judge(query: &ConversationQuery, cases: &[TestCase]) -> bool {
     query.judge.is_none() && cases.iter().any(TestCase::needs_judge)
 }
 
-fn file_text<'a>(config_map: &'a Object, key: &str) -> Option<&'a str> {
-    config_map.at("/data")?.get(key)?.as_str()
-}
-
 /// Reads the cases in the file `key`, and the warnings about them. Each diagnostic has the key of
 /// its file, and its position in that file.
 fn read_config_map(
@@ -69,24 +61,7 @@ fn read_config_map(
     config_map: &Object,
     key: &str,
 ) -> Result<(Vec<TestCase>, Vec<Diagnostic>), Vec<Diagnostic>> {
-    let parse = |key: &str| {
-        let in_file = |found: Diagnostic| Diagnostic { file: TreePath::new(key), ..found };
-        let error = |message| vec![in_file(Diagnostic::new(Position::START, CheckRule::InvalidField, "", message))];
-        let text = file_text(config_map, key).ok_or_else(|| error("the ConfigMap has no such key in `data`"))?;
-        if [".csv", ".jsonl", ".js", ".ts", ".py"].iter().any(|ending| key.ends_with(ending)) {
-            return Err(error("only YAML and JSON are supported"));
-        }
-        let node = parse_yaml_1_2(text).and_then(|node| match unquoted::check(&node, text) {
-            found if found.is_empty() => Ok(node),
-            found => Err(found),
-        });
-        node.map_err(|found| found.into_iter().map(in_file).collect())
-    };
-    let mut nodes = BTreeMap::from([(key.to_owned(), parse(key)?)]);
-    let main = nodes[key].clone().into_value();
-    for other in included_files(&main).into_iter().filter(|other| file_text(config_map, other).is_some()) {
-        nodes.insert(other.to_owned(), parse(other)?);
-    }
+    let nodes = test_files::read(config_map, key)?;
     let files = nodes.iter().map(|(key, node)| (key.clone(), node.clone().into_value())).collect();
     let located = |rule, error: TestsError| Diagnostic {
         file: TreePath::new(&error.file),
@@ -191,7 +166,9 @@ fn check_config_map(
     if file_text(&config_map, file).is_none() {
         let keys = config_map.at("/data").and_then(|data| data.as_object()).into_iter().flat_map(|data| data.keys());
         let (message, hint) = (format!("{key} has no key {file:?}"), did_you_mean(file, keys.map(String::as_str)));
-        report(CheckRule::InvalidField, ".testsFrom.key", message, hint.as_deref());
+        let is_binary = config_map.at("/binaryData").is_some_and(|data| data.get(file).is_some());
+        let hint = is_binary.then_some("it is in binaryData; save the file as UTF-8").or(hint.as_deref());
+        report(CheckRule::InvalidField, ".testsFrom.key", message, hint);
         return Vec::new();
     }
     let found = match read_config_map(query, &config_map, file) {

@@ -19,7 +19,7 @@
 //! `content` annotates agents with the digests of the objects that they name.
 //!
 //! [`check_references`] checks what depends on several manifests, such as the content of a `pack`
-//! and `conversation_cases`.
+//! and `conversation_cases`, whose files `test_files` and `csv_tests` read.
 
 mod agent;
 mod analysis_template;
@@ -28,6 +28,7 @@ mod assemble;
 mod changes;
 mod content;
 mod conversation_cases;
+mod csv_tests;
 mod diagnostic;
 mod documents;
 mod embedded_file;
@@ -58,6 +59,7 @@ mod schema;
 mod secrecy;
 mod source_text;
 mod standalone;
+mod test_files;
 mod syntax_error;
 mod unbuilt;
 mod unquoted;

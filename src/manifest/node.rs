@@ -46,6 +46,20 @@ enum PathPart {
 }
 
 impl Node {
+    /// A value whose parts all have the same position.
+    pub(super) fn of_value(value: Value, at: Position) -> Self {
+        let entry = |(key, value)| MapEntry { key, key_at: at, is_converted: false, value: Self::of_value(value, at) };
+        let content = match value {
+            Value::Null => Content::Null,
+            Value::Bool(flag) => Content::Bool(flag),
+            Value::Number(number) => Content::Number(number),
+            Value::String(text) => Content::String(text),
+            Value::Array(items) => Content::List(items.into_iter().map(|item| Self::of_value(item, at)).collect()),
+            Value::Object(fields) => Content::Map(fields.into_iter().map(entry).collect()),
+        };
+        Self { at, content }
+    }
+
     /// The entry `key` of an object. Of duplicate keys the last one counts, as in kubectl.
     pub(super) fn entry(&self, key: &str) -> Option<&MapEntry> {
         match &self.content {

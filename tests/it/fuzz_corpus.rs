@@ -7,6 +7,8 @@ use std::fs;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 
+#[path = "../../fuzz/properties/conversations.rs"]
+mod conversations;
 #[path = "../../fuzz/properties/duration.rs"]
 mod duration;
 #[path = "../../fuzz/properties/edit.rs"]
@@ -142,6 +144,11 @@ fn manifests_of_any_bytes_are_answered() {
 #[ignore = "slow"]
 fn edits_of_any_file_change_exactly_what_they_say() {
     hold("edit", 12, edit::holds);
+}
+
+#[test]
+fn any_file_of_test_conversations_is_read_or_refused() {
+    hold("conversations", 30, conversations::holds);
 }
 
 #[test]

@@ -14,19 +14,19 @@ use crate::text::{one_line, shorten};
 // Each message and each rubric costs money.
 const MAX_CASES: usize = 500;
 const MAX_TURNS: usize = 20;
-const MAX_ALL_TURNS: usize = 2000;
+pub(crate) const MAX_ALL_TURNS: usize = 2000;
 const MAX_ASSERTIONS: usize = 20;
 const MAX_ALL_ASSERTIONS: usize = 5000;
 
 /// The size of all messages and values. Variables and references can repeat a long text.
-const MAX_ALL_BYTES: usize = 2 << 20;
+pub(crate) const MAX_ALL_BYTES: usize = 2 << 20;
 
 /// Reading ends after so many errors.
 const MAX_ERRORS: usize = 50;
 
 /// The fields of a file. Those after the first three change no test. `providers` and `targets` can
 /// have keys, and are never quoted.
-const FILE_FIELDS: [&str; 16] = [
+const FILE_FIELDS: [&str; 19] = [
     "tests",
     "prompts",
     "defaultTest",
@@ -42,6 +42,9 @@ const FILE_FIELDS: [&str; 16] = [
     "sharing",
     "evaluateOptions",
     "commandLineOptions",
+    "derivedMetrics",
+    "tracing",
+    "writeLatestResults",
     "$schema",
 ];
 
@@ -137,7 +140,7 @@ pub(crate) fn read_file(name: &str, files: &BTreeMap<String, Value>) -> Result<V
                 None => tests.push(item),
                 Some(Some((name, file))) => tests.extend(TestField::new(name, "", file).items()?),
                 Some(None) => {
-                    let hint = "add it to the same ConfigMap, as YAML or JSON with a list of tests";
+                    let hint = "add it to the same ConfigMap, as YAML, JSON or CSV with a list of tests";
                     return Err(item.error("file not found").hint(hint));
                 }
             }

@@ -120,9 +120,9 @@ impl<'a> TestField<'a> {
     /// A string, or a number as a string.
     pub(super) fn text(&self) -> Result<String, TestsError> {
         match self.value {
-            Value::String(text) if text.starts_with("file://") || text.starts_with("package:") => {
-                Err(self.error("files and scripts are not supported here").hint("write the text itself"))
-            }
+            Value::String(text) if text.starts_with("file://") || text.starts_with("package:") => Err(self
+                .error("files and scripts are not supported here, or the file is not in the ConfigMap")
+                .hint("write the text itself")),
             Value::String(text) => Ok(text.clone()),
             Value::Number(number) => Ok(number.to_string()),
             Value::Null => Err(self.error("this field is required")),

@@ -10,6 +10,7 @@ const CHANGE_TESTS: [(&str, &[&str]); 2] = [
     (
         "env",
         &[
+            "PROMPTFOO_PROMPT_SEPARATOR",
             "PROMPTFOO_DISABLE_JSON_AUTOESCAPE",
             "PROMPTFOO_DISABLE_REF_PARSER",
             "PROMPTFOO_DISABLE_TEMPLATING",

@@ -1,7 +1,8 @@
 //! `http` of test conversations: the requests of an agent's own API, and where its responses have
 //! the answer.
 //!
-//! Placeholders are filled into parsed JSON and into encoded parts of a URL, so a text stays a text.
+//! Placeholders are filled into parsed JSON and into encoded parts of a URL, so a text stays a
+//! text.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
@@ -22,7 +23,8 @@ const ID: &str = "conversationId";
 
 const METHODS: [(&str, &str); 4] = [("POST", "POST"), ("GET", "GET"), ("PUT", "PUT"), ("PATCH", "PATCH")];
 
-/// The maximum number of placeholders in a path, a header or a body. Each one can repeat the history.
+/// The maximum number of placeholders in a path, a header or a body. Each one can repeat the
+/// history.
 const MAX_PLACEHOLDERS: usize = 10;
 
 /// How much of an unknown placeholder an error quotes.

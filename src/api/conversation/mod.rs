@@ -46,7 +46,7 @@ use crate::object::{Kind, Object, ObjectKey, non_null};
 
 pub(crate) use answer::{Answer, TokenCounts, ToolCall};
 pub(crate) use assertion::{Grade, Judgement};
-pub(crate) use cases::{TestCase, TestTurn, included_files, read_file, read_inline};
+pub(crate) use cases::{MAX_ALL_BYTES, MAX_ALL_TURNS, TestCase, TestTurn, included_files, read_file, read_inline};
 pub(crate) use field::TestsError;
 pub(crate) use judge::{JudgeApi, JudgeModel};
 pub(crate) use pricing::Pricing;

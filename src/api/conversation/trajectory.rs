@@ -54,7 +54,8 @@ impl Trajectory {
     /// Reads `value` of an assertion whose type is `trajectory:<kind>`.
     pub(super) fn read(kind: &str, field: &TestField<'_>, variables: &TestVariables) -> Result<Self, TestsError> {
         within_limit(field, field.value.to_string())?;
-        // promptfoo fills variables into a text and into the texts of a list, but not into an object.
+        // promptfoo fills variables into a text and into the texts of a list, but not into an
+        // object.
         let literal = TestVariables::default();
         if field.value.is_object() && variables.are_of_promptfoo() && field.value.to_string().contains("{{") {
             return Err(field.error("variables are not replaced within an object").hint("write the value itself"));

@@ -91,8 +91,8 @@ fn wins(scores: impl Iterator<Item = (f64, f64)> + Clone, threshold: f64, risk: 
     ODDS_FACTORS.iter().map(capital).sum::<f64>() * risk >= ODDS_FACTORS.len() as f64
 }
 
-/// The logarithm of the capital from bets on `high` and against `low`, as a function of the true mean
-/// of `low`. That of `high` is greater by `lead`.
+/// The logarithm of the capital from bets on `high` and against `low`, as a function of the true
+/// mean of `low`. That of `high` is greater by `lead`.
 pub(super) fn joint_capital(high: &Samples, low: &Samples, lead: f64) -> impl Fn(f64) -> f64 + use<> {
     let (of_high, of_low) = (log_capital(high), log_capital(&low.mirrored()));
     move |mean| of_high(mean + lead) + of_low(1.0 - mean)

@@ -11,8 +11,8 @@ use crate::object::non_null;
 
 const DEFAULT_MARGIN: f64 = 0.1;
 
-/// The share of the risk with which pairs may fail an equal candidate. With all of it, almost 2 % of
-/// them would be rolled back. Live samples stay below 1 % by themselves.
+/// The share of the risk with which pairs may fail an equal candidate. With all of it, almost 2 %
+/// of them would be rolled back. Live samples stay below 1 % by themselves.
 const RISK_OF_FAILING_PAIRS: f64 = 0.2;
 
 /// The arguments with which a query selects a version, with their values for the candidate and for
@@ -79,7 +79,8 @@ impl ComparedSamples {
         Some([MetricValue::new(candidate)?, MetricValue::new(stable)?])
     }
 
-    /// `count` samples of each version with these means, where the results of a case are independent.
+    /// `count` samples of each version with these means, where the results of a case are
+    /// independent.
     pub(super) fn example(comparison: &StableComparison, [candidate, stable]: [f64; 2], count: u32) -> Option<Self> {
         let live = |mean| Samples::of_share(mean, count.into());
         if comparison.live_query.is_some() {
@@ -146,7 +147,8 @@ impl VerdictRule {
 }
 
 impl SpecReader {
-    /// `compareWithStable` of the `verdict` of the metric at `path`. Selects the candidate in `query`.
+    /// `compareWithStable` of the `verdict` of the metric at `path`. Selects the candidate in
+    /// `query`.
     pub(super) fn comparison(
         &mut self,
         path: &str,

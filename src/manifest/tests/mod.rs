@@ -14,6 +14,7 @@ mod provider_and_tools;
 mod reading;
 mod rollouts;
 mod schemas;
+mod test_files;
 
 use std::sync::LazyLock;
 

@@ -68,6 +68,7 @@ const PURE_LIBRARIES: &[&str] = &[
     "askama",
     "base64",
     "boon",
+    "csv",
     "fancy_regex",
     "imbl",
     "jiff",

@@ -1,0 +1,3 @@
+prompts: [file://t.txt]
+defaultTest: file://t.yaml
+tests: [{vars: {q: 'file://t.txt'}}, t.csv]
