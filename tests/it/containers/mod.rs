@@ -8,6 +8,7 @@ pub(crate) mod support;
 mod gateway;
 mod leader;
 mod own_agent;
+mod own_api;
 mod pods;
 mod promotion;
 mod rollback;

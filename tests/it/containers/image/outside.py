@@ -34,6 +34,7 @@ chat_numbers = itertools.count()
 askers: dict[int, str] = {}
 questions: set[str] = set()
 metric: dict[str, float | None] = {"value": 0, "failedAt": None}
+outage = threading.Event()
 contenders = threading.Barrier(2)
 # The address of a Service stays, and each search of the DNS takes several requests.
 resolve = functools.cache(socket.gethostbyname)
@@ -155,6 +156,7 @@ ROUTES = {
     "/traffic/read": read_traffic,
     "/traffic/finish": lambda number: traffic[number].finish(),
     "/questions": lambda _: [json.loads(question) for question in list(questions)],
+    "/outage": lambda is_on: outage.set() if is_on else outage.clear(),
     "/metric": measure,
     "/metric/fail": lambda _: metric.update(value=1),
     "/metric/failed-at": lambda _: metric["failedAt"],
@@ -196,7 +198,7 @@ class Handler(BaseHTTPRequestHandler):
         tools = [tool["function"]["name"] for tool in chat.get("tools", [])]
         question = json.dumps({"prompt": prompt, "model": chat["model"], "key": key, "tools": tools})
         questions.add(question)
-        if chat["model"] == "broken":
+        if chat["model"] == "broken" or outage.is_set():
             self.answer(500, {"error": {"message": "the model is broken", "type": "server_error"}})
             return
         word, _, rest = chat["messages"][-1]["content"].partition(" ")

@@ -148,6 +148,11 @@ impl Outside {
         format!("http://{}.svc.cluster.local.:8080/v1", self.host())
     }
 
+    /// Lets each request to the model fail, or ends that.
+    pub(crate) async fn set_outage(&self, is_on: bool) {
+        self.call("/outage", is_on.into()).await
+    }
+
     /// All different questions to the model so far.
     pub(crate) async fn questions(&self) -> BTreeSet<Question> {
         self.call("/questions", Value::Null).await
