@@ -7,6 +7,7 @@ mod demo;
 mod diff;
 pub(crate) mod doctor;
 mod eval;
+mod frameworks;
 mod help;
 pub(crate) mod overlay;
 mod pack;

@@ -1,0 +1,89 @@
+"""Serves an agent with a real framework. Usage: frameworks.py a2a|adk|agentcore PORT
+
+The model is a script. It answers with all messages of the user in the conversation. ADK's first calls `refund`.
+"""
+
+import sys
+
+import uvicorn
+
+PORT = int(sys.argv[2])
+
+
+def a2a():
+    from a2a.helpers import new_task_from_user_message, new_text_part
+    from a2a.server.agent_execution import AgentExecutor
+    from a2a.server.request_handlers import DefaultRequestHandler
+    from a2a.server.routes import create_jsonrpc_routes
+    from a2a.server.tasks import InMemoryTaskStore, TaskUpdater
+    from a2a.types import AgentCard
+    from starlette.applications import Starlette
+
+    said = {}
+
+    class Executor(AgentExecutor):
+        async def execute(self, context, event_queue):
+            task = context.current_task or new_task_from_user_message(context.message)
+            if not context.current_task:
+                await event_queue.enqueue_event(task)
+            updater = TaskUpdater(event_queue, task.id, task.context_id)
+            said.setdefault(task.context_id, []).append(context.get_user_input())
+            parts = [new_text_part(" + ".join(said[task.context_id]))]
+            # The first answer is a question back.
+            if len(said[task.context_id]) == 1:
+                await updater.requires_input(updater.new_agent_message(parts))
+            else:
+                await updater.add_artifact(parts)
+                await updater.complete()
+
+        async def cancel(self, context, event_queue):
+            raise NotImplementedError
+
+    handler = DefaultRequestHandler(Executor(), InMemoryTaskStore(), AgentCard(name="support"))
+    return Starlette(routes=create_jsonrpc_routes(handler, "/", enable_v0_3_compat=True))
+
+
+def adk():
+    from google.adk.agents import LlmAgent
+    from google.adk.cli.fast_api import get_fast_api_app
+    from google.adk.cli.utils.base_agent_loader import BaseAgentLoader
+    from google.adk.models import BaseLlm, LlmResponse
+    from google.genai import types
+
+    def refund(order: int) -> str:
+        """Refunds an order."""
+        return f"refunded {order}"
+
+    class Model(BaseLlm):
+        async def generate_content_async(self, llm_request, stream=False):
+            said = [part.text for it in llm_request.contents if it.role == "user" for part in it.parts if part.text]
+            part = types.Part(text=" + ".join(said))
+            if len(llm_request.contents) == 1:
+                part = types.Part.from_function_call(name="refund", args={"order": 7})
+            usage = types.GenerateContentResponseUsageMetadata(prompt_token_count=1000, candidates_token_count=100)
+            yield LlmResponse(content=types.Content(role="model", parts=[part]), usage_metadata=usage)
+
+    class Loader(BaseAgentLoader):
+        def load_agent(self, agent_name):
+            return LlmAgent(name="support", model=Model(model="script"), tools=[refund])
+
+        def list_agents(self):
+            return ["support"]
+
+    return get_fast_api_app(agents_dir=".", agent_loader=Loader(), web=False, use_local_storage=False)
+
+
+def agentcore():
+    from bedrock_agentcore.runtime import BedrockAgentCoreApp
+
+    app, said = BedrockAgentCoreApp(), {}
+
+    @app.entrypoint
+    def invoke(payload, context):
+        said.setdefault(context.session_id, []).append(payload["prompt"])
+        yield from " + ".join(said[context.session_id])
+
+    return app
+
+
+uvicorn.run({"a2a": a2a, "adk": adk, "agentcore": agentcore}[sys.argv[1]](), host="127.0.0.1", port=PORT)

@@ -1,0 +1,112 @@
+//! `serin eval` talks to the servers of real frameworks, with the settings that the manual shows.
+
+use std::fs;
+use std::path::Path;
+
+use serde_json::{Value, json};
+
+use crate::cli::program::serin_in;
+use crate::support::control_plane::script_output;
+use crate::support::process::{self, Running};
+
+const GUIDE: &str = include_str!("../../../docs/guides/agent-protocols.md");
+
+/// An agent with a Provider, whose prices `cost` needs.
+const AGENT: &str = "apiVersion: omnia.altairalabs.ai/v1alpha1
+kind: AgentRuntime
+metadata: {name: support}
+spec: {facades: [{type: websocket}], promptPackRef: {name: a, version: 1.0.0}, providers: [{name: a, providerRef: {name: a}}]}
+---
+apiVersion: omnia.altairalabs.ai/v1alpha1
+kind: Provider
+metadata: {name: a}
+spec: {type: mock, pricing: {inputCostPer1K: '1', outputCostPer1K: '10'}}
+";
+
+/// A server of `frameworks.py`.
+struct Framework {
+    port: u16,
+    _process: Running,
+}
+
+impl Framework {
+    fn start(name: &str) -> Self {
+        let (port, directory) = (process::free_port(), process::scratch(name));
+        let arguments = [
+            format!("--chdir={}", directory.display()),
+            format!("PYTHONPATH={}", script_output("tests/agent-frameworks").display()),
+            "python3".to_owned(),
+            format!("{}/tests/it/cli/frameworks.py", env!("CARGO_MANIFEST_DIR")),
+            name.to_owned(),
+            port.to_string(),
+        ];
+        let mut running = Running::start(Path::new("env"), &arguments, directory.join("log"));
+        process::wait_for_port(port, &mut running);
+        Self { port, _process: running }
+    }
+
+    /// Holds a conversation of two turns, twice. The first turn also has the assertions `more`.
+    /// Returns the exit code and the output.
+    fn eval(&self, mut conversation: Value, more: &[Value]) -> (i32, String) {
+        let first = [&[json!({"type": "equals", "value": "a \"b\""})], more].concat();
+        let second = json!({"message": "c", "assert": [{"type": "equals", "value": "a \"b\" + c"}]});
+        let case = json!({"turns": [{"message": "a \"b\"", "assert": first}, second]});
+        conversation["tests"] = json!([case, case]);
+        let metric = json!({
+            "name": "smoke", "interval": "1m", "count": 1, "successCondition": "result[0] >= 1",
+            "provider": {"conversation": conversation},
+        });
+        let template = json!({
+            "apiVersion": "omnia.altairalabs.ai/v1alpha1", "kind": "RolloutAnalysis", "metadata": {"name": "smoke"},
+            "spec": {"metrics": [metric]},
+        });
+        let directory = tempfile::tempdir().unwrap();
+        fs::write(directory.path().join("all.yaml"), format!("{AGENT}---\n{template}\n")).unwrap();
+        let output =
+            serin_in(directory.path(), &["eval", "smoke", "--url", &format!("http://127.0.0.1:{}", self.port)]);
+        (output.code, output.stdout + &output.stderr)
+    }
+
+    #[track_caller]
+    fn assert_passes(&self, conversation: Value, more: &[Value]) {
+        let (code, shown) = self.eval(conversation, more);
+        assert!(code == 0 && shown.contains("2 of 2 cases passed"), "{shown}");
+    }
+}
+
+/// `conversation` in the first block of YAML below a heading of the guide.
+fn documented(heading: &str) -> Value {
+    let (_, section) = GUIDE.split_once(&format!("# {heading}\n")).unwrap();
+    let (block, _) = section.split_once("```yaml\n").unwrap().1.split_once("```").unwrap();
+    serde_saphyr::from_str::<Value>(block).unwrap()["conversation"].take()
+}
+
+#[test]
+#[ignore = "needs packages from PyPI"]
+fn the_sdk_of_a2a_is_understood_in_both_versions() {
+    let (server, mut conversation) = (Framework::start("a2a"), documented("A2A"));
+    for version in ["1.0", "0.3"] {
+        conversation["a2a"]["version"] = version.into();
+        server.assert_passes(conversation.clone(), &[]);
+    }
+}
+
+#[test]
+#[ignore = "needs packages from PyPI"]
+fn adk_shows_its_tools_and_its_tokens_with_and_without_a_stream() {
+    let (server, mut conversation) = (Framework::start("adk"), documented("Google ADK"));
+    let call = json!({"type": "trajectory:tool-args-match", "value": {"name": "refund", "args": {"order": 7}}});
+    let more = [call, json!({"type": "cost", "threshold": 4}), json!({"type": "not-cost", "threshold": 3.9})];
+    for path in ["/run", "/run_sse"] {
+        conversation["path"] = path.into();
+        server.assert_passes(conversation.clone(), &more);
+    }
+    let (code, shown) = server.eval(conversation, &[json!({"type": "not-trajectory:tool-used", "value": "ref*"})]);
+    assert!(code == 1 && shown.contains("but called refund"), "{shown}");
+}
+
+#[test]
+#[ignore = "needs packages from PyPI"]
+fn the_sdk_of_agentcore_keeps_a_session_and_streams() {
+    Framework::start("agentcore").assert_passes(documented("AgentCore"), &[]);
+}
