@@ -73,7 +73,7 @@
 //! | [`apply`] | compares manifests with live objects |
 //! | [`workload`] | renders the Deployment, the Service and the other objects of an agent |
 //! | [`decision`] | edits the manifest for a promotion, a rollback or a new candidate, and writes the commit message |
-//! | [`kustomize`] | builds an overlay, and writes edits back to it |
+//! | [`build`] | builds an overlay of kustomize or a Helm chart, and writes edits back to it |
 //! | [`rollout`] | the engine: decides what happens next in a rollout |
 //! | [`git_host`], [`notification`] | pull requests and commit statuses; messages to chats and webhooks |
 //! | [`report`], [`status_branch`] | what people read about agents, and its files in git |
@@ -157,7 +157,7 @@ pub mod manifest;
 pub mod apply;
 pub mod workload;
 pub mod decision;
-pub mod kustomize;
+pub mod build;
 pub mod rollout;
 pub mod git_host;
 pub mod notification;
@@ -176,3 +176,6 @@ pub mod simulation;
 pub mod cli;
 
 mod released;
+
+/// The released name of [`build`].
+pub mod kustomize {}

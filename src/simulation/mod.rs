@@ -18,6 +18,7 @@ use futures::{FutureExt, StreamExt};
 use jiff::{SignedDuration, Timestamp};
 
 use crate::api::{AgentRuntime, Step};
+use crate::build::{BuiltCommits, Overlay};
 use crate::clock::{Clock, SimulatedClock};
 use crate::cluster::simulated::SimulatedCluster;
 use crate::cluster::{Cluster, ClusterReader as _};
@@ -29,7 +30,6 @@ use crate::git_host::allowance::Allowance;
 use crate::git_host::simulated::SimulatedHost;
 use crate::git_host::{HostKind, RequestPolicy};
 use crate::ids::{AgentKey, BranchName, ClusterName, CommitSha, SourceName, TreePath};
-use crate::kustomize::{BuiltCommits, Overlay};
 use crate::manifest::{KindRule, Namespaces, Rules, Schemas};
 use crate::measure::{MetricSource, SimulatedMetrics};
 use crate::object::{Kind, Object, ObjectKey};

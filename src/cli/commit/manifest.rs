@@ -125,7 +125,7 @@ impl AgentManifest {
 
     /// The file in git that stands for the manifest: its own, or the kustomization.
     pub(super) fn file_in_git(&self) -> TreePath {
-        self.loaded.overlay.as_ref().map_or_else(|| self.path.clone(), |overlay| overlay.build.kustomization())
+        self.loaded.overlay.as_ref().map_or_else(|| self.path.clone(), |overlay| overlay.build.entry_file())
     }
 
     /// The new contents of the files of the overlay, for an edit and the `others`. `None`:

@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use futures::FutureExt as _;
 
+use crate::build::{StaleReference, WriteFailure};
 use crate::cli::common::connect::repository_failure;
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::git::Repository as _;
 use crate::git::checkout::Checkout;
-use crate::kustomize::{StaleReference, WriteFailure};
 use crate::manifest::{CheckRule, Diagnostic, FileFields, add_positions, unresolved};
 use crate::object::ObjectKey;
 use crate::reconcile::source::{LoadedCommit, Source, SourceConfig, SourceOptions};
@@ -82,7 +82,7 @@ pub(crate) fn revealing_notes(loaded: &LoadedCommit) -> Vec<String> {
     let hidden = agents.filter(|(_, file)| overlay.has_patches(file)).take(MAX_TRIED);
     let revealed = hidden.filter(|(_, file)| matches!(overlay.follow_base(file), Ok(Some(_))));
     let note = |(agent, _)| {
-        let file = overlay.build.kustomization();
+        let file = overlay.build.entry_file();
         format!(
             "Serin will remove its patch in {file}, and {agent} then gets the values of the base; to see that, remove it"
         )

@@ -4,9 +4,9 @@ use std::path::Path;
 use std::sync::Arc;
 
 use crate::api::prompt_pack::PromptPack;
+use crate::build::Overlay;
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::ids::TreePath;
-use crate::kustomize::Overlay;
 use crate::manifest::Desired;
 use crate::object::{Kind, Object, ObjectKey};
 use crate::policy::Policies;

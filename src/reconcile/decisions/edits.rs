@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::api::prompt_pack::{PACK_NAME, PromptPack, resolve_pack};
 use crate::apply::{is_same_version, tracked_by};
+use crate::build::{Overlay, WriteFailure, blocking};
 use crate::decision::content::ContentEdit;
 use crate::decision::edit::find_object;
 use crate::decision::lost_objects::{LostObject, NeededObject, edits_of_overlay};
 use crate::decision::{Blocked, Decision, Outcome, Planned, needs_history, plan, with_history};
 use crate::git::RepositoryError;
 use crate::ids::{AgentKey, TreePath};
-use crate::kustomize::{Overlay, WriteFailure, blocking};
 use crate::object::{Kind, Object, ObjectKey};
 use crate::reconcile::source::manifest_history::recent_manifests;
 use crate::reconcile::source::{LoadedCommit, Source};

@@ -7,9 +7,9 @@ use imbl::OrdMap;
 use imbl::ordmap::DiffItem;
 use parking_lot::Mutex;
 
+use crate::build::Overlay;
 use crate::git::{Repository, RepositoryError, SkippedEntry, Snapshot};
 use crate::ids::{BlobId, CommitSha, TreePath};
-use crate::kustomize::Overlay;
 use crate::manifest::{
     AddedSettings, Assembly, Desired, LoadedFile, POLICY_FILE, Rules, Schemas, SourceUsage, is_manifest,
 };

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use crate::api::version::content::ContentItem;
+use crate::build::Overlay;
 use crate::git::Snapshot;
 use crate::ids::{AgentKey, CommitSha, TreePath};
-use crate::kustomize::Overlay;
 use crate::manifest::{Desired, Diagnostic};
 use crate::object::{Object, ObjectKey};
 use crate::policy::Policies;

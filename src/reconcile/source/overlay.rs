@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use parking_lot::Mutex;
 
 use crate::api::Version;
+use crate::build::{WriteFailure, blocking};
 use crate::ids::{AgentKey, BlobId};
-use crate::kustomize::{WriteFailure, blocking};
 use crate::object::ObjectKey;
 use crate::reconcile::source::{LoadedCommit, Source};
 use crate::rollout::input::world::World;

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
+use crate::build::{BuiltCommits, Overlay};
 use crate::git::{FileVersions, IgnoreFiles, LastChange, Repository, RepositoryError, Snapshot};
 use crate::ids::{BlobId, CommitSha, TreePath};
-use crate::kustomize::{BuiltCommits, Overlay};
 use crate::manifest::{BuildTool, MANIFEST_EXTENSIONS};
 use crate::reconcile::source::SourceOptions;
 

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::sync::{Arc, LazyLock};
 
+use crate::build::{BuiltCommits, blocking};
 use crate::encoding::decode_lossy;
 use crate::git::{IgnoreFiles, Repository, RepositoryError};
 use crate::ids::{BlobId, CommitSha, TreePath};
-use crate::kustomize::{BuiltCommits, blocking};
 use crate::manifest::{AddedSettings, BuildTool, Rules, Schemas, is_manifest, load_file_with};
 use crate::object::{Kind, Object};
 use crate::report::RolloutStart;

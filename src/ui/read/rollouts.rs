@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use futures::future::join_all;
 
+use crate::build::blocking;
 use crate::chain::Chain;
 use crate::git::RepositoryError;
 use crate::ids::{AgentKey, RolloutId, SourceName, TreePath};
-use crate::kustomize::blocking;
 use crate::object::Object;
 use crate::report::change::VersionChange;
 use crate::report::{RolloutHistory, RolloutStart};

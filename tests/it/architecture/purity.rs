@@ -150,7 +150,7 @@ fn each_kind_of_impurity_is_found() {
         "std::env::var(\"A\")",
         "let now = Timestamp::now();",
         "tempfile::tempdir()",
-        "use crate::kustomize::Builder;",
+        "use crate::build::Builder;",
         "use super::super::git::checkout::Checkout;",
         "crate::http::client()",
         "async fn a() {}",

@@ -3,12 +3,12 @@
 
 use serde_json::{Value, json};
 
-use super::build::Build;
 use super::kustomization::FILE_NAMES;
 use super::origins::{Spot, text};
 use super::own_files::{image_parts, with_entry};
-use super::write_back::Overlay;
 use crate::api::references::{Reference, ReferenceField, images, references};
+use crate::build::Overlay;
+use crate::build::output::Build;
 use crate::ids::TreePath;
 use crate::manifest::{CheckRule, Diagnostic, Position};
 use crate::object::{Kind, Object, ObjectKey};
@@ -37,12 +37,13 @@ impl Overlay {
     /// Finds patches that select no object. It builds a copy of the kustomization in which a probe
     /// before each patch marks the objects that its target selects.
     fn unused_patches(&self) -> Vec<Diagnostic> {
-        let (file, mut inputs) = (self.build.kustomization(), self.build.inputs.clone());
+        let (file, mut inputs) = (self.build.entry_file(), self.build.inputs.clone());
         let (mut own, mut probed) = (Spot::new(&file, 0, "").read(&inputs), Vec::new());
         for list in TARGETED {
             let Some(entries) = own.get_mut(list).and_then(Value::as_array_mut) else { continue };
             for (i, entry) in std::mem::take(entries).into_iter().enumerate() {
-                let in_file = super::resolve(&inputs.root, text(&entry["path"])).and_then(|it| inputs.files.get(&it));
+                let in_file =
+                    crate::build::resolve(&inputs.root, text(&entry["path"])).and_then(|it| inputs.files.get(&it));
                 let patch = in_file.map_or(text(&entry["patch"]).into(), |it| String::from_utf8_lossy(it));
                 // Skip patches with `$patch`. They can delete an object, and its mark with it.
                 if entry["target"].is_object() && !patch.contains("$patch") {
@@ -88,7 +89,7 @@ impl Build {
 
     /// The entries of `images` that name the image of an agent, and have not changed it.
     fn unset_images(&self) -> Vec<Diagnostic> {
-        let own = self.kustomization();
+        let own = self.entry_file();
         let is_kustomization =
             |path: &&TreePath| path.as_str().rsplit('/').next().is_some_and(|it| FILE_NAMES.contains(&it));
         let entries: Vec<_> =
@@ -120,7 +121,7 @@ impl Build {
     fn unused_images(&self) -> Vec<Diagnostic> {
         let is_used =
             |entry: &Value| ["name", "newName"].iter().filter_map(|it| entry[it].as_str()).any(|it| self.has_image(it));
-        let unused = self.images_in(&self.kustomization()).into_iter().filter(|(_, entry)| !is_used(entry));
+        let unused = self.images_in(&self.entry_file()).into_iter().filter(|(_, entry)| !is_used(entry));
         let warning = |(spot, entry): (Spot, Value)| {
             let message = format!("the entry has no effect, because no image has the name {}", entry["name"]);
             self.warning(&spot, &message)

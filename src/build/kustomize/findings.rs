@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use super::build::Build;
-use super::inputs::{BuildInputs, directory_of, resolve};
 use super::kustomization::key_and_path;
 use super::origins::{ObjectOrigin, Spot, text};
 use super::own_files::image_entry;
+use crate::build::inputs::{BuildInputs, directory_of, resolve};
+use crate::build::output::Build;
 use crate::decision::edit::read_documents;
 use crate::ids::TreePath;
 use crate::manifest::{Desired, Diagnostic, Position, is_manifest, pointer_of};
@@ -18,10 +18,10 @@ impl Build {
     pub(crate) fn locate(&self, diagnostic: Diagnostic) -> Diagnostic {
         let Some(object) = self.object(&diagnostic.file) else {
             let is_built = self.files.contains_key(&diagnostic.file);
-            return if is_built { self.moved(diagnostic, self.inputs.own_kustomization(), None) } else { diagnostic };
+            return if is_built { self.moved(diagnostic, self.inputs.entry_file(), None) } else { diagnostic };
         };
         let Some(origin) = self.origin(&object) else {
-            return self.moved(diagnostic, self.inputs.own_kustomization(), None);
+            return self.moved(diagnostic, self.inputs.entry_file(), None);
         };
         let pointer = pointer_of(&diagnostic.field);
         if let Some(file) = self.generated_from(origin, &pointer) {
@@ -32,7 +32,7 @@ impl Build {
                 (line > key.line).then(|| Position { line: line - key.line, column: column.saturating_sub(4).max(1) });
             return self.moved(diagnostic, file, at);
         }
-        let namespace = Spot::new(&self.inputs.own_kustomization(), 0, "/namespace");
+        let namespace = Spot::new(&self.inputs.entry_file(), 0, "/namespace");
         if pointer == "/metadata/namespace" && !namespace.read(&self.inputs).is_null() {
             return self.moved(diagnostic, namespace.file.clone(), self.position(&namespace, ""));
         }
@@ -73,7 +73,7 @@ impl Build {
     }
 
     /// The files of a generator, by their key in the ConfigMap.
-    pub(super) fn files_of_generator(&self, origin: &ObjectOrigin) -> BTreeMap<String, TreePath> {
+    pub(in crate::build) fn files_of_generator(&self, origin: &ObjectOrigin) -> BTreeMap<String, TreePath> {
         let entry = if origin.is_generated() { origin.declared.read(&self.inputs) } else { Value::Null };
         let files = entry["files"].as_array().into_iter().flatten().map(|file| key_and_path(text(file)));
         let directory = directory_of(&origin.listed_in);
@@ -86,7 +86,7 @@ impl Build {
     }
 
     /// The position of the part of a value, or of its closest parent.
-    pub(super) fn position(&self, spot: &Spot, part: &str) -> Option<Position> {
+    pub(in crate::build) fn position(&self, spot: &Spot, part: &str) -> Option<Position> {
         let contents = self.inputs.files.get(&spot.file).or_else(|| self.text(&spot.file))?;
         let documents = read_documents(&spot.file, contents).ok()?;
         let part = if spot.inline.is_some() { "" } else { part };
@@ -104,14 +104,13 @@ impl Build {
 }
 
 /// The diagnostic for a build that has failed. For invalid YAML, `kustomize` has no exact line.
-pub(super) fn failure_of(inputs: &BuildInputs, why: &str) -> Diagnostic {
+pub(in crate::build) fn failure_of(inputs: &BuildInputs, why: &str) -> Diagnostic {
     let is_named =
         |path: &TreePath| is_manifest(path) && path.as_str().rsplit('/').next().is_some_and(|it| why.contains(it));
     let mut named = inputs.files.iter().filter(|(path, _)| is_named(path));
     let invalid = named.find_map(|(path, contents)| Some(read_documents(path, contents).err()?.with_line_of(contents)));
     invalid.unwrap_or_else(|| {
-        let error =
-            Diagnostic::of_file(&inputs.own_kustomization(), Position::START, format!("the build has failed: {why}"));
+        let error = Diagnostic::of_file(&inputs.entry_file(), Position::START, format!("the build has failed: {why}"));
         if why.contains("cannot unmarshal number") {
             return error.hint("put the number in quotes, as in `newTag: \"1.10\"`");
         }

@@ -6,9 +6,9 @@ use std::sync::{Arc, OnceLock};
 use imbl::OrdMap;
 use serde_json::Value;
 
-use super::hiding::{HidingPatch, all_patches};
 use super::inputs::{BuildInputs, join};
-use super::origins::{ObjectOrigin, Origins};
+use super::kustomize::hiding::{HidingPatch, all_patches};
+use super::kustomize::origins::{ObjectOrigin, Origins};
 use crate::decision::edit::read_documents;
 use crate::git::Snapshot;
 use crate::ids::{BlobId, CommitSha, TreePath};
@@ -79,9 +79,9 @@ impl Build {
         &self.inputs.files
     }
 
-    /// The kustomization of the source.
-    pub(crate) fn kustomization(&self) -> TreePath {
-        self.inputs.own_kustomization()
+    /// The kustomization of the source, or its `Chart.yaml`.
+    pub(crate) fn entry_file(&self) -> TreePath {
+        self.inputs.entry_file()
     }
 
     /// The built file of an object, which may be in the default namespace without naming it.

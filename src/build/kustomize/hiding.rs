@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use super::inputs::BuildInputs;
 use super::origins::{ObjectOrigin, Spot, below, text};
 use super::own_files::{FieldChanges, put, slot};
+use crate::build::inputs::BuildInputs;
 use crate::decision::edit::{Blocked, render_object};
 use crate::object::Object;
 
@@ -21,23 +21,23 @@ const PARTS: [&str; 3] = ["/spec/rollout/candidate", "/spec", ""];
 
 /// A patch of Serin in the kustomization of the source.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct HidingPatch {
+pub(in crate::build) struct HidingPatch {
     /// Its index in `patches`.
     index: usize,
     /// The values without it. Null: there is none.
-    pub(super) hidden: FieldChanges,
+    pub(in crate::build) hidden: FieldChanges,
 }
 
 impl HidingPatch {
     /// Whether it hides the version in the spec, or the content of a generated object.
-    pub(super) fn is_of_version(&self) -> bool {
+    pub(in crate::build) fn is_of_version(&self) -> bool {
         self.hidden.keys().all(|field| below(field, PARTS[0]).or(below(field, "/metadata")).is_none())
     }
 }
 
 /// All patches of Serin.
-pub(super) fn all_patches(inputs: &BuildInputs) -> Vec<HidingPatch> {
-    let entries = Spot::new(&inputs.own_kustomization(), 0, "/patches").read(inputs);
+pub(in crate::build) fn all_patches(inputs: &BuildInputs) -> Vec<HidingPatch> {
+    let entries = Spot::new(&inputs.entry_file(), 0, "/patches").read(inputs);
     let entries = entries.as_array().into_iter().flatten().enumerate();
     let read = |(index, entry): (usize, &Value)| {
         let lines = text(&entry["patch"]).strip_prefix(HEADER)?.lines();
@@ -49,8 +49,12 @@ pub(super) fn all_patches(inputs: &BuildInputs) -> Vec<HidingPatch> {
 }
 
 /// Those of `all` patches that are for one object.
-pub(super) fn patches_of(all: &[HidingPatch], inputs: &BuildInputs, origin: &ObjectOrigin) -> Vec<HidingPatch> {
-    let own = inputs.own_kustomization();
+pub(in crate::build) fn patches_of(
+    all: &[HidingPatch],
+    inputs: &BuildInputs,
+    origin: &ObjectOrigin,
+) -> Vec<HidingPatch> {
+    let own = inputs.entry_file();
     let own = origin.patches.iter().filter(|patch| patch.spot.file == own);
     let indexes = own.filter_map(|patch| patch.spot.pointer.strip_prefix("/patches/")?.split('/').next()?.parse().ok());
     indexes.filter_map(|index: usize| all.iter().find(|patch| patch.index == index).cloned()).collect()
@@ -58,8 +62,8 @@ pub(super) fn patches_of(all: &[HidingPatch], inputs: &BuildInputs, origin: &Obj
 
 /// Puts `new` patches in the place of the `old` ones, so that a commit changes only its own lines.
 /// They come after the patches that users wrote, because the last patch takes precedence.
-pub(super) fn replace(inputs: &mut BuildInputs, old: &[HidingPatch], new: Vec<Value>) -> Result<(), Blocked> {
-    inputs.edit(&Spot::new(&inputs.own_kustomization(), 0, ""), |kustomization| {
+pub(in crate::build) fn replace(inputs: &mut BuildInputs, old: &[HidingPatch], new: Vec<Value>) -> Result<(), Blocked> {
+    inputs.edit(&Spot::new(&inputs.entry_file(), 0, ""), |kustomization| {
         let mut entries = kustomization["patches"].as_array().cloned().unwrap_or_default();
         let last_of_people = entries.iter().rposition(|entry| !text(&entry["patch"]).starts_with(HEADER));
         let (mut new, mut places) = (new.into_iter(), 0..);
@@ -80,7 +84,12 @@ pub(super) fn replace(inputs: &mut BuildInputs, old: &[HidingPatch], new: Vec<Va
 
 /// The entries of `patches` that apply `changes` to `object`. `base` is the object without these
 /// patches.
-pub(super) fn entries(object: &Object, origin: &ObjectOrigin, base: &Value, changes: FieldChanges) -> Vec<Value> {
+pub(in crate::build) fn entries(
+    object: &Object,
+    origin: &ObjectOrigin,
+    base: &Value,
+    changes: FieldChanges,
+) -> Vec<Value> {
     let mut parts: BTreeMap<usize, FieldChanges> = BTreeMap::new();
     for (field, value) in changes {
         let part = PARTS.iter().position(|part| below(&field, part).is_some()).unwrap_or_default();

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
-use super::inputs::{BuildInputs, directory_of, join, relative};
 use super::origins::{ObjectOrigin, Spot, text};
-use super::write_back::{Overlay, WriteFailure};
+use crate::build::inputs::{BuildInputs, directory_of, join, relative};
+use crate::build::{Overlay, WriteFailure};
 use crate::decision::edit::Blocked;
 use crate::decision::publish_pack::{NewPackVersion, add_copy};
 use crate::ids::{AgentKey, TreePath};

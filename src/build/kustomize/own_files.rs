@@ -4,18 +4,18 @@ use std::collections::BTreeMap;
 
 use serde_json::{Map, Value, json};
 
-use super::inputs::{BuildInputs, is_below};
 use super::origins::{INLINE, ObjectOrigin, Spot, below, text, with_parents};
+use crate::build::inputs::{BuildInputs, is_below};
 use crate::decision::edit::{Blocked, edit_document};
 use crate::ids::TreePath;
 use crate::object::Kind;
 
 /// New values by JSON pointer. Null removes a field.
-pub(super) type FieldChanges = BTreeMap<String, Value>;
+pub(in crate::build) type FieldChanges = BTreeMap<String, Value>;
 
 /// How far [`changes`] looks into lists.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Lists {
+pub(in crate::build) enum Lists {
     /// As a strategic merge patch of a custom resource does.
     Whole,
     /// Into the items of lists with the same length.
@@ -23,7 +23,7 @@ pub(super) enum Lists {
 }
 
 /// The fields in which two values differ. Both are at `pointer`, and have no nulls.
-pub(super) fn changes(pointer: &str, old: &Value, new: &Value, lists: Lists) -> FieldChanges {
+pub(in crate::build) fn changes(pointer: &str, old: &Value, new: &Value, lists: Lists) -> FieldChanges {
     match (old, new) {
         _ if old == new => FieldChanges::new(),
         (Value::Object(a), Value::Object(b)) => {
@@ -40,7 +40,7 @@ pub(super) fn changes(pointer: &str, old: &Value, new: &Value, lists: Lists) -> 
 }
 
 /// The place of a field. Adds it and its parents if they are missing.
-pub(super) fn slot<'v>(value: &'v mut Value, pointer: &str) -> &'v mut Value {
+pub(in crate::build) fn slot<'v>(value: &'v mut Value, pointer: &str) -> &'v mut Value {
     pointer.split('/').skip(1).map(unescape).fold(value, |parent, key| {
         let index = key.parse::<usize>().ok().filter(|index| parent.get(index).is_some());
         if index.is_none() && !parent.is_object() {
@@ -51,7 +51,7 @@ pub(super) fn slot<'v>(value: &'v mut Value, pointer: &str) -> &'v mut Value {
 }
 
 /// Sets a field, or removes it for null.
-pub(super) fn put(value: &mut Value, pointer: &str, new: &Value) {
+pub(in crate::build) fn put(value: &mut Value, pointer: &str, new: &Value) {
     match pointer.rsplit_once('/').filter(|_| new.is_null()) {
         Some((parent, key)) => {
             value.pointer_mut(parent).and_then(Value::as_object_mut).map(|map| map.remove(&unescape(key)));
@@ -66,7 +66,7 @@ fn unescape(key: &str) -> String {
 
 impl BuildInputs {
     /// Changes a value in a file. Its comments and all other lines stay.
-    pub(super) fn edit(&mut self, spot: &Spot, change: impl FnOnce(&mut Value)) -> Result<(), Blocked> {
+    pub(in crate::build) fn edit(&mut self, spot: &Spot, change: impl FnOnce(&mut Value)) -> Result<(), Blocked> {
         let contents = self.files.get(&spot.file).cloned().unwrap_or_default();
         let edited = match spot.inline {
             None => edit_document(&spot.file, &contents, spot.document, |it| change(slot(it, &spot.pointer)))?,
@@ -83,7 +83,7 @@ impl BuildInputs {
 }
 
 /// What decides the value of a field.
-pub(super) enum Setter<'a> {
+pub(in crate::build) enum Setter<'a> {
     Resource(&'a Spot),
     StrategicPatch(&'a Spot),
     JsonPatch(&'a Spot),
@@ -94,7 +94,12 @@ pub(super) enum Setter<'a> {
 impl<'a> Setter<'a> {
     /// Finds the setter of a field with the value `old`. `None`: other environments or other
     /// objects share it.
-    pub(super) fn find(inputs: &BuildInputs, origin: &'a ObjectOrigin, pointer: &str, old: &Value) -> Option<Self> {
+    pub(in crate::build) fn find(
+        inputs: &BuildInputs,
+        origin: &'a ObjectOrigin,
+        pointer: &str,
+        old: &Value,
+    ) -> Option<Self> {
         if let Some(entry) = old.as_str().filter(|_| pointer.ends_with("/image")).and_then(|it| image_entry(inputs, it))
         {
             return Some(Self::Image(entry));
@@ -108,7 +113,7 @@ impl<'a> Setter<'a> {
         }
     }
 
-    pub(super) fn write(&self, inputs: &mut BuildInputs, pointer: &str, new: &Value) -> Result<(), Blocked> {
+    pub(in crate::build) fn write(&self, inputs: &mut BuildInputs, pointer: &str, new: &Value) -> Result<(), Blocked> {
         match self {
             Self::Resource(spot) => inputs.edit(spot, |object| {
                 put(object, pointer, new);
@@ -166,8 +171,8 @@ fn write_operation(patch: &mut Value, pointer: &str, new: &Value) {
 }
 
 /// The entry of `images` that has made an image.
-pub(super) fn image_entry(inputs: &BuildInputs, image: &str) -> Option<Spot> {
-    let file = inputs.own_kustomization();
+pub(in crate::build) fn image_entry(inputs: &BuildInputs, image: &str) -> Option<Spot> {
+    let file = inputs.entry_file();
     let has_made = |entry: &Value| {
         entry.get("newName").unwrap_or(&entry["name"]) == image_parts(image)[0]
             && entry.get("newTag").or(entry.get("digest")).is_some()
@@ -178,7 +183,7 @@ pub(super) fn image_entry(inputs: &BuildInputs, image: &str) -> Option<Spot> {
 }
 
 /// The result of applying an entry of `images` to an image.
-pub(super) fn with_entry(image: &str, entry: &Value) -> String {
+pub(in crate::build) fn with_entry(image: &str, entry: &Value) -> String {
     let [name, old_tag, old_digest] = image_parts(image);
     let (tag, digest) = match (text(&entry["newTag"]), text(&entry["digest"])) {
         ("", "") => (old_tag, old_digest),
@@ -189,7 +194,7 @@ pub(super) fn with_entry(image: &str, entry: &Value) -> String {
 }
 
 /// The name, the tag and the digest of an image. A missing part is empty.
-pub(super) fn image_parts(image: &str) -> [&str; 3] {
+pub(in crate::build) fn image_parts(image: &str) -> [&str; 3] {
     let (image, digest) = image.split_once('@').unwrap_or((image, ""));
     let (name, tag) = image.rsplit_once(':').filter(|(_, tag)| !tag.contains('/')).unwrap_or((image, ""));
     [name, tag, digest]

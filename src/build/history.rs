@@ -6,10 +6,10 @@ use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
 
-use super::build::Build;
+use super::Overlay;
 use super::builder::{Builder, blocking};
 use super::inputs::BuildInputs;
-use super::write_back::Overlay;
+use super::output::Build;
 use crate::git::{FileVersion, LastChange, Repository, RepositoryError};
 use crate::ids::{BlobId, CommitSha, TreePath};
 
@@ -121,7 +121,7 @@ impl BuiltCommits {
         path: &TreePath,
     ) -> Result<Vec<FileVersion>, RepositoryError> {
         // This fetches the history of a shallow mirror.
-        let kustomization = self.at(commit).await?.inputs.own_kustomization();
+        let kustomization = self.at(commit).await?.inputs.entry_file();
         self.repository.earlier_versions(commit, from_ref(&kustomization)).await?;
         let (mut search, mut versions) = (Search::new(commit, None), Vec::<FileVersion>::new());
         while let Some(BuiltVersion { build, change }) = self.next(&mut search).await? {

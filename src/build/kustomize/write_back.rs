@@ -8,14 +8,14 @@ use std::sync::Arc;
 
 use serde_json::{Map, Value};
 
-use super::build::{Build, BuiltFile, objects};
-use super::builder::Builder;
 use super::hiding::{self, HidingPatch};
-use super::inputs::{BuildInputs, directory_of, join, relative};
 use super::origins::{ObjectOrigin, Spot, below};
 use super::own_files::{FieldChanges, Lists, Setter, changes, put, slot};
 use crate::api::prompt_pack::PromptPack;
 use crate::api::references::read_by_pods;
+use crate::build::inputs::{BuildInputs, directory_of, join, relative};
+use crate::build::output::{Build, BuiltFile, objects};
+use crate::build::{Overlay, WriteFailure};
 use crate::decision::any_decision;
 use crate::decision::edit::Blocked;
 use crate::ids::TreePath;
@@ -29,37 +29,6 @@ const TRANSFORMATIONS: &str = "alpha.config.kubernetes.io/transformations";
 /// The fields of a kustomization that act after `patches`, or change how they are merged.
 const AFTER_PATCHES: [&str; 5] = ["patchesJson6902", "images", "replacements", "vars", "openapi"];
 
-/// Why an edit was not written.
-#[derive(Debug)]
-pub(crate) enum WriteFailure {
-    /// A person has to change the overlay.
-    Blocked(Blocked),
-    /// The program cannot run now.
-    Machine(String),
-}
-
-impl From<Blocked> for WriteFailure {
-    fn from(blocked: Blocked) -> Self {
-        Self::Blocked(blocked)
-    }
-}
-
-impl std::fmt::Display for WriteFailure {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            Self::Blocked(blocked) => blocked.fmt(f),
-            Self::Machine(why) => f.write_str(why),
-        }
-    }
-}
-
-/// A build that can be edited. Its methods block, and each returns the overlay after the edit.
-#[derive(Clone)]
-pub(crate) struct Overlay {
-    pub(crate) build: Arc<Build>,
-    pub(crate) builder: Arc<Builder>,
-}
-
 /// One way to write an edit.
 #[derive(Clone, Copy)]
 struct Approach {
@@ -70,12 +39,6 @@ struct Approach {
 }
 
 impl Overlay {
-    /// The files in git that differ from those of an `earlier` overlay.
-    pub(crate) fn edits_since(&self, earlier: &Self) -> BTreeMap<TreePath, Vec<u8>> {
-        let changed = self.build.inputs().iter().filter(|(path, text)| earlier.build.inputs().get(*path) != Some(text));
-        changed.map(|(path, text)| (path.clone(), text.to_vec())).collect()
-    }
-
     /// Writes the new contents of built files. Any other file becomes a resource of the overlay.
     pub(crate) fn write(&self, edits: &BTreeMap<TreePath, Vec<u8>>) -> Result<Self, WriteFailure> {
         let (regenerated, edits) = self.with_generated_content(edits)?;
@@ -86,7 +49,7 @@ impl Overlay {
         })
     }
 
-    pub(super) fn change(&self, path: &TreePath, old: &Object, new: &Object) -> Result<Self, WriteFailure> {
+    pub(in crate::build) fn change(&self, path: &TreePath, old: &Object, new: &Object) -> Result<Self, WriteFailure> {
         let (mut failure, mut tried) = (None, Vec::new());
         for (edits_own_files, uses_declared_names) in [(true, true), (true, false), (false, true), (false, false)] {
             let result = match self.edited(path, old, new, Approach { edits_own_files, uses_declared_names }) {
@@ -197,7 +160,7 @@ impl Overlay {
 
     /// Builds `inputs`, and checks that only the `changed` files change, and that `added` are new.
     /// Other objects may follow a generated one among them to its new name.
-    pub(super) fn rebuilt(
+    pub(in crate::build) fn rebuilt(
         &self,
         inputs: BuildInputs,
         changed: &[&TreePath],
@@ -230,19 +193,19 @@ impl Overlay {
     }
 
     /// Adds a file with new objects to the resources of the overlay.
-    pub(super) fn add(&self, name: &str, text: &[u8]) -> Result<Self, WriteFailure> {
+    pub(in crate::build) fn add(&self, name: &str, text: &[u8]) -> Result<Self, WriteFailure> {
         let mut inputs = self.build.inputs.clone();
         let path = join(&inputs.root, name);
         match inputs.files.insert(path.clone(), text.into()) {
             Some(before) if *before == *text => return Ok(self.clone()),
             Some(_) => return Err(self.blocked(format!("{path} already exists")).into()),
-            None => inputs.add_resource(&inputs.own_kustomization(), &path)?,
+            None => inputs.add_resource(&inputs.entry_file(), &path)?,
         }
         self.with_new_objects(inputs, objects(&path, text).len())
     }
 
     /// Builds `inputs`, which add objects. A new PromptPack must find a new ConfigMap.
-    pub(super) fn with_new_objects(&self, inputs: BuildInputs, added: usize) -> Result<Self, WriteFailure> {
+    pub(in crate::build) fn with_new_objects(&self, inputs: BuildInputs, added: usize) -> Result<Self, WriteFailure> {
         let after = self.rebuilt(inputs, &[], added)?;
         let new = after.build.files.keys().filter(|path| !self.build.files.contains_key(*path));
         let new: Vec<Object> = new.filter_map(|path| after.build.object(path)).collect();
@@ -254,16 +217,12 @@ impl Overlay {
         }
     }
 
-    pub(super) fn blocked(&self, why: String) -> Blocked {
-        Blocked { file: self.build.inputs.own_kustomization(), line: None, why }
-    }
-
-    pub(super) fn patches_of(&self, origin: &ObjectOrigin) -> Vec<HidingPatch> {
+    pub(in crate::build) fn patches_of(&self, origin: &ObjectOrigin) -> Vec<HidingPatch> {
         hiding::patches_of(self.build.hiding_patches(), &self.build.inputs, origin)
     }
 
     /// The build without the patches of Serin.
-    pub(super) fn bare(&self) -> Result<&Arc<Build>, WriteFailure> {
+    pub(in crate::build) fn bare(&self) -> Result<&Arc<Build>, WriteFailure> {
         if let Some(bare) = self.build.bare.get() {
             return Ok(bare);
         }
@@ -274,7 +233,7 @@ impl Overlay {
     }
 
     /// An object as it is without the patches of Serin. One build serves all objects.
-    pub(super) fn without_patches(&self, path: &TreePath) -> Result<Option<Value>, WriteFailure> {
+    pub(in crate::build) fn without_patches(&self, path: &TreePath) -> Result<Option<Value>, WriteFailure> {
         let build = if self.build.hiding_patches().is_empty() { &self.build } else { self.bare()? };
         Ok(build.namesake(path).and_then(|path| build.object(path)).as_ref().map(comparable))
     }
@@ -361,7 +320,7 @@ impl Overlay {
         let Some(old) = self.build.object(path) else { return Ok(()) };
         let Some(new) = any_decision(&old, agent) else { return Ok(()) };
         let inputs = &self.build.inputs;
-        let own = Spot::new(&inputs.own_kustomization(), 0, "").read(inputs);
+        let own = Spot::new(&inputs.entry_file(), 0, "").read(inputs);
         let approach = Approach { edits_own_files: false, uses_declared_names: false };
         // If no field acts after the patches, a patch of Serin always takes effect, and no build is
         // needed.
@@ -374,13 +333,13 @@ impl Overlay {
 
 impl BuildInputs {
     /// Adds a file to `resources` of a kustomization.
-    pub(super) fn add_resource(&mut self, kustomization: &TreePath, file: &TreePath) -> Result<(), Blocked> {
+    pub(in crate::build) fn add_resource(&mut self, kustomization: &TreePath, file: &TreePath) -> Result<(), Blocked> {
         let entry = relative(file, &directory_of(kustomization)).unwrap_or(file.as_str());
         self.append(&Spot::new(kustomization, 0, "/resources"), entry.into())
     }
 
     /// Adds an item to a list, which may be missing.
-    pub(super) fn append(&mut self, list: &Spot, item: Value) -> Result<(), Blocked> {
+    pub(in crate::build) fn append(&mut self, list: &Spot, item: Value) -> Result<(), Blocked> {
         self.edit(list, |list| *list = list.as_array().cloned().into_iter().flatten().chain([item]).collect())
     }
 }

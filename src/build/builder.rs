@@ -8,9 +8,9 @@ use parking_lot::Mutex;
 use sha2::{Digest as _, Sha256};
 use tokio::runtime::{Handle, RuntimeFlavor};
 
-use super::build::{Build, BuiltFile, DIRECTORY, objects, path_of};
-use super::findings::failure_of;
 use super::inputs::{BuildInputs, join};
+use super::kustomize::findings::failure_of;
+use super::output::{Build, BuiltFile, DIRECTORY, objects, path_of};
 use super::program::{self, ProgramFailure};
 use crate::ids::{BlobId, TreePath};
 

@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use imbl::OrdMap;
 
-use super::kustomization::{FILE_NAMES, NamedPath, named_paths};
+use super::kustomize::kustomization::FILE_NAMES;
+use super::kustomize::walk::kustomizations;
 use crate::git::{Repository, RepositoryError};
 use crate::ids::{BlobId, CommitSha, TreePath};
 use crate::manifest::{DEFAULT_MAX_FILE_BYTES, Diagnostic, Position};
@@ -37,7 +38,7 @@ impl BuildInputs {
         let listed = repository.snapshot(commit, &root).await?.files;
         let inputs = Self { root: root.clone(), files: OrdMap::new(), refusal: None };
         let mut walk = Walk { repository, commit, listed, directories: [root].into(), bytes: 0, inputs };
-        match walk.run().await {
+        match walk.read_overlay().await {
             Ok(()) => Ok(walk.inputs),
             Err(WalkEnd::Refused(refusal)) => Ok(Self { refusal: Some(*refusal), ..walk.inputs }),
             Err(WalkEnd::Failed(error)) => Err(error),
@@ -50,7 +51,7 @@ impl BuildInputs {
     }
 
     /// The kustomization of the source.
-    pub(super) fn own_kustomization(&self) -> TreePath {
+    pub(super) fn entry_file(&self) -> TreePath {
         self.kustomization(&self.root).unwrap_or_else(|| join(&self.root, FILE_NAMES[0]))
     }
 
@@ -64,7 +65,7 @@ impl BuildInputs {
     }
 }
 
-enum WalkEnd {
+pub(super) enum WalkEnd {
     Refused(Box<Diagnostic>),
     Failed(RepositoryError),
 }
@@ -81,83 +82,24 @@ impl From<RepositoryError> for WalkEnd {
     }
 }
 
-struct Walk<'a> {
-    repository: &'a dyn Repository,
-    commit: &'a CommitSha,
+/// Collects the inputs of a build, within the limits.
+pub(super) struct Walk<'a> {
+    pub(super) repository: &'a dyn Repository,
+    pub(super) commit: &'a CommitSha,
     /// The files in `directories`. The rest of the repository may be large, and is not listed.
-    listed: OrdMap<TreePath, BlobId>,
-    directories: BTreeSet<TreePath>,
+    pub(super) listed: OrdMap<TreePath, BlobId>,
+    pub(super) directories: BTreeSet<TreePath>,
     bytes: usize,
-    inputs: BuildInputs,
+    pub(super) inputs: BuildInputs,
 }
 
 impl Walk<'_> {
-    async fn run(&mut self) -> Result<(), WalkEnd> {
-        let mut next = self.kustomizations_in(&self.inputs.root);
-        if next.is_empty() {
-            let error = Diagnostic::of_file(&self.inputs.own_kustomization(), Position::START, "file not found");
-            return Err(Box::new(error.hint("name the directory of an overlay")).into());
-        }
-        let (mut seen, mut others) = (BTreeSet::new(), BTreeSet::new());
-        while !next.is_empty() {
-            self.read(&next).await?;
-            seen.extend(next.iter().cloned());
-            for file in std::mem::take(&mut next) {
-                let contents = Arc::clone(&self.inputs.files[&file]);
-                let paths = named_paths(&file, &contents).map_err(|error| Box::new(error.with_line_of(&contents)))?;
-                for named in paths {
-                    let found = self.follow(&named).await.map_err(|end| match end {
-                        WalkEnd::Refused(error) => WalkEnd::Refused(error.with_line_of(&contents).into()),
-                        failed @ WalkEnd::Failed(_) => failed,
-                    })?;
-                    others.extend(found.is_empty().then_some(named.path));
-                    next.extend(found.into_iter().filter(|file| !seen.contains(file)));
-                }
-            }
-        }
-        self.read(&others).await
-    }
-
-    /// The kustomizations that a path leads to. Empty: it is a file.
-    async fn follow(&mut self, named: &NamedPath) -> Result<BTreeSet<TreePath>, WalkEnd> {
-        let path = &named.path;
-        let mut parents =
-            std::iter::successors(Some(path.clone()), |it| (!it.as_str().is_empty()).then(|| directory_of(it)));
-        let is_listed = parents.any(|parent| self.directories.contains(&parent));
-        if self.listed.contains_key(path) || !is_listed && self.repository.blob_at(self.commit, path).await?.is_some() {
-            named.check_file()?;
-            return Ok(BTreeSet::new());
-        }
-        if !is_listed && named.may_be_directory {
-            match self.repository.snapshot(self.commit, path).await {
-                Ok(snapshot) => self.listed.extend(snapshot.files),
-                Err(RepositoryError::NotFound { .. }) => {}
-                Err(error) => return Err(error.into()),
-            }
-            self.directories.insert(path.clone());
-        }
-        let found = self.kustomizations_in(path);
-        if named.may_be_directory && !found.is_empty() {
-            return Ok(found);
-        }
-        let mut error = named.missing.clone();
-        if self.listed.range(join(path, "")..).next().is_some_and(|(file, _)| is_below(file, path)) {
-            let lacks = if named.may_be_directory { "has no kustomization.yaml" } else { "is not a file" };
-            (error.message, error.hint) = (format!("the directory {path} {lacks}"), None);
-        }
-        Err(Box::new(error).into())
-    }
-
-    fn kustomizations_in(&self, directory: &TreePath) -> BTreeSet<TreePath> {
-        kustomizations(directory).filter(|file| self.listed.contains_key(file)).collect()
-    }
-
-    async fn read(&mut self, paths: &BTreeSet<TreePath>) -> Result<(), WalkEnd> {
+    pub(super) async fn read(&mut self, paths: &BTreeSet<TreePath>) -> Result<(), WalkEnd> {
         let refusal = |file: &TreePath, message: String| {
             let error = Diagnostic::of_file(file, Position::START, message);
             WalkEnd::Refused(error.hint("split it").into())
         };
-        let (own, limit) = (self.inputs.own_kustomization(), DEFAULT_MAX_FILE_BYTES);
+        let (own, limit) = (self.inputs.entry_file(), DEFAULT_MAX_FILE_BYTES);
         if self.inputs.files.len() + paths.len() > MAX_FILES {
             return Err(refusal(&own, format!("the build needs more than {MAX_FILES} files")));
         }
@@ -176,10 +118,6 @@ impl Walk<'_> {
         }
         Ok(())
     }
-}
-
-fn kustomizations(directory: &TreePath) -> impl Iterator<Item = TreePath> {
-    FILE_NAMES.into_iter().map(|name| join(directory, name))
 }
 
 pub(super) fn join(directory: &TreePath, name: &str) -> TreePath {

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use futures::FutureExt as _;
 use serde_json::{Value, json};
 
-use super::inputs::BuildInputs;
-use super::{BuiltCommits, Overlay};
+use crate::build::inputs::BuildInputs;
+use crate::build::{BuiltCommits, Overlay};
 use crate::decision::edit::render_object;
 use crate::git::simulated::SimulatedRepository;
 use crate::git::{Repository as _, Revision};
@@ -14,7 +14,7 @@ use crate::manifest::{Diagnostic, Position};
 use crate::object::ObjectKey;
 
 const OWN: &str = "prod/kustomization.yaml";
-const REFERENCES: &str = include_str!("../../examples/kustomize/base/references.yaml");
+const REFERENCES: &str = include_str!("../../../examples/kustomize/base/references.yaml");
 const HEAD: &str = "apiVersion: omnia.altairalabs.ai/v1alpha1\nkind: AgentRuntime\nmetadata:\n  name: a\n";
 const SPEC: &str = "spec:
   framework: {image: example.com/agent:1}

@@ -10,23 +10,23 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
-use super::build::{Build, objects, path_of};
 use super::hiding;
-use super::inputs::is_below;
 use super::origins::{HASH_CHARS, ObjectOrigin, Spot, text};
 use super::own_files::{Lists, changes};
-use super::write_back::{Overlay, WriteFailure};
 use crate::api::PromptPackRef;
 use crate::api::prompt_pack::{PromptPack, resolve_pack};
 use crate::api::references::read_by_pods;
 use crate::api::version::content::digest_of;
+use crate::build::inputs::is_below;
+use crate::build::output::{Build, objects, path_of};
+use crate::build::{Overlay, WriteFailure};
 use crate::decision::edit::render_object;
 use crate::ids::TreePath;
 use crate::object::{Kind, Object};
 
 impl Build {
     /// The built file `path`, or else the one that its generator makes in this build.
-    pub(super) fn namesake(&self, path: &TreePath) -> Option<&TreePath> {
+    pub(in crate::build) fn namesake(&self, path: &TreePath) -> Option<&TreePath> {
         let without_hash = |path: &TreePath| {
             let (rest, hash) = path.as_str().strip_suffix(".yaml")?.rsplit_once('-')?;
             (hash.len() == HASH_CHARS).then(|| rest.to_owned())
@@ -42,7 +42,7 @@ impl Build {
 
 impl Build {
     /// The built file with the ConfigMap of the pack in the spec of an agent.
-    pub(super) fn pack_content_of(&self, agent: &Object) -> Option<&TreePath> {
+    pub(in crate::build) fn pack_content_of(&self, agent: &Object) -> Option<&TreePath> {
         let reference = PromptPackRef::read(agent.at("/spec/promptPackRef")?)?;
         let files = self.files.keys().filter(|path| path.as_str().contains("/PromptPack."));
         let packs: Vec<Arc<Object>> = files.filter_map(|path| self.object(path)).map(Arc::new).collect();
@@ -53,7 +53,7 @@ impl Build {
 impl Overlay {
     /// Lets generators make the content that `edits` give to their objects. Returns the other edits
     /// too.
-    pub(super) fn with_generated_content(
+    pub(in crate::build) fn with_generated_content(
         &self,
         edits: &BTreeMap<TreePath, Vec<u8>>,
     ) -> Result<(Self, BTreeMap<TreePath, Vec<u8>>), WriteFailure> {
@@ -101,7 +101,7 @@ impl Overlay {
 
     /// Brings back the built files among `edits` that this build lacks, and the generated objects
     /// that they name and that a patch of Serin hides. Returns the other edits too.
-    pub(super) fn with_restored(
+    pub(in crate::build) fn with_restored(
         &self,
         edits: &BTreeMap<TreePath, Vec<u8>>,
     ) -> Result<(Self, BTreeMap<TreePath, Vec<u8>>), WriteFailure> {
@@ -154,7 +154,7 @@ impl Overlay {
 
     /// Adds a built object as a resource, without the prefix and the suffix of the overlay.
     fn with_copy_of(&self, object: &Object) -> Result<Self, WriteFailure> {
-        let own = Spot::new(&self.build.kustomization(), 0, "").read(&self.build.inputs);
+        let own = Spot::new(&self.build.entry_file(), 0, "").read(&self.build.inputs);
         let name = object.name().strip_prefix(text(&own["namePrefix"])).unwrap_or(object.name());
         let name = name.strip_suffix(text(&own["nameSuffix"])).unwrap_or(name);
         let mut copy = object.clone();

@@ -1,0 +1,33 @@
+//! Sources whose manifests a program makes.
+//!
+//! A build shows each object of the output as a file of its own, which is in no commit. So
+//! whatever reads or edits manifests needs to know nothing about the program:
+//!
+//! ```text
+//!   files in git ──inputs──► program ──► built files ──► manifests, history
+//!        ▲                                    │
+//!        └──────────────overlay◄──────────────┘ edits
+//! ```
+//!
+//! | File | Contents |
+//! |---|---|
+//! | `inputs` | collects the files of a build from a commit |
+//! | `program` | runs the program on a copy of them, with limits |
+//! | `output`, `builder` | the built files, and the builds that are kept |
+//! | `history` | the built files of earlier commits |
+//! | `overlay` | a build that can be edited |
+//! | `kustomize` | what is particular to this program |
+
+mod builder;
+mod history;
+mod inputs;
+mod kustomize;
+mod output;
+mod overlay;
+mod program;
+
+pub(crate) use builder::blocking;
+pub(crate) use history::BuiltCommits;
+pub(crate) use inputs::resolve;
+pub(crate) use kustomize::no_effect::StaleReference;
+pub(crate) use overlay::{Overlay, WriteFailure};
