@@ -5,9 +5,10 @@ WORKDIR /src
 COPY . .
 RUN cargo build --profile dist --locked --bin serin
 
-# The version of the tests. That of Debian is older, and fails on some overlays.
-FROM docker.io/library/golang:1.25-trixie AS kustomize
+# The versions of the tests. Debian has no Helm, and its kustomize fails on some overlays.
+FROM docker.io/library/golang:1.25-trixie AS tools
 RUN CGO_ENABLED=0 go install sigs.k8s.io/kustomize/kustomize/v5@v5.8.1
+RUN CGO_ENABLED=0 go install -ldflags='-s -w' helm.sh/helm/v4/cmd/helm@v4.2.0
 
 FROM docker.io/library/debian:trixie-slim
 # ssh does not start for a user without a name. libnss-unknown gives every user id one, because OpenShift chooses the id.
@@ -16,8 +17,8 @@ RUN apt-get update \
     && rm -rf /var/lib/apt/lists/* \
     && install --directory --mode=1777 /var/cache/serin
 COPY --from=build /src/target/dist/serin /usr/bin/
-COPY --from=kustomize /go/bin/kustomize /usr/bin/
-# kustomize runs in a temporary directory, and the root is read-only.
+COPY --from=tools /go/bin/kustomize /go/bin/helm /usr/bin/
+# These programs run in a temporary directory, and the root is read-only.
 ENV TMPDIR=/var/cache/serin
 # A number, because Kubernetes cannot check `runAsNonRoot` with a name.
 USER 65532:65532
