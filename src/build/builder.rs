@@ -8,10 +8,10 @@ use parking_lot::Mutex;
 use sha2::{Digest as _, Sha256};
 use tokio::runtime::{Handle, RuntimeFlavor};
 
+use super::helm::Chart;
 use super::inputs::{BuildInputs, join};
-use super::kustomize::findings::failure_of;
+use super::kustomize;
 use super::output::{Build, BuiltFile, DIRECTORY, objects, path_of};
-use super::program::{self, ProgramFailure};
 use crate::ids::{BlobId, TreePath};
 
 /// How many builds are kept. They share the files that they have in common.
@@ -38,7 +38,7 @@ impl Builder {
     /// The build of `inputs`, which may have failed. Blocks. An error says why the program cannot
     /// run now.
     pub(super) fn build(&self, mut inputs: BuildInputs) -> Result<Arc<Build>, String> {
-        let mut all = format!("{:?}{:?}", inputs.root, inputs.refusal);
+        let mut all = format!("{:?}{:?}{:?}", inputs.root, inputs.refusal, inputs.chart);
         let shared = inputs.files.iter().map(|(path, text)| {
             let file = self.share(text);
             all.extend([path.as_str(), "\0", file.id.as_str()]);
@@ -55,12 +55,13 @@ impl Builder {
         }
         let result = match inputs.refusal.clone() {
             Some(refusal) => Err(refusal),
-            None => match program::run(&inputs) {
-                // An empty output would prune all objects.
-                Ok(output) if output.trim().is_empty() => Err(failure_of(&inputs, "its output is empty")),
-                Ok(output) => Ok(self.split(&inputs.root, &output)),
-                Err(ProgramFailure::Inputs(why)) => Err(failure_of(&inputs, &why)),
-                Err(ProgramFailure::Machine(why)) => return Err(why),
+            None => match &inputs.chart {
+                Some(chart) => {
+                    chart.render(&inputs)?.map(|documents| self.with_plain_files(&inputs, chart, &documents))
+                }
+                None => kustomize::output_of(&inputs)?.map(|output| {
+                    self.split(&inputs.root, output.strip_suffix('\n').unwrap_or(&output).split("\n---\n"))
+                }),
             },
         };
         let build = Arc::new(Build::new(id, inputs, result));
@@ -97,10 +98,23 @@ impl Builder {
         BuiltFile { id, text }
     }
 
+    /// The objects of a chart, and the manifests beside it under their own paths.
+    fn with_plain_files(
+        &self,
+        inputs: &BuildInputs,
+        chart: &Chart,
+        documents: &[String],
+    ) -> OrdMap<TreePath, BuiltFile> {
+        let mut files = self.split(&inputs.root, documents.iter().map(String::as_str));
+        let plain = inputs.files.iter().filter(|(path, _)| chart.is_plain(path));
+        files.extend(plain.map(|(path, text)| (path.clone(), self.share(text))));
+        files
+    }
+
     /// Only parses documents that no kept build has.
-    fn split(&self, root: &TreePath, output: &str) -> OrdMap<TreePath, BuiltFile> {
+    fn split<'a>(&self, root: &TreePath, documents: impl Iterator<Item = &'a str>) -> OrdMap<TreePath, BuiltFile> {
         let mut files = OrdMap::new();
-        for document in output.strip_suffix('\n').unwrap_or(output).split("\n---\n") {
+        for document in documents {
             let file = self.share(format!("{document}\n").as_bytes());
             let known = self.0.lock().paths.get(&file.id).cloned();
             let read = || Some(path_of(root, &objects(&TreePath::new("output.yaml"), &file.text).first()?.key()));

@@ -6,10 +6,10 @@ use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
 
-use super::Overlay;
 use super::builder::{Builder, blocking};
 use super::inputs::BuildInputs;
 use super::output::Build;
+use super::{Overlay, Recipe};
 use crate::git::{FileVersion, LastChange, Repository, RepositoryError};
 use crate::ids::{BlobId, CommitSha, TreePath};
 
@@ -24,14 +24,15 @@ const MAX_KNOWN: usize = 2000;
 pub(crate) struct BuiltCommits {
     repository: Arc<dyn Repository>,
     root: TreePath,
+    recipe: Recipe,
     builder: Mutex<Arc<Builder>>,
     known: Mutex<BTreeMap<CommitSha, Weak<Build>>>,
 }
 
 /// A build, and the commit since which it has had its inputs.
-struct BuiltVersion {
-    build: Arc<Build>,
-    change: LastChange,
+pub(crate) struct BuiltVersion {
+    pub(super) build: Arc<Build>,
+    pub(super) change: LastChange,
 }
 
 /// The state of a search from newer to older commits.
@@ -43,8 +44,8 @@ struct Search<'a> {
 }
 
 impl BuiltCommits {
-    pub(crate) fn new(repository: Arc<dyn Repository>, root: TreePath) -> Self {
-        Self { repository, root, builder: Mutex::default(), known: Mutex::default() }
+    pub(crate) fn new(repository: Arc<dyn Repository>, root: TreePath, recipe: Recipe) -> Self {
+        Self { repository, root, recipe, builder: Mutex::default(), known: Mutex::default() }
     }
 
     /// The build of a commit, for edits.
@@ -67,7 +68,8 @@ impl BuiltCommits {
         if let Some(known) = self.known.lock().get(commit).and_then(Weak::upgrade) {
             return Ok(known);
         }
-        let (inputs, builder) = (BuildInputs::read(&*self.repository, commit, &self.root).await?, self.builder());
+        let (inputs, builder) =
+            (BuildInputs::read(&*self.repository, commit, &self.root, &self.recipe).await?, self.builder());
         let build = blocking(move || builder.build(inputs)).await.map_err(|why| self.error(why))?;
         let mut known = self.known.lock();
         if known.len() >= MAX_KNOWN {
@@ -120,10 +122,7 @@ impl BuiltCommits {
         commit: &CommitSha,
         path: &TreePath,
     ) -> Result<Vec<FileVersion>, RepositoryError> {
-        // This fetches the history of a shallow mirror.
-        let kustomization = self.at(commit).await?.inputs.entry_file();
-        self.repository.earlier_versions(commit, from_ref(&kustomization)).await?;
-        let (mut search, mut versions) = (Search::new(commit, None), Vec::<FileVersion>::new());
+        let (mut search, mut versions) = (self.search_all(commit).await?, Vec::<FileVersion>::new());
         while let Some(BuiltVersion { build, change }) = self.next(&mut search).await? {
             match (build.files.get(path), versions.last_mut()) {
                 (Some(file), Some(last)) if last.blob == file.id => last.parent = change.parent,
@@ -135,6 +134,22 @@ impl BuiltCommits {
         // Remove the last parent, so that no caller searches beyond the limits.
         versions.last_mut().into_iter().for_each(|oldest| oldest.parent = None);
         Ok(versions)
+    }
+
+    /// The build of `commit` and those before it, as far as the limits allow.
+    pub(crate) async fn recent(&self, commit: &CommitSha) -> Result<Vec<BuiltVersion>, RepositoryError> {
+        let (mut search, mut found) = (self.search_all(commit).await?, Vec::new());
+        while let Some(version) = self.next(&mut search).await? {
+            found.push(version);
+        }
+        Ok(found)
+    }
+
+    /// Starts a search that has no commit to stop at. This fetches the history of a shallow mirror.
+    async fn search_all(&self, commit: &CommitSha) -> Result<Search<'static>, RepositoryError> {
+        let file = self.at(commit).await?.inputs.entry_file();
+        self.repository.earlier_versions(commit, from_ref(&file)).await?;
+        Ok(Search::new(commit, None))
     }
 
     /// The next older commit that may have changed the inputs.

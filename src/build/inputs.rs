@@ -5,6 +5,8 @@ use std::sync::Arc;
 
 use imbl::OrdMap;
 
+use super::Recipe;
+use super::helm::Chart;
 use super::kustomize::kustomization::FILE_NAMES;
 use super::kustomize::walk::kustomizations;
 use crate::git::{Repository, RepositoryError};
@@ -25,20 +27,27 @@ pub(super) struct BuildInputs {
     pub(super) files: OrdMap<TreePath, Arc<[u8]>>,
     /// Why there must be no build. Then `files` is not complete.
     pub(super) refusal: Option<Diagnostic>,
+    /// `None`: kustomize builds them.
+    pub(super) chart: Option<Arc<Chart>>,
 }
 
 impl BuildInputs {
-    /// Follows the kustomization in `root` to all files that it needs.
+    /// Reads all files that a build of `root` needs.
     pub(super) async fn read(
         repository: &dyn Repository,
         commit: &CommitSha,
         root: &TreePath,
+        recipe: &Recipe,
     ) -> Result<Self, RepositoryError> {
         let root = resolve(&TreePath::new(""), root.as_str().trim_matches('/')).unwrap_or_else(|| root.clone());
         let listed = repository.snapshot(commit, &root).await?.files;
-        let inputs = Self { root: root.clone(), files: OrdMap::new(), refusal: None };
+        let inputs = Self { root: root.clone(), files: OrdMap::new(), refusal: None, chart: None };
         let mut walk = Walk { repository, commit, listed, directories: [root].into(), bytes: 0, inputs };
-        match walk.read_overlay().await {
+        let result = match recipe {
+            Recipe::Kustomize => walk.read_overlay().await,
+            Recipe::Helm { settings, namespace } => walk.read_chart(settings, namespace).await,
+        };
+        match result {
             Ok(()) => Ok(walk.inputs),
             Err(WalkEnd::Refused(refusal)) => Ok(Self { refusal: Some(*refusal), ..walk.inputs }),
             Err(WalkEnd::Failed(error)) => Err(error),
@@ -47,12 +56,13 @@ impl BuildInputs {
 
     /// The kustomization in a directory.
     pub(super) fn kustomization(&self, directory: &TreePath) -> Option<TreePath> {
-        kustomizations(directory).find(|file| self.files.contains_key(file))
+        kustomizations(directory).find(|file| self.chart.is_none() && self.files.contains_key(file))
     }
 
-    /// The kustomization of the source.
+    /// The kustomization of the source, or its `Chart.yaml`.
     pub(super) fn entry_file(&self) -> TreePath {
-        self.kustomization(&self.root).unwrap_or_else(|| join(&self.root, FILE_NAMES[0]))
+        let of_chart = self.chart.as_ref().map(|chart| chart.file());
+        of_chart.or_else(|| self.kustomization(&self.root)).unwrap_or_else(|| join(&self.root, FILE_NAMES[0]))
     }
 
     /// The smallest directory that has all files.

@@ -11,23 +11,27 @@
 //!
 //! | File | Contents |
 //! |---|---|
+//! | `recipe` | which program builds a source |
 //! | `inputs` | collects the files of a build from a commit |
 //! | `program` | runs the program on a copy of them, with limits |
 //! | `output`, `builder` | the built files, and the builds that are kept |
 //! | `history` | the built files of earlier commits |
 //! | `overlay` | a build that can be edited |
-//! | `kustomize` | what is particular to this program |
+//! | `kustomize`, `helm` | what is particular to each program |
 
 mod builder;
+mod helm;
 mod history;
 mod inputs;
 mod kustomize;
 mod output;
 mod overlay;
 mod program;
+mod recipe;
 
 pub(crate) use builder::blocking;
-pub(crate) use history::BuiltCommits;
+pub(crate) use history::{BuiltCommits, BuiltVersion};
 pub(crate) use inputs::resolve;
 pub(crate) use kustomize::no_effect::StaleReference;
 pub(crate) use overlay::{Overlay, WriteFailure};
+pub(crate) use recipe::Recipe;

@@ -3,10 +3,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use super::BuiltVersion;
 use super::builder::Builder;
 use super::output::Build;
 use crate::decision::edit::Blocked;
 use crate::ids::TreePath;
+use crate::object::Object;
 
 /// Why an edit was not written.
 #[derive(Debug)]
@@ -40,6 +42,43 @@ pub(crate) struct Overlay {
 }
 
 impl Overlay {
+    /// Whether Helm renders it.
+    pub(crate) fn is_chart(&self) -> bool {
+        self.build.inputs.chart.is_some()
+    }
+
+    /// Whether [`Self::write_with`] needs the earlier builds for these edits.
+    pub(crate) fn needs_history(&self, edits: &BTreeMap<TreePath, Vec<u8>>) -> bool {
+        self.build.inputs.chart.as_ref().is_some_and(|chart| edits.keys().any(|path| !chart.is_plain(path)))
+    }
+
+    /// Writes the new contents of manifests into the files in git.
+    pub(crate) fn write(&self, edits: &BTreeMap<TreePath, Vec<u8>>) -> Result<Self, WriteFailure> {
+        self.write_with(edits, &[])
+    }
+
+    /// Like [`Self::write`]. A chart gets values back that it had in the `recent` builds.
+    pub(crate) fn write_with(
+        &self,
+        edits: &BTreeMap<TreePath, Vec<u8>>,
+        recent: &[BuiltVersion],
+    ) -> Result<Self, WriteFailure> {
+        match &self.build.inputs.chart {
+            Some(chart) => self.write_to_chart(chart, edits, recent),
+            None => self.write_to_overlay(edits),
+        }
+    }
+
+    /// Tries an edit as the end of a rollout would make it. `agent` is the manifest in `path`, with
+    /// the settings of its source.
+    pub(crate) fn check_writable(&self, path: &TreePath, agent: &Object) -> Result<(), WriteFailure> {
+        match &self.build.inputs.chart {
+            Some(chart) if chart.is_plain(path) || agent.at("/spec/rollout/candidate").is_none() => Ok(()),
+            Some(_) => Err(self.cannot_edit_rendered(agent)),
+            None => self.check_overlay_is_writable(path, agent),
+        }
+    }
+
     /// The files in git that differ from those of an `earlier` overlay.
     pub(crate) fn edits_since(&self, earlier: &Self) -> BTreeMap<TreePath, Vec<u8>> {
         let changed = self.build.inputs().iter().filter(|(path, text)| earlier.build.inputs().get(*path) != Some(text));

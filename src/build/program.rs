@@ -1,4 +1,4 @@
-//! Runs `kustomize build` on a copy of the inputs.
+//! Runs the program of a build on a copy of the inputs.
 
 use std::fs;
 use std::io;
@@ -19,8 +19,19 @@ const MAX_ERROR_CHARS: usize = 600;
 /// The first output starts the time limit. Without `PATH`, the program finds neither git nor a
 /// plugin. Shells count the size of files in blocks of at least 512 bytes.
 const SCRIPT: &str = r#"
-echo; program=$(command -v kustomize) || { echo 'no program'; exit 1; }
-ulimit -f 131073; PATH= exec "$program" build "$1" >output 2>errors"#;
+echo; program=$(command -v "$1") || { echo 'no program'; exit 1; }
+shift; ulimit -f 131073; PATH= HOME=$PWD exec "$program" "$@" >output 2>errors"#;
+
+/// The directory with the copy of the inputs, relative to that in which the program runs.
+pub(super) const COPY: &str = "files";
+
+/// A program that writes manifests.
+pub(super) struct Program {
+    pub(super) name: &'static str,
+    /// The oldest version that works.
+    pub(super) version: &'static str,
+    pub(super) arguments: Vec<String>,
+}
 
 /// Why a build has no output.
 #[derive(Debug, PartialEq, Eq)]
@@ -32,11 +43,14 @@ pub(super) enum ProgramFailure {
 }
 
 /// The output of the build.
-pub(super) fn run(inputs: &BuildInputs) -> Result<String, ProgramFailure> {
+pub(super) fn run(
+    Program { name, version, arguments }: &Program,
+    inputs: &BuildInputs,
+) -> Result<String, ProgramFailure> {
     let of_disk = |error: io::Error| ProgramFailure::Machine(format!("cannot use a temporary directory: {error}"));
     let scratch = tempfile::Builder::new().prefix("serin-build-").tempdir().map_err(of_disk)?;
     let directory = scratch.path().canonicalize().map_err(of_disk)?;
-    let copy = directory.join("files");
+    let copy = directory.join(COPY);
     for (path, contents) in &inputs.files {
         let file = copy.join(path.as_str());
         fs::create_dir_all(file.parent().unwrap_or(&copy))
@@ -45,7 +59,8 @@ pub(super) fn run(inputs: &BuildInputs) -> Result<String, ProgramFailure> {
     }
     // Otherwise Go collects its garbage too late for the limit of the process.
     let variables = [("GOMEMLIMIT".to_owned(), "256MiB".to_owned())];
-    let command = ["sh", "-c", SCRIPT, "sh", &format!("files/{}", inputs.root)];
+    let command =
+        Vec::from_iter(["sh", "-c", SCRIPT, "sh", name].into_iter().chain(arguments.iter().map(String::as_str)));
     let result = run_limited(&directory, &command, &variables, (TIME_LIMIT, TIME_LIMIT));
     let output = directory.join("output");
     if output.metadata().is_ok_and(|file| file.len() > MAX_OUTPUT_BYTES) {
@@ -54,20 +69,20 @@ pub(super) fn run(inputs: &BuildInputs) -> Result<String, ProgramFailure> {
     match result {
         Ok(_) => fs::read_to_string(output).map_err(of_disk),
         Err(ChildFailure::TimedOut(limit)) => {
-            Err(ProgramFailure::Machine(format!("kustomize has not ended after {}s", limit.as_secs())))
+            Err(ProgramFailure::Machine(format!("{name} has not ended after {}s", limit.as_secs())))
         }
         Err(ChildFailure::Exit(said)) if said.contains("no program") => {
-            Err(ProgramFailure::Machine("kustomize not found: install kustomize 5 or newer".to_owned()))
+            Err(ProgramFailure::Machine(format!("{name} not found: install {name} {version} or newer")))
         }
         Err(ChildFailure::Exit(_)) => {
             let errors = fs::read(directory.join("errors")).unwrap_or_default();
-            Err(failure(&String::from_utf8_lossy(&errors), &copy))
+            Err(failure(name, &String::from_utf8_lossy(&errors), &copy))
         }
     }
 }
 
 /// Reads what a failed program has printed. `copy` is the directory with the inputs.
-fn failure(errors: &str, copy: &Path) -> ProgramFailure {
+fn failure(name: &str, errors: &str, copy: &Path) -> ProgramFailure {
     if ["out of memory", "cannot allocate memory"].iter().any(|words| errors.contains(words)) {
         return ProgramFailure::Inputs("it needs more than 384 MiB of memory".to_owned());
     }
@@ -77,6 +92,6 @@ fn failure(errors: &str, copy: &Path) -> ProgramFailure {
     // Warnings about deprecated fields come first.
     match errors.split_once("Error: ").or_else(|| errors.split_once("panic: ")) {
         Some((_, error)) if !error.contains("no space left") => ProgramFailure::Inputs(short(error)),
-        _ => ProgramFailure::Machine(format!("kustomize has ended without a result: {}", short(errors))),
+        _ => ProgramFailure::Machine(format!("{name} has ended without a result: {}", short(errors))),
     }
 }

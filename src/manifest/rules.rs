@@ -4,6 +4,7 @@ use std::fmt;
 
 use serde_json::Value;
 
+use super::ChartSettings;
 use crate::api::names::{CONTENT_ANNOTATION, EDIT_ANNOTATION, facade_account};
 use crate::api::preset::{self, Preset};
 use crate::api::version::{OnEdit, annotate_pods};
@@ -50,6 +51,8 @@ pub struct Rules {
 pub(crate) struct AddedSettings {
     /// The preset of the agents that name none.
     pub(crate) preset: Preset,
+    /// Set with `build: helm`. [`Rules::build`] is then `None`, because [`BuildTool`] cannot grow.
+    pub(crate) chart: Option<ChartSettings>,
 }
 
 /// A program that builds a source.

@@ -31,7 +31,7 @@ pub(super) fn marker(path: &TreePath, root: &Node) -> Option<Diagnostic> {
 
 fn advice(marker: &TreePath) -> &'static str {
     match name_of(marker) {
-        CHART => "commit the output of `helm template` as the base of an overlay, and set `build: kustomize`",
+        CHART => "set `build: helm` for the source (--build helm)",
         _ => "set `build: kustomize` for the source (--build kustomize)",
     }
 }

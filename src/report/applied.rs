@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::api::preset::Preset;
 use crate::ids::{BranchName, CommitSha, SourceName, TreePath};
-use crate::manifest::{AddedSettings, BuildTool};
+use crate::manifest::{AddedSettings, BuildTool, ChartSettings};
 use crate::object::Kind;
 use crate::report::FormatVersion;
 
@@ -20,6 +20,9 @@ pub(crate) struct SourceRecord {
     pub(crate) path: TreePath,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) build: Option<BuildTool>,
+    /// Set with `build: helm`, instead of `build`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) helm: Option<ChartSettings>,
     pub(crate) default_namespace: String,
     /// The setting `onEdit`, unless it has its default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -57,7 +60,10 @@ impl SourceRecord {
 
     /// A value that only a later release knows counts as the default.
     pub(crate) fn added_settings(&self) -> AddedSettings {
-        AddedSettings { preset: self.preset.as_deref().and_then(Preset::parse).unwrap_or_default() }
+        AddedSettings {
+            preset: self.preset.as_deref().and_then(Preset::parse).unwrap_or_default(),
+            chart: self.helm.clone(),
+        }
     }
 
     /// What is wrong with the source, apart from the manifests of agents.

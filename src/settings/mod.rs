@@ -9,6 +9,7 @@
 
 mod credentials;
 mod environment;
+mod build;
 mod file;
 mod given;
 mod host;

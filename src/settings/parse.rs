@@ -10,7 +10,7 @@ use super::validated::{LogFormat, LogLevel};
 use crate::api::duration::parse_duration;
 use crate::api::preset::Preset;
 use crate::ids::{BranchName, CommitSha, SourceName, TenantAccount, TreePath};
-use crate::manifest::{BuildTool, KindRule, OnEdit};
+use crate::manifest::{KindRule, OnEdit};
 use crate::spelling::did_you_mean;
 use crate::workload::MeshUse;
 
@@ -74,14 +74,6 @@ pub(crate) fn parse_on_edit(text: &str) -> Parsed<OnEdit> {
 
 pub(crate) fn parse_preset(text: &str) -> Parsed<Preset> {
     Preset::parse(text).ok_or_else(|| Invalid::new("must be safe or none"))
-}
-
-pub(crate) fn parse_build(text: &str) -> Parsed<Option<BuildTool>> {
-    match text {
-        "none" => Ok(None),
-        "kustomize" => Ok(Some(BuildTool::Kustomize)),
-        _ => Err(Invalid::new("must be none or kustomize")),
-    }
 }
 
 /// The number of agents that are reconciled at the same time.

@@ -1,14 +1,15 @@
 //! The sources: those of the settings file, or the one that flags describe.
 
+use super::build::{parse_build, resolve_build};
 use super::credentials::{check_file, is_login, resolve_access};
 use super::file::SettingsFile;
 use super::given::{GivenSettings, GivenValue, SettingOrigin};
 use super::host::resolve_host;
 use super::list::{Scope, Setting};
 use super::parse::{
-    Invalid, Parsed, parse_account_name, parse_bool, parse_branch, parse_build, parse_commit, parse_directory,
-    parse_email, parse_kind_rule, parse_label, parse_on_edit, parse_percent, parse_preset, parse_seconds,
-    parse_source_name, parse_tag, parse_tenant_account, parse_text, parse_variable_name,
+    Invalid, Parsed, parse_account_name, parse_bool, parse_branch, parse_commit, parse_directory, parse_email,
+    parse_kind_rule, parse_label, parse_on_edit, parse_percent, parse_preset, parse_seconds, parse_source_name,
+    parse_tag, parse_tenant_account, parse_text, parse_variable_name,
 };
 use super::print::yaml_string;
 use super::problem::SettingProblem;
@@ -95,6 +96,7 @@ fn resolve_source(
     let build = resolver.value(&given, "sources[].build", parse_build);
     let default_namespace = resolver.value(&given, "sources[].defaultNamespace", parse_label);
     let kinds = resolver.list(&given, "sources[].kinds", parse_kind_rule);
+    let (build, chart) = resolve_build(resolver, &given, build, &kinds);
     let namespaces = resolver.namespaces(&given, "sources[].namespaces");
     let service_accounts = resolver.list(&given, "sources[].serviceAccounts", parse_account_name);
     let tenant = resolver.optional(&given, "sources[].serviceAccount", parse_tenant_account);
@@ -102,7 +104,7 @@ fn resolve_source(
     let own_namespace = resolver.environment.pod_namespace.as_deref().unwrap_or(DEFAULT_OWN_NAMESPACE).to_owned();
     let decides = resolver.value(&given, "sources[].decisions", parse_bool);
     let on_edit = resolver.value(&given, "sources[].onEdit", parse_on_edit);
-    let added = AddedSettings { preset: resolver.value(&given, "sources[].preset", parse_preset) };
+    let added = AddedSettings { preset: resolver.value(&given, "sources[].preset", parse_preset), chart };
     let max_prune_percent = resolver.value(&given, "sources[].maxPrune", parse_percent);
     let poll_interval = resolver.value(&given, "sources[].pollInterval", parse_seconds);
     let author = Author {

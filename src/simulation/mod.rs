@@ -147,12 +147,12 @@ impl Simulation {
     /// The build of the config branch. `None`: the first source is not built.
     fn overlay(&self) -> Result<Option<Overlay>, String> {
         let (source, tip) = (&self.sources[0], self.repository.tip(&self.branch));
-        let Some(tip) = tip.filter(|_| source.rules.build.is_some()) else { return Ok(None) };
+        let Some((tip, recipe)) = tip.zip(source.recipe()) else { return Ok(None) };
         // A person has a clone of their own, which no fault affects.
         let clone = SimulatedRepository::new("clone", Revision::Branch(self.branch.clone()));
         let files = self.repository.files(&tip).into_iter().map(|(path, text)| (path, Some(text.to_vec())));
         clone.person("A Person").commit(&self.branch, files.collect(), "copy");
-        let commits = BuiltCommits::new(Arc::new(clone.clone()), source.root.clone());
+        let commits = BuiltCommits::new(Arc::new(clone.clone()), source.root.clone(), recipe);
         let overlay = at_once(async { commits.overlay(&clone.fetch().await?).await }).map_err(|error| error.why())?;
         overlay.build.failure.as_ref().map_or(Ok(Some(overlay.clone())), |failure| Err(failure.to_string()))
     }

@@ -16,6 +16,9 @@ use crate::manifest::{Desired, Diagnostic, Position, is_manifest, pointer_of};
 impl Build {
     /// Moves a diagnostic about a built file to the document that sets its field. Any other stays.
     pub(crate) fn locate(&self, diagnostic: Diagnostic) -> Diagnostic {
+        if let Some(chart) = &self.inputs.chart {
+            return chart.locate(self, diagnostic);
+        }
         let Some(object) = self.object(&diagnostic.file) else {
             let is_built = self.files.contains_key(&diagnostic.file);
             return if is_built { self.moved(diagnostic, self.inputs.entry_file(), None) } else { diagnostic };

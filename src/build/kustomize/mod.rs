@@ -10,7 +10,7 @@
 //! | `new_pack` | adds a version of a PromptPack |
 //! | `restore` | brings back an object that a rollback needs |
 
-pub(super) mod findings;
+mod findings;
 pub(super) mod hiding;
 pub(super) mod kustomization;
 mod new_pack;
@@ -22,3 +22,20 @@ mod restore;
 mod tests;
 pub(super) mod walk;
 pub(super) mod write_back;
+
+use super::inputs::BuildInputs;
+use super::program::{self, COPY, Program, ProgramFailure};
+use crate::manifest::Diagnostic;
+use findings::failure_of;
+
+/// What `kustomize build` writes, or why it fails. The outer error says why it cannot run now.
+pub(super) fn output_of(inputs: &BuildInputs) -> Result<Result<String, Diagnostic>, String> {
+    let arguments = vec!["build".to_owned(), format!("{COPY}/{}", inputs.root)];
+    match program::run(&Program { name: "kustomize", version: "5", arguments }, inputs) {
+        // An empty output would prune all objects.
+        Ok(output) if output.trim().is_empty() => Ok(Err(failure_of(inputs, "its output is empty"))),
+        Ok(output) => Ok(Ok(output)),
+        Err(ProgramFailure::Inputs(why)) => Ok(Err(failure_of(inputs, &why))),
+        Err(ProgramFailure::Machine(why)) => Err(why),
+    }
+}

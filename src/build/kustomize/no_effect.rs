@@ -27,7 +27,7 @@ pub(crate) struct StaleReference {
 impl Overlay {
     /// The warnings about entries of kustomizations. Takes one build if a patch has a target.
     pub(crate) fn entries_without_effect(&self) -> Vec<Diagnostic> {
-        if self.build.failure.is_some() {
+        if self.build.failure.is_some() || self.is_chart() {
             return Vec::new();
         }
         [self.build.unset_images(), self.build.unused_images(), self.build.unused_generators(), self.unused_patches()]

@@ -5,7 +5,7 @@ use futures::FutureExt as _;
 use serde_json::{Value, json};
 
 use crate::build::inputs::BuildInputs;
-use crate::build::{BuiltCommits, Overlay};
+use crate::build::{BuiltCommits, Overlay, Recipe};
 use crate::decision::edit::render_object;
 use crate::git::simulated::SimulatedRepository;
 use crate::git::{Repository as _, Revision};
@@ -36,12 +36,16 @@ fn commit(files: &[(&str, &str)]) -> (SimulatedRepository, CommitSha) {
 
 fn inputs(files: &[(&str, &str)]) -> BuildInputs {
     let (repository, tip) = commit(files);
-    BuildInputs::read(&repository, &tip, &TreePath::new("prod")).now_or_never().unwrap().unwrap()
+    BuildInputs::read(&repository, &tip, &TreePath::new("prod"), &Recipe::Kustomize).now_or_never().unwrap().unwrap()
 }
 
 fn overlay(files: &[(&str, &str)]) -> Overlay {
     let (repository, tip) = commit(files);
-    BuiltCommits::new(Arc::new(repository), TreePath::new("prod")).overlay(&tip).now_or_never().unwrap().unwrap()
+    BuiltCommits::new(Arc::new(repository), TreePath::new("prod"), Recipe::Kustomize)
+        .overlay(&tip)
+        .now_or_never()
+        .unwrap()
+        .unwrap()
 }
 
 fn agent_file(overlay: &Overlay) -> TreePath {

@@ -40,7 +40,7 @@ struct Approach {
 
 impl Overlay {
     /// Writes the new contents of built files. Any other file becomes a resource of the overlay.
-    pub(crate) fn write(&self, edits: &BTreeMap<TreePath, Vec<u8>>) -> Result<Self, WriteFailure> {
+    pub(in crate::build) fn write_to_overlay(&self, edits: &BTreeMap<TreePath, Vec<u8>>) -> Result<Self, WriteFailure> {
         let (regenerated, edits) = self.with_generated_content(edits)?;
         let (restored, edits) = regenerated.with_restored(&edits)?;
         edits.iter().try_fold(restored, |overlay, (path, text)| match overlay.build.object(path) {
@@ -314,9 +314,12 @@ impl Overlay {
         sharing.flatten().filter(|(_, patch)| patch.is_of_version()).collect()
     }
 
-    /// Tries an edit as the end of a rollout would make it. `agent` is the manifest with the
-    /// settings of its source.
-    pub(crate) fn check_writable(&self, path: &TreePath, agent: &Object) -> Result<(), WriteFailure> {
+    /// See [`Self::check_writable`].
+    pub(in crate::build) fn check_overlay_is_writable(
+        &self,
+        path: &TreePath,
+        agent: &Object,
+    ) -> Result<(), WriteFailure> {
         let Some(old) = self.build.object(path) else { return Ok(()) };
         let Some(new) = any_decision(&old, agent) else { return Ok(()) };
         let inputs = &self.build.inputs;
@@ -350,7 +353,7 @@ fn overlaps(field: &str, others: &FieldChanges) -> bool {
 }
 
 /// An object without nulls and without [`TRANSFORMATIONS`], and with a map of annotations.
-fn comparable(object: &Object) -> Value {
+pub(in crate::build) fn comparable(object: &Object) -> Value {
     let mut object = object.clone();
     object.remove_nulls();
     object.remove_annotation(TRANSFORMATIONS);
@@ -362,6 +365,6 @@ fn comparable(object: &Object) -> Value {
 }
 
 /// A pointer as a field for people.
-fn dotted(pointer: &str) -> String {
+pub(in crate::build) fn dotted(pointer: &str) -> String {
     pointer.trim_start_matches('/').replace('/', ".").replace("~1", "/")
 }

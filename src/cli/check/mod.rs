@@ -160,7 +160,7 @@ const NO_HISTORY: &str = "Serin cannot read the commits of this repository, so i
 
 /// Loads the files at `paths` as the daemon loads a commit.
 fn check(tree: &WorkingTree, paths: &[PathBuf], options: &SourceConfig) -> Result<CheckReport, Failure> {
-    let files = match options.rules.build {
+    let files = match options.recipe() {
         Some(_) => CheckedFiles::built(tree, paths, options)?,
         None => CheckedFiles::plain(tree, paths, options)?,
     };

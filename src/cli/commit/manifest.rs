@@ -123,27 +123,33 @@ impl AgentManifest {
         &self.source.options.rules.default_namespace
     }
 
-    /// The file in git that stands for the manifest: its own, or the kustomization.
+    /// The file in git that stands for the manifest: its own, the kustomization or `Chart.yaml`.
     pub(super) fn file_in_git(&self) -> TreePath {
-        self.loaded.overlay.as_ref().map_or_else(|| self.path.clone(), |overlay| overlay.build.entry_file())
+        let built = self.loaded.overlay.as_ref().filter(|overlay| !overlay.build.inputs().contains_key(&self.path));
+        built.map_or_else(|| self.path.clone(), |overlay| overlay.build.entry_file())
     }
 
     /// The new contents of the files of the overlay, for an edit and the `others`. `None`:
     /// the source is not built.
-    pub(super) fn edit_overlay(
+    pub(super) async fn edit_overlay(
         &self,
         edit: &ManualEdit,
         others: &OtherObjects,
     ) -> Result<Option<FileContents>, Failure> {
         let Some(overlay) = &self.loaded.overlay else { return Ok(None) };
-        let content = OtherObjects { content: others.content.clone(), lost: Vec::new() };
+        // Beside a chart, a lost object returns to its plain manifest.
+        let (to_files, to_overlay) =
+            if overlay.is_chart() { (&others.lost[..], &[][..]) } else { (&[][..], &others.lost[..]) };
+        let content = OtherObjects { content: others.content.clone(), lost: to_files.to_vec() };
         let built =
             content.files().chain([&self.path]).filter_map(|it| Some((it.clone(), overlay.build.text(it)?.to_vec())));
         let built: FileContents = built.collect();
         let mut edits = self.edit(&built, edit, &content)?;
         edits.retain(|path, text| built.get(path) != Some(text));
-        edits.extend(edits_of_overlay(&others.lost, self.default_namespace()).map_err(|it| not_ready(it.to_string()))?);
-        Ok(Some(overlay.write(&edits).map_err(|failure| write_failure(&failure))?.edits_since(overlay)))
+        edits.extend(edits_of_overlay(to_overlay, self.default_namespace()).map_err(|it| not_ready(it.to_string()))?);
+        let recent =
+            self.source.tree.history_for(overlay, &edits, &self.loaded.commit).await.map_err(repository_failure)?;
+        Ok(Some(overlay.write_with(&edits, &recent).map_err(|failure| write_failure(&failure))?.edits_since(overlay)))
     }
 
     /// Reads these files from the commit. Missing files are left out.

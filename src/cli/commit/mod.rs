@@ -318,7 +318,7 @@ pub(crate) fn run(
         planned.notes.extend(notes);
         Ok::<_, Failure>((manifest, cluster, planned, message, others, agent.progress().map(|it| it.rollout)))
     })?;
-    let in_overlay = manifest.edit_overlay(&planned.edit, &others)?;
+    let in_overlay = runtime.block_on(manifest.edit_overlay(&planned.edit, &others))?;
     let edit =
         |before: &FileContents| in_overlay.clone().map_or_else(|| manifest.edit(before, &planned.edit, &others), Ok);
     let paths: BTreeSet<&TreePath> = match &in_overlay {

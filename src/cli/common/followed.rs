@@ -13,6 +13,7 @@ use crate::clock::{Clock as _, SystemClock};
 use crate::git::Repository;
 use crate::git::checkout::{Checkout, MAIN_BRANCH};
 use crate::ids::{BranchName, TreePath};
+use crate::manifest::ChartSettings;
 use crate::report::ClusterRecord;
 use crate::report::applied::SourceRecord;
 use crate::settings::{Environment, GivenSettings, SettingsUse, load};
@@ -120,8 +121,11 @@ fn settings_of(records: &[SourceRecord], branch: Option<&str>, place: &Place) ->
         values.pop_first().filter(|_| values.is_empty()).flatten()
     };
     let mut found = vec![(BRANCH, agreed(|it| Some(it.branch.as_ref()?.to_string())).filter(|it| it != MAIN_BRANCH))];
-    let (path, build) = (agreed(|it| Some(it.path.to_string())), agreed(|it| it.build.map(|_| "kustomize".to_owned())));
-    let is_base = !is_in_source && place.has_kustomization && build.is_some();
+    let (path, build) = (
+        agreed(|it| Some(it.path.to_string())),
+        agreed(|it| Some(it.helm.as_ref().map(|_| "helm").or(it.build.map(|_| "kustomize"))?.to_owned())),
+    );
+    let is_base = !is_in_source && place.has_kustomization && build.as_deref() == Some("kustomize");
     if let Some(directory) = place.directory.as_ref().map(TreePath::as_str).filter(|_| is_in_source || is_base) {
         // A part of plain manifests can be read by itself, and a part of an overlay cannot.
         let is_meant = |path: &String| path != directory && (build.is_some() || path.len() > directory.len());
@@ -138,6 +142,11 @@ fn settings_of(records: &[SourceRecord], branch: Option<&str>, place: &Place) ->
             ("sources[].kinds", agreed(|it| it.kinds.clone())),
             ("sources[].serviceAccounts", agreed(|it| it.service_accounts.clone())),
         ]);
+        let chart = records
+            .first()
+            .and_then(|first| first.helm.as_ref())
+            .filter(|_| records.iter().all(|it| it.helm == records[0].helm));
+        found.extend(chart.into_iter().flat_map(ChartSettings::as_given));
     }
     found.into_iter().filter_map(|(key, value)| Some((key, value?))).collect()
 }

@@ -134,6 +134,10 @@ pub fn run(args: &PackArgs, given: &GivenSettings, environment: &Environment) ->
     }
     let loaded = load(None, given.clone(), environment, SettingsUse::Files).map_err(Failure::usage)?;
     let options = SourceConfig::new(&loaded.settings.sources[0], &loaded);
+    if options.added.chart.is_some() {
+        let failure = Failure::message(ExitStatus::Usage, "a pack cannot be published to a source with `build: helm`");
+        return Err(failure.hint("with `rollout.preset: safe`, edit the prompt in place"));
+    }
     let is_built = options.rules.build.is_some();
 
     // 2. Plan the commit, and show it.

@@ -158,7 +158,7 @@ impl PreviewInput {
         let source = PreviewedSource::find(args, given, environment)?;
         let Compared { base, mut after, target, mut notes } = Compared::find(args, &source.directory, &source.options)?;
         // A build also reads other directories than the one that was listed.
-        if let Some((last, changed)) = last.filter(|_| source.options.rules.build.is_none()) {
+        if let Some((last, changed)) = last.filter(|_| source.options.recipe().is_none()) {
             after = after.after_changes(&last.after.loaded.snapshot, changed);
         }
         let last = last.map(|(last, _)| last);
@@ -181,8 +181,7 @@ impl PreviewInput {
         let mut known = if is_live {
             let live = LiveManifests::read(&after.loaded, &source, given, environment).await?;
             let parsed = last.map(|last| &*last.before);
-            let mut as_files = source.options.clone();
-            as_files.rules.build = None;
+            let as_files = source.options.clone().unbuilt();
             before = Arc::new(PreviewedManifests::load(live.repository, &as_files, parsed).await?);
             base_name = "the cluster".to_owned();
             notes.extend(live.notes);

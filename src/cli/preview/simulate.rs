@@ -245,12 +245,7 @@ impl<'a> Run<'a> {
     fn new(push: &'a PlannedPush<'a>, speed: PodSpeed) -> Self {
         let simulated = source("main", push.options.root.as_str());
         let options = SourceOptions {
-            rules: Rules {
-                kinds: vec![KindRule::Any],
-                build: None,
-                waits_for_others: false,
-                ..push.options.rules.clone()
-            },
+            rules: Rules { kinds: vec![KindRule::Any], waits_for_others: false, ..push.options.rules.clone() },
             author: push.options.author.clone(),
             annotates_outcomes: push.options.annotates_outcomes,
             // The simulation only has a part of the source.
@@ -259,7 +254,7 @@ impl<'a> Run<'a> {
             ..simulated
         };
         let status_branch = options.status.clone().map(|(branch, _)| branch);
-        let config = SourceConfig { options, added: push.options.added.clone() };
+        let config = SourceConfig { options, added: push.options.added.clone() }.unbuilt();
         let mut simulation = Simulation::with_configs(push.at, vec![config]);
         let mode = push.manifest().and_then(|agent| agent.text("/spec/rollout/trafficRouting/mode").map(str::to_owned));
         if mode.as_deref() == Some("mesh") {

@@ -19,7 +19,7 @@ fn fields(file: &LoadedFile) -> Vec<String> {
 /// The fields with a problem, without and with the preset.
 fn problems(rollout: &str) -> [Vec<String>; 2] {
     let (path, text, rules, schemas) = (TreePath::new("a.yaml"), agent(rollout), Rules::default(), Schemas::embedded());
-    let added = AddedSettings { preset: Preset::Safe };
+    let added = AddedSettings { preset: Preset::Safe, ..AddedSettings::default() };
     [
         fields(&load_file(&path, text.as_bytes(), &rules, &schemas)),
         fields(&load_file_with(&path, text.as_bytes(), &rules, &added, &schemas)),

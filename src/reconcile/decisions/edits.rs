@@ -51,11 +51,12 @@ impl<'a> EditedFiles<'a> {
     /// Returns the edits of the files in git for `edits` of manifests. The next decision builds on
     /// them.
     pub(super) async fn write(&mut self, edits: FileEdits) -> Result<Result<FileEdits, Blocked>, RepositoryError> {
-        if self.overlay.is_none() {
+        let Some(overlay) = &self.overlay else {
             self.contents.extend(edits.clone());
             return Ok(Ok(edits));
-        }
-        self.edit_overlay(move |overlay| overlay.write(&edits)).await
+        };
+        let recent = self.source.tree.history_for(overlay, &edits, &self.loaded.commit).await?;
+        self.edit_overlay(move |overlay| overlay.write_with(&edits, &recent)).await
     }
 
     /// Like `write`, but removes the patches that hide earlier values of the agent in `file`.
@@ -135,7 +136,7 @@ impl<'a> EditedFiles<'a> {
         edits: &mut FileEdits,
     ) -> Result<Result<bool, Blocked>, RepositoryError> {
         let (namespace, mut is_new) = (&self.source.options.rules.default_namespace, false);
-        if self.overlay.is_some() {
+        if self.overlay.as_ref().is_some_and(|overlay| !overlay.is_chart()) {
             return Ok(edits_of_overlay(&lost, namespace).map(|files| edits.extend(files)).map(|()| !lost.is_empty()));
         }
         for lost in lost {

@@ -115,6 +115,7 @@ pub(crate) fn record_of(source: &Source, loaded: Option<&LoadedCommit>) -> Sourc
         branch: source.options.branch.clone(),
         path: source.options.root.clone(),
         build: source.options.rules.build,
+        helm: source.added.chart.clone(),
         default_namespace: source.options.rules.default_namespace.clone(),
         on_edit: Some(source.options.rules.on_edit).filter(|it| *it != OnEdit::Apply).map(|it| it.as_str().to_owned()),
         preset: Some(source.added.preset).filter(|it| *it != Preset::None).map(|it| it.as_str().to_owned()),

@@ -2,6 +2,7 @@
 
 use std::ops::{Deref, DerefMut};
 
+use crate::build::Recipe;
 use crate::manifest::AddedSettings;
 use crate::reconcile::source::SourceOptions;
 use crate::settings::{LoadedSettings, SourceSettings};
@@ -17,6 +18,17 @@ pub(crate) struct SourceConfig {
 impl SourceConfig {
     pub(crate) fn new(source: &SourceSettings, loaded: &LoadedSettings) -> Self {
         Self { options: SourceOptions::new(source, &loaded.settings), added: loaded.added_to(&source.name) }
+    }
+
+    /// `None`: the files of the source are its manifests.
+    pub(crate) fn recipe(&self) -> Option<Recipe> {
+        Recipe::of(&self.rules, &self.added)
+    }
+
+    /// These settings, for files that are the result of the build.
+    pub(crate) fn unbuilt(mut self) -> Self {
+        (self.options.rules.build, self.added.chart) = (None, None);
+        self
     }
 }
 

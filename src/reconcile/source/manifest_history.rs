@@ -128,7 +128,7 @@ async fn last_change_of(
     let Some(mut newest) = history.next_in_file().await? else { return Ok(None) };
     let mut parent = history.from.clone();
     // A built file has no other objects, and each older version takes a build.
-    while source.options.rules.build.is_none()
+    while !source.tree.is_built()
         && newest.manifest.is_some()
         && history.peek_in_file().await? == newest.manifest
         && let Some(before) = history.next_in_file().await?

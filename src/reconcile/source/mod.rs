@@ -173,9 +173,10 @@ impl Source {
 
     /// Like [`Self::new`], with all settings of the source.
     pub(crate) fn with_config(config: SourceConfig, repository: Arc<dyn Repository>, schemas: Arc<Schemas>) -> Self {
+        let tree = ManifestTree::new(Arc::clone(&repository), &config);
         let SourceConfig { options, added } = config;
         Self {
-            tree: ManifestTree::new(Arc::clone(&repository), &options),
+            tree,
             overlay_views: OverlayViews::default(),
             other_branches: OtherBranches::default(),
             options,

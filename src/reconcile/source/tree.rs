@@ -1,12 +1,13 @@
 //! The manifests of a source in any commit: the files in git, or those that a build makes of them.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::build::{BuiltCommits, Overlay};
+use crate::build::{BuiltCommits, BuiltVersion, Overlay};
 use crate::git::{FileVersions, IgnoreFiles, LastChange, Repository, RepositoryError, Snapshot};
 use crate::ids::{BlobId, CommitSha, TreePath};
-use crate::manifest::{BuildTool, MANIFEST_EXTENSIONS};
-use crate::reconcile::source::SourceOptions;
+use crate::manifest::MANIFEST_EXTENSIONS;
+use crate::reconcile::source::SourceConfig;
 
 /// The files that are read: manifests, and `.serinignore`.
 const READ_ENDINGS: &[&str] =
@@ -20,11 +21,25 @@ pub(crate) struct ManifestTree {
 }
 
 impl ManifestTree {
-    pub(super) fn new(repository: Arc<dyn Repository>, options: &SourceOptions) -> Self {
-        let root = options.root.clone();
-        let built =
-            options.rules.build.map(|BuildTool::Kustomize| BuiltCommits::new(Arc::clone(&repository), root.clone()));
+    pub(super) fn new(repository: Arc<dyn Repository>, config: &SourceConfig) -> Self {
+        let root = config.root.clone();
+        let built = config.recipe().map(|recipe| BuiltCommits::new(Arc::clone(&repository), root.clone(), recipe));
         Self { repository, root, built }
+    }
+
+    pub(super) fn is_built(&self) -> bool {
+        self.built.is_some()
+    }
+
+    /// The builds up to `commit` that `overlay` needs to write these edits.
+    pub(crate) async fn history_for(
+        &self,
+        overlay: &Overlay,
+        edits: &BTreeMap<TreePath, Vec<u8>>,
+        commit: &CommitSha,
+    ) -> Result<Vec<BuiltVersion>, RepositoryError> {
+        let Some(built) = self.built.as_ref().filter(|_| overlay.needs_history(edits)) else { return Ok(Vec::new()) };
+        built.recent(commit).await
     }
 
     /// Takes over the builds of another source.

@@ -17,7 +17,7 @@ fn agent_with(rollout: &str) -> String {
 fn running() -> AgentTest {
     let status = Some((BranchName::new(STATUS_BRANCH), SignedDuration::from_secs(1)));
     let options = SourceOptions { status, ..simulation::source("main", "prod") };
-    let config = SourceConfig { options, added: AddedSettings { preset: Preset::Safe } };
+    let config = SourceConfig { options, added: AddedSettings { preset: Preset::Safe, ..AddedSettings::default() } };
     let mut test = AgentTest(Simulation::with_configs("2026-01-01T00:00:00Z".parse().unwrap(), vec![config]));
     for version in ["1.0.0", "2.0.0"] {
         test.write(&format!("prod/pack-{version}.yaml"), &pack("prod", version));

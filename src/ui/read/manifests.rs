@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 use std::sync::{Arc, LazyLock};
 
-use crate::build::{BuiltCommits, blocking};
+use crate::build::{BuiltCommits, Recipe, blocking};
 use crate::encoding::decode_lossy;
 use crate::git::{IgnoreFiles, Repository, RepositoryError};
 use crate::ids::{BlobId, CommitSha, TreePath};
-use crate::manifest::{AddedSettings, BuildTool, Rules, Schemas, is_manifest, load_file_with};
+use crate::manifest::{AddedSettings, Rules, Schemas, is_manifest, load_file_with};
 use crate::object::{Kind, Object};
 use crate::report::RolloutStart;
 use crate::report::applied::SourceRecord;
@@ -38,7 +38,11 @@ pub(super) async fn references(
     start: &RolloutStart,
     namespace: &str,
 ) -> Result<Vec<Arc<Object>>, RepositoryError> {
-    let built = source.build.map(|BuildTool::Kustomize| BuiltCommits::new(Arc::clone(repository), source.path.clone()));
+    let default_namespace = source.default_namespace.clone();
+    let rules = Rules { default_namespace, own_namespace: String::new(), build: source.build, ..Rules::default() };
+    let added = source.added_settings();
+    let built =
+        Recipe::of(&rules, &added).map(|recipe| BuiltCommits::new(Arc::clone(repository), source.path.clone(), recipe));
     let manifests = match &built {
         Some(built) => {
             let build = built.at(commit).await?;
@@ -50,9 +54,6 @@ pub(super) async fn references(
             Manifests::InGit(&**repository, files.filter(|(path, _)| is_manifest(path)).collect())
         }
     };
-    let default_namespace = source.default_namespace.clone();
-    let rules = Rules { default_namespace, own_namespace: String::new(), ..Rules::default() };
-    let added = source.added_settings();
     let mut objects = manifests.with_names(referenced_names(start), &rules, &added).await?;
     let contents = pack_contents(start, namespace, &objects).into_iter();
     let missing = contents.filter(|key| !objects.iter().any(|object| object.is_named_by(key)));

@@ -1,0 +1,83 @@
+//! `build: helm`: a chart, and plain manifests beside it.
+//!
+//! | File | Contents |
+//! |---|---|
+//! | `files` | which files of a commit are the chart, its values and plain manifests |
+//! | `render` | runs `helm template`, and refuses what only works in a release of Helm |
+//! | `values` | finds the values that a rollback has to restore, and proves them |
+
+mod files;
+mod render;
+mod values;
+
+use std::collections::BTreeSet;
+
+use super::inputs::{is_below, join};
+use super::output::{Build, DIRECTORY};
+use crate::ids::TreePath;
+use crate::manifest::{ChartSettings, CheckRule, Diagnostic, KindRule, Position, is_manifest};
+use crate::object::Kind;
+
+const CHART_FILE: &str = "Chart.yaml";
+
+/// Helm begins each document with this, and the path of its template.
+const SOURCE_COMMENT: &str = "# Source: ";
+
+/// A chart in one commit.
+#[derive(Debug)]
+pub(super) struct Chart {
+    settings: ChartSettings,
+    namespace: String,
+    directory: TreePath,
+    /// The chart's own `values.yaml`, and then the files of the settings.
+    values: Vec<TreePath>,
+}
+
+impl Chart {
+    /// Its `Chart.yaml`.
+    pub(super) fn file(&self) -> TreePath {
+        join(&self.directory, CHART_FILE)
+    }
+
+    /// Whether a file is a manifest beside the chart.
+    pub(super) fn is_plain(&self, path: &TreePath) -> bool {
+        let is_built = path.as_str().split('/').any(|part| part == DIRECTORY);
+        is_manifest(path) && !is_built && !is_below(path, &self.directory) && !self.values.contains(path)
+    }
+
+    /// The template that has made a rendered document. `Chart.yaml` for one of a packed dependency.
+    fn template_of(&self, document: &str, is_known: impl Fn(&TreePath) -> bool) -> TreePath {
+        let source = document.lines().next().and_then(|line| line.strip_prefix(SOURCE_COMMENT)?.split_once('/'));
+        source.map(|(_, path)| join(&self.directory, path)).filter(is_known).unwrap_or_else(|| self.file())
+    }
+
+    /// Moves a diagnostic about a rendered object to its template, which has other lines.
+    pub(super) fn locate(&self, build: &Build, diagnostic: Diagnostic) -> Diagnostic {
+        let Some(text) = build.text(&diagnostic.file).filter(|_| !self.is_plain(&diagnostic.file)) else {
+            return diagnostic;
+        };
+        let file = self.template_of(&String::from_utf8_lossy(text), |path| build.inputs().contains_key(path));
+        let refused = diagnostic.object.as_ref().filter(|_| diagnostic.field == "kind" && diagnostic.is_error());
+        let hint = refused.map(|key| {
+            let kinds = BTreeSet::from_iter(self.settings.skip_kinds.iter().cloned().chain([kind_name(&key.kind)]));
+            let skip = format!(
+                "to leave it to another tool, add --helm-skip-kind {}, or `helm.skipKinds`",
+                Vec::from_iter(kinds).join(",")
+            );
+            let allow = diagnostic.hint.as_ref().filter(|_| diagnostic.rule == CheckRule::NotGranted);
+            allow.map_or_else(|| skip.clone(), |allow| format!("{skip}; or {allow}"))
+        });
+        Diagnostic {
+            file,
+            position: Position::START,
+            snippet: None,
+            hint: hint.or_else(|| diagnostic.hint.clone()),
+            ..diagnostic
+        }
+    }
+}
+
+/// A kind as the settings write it.
+fn kind_name(kind: &Kind) -> String {
+    KindRule::one(kind).to_string()
+}
