@@ -4,6 +4,7 @@
 mod analysis;
 mod as_saved;
 mod background;
+mod charts;
 mod comparisons;
 mod content;
 mod conversations;

@@ -1,5 +1,6 @@
 //! The commands, run as programs.
 
+mod chart;
 mod check;
 mod commit;
 mod connect;
