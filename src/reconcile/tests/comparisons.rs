@@ -92,14 +92,20 @@ fn an_outage_of_both_versions_neither_rolls_back_nor_promotes() {
         for (steps, rest) in [(STEP, ""), ("[{setWeight: 50}]", BACKGROUND)] {
             let Compared { mut test, .. } = rollout(provider, steps, rest, [0.0, 0.0]);
             test.run_for(3600);
-            assert!(
-                test.message().contains("undecided (neither version meets result[0] >= 0.8)"),
-                "{}",
-                test.message()
-            );
+            assert!(test.message().contains("undecided (neither mean meets result[0] >= 0.8)"), "{}", test.message());
             assert_eq!((test.commits("promote"), test.commits("roll back")), (0, 0));
         }
     }
+}
+
+#[test]
+fn in_the_background_a_good_candidate_is_promoted_after_an_outage_that_has_used_up_the_samples() {
+    let Compared { mut test, means, .. } = rollout(SHARE, "[{setWeight: 50}]", BACKGROUND, [0.0, 0.0]);
+    assert!(shows(&mut test, "580 samples, mean 0 (stable 0), undecided (neither mean meets"), "{}", test.message());
+    assert!(shows(&mut test, "good: 20 samples"), "{}", test.message());
+    *means.lock() = [0.95, 0.95];
+    test.run_for(900);
+    assert_eq!(test.promoted().0, 1);
 }
 
 #[test]

@@ -37,17 +37,21 @@ impl WatchedMetric {
         Self { template, record: new_record(metric), side_records: Vec::new(), failures: Vec::new(), period: None }
     }
 
-    /// Starts the counts of a comparison of live traffic again if the delivered `weight` is new. A
-    /// failure stays, and so do the counts while the candidate's traffic is withheld.
+    /// Starts the counts of a comparison of live traffic again if the delivered `weight` is new, or
+    /// if an outage has used up its samples. A failure stays, and so do the counts while the
+    /// candidate's traffic is withheld.
     fn follow_weight(&mut self, metric: &Metric, weight: Weight, now: Timestamp) {
-        let has_ended =
-            |period: WeightPeriod| period.weight != weight && weight > Weight::ZERO && !self.is_failing(metric);
-        if self.period.is_none_or(has_ended) {
-            let number = self.period.map_or(0, |period| period.number.saturating_add(1));
-            *self = Self {
-                period: Some(WeightPeriod { weight, since: now, number }),
-                ..Self::new(self.template.clone(), metric)
-            };
+        let is_held = self.record.evidence().is_some_and(|it| it.standing == Standing::Held);
+        let next = match self.period {
+            None => Some((0, 0)),
+            Some(_) if weight == Weight::ZERO || self.is_failing(metric) => None,
+            Some(period) if period.weight != weight => Some((period.number.saturating_add(1), 0)),
+            Some(period) => (is_held && period.outages < MAX_OUTAGES && judging::is_outage(metric, self.records()))
+                .then(|| (period.number.saturating_add(1), period.outages + 1)),
+        };
+        if let Some((number, outages)) = next {
+            let period = Some(WeightPeriod { weight, since: now, number, outages });
+            *self = Self { period, ..Self::new(self.template.clone(), metric) };
         }
         // The clock may have been set back.
         self.period.iter_mut().for_each(|period| period.since = period.since.min(now));
@@ -286,6 +290,9 @@ impl BackgroundProgress {
 }
 
 const NO_STABLE_TRAFFIC: &str = "stable has no traffic to compare with; add a step with a weight below 100";
+
+/// How often the counts of one weight start again after an outage. Then a person decides.
+const MAX_OUTAGES: u32 = 3;
 
 /// How many metrics of missing templates stay in the state.
 const MAX_KEPT: usize = 100;

@@ -147,12 +147,21 @@ pub(super) fn progress(metric: &Metric, records: MetricRecords<'_>) -> Option<St
     let (rule, evidence) = (metric.verdict.as_ref()?, records.own.evidence()?);
     let limit =
         if evidence.standing.is_open() { format!("; at most {} samples", rule.max_samples) } else { String::new() };
-    let shown = evidence.describe(records.stable_mean());
-    let is_outage = |of_stable| rule.comparison.is_some() && rule.is_missed_by_both([evidence.mean, of_stable]);
-    Some(match records.stable_mean().is_some_and(is_outage) {
-        true => format!("{}: {shown} (neither version meets {}{limit})", metric.name, metric.condition),
-        false => format!("{}: {shown} ({}{limit})", metric.name, metric.requirement()),
-    })
+    let (name, stable) = (&metric.name, records.stable_mean());
+    if !is_outage(metric, records) {
+        return Some(format!("{name}: {} ({}{limit})", evidence.describe(stable), metric.requirement()));
+    }
+    // The means say nothing about the candidate, so the metric leans to neither side.
+    let standing = if evidence.standing.is_open() { Standing::Undecided } else { evidence.standing };
+    let shown = Evidence { standing, ..evidence }.describe(stable);
+    Some(format!("{name}: {shown} (neither mean meets {}{limit})", metric.condition))
+}
+
+/// Whether the means of both versions miss the condition of a comparison.
+pub(super) fn is_outage(metric: &Metric, records: MetricRecords<'_>) -> bool {
+    let means = records.own.evidence().map(|it| it.mean).zip(records.stable_mean());
+    let rule = metric.verdict.as_ref().filter(|rule| rule.comparison.is_some());
+    rule.zip(means).is_some_and(|(rule, means)| rule.is_missed_by_both(means.into()))
 }
 
 /// How a metric has failed. It has no value, so that equal failures have equal messages.

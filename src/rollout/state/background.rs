@@ -48,6 +48,9 @@ pub(crate) struct WeightPeriod {
     pub(crate) since: Timestamp,
     /// How many periods came before.
     pub(crate) number: u32,
+    /// How many of them had this weight, and ended with an outage of both versions.
+    #[serde(default)]
+    pub(crate) outages: u32,
 }
 
 impl WatchedMetric {
