@@ -20,6 +20,8 @@ const PROMOTE_HINT: &str = "to skip all remaining steps, run serin promote";
 
 const BACKGROUND_NOTE: &str = "the promotion waits until the background analysis passes";
 
+const COMPARISON_NOTE: &str = "if the background analysis compares with stable, the weight 100 waits for its verdict";
+
 /// Commits the end of a pause.
 ///
 /// # Errors
@@ -61,7 +63,9 @@ fn plan(agent: &AgentInGit) -> Result<PlannedCommit, Failure> {
     let has_checks = steps.iter().skip(number).any(|step| !matches!(step, Step::SetWeight(_)));
     let hint = has_checks.then_some(PROMOTE_HINT);
     let is_watched = agent.manifest.at("/spec/rollout/backgroundAnalysis/0").is_some();
-    let notes = Vec::from_iter((is_watched && !has_checks).then(|| BACKGROUND_NOTE.to_owned()));
+    let ends_stable = steps.get(number) == Some(&Step::SetWeight(Weight::FULL));
+    let notes = [(ends_stable, COMPARISON_NOTE), (!has_checks, BACKGROUND_NOTE)].into_iter();
+    let notes = notes.filter(|(applies, _)| is_watched && *applies).map(|(_, note)| note.to_owned()).collect();
     Ok(PlannedCommit { edit, content: None, effect, during_freeze: DuringFreeze::Waits, notes, hint })
 }
 
@@ -125,7 +129,7 @@ mod tests {
         assert!(effect(plan(&last)).ends_with("instead of 25% (step 3 of 3), and is then promoted"));
         assert!(plan(&last).unwrap().notes.is_empty());
         last.manifest.set(&["spec", "rollout", "backgroundAnalysis"], json!([{"templateName": "errors"}]));
-        assert_eq!(plan(&last).unwrap().notes, [BACKGROUND_NOTE]);
+        assert_eq!(plan(&last).unwrap().notes, [COMPARISON_NOTE, BACKGROUND_NOTE]);
     }
 
     #[test]

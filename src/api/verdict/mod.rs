@@ -83,6 +83,17 @@ pub enum Standing {
 }
 
 impl Standing {
+    /// For people.
+    pub(crate) fn words(self) -> &'static str {
+        match self {
+            Self::LeansToPass => "leans towards passing",
+            Self::LeansToFail => "leans towards failing",
+            Self::Passed => "passed",
+            Self::Failed => "failed",
+            Self::Undecided | Self::Held => "undecided",
+        }
+    }
+
     /// Whether more samples are needed.
     pub(crate) fn is_open(self) -> bool {
         matches!(self, Self::LeansToPass | Self::LeansToFail)
@@ -179,13 +190,7 @@ impl VerdictRule {
 impl Evidence {
     /// For people. `of_stable` is the mean that the candidate is compared with.
     pub(crate) fn describe(&self, of_stable: Option<MetricValue>) -> String {
-        let standing = match self.standing {
-            Standing::LeansToPass => "leans towards passing",
-            Standing::LeansToFail => "leans towards failing",
-            Standing::Passed => "passed",
-            Standing::Failed => "failed",
-            Standing::Undecided | Standing::Held => "undecided",
-        };
+        let standing = self.standing.words();
         let stable = of_stable.map(|mean| format!(" (stable {})", rounded(mean.get()))).unwrap_or_default();
         format!("{}, mean {}{stable}, {standing}", counted(self.samples, "sample"), rounded(self.mean.get()))
     }
