@@ -12,7 +12,7 @@ use super::diagnostic::{CheckRule, Diagnostic};
 use super::node::{Content, Node, quote};
 use super::source_text::Position;
 use crate::api::conversation::MAX_ALL_TURNS;
-use crate::spelling::did_you_mean;
+use crate::spelling::{did_you_mean, nearest};
 
 /// What separates cells. Spreadsheets use a semicolon in countries with a decimal comma.
 const DELIMITERS: [char; 3] = [',', ';', '\t'];
@@ -169,7 +169,14 @@ fn read_assertion(cell: &str) -> Result<Value, String> {
     if let Some((kind, value)) = other_names.iter().find_map(|(start, kind)| Some((kind, cell.strip_prefix(start)?))) {
         return Ok(json!({"type": kind, "value": value}));
     }
-    let Some(found) = ASSERTION.captures(cell) else { return Ok(json!({"type": "equals", "value": cell})) };
+    let Some(found) = ASSERTION.captures(cell) else {
+        return match cell.split_once(':').filter(|(start, _)| looks_like_type(start)) {
+            Some((start, _)) => {
+                Err(format!("unknown assertion {}; for this text as the answer, write `equals:` first", quote(start)))
+            }
+            None => Ok(json!({"type": "equals", "value": cell})),
+        };
+    };
     let (kind, value) = (&found[1], found.get(3).map(|value| value.as_str().trim()));
     let threshold = found.get(2).and_then(|number| number.as_str().parse::<f64>().ok());
     if threshold.is_some() && kind.ends_with("llm-rubric") {
@@ -178,4 +185,11 @@ fn read_assertion(cell: &str) -> Result<Value, String> {
     let list = value.filter(|value| (kind.ends_with("-all") || kind.ends_with("-any")) && !value.contains('"'));
     let list = list.map(|list| Value::from_iter(list.split(',').map(str::trim).filter(|item| !item.is_empty())));
     Ok(json!({"type": kind, "value": list.unwrap_or_else(|| value.into()), "threshold": threshold}))
+}
+
+/// Whether the start of a cell is most likely a misspelt type. As `equals`, it would always fail.
+fn looks_like_type(start: &str) -> bool {
+    let common =
+        ["contains", "icontains", "contains-all", "contains-any", "equals", "llm-rubric", "starts-with", "tool-used"];
+    start.starts_with("not-") || common.contains(&start) || nearest(start, common).is_some()
 }

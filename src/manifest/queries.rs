@@ -73,7 +73,9 @@ pub(super) fn check(desired: &Desired, is_checked: impl Fn(&ObjectKey) -> bool) 
         }
         // Test conversations get a pod of their own.
         for (i, step) in analyses_at_weight_zero(&manifest.object()) {
-            if metrics_of(&step).iter().all(|metric| metric.query.conversation().is_none()) {
+            let template = ObjectKey::new(Kind::ROLLOUT_ANALYSIS, &key.namespace, &step.template);
+            let has_no_conversation = metrics_of(&step).iter().all(|metric| metric.query.conversation().is_none());
+            if has_no_conversation && !desired.invalid.contains(&template) {
                 let (rule, field) = (CheckRule::NothingToMeasure, format!("spec.rollout.steps[{i}].analysis"));
                 found.push(about_field(key, manifest, rule, &field, NO_PODS.0.to_owned()).hint(NO_PODS.1));
             }

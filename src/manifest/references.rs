@@ -78,7 +78,8 @@ pub fn check_references(
                         warn(format!("{field}.args"), why, "compare it with `spec.args` of the RolloutAnalysis");
                     }
                 }
-                None if is_empty => {}
+                None if is_empty
+                    || desired.invalid.contains(&ObjectKey::new(kind.clone(), &key.namespace, &analysis.template)) => {}
                 None => {
                     let message =
                         format!("RolloutAnalysis {:?} not found in namespace {:?}", analysis.template, key.namespace);

@@ -8,6 +8,7 @@ use serde_json::{Deserializer, Value, json};
 
 use super::field::{MAX_QUOTED, TestField, TestsError};
 use super::variables::{TestVariables, within_limit};
+use crate::spelling::nearest;
 use crate::text::{one_line, shorten};
 
 /// The maximum number of values in a schema, with each `$ref` replaced by what it names. References
@@ -19,6 +20,11 @@ const MAX_SCHEMA_DEPTH: usize = 64;
 
 /// The keywords that change what a reference names.
 const DYNAMIC_KEYWORDS: [&str; 4] = ["$id", "id", "$dynamicRef", "$recursiveRef"];
+
+/// The keywords that a misspelt one is compared with.
+const KEYWORDS: &str = "$defs $ref additionalItems additionalProperties allOf anyOf const contains enum exclusiveMaximum \
+    exclusiveMinimum format items maxContains maxItems maxLength maxProperties maximum minContains minItems minLength \
+    minProperties minimum multipleOf oneOf pattern patternProperties properties required type uniqueItems";
 
 /// The names of a schema and of its wrapper. Nothing is loaded from them.
 const SCHEMA_URL: &str = "serin://tests/schema";
@@ -43,7 +49,8 @@ impl JsonSchema {
         if !written.is_object() {
             return Err(field.error("expected a JSON schema").hint("write an object, such as {required: [id]}"));
         }
-        let checked = check_size(&written, &written, 0, &mut 0).and_then(|()| compile(&written));
+        let checked = check_size(&written, &written, 0, &mut 0).and_then(|()| check_spelling(&written));
+        let checked = checked.and_then(|()| compile(&written));
         let compiled = checked.map_err(|why| field.error(format!("invalid schema: {why}")))?;
         Ok(Some(Self { written, compiled: Arc::new(compiled) }))
     }
@@ -70,6 +77,25 @@ fn check_size(root: &Value, part: &Value, depth: usize, seen: &mut usize) -> Res
     let fields = part.as_object().into_iter().flat_map(|fields| fields.values());
     let mut children = part.as_array().into_iter().flatten().chain(fields).chain(named.transpose()?);
     children.try_for_each(|child| check_size(root, child, depth + 1, seen))
+}
+
+/// Refuses a misspelt keyword, which the library would ignore.
+fn check_spelling(schema: &Value) -> Result<(), String> {
+    for (keyword, value) in schema.as_object().into_iter().flatten() {
+        let is_known = KEYWORDS.split(' ').any(|known| known == keyword);
+        if let Some(meant) = nearest(keyword, KEYWORDS.split(' ')).filter(|_| !is_known) {
+            return Err(format!("unknown keyword {keyword:?}; did you mean {meant:?}?"));
+        }
+        match (keyword.as_str(), value) {
+            ("const" | "default" | "enum" | "examples" | "dependencies", _) => {}
+            ("properties" | "patternProperties" | "definitions" | "$defs", Value::Object(named)) => {
+                named.values().try_for_each(check_spelling)?;
+            }
+            (_, Value::Array(items)) => items.iter().try_for_each(check_spelling)?,
+            _ => check_spelling(value)?,
+        }
+    }
+    Ok(())
 }
 
 /// Draft 7 with formats, as in promptfoo.

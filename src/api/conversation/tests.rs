@@ -145,6 +145,10 @@ fn what_serin_cannot_do_is_refused_and_never_skipped() {
         (assert("{type: contains, value: '{{other}}'}"), "[0].assert[0].value: a test has no variable \"other\""),
         (assert("{type: contains-all, value: []}"), "[0].assert[0].value: must have from 1"),
         (assert("{type: not-contains, value: ''}"), "[0].assert[0].value: must not be empty"),
+        (
+            assert("{type: is-json, value: {items: {require: [a]}}}"),
+            "[0].assert[0].value: invalid schema: unknown keyword",
+        ),
         (assert("{type: is-json, value: {type: thing}}"), "[0].assert[0].value: invalid schema: at '/type'"),
         (
             assert("{type: is-json, value: {items: {$ref: 'file:///a.json'}}}"),

@@ -160,7 +160,9 @@ impl NamePattern {
         let text = variables.fill(field)?;
         // With `not-`, a name that no tool can have would always pass.
         if text.contains([',', '|']) || text.trim() != text {
-            return Err(field.error("must be the name of one tool").hint("write several names as a list"));
+            return Err(field
+                .error("must be the name of one tool")
+                .hint("write several names as a list, or in CSV one in each column"));
         }
         let pattern = Some(Self::new(&text)).filter(|pattern| (1..=MAX_PATTERN_CHARS).contains(&pattern.0.len()));
         pattern.ok_or_else(|| field.error(format!("must have from 1 to {MAX_PATTERN_CHARS} characters")))

@@ -53,6 +53,8 @@ fn a_row_is_a_test_however_a_spreadsheet_has_saved_it() {
 fn a_row_that_would_lose_an_assertion_is_refused_with_its_line() {
     for (text, line, error) in [
         ("q,__expected\r\n\"a\r\nb\",c\r\n\r\nd,similar(0.8):e\r\n", 5, "unsupported assertion \"similar\""),
+        ("q,__expected\na,icontain: 5 days\n", 2, "unknown assertion \"icontain\""),
+        ("q,__expected\na,not-tool-used: refund\n", 2, "unknown assertion"),
         ("q,__expected\na,fn:true\n", 2, "Serin runs no scripts"),
         ("q,__expected\na,\"b\nc,d\n", 2, "does not end with one"),
         ("q,__expected\n\"a\" b,c\n", 2, "does not end with one"),
