@@ -88,7 +88,7 @@ async fn a_forbidden_tool_is_rolled_back_before_any_user_and_a_good_candidate_su
     site.outside.set_outage(true).await;
     site.clone.pull();
     site.clone.push_file(PROMPT_FILE, &prompt("Be kind."), "a good prompt");
-    let sees_outage = |rollout: &Value| rollout["message"].to_string().contains("neither version meets");
+    let sees_outage = |rollout: &Value| rollout["message"].to_string().contains("neither mean meets");
     site.until_rollout("the status names the outage", sees_outage).await;
     site.outside.set_outage(false).await;
     site.until("users get the new prompt", || async { says(&site.outside.send(CHAT, &question).await, "Be kind.") })

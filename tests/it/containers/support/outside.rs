@@ -150,7 +150,7 @@ impl Outside {
 
     /// Lets each request to the model fail, or ends that.
     pub(crate) async fn set_outage(&self, is_on: bool) {
-        self.call("/outage", is_on.into()).await
+        self.call::<()>("/outage", is_on.into()).await;
     }
 
     /// All different questions to the model so far.
