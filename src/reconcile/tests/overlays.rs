@@ -337,7 +337,7 @@ fn whatever_happens_production_gets_no_bad_version_and_at_last_the_good_one() {
 fn nothing_new_below_a_kustomization_or_a_chart_is_applied_unless_it_is_ignored() {
     for (marker, text, advice) in [
         ("kustomization.yaml", "resources: [agent.yaml]", "--build kustomize"),
-        ("Chart.yaml", "name: agents", "helm template"),
+        ("Chart.yaml", "name: agents", "--build helm"),
     ] {
         let mut test = AgentTest::alone(STEPS);
         test.run_for(20);
