@@ -64,8 +64,11 @@ fn check_names_the_template_of_what_serin_cannot_apply() {
     }
     let test = object("v1", "Pod", "annotations: {helm.sh/hook: test}");
     write(&directory, TEMPLATE, &[hook, role, test, config_map("{{ `know now` | len }}")].join("---\n"));
-    let (_, shown) = check(&directory, &["--helm-skip-kind", "Job.batch,ClusterRole.rbac.authorization.k8s.io"]);
-    assert!(shown.contains("no problems"), "{shown}");
+    let (code, shown) = check(
+        &directory,
+        &["--fail-on", "error", "--helm-skip-kind", "Job.batch,ClusterRole.rbac.authorization.k8s.io"],
+    );
+    assert!(code == 0 && !shown.contains(TEMPLATE), "{shown}");
     let (code, shown) = check(&directory, &["--helm-skip-kind", "ConfigMap"]);
     assert!(code == 2 && shown.contains("so `kinds` must not allow it"), "{shown}");
 }
