@@ -7,8 +7,8 @@ use serde_json::Value;
 pub(super) enum Quotes {
     /// No quotes, if that is safe.
     Plain,
-    /// Like `Plain`, but also allows the signs in `bot:1` and `LEVEL=1`. For values that had such
-    /// a sign and no quotes.
+    /// Like `Plain`, but also allows the signs in `bot:1`, `LEVEL=1` and `Be brief`. For values
+    /// that had such a sign and no quotes.
     PlainWithSigns,
     /// `'...'`, if that allows all characters of the string.
     Single,
@@ -28,7 +28,7 @@ impl Quotes {
     }
 }
 
-const SIGNS: [char; 2] = [':', '='];
+const SIGNS: [char; 3] = [':', '=', ' '];
 
 /// Writes a scalar.
 pub(super) fn render_scalar(value: &Value, quotes: Quotes) -> String {
@@ -86,7 +86,8 @@ fn is_safe_plain(text: &str) -> bool {
 /// Whether only [`SIGNS`] within words keep `text` from being safe without quotes.
 fn is_plain_with_signs(text: &str) -> bool {
     text.starts_with(|c: char| c.is_ascii_alphabetic())
-        && !text.ends_with(':')
+        && !text.ends_with([':', ' '])
+        && !text.contains(": ")
         && is_safe_plain(&text.replace(SIGNS, "-"))
 }
 
@@ -158,6 +159,15 @@ mod tests {
             assert!(last || rendered.starts_with('"'), "{text} became {rendered}");
             let back: Value = serde_saphyr::from_str(&rendered).unwrap();
             assert_eq!(back, Value::from(text));
+        }
+    }
+
+    #[test]
+    fn a_sentence_replaces_a_plain_one_without_quotes_if_it_needs_none() {
+        let render = |text: &str| render_scalar(&text.into(), Quotes::of("Refund at once."));
+        assert_eq!(render("Be brief."), "Be brief.");
+        for text in ["a: b", "a #b", "a ", "a, b", "1 2", "no"] {
+            assert_eq!(render(text), format!("{text:?}"));
         }
     }
 
