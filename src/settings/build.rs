@@ -4,7 +4,7 @@ use super::GivenSettings;
 use super::parse::{Invalid, Parsed, parse_kind_rule, parse_label};
 use super::problem::SettingProblem;
 use super::resolve::Resolver;
-use crate::manifest::{BuildTool, ChartSettings, KindRule};
+use crate::manifest::{ChartSettings, KindRule};
 
 /// The limit of Helm.
 const MAX_RELEASE_NAME: usize = 53;
@@ -12,28 +12,15 @@ const MAX_RELEASE_NAME: usize = 53;
 const SKIP_KINDS: &str = "sources[].helm.skipKinds";
 
 /// A value of `build`.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum BuildName {
     None,
     Kustomize,
     Helm,
 }
 
-/// What builds a source that may apply `kinds`. At most one result is set.
-pub(super) fn resolve_build(
-    resolver: &mut Resolver<'_>,
-    given: &GivenSettings,
-    name: BuildName,
-    kinds: &[KindRule],
-) -> (Option<BuildTool>, Option<ChartSettings>) {
-    match name {
-        BuildName::None => (None, None),
-        BuildName::Kustomize => (Some(BuildTool::Kustomize), None),
-        BuildName::Helm => (None, Some(resolve_chart(resolver, given, kinds))),
-    }
-}
-
-fn resolve_chart(resolver: &mut Resolver<'_>, given: &GivenSettings, kinds: &[KindRule]) -> ChartSettings {
+/// The settings of the chart of a source that may apply `kinds`.
+pub(super) fn resolve_chart(resolver: &mut Resolver<'_>, given: &GivenSettings, kinds: &[KindRule]) -> ChartSettings {
     let skipped = resolver.list(given, SKIP_KINDS, parse_skipped_kind);
     // Serin would prune the objects of such a kind that it has applied before.
     let is_applied = |skipped: &&KindRule| {

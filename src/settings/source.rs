@@ -1,6 +1,6 @@
 //! The sources: those of the settings file, or the one that flags describe.
 
-use super::build::{parse_build, resolve_build};
+use super::build::{BuildName, parse_build, resolve_chart};
 use super::credentials::{check_file, is_login, resolve_access};
 use super::file::SettingsFile;
 use super::given::{GivenSettings, GivenValue, SettingOrigin};
@@ -18,7 +18,7 @@ use super::validated::{ClusterAccess, Settings, SourceSettings, WebhookSecret};
 use crate::git::{Access, Author, RepoAddress, Revision};
 use crate::git_host::HostKind;
 use crate::ids::ClusterName;
-use crate::manifest::{AddedSettings, DEFAULT_OWN_NAMESPACE, Namespaces, Rules};
+use crate::manifest::{AddedSettings, BuildTool, DEFAULT_OWN_NAMESPACE, Namespaces, Rules};
 
 const SIGNING_KEY: &str = "sources[].signingKeyFile";
 const ALLOWED_SIGNERS: &str = "sources[].allowedSignersFile";
@@ -96,7 +96,7 @@ fn resolve_source(
     let build = resolver.value(&given, "sources[].build", parse_build);
     let default_namespace = resolver.value(&given, "sources[].defaultNamespace", parse_label);
     let kinds = resolver.list(&given, "sources[].kinds", parse_kind_rule);
-    let (build, chart) = resolve_build(resolver, &given, build, &kinds);
+    let chart = (build == BuildName::Helm).then(|| resolve_chart(resolver, &given, &kinds));
     let namespaces = resolver.namespaces(&given, "sources[].namespaces");
     let service_accounts = resolver.list(&given, "sources[].serviceAccounts", parse_account_name);
     let tenant = resolver.optional(&given, "sources[].serviceAccount", parse_tenant_account);
@@ -180,7 +180,7 @@ fn resolve_source(
             on_edit,
             default_namespace,
             decides,
-            build,
+            build: (build == BuildName::Kustomize).then_some(BuildTool::Kustomize),
             ..Rules::default()
         },
         tenant,
