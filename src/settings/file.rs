@@ -43,7 +43,11 @@ impl SettingsFile {
         };
         let (general, source): (Vec<_>, Vec<_>) = Setting::all().partition(|setting| setting.scope == Scope::General);
         let shared: Vec<_> = source.iter().copied().filter(|setting| setting.scope != Scope::Source).collect();
-        for entry in reader.object(&root, "settings") {
+        let entries = reader.object(&root, "settings");
+        let field = |key| entries.iter().find(|entry| entry.key == key);
+        // The values of the chart of Serin have the settings in one field.
+        let of_chart = field("settings").filter(|_| field("sources").is_none());
+        for entry in of_chart.map_or(entries, |entry| reader.object(&entry.value, "settings")) {
             match entry.key.as_str() {
                 "defaults" => reader.section(&entry.value, "defaults", "sources[].", &shared, &mut file.defaults),
                 "sources" => file.sources.extend(reader.items(entry, &source)),
