@@ -8,6 +8,7 @@ use serde_json::Value;
 
 use crate::api::duration::{parse_duration, render_duration};
 use crate::api::names::CANARY;
+use crate::api::workload::{has_workload_ref, replicas_in};
 use crate::api::{After, Autoscaling, Candidate, GatewaySpec, HeaderRouting, IstioRouting, preset};
 use crate::ids::Weight;
 use crate::object::{Object, non_null};
@@ -15,7 +16,7 @@ use crate::object::{Object, non_null};
 /// A read-only view of an AgentRuntime.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AgentRuntime {
-    /// `spec.promptPackRef`.
+    /// `spec.promptPackRef`. With a `workloadRef`, its name is empty.
     pub prompt_pack_ref: PromptPackRef,
     /// `spec.providers`.
     pub providers: Vec<ProviderRef>,
@@ -319,7 +320,7 @@ impl AgentRuntime {
     pub(crate) fn read_with_hints(object: &Object) -> Result<Self, InvalidFields> {
         let mut reader = SpecReader::default();
         let spec = object.at("/spec").unwrap_or(&Value::Null);
-        let replicas = non_null(spec, "/runtime/replicas").map(|value| {
+        let replicas = replicas_in(spec).map(|value| {
             let replicas = value.as_u64().and_then(|n| i32::try_from(n).ok()).map(i32::unsigned_abs);
             replicas.unwrap_or_else(|| {
                 reader.error("spec.runtime.replicas", "must be an integer that is not negative");
@@ -327,7 +328,10 @@ impl AgentRuntime {
             })
         });
         let view = Self {
-            prompt_pack_ref: reader.pack_ref("spec.promptPackRef", spec.get("promptPackRef").unwrap_or(&Value::Null)),
+            prompt_pack_ref: match has_workload_ref(object) {
+                true => PromptPackRef { name: String::new(), version: None, track: None },
+                false => reader.pack_ref("spec.promptPackRef", &spec["promptPackRef"]),
+            },
             providers: reader.provider_refs("spec.providers", non_null(spec, "/providers")),
             tool_registry_ref: reader.registry_ref("spec.toolRegistryRef", non_null(spec, "/toolRegistryRef")),
             replicas,
@@ -338,6 +342,7 @@ impl AgentRuntime {
         reader.check_volumes(spec);
         reader.check_lists(spec);
         reader.check_standalone(spec);
+        reader.check_workload(spec);
         reader.finish(view)
     }
 
@@ -371,9 +376,10 @@ pub(crate) struct InvalidFields {
 const MAX_ITEMS: usize = 250;
 
 /// The annotations with which Istio adds volumes to a pod.
-const ISTIO_VOLUMES: [&str; 2] = ["sidecar.istio.io/userVolume", "sidecar.istio.io/userVolumeMount"];
+pub(super) const ISTIO_VOLUMES: [&str; 2] = ["sidecar.istio.io/userVolume", "sidecar.istio.io/userVolumeMount"];
 
-const NO_NODE_FILES: &str = "agents must not mount files of the node; use `emptyDir` or `persistentVolumeClaim`";
+pub(super) const NO_NODE_FILES: &str =
+    "agents must not mount files of the node; use `emptyDir` or `persistentVolumeClaim`";
 
 /// The path of the first list with more than [`MAX_ITEMS`] items.
 fn long_list(value: &Value) -> Option<String> {

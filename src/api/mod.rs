@@ -38,6 +38,7 @@ pub mod success_condition;
 mod traffic_routing;
 pub(crate) mod verdict;
 pub(crate) mod version;
+pub(crate) mod workload;
 
 pub use after::After;
 pub use agent_runtime::{

@@ -121,8 +121,18 @@ pub(crate) const METRICS_PORT_ANNOTATION: &str = "prometheus.io/port";
 /// Annotation on the pods of standalone agents: the path of their metrics.
 pub(crate) const METRICS_PATH_ANNOTATION: &str = "prometheus.io/path";
 
-/// Finalizer on AgentRuntimes: Serin has changed Istio objects of the user, and changes them back
-/// before the agent is deleted.
+/// Label on the pods and the objects of a `workloadRef`: the name of the agent.
+pub(crate) const WORKLOAD_LABEL: &str = "serin.dev/agent";
+/// Annotation on the pods of a `workloadRef`: the port that users call.
+pub(crate) const PORT_ANNOTATION: &str = "serin.dev/port";
+/// Annotation on the manifests of the objects of a `workloadRef`: the name of the agent. A sync
+/// leaves them to this agent.
+pub(crate) const APPLIED_BY_ANNOTATION: &str = "serin.dev/applied-by";
+/// Annotation on a live Deployment: the tool that has applied it so far no longer does.
+pub(crate) const HANDED_OVER_ANNOTATION: &str = "serin.dev/handed-over";
+
+/// Finalizer on AgentRuntimes: Serin has changed routes or a Deployment of the user, and changes
+/// them back before the agent is deleted.
 pub const ROUTING_FINALIZER: &str = "serin.dev/routing";
 
 /// The suffix of the candidate's object names, and its value of [`TRACK_LABEL`].

@@ -8,6 +8,7 @@ use std::sync::LazyLock;
 
 use serde_json::Value;
 
+use crate::api::workload::{CONTAINER_LISTS, WORKLOAD, Workload};
 use crate::object::{Kind, Object, ObjectKey};
 
 /// The fields of an AgentRuntime with an image, as kustomize writes paths.
@@ -138,6 +139,30 @@ pub(crate) static FIELDS: LazyLock<Vec<ReferenceField>> = LazyLock::new(|| {
     all
 });
 
+/// The same for the template of a `workloadRef`. No manifest of an agent has these fields, so
+/// kustomize needs no rules for them.
+static OF_WORKLOAD: LazyLock<Vec<ReferenceField>> = LazyLock::new(|| {
+    let in_container = [
+        ("env/valueFrom/configMapKeyRef/name", Kind::CONFIG_MAP),
+        ("env/valueFrom/secretKeyRef/name", Kind::SECRET),
+        ("envFrom/configMapRef/name", Kind::CONFIG_MAP),
+        ("envFrom/secretRef/name", Kind::SECRET),
+    ];
+    let of_list = |list| in_container.clone().map(|(path, kind)| (format!("{list}/{path}"), kind));
+    let of_volumes = FIELDS.iter().filter_map(|field| {
+        Some((format!("volumes/{}", field.path.strip_prefix("spec/runtime/volumes/")?), field.target.clone()))
+    });
+    let of_pod = [("imagePullSecrets/name", Kind::SECRET), ("serviceAccountName", Kind::SERVICE_ACCOUNT)];
+    let all = CONTAINER_LISTS.into_iter().flat_map(of_list).chain(of_volumes);
+    let field = |(path, target): (String, Kind)| ReferenceField {
+        owner: Kind::AGENT_RUNTIME,
+        path: format!("spec/{WORKLOAD}/template/spec/{path}"),
+        target,
+        reader: ReadBy::Pods,
+    };
+    all.chain(of_pod.map(|(path, kind)| (path.to_owned(), kind))).map(field).collect()
+});
+
 /// The objects that `object` names, if it is in `namespace`.
 pub(crate) fn references(object: &Object, namespace: &str) -> Vec<Reference> {
     let of_field = |field: &'static ReferenceField| {
@@ -148,7 +173,8 @@ pub(crate) fn references(object: &Object, namespace: &str) -> Vec<Reference> {
             field,
         })
     };
-    FIELDS.iter().filter(|field| object.is_of(&field.owner)).flat_map(of_field).collect()
+    let of_workload = OF_WORKLOAD.iter().filter(|_| Workload::in_spec(object.spec()).is_some());
+    FIELDS.iter().chain(of_workload).filter(|field| object.is_of(&field.owner)).flat_map(of_field).collect()
 }
 
 /// Those of the [`references`] that pods read.
@@ -239,7 +265,10 @@ mod tests {
             for path in found.iter().filter(|path| endings.iter().any(|it| path.ends_with(it))) {
                 let is_listed = FIELDS.iter().any(|field| field.owner == kind && field.path.starts_with(path));
                 assert!(
-                    is_listed || IMAGE_FIELDS.contains(&path.as_str()) || path.ends_with("/promptPackRef"),
+                    is_listed
+                        || IMAGE_FIELDS.contains(&path.as_str())
+                        || path.ends_with("/promptPackRef")
+                        || path.starts_with("spec/workload"),
                     "{path}"
                 );
             }

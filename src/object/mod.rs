@@ -219,6 +219,10 @@ fn split_pointer(pointer: &str) -> Option<(&str, &str)> {
     Some(path.split_at(path.bytes().position(|byte| byte == b'/').unwrap_or(path.len())))
 }
 
+/// The annotation with the uid of the agent that controls an object, if the object must outlive the
+/// agent. With an owner reference, Kubernetes would delete it.
+pub(crate) const CONTROLLER_ANNOTATION: &str = "serin.dev/controller";
+
 /// The value at a JSON pointer, unless it is null.
 pub(crate) fn non_null<'a>(value: &'a Value, pointer: &str) -> Option<&'a Value> {
     value_at(value, pointer).filter(|value| !value.is_null())
@@ -362,15 +366,16 @@ impl Object {
         }
     }
 
-    /// Whether its controller owner reference names `uid`.
+    /// Whether its controller owner reference or the annotation `serin.dev/controller` names `uid`.
     pub fn is_controlled_by(&self, uid: &Uid) -> bool {
         let owners = self.metadata("ownerReferences").and_then(Value::as_array);
-        owners.is_some_and(|owners| {
-            owners.iter().any(|owner| {
-                owner.get("uid").and_then(Value::as_str) == Some(uid.as_str())
-                    && owner.get("controller").and_then(Value::as_bool) == Some(true)
+        self.annotation(CONTROLLER_ANNOTATION) == Some(uid.as_str())
+            || owners.is_some_and(|owners| {
+                owners.iter().any(|owner| {
+                    owner.get("uid").and_then(Value::as_str) == Some(uid.as_str())
+                        && owner.get("controller").and_then(Value::as_bool) == Some(true)
+                })
             })
-        })
     }
 
     /// The entry of `status.conditions` with this type.

@@ -29,9 +29,10 @@ pub(crate) const PACK: &VersionField = &FIELDS[0];
 pub(crate) const PROVIDERS: &VersionField = &FIELDS[1];
 pub(crate) const REGISTRY: &VersionField = &FIELDS[2];
 pub(crate) const ACCOUNT: &VersionField = &template("podOverrides.serviceAccountName", "pod settings");
+pub(crate) const WORKLOAD_IMAGE: &VersionField = &image("workload.image", "image");
 
 /// All fields of a version. An edit of any other field reaches all pods at once.
-pub(crate) const FIELDS: [VersionField; 28] = [
+pub(crate) const FIELDS: [VersionField; 30] = [
     reference("promptPackRef", "promptPackRef", "prompts"),
     reference("providers", "providerRefs", "providers"),
     reference("toolRegistryRef", "toolRegistryRef", "tools"),
@@ -60,6 +61,8 @@ pub(crate) const FIELDS: [VersionField; 28] = [
     template("podOverrides.labels", "pod settings"),
     template("podOverrides.annotations", "pod settings"),
     template("extraPodAnnotations", "pod settings"),
+    *WORKLOAD_IMAGE,
+    template("workload.template", "pod settings"),
 ];
 
 const fn reference(path: &'static str, candidate: &'static str, noun: &'static str) -> VersionField {

@@ -19,13 +19,14 @@ use crate::api::agent_runtime::SpecReader;
 use crate::api::facade::{facade_type, primary_facade};
 use crate::api::prompt_pack::canonical_version;
 use crate::api::version::content::VersionContent;
+use crate::api::workload::{WORKLOAD, Workload};
 use crate::api::{DEFAULT_ROLE, PackTrack, PromptPackRef, ProviderRef, ToolRegistryRef};
 use crate::ids::Digest;
 use crate::object::{Object, non_null, short_hash};
 
 pub use edit::OnEdit;
 pub(crate) use edit::{Edit, SkippedEdit, annotate_pods, has_steps, skipped_edit};
-pub(crate) use fields::{ACCOUNT, FIELDS, PACK, PROVIDERS, REGISTRY, VersionField};
+pub(crate) use fields::{ACCOUNT, FIELDS, PACK, PROVIDERS, REGISTRY, VersionField, WORKLOAD_IMAGE};
 
 /// The key of the pods in a stored version. The other keys are those of 0.1.0.
 const PODS: &str = "pods";
@@ -68,6 +69,7 @@ impl Version {
         let mut pods = read_fields(spec, |field| field.in_candidate().is_none());
         let layout = match non_null(spec, "/framework/standalone") {
             Some(_) => "standalone",
+            None if Workload::in_spec(spec).is_some() => WORKLOAD,
             None => primary_facade(spec).map_or("", |i| facade_type(&spec["facades"][i])),
         };
         pods.insert(LAYOUT.to_owned(), layout.into());
@@ -207,7 +209,9 @@ impl Version {
     /// Whether all references can be read.
     pub(crate) fn is_valid(&self) -> bool {
         let mut reader = SpecReader::default();
-        reader.pack_ref("", self.get(PACK).unwrap_or(&Value::Null));
+        if self.get(WORKLOAD_IMAGE).is_none() {
+            reader.pack_ref("", self.get(PACK).unwrap_or(&Value::Null));
+        }
         reader.provider_refs("", self.get(PROVIDERS));
         reader.registry_ref("", self.get(REGISTRY));
         reader.errors.is_empty()

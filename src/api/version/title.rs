@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::content::{ContentChange, without_hash};
 use super::fields::FieldKind;
-use super::{PACK, Version, VersionField};
+use super::{PACK, Version, VersionField, WORKLOAD_IMAGE};
 use crate::object::ObjectKey;
 use crate::text::{counted, one_line, shorten};
 
@@ -20,6 +20,20 @@ const MAX_NAME: usize = 100;
 const MAX_OBJECTS: usize = 3;
 
 impl Version {
+    /// Its pack, such as `support 1.0.0`. Without one, its image, such as `image bot:1.3`.
+    pub(crate) fn name(&self) -> String {
+        match (self.get(PACK), self.workload_image()) {
+            (Some(_), _) => self.pack_ref().to_string(),
+            (None, Some(image)) => format!("image {image}"),
+            (None, None) => "the Deployment".to_owned(),
+        }
+    }
+
+    /// The image of the Deployment of a `workloadRef`, such as `bot:1.3`.
+    pub(crate) fn workload_image(&self) -> Option<String> {
+        self.get(WORKLOAD_IMAGE).map(|image| Image::of(image).short())
+    }
+
     /// What this version changes in `stable`, such as `support 2.0.0`, `image bot:1.4 (was 1.3)`,
     /// `prompt.md edited` or `support 1.0.0 with other providers and variables`.
     pub(crate) fn title(&self, stable: &Self, namespace: &str) -> String {
@@ -30,7 +44,7 @@ impl Version {
         let more = content.len().saturating_sub(MAX_OBJECTS);
         parts.extend(content.iter().take(MAX_OBJECTS).map(ContentChange::describe));
         parts.extend((more > 0).then(|| counted(more, "other edit")));
-        let head = if has_other_pack || parts.is_empty() { self.pack_ref().to_string() } else { parts.remove(0) };
+        let head = if has_other_pack || parts.is_empty() { self.name() } else { parts.remove(0) };
         let is_named = |field: &&&VersionField| match field.kind {
             FieldKind::Reference { .. } => !has_other_pack,
             FieldKind::Image => false,
@@ -48,7 +62,7 @@ impl Version {
             None => {
                 let changes = candidate.content_changes(self, namespace);
                 let model = changes.iter().find_map(ContentChange::models).map(|[old, _]| format!("model {old}"));
-                model.unwrap_or_else(|| self.pack_ref().to_string())
+                model.unwrap_or_else(|| self.name())
             }
             Some(image) if self.agrees_with(candidate, &[PACK], namespace) => format!("image {image}"),
             Some(image) => format!("{} with image {image}", self.pack_ref()),

@@ -58,9 +58,12 @@ spec:
             spec:
               description: The desired state of the agent.
               type: object
-              required: [facades, promptPackRef]
               x-kubernetes-preserve-unknown-fields: true
               x-kubernetes-validations:
+                - rule: has(self.workloadRef) || has(self.facades)
+                  message: spec.facades is required without spec.workloadRef
+                - rule: has(self.workloadRef) || has(self.promptPackRef)
+                  message: spec.promptPackRef is required without spec.workloadRef
                 - rule: self.mode != 'function' || has(self.inputSchema)
                   message: spec.inputSchema is required when spec.mode is 'function'
                 - rule: self.mode != 'function' || has(self.outputSchema)
@@ -94,6 +97,29 @@ spec:
                     spec.rollout.trigger requires a version-pinned spec.promptPackRef and is mutually exclusive with
                     promptPackRef.track
               properties:
+                workloadRef: # not in Omnia
+                  description: The Deployment in git whose pods are the agent. With it, the spec has only rollout besides.
+                  type: object
+                  required: [kind, name]
+                  properties:
+                    kind: { type: string, enum: [Deployment], description: The kind of the workload. }
+                    name: { type: string, minLength: 1, description: The name of the Deployment. The agent has the same name. }
+                    service: { type: string, minLength: 1, description: The Service that users call. Needed if several Services select the pods. }
+                    port:
+                      description: The name or the number of the port of the Service that users call. The default is the first port.
+                      x-kubernetes-int-or-string: true
+                workload: # not in Omnia
+                  description: The Deployment of workloadRef and the objects around it. Serin copies them from git.
+                  type: object
+                  x-kubernetes-map-type: atomic
+                  properties:
+                    image: { type: string, description: The image of the first container. }
+                    template: { type: object, x-kubernetes-preserve-unknown-fields: true, description: The rest of the pod template. }
+                    port: { type: integer, description: The port of the Service that users call. }
+                    objects:
+                      description: The rest of the Deployment, its Service, its autoscaler and its disruption budgets.
+                      type: array
+                      items: { type: object, x-kubernetes-preserve-unknown-fields: true }
                 promptPackRef:
                   description: The prompt pack of the agent. Without version and track, the newest stable version is used.
                   type: object
