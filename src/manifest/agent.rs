@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::diagnostic::{CheckRule, Diagnostic};
 use super::names::{self, MAX_LABEL};
 use super::node::{Node, quote};
-use super::{keda, rollout, standalone};
+use super::{keda, rollout, standalone, workload};
 use crate::api::names::candidate_deployment;
 use crate::api::preset::{self, Preset};
 use crate::api::prompt_pack::parse_version;
@@ -18,6 +18,9 @@ const STEPS: &str = "spec.rollout.steps";
 /// Checks the AgentRuntime `object`, whose document is `root`.
 pub(super) fn check(object: &Object, root: &Node) -> Vec<Diagnostic> {
     let mut found: Vec<Diagnostic> = check_name(object, root).into_iter().collect();
+    let of_workload = workload::rules::check_agent(object, root);
+    let is_reported = |path: &str| of_workload.iter().any(|error| path.starts_with(&error.field));
+    found.extend(of_workload.iter().cloned());
     let object = &*preset::resolved(Arc::new(object.clone()));
     found.extend(check_on_edit(object, root));
     check_facades(root, &mut found);
@@ -35,6 +38,7 @@ pub(super) fn check(object: &Object, root: &Node) -> Vec<Diagnostic> {
             found.extend(keda::check(&agent, object.name(), root));
         }
         Err(mut invalid) => {
+            invalid.errors.retain(|error| !is_reported(&error.path));
             // The CRD has this rule in CEL.
             if object.at("/spec/rollout").is_some_and(|rollout| rollout.is_object() && rollout["steps"].is_null()) {
                 invalid.errors.retain(|error| error.path != STEPS);

@@ -239,6 +239,11 @@ pub struct Diagnostic {
 }
 
 impl Diagnostic {
+    /// Whether it says that the source may not apply objects of this kind.
+    pub(super) fn is_kind_refused(&self) -> bool {
+        self.rule == CheckRule::NotGranted && self.field.rsplit('.').next() == Some("kind")
+    }
+
     /// A diagnostic about one document. The loader adds the file, the object and the source line.
     pub(crate) fn new(
         position: Position,

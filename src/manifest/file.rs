@@ -84,6 +84,17 @@ pub(super) struct NamedObject {
     pub(super) name_snippet: Option<Snippet>,
     /// `None` if the object is invalid.
     pub(super) manifest: Option<Arc<Manifest>>,
+    pub(super) role: WorkloadRole,
+}
+
+/// What an object means for a `workloadRef`.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) enum WorkloadRole {
+    None,
+    /// It is a valid agent that has one.
+    Agent,
+    /// An agent may refer to it, also if its kind is not allowed. It has these errors then.
+    Part(Box<(Arc<Manifest>, Vec<Diagnostic>)>),
 }
 
 impl LoadedFile {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use crate::api::names::IGNORE_ANNOTATION;
+use crate::api::workload::{WORKLOAD_KINDS, has_workload_ref};
 use crate::encoding::{InvalidEncoding, decode, decode_lossy};
 use crate::ids::TreePath;
 use crate::object::{Kind, Object, ObjectKey};
@@ -12,7 +13,7 @@ use super::analysis_template;
 use super::annotations;
 use super::diagnostic::{CheckRule, Diagnostic, QUOTE_IT};
 use super::documents::{Document, documents, has_json_name};
-use super::file::{LoadedFile, Manifest, NamedObject};
+use super::file::{LoadedFile, Manifest, NamedObject, WorkloadRole};
 use super::foreign;
 use super::list::{is_list, items_of};
 use super::look_alikes::OddWords;
@@ -27,6 +28,7 @@ use super::secrecy::{contains_secret, may_contain_secret};
 use super::source_text::{Lines, Position, Snippet, end_of};
 use super::unbuilt::{has_marking_name, marker};
 use super::validate::validate;
+use super::workload::rules::check_part;
 
 /// The default limit of etcd, in bytes. The API server refuses larger objects.
 const MAX_OBJECT_BYTES: usize = 1_572_864;
@@ -248,7 +250,10 @@ impl<'a> Loader<'a> {
             self.names_our_group |= foreign::names_our_group(root);
         }
         let is_valid = !found.iter().any(Diagnostic::is_error);
-        self.file.may_hide_objects |= key.is_none() || found.iter().any(may_hide_object);
+        // An agent can refer to such an object whatever `kinds` allows.
+        let may_be_part = key.as_ref().is_some_and(|key| WORKLOAD_KINDS.contains(&key.kind))
+            && found.iter().all(|found| !found.is_error() || found.is_kind_refused());
+        self.file.may_hide_objects |= key.is_none() || !may_be_part && found.iter().any(may_hide_object);
         let odd_words = OddWords::of(root);
         odd_words.explain(&mut found);
         if self.names_our_group || !found.iter().any(Diagnostic::is_foreign) {
@@ -266,10 +271,21 @@ impl<'a> Loader<'a> {
         }
         if let Some(key) = key {
             let name_at = root.locate("metadata.name");
-            let manifest = object.filter(|_| is_valid).map(|object| self.rules.translate_with(self.added, object));
-            let manifest = manifest.map(|object| Arc::new(Manifest::new(object, self.file.path.clone(), root.at.line)));
+            let object = object.filter(|_| is_valid || may_be_part).map(|it| self.rules.translate_with(self.added, it));
+            let is_agent = key.kind == Kind::AGENT_RUNTIME && object.as_ref().is_some_and(has_workload_ref);
+            let errors = object.as_ref().filter(|_| may_be_part).map(|it| check_part(it, root, self.rules));
+            let manifest = object.map(|object| Arc::new(Manifest::new(object, self.file.path.clone(), root.at.line)));
+            let role = match manifest.clone().zip(errors) {
+                Some((manifest, mut errors)) => {
+                    errors.iter_mut().for_each(|error| error.snippet = self.snippet(error.position));
+                    WorkloadRole::Part(Box::new((manifest, errors)))
+                }
+                None if is_agent => WorkloadRole::Agent,
+                None => WorkloadRole::None,
+            };
+            let manifest = manifest.filter(|_| is_valid);
             let name_snippet = self.snippet(name_at);
-            self.file.objects.push(NamedObject { key, name_at, name_snippet, manifest });
+            self.file.objects.push(NamedObject { key, name_at, name_snippet, manifest, role });
         }
     }
 }

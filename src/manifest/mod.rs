@@ -65,6 +65,7 @@ mod syntax_error;
 mod unbuilt;
 mod unquoted;
 mod validate;
+mod workload;
 
 #[cfg(test)]
 mod tests;
@@ -97,3 +98,4 @@ pub use rules::{BuildTool, DEFAULT_MAX_FILE_BYTES, DEFAULT_OWN_NAMESPACE, KindRu
 pub use crate::api::version::OnEdit;
 pub use schema::Schemas;
 pub use source_text::{Position, Snippet};
+pub(crate) use workload::{find_parts, services_of};

@@ -5,6 +5,7 @@ use serde_json::Value;
 
 use crate::api::duration::parse_duration;
 use crate::api::names::{MOCK_PROVIDER_ANNOTATION, facade_account};
+use crate::api::workload::has_workload_ref;
 use crate::api::{AgentRuntime, AutoscalerKind, Standalone};
 use crate::ids::TreePath;
 use crate::object::{Kind, Object, ObjectKey, non_null};
@@ -33,7 +34,7 @@ pub(crate) fn check_images(
         let Ok(agent) = AgentRuntime::read(&object) else { continue };
         let mut check = Check { key, manifest, object: &object, agent: &agent, found: &mut found };
         check.other_namespaces(desired);
-        if Standalone::of(&object).is_none() {
+        if Standalone::of(&object).is_none() && !has_workload_ref(&object) {
             check.sign_in();
             check.model();
             check.first_registry();
@@ -48,7 +49,7 @@ pub(crate) fn check_images(
 
 /// Whether the agent has a facade of Omnia that exports no `omnia_agent_*` series.
 pub(super) fn lacks_agent_metrics(agent: &Object) -> bool {
-    !has_facade(agent, "websocket") && !has_facade(agent, "custom")
+    !has_facade(agent, "websocket") && !has_facade(agent, "custom") && !has_workload_ref(agent)
 }
 
 /// Whether the agent has a facade of this type.

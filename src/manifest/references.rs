@@ -62,6 +62,8 @@ pub fn check_references(
     for (key, manifest) in of_kind(desired, &Kind::AGENT_RUNTIME).filter(|(key, _)| is_checked(key)) {
         let Ok(agent) = AgentRuntime::read(&manifest.object()) else { continue };
         found.extend(routes::check(desired, key, manifest, &agent));
+        let about = |rule, field: &str, message| about_field(key, manifest, rule, field, message);
+        found.extend(super::rollout::check_with_deployment(&agent, &manifest.object(), &about));
         for (field, message, hint) in never_resolved::check(&manifest.object()) {
             found.push(about_field(key, manifest, CheckRule::Suspicious, &field, message).hint(hint));
         }
@@ -109,7 +111,7 @@ pub fn check_references(
         }
         let candidate = agent.rollout.and_then(|rollout| rollout.candidate).unwrap_or_default();
         let references = [
-            ("spec.promptPackRef", Some(agent.prompt_pack_ref)),
+            ("spec.promptPackRef", Some(agent.prompt_pack_ref).filter(|pack| !pack.name.is_empty())),
             ("spec.rollout.candidate.promptPackRef", candidate.prompt_pack_ref),
         ];
         for (field, reference) in references {

@@ -4,6 +4,8 @@
 
 use crate::api::candidate::equals_spec;
 use crate::api::names::is_service_of;
+use crate::api::preset::default_steps;
+use crate::api::workload::has_workload_ref;
 use crate::api::{AgentRuntime, AnalysisStep, HeaderRouting, Pause, Rollout, Step, TrafficMode, TrafficRouting};
 use crate::ids::{AgentKey, Weight};
 use crate::object::Object;
@@ -20,7 +22,7 @@ pub(super) const NO_PODS: (&str, &str) =
 /// Checks the rollout of `agent`, which is `object` in the document `root`.
 pub(super) fn check(agent: &AgentRuntime, object: &Object, root: &Node) -> Vec<Diagnostic> {
     let Some(rollout) = &agent.rollout else { return Vec::new() };
-    let mut check = Check { root, found: Vec::new() };
+    let mut check = Check { about: &|rule, field, message| root.diagnostic(rule, field, message), found: Vec::new() };
     if equals_spec(object) {
         let message = "the candidate equals the spec, so there is nothing to roll out";
         check.warn("candidate", message, "remove it, or set the version to try");
@@ -37,10 +39,23 @@ pub(super) fn check(agent: &AgentRuntime, object: &Object, root: &Node) -> Vec<D
         check.steps(rollout);
     }
     if let Some(routing) = &rollout.traffic_routing {
-        check.istio(routing, &object.agent_key());
+        // One document does not tell which Service a `workloadRef` finds.
+        let service =
+            if has_workload_ref(object) { object.text("/spec/workloadRef/service") } else { Some(object.name()) };
+        check.istio(routing, service.map(|name| AgentKey::new(object.namespace(), name)).as_ref());
     }
-    if let Some(rollout) = split_by_fixed_pods(agent).filter(|_| has_own_steps) {
-        check.pods(rollout, agent.total_replicas().max(1));
+    if let Some(rollout) = split_by_fixed_pods(agent).filter(|_| has_own_steps && !has_workload_ref(object)) {
+        check.pods(rollout, agent.total_replicas().max(1), "`spec.runtime.replicas`");
+    }
+    check.found
+}
+
+/// The warnings for an agent with a `workloadRef` that need the number of its pods.
+pub(super) fn check_with_deployment(agent: &AgentRuntime, object: &Object, about: About<'_>) -> Vec<Diagnostic> {
+    let mut check = Check { about, found: Vec::new() };
+    let has_own_steps = || object.spec()["rollout"]["steps"] != default_steps(object.spec());
+    if let Some(rollout) = split_by_fixed_pods(agent).filter(|_| has_workload_ref(object) && has_own_steps()) {
+        check.pods(rollout, agent.total_replicas().max(1), "`replicas` of the Deployment");
     }
     check.found
 }
@@ -69,8 +84,11 @@ pub(super) fn analyses_at_weight_zero(agent: &Object) -> Vec<(usize, AnalysisSte
     found
 }
 
+/// Makes a diagnostic about a field, with a message.
+type About<'a> = &'a dyn Fn(CheckRule, &str, String) -> Diagnostic;
+
 struct Check<'a> {
-    root: &'a Node,
+    about: About<'a>,
     found: Vec<Diagnostic>,
 }
 
@@ -81,7 +99,7 @@ impl Check<'_> {
 
     fn warn_of(&mut self, rule: CheckRule, field: &str, message: impl Into<String>, hint: impl Into<String>) {
         let field = format!("spec.rollout.{field}");
-        self.found.push(self.root.diagnostic(rule, &field, message).hint(hint));
+        self.found.push((self.about)(rule, &field, message.into()).hint(hint));
     }
 
     fn steps(&mut self, rollout: &Rollout) {
@@ -142,12 +160,12 @@ impl Check<'_> {
     }
 
     /// Checks the names that Istio gets in the mode of `routing`.
-    fn istio(&mut self, routing: &TrafficRouting, agent: &AgentKey) {
+    fn istio(&mut self, routing: &TrafficRouting, service: Option<&AgentKey>) {
         if let Some(istio) = routing.external() {
             self.subsets("istio.destinationRule", &istio.stable_subset, &istio.candidate_subset);
         } else if matches!(routing.mode, None | Some(TrafficMode::Mesh)) {
             self.subsets("mesh", &routing.mesh.stable_subset, &routing.mesh.candidate_subset);
-            self.hosts(&routing.mesh.hosts, agent);
+            service.into_iter().for_each(|service| self.hosts(&routing.mesh.hosts, service));
         }
     }
 
@@ -159,7 +177,7 @@ impl Check<'_> {
                 let message = format!("invalid value {}: Istio requires a DNS label", quote(name));
                 let hint =
                     format!("use up to {MAX_LABEL} letters, digits and '-', with no '-' at the start or the end");
-                self.found.push(self.root.diagnostic(CheckRule::InvalidField, &field, message).hint(hint));
+                self.found.push((self.about)(CheckRule::InvalidField, &field, message).hint(hint));
             }
         }
     }
@@ -178,8 +196,8 @@ impl Check<'_> {
         }
     }
 
-    /// Compares the weights with those that `total` pods can deliver.
-    fn pods(&mut self, rollout: &Rollout, total: u32) {
+    /// Compares the weights with those that `total` pods can deliver. `replicas` names their field.
+    fn pods(&mut self, rollout: &Rollout, total: u32, replicas: &str) {
         let mut has_pods = true;
         for (i, step) in rollout.steps.iter().enumerate() {
             match step {
@@ -206,13 +224,13 @@ impl Check<'_> {
                 let message = format!(
                     "the candidate gets 0 of {total} pods at the last weight, so it is promoted without a test"
                 );
-                self.warn_of(rule, &field, message, format!("use {possible}, or increase `spec.runtime.replicas`"));
+                self.warn_of(rule, &field, message, format!("use {possible}, or increase {replicas}"));
             } else if delivered != weight {
                 let message = format!(
                     "{weight}% is not possible with {}: the candidate gets {candidate} of {total} ({delivered}%)",
                     counted(total, "pod")
                 );
-                self.warn_of(rule, &field, message, format!("use {possible}, or increase `spec.runtime.replicas`"));
+                self.warn_of(rule, &field, message, format!("use {possible}, or increase {replicas}"));
             }
         }
     }

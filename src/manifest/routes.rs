@@ -2,6 +2,7 @@
 
 use crate::api::AgentRuntime;
 use crate::api::gateway::{CONFIRM_COPIES, SplitForm, escapes_policies};
+use crate::api::workload::service_key;
 use crate::object::{Kind, ObjectKey};
 
 use super::assemble::Desired;
@@ -25,10 +26,10 @@ pub(super) fn check(
     let form = SplitForm::of_agent(&object);
     let warning = |message| about_field(key, manifest, CheckRule::Suspicious, FIELD, message);
     let needs_confirmation = !rollout.headers.largest_split().rules.is_empty() && !form.copies_named_rules;
-    let named = routing.rules.first().cloned().or_else(|| routing.named_rule(&object.agent_key(), route.as_ref()?));
+    let named = routing.rules.first().cloned().or_else(|| routing.named_rule(&service_key(&object), route.as_ref()?));
     if let Some(rule) = named.filter(|_| needs_confirmation) {
         return Some(warning(format!("no rollout starts: {}", escapes_policies(&rule, name))).hint(CONFIRM_COPIES));
     }
-    let why = routing.problem(&object.agent_key(), route.as_ref()?, &rollout.headers, form)?;
+    let why = routing.problem(&service_key(&object), route.as_ref()?, &rollout.headers, form)?;
     Some(warning(format!("no rollout starts: {why}")).hint("correct the route, or this field"))
 }

@@ -3,12 +3,16 @@
 //! [`Assembly::update`] moves from one commit to the next. Unchanged objects are shared between the
 //! two, so that a push with one change does not validate and compare everything again.
 
+mod workloads;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use imbl::ordmap::DiffItem;
 use imbl::ordset::DiffItem as SetDiffItem;
 use imbl::{OrdMap, OrdSet};
+
+use workloads::JoinedWorkloads;
 
 use super::content::ContentUsers;
 use super::diagnostic::{CheckRule, Diagnostic};
@@ -92,6 +96,7 @@ pub struct Assembly {
     places: OrdSet<(ObjectKey, TreePath)>,
     /// A stand-in for the files that exceeded the limits of the source.
     refused: Option<LoadedFile>,
+    workloads: JoinedWorkloads,
     content_users: ContentUsers,
     desired: Desired,
 }
@@ -135,6 +140,7 @@ impl Assembly {
         for object in &changed {
             self.update_object(object);
         }
+        self.update_workloads(&mut changed);
         self.refused = refused;
         self.desired.unbuilt = self.files.values().filter(|it| it.marks_unbuilt).map(|it| it.path.clone()).collect();
         self.update_unreadable();
@@ -230,6 +236,8 @@ impl Assembly {
     fn update_diagnostics(&mut self) {
         let files = self.files.values().map(AsRef::as_ref).chain(&self.refused);
         let mut diagnostics: Vec<Diagnostic> = files.flat_map(|file| file.diagnostics.iter().cloned()).collect();
+        diagnostics.retain(|diagnostic| !self.workloads.allows(diagnostic));
+        diagnostics.extend(self.workloads.errors.iter().cloned());
         for key in &self.desired.invalid {
             match &self.find(key)[..] {
                 [(file, object)] if object.manifest.is_some() => {

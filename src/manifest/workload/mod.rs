@@ -1,0 +1,100 @@
+//! Gives an agent with a `workloadRef` its Deployment, and the objects that select or scale it.
+
+pub(super) mod rules;
+
+use serde_json::Value;
+
+use crate::api::names::CANARY;
+use crate::api::preset;
+use crate::api::version::annotate_pods;
+use crate::api::workload::{WORKLOAD, Workload};
+use crate::object::{Kind, Object, non_null};
+use crate::text::some_of;
+
+/// Why an agent cannot get its Deployment.
+pub(crate) struct WorkloadError {
+    /// The field of the agent.
+    pub(super) field: &'static str,
+    pub(crate) message: String,
+    pub(crate) hint: String,
+}
+
+fn error<T>(field: &'static str, message: String, hint: &str) -> Result<T, WorkloadError> {
+    Err(WorkloadError { field, message, hint: hint.to_owned() })
+}
+
+/// Whether the pods of a Deployment have all these labels.
+fn selects(labels: &Value, deployment: &Object) -> bool {
+    let of_pods = &deployment.spec()["template"]["metadata"]["labels"];
+    labels.as_object().is_some_and(|all| !all.is_empty() && all.iter().all(|(name, value)| of_pods[name] == *value))
+}
+
+/// The Services among `objects` that select the pods of a Deployment.
+pub(crate) fn services_of<'a>(deployment: &Object, objects: &[&'a Object]) -> Vec<&'a Object> {
+    let is_own = |it: &&Object| it.is_of(&Kind::SERVICE) && selects(&it.spec()["selector"], deployment);
+    objects.iter().copied().filter(is_own).collect()
+}
+
+/// The objects of `agent` among those `beside` it in its namespace. The Deployment is first, and
+/// the Service second.
+pub(crate) fn find_parts<'a>(agent: &Object, beside: &[&'a Object]) -> Result<Vec<&'a Object>, WorkloadError> {
+    let name = agent.name();
+    let Some(deployment) = beside.iter().copied().find(|it| it.is_of(&Kind::DEPLOYMENT) && it.name() == name) else {
+        let message = format!("no valid Deployment {name:?} found in namespace {:?}", agent.namespace());
+        return error("spec.workloadRef.name", message, "it must be in the same source and namespace as the agent");
+    };
+    let (services, named) = (services_of(deployment, beside), agent.text("/spec/workloadRef/service"));
+    let service = match (services.iter().find(|it| it.name() == named.unwrap_or(name)), named, &services[..]) {
+        (Some(service), ..) | (None, None, [service]) => *service,
+        (None, None, [_, _, ..]) => {
+            let message = format!("several Services select the pods: {}", some_of(services.iter().map(|it| it.name())));
+            return error("spec.workloadRef", message, "set `service` to the one that users call");
+        }
+        (None, ..) => {
+            let named = named.map(|named| format!(" {named:?}")).unwrap_or_default();
+            let message = format!("no valid Service{named} selects the pods of Deployment {name:?}");
+            return error("spec.workloadRef.service", message, "add the Service to the same source");
+        }
+    };
+    let (deployments, target) = (beside.iter().filter(|it| it.is_of(&Kind::DEPLOYMENT)), "/spec/scaleTargetRef");
+    if let Some(other) = deployments.clone().find(|it| it.name() != name && selects(&service.spec()["selector"], it)) {
+        let message = format!("Service {:?} also selects the pods of Deployment {:?}", service.name(), other.name());
+        return error("spec.workloadRef.service", message, "give each Deployment a label and a Service of its own");
+    }
+    if deployments.clone().any(|it| it.name() == format!("{name}-{CANARY}")) {
+        return error(
+            "spec.workloadRef.name",
+            format!("Deployment \"{name}-{CANARY}\" has the name of the candidate"),
+            "rename it",
+        );
+    }
+    let scales = |it: &&Object| it.at(target).is_some_and(|it| it["kind"] == "Deployment" && it["name"] == name);
+    // A budget that several Deployments share stays with the sync.
+    let protects = |it: &&Object| {
+        let labels = &it.spec()["selector"]["matchLabels"];
+        it.is_of(&Kind::POD_DISRUPTION_BUDGET)
+            && deployments.clone().all(|of| selects(labels, of) == (of.name() == name))
+    };
+    let (autoscaler, budgets) = (beside.iter().copied().find(scales), beside.iter().copied().filter(protects));
+    Ok([deployment, service].into_iter().chain(autoscaler).chain(budgets).collect())
+}
+
+/// `agent` with the objects that [`find_parts`] has found.
+pub(super) fn complete(agent: &Object, parts: &[&Object]) -> Result<Object, WorkloadError> {
+    let (service, mut completed) = (parts[1], agent.clone());
+    let wanted = non_null(agent.spec(), "/workloadRef/port");
+    let mut ports = service.spec()["ports"].as_array().into_iter().flatten();
+    let Some(port) = ports.find(|port| wanted.is_none_or(|wanted| port["port"] == *wanted || port["name"] == *wanted))
+    else {
+        let message = format!("Service {:?} has no such port", service.name());
+        return error("spec.workloadRef.port", message, "use the name or the number of one of its ports");
+    };
+    completed.set(&["spec", WORKLOAD], Workload::value(parts[0], &parts[1..], &port["port"]));
+    if Workload::in_spec(completed.spec()).and_then(Workload::target_port).is_none() {
+        let message = format!("no container has the port {} of Service {:?}", port["targetPort"], service.name());
+        return error("spec.workloadRef.port", message, "correct `targetPort` of the Service");
+    }
+    preset::resolve(&mut completed);
+    annotate_pods(&mut completed);
+    Ok(completed)
+}

@@ -1,0 +1,81 @@
+//! The checks of one document that belongs to a `workloadRef`, or may belong to one.
+
+use crate::api::names::MANAGED_BY_LABEL;
+use crate::api::workload::{WORKLOAD, account_of, has_workload_ref, rights_on_node};
+use crate::manifest::diagnostic::{CheckRule, Diagnostic};
+use crate::manifest::node::{Node, quote};
+use crate::manifest::rules::Rules;
+use crate::object::{Kind, Object, non_null};
+
+/// Checks which fields the spec of an agent needs, and which it must not have.
+pub(in crate::manifest) fn check_agent(agent: &Object, root: &Node) -> Vec<Diagnostic> {
+    let (Some(spec), mut found) = (agent.spec().as_object(), Vec::new()) else { return Vec::new() };
+    let invalid = |field: &str, message: &str| root.diagnostic(CheckRule::InvalidField, field, message);
+    if spec.contains_key(WORKLOAD) {
+        found.push(invalid("spec.workload", "only Serin sets this field").hint("remove it"));
+    }
+    if !has_workload_ref(agent) {
+        let missing = ["facades", "promptPackRef"].into_iter().filter(|field| !spec.contains_key(*field));
+        let error =
+            |field| root.diagnostic(CheckRule::MissingField, &format!("spec.{field}"), "this field is required");
+        found.extend(missing.map(error));
+        return found;
+    }
+    let others = spec.keys().filter(|field| !["workloadRef", WORKLOAD, "rollout"].contains(&field.as_str()));
+    let of_packs = ["rollout.candidate", "rollout.trigger"].into_iter();
+    let of_packs = of_packs.filter(|field| non_null(agent.spec(), &format!("/{}", field.replace('.', "/"))).is_some());
+    for field in others.map(String::as_str).chain(of_packs) {
+        let error = invalid(&format!("spec.{field}"), "not allowed with `workloadRef`");
+        found.push(error.hint("remove it, and edit the Deployment to change the pods"));
+    }
+    if let Some(name) = agent.text("/spec/workloadRef/name").filter(|name| *name != agent.name()) {
+        let error = invalid("spec.workloadRef.name", "the agent must have the name of its Deployment");
+        found.push(error.hint(format!("set `metadata.name` to {}", quote(name))));
+    }
+    found
+}
+
+/// The errors that an object has if an agent refers to it.
+pub(in crate::manifest) fn check_part(object: &Object, root: &Node, rules: &Rules) -> Vec<Diagnostic> {
+    let (spec, mut found) = (object.spec(), Vec::new());
+    let unsupported = |field: &str, message: &str| root.diagnostic(CheckRule::Unsupported, field, message);
+    let selector = if object.is_of(&Kind::SERVICE) { &spec["selector"] } else { &spec["selector"]["matchLabels"] };
+    if !selector[MANAGED_BY_LABEL.0].is_null() {
+        let message = format!("Serin sets the label {} of the pods, so a selector cannot use it", MANAGED_BY_LABEL.0);
+        found.push(unsupported("spec.selector", &message));
+    }
+    if non_null(spec, "/externalIPs/0").is_some() {
+        found.push(unsupported(
+            "spec.externalIPs",
+            "the Service of an agent must not take the traffic of other addresses",
+        ));
+    }
+    let version = Kind::HORIZONTAL_POD_AUTOSCALER.api_version();
+    if object.is_of(&Kind::HORIZONTAL_POD_AUTOSCALER) && object.text("/apiVersion") != Some(&version) {
+        found.push(unsupported("apiVersion", "unsupported version").hint(format!("use `apiVersion: {version}`")));
+    }
+    if !object.is_of(&Kind::DEPLOYMENT) {
+        return found;
+    }
+    for field in ["selector.matchLabels", "template.spec.containers.0.image"] {
+        if non_null(spec, &format!("/{}", field.replace('.', "/"))).is_none() {
+            let field = format!("spec.{}", field.replace(".0", "[0]"));
+            found.push(root.diagnostic(CheckRule::MissingField, &field, "this field is required"));
+        }
+    }
+    if spec["strategy"]["type"] == "Recreate" {
+        let error = unsupported("spec.strategy.type", "a rollout runs two versions at the same time");
+        found.push(error.hint("use `RollingUpdate`, if the agent allows that"));
+    }
+    for (path, why) in rights_on_node(&spec["template"]) {
+        found.push(root.diagnostic(CheckRule::InvalidField, &format!("spec.template.{path}"), why));
+    }
+    let is_allowed = |account: &&str| rules.service_accounts.iter().any(|allowed| allowed == account);
+    if let Some(account) = account_of(&spec["template"]).filter(|account| !is_allowed(account)) {
+        let message = format!("ServiceAccount {} is not allowed for this source", quote(account));
+        let error = root.diagnostic(CheckRule::NotGranted, "spec.template.spec.serviceAccountName", message);
+        let other = if account == "default" { ", or set `automountServiceAccountToken: false`" } else { "" };
+        found.push(error.hint(format!("add it to the setting `serviceAccounts` of the source{other}")));
+    }
+    found
+}
