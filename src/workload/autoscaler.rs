@@ -28,11 +28,16 @@ pub fn render_autoscaler(agent: &Object, autoscaling: &Autoscaling) -> Result<Ob
         AutoscalerKind::Hpa => (Kind::HORIZONTAL_POD_AUTOSCALER, horizontal_pod_autoscaler(agent, autoscaling)),
         AutoscalerKind::Keda => (Kind::SCALED_OBJECT, scaled_object(agent, autoscaling)),
     };
-    let target = Kind::AGENT_ROLLOUT;
-    spec["scaleTargetRef"] = json!({"apiVersion": target.api_version(), "kind": target.kind, "name": agent.name()});
+    spec["scaleTargetRef"] = scale_target(agent);
     let mut object = owned(agent, kind, agent.name().to_owned(), owned_labels(agent.name()))?;
     object.set(&["spec"], spec);
     Ok(object)
+}
+
+/// The `scaleTargetRef` of the autoscaler of an agent.
+pub(crate) fn scale_target(agent: &Object) -> Value {
+    let target = Kind::AGENT_ROLLOUT;
+    json!({"apiVersion": target.api_version(), "kind": target.kind, "name": agent.name()})
 }
 
 /// The label selector for the pods of both versions, as an autoscaler reads it.

@@ -4,7 +4,7 @@
 //! runtime images of Omnia. The same inputs must render the same objects: a Deployment with another
 //! pod template replaces its pods. So each change of the template needs an entry in
 //! `earlier_templates`. An agent that is one container of the user has its own contract, in
-//! `standalone`.
+//! `standalone`. One with a `workloadRef` gets its objects from git, in `of_deployment`.
 //!
 //! Intended differences from the Omnia operator:
 //! * The pods of the candidate get the tools of the candidate, from a ConfigMap of their own. All
@@ -38,6 +38,7 @@ mod eval_worker;
 mod facades;
 mod inputs;
 mod json;
+pub(crate) mod of_deployment;
 mod pod;
 mod render;
 mod service;
@@ -49,6 +50,7 @@ mod volumes;
 pub use crate::released::routing::keys;
 pub(crate) use access::bind_accounts;
 pub use access::{readable_secrets, render_access, render_signing_keys};
+pub(crate) use autoscaler::scale_target;
 pub use autoscaler::{pod_selector, render_autoscaler};
 pub use clients::{A2aAddress, A2aClient, a2a_clients, peer_url, peers};
 pub use container::{DEFAULT_FACADE_IMAGE, DEFAULT_FRAMEWORK, DEFAULT_RUNTIME_IMAGE};
@@ -64,7 +66,7 @@ pub use inputs::{
 };
 pub(crate) use render::version_keys;
 pub use render::{owned_by, render};
-pub(crate) use service::render_track_service;
+pub(crate) use service::{render_track_service, service_port};
 
 use candidate_config::render_candidate_config;
 use config_hash::config_hash;

@@ -2,10 +2,12 @@
 
 use serde_json::{Value, json};
 
+use super::of_deployment::render_inner_service;
 use super::pod::agent_labels;
 use super::render::owned;
 use super::{AgentSide, Facades, RenderError};
 use crate::api::names::{TRACK_LABEL, TRACK_SERVICE_LABEL};
+use crate::api::workload::Workload;
 use crate::object::{Kind, Object};
 
 /// The Service, which selects the pods of both sides. `waypoint` is the waypoint of the ambient
@@ -30,11 +32,16 @@ pub(super) fn render_service(agent: &Object, waypoint: Option<&str>) -> Result<O
 
 /// The Service `name`, which selects the pods of one side.
 pub(crate) fn render_track_service(agent: &Object, name: &str, side: AgentSide) -> Option<Object> {
-    let mut service = render_service(agent, None).ok()?;
+    let mut service = render_inner_service(agent).or_else(|| render_service(agent, None).ok())?;
     service.set(&["metadata", "name"], name);
     service.set(&["metadata", "labels", TRACK_SERVICE_LABEL.0], TRACK_SERVICE_LABEL.1);
     service.set(&["spec", "selector", TRACK_LABEL], side.label());
     Some(service)
+}
+
+/// The port of the Service that users call.
+pub(crate) fn service_port(agent: &Object) -> Option<u16> {
+    Workload::in_spec(agent.spec()).map_or_else(|| Some(Facades::of(agent)?.port()), Workload::port)
 }
 
 fn ports(facades: &Facades<'_>) -> Vec<Value> {

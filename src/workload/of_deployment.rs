@@ -1,0 +1,99 @@
+//! The objects of an agent with a `workloadRef`: those from git, with the labels of Serin.
+//!
+//! A selector cannot change, so the pods of the candidate have all labels of stable, and another
+//! track. The Service, the autoscaler and the disruption budget thus count the pods of both
+//! versions, as they do for any agent. `docs/guides/existing-deployment.md` is the contract.
+
+use serde_json::{Value, json};
+
+use super::render::owned_by;
+use super::{AgentSide, RenderError, WorkloadSettings};
+use crate::api::names::{
+    MANAGED_BY_LABEL, PORT_ANNOTATION, STANDALONE_LABEL, TRACK_LABEL, VERSION_ANNOTATION, WORKLOAD_LABEL,
+    candidate_deployment,
+};
+use crate::api::workload::{Workload, account_of, workload_objects};
+use crate::ids::Digest;
+use crate::object::{CONTROLLER_ANNOTATION, Kind, Object, ObjectKey};
+
+/// What the engine decides about the Deployment of one side.
+#[derive(Clone, Copy)]
+pub(crate) struct DeploymentInputs<'a> {
+    pub(crate) side: AgentSide,
+    pub(crate) version_digest: &'a Digest,
+    pub(crate) replicas: u32,
+    /// If set, they replace the values in git.
+    pub(crate) progress_deadline_seconds: Option<u32>,
+    pub(crate) min_ready_seconds: Option<u32>,
+}
+
+/// The objects of these kinds that an agent has from git, marked as its own.
+pub(crate) fn marked_objects(agent: &Object, kinds: &[Kind]) -> Vec<Object> {
+    let mark = |mut object: Object| {
+        object.set(&["metadata", "labels", WORKLOAD_LABEL], agent.name());
+        object.set(&["metadata", "labels", MANAGED_BY_LABEL.0], MANAGED_BY_LABEL.1);
+        object.set(&["metadata", "annotations", CONTROLLER_ANNOTATION], agent.text("/metadata/uid"));
+        object
+    };
+    workload_objects(agent).into_iter().filter(|object| kinds.contains(&object.kind())).map(mark).collect()
+}
+
+/// The Service of stable, and the Deployment of one side. `agent` has the version of that side in
+/// its spec.
+pub(crate) fn render_workload(
+    agent: &Object,
+    inputs: DeploymentInputs<'_>,
+    settings: &WorkloadSettings,
+) -> Result<Vec<Object>, RenderError> {
+    let mut deployment = marked_objects(agent, &[Kind::DEPLOYMENT]).pop().ok_or(RenderError::NotInCluster)?;
+    let account = account_of(&deployment.spec()["template"]);
+    if let Some(name) = account.filter(|name| !settings.service_accounts.contains(*name)) {
+        return Err(RenderError::ServiceAccountNotAllowed { name: name.to_owned() });
+    }
+    label_pods(agent, &mut deployment, inputs.side);
+    deployment.set(&["metadata", "annotations", VERSION_ANNOTATION], inputs.version_digest.as_str());
+    deployment.merge(&json!({"spec": {"replicas": inputs.replicas, "paused": null}}));
+    if inputs.side == AgentSide::Stable {
+        return Ok(marked_objects(agent, &[Kind::SERVICE]).into_iter().chain([deployment]).collect());
+    }
+    let key = ObjectKey::new(Kind::DEPLOYMENT, agent.namespace(), candidate_deployment(agent.name()));
+    let mut candidate = owned_by(agent, &key).ok_or(RenderError::NotInCluster)?;
+    candidate.set(&["metadata", "labels"], deployment.fields()["metadata"]["labels"].clone());
+    candidate.set(&["metadata", "annotations", VERSION_ANNOTATION], inputs.version_digest.as_str());
+    candidate.set(&["spec"], deployment.spec().clone());
+    candidate.set(&["spec", "selector", "matchLabels", TRACK_LABEL], inputs.side.label());
+    // Kubernetes requires a longer deadline than `minReadySeconds`.
+    let in_git = deployment.integer("/spec/minReadySeconds");
+    let min_ready = inputs.min_ready_seconds.map(i64::from).max(in_git);
+    let deadline =
+        inputs.progress_deadline_seconds.map(|it| i64::from(it).max(min_ready.unwrap_or(0).saturating_add(1)));
+    candidate.merge(&json!({"spec": {"minReadySeconds": min_ready, "progressDeadlineSeconds": deadline}}));
+    Ok(vec![candidate])
+}
+
+/// Adds what Serin needs to find the pods of a Deployment, and to call them.
+pub(crate) fn label_pods(agent: &Object, deployment: &mut Object, side: AgentSide) {
+    let labels = [(WORKLOAD_LABEL, agent.name()), (TRACK_LABEL, side.label()), MANAGED_BY_LABEL, STANDALONE_LABEL];
+    let port = Workload::in_spec(agent.spec()).and_then(Workload::target_port).map(|port| port.to_string());
+    let metadata = json!({"labels": Value::from_iter(labels), "annotations": {PORT_ANNOTATION: port}});
+    deployment.merge(&json!({"spec": {"template": {"metadata": metadata}}}));
+    deployment.set(&["metadata", "labels", STANDALONE_LABEL.0], STANDALONE_LABEL.1);
+}
+
+/// A Service of the agent with the selector and the ports of the one in git.
+pub(super) fn render_inner_service(agent: &Object) -> Option<Object> {
+    let written = marked_objects(agent, &[Kind::SERVICE]).pop()?;
+    let mut ports = written.spec()["ports"].as_array()?.clone();
+    ports.iter_mut().filter_map(Value::as_object_mut).for_each(|port| drop(port.remove("nodePort")));
+    let mut service = owned_by(agent, &written.key())?;
+    service.set(&["metadata", "labels", MANAGED_BY_LABEL.0], MANAGED_BY_LABEL.1);
+    service.set(&["spec"], json!({"type": "ClusterIP", "selector": written.spec()["selector"], "ports": ports}));
+    Some(service)
+}
+
+/// The label selector for the pods of both versions, as an autoscaler reads it.
+pub(crate) fn workload_selector(agent: &Object) -> Option<String> {
+    let deployment = Workload::in_spec(agent.spec())?.part(&Kind::DEPLOYMENT)?;
+    let labels = deployment["spec"]["selector"]["matchLabels"].as_object()?.iter();
+    Some(Vec::from_iter(labels.map(|(name, value)| format!("{name}={}", value.as_str().unwrap_or_default()))).join(","))
+}
