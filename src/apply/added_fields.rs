@@ -71,7 +71,9 @@ impl AddedField {
     fn is_refused(&self, why: &str) -> bool {
         // The message has the items of lists: `.spec.metrics[0].dryRun`.
         let without_items: String = why.split(['[', ']']).step_by(2).collect();
-        without_items.contains(&format!(".{}: field not declared in schema", self.path))
+        // Without a pack and a facade, no agent would be left.
+        !self.path.starts_with("spec.workload")
+            && without_items.contains(&format!(".{}: field not declared in schema", self.path))
             || self.path == STANDALONE && why.contains(STANDALONE_REFUSAL)
     }
 

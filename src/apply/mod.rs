@@ -14,6 +14,7 @@ mod protected_fields;
 mod difference;
 mod earlier_managers;
 mod edited_pods;
+pub(crate) mod hand_over;
 mod large_prune;
 mod managed_fields;
 mod ownership;

@@ -10,8 +10,8 @@ use imbl::OrdSet;
 use serde_json::json;
 
 use crate::api::names::{
-    APPLIED_ANNOTATION, ON_DELETE_ANNOTATION, ON_DELETE_RELEASE, SOURCE_LABEL, TAKEN_OVER_ANNOTATION,
-    TRACKING_ANNOTATION,
+    APPLIED_ANNOTATION, APPLIED_BY_ANNOTATION, ON_DELETE_ANNOTATION, ON_DELETE_RELEASE, SOURCE_LABEL,
+    TAKEN_OVER_ANNOTATION, TRACKING_ANNOTATION,
 };
 use crate::apply::added_fields::without_omitted_fields;
 use crate::apply::difference::{Difference, add_hash, difference};
@@ -22,7 +22,7 @@ use crate::apply::packs_in_use::PackEdit;
 use crate::apply::protected_fields::has_changed_values;
 use crate::ids::{SourceName, Uid};
 use crate::manifest::Desired;
-use crate::object::{Apply, Expect, FieldManager, Kind, MergePatch, Object, ObjectKey, Part};
+use crate::object::{Apply, CONTROLLER_ANNOTATION, Expect, FieldManager, Kind, MergePatch, Object, ObjectKey, Part};
 
 /// Whether a sync deletes objects that are gone from git.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -155,6 +155,11 @@ pub(crate) fn plan_sync<'a>(
     let mut plan = SyncPlan::default();
     for (key, object) in desired.iter().filter(|(key, _)| !invalid.contains(**key)) {
         let live = live.get(key).map(|live| live.as_ref());
+        // The agent applies the objects of its `workloadRef`, also while its manifest is invalid.
+        if object.annotation(APPLIED_BY_ANNOTATION).or_else(|| live?.annotation(CONTROLLER_ANNOTATION)).is_some() {
+            plan.unchanged += 1;
+            continue;
+        }
         if live.is_some_and(Object::is_terminating) {
             plan.terminating.push((*key).clone());
             continue;

@@ -1,0 +1,141 @@
+//! Decides whether an agent may take the objects of its `workloadRef` from whoever has them now.
+
+use std::sync::Arc;
+
+use serde_json::{Value, json};
+
+use crate::api::names::{HANDED_OVER_ANNOTATION, MANAGED_BY_LABEL, WORKLOAD_LABEL};
+use crate::api::workload::{has_workload_ref, workload_objects};
+use crate::apply::managed_fields::take_entries;
+use crate::apply::{SourceViews, tracked_by};
+use crate::ids::{SourceName, Uid};
+use crate::manifest::Desired;
+use crate::object::{CONTROLLER_ANNOTATION, FieldManager, Kind, Object};
+
+/// A tool that applies manifests, and would undo what Serin writes.
+struct OtherTool {
+    name: &'static str,
+    /// Where it marks its objects: the map in `metadata`, and the key.
+    marks: &'static [(&'static str, &'static str)],
+    /// Its field manager, if it can also work without a mark.
+    manager: Option<&'static str>,
+    /// How to stop it, so that its objects stay. `{}` is the value of the mark.
+    way_out: &'static str,
+}
+
+/// Flux installs charts with Helm, so it comes first.
+const OTHER_TOOLS: [OtherTool; 3] = [
+    OtherTool {
+        name: "Flux",
+        marks: &[("labels", "kustomize.toolkit.fluxcd.io/name"), ("labels", "helm.toolkit.fluxcd.io/name")],
+        manager: None,
+        way_out: "suspend the Kustomization or HelmRelease {} and then delete it",
+    },
+    OtherTool {
+        name: "Argo CD",
+        marks: &[("annotations", "argocd.argoproj.io/tracking-id"), ("labels", "argocd.argoproj.io/instance")],
+        manager: Some("argocd-controller"),
+        way_out: "delete its Application with `argocd app delete --cascade=false`",
+    },
+    OtherTool {
+        name: "Helm",
+        marks: &[("annotations", "meta.helm.sh/release-name")],
+        manager: None,
+        way_out: "remove the release, but not its objects, with `kubectl delete secret -l owner=helm,name={}`",
+    },
+];
+
+/// What the cluster has before the manifest of an agent is applied.
+pub(crate) struct LiveWorkload<'a> {
+    pub(crate) agent: Option<&'a Object>,
+    /// The objects with the names of those in the manifest, and all autoscalers beside them.
+    pub(crate) objects: &'a [Arc<Object>],
+}
+
+/// Why the `manifest` of an agent must not be applied, because of its `workloadRef`. It is from
+/// `source`, which has the manifests `desired`.
+pub(crate) fn why_not_handed_over(
+    manifest: &Object,
+    live: &LiveWorkload<'_>,
+    desired: &Desired,
+    (source, sources): (&SourceName, &SourceViews<'_>),
+) -> Option<String> {
+    if live.agent.is_some_and(|live| has_workload_ref(live) != has_workload_ref(manifest)) {
+        return Some(
+            "an agent cannot get or lose `workloadRef`, because selectors cannot change; remove the agent first"
+                .to_owned(),
+        );
+    }
+    let wanted = workload_objects(manifest);
+    let find = |live: &Object| wanted.iter().find(|it| it.is_named_by(&live.key()));
+    let mut dropped =
+        live.agent.map(workload_objects).into_iter().flatten().filter(|it| find(it).is_none()).map(|it| it.key());
+    if let Some(key) = dropped.find(|key| desired.invalid.contains(key) || !desired.allows_pruning()) {
+        return Some(format!(
+            "{key} would be deleted, but its manifest may only be invalid; correct the errors in git"
+        ));
+    }
+    live.objects.iter().find_map(|live| {
+        let (key, owner) = (live.key(), live.label(WORKLOAD_LABEL));
+        let Some(written) = find(live) else {
+            let target = &live.spec()["scaleTargetRef"];
+            let competes = target["kind"] == "Deployment" && target["name"] == manifest.name();
+            return competes.then(|| format!("{key} scales the Deployment too; add it to git, or delete it"));
+        };
+        if let Some(why) = why_applied_by_other(live, written) {
+            return Some(why);
+        }
+        if live.at("/metadata/ownerReferences/0").is_some() || owner.is_some_and(|owner| owner != manifest.name()) {
+            return Some(format!("{key} belongs to another agent or controller"));
+        }
+        match (owner, tracked_by(live)) {
+            (Some(_), _) => None,
+            (None, None) => sources.adoption_refusal(&key, source),
+            (None, tracked) => sources.refusal(&key, tracked, source),
+        }
+    })
+}
+
+/// Only the Deployment is asked, so that one command hands all objects over.
+fn why_applied_by_other(live: &Object, written: &Object) -> Option<String> {
+    if !live.is_of(&Kind::DEPLOYMENT) || live.annotation(HANDED_OVER_ANNOTATION).is_some() {
+        return None;
+    }
+    let managers = live.at("/metadata/managedFields").and_then(Value::as_array);
+    OTHER_TOOLS.iter().find_map(|OtherTool { name: tool, marks, manager, way_out }| {
+        let mark = |object: &'_ Object, (map, key): &(&str, &str)| object.fields()["metadata"][map][key].as_str().map(str::to_owned);
+        let marked = marks.iter().filter(|it| mark(written, it).is_none()).find_map(|it| mark(live, it));
+        let is_manager = managers.into_iter().flatten().any(|entry| manager.is_some_and(|it| entry["manager"] == it));
+        let way_out = way_out.replace("{}", &marked.or(is_manager.then(String::new))?);
+        Some(format!(
+            "{tool} applies {}; to hand it over, {way_out}, and run `kubectl annotate -n {} deployment {} {HANDED_OVER_ANNOTATION}=true`",
+            live.key(),
+            live.namespace(),
+            live.name(),
+        ))
+    })
+}
+
+/// The merge patch with which the agent `name` takes an object. The next apply then removes all
+/// that earlier tools have set and git does not have.
+pub(crate) fn take_over(live: &Object, name: &str, uid: &Uid) -> Value {
+    let is_taken = |entry: &Value| {
+        let is_own = entry["operation"] == "Apply" && entry["manager"] == FieldManager::Rollout.as_str();
+        !is_own && entry["fieldsV1"].get("f:spec").is_some()
+    };
+    let mut patch = take_entries(live, FieldManager::Rollout, is_taken).unwrap_or_else(|| json!({}));
+    let metadata = &mut patch["metadata"];
+    metadata["labels"] = json!({WORKLOAD_LABEL: name, MANAGED_BY_LABEL.0: MANAGED_BY_LABEL.1});
+    metadata["annotations"] = json!({CONTROLLER_ANNOTATION: uid.as_str(), HANDED_OVER_ANNOTATION: null});
+    for (map, key) in OTHER_TOOLS.iter().flat_map(|tool| tool.marks) {
+        metadata[map][key] = Value::Null;
+    }
+    patch
+}
+
+/// The merge patch that removes the marks of [`take_over`] from an object that git has as
+/// `written`.
+pub(crate) fn give_back(written: &Object) -> Value {
+    let labels = json!({WORKLOAD_LABEL: null, MANAGED_BY_LABEL.0: written.label(MANAGED_BY_LABEL.0)});
+    json!({"metadata": {"labels": labels, "annotations": {CONTROLLER_ANNOTATION: null}}})
+}
