@@ -5,6 +5,7 @@ use serde_json::Value;
 
 use crate::api::duration::{after, parse_duration};
 use crate::api::preset::{Preset, Safeguards};
+use crate::api::workload::service_key;
 use crate::api::{AgentRuntime, AutoscalerKind, Autoscaling, FieldError, Rollout, Step, Version, names};
 use crate::ids::{AgentKey, Uid, Weight};
 use crate::object::{Kind, Object, ObjectKey};
@@ -43,6 +44,8 @@ pub(crate) struct AgentContext<'a> {
     pub(crate) world: &'a World,
     pub(crate) now: Timestamp,
     pub(crate) key: AgentKey,
+    /// Its Service, by which routes know it.
+    pub(crate) service: AgentKey,
     pub(crate) uid: Uid,
     pub(crate) spec: AgentRuntime,
     pub(crate) safeguards: Safeguards,
@@ -106,6 +109,7 @@ impl<'a> AgentContext<'a> {
             route_record: RouteRecord::default(),
             state,
             key,
+            service: service_key(agent),
             uid,
             spec,
         })

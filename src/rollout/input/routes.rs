@@ -6,6 +6,7 @@ use serde_json::Value;
 
 use crate::api::names::{BESIDE_GATEWAY_ANNOTATION, TRACK_LABEL};
 use crate::api::split::AddedRules;
+use crate::api::workload::service_name;
 use crate::ids::Weight;
 use crate::object::{Kind, Object, ObjectKey};
 use crate::workload::AgentSide;
@@ -49,7 +50,7 @@ pub(crate) fn hides_candidate(agent: &Object, live: &[Arc<Object>]) -> bool {
 
 /// The Service of `agent`, if it selects only stable.
 pub(crate) fn narrowed_service<'a>(agent: &Object, live: &'a [Arc<Object>]) -> Option<&'a Arc<Object>> {
-    let key = ObjectKey::new(Kind::SERVICE, agent.namespace(), agent.name());
+    let key = ObjectKey::new(Kind::SERVICE, agent.namespace(), service_name(agent));
     let service = live.iter().find(|object| object.is_named_by(&key));
     let service = service.filter(|service| agent.uid().is_some_and(|uid| service.is_controlled_by(&uid)));
     service.filter(|it| it.spec()["selector"][TRACK_LABEL] == AgentSide::Stable.label())

@@ -17,6 +17,7 @@ use serde_json::{Value, json};
 use crate::api::gateway::{FIELD, SplitForm, TIMEOUT, added_rules, set_header};
 use crate::api::names::{self, TRACK_SERVICE_LABEL};
 use crate::api::split::{Split, VARIANT_HEADER};
+use crate::api::workload::{service_key, service_name};
 use crate::api::{AgentRuntime, GatewayRouting, GatewaySpec};
 use crate::ids::{AgentKey, Weight};
 use crate::object::{Kind, Object, ObjectKey};
@@ -28,7 +29,7 @@ use crate::rollout::routing::owned_fields::LiveSplit;
 use crate::rollout::routing::{RouteChanges, RoutedAgent, Router, RouterKind, RouterLookup, SeenRoutes};
 use crate::rollout::state::RolloutState;
 use crate::rollout::state::routing::Routing;
-use crate::workload::{AgentSide, Facades, WorkloadSettings, owned_by, render_track_service};
+use crate::workload::{AgentSide, WorkloadSettings, owned_by, render_track_service, service_port};
 
 const MODE: &str = "gateway";
 
@@ -77,7 +78,7 @@ fn problem(world: &World, spec: &AgentRuntime, routing: &GatewayRouting) -> Opti
         let why = "the CRDs of Gateway API are not installed, or Serin has no permission to read HTTPRoutes and EndpointSlices";
         return Some(why.to_owned());
     }
-    let (agent, headers) = (world.agent.agent_key(), &spec.rollout.as_ref()?.headers);
+    let (agent, headers) = (service_key(&world.agent), &spec.rollout.as_ref()?.headers);
     routing.http_route.as_ref()?;
     match find(&world.agent, routing, world.objects()) {
         Some(route) => routing.problem(&agent, route, headers, SplitForm::of_agent(&world.agent)),
@@ -116,7 +117,7 @@ impl Router for GatewayApi {
             let namespace = agent.namespace().to_owned();
             RouterLookup::Indexed { kind: Kind::ENDPOINT_SLICE, namespace, field: SERVICE_OF_SLICE, value }
         };
-        track_services(agent.name()).map(slices).into()
+        track_services(service_name(agent)).map(slices).into()
     }
 
     fn affected_agents(&self, changed: &ObjectKey, live: Option<&Object>) -> Vec<AgentKey> {
@@ -135,7 +136,7 @@ impl Router for GatewayApi {
     }
 
     fn read(&self, agent: RoutedAgent<'_>, objects: &[&Arc<Object>]) -> SeenRoutes {
-        let key = agent.object.agent_key();
+        let key = service_key(agent.object);
         let seen = in_use(agent.state, agent.spec).and_then(|routing| {
             let route = find(agent.object, &routing, objects.iter().copied())?;
             let (weight, is_accepted) = (routing.weight(&key, route)?, is_followed(&key, route));
@@ -158,7 +159,7 @@ impl Router for GatewayApi {
         let is_known = |(side, service): &(AgentSide, String)| {
             agent.deployment(*side).is_none_or(|deployment| deployment.available == 0) || has_endpoint(service)
         };
-        in_use(&agent.state, None).is_none() || track_services(&agent.key.name).iter().all(is_known)
+        in_use(&agent.state, None).is_none() || track_services(&agent.service.name).iter().all(is_known)
     }
 
     fn record(&self, agent: &AgentContext<'_>) -> Option<RouteRecord> {
@@ -183,7 +184,7 @@ impl Router for GatewayApi {
         let stage = if is_more && live.is_some() { Stage::GiveWeight } else { Stage::TakeWeight };
         let form = SplitForm::of_agent(&world.agent);
         let with_split = |mut route: Object| {
-            routing.into_iter().for_each(|routing| routing.set_split(&agent.key, &mut route, split, form));
+            routing.into_iter().for_each(|routing| routing.set_split(&agent.service, &mut route, split, form));
             (stage, route)
         };
         if routing.is_some_and(|routing| routing.http_route.is_none()) {
@@ -196,7 +197,7 @@ impl Router for GatewayApi {
         let is_unused = live.is_none()
             || agent.routes.is_none()
             || agent.effective_weight() == Some(Weight::ZERO) && agent.routes.is_some_and(|it| !it.added.has_preview);
-        for (side, name) in track_services(&agent.key.name) {
+        for (side, name) in track_services(&agent.service.name) {
             if in_use(state, None).is_some() {
                 changes.own.extend(render_track_service(&world.agent, &name, side).map(|it| (Stage::AddPods, it)));
             } else if is_unused {
@@ -211,7 +212,7 @@ impl Router for GatewayApi {
     }
 
     fn keep_owned_fields(&self, agent: RoutedAgent<'_>, manifest: &mut Object, live: &Object) {
-        let of = LiveSplit { agent: &agent.object.agent_key(), headers: agent.headers() };
+        let of = LiveSplit { agent: &service_key(agent.object), headers: agent.headers() };
         keep_owned_fields(of, in_use(agent.state, agent.spec).as_ref(), manifest, live);
     }
 
@@ -220,7 +221,7 @@ impl Router for GatewayApi {
         let released = routing.and_then(|routing| {
             let mut route = Object::clone(find(agent.object, &routing, world.objects())?);
             routing.set_split(
-                &agent.object.agent_key(),
+                &service_key(agent.object),
                 &mut route,
                 &Split::default(),
                 SplitForm::of_agent(agent.object),
@@ -255,7 +256,7 @@ fn why_not_followed(agent: &AgentContext<'_>, route: &Object, form: SplitForm) -
     if let Some(why) = &agent.route_record.refusal {
         return Some(format!("{why}{filters}"));
     }
-    let worst = objections(&agent.key, route).into_iter().max_by_key(|objection| objection.kind)?;
+    let worst = objections(&agent.service, route).into_iter().max_by_key(|objection| objection.kind)?;
     let is_own = route.is_controlled_by(&agent.uid);
     let hint = match worst.kind {
         ObjectionKind::Silent => "; check that the Gateway exists, and that its controller runs",
@@ -281,9 +282,9 @@ fn own_route(agent: &AgentContext<'_>, live: Option<&Arc<Object>>) -> Option<Obj
         parent["kind"] = parent["kind"].as_str().unwrap_or("Gateway").into();
         parent
     };
-    let port = Facades::of(&agent.world.agent)?.port();
+    let port = service_port(&agent.world.agent)?;
     let mut route = owned_by(&agent.world.agent, &key_of(&agent.key, &GatewayRouting::default()))?;
-    let mut backend = json!({"group": "", "kind": "Service", "name": agent.key.name, "port": port, "weight": 1});
+    let mut backend = json!({"group": "", "kind": "Service", "name": agent.service.name, "port": port, "weight": 1});
     if SplitForm::of_agent(&agent.world.agent).has_backend_filters {
         set_header(&mut backend, VARIANT_HEADER, Some(AgentSide::Stable.omnia_variant()));
     }

@@ -47,7 +47,7 @@ impl GatewayRecord {
             return record;
         };
         // A route that Serin creates follows from the spec, so only a user's route adds rules.
-        let rules = routing.http_route.as_ref().map(|_| routing.own_rules(&agent.key, route));
+        let rules = routing.http_route.as_ref().map(|_| routing.own_rules(&agent.service, route));
         let spec = &agent.world.agent;
         let headers =
             ["/spec/rollout/stickySession", "/spec/rollout/trafficRouting/previewHeader"].map(|it| spec.at(it));
@@ -56,7 +56,7 @@ impl GatewayRecord {
         record.refusal.take_if(|refusal| refusal.routing != routing);
 
         let (silent, said): (Vec<_>, Vec<_>) =
-            objections(&agent.key, route).into_iter().partition(|it| it.kind == ObjectionKind::Silent);
+            objections(&agent.service, route).into_iter().partition(|it| it.kind == ObjectionKind::Silent);
         let said: Vec<String> = said.into_iter().map(|objection| objection.text).collect();
         if live.weight > Some(Weight::ZERO) || live.added.has_preview {
             // Some gateways object to a Service without pods. The candidate then loses its weight.

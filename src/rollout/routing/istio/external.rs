@@ -7,6 +7,7 @@ use serde_json::Value;
 
 use crate::api::istio::{HOSTS, is_for_mesh, is_rule_of, not_the_service};
 use crate::api::names::{TRACK_LABEL, is_service_of, service_host};
+use crate::api::workload::service_key;
 use crate::api::{AgentRuntime, IstioRouting};
 use crate::object::{Kind, Object};
 use crate::rollout::input::world::World;
@@ -51,7 +52,7 @@ fn check_routes(world: &World, routing: &IstioRouting, virtual_service: &Arc<Obj
     for name in &routing.routes {
         let route = http.iter().find(|route| route["name"] == **name);
         let route = route.ok_or_else(|| format!("{} has no HTTP route {name:?}", virtual_service.key()))?;
-        if let Some(why) = routing.why_unmanaged(&world.agent.agent_key(), route) {
+        if let Some(why) = routing.why_unmanaged(&service_key(&world.agent), route) {
             return Err(format!("{} {why}", of(name)));
         }
     }
@@ -63,7 +64,7 @@ pub(crate) fn why_uncertain(world: &World, routing: &IstioRouting) -> Option<Str
     let is_named =
         |object: &&Arc<Object>| object.name() == routing.virtual_service && object.is_of(&Kind::VIRTUAL_SERVICE);
     let virtual_service = world.routers.user_objects.iter().find(is_named)?;
-    let (agent, key) = (world.agent.agent_key(), virtual_service.key());
+    let (agent, key) = (service_key(&world.agent), virtual_service.key());
     // Istio takes the first route that matches.
     let http = virtual_service.at("/spec/http")?.as_array()?;
     let mut earlier = http.iter().take_while(|route| routing.routes.iter().all(|name| route["name"] != **name));
@@ -84,9 +85,9 @@ pub(crate) fn why_uncertain(world: &World, routing: &IstioRouting) -> Option<Str
 
 /// Each subset must select the pods of one version.
 fn check_subsets(world: &World, routing: &IstioRouting, destination_rule: &Arc<Object>) -> Result<(), String> {
-    if !is_rule_of(&world.agent.agent_key(), destination_rule) {
+    if !is_rule_of(&service_key(&world.agent), destination_rule) {
         let host = destination_rule.text("/spec/host").unwrap_or_default();
-        let host = not_the_service(&world.agent.agent_key(), host);
+        let host = not_the_service(&service_key(&world.agent), host);
         return Err(format!("{} is for host {host}", destination_rule.key()));
     }
     let subsets = destination_rule.at("/spec/subsets").and_then(Value::as_array).map(Vec::as_slice).unwrap_or_default();

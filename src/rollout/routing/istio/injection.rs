@@ -31,13 +31,15 @@ pub(super) fn why_no_sidecar(world: &World, namespace: &Object) -> Option<String
 /// A label of the agent's pods.
 pub(super) fn pod_label<'a>(world: &'a World, name: &str) -> Option<&'a str> {
     let of_workspace = || world.settings.pod_defaults(&world.agent)?.pod_labels.get(name).map(String::as_str);
-    entry(world, "/spec/podOverrides/labels", name).or_else(of_workspace)
+    let of_template = || entry(world, "/spec/workload/template/metadata/labels", name);
+    entry(world, "/spec/podOverrides/labels", name).or_else(of_template).or_else(of_workspace)
 }
 
 fn pod_annotation<'a>(world: &'a World, name: &str) -> Option<&'a str> {
     let of_workspace = || world.settings.pod_defaults(&world.agent)?.pod_annotations.get(name).map(String::as_str);
     let extra = || entry(world, "/spec/extraPodAnnotations", name);
-    entry(world, "/spec/podOverrides/annotations", name).or_else(of_workspace).or_else(extra)
+    let of_template = || entry(world, "/spec/workload/template/metadata/annotations", name);
+    entry(world, "/spec/podOverrides/annotations", name).or_else(of_template).or_else(of_workspace).or_else(extra)
 }
 
 fn entry<'a>(world: &'a World, map: &str, name: &str) -> Option<&'a str> {

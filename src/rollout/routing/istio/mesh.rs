@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use crate::api::istio::{HOSTS, added_rules, not_the_service};
 use crate::api::names::{TRACK_LABEL, is_service_of, routes};
 use crate::api::split::{Split, VARIANT_HEADER};
+use crate::api::workload::{service_key, service_name};
 use crate::api::{AgentRuntime, IstioRouting, MeshRouting, TrafficMode};
 use crate::ids::Weight;
 use crate::object::{Kind, Object, ObjectKey};
@@ -17,7 +18,7 @@ use crate::rollout::input::world::World;
 use crate::rollout::routing::RouterLookup;
 use crate::rollout::routing::istio::{injection, is_installed, rivals};
 use crate::rollout::state::routing::Routing;
-use crate::workload::{AgentSide, Facades, MeshUse, WorkloadSettings, owned_by};
+use crate::workload::{AgentSide, MeshUse, WorkloadSettings, owned_by, service_port};
 
 pub(super) const MODE: &str = "mesh";
 
@@ -31,15 +32,16 @@ pub(crate) fn is_mesh(routing: &Routing) -> bool {
 pub(super) fn lookups(agent: &Object, settings: &WorkloadSettings) -> Vec<RouterLookup> {
     let routing = agent.at("/spec/rollout/trafficRouting").filter(|routing| !routing.is_null());
     let Some(routing) = routing.filter(|routing| routing["mode"] != "replicaWeighted") else { return Vec::new() };
-    let in_any_domain = format!("{}.{}.svc.", agent.name(), agent.namespace());
+    let in_any_domain = format!("{}.{}.svc.", service_name(agent), agent.namespace());
     let others = agent.texts("/spec/rollout/trafficRouting/mesh/hosts").filter(|host| host.contains('.'));
     let full_names = others.chain([in_any_domain.as_str()]).map(|host| ("", host));
-    let routes = full_names.chain([(agent.namespace(), agent.name())]).map(|(namespace, host)| RouterLookup::Indexed {
-        kind: Kind::VIRTUAL_SERVICE,
-        namespace: namespace.to_owned(),
-        field: HOSTS,
-        value: host.to_owned(),
-    });
+    let routes =
+        full_names.chain([(agent.namespace(), service_name(agent))]).map(|(namespace, host)| RouterLookup::Indexed {
+            kind: Kind::VIRTUAL_SERVICE,
+            namespace: namespace.to_owned(),
+            field: HOSTS,
+            value: host.to_owned(),
+        });
     let needs_labels = routing["mode"].as_str().is_none_or(|mode| mode == MODE) && settings.mesh == MeshUse::Detect;
     let namespace = needs_labels.then(|| RouterLookup::Object(ObjectKey::new(Kind::NAMESPACE, "", agent.namespace())));
     routes.chain(namespace).collect()
@@ -49,7 +51,7 @@ pub(super) fn lookups(agent: &Object, settings: &WorkloadSettings) -> Vec<Router
 pub(super) fn live_routes(agent: &Object, object: &Object) -> Option<LiveRoutes> {
     let is_own = object.name() == routes(agent.name()) && agent.uid().is_some_and(|uid| object.is_controlled_by(&uid));
     let weight = || Weight::new(object.spec()["http"].as_array()?.last()?["route"][1]["weight"].as_u64()?);
-    let routes = || LiveRoutes { added: added_rules(&agent.agent_key(), [object]), ..LiveRoutes::with(weight()) };
+    let routes = || LiveRoutes { added: added_rules(&service_key(agent), [object]), ..LiveRoutes::with(weight()) };
     (is_own && !object.is_terminating()).then(routes)
 }
 
@@ -69,7 +71,7 @@ pub(crate) fn why_not_used(world: &World, spec: &AgentRuntime) -> Option<String>
 
 /// Why some callers may not follow the routes of Serin.
 pub(crate) fn why_uncertain(world: &World, spec: &AgentRuntime) -> Option<String> {
-    let (agent, hosts) = (world.agent.agent_key(), hosts(world, spec));
+    let (agent, hosts) = (service_key(&world.agent), hosts(world, spec));
     if !hosts.iter().any(|host| is_service_of(&agent, host)) {
         return Some(format!("calls to the Service are not split; add {:?} to mesh.hosts", agent.name));
     }
@@ -87,13 +89,13 @@ fn why_taken(world: &World, spec: &AgentRuntime) -> Option<String> {
 /// The hosts of the VirtualService. Istio adds namespace and cluster domain to the short name.
 fn hosts<'a>(world: &'a World, spec: &'a AgentRuntime) -> Vec<&'a str> {
     let hosts: Vec<&str> = mesh_routing(spec).into_iter().flat_map(|mesh| &mesh.hosts).map(String::as_str).collect();
-    if hosts.is_empty() { vec![world.agent.name()] } else { hosts }
+    if hosts.is_empty() { vec![service_name(&world.agent)] } else { hosts }
 }
 
 /// Why the agent is not in a mesh that can split its traffic.
 fn why_outside(world: &World, spec: &AgentRuntime) -> Option<String> {
     // A VirtualService applies to the whole mesh, so it could take the traffic of other Services.
-    let agent = world.agent.agent_key();
+    let agent = service_key(&world.agent);
     if let Some(host) = hosts(world, spec).into_iter().find(|host| is_in_cluster(host) && !is_service_of(&agent, host))
     {
         return Some(format!("mesh.hosts has {}", not_the_service(&agent, host)));
@@ -132,7 +134,7 @@ fn is_in_cluster(host: &str) -> bool {
 /// Without a split, all pods get the same share.
 pub(crate) fn render(agent: &AgentContext<'_>, split: Option<&Split>) -> Option<[Object; 2]> {
     let world = agent.world;
-    let (name, host) = (routes(&agent.key.name), &agent.key.name);
+    let (name, host) = (routes(&agent.key.name), &agent.service.name);
     let key = |kind| ObjectKey::new(kind, &agent.key.namespace, &name);
     let default = MeshRouting::default();
     let MeshRouting { stable_subset, candidate_subset, .. } = mesh_routing(&agent.spec).unwrap_or(&default);
@@ -154,11 +156,12 @@ pub(crate) fn render(agent: &AgentContext<'_>, split: Option<&Split>) -> Option<
     };
     let hosts = hosts(world, &agent.spec);
     let mut http = vec![json!({"name": "rollout", "route": route})];
-    if let Some(facades) = Facades::of(&world.agent).filter(|_| !hosts.iter().all(|it| is_service_of(&agent.key, it))) {
+    if let Some(port) = service_port(&world.agent).filter(|_| !hosts.iter().all(|it| is_service_of(&agent.service, it)))
+    {
         // A host that Istio does not know is served on port 80, which the Service does not have.
         let mut route = route;
         for destination in route.as_array_mut().into_iter().flatten() {
-            destination["destination"]["port"] = json!({"number": facades.port()});
+            destination["destination"]["port"] = json!({"number": port});
         }
         http.insert(0, json!({"name": "rollout-port-80", "match": [{"port": 80}], "route": route}));
     }
@@ -171,7 +174,7 @@ pub(crate) fn render(agent: &AgentContext<'_>, split: Option<&Split>) -> Option<
     };
     let mut virtual_service = owned_by(&world.agent, &key(Kind::VIRTUAL_SERVICE))?;
     virtual_service.set(&["spec"], json!({"hosts": hosts, "http": http}));
-    split.into_iter().for_each(|split| routing.set_split(&agent.key, &mut virtual_service, split));
+    split.into_iter().for_each(|split| routing.set_split(&agent.service, &mut virtual_service, split));
     let spec = virtual_service.spec();
     let live = world.live_at(&key(Kind::VIRTUAL_SERVICE));
     let is_routed = |live: &Object| {

@@ -13,6 +13,7 @@ use jiff::{SignedDuration, Timestamp};
 use crate::api::duration::after;
 use crate::api::istio::{HOSTS, added_rules};
 use crate::api::split::Split;
+use crate::api::workload::service_key;
 use crate::api::{AgentRuntime, HeaderRouting, IstioRouting, Rollout, TrafficMode, names};
 use crate::ids::AgentKey;
 use crate::object::{Kind, Object, ObjectKey};
@@ -101,7 +102,7 @@ impl Router for Istio {
 
     /// The content leaves out the unrelated routes in a VirtualService of the user.
     fn read(&self, agent: RoutedAgent<'_>, objects: &[&Arc<Object>]) -> SeenRoutes {
-        let (key, routings) = (agent.object.agent_key(), external::in_use(agent.state, agent.spec));
+        let (key, routings) = (service_key(agent.object), external::in_use(agent.state, agent.spec));
         let all = || objects.iter().copied().filter(|object| object.is_of(&Kind::VIRTUAL_SERVICE));
         let routes = match routings.is_empty() {
             true => all().find_map(|object| mesh::live_routes(agent.object, object)),
@@ -137,7 +138,7 @@ impl Router for Istio {
     }
 
     fn keep_owned_fields(&self, agent: RoutedAgent<'_>, manifest: &mut Object, live: &Object) {
-        let of = LiveSplit { agent: &agent.object.agent_key(), headers: agent.headers() };
+        let of = LiveSplit { agent: &service_key(agent.object), headers: agent.headers() };
         let sticky_session = agent.state.load_balancer.as_ref().map(|it| (&*it.destination_rule, &*it.hash_on));
         keep_owned_fields(of, &external::in_use(agent.state, agent.spec), sticky_session, manifest, live);
     }

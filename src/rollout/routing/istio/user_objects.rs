@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 
 use crate::api::istio::{added_rules, is_rule_of, sticky_load_balancer};
 use crate::api::split::Split;
+use crate::api::workload::service_key;
 use crate::api::{AgentRuntime, IstioRouting};
 use crate::ids::{AgentKey, Weight};
 use crate::object::{Kind, Object};
@@ -65,7 +66,7 @@ pub(super) fn edited(agent: &AgentContext<'_>, state: &RolloutState, split: Opti
         split,
         load_balancer: state.load_balancer.as_ref().map(|replaced| (replaced, replaced.is_for(wanted))),
     };
-    let live = weight(&agent.key, &changes.routings, agent.world.routers.user_objects.iter());
+    let live = weight(&agent.service, &changes.routings, agent.world.routers.user_objects.iter());
     let stage = if split.map(|split| split.weight) > live { Stage::GiveWeight } else { Stage::TakeWeight };
     changes.objects(agent.world).map(|object| (stage, object)).collect()
 }
@@ -159,11 +160,11 @@ impl Changes<'_> {
         if object.is_of(&Kind::VIRTUAL_SERVICE) {
             let Some(split) = self.split else { return };
             for routing in &self.routings {
-                routing.set_split(&agent.agent_key(), object, split);
+                routing.set_split(&service_key(agent), object, split);
             }
         } else if let Some((replaced, is_needed)) = self.load_balancer
             && replaced.destination_rule == object.name()
-            && is_rule_of(&agent.agent_key(), object)
+            && is_rule_of(&service_key(agent), object)
         {
             let load_balancer =
                 if is_needed { sticky_load_balancer(&replaced.hash_on) } else { replaced.original.clone() };
@@ -182,7 +183,7 @@ fn load_balancer<'a>(world: &'a World, destination_rule: &str) -> Option<&'a Val
     let is_named = |object: &&Arc<Object>| {
         object.name() == destination_rule
             && object.is_of(&Kind::DESTINATION_RULE)
-            && is_rule_of(&world.agent.agent_key(), object)
+            && is_rule_of(&service_key(&world.agent), object)
     };
     let live = world.routers.user_objects.iter().find(is_named)?;
     Some(live.at("/spec/trafficPolicy/loadBalancer").unwrap_or(&Value::Null))
