@@ -9,6 +9,7 @@ use std::sync::Arc;
 use serde_json::Value;
 
 use crate::api::version::content::{ContentItem, VersionContent};
+use crate::api::workload::has_workload_ref;
 use crate::api::{DEFAULT_ROLE, PackTrack, PromptPackRef, ProviderRef, Reason, ToolRegistryRef, Version, prompt_pack};
 use crate::ids::Digest;
 use crate::object::{Kind, Object, ObjectKey};
@@ -25,9 +26,11 @@ pub(crate) struct AgentVersion {
     /// The first image or content of a candidate that differs from stable.
     pub(crate) difference: Option<String>,
     pub(crate) pack_ref: PromptPackRef,
-    /// The version as the pack writes it, or as pinned if there is no such pack.
+    /// The version as the pack writes it, or as pinned if there is no such pack. With a
+    /// `workloadRef`, the image.
     pub(crate) pack_version: Option<String>,
-    pub(crate) pack: Result<Arc<Object>, UnresolvedReference>,
+    /// `None` with a `workloadRef`.
+    pub(crate) pack: Result<Option<Arc<Object>>, UnresolvedReference>,
     pub(crate) providers: Result<Vec<NamedProvider>, UnresolvedReference>,
     pub(crate) registry_ref: Option<ToolRegistryRef>,
     /// `None` without a reference, or if the CRD is not installed.
@@ -75,11 +78,13 @@ impl AgentVersion {
     /// What the state records about this version as a candidate.
     pub(crate) fn to_candidate(&self) -> CandidateVersion {
         let PromptPackRef { name, version, track } = &self.pack_ref;
-        let label = version.as_deref().or(track.map(PackTrack::as_str)).unwrap_or(name);
+        let image = self.pack_version.as_deref().filter(|_| name.is_empty());
+        let label = image.or(version.as_deref()).or(track.map(PackTrack::as_str)).unwrap_or(name);
+        let difference = self.difference.as_ref().filter(|what| *what != label);
         CandidateVersion {
             digest: self.digest.clone(),
             title: self.title(),
-            version: self.difference.as_ref().map_or_else(|| label.to_owned(), |what| format!("{label} ({what})")),
+            version: difference.map_or_else(|| label.to_owned(), |what| format!("{label} ({what})")),
             pinned_version: version.clone(),
         }
     }
@@ -96,9 +101,12 @@ impl AgentVersion {
             item.map_or_else(|| name.to_owned(), |item| item.copy_key().name)
         };
         let found = pack.as_ref().ok().and_then(|pack| pack.text("/spec/version"));
-        let pack_version = found.or(pack_ref.version.as_deref()).map(str::to_owned);
+        let image = || written.clone().or_pods_in(world.agent.spec()).workload_image();
+        let has_pack = !has_workload_ref(&world.agent);
+        let pack_version = if has_pack { found.or(pack_ref.version.as_deref()).map(str::to_owned) } else { image() };
         let pack = match pack {
-            Ok(pack) => usable_pack(pack),
+            _ if !has_pack => Ok(None),
+            Ok(pack) => usable_pack(pack).map(Some),
             Err(error) => Err(UnresolvedReference { reason: error.reason(), message: error.to_string() }),
         };
         let providers = written.provider_refs().into_iter().map(|mut reference| {

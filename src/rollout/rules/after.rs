@@ -20,7 +20,11 @@ impl Release {
         let whole = version.written.clone().or_pods_in(agent.world.agent.spec());
         let images = whole.images().map(|image| image.rsplit('/').next().unwrap_or(image).to_owned());
         let files = version.written.pack_content().map(|content| content.digest.clone());
-        Self { pack: format!("{} {number}", version.pack_ref.name), images: images.collect(), files }
+        let pack = match version.pack {
+            Ok(None) => "the Deployment".to_owned(),
+            Ok(Some(_)) | Err(_) => format!("{} {number}", version.pack_ref.name),
+        };
+        Self { pack, images: images.collect(), files }
     }
 
     /// Whether the earlier stage has tried this release if it has run `other`. If one of them does

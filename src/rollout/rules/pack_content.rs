@@ -36,8 +36,10 @@ pub(crate) fn needed_pack_contents(agent: &Object, state: &RolloutState, packs: 
 /// then the runtime is newer than the rules, or the agent does not answer anyway.
 pub(crate) fn why_refused(agent: &AgentContext<'_>, pack: &Object) -> Option<String> {
     let check = PackCheck::of_agent(agent.edited_object())?;
-    let (key, stable) =
-        (PromptPack::content_of(pack)?, content(agent, &PromptPack::content_of(agent.stable.pack.as_ref().ok()?)?)?);
+    let (key, stable) = (
+        PromptPack::content_of(pack)?,
+        content(agent, &PromptPack::content_of(agent.stable.pack.as_ref().ok()?.as_ref()?)?)?,
+    );
     let why = match content(agent, &key) {
         Some(_) => why_invalid(agent, pack)?,
         // The ConfigMap can arrive after its PromptPack, and must not escape the check.

@@ -127,7 +127,7 @@ fn why_not_started(agent: &AgentContext<'_>, state: &RolloutState, candidate: &A
         return Some(WaitReason::EarlierCandidate);
     }
     // 9. The runtime can answer with the pack.
-    if let Some(why) = candidate.pack.as_ref().ok().and_then(|pack| pack_content::why_refused(agent, pack)) {
+    if let Some(why) = candidate.pack.iter().flatten().find_map(|pack| pack_content::why_refused(agent, pack)) {
         return Some(WaitReason::CannotStart(why));
     }
     // 10. The earlier stage has run it.

@@ -99,7 +99,7 @@ pub(super) fn conditions(
     conditions.extend(synced(agent.world).or_else(|| not_promoted(agent, next)));
     let degraded = why_degraded(agent, problems);
     conditions.extend(degraded.map(|why| Condition::is_false(ConditionType::TrafficRouting, Reason::Degraded, why)));
-    conditions.push(match &stable.pack {
+    conditions.extend(stable.pack.as_ref().map(Option::as_ref).transpose().map(|pack| match pack {
         Ok(pack) => match next.state.active.is_none().then(|| pack_content::why_invalid(agent, pack)).flatten() {
             // The runtime may be newer than the rules for packs.
             Some(why) => Condition {
@@ -112,7 +112,7 @@ pub(super) fn conditions(
             }
         },
         Err(reference) => unresolved(ConditionType::PromptPackReady, reference),
-    });
+    }));
     let versions = || [Some(stable), agent.candidate.as_ref()].into_iter().flatten();
     let is_provider_unchecked =
         |version: &AgentVersion| version.providers.iter().flatten().any(|(_, provider)| provider.is_none());

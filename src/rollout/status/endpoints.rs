@@ -4,6 +4,7 @@
 use serde_json::{Map, Value, json};
 
 use crate::api::names::service_host;
+use crate::api::workload::{Workload, service_name};
 use crate::object::Kind;
 use crate::rollout::input::context::AgentContext;
 use crate::workload::{A2aAddress, A2aClient, Facades, ManagementPorts, a2a_clients, peer_url};
@@ -17,12 +18,15 @@ const AGENT_CARD: &str = "/.well-known/agent.json";
 /// Renders the [`FIELDS`] of an agent that has a Service.
 pub(crate) fn render(agent: &AgentContext<'_>) -> Map<String, Value> {
     let mut fields = Map::new();
-    let service = agent.world.live(&Kind::SERVICE, &agent.key.name).filter(|s| s.is_controlled_by(&agent.uid));
-    let (Some(service), Some(facades)) = (service, Facades::of(&agent.world.agent)) else { return fields };
-    let host = service_host(&agent.key);
-    if let Some(port) = service.integer("/spec/ports/0/port") {
+    let (live, name) = (&agent.world.agent, service_name(&agent.world.agent));
+    let service = agent.world.live(&Kind::SERVICE, name).filter(|s| s.is_controlled_by(&agent.uid));
+    let Some(service) = service else { return fields };
+    let host = service_host(&service.agent_key());
+    let of_workload = Workload::in_spec(live.spec()).and_then(Workload::port).map(i64::from);
+    if let Some(port) = of_workload.or(service.integer("/spec/ports/0/port")) {
         fields.insert("serviceEndpoint".into(), format!("{host}:{port}").into());
     }
+    let Some(facades) = Facades::of(live) else { return fields };
     let ManagementPorts { facade, a2a, mcp } = facades.management_ports();
     let management: Map<String, Value> = [("ws", facade), ("a2a", a2a), ("mcp", mcp)]
         .into_iter()

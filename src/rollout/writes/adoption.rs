@@ -1,11 +1,16 @@
 //! Objects of an agent that have lost their owner, for example in a restore from a backup: uids do
-//! not survive it. Serin makes the agent their owner again, so that their pods keep running.
+//! not survive it. Serin makes the agent their owner again, so that their pods keep running. It
+//! also takes over the objects of a `workloadRef`.
+
+use std::sync::Arc;
 
 use serde_json::{Value, json};
 
-use crate::api::names::{AGENT_LABEL, APPLIED_ANNOTATION, MANAGED_BY_LABEL};
+use crate::api::names::{AGENT_LABEL, APPLIED_ANNOTATION, MANAGED_BY_LABEL, WORKLOAD_LABEL};
+use crate::api::workload::{has_workload_ref, workload_objects};
+use crate::apply::hand_over::take_over;
 use crate::apply::{take_ownership, tracked_by};
-use crate::object::{FieldManager, Kind, MergePatch, Object, Part};
+use crate::object::{CONTROLLER_ANNOTATION, FieldManager, Kind, MergePatch, Object, Part};
 use crate::rollout::input::world::World;
 use crate::rollout::plan::{Plan, Stage, Write};
 use crate::workload::owned_by;
@@ -14,15 +19,24 @@ use crate::workload::owned_by;
 /// refuses them.
 pub(crate) fn plan(world: &World) -> Option<Plan> {
     let mut plan = Plan::default();
-    for orphan in world.live.iter().filter(|object| is_orphan_of(&world.agent, object)) {
-        if world.server.refused_applies.get(&orphan.key()).is_some_and(|refused| !refused.is_due) {
+    let (agent, uid) = (&world.agent, world.agent.uid()?);
+    // A manifest is applied only if its objects are handed over.
+    let from_git = if world.origin.synced().is_some() { workload_objects(agent) } else { Vec::new() };
+    let is_due = |live: &&Arc<Object>| world.server.refused_applies.get(&live.key()).is_none_or(|it| it.is_due);
+    for live in world.live.iter().filter(is_due) {
+        let patch = if from_git.iter().any(|it| it.is_named_by(&live.key())) && !live.is_controlled_by(&uid) {
+            take_over(live, agent.name(), &uid)
+        } else if is_orphan_of(agent, live) {
+            // After a restore, the backup tool owns all fields, so Serin could never remove a
+            // field.
+            let mut patch = take_ownership(live, FieldManager::Rollout).unwrap_or_else(|| json!({}));
+            let owned = owned_by(agent, &live.key())?;
+            patch["metadata"]["ownerReferences"] = owned.at("/metadata/ownerReferences")?.clone();
+            patch
+        } else {
             continue;
-        }
-        // After a restore, the backup tool owns all fields, so Serin could never remove a field.
-        let mut patch = take_ownership(orphan, FieldManager::Rollout).unwrap_or_else(|| json!({}));
-        let owned = owned_by(&world.agent, &orphan.key())?;
-        patch["metadata"]["ownerReferences"] = owned.at("/metadata/ownerReferences")?.clone();
-        plan.add(Stage::AddPods, Write::Patch(Box::new(MergePatch::of(orphan, Part::Main, patch)?)));
+        };
+        plan.add(Stage::AddPods, Write::Patch(Box::new(MergePatch::of(live, Part::Main, patch)?)));
     }
     (!plan.is_empty()).then_some(plan)
 }
@@ -34,7 +48,11 @@ fn is_orphan_of(agent: &Object, object: &Object) -> bool {
     if has_owner || object.is_terminating() || [Kind::AGENT_RUNTIME, Kind::AGENT_ROLLOUT].contains(&object.kind()) {
         return false;
     }
-    let is_ours = match object.label(AGENT_LABEL) {
+    // The objects of a `workloadRef` outlive their agent, so they never get an owner.
+    if object.annotation(CONTROLLER_ANNOTATION).is_some() || has_workload_ref(agent) && object.name() == agent.name() {
+        return false;
+    }
+    let is_ours = match object.label(WORKLOAD_LABEL).or(object.label(AGENT_LABEL)) {
         Some(name) => name == agent.name() && object.label(MANAGED_BY_LABEL.0) == Some(MANAGED_BY_LABEL.1),
         // Routes have no labels.
         None => object.annotation(APPLIED_ANNOTATION).is_some(),

@@ -20,12 +20,14 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use crate::api::duration::after;
+use crate::api::workload::has_workload_ref;
 use crate::api::{AutoscalerKind, ConditionType, Reason};
 use crate::object::{Kind, MergePatch, Object, Part};
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::rules::pods::missing::PATIENCE;
 use crate::text::{has_same_words, one_line};
-use crate::workload::{pod_selector, render_autoscaler, render_disruption_budget};
+use crate::workload::of_deployment::{marked_objects, workload_selector};
+use crate::workload::{pod_selector, render_autoscaler, render_disruption_budget, scale_target};
 
 /// The patch that sets `spec.replicas` of the AgentRollout `live` for an autoscaler, or removes the
 /// field when autoscaling ends. `None`: nothing has changed.
@@ -41,7 +43,8 @@ pub(crate) fn prepare_scale(agent: &AgentContext<'_>, live: &Object) -> Option<M
 pub(crate) fn add_scale_status(agent: &AgentContext<'_>, status: &mut Value) {
     status["replicas"] = agent.total_replicas().into();
     if agent.spec.autoscaling.is_some() {
-        status["selector"] = pod_selector(&agent.key.name).into();
+        status["selector"] =
+            workload_selector(&agent.world.agent).unwrap_or_else(|| pod_selector(&agent.key.name)).into();
     }
 }
 
@@ -58,6 +61,9 @@ pub(crate) struct ScalingObjects<'a> {
 /// Decides which of these objects the agent needs.
 pub(crate) fn objects<'a>(agent: &AgentContext<'a>) -> ScalingObjects<'a> {
     let (live, autoscaling) = (&agent.world.agent, agent.spec.autoscaling.as_ref());
+    if has_workload_ref(live) {
+        return objects_from_git(agent);
+    }
     let autoscaler = autoscaling.and_then(|autoscaling| render_autoscaler(live, autoscaling).ok());
     let budget = if agent.total_replicas() > 1 { render_disruption_budget(live).ok() } else { None };
     let mut needed: Vec<Object> = autoscaler.into_iter().chain(budget).collect();
@@ -83,6 +89,18 @@ pub(crate) fn objects<'a>(agent: &AgentContext<'a>) -> ScalingObjects<'a> {
     ScalingObjects { needed, unneeded, problem }
 }
 
+/// The same for a `workloadRef`. Its autoscaler scales the AgentRollout too.
+fn objects_from_git<'a>(agent: &AgentContext<'a>) -> ScalingObjects<'a> {
+    let (live, kinds) = (&agent.world.agent, [Kind::HORIZONTAL_POD_AUTOSCALER, Kind::POD_DISRUPTION_BUDGET]);
+    let mut needed = if agent.is_in_git() { marked_objects(live, &kinds) } else { Vec::new() };
+    for autoscaler in needed.iter_mut().filter(|it| it.is_of(&kinds[0])) {
+        autoscaler.set(&["spec", "scaleTargetRef"], scale_target(live));
+    }
+    let own = agent.world.live.iter().filter(|it| kinds.contains(&it.kind()) && it.is_controlled_by(&agent.uid));
+    let unneeded = own.filter(|it| agent.is_synced() && needed.iter().all(|needed| !needed.is_named_by(&it.key())));
+    ScalingObjects { unneeded: unneeded.collect(), needed, problem: None }
+}
+
 /// Why the autoscaler does not work, in its own words. If that is too new to report, the error says
 /// when to look again.
 pub(crate) fn failure(agent: &AgentContext<'_>) -> Option<Result<String, Timestamp>> {
@@ -90,7 +108,7 @@ pub(crate) fn failure(agent: &AgentContext<'_>) -> Option<Result<String, Timesta
         AutoscalerKind::Hpa => (Kind::HORIZONTAL_POD_AUTOSCALER, ["AbleToScale", "ScalingActive"].as_slice()),
         AutoscalerKind::Keda => (Kind::SCALED_OBJECT, ["Ready"].as_slice()),
     };
-    let live = agent.world.live(&kind, &agent.key.name).filter(|live| live.is_controlled_by(&agent.uid))?;
+    let live = agent.world.live.iter().find(|live| live.is_of(&kind) && live.is_controlled_by(&agent.uid))?;
     let failed = conditions.iter().filter_map(|kind| live.condition(kind)).find(|it| it["status"] == "False")?;
     let text = |field: &str| failed[field].as_str();
     let due = text("lastTransitionTime").and_then(|since| since.parse().ok()).map(|since| after(since, PATIENCE));

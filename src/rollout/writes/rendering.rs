@@ -14,7 +14,8 @@ use crate::rollout::input::context::{AgentContext, name_taken};
 use crate::rollout::input::git::{AgentOrigin, ManifestStatus};
 use crate::rollout::input::version::{AgentVersion, UnresolvedReference};
 use crate::rollout::routing::istio::mesh::{is_mesh, mesh_routing};
-use crate::workload::{self, AgentSide, Inputs, ResolvedProvider};
+use crate::workload::of_deployment::{DeploymentInputs, render_workload};
+use crate::workload::{self, AgentSide, Inputs, RenderError, ResolvedProvider};
 
 /// How long a pod of a candidate is ready before routes may send traffic to it. Proxies can learn
 /// of a new weight before they learn of a new pod.
@@ -36,6 +37,12 @@ impl From<&UnresolvedReference> for RenderingProblem {
     }
 }
 
+impl From<RenderError> for RenderingProblem {
+    fn from(error: RenderError) -> Self {
+        Self { condition: error.condition(), reason: error.reason(), message: error.to_string() }
+    }
+}
+
 /// Renders the objects of `version` with this number of pods, in the order in which to apply them.
 pub(crate) fn render(
     agent: &AgentContext<'_>,
@@ -44,8 +51,27 @@ pub(crate) fn render(
     replicas: u32,
 ) -> Result<Vec<Object>, RenderingProblem> {
     check_omitted_fields(agent)?;
+    // The API allows an `int32`.
+    let deadline =
+        i32::try_from(agent.progress_deadline().as_secs()).ok().and_then(|seconds| u32::try_from(seconds).ok());
+    let has_routes = agent.routing.as_ref().is_ok_and(|mode| mode.has_routes());
+    let min_ready = (has_routes && side == AgentSide::Candidate).then_some(SECONDS_BEFORE_TRAFFIC);
+    // Kubernetes requires a longer deadline than `minReadySeconds`.
+    let deadline = deadline.filter(|seconds| *seconds > 0 && side == AgentSide::Candidate);
+    let deadline = deadline.map(|seconds| seconds.max(min_ready.unwrap_or(0) + 1));
+    let with_version = with_copies(with_version(agent, version), version);
+    let Some(pack) = version.pack.as_ref()? else {
+        check_origin(agent)?;
+        let inputs = DeploymentInputs {
+            side,
+            version_digest: &version.digest,
+            replicas,
+            progress_deadline_seconds: deadline,
+            min_ready_seconds: min_ready,
+        };
+        return Ok(render_workload(&with_version, inputs, &agent.world.settings)?);
+    };
     check_access(agent)?;
-    let pack = version.pack.as_ref()?;
     let credential =
         |provider| workload::secret_in_use(provider).and_then(|secret| agent.world.references.credentials.get(&secret));
     let providers: Vec<ResolvedProvider<'_>> = version
@@ -59,13 +85,8 @@ pub(crate) fn render(
         })
         .collect();
     let url = |peer| workload::peer_url(agent.world.peer(&peer)?).map(|url| (peer, url));
-    // The API allows an `int32`.
-    let deadline =
-        i32::try_from(agent.progress_deadline().as_secs()).ok().and_then(|seconds| u32::try_from(seconds).ok());
-    let has_routes = agent.routing.as_ref().is_ok_and(|mode| mode.has_routes());
-    let min_ready = (has_routes && side == AgentSide::Candidate).then_some(SECONDS_BEFORE_TRAFFIC);
-    let objects = workload::render(&Inputs {
-        agent: &with_copies(with_version(agent, version), version),
+    let mut objects = workload::render(&Inputs {
+        agent: &with_version,
         side,
         references: AgentSide::Stable,
         pack,
@@ -75,19 +96,11 @@ pub(crate) fn render(
         tool_registry: version.registry.as_ref().ok().and_then(Option::as_deref),
         version_digest: &version.digest,
         replicas,
-        // Kubernetes requires a longer deadline than `minReadySeconds`.
-        progress_deadline_seconds: deadline
-            .filter(|seconds| *seconds > 0 && side == AgentSide::Candidate)
-            .map(|seconds| seconds.max(min_ready.unwrap_or(0) + 1)),
+        progress_deadline_seconds: deadline,
         min_ready_seconds: min_ready,
         waypoint: waypoint(agent),
         a2a_peers: &workload::peers(&agent.world.agent).filter_map(url).collect(),
         settings: &agent.world.settings,
-    });
-    let mut objects = objects.map_err(|error| RenderingProblem {
-        condition: error.condition(),
-        reason: error.reason(),
-        message: error.to_string(),
     })?;
     if let Some(binding) = objects.iter_mut().find(|object| object.is_of(&Kind::ROLE_BINDING)) {
         workload::bind_accounts(binding, &agent.world.agent, other_accounts(agent), &agent.world.settings);
@@ -153,6 +166,15 @@ fn check_omitted_fields(agent: &AgentContext<'_>) -> Result<(), RenderingProblem
         message: format!(
             "the installed CRD has no {field}, so the agent needs a valid manifest in git; the pods are left unchanged"
         ),
+    })
+}
+
+/// Fails for an agent with a `workloadRef` that is not in git.
+fn check_origin(agent: &AgentContext<'_>) -> Result<(), RenderingProblem> {
+    agent.is_in_git().then_some(()).ok_or_else(|| RenderingProblem {
+        condition: ConditionType::DeploymentReady,
+        reason: Reason::DeploymentFailed,
+        message: "an agent with `workloadRef` must be in git, beside its Deployment".to_owned(),
     })
 }
 

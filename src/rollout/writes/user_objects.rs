@@ -7,11 +7,13 @@ use serde_json::json;
 
 use crate::api::AgentRuntime;
 use crate::api::names::ROUTING_FINALIZER;
+use crate::api::workload::has_workload_ref;
 use crate::object::{MergePatch, Object, Part, merge_patch_between};
 use crate::rollout::input::world::World;
 use crate::rollout::plan::{Plan, Stage, Write};
 use crate::rollout::routing::{ROUTERS, RoutedAgent};
 use crate::rollout::state::RolloutState;
+use crate::rollout::writes::release;
 
 /// Plans the writes of the `edited` objects for the next `state`. Returns why a write is refused.
 pub(crate) fn plan(
@@ -20,11 +22,12 @@ pub(crate) fn plan(
     edited: Vec<(Stage, Object)>,
     plan: &mut Plan,
 ) -> Option<String> {
-    plan_finalizer(&world.agent, ROUTERS.iter().any(|router| router.edits_user_objects(state)), plan);
+    let edits_routes = ROUTERS.iter().any(|router| router.edits_user_objects(state));
+    plan_finalizer(&world.agent, edits_routes || has_workload_ref(&world.agent), plan);
     plan_patches(world, edited, plan)
 }
 
-/// Plans the last writes for an agent that is being deleted. Returns why a write is refused.
+/// Plans the last writes for an agent that is being deleted. Returns what holds the deletion.
 pub(crate) fn plan_deletion(world: &World, plan: &mut Plan) -> Option<String> {
     if !has_finalizer(&world.agent) {
         return None;
@@ -33,10 +36,14 @@ pub(crate) fn plan_deletion(world: &World, plan: &mut Plan) -> Option<String> {
     let agent = RoutedAgent { object: &world.agent, state: &state, spec: spec.as_ref() };
     let released = ROUTERS.iter().flat_map(|router| router.release(world, agent));
     let refused = plan_patches(world, released.map(|object| (Stage::TakeWeight, object)).collect(), plan);
-    if refused.is_none() && plan.is_empty() {
+    if refused.is_some() || !plan.is_empty() {
+        return refused;
+    }
+    let waits_for = release::plan(world, plan);
+    if waits_for.is_none() {
         plan_finalizer(&world.agent, false, plan);
     }
-    refused
+    waits_for
 }
 
 fn plan_patches(world: &World, edited: Vec<(Stage, Object)>, plan: &mut Plan) -> Option<String> {

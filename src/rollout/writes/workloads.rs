@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Map, Value, json};
 
+use crate::api::workload::has_workload_ref;
 use crate::api::{ConditionType, Reason, names};
 use crate::apply::{Difference, add_hash, difference, owned_fields};
 use crate::ids::Uid;
@@ -146,11 +147,13 @@ impl Workloads<'_> {
             Ok(mut objects) => {
                 if rollout.is_some_and(|rollout| routes::replaces_in_place(self.agent, rollout)) {
                     let deployments = objects.iter_mut().filter(|object| object.is_of(&Kind::DEPLOYMENT));
-                    deployments.for_each(|it| it.set(&["spec", "strategy", "rollingUpdate", "maxSurge"], 0));
+                    deployments.for_each(without_surge);
                 }
                 let services = objects.iter_mut().filter(|it| it.is_of(&Kind::SERVICE));
                 let hides = isolation::must_hide(self.agent, rollout);
-                if bypasses_service(&self.agent.world.agent, state) {
+                // The pods of a Deployment that Serin has just taken over have no track yet.
+                let have_track = state.stable.is_some() || !has_workload_ref(&self.agent.world.agent);
+                if have_track && bypasses_service(&self.agent.world.agent, state) {
                     services.for_each(isolation::hide_candidate_beside_gateway);
                 } else if hides {
                     services.for_each(isolation::hide_candidate);
@@ -375,6 +378,15 @@ impl Workloads<'_> {
 
     fn apply(&mut self, stage: Stage, object: Object, live: Option<&Object>, can_wait: bool) {
         self.plan.push(PlannedWrite { stage, write: apply(object, live, Part::Main), can_wait });
+    }
+}
+
+/// Lets a Deployment remove an old pod before it adds a new one.
+fn without_surge(deployment: &mut Object) {
+    deployment.set(&["spec", "strategy", "rollingUpdate", "maxSurge"], 0);
+    // Kubernetes refuses 0 for both.
+    if deployment.at("/spec/strategy/rollingUpdate/maxUnavailable").is_some_and(|it| it == 0 || it == "0%") {
+        deployment.set(&["spec", "strategy", "rollingUpdate", "maxUnavailable"], 1);
     }
 }
 
