@@ -89,9 +89,9 @@ pub fn title(agent: &Object) -> Option<String> {
     Some(stable.on_trial_in(agent)?.title(&stable, agent.namespace()))
 }
 
-/// Pack and version in the spec of `agent`.
+/// Pack and version in the spec of `agent`, or the image of its Deployment.
 pub fn pack(agent: &Object) -> String {
-    AgentRuntime::read(agent).map(|spec| spec.prompt_pack_ref.to_string()).unwrap_or_default()
+    AgentRuntime::read(agent).map(|_| Version::whole_of(agent.spec()).name()).unwrap_or_default()
 }
 
 /// Moves the values of the candidate to the spec. `None`: there is no candidate.

@@ -49,10 +49,8 @@ impl NeededObject {
         let named = |agent| read_by_pods(agent, namespace).map(|reference| reference.key).collect::<BTreeSet<_>>();
         let reference = Version::references_of(after.spec()).pack_ref();
         let objects = &named(after) - &named(&failed);
-        [Self::Pack { namespace: namespace.to_owned(), reference }]
-            .into_iter()
-            .chain(objects.into_iter().map(Self::Object))
-            .collect()
+        let pack = (!reference.name.is_empty()).then(|| Self::Pack { namespace: namespace.to_owned(), reference });
+        pack.into_iter().chain(objects.into_iter().map(Self::Object)).collect()
     }
 
     /// What is `needed` if a rollback also has these edits of content. An edit brings its own

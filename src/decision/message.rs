@@ -1,6 +1,7 @@
 //! The commit message of a decision, with trailers for tools.
 
 use crate::api::PromptPackRef;
+use crate::api::Version;
 use crate::git::CommitMessage;
 use crate::ids::{AgentKey, ClusterName};
 
@@ -12,6 +13,7 @@ pub fn commit_message(decision: &Decision, cluster: &ClusterName) -> String {
     let Decision { agent, rollout, outcome, title, step_log, metrics, .. } = decision;
     let kind = outcome.kind();
     let stable = PromptPackRef::read(&decision.baseline["promptPackRef"]).map(|stable| stable.to_string());
+    let stable = stable.or_else(|| Some(format!("image {}", Version::read(&decision.baseline).workload_image()?)));
     let subject = kind.subject(agent, title);
     let mut message = match &stable {
         Some(stable) if *outcome == Outcome::Promoted => {

@@ -8,8 +8,9 @@ use serde_json::{Value, json};
 use crate::api::Version;
 use crate::api::names::{PROMOTE_ANNOTATION, RESUME_ANNOTATION};
 use crate::api::version::{Edit, OnEdit};
+use crate::api::workload::{as_agent, has_workload_ref, with_template_of};
 use crate::ids::{AgentKey, TreePath};
-use crate::object::{Object, ObjectKey};
+use crate::object::{Kind, Object, ObjectKey};
 
 use super::edit::{Blocked, find_object};
 use super::revert::EDIT;
@@ -55,18 +56,26 @@ pub enum PlannedObject {
 ///
 /// `default_namespace` is the namespace of manifests without one.
 pub fn plan(decision: &Decision, file: &TreePath, text: &[u8], default_namespace: &str) -> Planned {
-    let agent = match find_object(file, text, &ObjectKey::agent(&decision.agent), default_namespace) {
-        Ok(agent) => agent,
+    let found = match find_object(file, text, &decision.edited_key(), default_namespace) {
+        Ok(found) => found,
         Err(blocked) => return Planned::Blocked(blocked),
     };
-    match plan_object(decision, agent.object()) {
-        PlannedObject::Changed(object) => match agent.replace(&object) {
+    let written = found.object();
+    let as_written =
+        |agent: Object| if written.is_of(&Kind::DEPLOYMENT) { with_template_of(written, &agent) } else { agent };
+    match plan_object(decision, &edited_agent(written)) {
+        PlannedObject::Changed(agent) => match found.replace(&as_written(agent)) {
             Ok(contents) => Planned::Edit { path: file.clone(), contents },
             Err(blocked) => Planned::Blocked(blocked),
         },
         PlannedObject::Unchanged => Planned::Unchanged,
         PlannedObject::Void { why } => Planned::Void { why },
     }
+}
+
+/// An agent with the version in the manifest of [`Decision::edited_key`].
+pub(crate) fn edited_agent(edited: &Object) -> Object {
+    if edited.is_of(&Kind::DEPLOYMENT) { as_agent(edited) } else { edited.clone() }
 }
 
 /// Plans what `decision` changes in `agent`, an AgentRuntime.
@@ -94,7 +103,7 @@ pub(crate) fn any_decision(written: &Object, agent: &Object) -> Option<Object> {
         changed.set(&["spec", "rollout", "candidate", "promptPackRef"], other_pack.clone());
     }
     let on_edit = OnEdit::of(agent);
-    if on_edit != OnEdit::Apply {
+    if on_edit != OnEdit::Apply && !has_workload_ref(written) {
         changed.merge(&json!({"spec": {"promptPackRef": other_pack}}));
     }
     if let Some(image) = written.text("/spec/framework/image").filter(|_| on_edit == OnEdit::RolloutAll) {
@@ -129,6 +138,14 @@ impl Decision {
             metrics: Vec::new(),
             pinned_version: None,
         }
+    }
+
+    /// The object whose manifest it edits: the agent, or for a revert the Deployment of its
+    /// `workloadRef`.
+    pub(crate) fn edited_key(&self) -> ObjectKey {
+        let has_deployment = Version::read(&self.baseline).workload_image().is_some();
+        let kind = if has_deployment { Kind::DEPLOYMENT } else { Kind::AGENT_RUNTIME };
+        ObjectKey::new(kind, &self.agent.namespace, &self.agent.name)
     }
 
     /// Whether the spec of `agent` still has the references for which the decision was made.

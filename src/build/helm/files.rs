@@ -24,7 +24,14 @@ impl Walk<'_> {
         let directory = settings.chart.as_ref().map_or_else(|| self.only_chart(), in_repository)?;
         let more = settings.values_files.iter().map(in_repository).collect::<Result<Vec<_>, _>>()?;
         let values = [vec![join(&directory, "values.yaml")], more].concat();
-        let chart = Arc::new(Chart { settings: settings.clone(), namespace: namespace.to_owned(), directory, values });
+        let inner_source = Some(root.clone()).filter(|root| *root != directory && is_below(root, &directory));
+        let chart = Arc::new(Chart {
+            settings: settings.clone(),
+            namespace: namespace.to_owned(),
+            directory,
+            inner_source,
+            values,
+        });
         self.inputs.chart = Some(Arc::clone(&chart));
 
         let beside = IgnoreFiles::apply(self.repository, self.repository.snapshot(self.commit, &root).await?).await?;

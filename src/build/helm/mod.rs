@@ -29,6 +29,8 @@ pub(super) struct Chart {
     settings: ChartSettings,
     namespace: String,
     directory: TreePath,
+    /// The directory of the source, if it is inside that of the chart.
+    inner_source: Option<TreePath>,
     /// The chart's own `values.yaml`, and then the files of the settings.
     values: Vec<TreePath>,
 }
@@ -42,7 +44,8 @@ impl Chart {
     /// Whether a file is a manifest beside the chart.
     pub(super) fn is_plain(&self, path: &TreePath) -> bool {
         let is_built = path.as_str().split('/').any(|part| part == DIRECTORY);
-        is_manifest(path) && !is_built && !is_below(path, &self.directory) && !self.values.contains(path)
+        let is_beside = self.inner_source.as_ref().map_or(!is_below(path, &self.directory), |it| is_below(path, it));
+        is_manifest(path) && !is_built && is_beside && !self.values.contains(path)
     }
 
     /// The template that has made a rendered document. `Chart.yaml` for one of a packed dependency.

@@ -11,7 +11,7 @@ use super::origins::{ObjectOrigin, Spot, below, text};
 use super::own_files::{FieldChanges, put, slot};
 use crate::build::inputs::BuildInputs;
 use crate::decision::edit::{Blocked, render_object};
-use crate::object::Object;
+use crate::object::{Kind, Object};
 
 const HEADER: &str = "# Serin removes this patch when the base no longer has these values:\n";
 
@@ -104,8 +104,14 @@ pub(in crate::build) fn entries(
     let entry = |changes: FieldChanges| {
         let mut patch = json!({"apiVersion": kind.api_version(), "kind": kind.kind, "metadata": {"name": name}});
         let mut text = HEADER.to_owned();
-        for (field, value) in changes {
+        for (field, mut value) in changes {
             text.extend(["# ", &field, ": ", &base.pointer(&field).unwrap_or(&Value::Null).to_string(), "\n"]);
+            // Kubernetes' own kinds merge their lists, so an item of the base would stay.
+            if let Some(items) =
+                value.as_array_mut().filter(|items| kind == Kind::DEPLOYMENT && items.iter().any(Value::is_object))
+            {
+                items.push(json!({"$patch": "replace"}));
+            }
             *slot(&mut patch, &field) = value;
         }
         json!({"target": target, "patch": text + &render_object(&patch)})

@@ -13,6 +13,7 @@ use super::origins::{ObjectOrigin, Spot, below};
 use super::own_files::{FieldChanges, Lists, Setter, changes, put, slot};
 use crate::api::prompt_pack::PromptPack;
 use crate::api::references::read_by_pods;
+use crate::api::workload::{as_agent, deployment_of};
 use crate::build::inputs::{BuildInputs, directory_of, join, relative};
 use crate::build::output::{Build, BuiltFile, objects};
 use crate::build::{Overlay, WriteFailure};
@@ -238,14 +239,26 @@ impl Overlay {
         Ok(build.namesake(path).and_then(|path| build.object(path)).as_ref().map(comparable))
     }
 
+    /// The built file with the Deployment of an agent. A missing namespace is that of the source.
+    fn deployment_file(&self, agent: &Object) -> Option<&TreePath> {
+        let key = deployment_of(agent)?;
+        let is_it =
+            |it: Object| it.is_of(&key.kind) && it.name() == key.name && [it.namespace(), &key.namespace].contains(&"");
+        self.build
+            .file_of(&key)
+            .or_else(|| self.build.files.keys().find(|path| self.build.object(path).is_some_and(is_it)))
+    }
+
     /// The patches of Serin for an object and for those that it names, each with the built file.
     fn patches_at<'a>(&'a self, path: &'a TreePath) -> Vec<(&'a TreePath, HidingPatch)> {
         let Some(object) = (!self.build.hiding_patches().is_empty()).then(|| self.build.object(path)).flatten() else {
             return Vec::new();
         };
-        let files_named_by =
-            |object: Object| read_by_pods(&object, object.namespace()).filter_map(|it| self.build.file_of(&it.key));
-        let of_pack = self.build.pack_content_of(&object);
+        let files_named_by = |object: Object| {
+            let reader = if object.is_of(&Kind::DEPLOYMENT) { as_agent(&object) } else { object };
+            read_by_pods(&reader, reader.namespace()).filter_map(|it| self.build.file_of(&it.key))
+        };
+        let of_pack = self.build.pack_content_of(&object).or_else(|| self.deployment_file(&object));
         let direct: Vec<&TreePath> = files_named_by(object).chain(of_pack).collect();
         // A restored Provider can name a generated Secret.
         let named =
