@@ -101,11 +101,11 @@
 //! | How many pods and how much traffic does each version get? | `rollout/rules/replicas.rs` and `rollout/rules/routes.rs` |
 //! | When does stable take the traffic in a rollback? | `rollout/rules/rollback.rs` |
 //! | How is an edit of the spec rolled out and reverted? | `rollout/rules/on_edit.rs` |
-//! | What does `preset: safe` mean? | `api/preset.rs` |
+//! | What does `preset: safe` mean, and what a `workloadRef`? | `api/preset.rs`; `api/workload.rs` |
 //! | How does stable keep its content, and how is that reverted? | `api/version/content.rs` and `reconcile/sync/copies.rs`; `decision/content.rs` |
 //! | Where does Serin continue after a crash? | `rollout/state` |
 //! | How does a decision become a commit, and where is it pushed? | `decision`, then `reconcile/decisions` |
-//! | What protects a live agent if its manifest has a typo? | `manifest/assemble.rs` |
+//! | What protects a live agent if its manifest has a typo? | `manifest/assemble` |
 //! | What does `serin status` show, and where does it come from? | `rollout/status`, then `report/view.rs` |
 //! | How does `serin preview` know the future? | `cli/preview/simulate.rs` runs the controller in a [`simulation`] |
 //! | How do I add a router? | `rollout/routing/mod.rs` |

@@ -426,6 +426,18 @@ impl Controller {
     }
 }
 
+/// The objects of an optional kind in a namespace. Empty if Serin cannot read this kind.
+async fn list_if_readable(
+    cluster: &dyn ClusterReader,
+    kind: &Kind,
+    namespace: &str,
+) -> Result<Vec<Arc<Object>>, ClusterError> {
+    match cluster.list(kind, Some(namespace)).await {
+        Err(ClusterError::NotServed { .. } | ClusterError::Forbidden { .. }) => Ok(Vec::new()),
+        listed => listed,
+    }
+}
+
 /// A live object. `None` also if its CRD is not installed.
 async fn get_if_served(cluster: &dyn ClusterReader, key: &ObjectKey) -> Result<Option<Arc<Object>>, ClusterError> {
     match cluster.get(key).await {

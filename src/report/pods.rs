@@ -6,7 +6,8 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use serde::Serialize;
 
-use crate::api::names::{AGENT_LABEL, TRACK_LABEL};
+use crate::api::names::TRACK_LABEL;
+use crate::api::workload::agent_of_pod;
 use crate::object::{Kind, Object};
 use crate::rollout::Deployment;
 use crate::rollout::input::pod::{Pod, is_unready, why_failing};
@@ -74,7 +75,7 @@ pub(super) fn unready_pods(agent: &Object, objects: &[Arc<Object>]) -> Vec<Unrea
     let is_own = |pod: &&Arc<Object>| {
         pod.is_of(&Kind::POD)
             && pod.namespace() == agent.namespace()
-            && pod.label(AGENT_LABEL) == Some(agent.name())
+            && agent_of_pod(pod) == Some(agent.name())
             && is_unready(pod)
     };
     let mut pods: Vec<&Arc<Object>> = objects.iter().filter(is_own).collect();

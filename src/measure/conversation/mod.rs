@@ -26,6 +26,7 @@ use super::access::pod_address;
 use super::credentials::field;
 use super::{Credentials, HttpMetricSource, MeasurementAccess, Observation};
 use crate::api::conversation::JudgeModel;
+use crate::api::names::PORT_ANNOTATION;
 use crate::object::Object;
 use crate::rollout::input::measurement::{ConversationRequest, MeasurementTarget};
 use crate::rollout::input::pod::is_unready;
@@ -120,6 +121,9 @@ async fn pods(
 }
 
 fn facade_address(pod: &Object) -> Option<SocketAddr> {
+    if let Some(port) = pod.annotation(PORT_ANNOTATION) {
+        return Some(SocketAddr::new(pod_address(pod)?, port.parse().ok()?));
+    }
     let containers = pod.at("/spec/containers")?.as_array()?.iter();
     let port = containers.filter_map(|it| it["ports"].as_array()).flatten().find(|port| port["name"] == "facade")?;
     Some(SocketAddr::new(pod_address(pod)?, port["containerPort"].as_u64()?.try_into().ok()?))

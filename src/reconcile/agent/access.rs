@@ -38,7 +38,9 @@ impl MeasurementAccess for AgentAccess<'_> {
     }
 
     async fn pods(&self, side: AgentSide) -> Result<Vec<Arc<Object>>, String> {
-        let mut pods = pods_of(self.cluster, self.agent).await.map_err(text)?;
+        let key = ObjectKey::agent(self.agent);
+        let live = self.cluster.get(&key).await.map_err(text)?.unwrap_or_else(|| Object::bare(&key).into());
+        let mut pods = pods_of(self.cluster, &live).await.map_err(text)?;
         pods.retain(|pod| pod.label(TRACK_LABEL) == Some(side.label()));
         Ok(pods)
     }

@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use crate::api::names::WORKLOAD_LABEL;
 use crate::api::prompt_pack::PACK_NAME;
+use crate::api::workload::{has_workload_ref, service_key, workload_objects};
 use crate::api::{names, preset};
 use crate::cluster::{ClusterError, ClusterReader};
 use crate::ids::AgentKey;
@@ -13,12 +15,12 @@ use crate::reconcile::agent::refused_writes::WriteKind;
 use crate::reconcile::agent::routers::UsedRouters;
 use crate::reconcile::memory::reference_index::{AgentReferences, Referent};
 use crate::reconcile::source::Source;
-use crate::reconcile::{Controller, PassError, Task, get_if_served};
+use crate::reconcile::{Controller, PassError, Task, get_if_served, list_if_readable};
 use crate::rollout::input::world::{AnalysisInputs, ForPeople, Gates, References, RouterInputs, ServerLimits, World};
-use crate::rollout::routing::{RouterKind, own_keys, router_of};
+use crate::rollout::routing::{ROUTERS, RouterKind, own_keys, router_of};
 use crate::rollout::rules::conversations::needed_inputs;
 use crate::rollout::{AgentOrigin, RolloutState, needed_pack_contents};
-use crate::workload::{self, WorkloadSettings};
+use crate::workload::{self, AgentSide, WorkloadSettings};
 
 /// The autoscalers and the PodDisruptionBudget of an agent.
 pub(crate) const SCALING_KINDS: [Kind; 3] =
@@ -275,9 +277,27 @@ pub(crate) async fn own_objects(cluster: &dyn ClusterReader, live: &Object) -> R
     // Another agent can have the name of this agent's candidate.
     let namesake = ObjectKey::agent(&AgentKey::new(&agent.namespace, names::candidate_deployment(&agent.name)));
     let mut own = Vec::new();
-    for key in own_keys(&agent).chain([namesake, ObjectKey::agent_rollout(&agent)]) {
+    let from_git = Vec::from_iter(workload_objects(live).iter().map(Object::key));
+    let mut keys = Vec::from_iter(own_keys(&agent).chain([namesake, ObjectKey::agent_rollout(&agent)]));
+    if has_workload_ref(live) {
+        let unused = workload::version_keys(&agent, AgentSide::Stable);
+        keys.retain(|key| !unused.contains(key));
+        let of_routers = ROUTERS.iter().flat_map(|router| router.own_keys(&service_key(live)));
+        let is_new = |key: &ObjectKey| key.kind == Kind::SERVICE && !keys.contains(key);
+        keys.extend(Vec::from_iter(of_routers.filter(is_new)).into_iter().chain(from_git.iter().cloned()));
+        // Git may no longer have them, so their names are unknown.
+        for kind in [Kind::HORIZONTAL_POD_AUTOSCALER, Kind::POD_DISRUPTION_BUDGET] {
+            let listed = list_if_readable(cluster, &kind, &agent.namespace).await?.into_iter();
+            own.extend(
+                listed.filter(|it| it.label(WORKLOAD_LABEL) == Some(&agent.name) && !from_git.contains(&it.key())),
+            );
+        }
+    }
+    for key in keys {
         own.extend(match get_if_served(cluster, &key).await {
-            Ok(None) if is_needed(&key, &agent, live) => cluster.get_unfiltered(&key).await?,
+            Ok(None) if from_git.contains(&key) || is_needed(&key, &agent, live) => {
+                cluster.get_unfiltered(&key).await?
+            }
             // An agent can run without autoscalers and routes.
             Err(ClusterError::Forbidden { .. })
                 if SCALING_KINDS.contains(&key.kind) || RouterKind::includes(&key.kind) =>
@@ -312,7 +332,7 @@ fn is_needed(key: &ObjectKey, agent: &AgentKey, live: &Object) -> bool {
     }
     let has_candidate = live.at("/spec/rollout/candidate").is_some();
     if key.kind == Kind::SERVICE && key.name != agent.name {
-        return has_candidate && router_of(live).own_keys(agent).contains(key);
+        return has_candidate && router_of(live).own_keys(&service_key(live)).contains(key);
     }
     let is_candidates = key.kind == Kind::DEPLOYMENT && key.name == names::candidate_deployment(&agent.name);
     !is_candidates || has_candidate

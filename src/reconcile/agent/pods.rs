@@ -5,7 +5,7 @@ use std::sync::Arc;
 use jiff::{SignedDuration, Timestamp};
 
 use crate::api::duration::after;
-use crate::api::names::AGENT_LABEL;
+use crate::api::workload::{agent_of_pod, label_of_pods};
 use crate::cluster::{ClusterError, ClusterReader};
 use crate::ids::AgentKey;
 use crate::object::{Kind, Object};
@@ -22,13 +22,15 @@ pub(crate) const AGENT_OF_POD: &str = "/metadata/labels/app.kubernetes.io~1insta
 const POLL_INTERVAL: SignedDuration = SignedDuration::from_secs(10);
 
 /// The pods of an agent. Without a working watch, they come from the cache of the API server.
-pub(super) async fn pods_of(cluster: &dyn ClusterReader, agent: &AgentKey) -> Result<Vec<Arc<Object>>, ClusterError> {
-    let (namespace, label) = (Some(agent.namespace.as_str()), (AGENT_LABEL, agent.name.as_str()));
-    if cluster.is_current(&Kind::POD, &agent.namespace) {
-        cluster.list_labelled(&Kind::POD, namespace, label).await
+pub(super) async fn pods_of(cluster: &dyn ClusterReader, agent: &Object) -> Result<Vec<Arc<Object>>, ClusterError> {
+    let (namespace, label) = (agent.namespace(), (label_of_pods(agent), agent.name()));
+    let mut pods = if cluster.is_current(&Kind::POD, namespace) {
+        cluster.list_labelled(&Kind::POD, Some(namespace), label).await?
     } else {
-        cluster.list_labelled_from_cache(&Kind::POD, namespace, label).await
-    }
+        cluster.list_labelled_from_cache(&Kind::POD, Some(namespace), label).await?
+    };
+    pods.retain(|pod| agent_of_pod(pod) == Some(agent.name()));
+    Ok(pods)
 }
 
 impl Controller {
@@ -40,7 +42,7 @@ impl Controller {
         let lacks_room = PodRecord::read(world.agent_rollout()).room.is_some();
         let deleted = lacks_room.then(|| Referent::DeletedPods(agent.namespace.clone()));
         self.reference_index.add(agent, deleted.into_iter().chain([Referent::Pods(agent.clone())]));
-        match pods_of(&*self.cluster, agent).await {
+        match pods_of(&*self.cluster, &world.agent).await {
             Ok(pods) => world.pods = Some(pods),
             // The Deployments still tell how many pods are available.
             Err(ClusterError::Forbidden { .. }) => {}

@@ -6,6 +6,7 @@
 use std::slice::from_ref;
 use std::sync::Arc;
 
+use crate::api::workload::{deployment_of, with_pods_of};
 use crate::git::RepositoryError;
 use crate::ids::{AgentKey, CommitSha};
 use crate::object::{Kind, Object, ObjectKey};
@@ -68,13 +69,17 @@ impl Controller {
         remembered::forget_deleted(state, &manifest.object(), &loaded.desired, &live);
         self.forget_lost_content(source, loaded, state).await?;
         let mut earlier: Vec<Object> = Vec::new();
-        let mut next = Some((loaded.commit.clone(), manifest.file.clone()));
+        // With a `workloadRef`, the Deployment has the versions.
+        let now = manifest.object();
+        let key = deployment_of(&now).unwrap_or(key);
+        let mut next = loaded.desired.objects.get(&key).map(|it| (loaded.commit.clone(), it.file.clone()));
         while let Some((commit, file)) = next.take() {
             let mut versions = source.tree.earlier_versions(&commit, from_ref(&file)).await?;
             let versions = versions.remove(&file).unwrap_or_default();
             // The newest first. One at a time, because a file can be large and have many versions.
             for version in &versions {
                 let Some(manifest) = read_manifest(source, &key, &file, &version.blob).await? else { continue };
+                let manifest = if key.kind == Kind::DEPLOYMENT { with_pods_of(&now, &manifest) } else { manifest };
                 state.restore_proven_pods(&manifest);
                 earlier.push(manifest);
                 if remembered::were_all_in_git(state, &earlier) {

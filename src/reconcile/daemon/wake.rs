@@ -5,8 +5,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::api::names::AGENT_LABEL;
 use crate::api::prompt_pack::PACK_NAME;
+use crate::api::workload::agent_of_pod;
 use crate::apply::is_of_source;
 use crate::ids::AgentKey;
 use crate::object::{Kind, ObjectKey};
@@ -27,7 +27,7 @@ impl Controller {
             kind if *kind == Kind::WORKSPACE => self.agents_in_workspace(changed).await?,
             kind if *kind == Kind::POD => {
                 let pod = self.get(changed).await?;
-                let referent = match pod.as_ref().and_then(|pod| pod.label(AGENT_LABEL)) {
+                let referent = match pod.as_deref().and_then(agent_of_pod) {
                     Some(agent) => Referent::Pods(AgentKey::new(&changed.namespace, agent)),
                     None => Referent::DeletedPods(changed.namespace.clone()),
                 };
@@ -38,7 +38,7 @@ impl Controller {
         if RouterKind::includes(&changed.kind) {
             let live = self.get(changed).await?;
             let found = ROUTERS.iter().flat_map(|router| router.affected_agents(changed, live.as_deref()));
-            agents.extend(found.filter(|agent| self.reference_index.has(agent)));
+            agents.extend(found.flat_map(|service| self.agents_behind(service)));
         }
         let shared = [
             Kind::PROMPT_PACK,
@@ -49,7 +49,10 @@ impl Controller {
             Kind::WORKSPACE,
         ];
         if !shared.contains(&changed.kind) {
-            agents.extend(owners_by_name(changed));
+            for owner in owners_by_name(changed) {
+                agents
+                    .extend(self.agents_behind(owner.clone()).filter(|_| changed.kind == Kind::SERVICE).chain([owner]));
+            }
         }
         let mut tasks: Vec<Task> = agents.into_iter().map(Task::Agent).collect();
         let is_in =
@@ -59,6 +62,13 @@ impl Controller {
         }
         tasks.extend(self.prune_again(changed).await?);
         Ok(tasks)
+    }
+
+    /// The agents with this Service. Without a `workloadRef`, it has the name of its agent.
+    fn agents_behind(&self, service: AgentKey) -> impl Iterator<Item = AgentKey> {
+        let referring =
+            self.reference_index.to_object(&ObjectKey::new(Kind::SERVICE, &service.namespace, &service.name));
+        referring.into_iter().chain(self.reference_index.has(&service).then_some(service))
     }
 
     /// The sync that prunes a live object again, if its manifest was deleted in git. A person or an

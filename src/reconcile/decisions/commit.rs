@@ -37,7 +37,9 @@ impl EditedFiles<'_> {
             event::decision::blocked(decision, &why);
             set(QueueState::Blocked { at: tip.clone(), why }, Made::Nothing)
         };
-        let Some(file) = self.loaded.desired.objects.get(&ObjectKey::agent(&decision.agent)).map(|it| &it.file) else {
+        let manifests = &self.loaded.desired.objects;
+        let is_valid = manifests.contains_key(&ObjectKey::agent(&decision.agent));
+        let Some(file) = manifests.get(&decision.edited_key()).filter(|_| is_valid).map(|it| &it.file) else {
             return void(format!("the manifest of {} was deleted or is invalid", decision.agent));
         };
         let follows_base = decision.outcome == Outcome::FollowsBase;
@@ -91,7 +93,7 @@ impl EditedFiles<'_> {
     /// The manifest with an annotation about the decision, if the settings ask for it.
     fn annotated(&self, decision: &Decision, at: Timestamp, path: &TreePath, contents: Vec<u8>) -> Vec<u8> {
         let SourceOptions { annotates_outcomes, rules, .. } = &self.source.options;
-        if !annotates_outcomes {
+        if !annotates_outcomes || decision.edited_key().kind != Kind::AGENT_RUNTIME {
             return contents;
         }
         let annotated = annotate(decision, at, path, &contents, &rules.default_namespace);

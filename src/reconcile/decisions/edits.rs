@@ -8,7 +8,7 @@ use crate::build::{Overlay, WriteFailure, blocking};
 use crate::decision::content::ContentEdit;
 use crate::decision::edit::find_object;
 use crate::decision::lost_objects::{LostObject, NeededObject, edits_of_overlay};
-use crate::decision::{Blocked, Decision, Outcome, Planned, needs_history, plan, with_history};
+use crate::decision::{Blocked, Decision, Outcome, Planned, edited_agent, needs_history, plan, with_history};
 use crate::git::RepositoryError;
 use crate::ids::{AgentKey, TreePath};
 use crate::object::{Kind, Object, ObjectKey};
@@ -110,10 +110,14 @@ impl<'a> EditedFiles<'a> {
         let (agent, namespace) = (&decision.agent, &self.source.options.rules.default_namespace);
         let key = ObjectKey::agent(agent);
         let is_rollback = matches!(decision.outcome, Outcome::RolledBack(_) | Outcome::Reverted(_));
-        let after = edits.get(file).filter(|_| is_rollback).and_then(|it| find_object(file, it, &key, namespace).ok());
+        let after = edits
+            .get(file)
+            .filter(|_| is_rollback)
+            .and_then(|it| find_object(file, it, &decision.edited_key(), namespace).ok());
         let manifests = self.loaded.desired.objects.get(&key).zip(after);
-        let needs = manifests
-            .map(|(before, after)| NeededObject::by_rollback(&before.object(), after.object(), &agent.namespace));
+        let needs = manifests.map(|(before, after)| {
+            NeededObject::by_rollback(&before.object(), &edited_agent(after.object()), &agent.namespace)
+        });
         let mut notes = Vec::new();
         for needed in NeededObject::with_content(needs.unwrap_or_default(), content) {
             let key = (agent.namespace.clone(), needed.to_string());

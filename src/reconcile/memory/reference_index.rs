@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 use serde_json::Value;
 
 use crate::api::version::content::{ContentItem, VersionContent};
+use crate::api::workload::workload_objects;
 use crate::ids::AgentKey;
 use crate::object::{Kind, Object, ObjectKey};
 use crate::rollout::{ROUTERS, RolloutState};
@@ -127,6 +128,8 @@ pub(crate) struct AgentReferences {
     pub(crate) routes: BTreeSet<ObjectKey>,
     /// The copies that its pods read instead of objects from git.
     pub(crate) copies: BTreeSet<ObjectKey>,
+    /// The objects of its `workloadRef`.
+    pub(crate) workload: BTreeSet<ObjectKey>,
 }
 
 impl AgentReferences {
@@ -165,6 +168,7 @@ impl AgentReferences {
                 .collect(),
             peers: workload::peers(agent).map(|peer| ObjectKey::agent(&peer)).collect(),
             copies,
+            workload: workload_objects(agent).iter().map(Object::key).collect(),
         }
     }
 
@@ -172,7 +176,7 @@ impl AgentReferences {
     pub(crate) fn referents(&self, namespace: &str) -> BTreeSet<Referent> {
         let packs = self.packs.iter().map(|name| Referent::Pack(namespace.to_owned(), name.clone()));
         let objects = self.providers.iter().chain(&self.tool_registries).chain(&self.analyses);
-        let objects = objects.chain(&self.peers).chain(&self.routes).chain(&self.copies);
+        let objects = objects.chain(&self.peers).chain(&self.routes).chain(&self.copies).chain(&self.workload);
         packs.chain(objects.cloned().map(Referent::Object)).collect()
     }
 }

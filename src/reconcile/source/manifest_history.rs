@@ -7,6 +7,7 @@ use std::sync::Arc;
 use crate::api::Version;
 use crate::api::candidate::spec_has;
 use crate::api::version::content::VersionContent;
+use crate::api::workload::{deployment_of, with_pods_of, workload_objects};
 use crate::decision::edit::find_object;
 use crate::encoding::decode;
 use crate::git::{LastChange, RepositoryError};
@@ -94,19 +95,25 @@ async fn removal_of_content(
     Ok(Removal::None)
 }
 
-/// The newest commit up to `tip` that has changed the manifest of an agent, or its content.
+/// The newest commit up to `tip` that has changed the manifest of an agent, its content or its
+/// Deployment.
 pub(crate) async fn last_change(
     source: &Source,
     agent: &AgentKey,
     tip: &CommitSha,
 ) -> Result<Option<LastChange>, RepositoryError> {
     let mut newest = last_change_of(source, ObjectKey::agent(agent), tip).await?;
-    let content = source.loaded().and_then(|loaded| VersionContent::of(&*loaded.manifest(agent)?)).unwrap_or_default();
-    for item in content.items {
+    let Some((manifest, loaded)) = source.loaded().and_then(|loaded| Some((loaded.manifest(agent)?, loaded))) else {
+        return Ok(newest);
+    };
+    let content =
+        VersionContent::of(&manifest).unwrap_or_default().items.into_iter().map(|item| (item.key(), item.file));
+    let with_file = |object: Object| Some((object.key(), loaded.desired.objects.get(&object.key())?.file.clone()));
+    for (key, file) in content.chain(workload_objects(&manifest).into_iter().filter_map(with_file)) {
         // Most files have not changed since, and this search is short.
         let since = newest.as_ref().map(|newest| &newest.commit);
-        if source.tree.last_change(tip, &item.file, since).await?.is_some()
-            && let Some(change) = last_change_of(source, item.key(), tip).await?
+        if source.tree.last_change(tip, &file, since).await?.is_some()
+            && let Some(change) = last_change_of(source, key, tip).await?
         {
             let is_older = match &newest {
                 Some(newest) => source.repository.contains(&newest.commit, &change.commit).await?,
@@ -172,6 +179,8 @@ pub(crate) async fn restore_proven_pods(
 struct ManifestHistory<'a> {
     source: &'a Source,
     key: ObjectKey,
+    /// The agent whose Deployment is `key`. Each version is then this agent with earlier pods.
+    agent: Option<Arc<Object>>,
     /// The file that is being searched.
     file: Option<TreePath>,
     /// The next version is the one in this commit.
@@ -196,12 +205,26 @@ struct ManifestVersion {
 
 impl<'a> ManifestHistory<'a> {
     fn new(source: &'a Source, agent: &AgentKey, tip: &CommitSha) -> Self {
-        Self::of_object(source, ObjectKey::agent(agent), tip)
+        let manifest = source.loaded().and_then(|loaded| loaded.manifest(agent));
+        match manifest.as_deref().and_then(deployment_of) {
+            Some(deployment) => Self { agent: manifest, ..Self::of_object(source, deployment, tip) },
+            None => Self::of_object(source, ObjectKey::agent(agent), tip),
+        }
     }
 
     fn of_object(source: &'a Source, key: ObjectKey, tip: &CommitSha) -> Self {
         let file = source.loaded().and_then(|loaded| Some(loaded.desired.objects.get(&key)?.file.clone()));
-        Self { source, key, file, from: Some(tip.clone()), child: None, since: None, left: RECENT_CHANGES, gap: None }
+        Self {
+            source,
+            key,
+            agent: None,
+            file,
+            from: Some(tip.clone()),
+            child: None,
+            since: None,
+            left: RECENT_CHANGES,
+            gap: None,
+        }
     }
 
     /// The next older version. If a person has moved the manifest, the search continues in its
@@ -250,6 +273,8 @@ impl<'a> ManifestHistory<'a> {
             self.gap = Some(format!("{file} is too large in commit {}", change.commit.short()));
         }
         let manifest = text.flatten().and_then(|text| find_manifest(self.source, &self.key, &file, &text));
+        let manifest =
+            manifest.map(|it| self.agent.as_ref().map_or_else(|| it.clone(), |agent| with_pods_of(agent, &it)));
         self.child = manifest.is_some().then(|| change.commit.clone());
         (self.from, self.left) = (change.parent, self.left - 1);
         Ok(Some(ManifestVersion { commit: change.commit, manifest }))

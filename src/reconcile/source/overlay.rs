@@ -59,8 +59,7 @@ impl Source {
             Ok(moved.map(|(_, agent)| MovedBase {
                 title: Version::references_of(agent.spec())
                     .with_candidate(&agent.spec()["rollout"]["candidate"])
-                    .pack_ref()
-                    .to_string(),
+                    .name(),
                 spec: agent.spec().clone(),
             }))
         });

@@ -80,9 +80,19 @@ impl Controller {
     ) -> Result<Option<Arc<Object>>, PassError> {
         let plan = self.plan_one(source, loaded, Arc::clone(manifest), live.as_slice(), &[]);
         let is_applied = plan.refused.is_empty() && plan.undecided.is_empty() && plan.terminating.is_empty();
-        if is_applied && let Some(why) = self.copy_content(leading, source, loaded, manifest).await? {
-            source.unapplied.set_refusal(&manifest.key(), Some(why));
-            return Ok(None);
+        if is_applied {
+            let is_new = !plan.applies.is_empty();
+            let mut why =
+                self.why_workload_is_refused(leading, (source, loaded), manifest, live.as_deref(), is_new).await?;
+            if why.is_none() {
+                why = self.copy_content(leading, source, loaded, manifest).await?;
+            }
+            if let Some(why) = why {
+                if source.unapplied.set_refusal(&manifest.key(), Some(why.clone())) {
+                    event::source::not_owned(&source.options.name, &manifest.key(), &why);
+                }
+                return Ok(None);
+            }
         }
         for apply in &plan.applies {
             if let Some(pods) = write_of_edited_pods(apply, live.as_deref())

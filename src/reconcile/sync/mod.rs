@@ -3,6 +3,7 @@
 
 pub(crate) mod apply_manifest;
 mod copies;
+mod hand_over;
 pub(crate) mod live_reader;
 pub(crate) mod policies;
 

@@ -40,6 +40,7 @@ mod telling;
 mod unstable_pods;
 mod verdicts;
 mod waits_for;
+mod workload_ref;
 mod workloads;
 
 use std::collections::BTreeMap;

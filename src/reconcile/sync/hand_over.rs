@@ -1,0 +1,56 @@
+//! Reads what decides whether an agent gets the objects of its `workloadRef`.
+
+use crate::api::workload::{has_workload_ref, workload_objects};
+use crate::apply::hand_over::{LiveWorkload, why_not_handed_over};
+use crate::object::{Apply, Expect, FieldManager, Kind, Object, Part};
+use crate::reconcile::leader::Leading;
+use crate::reconcile::source::{LoadedCommit, Source};
+use crate::reconcile::sync::apply_manifest::is_transient;
+use crate::reconcile::{Controller, PassError, list_if_readable};
+
+impl Controller {
+    /// Why the `manifest` of an agent, which is now `live`, must not be applied. With `is_new`, its
+    /// objects are also shown to the policies, because no sync applies them.
+    pub(super) async fn why_workload_is_refused(
+        &self,
+        leading: &Leading,
+        (source, loaded): (&Source, &LoadedCommit),
+        manifest: &Object,
+        live: Option<&Object>,
+        is_new: bool,
+    ) -> Result<Option<String>, PassError> {
+        let (wanted, mut objects) = (workload_objects(manifest), Vec::new());
+        if wanted.is_empty() && !live.is_some_and(has_workload_ref) {
+            return Ok(None);
+        }
+        for key in wanted.iter().map(Object::key) {
+            match self.get(&key).await? {
+                Some(watched) => objects.push(watched),
+                None => objects.extend(self.cluster.get_unfiltered(&key).await?),
+            }
+        }
+        objects.extend(list_if_readable(&*self.cluster, &Kind::HORIZONTAL_POD_AUTOSCALER, manifest.namespace()).await?);
+        let why = {
+            let (views, live) =
+                (self.sources.views(source, &loaded.commit), LiveWorkload { agent: live, objects: &objects });
+            why_not_handed_over(manifest, &live, &loaded.desired, (&source.options.name, &views.source_views()))
+        };
+        if why.is_some() || !is_new {
+            return Ok(why);
+        }
+        let writer = source.options.writer(manifest.namespace());
+        let cluster = self.cluster.as_writer(leading, writer.as_deref())?;
+        // The spec has the pods of stable, and git has those on trial.
+        for object in loaded.manifest(&manifest.agent_key()).iter().flat_map(|it| workload_objects(it)) {
+            let expect = Expect::of(objects.iter().find(|live| live.is_named_by(&object.key())).map(AsRef::as_ref));
+            let apply = Apply { object, manager: FieldManager::Rollout, expect, part: Part::Main };
+            match self.policy_denial(&*cluster, source, loaded, &apply).await {
+                Ok(None) => {}
+                Err(error) if is_transient(&error) => return Err(error.into()),
+                Err(error) => return Ok(Some(error.to_string())),
+                Ok(why) => return Ok(why),
+            }
+        }
+        Ok(None)
+    }
+}
