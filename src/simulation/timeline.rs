@@ -10,6 +10,7 @@ use similar::TextDiff;
 use crate::api::AgentRuntime;
 use crate::api::names::{VERSION_ANNOTATION, candidate_deployment, routes};
 use crate::api::version::OnEdit;
+use crate::api::workload::service_name;
 use crate::clock::Clock;
 use crate::cluster::simulated::SimulatedCluster;
 use crate::encoding::decode_lossy;
@@ -177,8 +178,9 @@ impl Timeline {
 
 /// Whether the Service of an agent selects only stable.
 pub(super) fn is_candidate_hidden(cluster: &SimulatedCluster, agent: &AgentKey) -> bool {
-    let service = cluster.live(&ObjectKey::new(Kind::SERVICE, &agent.namespace, &agent.name));
-    cluster.live(&ObjectKey::agent(agent)).is_some_and(|live| hides_candidate(&live, service.as_slice()))
+    let Some(live) = cluster.live(&ObjectKey::agent(agent)) else { return false };
+    let service = cluster.live(&ObjectKey::new(Kind::SERVICE, &agent.namespace, service_name(&live)));
+    hides_candidate(&live, service.as_slice())
 }
 
 /// The share that the routes of an agent give to its candidate.

@@ -3,9 +3,12 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use serde_json::json;
+
 use crate::api::Version;
 use crate::api::preset::{self, Preset};
 use crate::api::version::content::VersionContent;
+use crate::api::workload::{WORKLOAD, deployment_of, has_workload_ref, with_template_of};
 use crate::cli::commit::PlannedCommit;
 use crate::cli::commit::clone::{FileContents, UserClone, not_ready};
 use crate::cli::common::connect::repository_failure;
@@ -47,11 +50,14 @@ pub(super) struct AgentManifest {
 pub(super) struct OtherObjects {
     content: Vec<ContentEdit>,
     lost: Vec<LostObject>,
+    /// The Deployment of a `workloadRef` and its file, if it gets other pods.
+    deployment: Option<(ObjectKey, TreePath)>,
 }
 
 impl OtherObjects {
     pub(super) fn files(&self) -> impl Iterator<Item = &TreePath> {
-        self.content.iter().map(|edit| &edit.file).chain(self.lost.iter().map(|lost| &lost.file))
+        let edited = self.content.iter().map(|edit| &edit.file).chain(self.deployment.iter().map(|(_, file)| file));
+        edited.chain(self.lost.iter().map(|lost| &lost.file))
     }
 }
 
@@ -95,6 +101,9 @@ impl AgentManifest {
         let mut object = find(&path, &contents, &agent, &default_namespace)?;
         let has_own_preset = Preset::in_spec(object.spec()).is_some();
         source.added.preset.set_default(&mut object);
+        if let Some(workload) = manifest.object().spec().get(WORKLOAD) {
+            object.set(&["spec", WORKLOAD], workload.clone());
+        }
         let has_invalid_candidate = has_invalid_candidate(&loaded.desired, &key);
         Ok(Self { agent, path, object, has_own_preset, has_invalid_candidate, source, loaded })
     }
@@ -140,7 +149,11 @@ impl AgentManifest {
         // Beside a chart, a lost object returns to its plain manifest.
         let (to_files, to_overlay) =
             if overlay.is_chart() { (&others.lost[..], &[][..]) } else { (&[][..], &others.lost[..]) };
-        let content = OtherObjects { content: others.content.clone(), lost: to_files.to_vec() };
+        let content = OtherObjects {
+            content: others.content.clone(),
+            lost: to_files.to_vec(),
+            deployment: others.deployment.clone(),
+        };
         let built =
             content.files().chain([&self.path]).filter_map(|it| Some((it.clone(), overlay.build.text(it)?.to_vec())));
         let built: FileContents = built.collect();
@@ -181,7 +194,13 @@ impl AgentManifest {
         if !self.has_own_preset {
             preset::unset(&mut agent);
         }
+        agent.merge(&json!({"spec": {WORKLOAD: null}}));
         files.insert(self.path.clone(), found.and_then(|object| object.replace(&agent)).map_err(failure)?);
+        if let Some((key, file)) = &others.deployment {
+            let found = find_object(file, files.get(file).map(Vec::as_slice).unwrap_or_default(), key, namespace);
+            let edited = found.and_then(|it| it.replace(&with_template_of(it.object(), &edit.agent)));
+            files.insert(file.clone(), edited.map_err(failure)?);
+        }
         for edit in &others.content {
             let edited = edit.apply(files.get(&edit.file).map(Vec::as_slice).unwrap_or_default(), namespace);
             files.insert(edit.file.clone(), edited.map_err(failure)?);
@@ -249,9 +268,13 @@ impl AgentManifest {
             Some(versions) => self.content_edits(clone, versions).await?,
             None => Default::default(),
         };
+        let deployment =
+            deployment_of(&self.as_loaded()).filter(|_| edit.agent.spec()[WORKLOAD] != self.object.spec()[WORKLOAD]);
+        let deployment =
+            deployment.and_then(|key| Some((key.clone(), self.loaded.desired.objects.get(&key)?.file.clone())));
         let mut lost = Vec::new();
         if edit.outcome != ManualOutcome::RolledBack {
-            return Ok((OtherObjects { content, lost }, notes));
+            return Ok((OtherObjects { content, lost, deployment }, notes));
         }
         let needed = NeededObject::by_rollback(&self.object, &edit.agent, &self.agent.namespace);
         for needed in NeededObject::with_content(needed, &content) {
@@ -263,7 +286,7 @@ impl AgentManifest {
                 lost.extend(found);
             }
         }
-        Ok((OtherObjects { content, lost }, notes))
+        Ok((OtherObjects { content, lost, deployment }, notes))
     }
 
     /// Gets the whole history of a shallow clone. Returns whether there is more of it now.
@@ -277,7 +300,7 @@ impl AgentManifest {
 
     /// The earlier versions of the agent, newest first, up to the first one with a candidate.
     pub(super) async fn earlier_versions(&self) -> Result<Vec<Object>, Failure> {
-        if VersionContent::of(&self.as_loaded()).is_some() {
+        if VersionContent::of(&self.as_loaded()).is_some() || has_workload_ref(&self.object) {
             return self.earlier_versions_with_content().await.map_err(repository_failure);
         }
         let paths = [self.path.clone()];
@@ -301,7 +324,8 @@ impl AgentManifest {
         Ok(earlier)
     }
 
-    /// The same for an agent that an edit of content changes too, up to the first other version.
+    /// The same for an agent that an edit of another object changes too, up to the first other
+    /// version.
     async fn earlier_versions_with_content(&self) -> Result<Vec<Object>, RepositoryError> {
         let (current, mut earlier) = (Version::of(&self.as_loaded()), Vec::new());
         let mut commit = self.loaded.commit.clone();

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use super::report::DoctorCheck;
 use crate::api::Standalone;
+use crate::api::workload::has_workload_ref;
 use crate::apply::omitted_fields;
 use crate::object::Object;
 use crate::settings::ImageSettings;
@@ -31,7 +32,9 @@ pub(super) fn check(images: &ImageSettings, agents: &[Arc<Object>]) -> Option<Do
 }
 
 fn is_own_container(agent: &Object) -> bool {
-    Standalone::of(agent).is_some() || omitted_fields(agent).any(|path| path == "spec.framework.standalone")
+    Standalone::of(agent).is_some()
+        || has_workload_ref(agent)
+        || omitted_fields(agent).any(|path| path == "spec.framework.standalone")
 }
 
 fn has_version(image: &str) -> bool {

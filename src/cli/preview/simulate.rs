@@ -413,7 +413,7 @@ impl<'a> Run<'a> {
     fn edit_of_pods(&self) -> Option<String> {
         let rollout = active_rollout(&self.simulation, self.push.agent)?;
         let version = rollout.version().filter(|version| version.has_pods() && rollout.steps_done().is_some())?;
-        Some(rollout.candidate.title).filter(|title| *title != version.pack_ref().to_string())
+        Some(rollout.candidate.title).filter(|title| *title != version.name())
     }
 
     /// The commits of Serin on the config branch after `last`, which becomes the newest one.

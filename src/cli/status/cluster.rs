@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use futures::future::try_join_all;
 
-use crate::api::names::{AGENT_LABEL, TRACK_LABEL};
+use crate::api::names::TRACK_LABEL;
+use crate::api::workload::label_of_pods;
 use crate::chain::Chain;
 use crate::cli::common::connect::{cluster_failure, connection, with_cluster_timeout};
 use crate::cli::common::selection::Selection;
@@ -16,6 +17,7 @@ use crate::cluster::api_server::{ApiServer, ApiServerOptions};
 use crate::cluster::{Cluster, ClusterError, ClusterReader as _};
 use crate::ids::AgentKey;
 use crate::measure::open_connections;
+use crate::object::ObjectKey;
 use crate::object::{Kind, Object};
 use crate::report::view::{AgentView, agent_views};
 use crate::report::{AgentPods, restarted_pods};
@@ -52,7 +54,8 @@ impl LiveAgents {
             let mut agents = Self::list(&server, selection, &serin).await?;
             if let Shown::Agent(view) = &mut agents.shown
                 && let (Some(counts), AgentKey { namespace, name }) = (&mut view.pods, &view.status.agent)
-                && let Ok(pods) = server.list_labelled(&Kind::POD, Some(namespace), (AGENT_LABEL, name)).await
+                && let Ok(Some(live)) = server.get(&ObjectKey::agent(&view.status.agent)).await
+                && let Ok(pods) = server.list_labelled(&Kind::POD, Some(namespace), (label_of_pods(&live), name)).await
             {
                 count_connections(&server, &pods, counts).await;
                 agents.restarts = restarted_pods(&pods, SystemClock.now());
@@ -110,7 +113,8 @@ impl LiveAgents {
         let mut view = AgentView::of_cluster(agent, &objects, now);
         view.add_failure(serin.problem_of(selected));
         if view.pods.is_some_and(|pods| pods.total().ready < pods.total().wanted) {
-            match cluster.list_labelled(&Kind::POD, Some(agent.namespace()), (AGENT_LABEL, agent.name())).await {
+            match cluster.list_labelled(&Kind::POD, Some(agent.namespace()), (label_of_pods(agent), agent.name())).await
+            {
                 Ok(pods) => view.add_pods(agent, &pods),
                 Err(error) => warnings.push(Chain(&error).to_string()),
             }

@@ -9,6 +9,7 @@ use jiff::Timestamp;
 use tokio::sync::Mutex;
 
 use crate::api::names::{candidate_deployment, candidate_of};
+use crate::api::workload::service_name;
 use crate::cluster::{ClusterError, ClusterReader};
 use crate::ids::AgentKey;
 use crate::object::{Kind, Object, ObjectKey};
@@ -74,7 +75,7 @@ impl ClusterAgents {
             objects.extend(self.cluster.get(&ObjectKey::new(Kind::DEPLOYMENT, &key.namespace, name)).await?);
         }
         if state.active.is_some() {
-            let service = ObjectKey::new(Kind::SERVICE, &key.namespace, &key.name);
+            let service = ObjectKey::new(Kind::SERVICE, &key.namespace, service_name(&agent));
             objects.extend(if_readable(self.cluster.get(&service).await)?);
             if !routes.contains_key(&key.namespace) {
                 let listed = self.list(&Vec::from_iter(RouterKind::of_routes()), Some(&key.namespace)).await?;
