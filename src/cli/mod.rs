@@ -12,6 +12,7 @@ pub mod demo;
 pub mod diff;
 pub mod doctor;
 pub mod eval;
+mod init;
 pub mod pack;
 pub mod preview;
 pub mod promote;
@@ -37,6 +38,7 @@ pub use common::{exit, output};
 #[derive(Debug, Parser)]
 #[command(name = "serin", version, max_term_width = 100, before_help = "Try it:\n  serin demo", after_help = exit::HELP)]
 #[command(args(setting_flags("serin").into_iter().map(|flag| flag.global(true))))]
+#[command(subcommands([init::command()]))]
 pub struct Cli {
     #[command(subcommand)]
     #[doc = "The command."]
@@ -137,9 +139,18 @@ fn run_command() -> Result<ExitStatus, Failure> {
     let program = std::env::args_os().next().unwrap_or_default();
     let is_plugin = Path::new(&program).file_name().is_some_and(|name| name == "kubectl-serin");
     let command = if is_plugin { command().bin_name("kubectl serin") } else { command() };
-    let parsed = command.try_get_matches().and_then(|matches| Ok((Cli::from_arg_matches(&matches)?, matches)));
-    let (Cli { command }, matches) = match parsed {
-        Ok(parsed) => parsed,
+    let matches = match command.try_get_matches() {
+        Ok(matches) => matches,
+        Err(error) => return output::print_usage(&error),
+    };
+    if let Some((init::NAME, matches)) = matches.subcommand() {
+        return init::run(
+            &init::InitArgs::from_arg_matches(matches).map_err(Failure::usage)?,
+            &Environment::of_process(),
+        );
+    }
+    let command = match Cli::from_arg_matches(&matches) {
+        Ok(Cli { command }) => command,
         Err(error) => return output::print_usage(&error),
     };
     let read_variable = |name: &str| std::env::var(name).ok();

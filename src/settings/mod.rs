@@ -30,6 +30,7 @@ pub use given::{GivenSettings, SettingOrigin};
 pub use list::setting_flags;
 pub(crate) use parse::{parse_seconds, parse_source_name};
 pub use print::render_config;
+pub(crate) use print::yaml_string;
 pub use problem::SettingProblems;
 pub(crate) use resolve::load_host;
 pub use resolve::{LoadedSettings, SettingsUse, load, load_log_settings};

@@ -9,6 +9,7 @@ mod diff;
 pub(crate) mod doctor;
 mod eval;
 mod frameworks;
+mod init;
 mod help;
 pub(crate) mod overlay;
 mod pack;

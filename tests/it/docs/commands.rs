@@ -43,9 +43,10 @@ fn documented_flags(section: &str) -> Flags {
     if shared.contains("(settings.md)") {
         flags.extend(flags_in_tables(&settings));
     }
-    if shared.contains("(settings.md#credential-settings)") {
-        let (_, table) = sections(&settings).into_iter().find(|(title, _)| *title == "Credential settings").unwrap();
-        flags.extend(flags_in_tables(table));
+    for (title, table) in sections(&settings) {
+        if shared.contains(&format!("(settings.md#{})", title.to_lowercase().replace(' ', "-"))) {
+            flags.extend(flags_in_tables(table));
+        }
     }
     flags
 }

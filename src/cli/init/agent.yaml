@@ -1,0 +1,36 @@
+# Serin rolls out each edit of the pods of this Deployment, and of their ConfigMaps, in steps.
+apiVersion: omnia.altairalabs.ai/v1alpha1
+kind: AgentRuntime
+metadata:
+  name: NAME
+  namespace: NAMESPACE
+spec:
+  workloadRef: { kind: Deployment, name: NAME, service: SERVICE }
+  rollout:
+    preset: safe
+    steps:
+      - setWeight: 0
+      - analysis: { templateName: SMOKE } # before a user meets the new version
+SHARE
+      - setWeight: 100
+---
+# To try the tests against a running agent: serin eval SMOKE --url http://localhost:8080
+apiVersion: omnia.altairalabs.ai/v1alpha1
+kind: RolloutAnalysis
+metadata:
+  name: SMOKE
+  namespace: NAMESPACE
+spec:
+  metrics:
+    - name: smoke
+      interval: 1m
+      count: 1
+      successCondition: "result[0] >= 1" # the share of the cases that pass
+      provider:
+        conversation:
+          protocol: openai # POST /v1/chat/completions. For another API, use a2a or http
+          tests:
+            - description: answers at all
+              turns:
+                - message: Hello!
+                  assert: [{ type: regex, value: '\S' }]
