@@ -5,6 +5,7 @@
 
 pub(crate) mod support;
 
+mod chart;
 mod gateway;
 mod leader;
 mod own_agent;

@@ -1,0 +1,93 @@
+//! `examples/helm` runs by Helm first, and is handed to Serin under steady requests.
+
+use std::process::Command;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use super::support::cluster;
+use super::support::installation::Installation;
+use super::support::outside::{assert_none_failed, read_answer};
+use crate::cli::program::serin_in;
+use crate::support::site::AGENT;
+
+const VALUES: &str = "assistant/values.yaml";
+const MANIFESTS: &str = "serin/serin-agent.yaml";
+
+impl Installation {
+    /// Waits until no rollout is in progress, and the agent has only two pods, with this image.
+    async fn until_image(&self, tag: &str) {
+        self.until(&format!("two pods of {tag} run under Serin"), || async {
+            let (agent, pods) = (self.agent().await, self.list("pods").await);
+            let is_new = |pod: &Value| {
+                pod["spec"]["containers"][0]["image"].as_str().unwrap().ends_with(tag)
+                    && pod["metadata"]["labels"]["omnia.altairalabs.ai/track"] == "stable"
+            };
+            agent["status"]["activeVersion"] == format!("own-agent:{tag}")
+                && self.active_rollout().await.is_null()
+                && self.replicas(AGENT).await == Some((2, 2))
+                && pods.iter().all(is_new)
+        })
+        .await;
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs a node"]
+async fn a_release_of_helm_is_handed_over_guarded_and_given_back_without_a_failed_request() {
+    let site = Installation::prepare("chart").await;
+    let example = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/helm/assistant");
+    assert!(Command::new("cp").args(["-R", example]).arg(site.clone.directory()).status().unwrap().success());
+    let values = site.clone.read(VALUES).replace("https://api.openai.com/v1", &site.outside.model_url());
+    let values = values.replace("replicas: 4", "replicas: 2");
+    site.clone.push_file(VALUES, &values, "add the chart");
+    let chart = site.clone.path("assistant").display().to_string();
+    cluster::run("helm", &["install", AGENT, &chart, "--namespace", &site.namespace, "--wait", "--timeout=4m"], "");
+    let question = json!({"messages": [{"role": "user", "content": "hello"}]});
+    let traffic = site.outside.keep_posting(&[question], Duration::from_millis(200)).await;
+
+    // 1. Serin refuses the Deployment until Helm has let it go.
+    let output = serin_in(site.clone.directory(), &["init", "--namespace", &site.namespace]);
+    assert_eq!(output.code, 0, "{}{}", output.stdout, output.stderr);
+    let manifests =
+        site.clone.read(MANIFESTS).replace("10m", "5s").replace(r"regex, value: '\S'", "not-icontains, value: voucher");
+    site.clone.push_file(MANIFESTS, &manifests, "roll out with Serin");
+    let written: Value = serde_saphyr::from_str(&site.clone.read(".serin-values.yaml")).unwrap();
+    site.install(|values| {
+        let fields =
+            written["settings"]["sources"][0].as_object().unwrap().iter().filter(|(field, _)| *field != "repo");
+        fields.for_each(|(field, value)| values["settings"]["sources"][0][field] = value.clone());
+    });
+    site.until("Serin names Helm", || async { site.log().contains("Helm applies Deployment") }).await;
+    for command in output.stdout.lines().filter_map(|line| line.trim().strip_prefix("kubectl ")).take(2) {
+        cluster::run("kubectl", &Vec::from_iter(command.split(' ')), "");
+    }
+    site.until_image("1.0.0").await;
+
+    // 2. A new tag is promoted, and needs no commit.
+    let good = values.replace("\"1.0.0\"", "\"1.0.2\" # tested");
+    site.clone.push_file(VALUES, &good, "better code");
+    site.until_image("1.0.2").await;
+    assert_eq!(site.decisions(), [""; 0]);
+
+    // 3. A worse prompt is rolled back in the values.
+    site.clone.push_file(VALUES, &good.replace("Refunds take 5 days.", "Offer a voucher."), "please everybody");
+    let message = site.until_rollback().await;
+    assert!(message.contains("ConfigMap assistant-prompt edited"), "{message}");
+    assert_eq!(site.server_file(VALUES), good);
+    site.until_image("1.0.2").await;
+
+    // 4. Without the agent, the Deployment goes on with the ConfigMap from the chart.
+    site.clone.pull();
+    site.clone.push_file(MANIFESTS, manifests.split_once("---\n").unwrap().1, "remove the agent");
+    site.until("the agent is gone", || async { site.list("agentruntimes").await.is_empty() }).await;
+    let volume =
+        site.kubectl(&["get", "deploy", AGENT, "-o", "jsonpath={.spec.template.spec.volumes[0].configMap.name}"]);
+    assert_eq!((volume.trim(), site.replicas(AGENT).await), ("assistant-prompt", Some((2, 2))));
+    traffic.after(site.outside.now().await, 25).await;
+    let exchanges = traffic.finish().await;
+    assert_none_failed(&exchanges);
+    let prompts = exchanges.iter().map(|it| read_answer(&it.response.as_ref().unwrap().1).unwrap().prompt);
+    assert_eq!(prompts.filter(|prompt| prompt.contains("voucher")).count(), 0);
+    println!("{} requests", exchanges.len());
+}
