@@ -84,7 +84,7 @@ impl<'a> Workload<'a> {
         agent.spec()[WORKLOAD].clone()
     }
 
-    /// The image of the first container.
+    /// The image of the [`main_container`].
     pub(crate) fn image(self) -> Option<&'a str> {
         self.0["image"].as_str()
     }
@@ -92,8 +92,8 @@ impl<'a> Workload<'a> {
     /// The template of the pods, as the Deployment in git has it.
     pub(crate) fn template(self) -> Value {
         let mut template = self.0["template"].clone();
-        if let Some(Value::Object(first)) = template.pointer_mut("/spec/containers/0") {
-            first.extend(self.image().map(|image| ("image".to_owned(), image.into())));
+        if let Some(Value::Object(main)) = template.pointer_mut(&main_container(&self.0["template"])) {
+            main.extend(self.image().map(|image| ("image".to_owned(), image.into())));
         }
         template
     }
@@ -142,7 +142,8 @@ pub(crate) fn workload_objects(agent: &Object) -> Vec<Object> {
 /// `agent` with the pods of `deployment`. The image has a field of its own, so that titles show it.
 pub(crate) fn with_pods_of(agent: &Object, deployment: &Object) -> Object {
     let (mut agent, mut template) = (agent.clone(), deployment.spec()["template"].clone());
-    let image = template.pointer_mut("/spec/containers/0").and_then(|first| first.as_object_mut()?.remove("image"));
+    let main = main_container(&template);
+    let image = template.pointer_mut(&main).and_then(|main| main.as_object_mut()?.remove("image"));
     agent.set(&["spec", WORKLOAD, "image"], image);
     agent.set(&["spec", WORKLOAD, "template"], template);
     agent
@@ -158,6 +159,16 @@ pub(crate) fn with_template_of(deployment: &Object, agent: &Object) -> Object {
     let mut deployment = deployment.clone();
     Workload::in_spec(agent.spec()).into_iter().for_each(|it| deployment.set(&["spec", "template"], it.template()));
     deployment
+}
+
+/// The pointer to the container whose image names a version: the default of `kubectl`, or else the
+/// first one with ports.
+pub(crate) fn main_container(template: &Value) -> String {
+    let all = || template["spec"]["containers"].as_array().into_iter().flatten();
+    let default = template["metadata"]["annotations"]["kubectl.kubernetes.io/default-container"].as_str();
+    let named = default.and_then(|name| all().position(|container| container["name"] == name));
+    let index = named.or_else(|| all().position(|container| !container["ports"][0].is_null()));
+    format!("/spec/containers/{}", index.unwrap_or(0))
 }
 
 /// The containers of a template, each with its path.

@@ -8,9 +8,9 @@ use serde_json::Value;
 use similar::TextDiff;
 
 use crate::api::AgentRuntime;
-use crate::api::names::{VERSION_ANNOTATION, candidate_deployment, routes};
+use crate::api::names::{VERSION_ANNOTATION, WORKLOAD_LABEL, candidate_deployment, routes};
 use crate::api::version::OnEdit;
-use crate::api::workload::service_name;
+use crate::api::workload::{main_container, service_name};
 use crate::clock::Clock;
 use crate::cluster::simulated::SimulatedCluster;
 use crate::encoding::decode_lossy;
@@ -195,8 +195,16 @@ pub(super) fn routed_weight(cluster: &SimulatedCluster, agent: &AgentKey) -> Opt
     SeenRoutes::read(RoutedAgent { object: &live, state: &state, spec: spec.as_ref() }, objects.iter()).routes?.weight
 }
 
-/// The pack version in a pod template.
+/// The pack version in a pod template. With a `workloadRef`, the tag of its image.
 pub(crate) fn pack_version(template: &Value) -> Option<&str> {
+    if template["metadata"]["labels"][WORKLOAD_LABEL].is_string() {
+        return template.pointer(&main_container(template))?["image"]
+            .as_str()?
+            .split('@')
+            .next()?
+            .rsplit([':', '/'])
+            .next();
+    }
     let containers = template["spec"]["containers"].as_array()?;
     let mut variables = containers.iter().filter_map(|container| container["env"].as_array()).flatten();
     variables.find(|variable| variable["name"] == "OMNIA_PROMPTPACK_VERSION")?["value"].as_str()

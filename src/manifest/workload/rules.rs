@@ -57,10 +57,11 @@ pub(in crate::manifest) fn check_part(object: &Object, root: &Node, rules: &Rule
     if !object.is_of(&Kind::DEPLOYMENT) {
         return found;
     }
-    for field in ["selector.matchLabels", "template.spec.containers.0.image"] {
-        if non_null(spec, &format!("/{}", field.replace('.', "/"))).is_none() {
-            let field = format!("spec.{}", field.replace(".0", "[0]"));
-            found.push(root.diagnostic(CheckRule::MissingField, &field, "this field is required"));
+    let containers = spec["template"]["spec"]["containers"].as_array().map_or(0, Vec::len).max(1);
+    let images = (0..containers).map(|index| format!("template.spec.containers[{index}].image"));
+    for field in ["selector.matchLabels".to_owned()].into_iter().chain(images) {
+        if non_null(spec, &format!("/{}", field.replace(['.', '['], "/").replace(']', ""))).is_none() {
+            found.push(root.diagnostic(CheckRule::MissingField, &format!("spec.{field}"), "this field is required"));
         }
     }
     if spec["strategy"]["type"] == "Recreate" {

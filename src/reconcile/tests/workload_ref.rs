@@ -344,3 +344,17 @@ fn the_steps_of_the_preset_fit_the_pods_of_the_deployment() {
     let test = running("");
     assert_eq!(test.live_agent().unwrap().integer("/spec/rollout/steps/0/setWeight"), Some(25));
 }
+
+#[test]
+fn a_version_is_not_named_after_a_sidecar() {
+    let with_sidecar =
+        |image| deployment(image).replace("containers:\n", "containers:\n        - {name: log, image: log:7}\n");
+    let mut test = empty(|_| {});
+    let [_, others, agent] = files(PAUSES);
+    test.push_files(&[(DEPLOYMENT, with_sidecar("bot:1")), others, agent]);
+    test.push_files(&[(DEPLOYMENT, with_sidecar("bad:2"))]);
+    test.run_for(60);
+    let message = test.repository.log(&test.branch).remove(0).message;
+    assert!(message.contains("image bad:2 (was bot:1)"), "{message}");
+    assert_eq!(test.in_git(DEPLOYMENT), with_sidecar("bot:1"));
+}

@@ -113,7 +113,7 @@ spec:
                   type: object
                   x-kubernetes-map-type: atomic
                   properties:
-                    image: { type: string, description: The image of the first container. }
+                    image: { type: string, description: The image of the main container. }
                     template: { type: object, x-kubernetes-preserve-unknown-fields: true, description: The rest of the pod template. }
                     port: { type: integer, description: The port of the Service that users call. }
                     objects:
