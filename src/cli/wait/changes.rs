@@ -4,12 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 
+use crate::api::names::APPLIED_BY_ANNOTATION;
 use crate::api::version::content::VersionContent;
 use crate::git::RepositoryError;
 use crate::git::checkout::Checkout;
 use crate::ids::{AgentKey, CommitSha, TreePath};
-use crate::manifest::{Diagnostic, assemble, load_file_with};
-use crate::object::{Object, ObjectKey};
+use crate::manifest::{Desired, Diagnostic, assemble, load_file_with};
+use crate::object::{Kind, Object, ObjectKey};
 use crate::reconcile::source::manifest_history::read_manifest;
 use crate::reconcile::source::{LoadedCommit, Source, SourceConfig};
 use crate::report::applied::SourceRecord;
@@ -33,6 +34,8 @@ impl ManifestReader {
             SourceConfig { options: source("default", record.path.as_str()), added: record.added_settings() };
         options.rules.build = record.build;
         options.rules.default_namespace.clone_from(&record.default_namespace);
+        options.rules.service_accounts =
+            record.service_accounts.iter().flat_map(|it| it.split(',')).map(str::to_owned).collect();
         Ok(Self {
             source: Source::with_config(options, Arc::new(checkout), Arc::clone(&SCHEMAS)),
             loaded: BTreeMap::new(),
@@ -141,15 +144,32 @@ impl ManifestReader {
             let hiding = after.desired.objects.iter().filter(|(_, manifest)| overlay.has_patches(&manifest.file));
             keys.extend(hiding.map(|(key, _)| key.clone()));
         }
-        let mut changes = Vec::new();
-        for key in keys {
+        let agent_of = |key: &ObjectKey| before.iter().chain([&after]).find_map(|it| applying_agent(&it.desired, key));
+        let owners = BTreeMap::from_iter(keys.iter().filter_map(|key| Some((key.clone(), agent_of(key)?))));
+        keys.extend(owners.values().cloned());
+        let (mut changes, mut with_changed_object) = (Vec::new(), BTreeSet::new());
+        // Agents are last, because the result of the objects that they apply is theirs.
+        let (agents, others): (Vec<_>, Vec<_>) = keys.into_iter().partition(|key| owners.values().any(|it| it == key));
+        for key in others.into_iter().chain(agents) {
             let before = match parent {
                 Some(parent) => self.manifest(parent, &key).await?,
                 None => None,
             };
             let after = self.manifest(commit, &key).await?;
-            changes.extend((before != after).then_some(CommittedChange { key, before, after }));
+            match owners.get(&key) {
+                _ if before == after && !with_changed_object.contains(&key) => {}
+                Some(agent) => drop(with_changed_object.insert(agent)),
+                None => changes.push(CommittedChange { key, before, after }),
+            }
         }
         Ok((changes, broken))
     }
+}
+
+/// The agent that applies an object for its `workloadRef`. An invalid one may mean the Deployment
+/// with its name.
+fn applying_agent(desired: &Desired, key: &ObjectKey) -> Option<ObjectKey> {
+    let agent = |name: &str| ObjectKey::new(Kind::AGENT_RUNTIME, &key.namespace, name);
+    let marked = desired.objects.get(key).and_then(|it| it.object().annotation(APPLIED_BY_ANNOTATION).map(agent));
+    marked.or_else(|| Some(agent(&key.name)).filter(|it| key.kind == Kind::DEPLOYMENT && desired.invalid.contains(it)))
 }
