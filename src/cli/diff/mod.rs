@@ -6,6 +6,7 @@
 //! It never writes to the cluster or to git, and never prints a value of a Secret.
 
 mod entry;
+mod hand_over;
 mod input;
 mod object_diff;
 mod outlook;
@@ -139,6 +140,7 @@ async fn compare(cluster: &dyn Cluster, mut input: DiffInput, clock: &dyn Clock)
         refusal.why =
             owner.and_then(|owner| input.why_foreign(&refusal.key, owner)).unwrap_or_else(|| refusal.why.clone());
     }
+    live.notes.extend(hand_over::add_hand_overs(&mut plan, input, &live.objects));
     let others = input.other_sources().join(", ");
     if !others.is_empty() {
         live.notes.push(format!("sources {others} were not read; objects that they also contain are not pruned"));
