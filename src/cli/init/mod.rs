@@ -125,6 +125,11 @@ pub(super) fn run(args: &InitArgs, environment: &Environment) -> Result<ExitStat
     if !skipped.is_empty() {
         print_note(&format!("note: Serin will not apply these kinds of the chart: {}", skipped.join(", ")));
     }
+    if packaging == Packaging::Chart && args.values.is_empty() {
+        print_note(
+            "note: Serin will use only the default values; if you install the chart with -f, run `serin init` with it too",
+        );
+    }
     if !setup.more_kinds.is_empty() {
         let kinds = setup.more_kinds.join(", ");
         print_note(&format!(

@@ -117,8 +117,10 @@ impl Setup {
         };
         format!(
             "Next, in the root of the repository:\n\
-             1. Fit the protocol and the tests in {agent} to your agent. Check the result, commit and push:\n     \
-             serin check --config {VALUES_FILE}\n\
+             1. Fit the protocol and the tests in {agent} to your agent. Check the result, and compare it with what runs.\n   \
+             What differs will reach all pods without a test. Then commit and push:\n     \
+             serin check --config {VALUES_FILE}\n     \
+             serin diff . --config {VALUES_FILE}\n\
              2. {stop}\n     \
              kubectl annotate -n {namespace} deployment {name} {HANDED_OVER_ANNOTATION}=true\n\
              3. Set `image` and `repo` in {VALUES_FILE}. Install Serin from its clone, with a token that may push:\n     \

@@ -100,6 +100,11 @@ fn a_chart_is_found_also_in_the_root_and_its_rollout_has_a_preview() {
         }
         fs::write(directory.path().join(".prod.yaml"), "replicas: 4\nimage: {tag: 2.0.0}\n").unwrap();
         let output = serin_in(directory.path(), &["preview", "--config", ".serin-values.yaml"]);
-        assert!(output.stdout.contains("image own-agent:2.0.0 (was 1.0.0)"), "{}{}", output.stdout, output.stderr);
+        assert!(
+            output.stdout.contains("image own-agent:2.0.0 (was 1.0.0)") && output.stdout.contains("2.0.0 ●"),
+            "{}{}",
+            output.stdout,
+            output.stderr
+        );
     }
 }

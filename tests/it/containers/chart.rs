@@ -38,6 +38,9 @@ async fn a_release_of_helm_is_handed_over_guarded_and_given_back_without_a_faile
     let site = Installation::prepare("chart").await;
     let example = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/helm/assistant");
     assert!(Command::new("cp").args(["-R", example]).arg(site.clone.directory()).status().unwrap().success());
+    // Most charts give their pods a ServiceAccount, which each command has to know as allowed.
+    let template = "assistant/templates/deployment.yaml";
+    site.clone.write(template, &site.clone.read(template).replace("Token: false", "Token: true"));
     let values = site.clone.read(VALUES).replace("https://api.openai.com/v1", &site.outside.model_url());
     let values = values.replace("replicas: 4", "replicas: 2");
     site.clone.push_file(VALUES, &values, "add the chart");
@@ -49,9 +52,19 @@ async fn a_release_of_helm_is_handed_over_guarded_and_given_back_without_a_faile
     // 1. Serin refuses the Deployment until Helm has let it go.
     let output = serin_in(site.clone.directory(), &["init", "--namespace", &site.namespace]);
     assert_eq!(output.code, 0, "{}{}", output.stdout, output.stderr);
+    let next_steps = output.stdout;
     let manifests =
         site.clone.read(MANIFESTS).replace("10m", "5s").replace(r"regex, value: '\S'", "not-icontains, value: voucher");
     site.clone.push_file(MANIFESTS, &manifests, "roll out with Serin");
+    // With other values than those of Helm, `serin diff` shows what the hand-over would change.
+    site.clone.write(VALUES, &values.replace("\"1.0.0\"", "\"1.0.1\""));
+    let kubeconfig = cluster::kubeconfig();
+    let output =
+        serin_in(site.clone.directory(), &["diff", ".", "--config", ".serin-values.yaml", "--kubeconfig", &kubeconfig]);
+    let shown = output.stdout + &output.stderr;
+    assert!(shown.contains("Helm applies Deployment"), "{shown}");
+    assert!(shown.lines().any(|line| line.trim().starts_with('-') && line.ends_with("own-agent:1.0.0")), "{shown}");
+    site.clone.write(VALUES, &values);
     let written: Value = serde_saphyr::from_str(&site.clone.read(".serin-values.yaml")).unwrap();
     site.install(|values| {
         let fields =
@@ -59,7 +72,7 @@ async fn a_release_of_helm_is_handed_over_guarded_and_given_back_without_a_faile
         fields.for_each(|(field, value)| values["settings"]["sources"][0][field] = value.clone());
     });
     site.until("Serin names Helm", || async { site.log().contains("Helm applies Deployment") }).await;
-    for command in output.stdout.lines().filter_map(|line| line.trim().strip_prefix("kubectl ")).take(2) {
+    for command in next_steps.lines().filter_map(|line| line.trim().strip_prefix("kubectl ")).take(2) {
         cluster::run("kubectl", &Vec::from_iter(command.split(' ')), "");
     }
     site.until_image("1.0.0").await;
@@ -67,6 +80,13 @@ async fn a_release_of_helm_is_handed_over_guarded_and_given_back_without_a_faile
     // 2. A new tag is promoted, and needs no commit.
     let good = values.replace("\"1.0.0\"", "\"1.0.2\" # tested");
     site.clone.push_file(VALUES, &good, "better code");
+    let waited = serin_in(site.clone.directory(), &["wait", "--timeout", "4m"]);
+    assert!(
+        waited.code == 0 && (waited.stdout.clone() + &waited.stderr).contains("promoted image own-agent:1.0.2"),
+        "{}{}",
+        waited.stdout,
+        waited.stderr
+    );
     site.until_image("1.0.2").await;
     assert_eq!(site.decisions(), [""; 0]);
 
