@@ -6,6 +6,7 @@ use git2::{ObjectType, Oid, Repository, Tree, TreeEntry};
 use imbl::OrdMap;
 use parking_lot::Mutex;
 
+use super::difference::{MAX_DEPTH, differences, path_of};
 use super::objects::{ReadFailure, directory_at, entry_at, read_tree, resolve_link};
 use super::{SkippedEntry, Snapshot, has_ending};
 use crate::ids::{BlobId, CommitSha, TreePath};
@@ -17,8 +18,8 @@ const MAX_ENTRIES: usize = 1_000_000;
 /// The length of all paths. Names can have 64 KB, and each path repeats those of its directories.
 const MAX_PATH_BYTES: usize = 256 << 20;
 
-/// [`Listing::add`] is recursive, and no checkout has paths this deep.
-pub(super) const MAX_DEPTH: usize = 256;
+/// If the directories that have changed are larger, the differences could need too much memory.
+const MAX_CHANGED_ENTRIES: usize = 30_000;
 
 /// The longest path that Linux follows.
 const MAX_LINK_LENGTH: usize = 4_096;
@@ -33,20 +34,13 @@ pub(super) fn list(
     directory: &TreePath,
     endings: Endings,
 ) -> Result<Snapshot, ReadFailure> {
-    let directory = directory.as_str().trim_matches('/');
-    let (root, tree) = directory_at(repo, commit, directory)?;
-    let snapshot = Snapshot { commit: commit.clone(), files: OrdMap::new(), skipped: BTreeMap::new() };
-    let mut listing = Listing { repo, root: &root, endings, entries: 0, path_bytes: 0, snapshot };
-    if let Some(tree) = tree {
-        listing.add(directory, &tree, 0)?;
-    }
-    Ok(listing.snapshot)
+    LastListing::default().list(repo, commit, directory, endings)
 }
 
-/// The last listing of a mirror. Most commits only edit files, and [`list`] would read each
+/// The last listing of a mirror. Most commits change few files, and [`list`] would read each
 /// directory again.
 #[derive(Debug, Default)]
-pub(super) struct LastListing(Mutex<Option<(TreePath, Endings, Snapshot)>>);
+pub(super) struct LastListing(Mutex<Option<(TreePath, Endings, Listed)>>);
 
 impl LastListing {
     /// Returns the same as [`list`].
@@ -57,99 +51,102 @@ impl LastListing {
         directory: &TreePath,
         endings: Endings,
     ) -> Result<Snapshot, ReadFailure> {
+        let path = directory.as_str().trim_matches('/');
+        let (root, tree) = directory_at(repo, commit, path)?;
         // Whether a link is broken depends on files outside of the directory.
-        let last =
-            self.0.lock().clone().filter(|(at, of, last)| (at, *of) == (directory, endings) && last.skipped.is_empty());
-        let edited = last.and_then(|(_, _, last)| with_edits(repo, last, commit, directory));
-        let snapshot = edited.map_or_else(|| list(repo, commit, directory, endings), Ok)?;
-        *self.0.lock() = Some((directory.clone(), endings, snapshot.clone()));
-        Ok(snapshot)
+        let last = self.0.lock().clone();
+        let last = last.filter(|(at, of, last)| (at, *of) == (directory, endings) && last.snapshot.skipped.is_empty());
+        let changed = last
+            .zip(tree.as_ref())
+            .and_then(|((_, _, listed), tree)| Listing { repo, root: &root, endings, listed }.with_changes(path, tree));
+        let mut listed = match changed {
+            Some(listed) => listed,
+            None => {
+                let snapshot = Snapshot { commit: commit.clone(), files: OrdMap::new(), skipped: BTreeMap::new() };
+                let listed = Listed { snapshot, entries: 0, path_bytes: 0 };
+                let mut listing = Listing { repo, root: &root, endings, listed };
+                tree.iter().try_for_each(|tree| listing.add(path, tree, 0))?;
+                listing.listed
+            }
+        };
+        listed.snapshot.commit = commit.clone();
+        *self.0.lock() = Some((directory.clone(), endings, listed.clone()));
+        Ok(listed.snapshot)
     }
 }
 
-/// The files of `last` at another commit. `None`: more than the contents of files differs, or a
-/// tree cannot be read. With the same paths, the commit is within the limits too.
-fn with_edits(repo: &Repository, mut last: Snapshot, commit: &CommitSha, directory: &TreePath) -> Option<Snapshot> {
-    let directory = directory.as_str().trim_matches('/');
-    let tree_at = |commit| directory_at(repo, commit, directory).ok()?.1;
-    add_edits(repo, directory, &tree_at(&last.commit)?, &tree_at(commit)?, &mut last.files)?;
-    Some(Snapshot { commit: commit.clone(), ..last })
-}
-
-/// Reads only the directories that differ between two trees.
-fn add_edits(
-    repo: &Repository,
-    directory: &str,
-    before: &Tree<'_>,
-    after: &Tree<'_>,
-    files: &mut OrdMap<TreePath, BlobId>,
-) -> Option<()> {
-    if before.len() != after.len() {
-        return None;
-    }
-    for (old, new) in before.iter().zip(after) {
-        if (old.name_bytes(), old.filemode()) != (new.name_bytes(), new.filemode()) {
-            return None;
-        }
-        if old.id() == new.id() {
-            continue;
-        }
-        let path = path_of(directory, &new);
-        if new.kind() == Some(ObjectType::Tree) {
-            add_edits(repo, &path, &read_tree(repo, old.id()).ok()?, &read_tree(repo, new.id()).ok()?, files)?;
-        } else if let Some(blob) = files.get_mut(&TreePath::new(path)) {
-            *blob = BlobId::new(new.id().to_string());
-        }
-    }
-    Some(())
+/// The files so far. The counts never fall, so a whole listing decides about the limits.
+#[derive(Clone, Debug)]
+struct Listed {
+    snapshot: Snapshot,
+    /// The number of files and directories, also of files with other endings.
+    entries: usize,
+    /// The length of their paths.
+    path_bytes: usize,
 }
 
 struct Listing<'r> {
     repo: &'r Repository,
     root: &'r Tree<'r>,
     endings: Endings,
-    /// The number of files and directories so far, also of files with other endings.
-    entries: usize,
-    /// The length of their paths.
-    path_bytes: usize,
-    snapshot: Snapshot,
+    listed: Listed,
 }
 
 impl Listing<'_> {
+    /// The files of `tree`, which is another version of the listed `directory`. `None`: only a
+    /// whole listing can tell them.
+    fn with_changes(mut self, directory: &str, tree: &Tree<'_>) -> Option<Listed> {
+        let before = directory_at(self.repo, &self.listed.snapshot.commit, directory).ok()?.1?;
+        let found = differences(self.repo, directory, [&before, tree], MAX_CHANGED_ENTRIES)?;
+        // A file can take the place of a directory, so all removals come first.
+        let files = &mut self.listed.snapshot.files;
+        for difference in &found {
+            let inside = format!("{}/", difference.path);
+            let below = files.range(TreePath::new(&inside)..).take_while(|(it, _)| it.as_str().starts_with(&inside));
+            let removed = Vec::from_iter(below.map(|(path, _)| path.clone()).chain([TreePath::new(&difference.path)]));
+            removed.iter().for_each(|path| drop(files.remove(path)));
+        }
+        for difference in found {
+            difference
+                .after
+                .iter()
+                .try_for_each(|it| self.add_entry(&difference.directory, it, difference.depth))
+                .ok()?;
+        }
+        Some(self.listed)
+    }
+
     /// Adds the entries of a directory.
     fn add(&mut self, directory: &str, tree: &Tree<'_>, depth: usize) -> Result<(), ReadFailure> {
         if depth > MAX_DEPTH {
             return Err(ReadFailure::TooLarge(format!("directories are nested deeper than {MAX_DEPTH} levels")));
         }
-        self.entries += tree.len();
-        if self.entries > MAX_ENTRIES {
+        tree.iter().try_for_each(|entry| self.add_entry(directory, &entry, depth))
+    }
+
+    fn add_entry(&mut self, directory: &str, entry: &TreeEntry<'_>, depth: usize) -> Result<(), ReadFailure> {
+        let path = path_of(directory, entry);
+        self.listed.entries += 1;
+        self.listed.path_bytes += path.len();
+        if self.listed.entries > MAX_ENTRIES {
             return Err(ReadFailure::TooLarge(format!("more than {MAX_ENTRIES} files and directories")));
         }
-        for entry in tree {
-            let path = path_of(directory, &entry);
-            self.path_bytes += path.len();
-            if self.path_bytes > MAX_PATH_BYTES {
-                return Err(ReadFailure::TooLarge(format!(
-                    "the paths of all files have more than {MAX_PATH_BYTES} bytes"
-                )));
-            }
-            let skipped = match entry.kind() {
-                _ if entry.name().is_err() => SkippedEntry::NonUtf8Name,
-                Some(ObjectType::Tree) => {
-                    self.add(&path, &read_tree(self.repo, entry.id())?, depth + 1)?;
-                    continue;
-                }
-                Some(ObjectType::Commit) => SkippedEntry::Submodule,
-                _ if entry.filemode() == SYMLINK => self.follow_link(directory, entry.id())?,
-                _ => {
-                    if self.endings.is_none_or(|endings| has_ending(&path, endings)) {
-                        self.snapshot.files.insert(TreePath::new(path), BlobId::new(entry.id().to_string()));
-                    }
-                    continue;
-                }
-            };
-            self.snapshot.skipped.insert(TreePath::new(path), skipped);
+        if self.listed.path_bytes > MAX_PATH_BYTES {
+            return Err(ReadFailure::TooLarge(format!("the paths of all files have more than {MAX_PATH_BYTES} bytes")));
         }
+        let skipped = match entry.kind() {
+            _ if entry.name().is_err() => SkippedEntry::NonUtf8Name,
+            Some(ObjectType::Tree) => return self.add(&path, &read_tree(self.repo, entry.id())?, depth + 1),
+            Some(ObjectType::Commit) => SkippedEntry::Submodule,
+            _ if entry.filemode() == SYMLINK => self.follow_link(directory, entry.id())?,
+            _ => {
+                if self.endings.is_none_or(|endings| has_ending(&path, endings)) {
+                    self.listed.snapshot.files.insert(TreePath::new(path), BlobId::new(entry.id().to_string()));
+                }
+                return Ok(());
+            }
+        };
+        self.listed.snapshot.skipped.insert(TreePath::new(path), skipped);
         Ok(())
     }
 
@@ -174,16 +171,12 @@ impl Listing<'_> {
     }
 }
 
-fn path_of(directory: &str, entry: &TreeEntry<'_>) -> String {
-    let name = String::from_utf8_lossy(entry.name_bytes());
-    if directory.is_empty() { name.into_owned() } else { format!("{directory}/{name}") }
-}
-
 const SYMLINK: i32 = 0o120_000;
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::git::objects::tests::count_reads;
 
     const REGULAR: i32 = 0o100_644;
     const DIRECTORY: i32 = 0o040_000;
@@ -275,6 +268,7 @@ mod tests {
             commit(&[("renamed.yaml", blob("1"), REGULAR)], "z"),
             commit(&[("b.yaml", nested("1"), DIRECTORY)], "z"),
             commit(&[("b.yaml", nested("2"), DIRECTORY)], "z"),
+            commit(&[("b", nested("1"), DIRECTORY), ("b.yaml", blob("1"), REGULAR)], "z"),
             commit(&[("b.yaml", blob("../z"), SYMLINK)], "z"),
             commit(&[("b.yaml", blob("../z"), SYMLINK)], "other"),
         ];
@@ -288,6 +282,26 @@ mod tests {
                 assert_eq!(listed, list(&repository, commit, &directory, *endings).unwrap(), "{pair:?}");
             }
         }
+    }
+
+    #[test]
+    fn an_added_file_costs_the_same_reads_among_any_number_of_directories() {
+        let reads = [10, 200].map(|size| {
+            let (_directory, repository, _) = repository(|repository| tree(repository, &[]));
+            let who = git2::Signature::new("a", "a@example.com", &git2::Time::new(0, 0)).unwrap();
+            let commit = |size: usize| {
+                let file = ("a.yaml", repository.blob(b"x").unwrap(), REGULAR);
+                let names = Vec::from_iter((0..size).map(|i| format!("d{i}")));
+                let all = Vec::from_iter(names.iter().map(|it| (it.as_str(), tree(&repository, &[file]), DIRECTORY)));
+                let root = repository.find_tree(tree(&repository, &all)).unwrap();
+                CommitSha::new(repository.commit(None, &who, &who, "x", &root, &[]).unwrap().to_string())
+            };
+            let last = LastListing::default();
+            let list = |size| last.list(&repository, &commit(size), &TreePath::new(""), None).unwrap().files.len();
+            list(size);
+            count_reads(|| assert_eq!(list(size + 1), size + 1))
+        });
+        assert!(reads[0] == reads[1] && reads[0] < 10, "{reads:?}");
     }
 
     #[test]

@@ -11,6 +11,7 @@ mod address;
 pub mod checkout;
 mod command;
 mod commit;
+mod difference;
 mod earlier_versions;
 mod environment;
 mod error;

@@ -90,6 +90,8 @@ pub(super) fn peel(repo: &Repository, mut id: Oid) -> Result<Oid, git2::Error> {
 }
 
 fn check_size(repo: &Repository, id: Oid, limit: usize, what: &str) -> Result<(), git2::Error> {
+    #[cfg(test)]
+    tests::READS.set(tests::READS.get() + 1);
     if repo.odb()?.read_header(id)?.0 > limit {
         let why = format!("{what} {id} has more than {} MiB", limit >> 20);
         return Err(git2::Error::new(ErrorCode::BufSize, ErrorClass::Invalid, why));
@@ -200,8 +202,19 @@ pub(super) fn resolve_link(directory: &str, target: &str) -> Option<String> {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
+    use std::cell::Cell;
+
     use super::*;
+
+    thread_local!(pub(super) static READS: Cell<usize> = const { Cell::new(0) });
+
+    /// How many commits and trees `work` reads.
+    pub(in crate::git) fn count_reads(work: impl FnOnce()) -> usize {
+        let before = READS.get();
+        work();
+        READS.get() - before
+    }
 
     #[test]
     fn a_commit_with_a_huge_message_is_not_read() {

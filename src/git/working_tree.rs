@@ -12,8 +12,8 @@ use std::path::{Path, PathBuf};
 use git2::{ErrorCode, Repository};
 
 use super::SkippedEntry;
+use super::difference::MAX_DEPTH;
 use super::ignored_paths::IgnoredPaths;
-use super::listing::MAX_DEPTH;
 use super::objects::resolve_link;
 use crate::ids::TreePath;
 
