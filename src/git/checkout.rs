@@ -14,7 +14,7 @@ use imbl::OrdMap;
 use parking_lot::{Mutex, MutexGuard};
 
 use super::earlier_versions::earlier_versions;
-use super::last_change::last_change;
+use super::last_change::ChangeLog;
 use super::listing;
 use super::objects::{self, ReadFailure, sha};
 use super::working_tree::{self, WorkingTree};
@@ -37,6 +37,7 @@ pub struct Checkout {
     listed: Option<Snapshot>,
     /// Whether a missing directory counts as one without files.
     allows_missing: bool,
+    change_log: ChangeLog,
 }
 
 impl Checkout {
@@ -61,7 +62,15 @@ impl Checkout {
             }
             None => (directory, None),
         };
-        Ok(Self { root, git, commit: None, files: Mutex::default(), listed: None, allows_missing: false })
+        Ok(Self {
+            root,
+            git,
+            commit: None,
+            files: Mutex::default(),
+            listed: None,
+            allows_missing: false,
+            change_log: ChangeLog::default(),
+        })
     }
 
     /// The clone, for one reader at a time. `None` for a directory outside git.
@@ -295,7 +304,7 @@ impl Repository for Checkout {
 
     async fn last_change(&self, commit: &CommitSha, path: &TreePath) -> Result<Option<LastChange>, RepositoryError> {
         let Some(git) = self.lock_git() else { return Ok(None) };
-        last_change(&git, commit, path, None).map_err(|failure| self.read_error(failure))
+        self.change_log.last_change(&git, commit, path, None).map_err(|failure| self.read_error(failure))
     }
 
     async fn trailer(

@@ -25,7 +25,7 @@ use futures::stream::{self, BoxStream};
 
 use super::access::Access;
 use super::earlier_versions::earlier_versions;
-use super::last_change::last_change;
+use super::last_change::ChangeLog;
 use super::listing::{self, Endings, LastListing};
 use super::objects::{self, ReadFailure, sha};
 use super::remote::Remote;
@@ -57,6 +57,7 @@ pub struct MirrorSettings {
 pub struct Mirror {
     store: Arc<MirrorStore>,
     last_listing: Arc<LastListing>,
+    change_log: Arc<ChangeLog>,
     issuer: Option<Arc<dyn TokenIssuer>>,
 }
 
@@ -72,7 +73,7 @@ impl Mirror {
         address.add_credentials(&mut access);
         let store =
             MirrorStore::open(Remote { address, access, limits, issued: Default::default() }, revision, &directory)?;
-        Ok(Self { store: Arc::new(store), last_listing: Arc::default(), issuer: None })
+        Ok(Self { store: Arc::new(store), last_listing: Arc::default(), change_log: Arc::default(), issuer: None })
     }
 
     /// Logs in with the tokens of `issuer`.
@@ -210,8 +211,8 @@ impl Repository for Mirror {
     }
 
     async fn last_change(&self, commit: &CommitSha, path: &TreePath) -> Result<Option<LastChange>, RepositoryError> {
-        let (commit, path) = (commit.clone(), path.clone());
-        let found = self.read_mirror(move |mirror| last_change(mirror, &commit, &path, None)).await?;
+        let (commit, path, log) = (commit.clone(), path.clone(), Arc::clone(&self.change_log));
+        let found = self.read_mirror(move |mirror| log.last_change(mirror, &commit, &path, None)).await?;
         found.map_err(|failure| self.read_error(failure))
     }
 
@@ -221,8 +222,8 @@ impl Repository for Mirror {
         path: &TreePath,
         since: &CommitSha,
     ) -> Result<Option<LastChange>, RepositoryError> {
-        let (commit, path, since) = (commit.clone(), path.clone(), since.clone());
-        let found = self.read_mirror(move |mirror| last_change(mirror, &commit, &path, Some(&since))).await?;
+        let (commit, path, since, log) = (commit.clone(), path.clone(), since.clone(), Arc::clone(&self.change_log));
+        let found = self.read_mirror(move |mirror| log.last_change(mirror, &commit, &path, Some(&since))).await?;
         found.map_err(|failure| self.read_error(failure))
     }
 
