@@ -17,6 +17,11 @@ pub(crate) const WORKLOAD: &str = "workload";
 pub(crate) const WORKLOAD_KINDS: [Kind; 4] =
     [Kind::DEPLOYMENT, Kind::SERVICE, Kind::HORIZONTAL_POD_AUTOSCALER, Kind::POD_DISRUPTION_BUDGET];
 
+/// The pointer to [`WORKLOAD_LABEL`], and that to the name of what an autoscaler scales. Watches
+/// have an index for them.
+pub(crate) const AGENT_OF_PART: &str = "/metadata/labels/serin.dev~1agent";
+pub(crate) const SCALED_NAME: &str = "/spec/scaleTargetRef/name";
+
 /// The lists of containers in the spec of a pod.
 pub(crate) const CONTAINER_LISTS: [&str; 2] = ["containers", "initContainers"];
 

@@ -48,7 +48,7 @@ const OTHER_TOOLS: [OtherTool; 3] = [
 /// What the cluster has before the manifest of an agent is applied.
 pub(crate) struct LiveWorkload<'a> {
     pub(crate) agent: Option<&'a Object>,
-    /// The objects with the names of those in the manifest, and all autoscalers beside them.
+    /// The objects with the names of those in the manifest, and the autoscalers of its Deployment.
     pub(crate) objects: &'a [Arc<Object>],
 }
 

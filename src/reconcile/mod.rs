@@ -426,13 +426,15 @@ impl Controller {
     }
 }
 
-/// The objects of an optional kind in a namespace. Empty if Serin cannot read this kind.
+/// The objects of an optional kind in a namespace that have a text in a field. Empty if Serin
+/// cannot read this kind.
 async fn list_if_readable(
     cluster: &dyn ClusterReader,
     kind: &Kind,
     namespace: &str,
+    (field, text): (&str, &str),
 ) -> Result<Vec<Arc<Object>>, ClusterError> {
-    match cluster.list(kind, Some(namespace)).await {
+    match cluster.list_where(kind, namespace, field, text).await {
         Err(ClusterError::NotServed { .. } | ClusterError::Forbidden { .. }) => Ok(Vec::new()),
         listed => listed,
     }

@@ -41,13 +41,13 @@ pub struct WatchedKind {
     pub(super) is_optional: bool,
     /// Whether its objects are in no namespace.
     pub(super) is_cluster_scoped: bool,
-    pub(super) index: Option<&'static str>,
+    pub(super) indexes: Vec<&'static str>,
 }
 
 impl WatchedKind {
     /// Watches all objects of `kind`.
     pub fn all(kind: Kind) -> Self {
-        Self { kind, label: None, is_optional: false, is_cluster_scoped: false, index: None }
+        Self { kind, label: None, is_optional: false, is_cluster_scoped: false, indexes: Vec::new() }
     }
 
     /// Watches the objects with a label. Others are hidden from `get` and `list`.
@@ -69,8 +69,9 @@ impl WatchedKind {
 
     /// Adds an index for [`crate::cluster::ClusterReader::list_where`] on the JSON pointer `field`.
     #[must_use]
-    pub fn indexed_by(self, field: &'static str) -> Self {
-        Self { index: Some(field), ..self }
+    pub fn indexed_by(mut self, field: &'static str) -> Self {
+        self.indexes.push(field);
+        self
     }
 
     /// The label selector of the watch.

@@ -22,8 +22,7 @@ pub(super) struct Store {
     watched: WatchedKind,
     objects: BTreeMap<NamespacedName, StoredObject>,
     packer: ObjectPacker,
-    /// The texts of the indexed field, each with the object that has it.
-    index: BTreeSet<(String, NamespacedName)>,
+    index: BTreeSet<IndexKey>,
     /// The version up to which the watch is complete.
     watch_version: Option<u64>,
     /// Objects that Serin deleted, until the watch reports the deletion.
@@ -32,6 +31,9 @@ pub(super) struct Store {
 
 /// Namespace and name.
 pub(super) type NamespacedName = (String, String);
+
+/// The number of an indexed field, one of its texts, and the object that has it.
+type IndexKey = (usize, String, NamespacedName);
 
 /// An object, packed to save memory.
 #[derive(Debug)]
@@ -81,11 +83,12 @@ impl Store {
 
     /// See [`crate::cluster::ClusterReader::list_where`].
     pub(super) fn list_where(&self, namespace: Option<&str>, field: &str, text: &str) -> Vec<Arc<Object>> {
-        if self.watched.index != Some(field) {
+        let Some(number) = self.watched.indexes.iter().position(|indexed| *indexed == field) else {
             return with_text(self.list(namespace), field, text);
-        }
-        let first = (text.to_owned(), NamespacedName::default());
-        let names = self.index.range(first..).take_while(|(found, _)| stands_for(text, found)).map(|(_, name)| name);
+        };
+        let following = self.index.range((number, text.to_owned(), NamespacedName::default())..);
+        let names =
+            following.take_while(|(of, found, _)| *of == number && stands_for(text, found)).map(|(.., name)| name);
         let names: BTreeSet<_> = names.filter(|(of, _)| namespace.is_none_or(|namespace| of == namespace)).collect();
         let entries = names.into_iter().filter_map(|name| self.objects.get(name));
         entries.map(|entry| entry.object.unpack()).collect()
@@ -239,9 +242,12 @@ impl Store {
         Some(self.key(name))
     }
 
-    fn index_keys(&self, name: &NamespacedName, entry: &StoredObject) -> Vec<(String, NamespacedName)> {
-        let Some(field) = self.watched.index else { return Vec::new() };
-        entry.object.unpack().texts(field).map(|text| (text.to_owned(), name.clone())).collect()
+    fn index_keys(&self, name: &NamespacedName, entry: &StoredObject) -> Vec<IndexKey> {
+        let Some(object) = self.watched.indexes.first().map(|_| entry.object.unpack()) else { return Vec::new() };
+        let of_field = |(number, field): (usize, &&'static str)| {
+            object.texts(field).map(move |text| (number, text.to_owned(), name.clone()))
+        };
+        self.watched.indexes.iter().enumerate().flat_map(of_field).collect()
     }
 }
 

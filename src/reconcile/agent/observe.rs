@@ -3,9 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::api::names::WORKLOAD_LABEL;
 use crate::api::prompt_pack::PACK_NAME;
-use crate::api::workload::{has_workload_ref, service_key, workload_objects};
+use crate::api::workload::{AGENT_OF_PART, has_workload_ref, service_key, workload_objects};
 use crate::api::{names, preset};
 use crate::cluster::{ClusterError, ClusterReader};
 use crate::ids::AgentKey;
@@ -287,9 +286,11 @@ pub(crate) async fn own_objects(cluster: &dyn ClusterReader, live: &Object) -> R
         keys.extend(Vec::from_iter(of_routers.filter(is_new)).into_iter().chain(from_git.iter().cloned()));
         // Git may no longer have them, so their names are unknown.
         for kind in [Kind::HORIZONTAL_POD_AUTOSCALER, Kind::POD_DISRUPTION_BUDGET] {
-            let listed = list_if_readable(cluster, &kind, &agent.namespace).await?.into_iter();
+            let listed = list_if_readable(cluster, &kind, &agent.namespace, (AGENT_OF_PART, &agent.name)).await?;
             own.extend(
-                listed.filter(|it| it.label(WORKLOAD_LABEL) == Some(&agent.name) && !from_git.contains(&it.key())),
+                listed
+                    .into_iter()
+                    .filter(|it| it.text(AGENT_OF_PART) == Some(&agent.name) && !from_git.contains(&it.key())),
             );
         }
     }

@@ -11,6 +11,7 @@ use url::Url;
 
 use crate::api::names;
 use crate::api::prompt_pack::PACK_NAME;
+use crate::api::workload::{AGENT_OF_PART, SCALED_NAME};
 use crate::clock::Clock;
 use crate::cluster::Cluster;
 use crate::cluster::api_server::{ApiServer, ApiServerOptions, ConnectError, Connection, RequestObserver, WatchedKind};
@@ -327,8 +328,9 @@ fn watched() -> Vec<WatchedKind> {
             label.map_or_else(|| WatchedKind::all(kind.clone()), |label| WatchedKind::labelled(kind.clone(), label));
         index.into_iter().fold(watched.optional(), WatchedKind::indexed_by)
     });
-    let scaling = SCALING_KINDS.map(|kind| WatchedKind::all(kind).optional());
-    let pods = ours(Kind::POD).optional().indexed_by(AGENT_OF_POD);
+    let scaling =
+        SCALING_KINDS.map(|kind| WatchedKind::all(kind).optional().indexed_by(AGENT_OF_PART).indexed_by(SCALED_NAME));
+    let pods = ours(Kind::POD).optional().indexed_by(AGENT_OF_POD).indexed_by(AGENT_OF_PART);
     let workspaces = WatchedKind::all(Kind::WORKSPACE).cluster_scoped().optional();
     all.into_iter()
         .map(WatchedKind::all)

@@ -1,6 +1,6 @@
 //! Reads what decides whether an agent gets the objects of its `workloadRef`.
 
-use crate::api::workload::{has_workload_ref, workload_objects};
+use crate::api::workload::{SCALED_NAME, has_workload_ref, workload_objects};
 use crate::apply::hand_over::{LiveWorkload, why_not_handed_over};
 use crate::object::{Apply, Expect, FieldManager, Kind, Object, Part};
 use crate::reconcile::leader::Leading;
@@ -29,7 +29,8 @@ impl Controller {
                 None => objects.extend(self.cluster.get_unfiltered(&key).await?),
             }
         }
-        objects.extend(list_if_readable(&*self.cluster, &Kind::HORIZONTAL_POD_AUTOSCALER, manifest.namespace()).await?);
+        let (kind, scales) = (Kind::HORIZONTAL_POD_AUTOSCALER, (SCALED_NAME, manifest.name()));
+        objects.extend(list_if_readable(&*self.cluster, &kind, manifest.namespace(), scales).await?);
         let why = {
             let (views, live) =
                 (self.sources.views(source, &loaded.commit), LiveWorkload { agent: live, objects: &objects });
