@@ -13,7 +13,7 @@ use super::pods::{PodFault, SimulatedPod};
 use super::room::{self, QuotaRefusal, TerminatingPod};
 use super::store::ClusterState;
 use super::{PodView, gateway};
-use crate::api::names::{AGENT_LABEL, TRACK_LABEL, VERSION_ANNOTATION};
+use crate::api::names::{AGENT_LABEL, TRACK_LABEL, VERSION_ANNOTATION, WORKLOAD_LABEL};
 use crate::object::{Kind, Object, ObjectKey, Part};
 
 /// Annotation that the controller writes to a Deployment together with the status.
@@ -91,7 +91,13 @@ fn advance_deployments(state: &mut ClusterState, now: Timestamp) -> Option<Times
         sync(state, &key, changed_at.min(now));
     }
     loop {
-        let events = state.workloads.iter().filter_map(|(key, workload)| Some((workload.next_event_at?, Some(key))));
+        let is_due = |(at, key): &(Timestamp, ObjectKey)| {
+            state.workloads.get(key).is_some_and(|it| it.next_event_at == Some(*at))
+        };
+        while state.due.first().is_some_and(|event| !is_due(event)) {
+            state.due.pop_first();
+        }
+        let events = state.due.first().map(|(at, key)| (*at, Some(key))).into_iter();
         let (time, key) = events.chain(state.terminating.iter().map(|pod| (pod.end, None))).min()?;
         if time > now {
             return Some(time);
@@ -107,15 +113,16 @@ fn advance_deployments(state: &mut ClusterState, now: Timestamp) -> Option<Times
 fn end_pods(state: &mut ClusterState, now: Timestamp) {
     let ended: Vec<_> = state.terminating.extract_if(.., |pod| pod.end <= now).collect();
     ended.iter().for_each(|pod| state.notify(&pod.object.key()));
-    for (_, workload) in state.workloads.iter_mut().filter(|(_, it)| it.pods().any(|pod| !pod.is_scheduled())) {
+    for (key, workload) in state.workloads.iter_mut().filter(|(_, it)| it.pods().any(|pod| !pod.is_scheduled())) {
         workload.next_event_at = Some(now);
+        state.due.insert((now, key.clone()));
     }
 }
 
 /// The pods with a label, as objects.
 pub(super) fn pod_objects(state: &ClusterState, namespace: Option<&str>, label: (&str, &str)) -> Vec<Arc<Object>> {
     // The names of an agent's Deployments begin with its own.
-    let prefix = if label.0 == AGENT_LABEL && namespace.is_some() { label.1 } else { "" };
+    let prefix = if [AGENT_LABEL, WORKLOAD_LABEL].contains(&label.0) && namespace.is_some() { label.1 } else { "" };
     let is_in_namespace = |found: &str| namespace.is_none_or(|namespace| namespace == found);
     let following = state.workloads.range(ObjectKey::new(Kind::DEPLOYMENT, namespace.unwrap_or_default(), prefix)..);
     let mut objects = Vec::new();
@@ -134,10 +141,10 @@ pub(super) fn pod_objects(state: &ClusterState, namespace: Option<&str>, label: 
     objects
 }
 
-/// All pods, in the order of their Deployments' keys.
-pub(super) fn pods(state: &ClusterState, now: Timestamp) -> Vec<PodView> {
+/// The pods of some Deployments, in the order of their keys.
+pub(super) fn pods(state: &ClusterState, is_wanted: impl Fn(&ObjectKey) -> bool, now: Timestamp) -> Vec<PodView> {
     let mut views = Vec::new();
-    for (deployment, workload) in &state.workloads {
+    for (deployment, workload) in state.workloads.iter().filter(|(key, _)| is_wanted(key)) {
         let min_ready =
             state.current(deployment).map_or(SignedDuration::ZERO, |object| DeploymentSpec::of(&object).min_ready);
         for set in &workload.sets {
@@ -207,6 +214,8 @@ fn sync(state: &mut ClusterState, key: &ObjectKey, now: Timestamp) {
     terminate(state, &mut workload, key, now);
     workload.update_status(&spec, key, now);
     (workload.synced_at, workload.next_event_at) = (now, workload.next_event(&spec, now));
+    state.due.extend(workload.next_event_at.map(|at| (at, key.clone())));
+    state.unrouted.insert(key.clone());
     write_status(state, live, &workload, now);
     if workload.pods().any(SimulatedPod::has_had_outage) {
         // This notification replaces the notifications about the pods of the Deployment.

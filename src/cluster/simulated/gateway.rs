@@ -3,6 +3,7 @@
 //! Every Gateway exists and accepts every route, unless a test says otherwise. Only the
 //! Services of tracks get EndpointSlices.
 
+use std::mem;
 use std::sync::Arc;
 
 use jiff::Timestamp;
@@ -16,13 +17,25 @@ use crate::object::{Kind, Object, ObjectKey, Part};
 
 const MANAGER: &str = "gateway-controller";
 
-/// Brings the EndpointSlices and the status of all HTTPRoutes up to date.
+/// Lets the controller answer all routes again.
+pub(super) fn restart(state: &mut ClusterState) {
+    let routes = Vec::from_iter(all(state, &Kind::HTTP_ROUTE).map(|route| route.key()));
+    state.unrouted.extend(routes);
+}
+
+/// Brings the EndpointSlices and the status of the HTTPRoutes up to date with what has changed.
 pub(super) fn sync(state: &mut ClusterState, now: Timestamp) {
-    let routes = all(state, &Kind::HTTP_ROUTE);
-    if routes.is_empty() {
+    if state.unrouted.is_empty() || all(state, &Kind::HTTP_ROUTE).next().is_none() {
         return;
     }
-    for service in all(state, &Kind::SERVICE).iter().filter(|it| it.label(TRACK_SERVICE_LABEL.0).is_some()) {
+    let changed = mem::take(&mut state.unrouted);
+    let deployments = Vec::from_iter(changed.iter().filter(|key| key.kind == Kind::DEPLOYMENT));
+    let is_affected = |service: &&Arc<Object>| {
+        let has_pods_of = |key: &&ObjectKey| state.current(key).is_none_or(|it| selects(service, &it));
+        service.label(TRACK_SERVICE_LABEL.0).is_some()
+            && (changed.contains(&service.key()) || deployments.iter().any(has_pods_of))
+    };
+    for service in &Vec::from_iter(all(state, &Kind::SERVICE).filter(is_affected).cloned()) {
         let key = ObjectKey::new(Kind::ENDPOINT_SLICE, service.namespace(), format!("{}-1", service.name()));
         let mut slice = state.current(&key).map_or_else(|| Object::bare(&key), |live| Object::clone(&live));
         let labels =
@@ -35,7 +48,8 @@ pub(super) fn sync(state: &mut ClusterState, now: Timestamp) {
     if !state.is_gateway_running {
         return;
     }
-    for route in &routes {
+    let routes = changed.iter().filter(|key| key.kind == Kind::HTTP_ROUTE).filter_map(|key| state.current(key));
+    for route in &Vec::from_iter(routes) {
         let condition = |kind| json!({"type": kind, "status": "True", "observedGeneration": route.generation()});
         let mut conditions = ["Accepted", "ResolvedRefs"].map(condition).to_vec();
         state.gateway_rule.inspect(|rule| rule(route, &mut conditions));
@@ -47,20 +61,21 @@ pub(super) fn sync(state: &mut ClusterState, now: Timestamp) {
     }
 }
 
-fn all(state: &ClusterState, kind: &Kind) -> Vec<Arc<Object>> {
+fn all<'a>(state: &'a ClusterState, kind: &Kind) -> impl Iterator<Item = &'a Arc<Object>> {
     let from = state.objects.range(ObjectKey::new(kind.clone(), "", "")..);
-    from.take_while(|(key, _)| key.kind == *kind).map(|(_, stored)| Arc::clone(&stored.object)).collect()
+    from.take_while(|(key, _)| key.kind == *kind).map(|(_, stored)| &stored.object)
+}
+
+fn selects(service: &Object, deployment: &Object) -> bool {
+    let mut selector = service.spec()["selector"].as_object().into_iter().flatten();
+    let labels = &deployment.spec()["template"]["metadata"]["labels"];
+    deployment.namespace() == service.namespace() && selector.all(|(name, value)| labels[name] == *value)
 }
 
 /// The pods that a Service selects.
 fn endpoints(state: &ClusterState, service: &Object, now: Timestamp) -> Value {
-    let is_selected = |key: &ObjectKey| {
-        let deployment = state.current(key).filter(|it| it.namespace() == service.namespace());
-        let mut selector = service.spec()["selector"].as_object().into_iter().flatten();
-        deployment
-            .is_some_and(|it| selector.all(|(name, value)| it.spec()["template"]["metadata"]["labels"][name] == *value))
-    };
-    let pods = controllers::pods(state, now).into_iter().filter(|pod| is_selected(&pod.deployment));
+    let pods =
+        controllers::pods(state, |key| state.current(key).is_some_and(|it| selects(service, &it)), now).into_iter();
     pods.map(|pod| json!({"targetRef": {"name": pod.name}, "conditions": {"ready": pod.is_available}})).collect()
 }
 

@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use super::apply::{ManagerEntry, entries_after_update, seconds};
 use super::controllers::DeploymentState;
 use super::faults::{Delivery, DeliveryRule, FaultRule, Verb};
+use super::garbage::Ownership;
 use super::room::TerminatingPod;
 use super::{Admission, PodScript, WriteEffect, WriteRecord};
 use crate::cluster::ClusterError;
@@ -54,7 +55,11 @@ pub(super) struct ClusterState {
     pub(super) terminating: Vec<TerminatingPod>,
     /// Changed Deployments that the controller has not processed, with the time of the change.
     pub(super) dirty: BTreeMap<ObjectKey, Timestamp>,
-    pub(super) is_garbage_due: bool,
+    /// When Deployments have work again. An entry counts only if its Deployment still agrees.
+    pub(super) due: BTreeSet<(Timestamp, ObjectKey)>,
+    ownership: Ownership,
+    /// Changed objects that the gateway has not processed.
+    pub(super) unrouted: BTreeSet<ObjectKey>,
     pub(super) is_gateway_running: bool,
     pub(super) gateway_rule: Option<GatewayRule>,
     pub(super) not_served: BTreeSet<Kind>,
@@ -85,7 +90,9 @@ impl ClusterState {
             workloads: BTreeMap::new(),
             terminating: Vec::new(),
             dirty: BTreeMap::new(),
-            is_garbage_due: false,
+            due: BTreeSet::new(),
+            ownership: Ownership::default(),
+            unrouted: BTreeSet::new(),
             is_gateway_running: true,
             gateway_rule: None,
             not_served: BTreeSet::new(),
@@ -115,6 +122,14 @@ impl ClusterState {
         self.workloads.clear();
         self.terminating.clear();
         self.dirty.clear();
+        self.ownership = Ownership::default();
+    }
+
+    /// Removes the objects of a kind, and tells no reader.
+    pub(super) fn drop_all(&mut self, kind: &Kind) {
+        for (key, stored) in self.objects.extract_if(.., |key, _| key.kind == *kind) {
+            self.ownership.replace(&key, Some(&stored.object), None);
+        }
     }
 
     /// Runs the admission hook.
@@ -148,7 +163,6 @@ impl ClusterState {
             self.uids += 1;
             object.set(&["metadata", "uid"], format!("00000000-0000-4000-8000-{:012x}", self.uids));
             object.set(&["metadata", "creationTimestamp"], seconds(now));
-            self.is_garbage_due |= object.at("/metadata/ownerReferences").is_some();
         }
         if has_generation(&key.kind) {
             object.set(&["metadata", "generation"], generation);
@@ -171,7 +185,6 @@ impl ClusterState {
         } else {
             self.objects.insert(key.clone(), Stored { object: Arc::clone(&object), managers })
         };
-        self.is_garbage_due |= is_gone;
         self.changed(key, before.map(|stored| stored.object), writer, now);
         Ok((object, WriteEffect::Changed))
     }
@@ -195,9 +208,11 @@ impl ClusterState {
         // No new object may get the uid of another restored one.
         self.uids += 1000;
         if let Some(stored) = self.objects.get_mut(key) {
+            let before = Arc::clone(&stored.object);
             let object = Arc::make_mut(&mut stored.object);
             object.set(&["metadata", "uid"], uid.as_str());
             object.set(&["metadata", "generation"], generation);
+            self.ownership.replace(key, Some(&before), Some(object));
         }
     }
 
@@ -219,7 +234,6 @@ impl ClusterState {
         } else {
             self.revision += 1;
             self.objects.remove(key);
-            self.is_garbage_due = true;
         }
         self.changed(key, Some(stored.object), writer, now);
         WriteEffect::Changed
@@ -227,23 +241,11 @@ impl ClusterState {
 
     /// Deletes objects whose owners are all gone, and then their dependents.
     pub(super) fn collect_garbage(&mut self, now: Timestamp) {
-        while self.is_garbage_due {
-            self.is_garbage_due = false;
-            let uids: BTreeSet<&str> = self.objects.values().filter_map(|s| s.object.text("/metadata/uid")).collect();
-            let orphans: Vec<ObjectKey> = self
-                .objects
-                .iter()
-                .filter(|(_, stored)| {
-                    let owners = stored.object.at("/metadata/ownerReferences").and_then(Value::as_array);
-                    owners.is_some_and(|owners| {
-                        let is_live = |owner: &Value| {
-                            owner.get("uid").and_then(Value::as_str).is_some_and(|uid| uids.contains(uid))
-                        };
-                        !owners.is_empty() && !owners.iter().any(is_live)
-                    })
-                })
-                .map(|(key, _)| key.clone())
-                .collect();
+        loop {
+            let orphans = self.ownership.take_orphans(|key| Some(&*self.objects.get(key)?.object));
+            if orphans.is_empty() {
+                return;
+            }
             for key in orphans {
                 let effect = self.remove(&key, Writer::Other, now);
                 self.log_write(now, "garbage-collector", Verb::Delete, &key, effect);
@@ -329,6 +331,10 @@ impl ClusterState {
     }
 
     fn changed(&mut self, key: &ObjectKey, before: Option<Arc<Object>>, writer: Writer, now: Timestamp) {
+        self.ownership.replace(key, before.as_deref(), self.objects.get(key).map(|stored| &*stored.object));
+        if [Kind::HTTP_ROUTE, Kind::SERVICE, Kind::DEPLOYMENT].contains(&key.kind) {
+            self.unrouted.insert(key.clone());
+        }
         if key.kind == Kind::DEPLOYMENT {
             self.dirty.entry(key.clone()).or_insert(now);
         }

@@ -7,6 +7,7 @@ use serde_json::json;
 
 use super::*;
 use crate::clock::SimulatedClock;
+use crate::object::{Expect, FieldManager};
 
 struct TestCluster {
     clock: Arc<SimulatedClock>,

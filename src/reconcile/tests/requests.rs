@@ -279,23 +279,25 @@ fn a_trigger_takes_the_same_way() {
 
 #[test]
 #[ignore = "slow"]
-fn a_rollback_goes_before_the_promotions_that_wait_for_the_limits_of_github() {
+fn a_rollback_goes_before_a_thousand_promotions_that_wait_for_the_limits_of_github() {
     let mut it = HostTest::new(None);
     for candidate in ["", "2.0.0"] {
         let file =
             |name: String| (TreePath::new(format!("prod/{name}.yaml")), agent_named(&name, candidate, AUTOMATIC));
-        let files = (0..130).map(|i| file(format!("agent-{i}")));
+        let files = (0..1000).map(|i| file(format!("agent-{i}")));
         it.test.commit(files.map(|(path, text)| (path, Some(text.into_bytes()))).collect());
         it.test.fetch();
-        it.test.run_for(40);
+        it.test.run_for(120);
     }
+    let before = it.requests().len();
     it.host.close(1);
     it.test.fetch();
-    it.test.run_for(15);
+    it.test.run_for(75);
     let requests = it.requests();
-    assert!(requests.len() <= 80 && requests.last().unwrap() == "Open roll", "{requests:?}");
-    it.test.run_for(180);
-    assert_eq!(it.requests().len(), 131);
+    assert!(requests.len() < 500 && requests.iter().skip(before).take(80).any(|it| it == "Open roll"), "{requests:?}");
+    it.test.resync_interval = Duration::from_secs(4 * 3600);
+    it.test.run_for(3 * 3600);
+    assert_eq!(it.requests().len(), 1001);
     let writes: Vec<_> = it.host.calls().into_iter().filter(|(_, is_write)| *is_write).map(|(at, _)| at).collect();
     assert!(writes.windows(81).all(|calls| calls[80].duration_since(calls[0]).as_secs() >= 60));
 }
