@@ -99,7 +99,7 @@ pub(super) fn run(args: &InitArgs, environment: &Environment) -> Result<ExitStat
         load_objects(&root, (packaging, &directory), args, &mut helm, environment)?
     } else {
         let (path, text) = (below(&directory, "deployment.yaml"), include_str!("deployment.yaml"));
-        let SourceConfig { options, added, .. } = source(args, GivenSettings::default(), environment)?;
+        let SourceConfig { options, added } = source(args, GivenSettings::default(), environment)?;
         new_files.push((path.clone(), text.to_owned()));
         assemble([load_file_with(&TreePath::new(path), text.as_bytes(), &options.rules, &added, &Schemas::embedded())])
     };
