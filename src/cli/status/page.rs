@@ -4,6 +4,7 @@ use std::fmt::Write as _;
 
 use jiff::Timestamp;
 
+use crate::api::Reason;
 use crate::report::times::{absolute, moment, span};
 use crate::report::view::AgentView;
 use crate::report::{DecisionView, MetricHistory, PodCounts, RolloutOutcome, StepState, StepView};
@@ -61,7 +62,8 @@ pub(super) fn render_page(view: &AgentView, now: Timestamp) -> String {
     let last = view.status.last_outcome.as_ref().filter(|last| last.outcome == RolloutOutcome::RolledBack);
     let retry_starts_rejected =
         last.zip(view.status.state.as_ref()).is_none_or(|(it, state)| state.rejection_by(&it.rollout).is_some());
-    let hint = if retry_starts_rejected { " (serin retry starts the last one again)" } else { "" };
+    let is_in_git = view.status.conditions.iter().any(|it| it.reason == Reason::NotPromoted.to_string());
+    let hint = if retry_starts_rejected && !is_in_git { " (serin retry starts the last one again)" } else { "" };
     section(&format!("REJECTED CANDIDATES{hint}"), render_columns(&rejected.collect::<Vec<_>>()));
     let conditions = view.status.conditions.iter().map(|condition| {
         [

@@ -112,6 +112,11 @@ impl Outbox {
         }
     }
 
+    /// Whether the decision about an agent cannot be written to its files.
+    pub(crate) fn is_unwritable(&self, agent: &AgentKey) -> bool {
+        self.0.lock().get(agent).is_some_and(|queued| matches!(queued.state, QueueState::Blocked { .. }))
+    }
+
     /// What identifies the decision about an agent as a pull request.
     pub(crate) fn request_of(&self, agent: &AgentKey) -> Option<RequestKey> {
         self.0.lock().get(agent).map(|queued| RequestKey::of(&queued.decision))

@@ -136,6 +136,7 @@ fn without_values_that_undo_only_the_failure_stable_stays_and_the_status_names_t
             (test.repository.tip(&test.branch).unwrap(), test.live(Kind::AGENT_RUNTIME, "agent").unwrap());
         let shown = shown.at("/status").unwrap().to_string().replace("\\\"", "\"");
         assert!(shown.contains(why) && shown.contains(&format!("revert the commit {}", commit.short())), "{shown}");
+        assert!(!shown.contains("serin abort"), "{shown}");
         assert_eq!((test.stable_image().as_str(), test.commits("roll back")), ("bot:1.10", 0));
     }
 }

@@ -164,9 +164,10 @@ fn waiting_for(agent: &AgentContext<'_>, next: &Transition, decision: Option<&De
                 Outcome::FollowsBase => push("removal of the patch", None),
                 Outcome::Promoted | Outcome::Settled => None,
             });
-            // The advice of `EditRejected` would lead to a second pull request.
+            // The advice of `EditRejected` would lead to a second pull request, or fail.
+            let is_futile = is_in_review(agent) || agent.world.telling.is_unwritable;
             let is_advice = matches!(next.waiting, Some(WaitReason::EditRejected { .. }));
-            let waiting = waiting.filter(|_| !(is_advice && not_pushed.is_some() && is_in_review(agent)));
+            let waiting = waiting.filter(|_| !(is_advice && not_pushed.is_some() && is_futile));
             joined(waiting, not_pushed)
         }
     }
