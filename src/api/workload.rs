@@ -127,6 +127,12 @@ impl<'a> Workload<'a> {
         self.0["port"].as_u64()?.try_into().ok()
     }
 
+    /// Whether its Service selects its pods.
+    pub(crate) fn is_selected(self) -> bool {
+        let selector = self.part(&Kind::SERVICE).and_then(|service| service["spec"]["selector"].as_object());
+        selector.into_iter().flatten().all(|(name, value)| self.0["template"]["metadata"]["labels"][name] == *value)
+    }
+
     /// The port of the pods behind [`Self::port`].
     pub(crate) fn target_port(self) -> Option<u64> {
         let ports = self.part(&Kind::SERVICE)?["spec"]["ports"].as_array()?;

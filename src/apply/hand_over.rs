@@ -5,7 +5,7 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 
 use crate::api::names::{HANDED_OVER_ANNOTATION, MANAGED_BY_LABEL, WORKLOAD_LABEL};
-use crate::api::workload::{has_workload_ref, workload_objects};
+use crate::api::workload::{Workload, has_workload_ref, workload_objects};
 use crate::apply::managed_fields::take_entries;
 use crate::apply::{SourceViews, tracked_by};
 use crate::ids::{SourceName, Uid};
@@ -66,6 +66,12 @@ pub(crate) fn why_not_handed_over(
                 .to_owned(),
         );
     }
+    let in_git = desired.objects.get(&manifest.key()).map(|it| it.object());
+    if let Some(why) =
+        live.agent.zip(in_git).and_then(|(live, in_git)| why_stable_is_cut_off([live, manifest, &in_git]))
+    {
+        return Some(why);
+    }
     let wanted = workload_objects(manifest);
     let find = |live: &Object| wanted.iter().find(|it| it.is_named_by(&live.key()));
     let mut dropped =
@@ -94,6 +100,25 @@ pub(crate) fn why_not_handed_over(
             (None, tracked) => sources.refusal(&key, tracked, source),
         }
     })
+}
+
+/// The Service changes at once, while stable keeps its pods until the promotion. So an edit of both
+/// must leave a Service that serves the pods of stable.
+fn why_stable_is_cut_off(agents: [&Object; 3]) -> Option<String> {
+    let [Some(live), Some(next), Some(in_git)] = agents.map(|agent| Workload::in_spec(agent.spec())) else {
+        return None;
+    };
+    if next.template() == in_git.template() {
+        None
+    } else if !next.is_selected() {
+        Some("the Service would no longer select the pods of stable; roll out the new labels first".to_owned())
+    } else {
+        let port = live.target_port().filter(|port| Some(*port) != next.target_port())?;
+        Some(format!(
+            "the Service would no longer reach the pods of stable on port {port}; give this port a name, let that \
+             be promoted, and use the name as `targetPort`. Then each version can have its own number"
+        ))
+    }
 }
 
 /// Only the Deployment is asked, so that one command hands all objects over.

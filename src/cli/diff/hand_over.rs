@@ -7,6 +7,7 @@ use crate::apply::SyncPlan;
 use crate::apply::hand_over::{LiveWorkload, why_not_handed_over};
 use crate::cli::diff::input::DiffInput;
 use crate::object::{Apply, CONTROLLER_ANNOTATION, Expect, FieldManager, Kind, Object, ObjectKey, Part};
+use crate::reconcile::sync::cluster_manifest;
 
 /// Adds these objects to the `plan`, as git has them. Returns why agents would not get them.
 pub(super) fn add_hand_overs(plan: &mut SyncPlan, input: &DiffInput, live: &[Arc<Object>]) -> Vec<String> {
@@ -14,7 +15,7 @@ pub(super) fn add_hand_overs(plan: &mut SyncPlan, input: &DiffInput, live: &[Arc
     let find = |key: &ObjectKey| live.iter().find(|object| object.is_named_by(key));
     let mut notes = Vec::new();
     for (key, manifest) in desired.objects.iter().filter(|(key, _)| key.kind == Kind::AGENT_RUNTIME) {
-        let (agent, wanted) = (manifest.object(), workload_objects(&manifest.object()));
+        let wanted = workload_objects(&manifest.object());
         if wanted.is_empty() {
             continue;
         }
@@ -24,6 +25,7 @@ pub(super) fn add_hand_overs(plan: &mut SyncPlan, input: &DiffInput, live: &[Arc
         };
         let objects = Vec::from_iter(live.iter().filter(is_needed).cloned());
         let workload = LiveWorkload { agent: find(key).map(AsRef::as_ref), objects: &objects };
+        let agent = cluster_manifest(manifest.object(), live).object;
         let why = why_not_handed_over(&agent, &workload, desired, (&input.source.name, &input.sources()));
         notes.extend(why.map(|why| format!("{key} is not applied yet: {why}")));
         for object in wanted {

@@ -346,6 +346,27 @@ fn the_steps_of_the_preset_fit_the_pods_of_the_deployment() {
 }
 
 #[test]
+fn an_edit_whose_service_would_cut_stable_off_is_refused() {
+    let others = |from: &str, to: &str| (OTHERS, format!("{}{}", SERVICE.replace(from, to), prompt("brief")));
+    for (in_pods, in_service, why) in [
+        (["8000", "9000"], ["http}", "9000}"], "stable on port 8000"),
+        (["name: http", "name: web"], ["http}", "web}"], "stable on port 8000"),
+        (["{labels: {app: bot", "{labels: {app: bot, a: b"], ["app: bot", "a: b"], "no longer select"),
+        (["8000", "9000"], ["http}", "http}"], "pause"),
+    ] {
+        let mut test = running(PAUSES);
+        let service = |test: &AgentTest| test.live(Kind::SERVICE, "agent").unwrap().spec().clone();
+        let before = service(&test);
+        test.push_files(&[
+            (DEPLOYMENT, deployment("bot:1").replace(in_pods[0], in_pods[1])),
+            others(in_service[0], in_service[1]),
+        ]);
+        assert!(test.health().1.contains(why), "{in_pods:?}: {:?}", test.health());
+        assert_eq!(service(&test), before);
+    }
+}
+
+#[test]
 fn a_version_is_not_named_after_a_sidecar() {
     let with_sidecar =
         |image| deployment(image).replace("containers:\n", "containers:\n        - {name: log, image: log:7}\n");
