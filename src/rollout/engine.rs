@@ -115,8 +115,8 @@ fn being_deleted(world: &World) -> Evaluation {
         omnia_operator::plan_deletion(world, &mut plan);
     }
     let message = refused.map_or("being deleted".to_owned(), |why| format!("being deleted: {why}"));
-    let report = RolloutReport { message, ..RolloutReport::default() };
-    Evaluation { plan, report, ..Evaluation::default() }
+    // If git still has the agent, its successor takes the proven version from the status branch.
+    Evaluation { plan, report: report_at_rest(world, message), ..Evaluation::default() }
 }
 
 /// With an invalid spec, only the status changes: it shows the errors.
