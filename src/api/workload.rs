@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 
 use super::agent_runtime::{ISTIO_VOLUMES, NO_NODE_FILES, SpecReader};
 use super::names::{AGENT_LABEL, WORKLOAD_LABEL};
+use super::version::content::VersionContent;
 use crate::ids::AgentKey;
 use crate::object::{Kind, Object, ObjectKey, non_null};
 
@@ -148,6 +149,13 @@ impl<'a> Workload<'a> {
 /// The objects that the `workloadRef` of an agent brings with it.
 pub(crate) fn workload_objects(agent: &Object) -> Vec<Object> {
     Workload::in_spec(agent.spec()).map(|workload| workload.objects(agent.namespace())).unwrap_or_default()
+}
+
+/// The keys of these objects. While they are given back, also those of the ConfigMaps of the pods.
+pub(crate) fn workload_keys(agent: &Object) -> Vec<ObjectKey> {
+    let content = VersionContent::of(agent).filter(|_| has_workload_ref(agent) && agent.is_terminating());
+    let config_maps = content.unwrap_or_default().items.into_iter().map(|item| item.key());
+    workload_objects(agent).iter().map(Object::key).chain(config_maps).collect()
 }
 
 /// `agent` with the pods of `deployment`. The image has a field of its own, so that titles show it.

@@ -108,7 +108,10 @@ fn why_stable_is_cut_off(agents: [&Object; 3]) -> Option<String> {
     let [Some(live), Some(next), Some(in_git)] = agents.map(|agent| Workload::in_spec(agent.spec())) else {
         return None;
     };
-    if next.template() == in_git.template() {
+    let selector = |it: Workload<'_>| it.part(&Kind::DEPLOYMENT).map(|it| it["spec"]["selector"].clone());
+    if selector(live) != selector(next) {
+        Some("the selector of a Deployment cannot change".to_owned())
+    } else if next.template() == in_git.template() {
         None
     } else if !next.is_selected() {
         Some("the Service would no longer select the pods of stable; roll out the new labels first".to_owned())

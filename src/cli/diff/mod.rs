@@ -20,6 +20,7 @@ use std::sync::Arc;
 use clap::ValueEnum;
 
 use crate::api::version::{OnEdit, skipped_edit};
+use crate::api::workload::has_workload_ref;
 use crate::apply::plan::KeptFields as _;
 use crate::apply::{refuse_pack_edits, tracked_by};
 use crate::cli::common::connect::{connection_of, with_cluster_timeout};
@@ -195,7 +196,13 @@ async fn add_outlooks(
     let after = ClusterAfterSync::new(cluster, &live.objects, &input.loaded, &input.source.name);
     for entry in entries.iter_mut().filter(|entry| entry.object.kind == Kind::AGENT_RUNTIME) {
         if entry.action == SyncAction::Prune {
-            entry.rollout = Some("deletes all objects of the agent".to_owned());
+            let has_deployment = live.objects.iter().any(|it| it.is_named_by(&entry.object) && has_workload_ref(it));
+            let outlook = if has_deployment {
+                "ends the candidate, and leaves the Deployment with its last good version"
+            } else {
+                "deletes all objects of the agent"
+            };
+            entry.rollout = Some(outlook.to_owned());
         }
         let Some(agent) = &entry.after else { continue };
         if !input.loaded.desired.objects.contains_key(&entry.object) {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::api::prompt_pack::PACK_NAME;
-use crate::api::workload::{AGENT_OF_PART, has_workload_ref, service_key, workload_objects};
+use crate::api::workload::{AGENT_OF_PART, has_workload_ref, service_key, workload_keys};
 use crate::api::{names, preset};
 use crate::cluster::{ClusterError, ClusterReader};
 use crate::ids::AgentKey;
@@ -277,7 +277,7 @@ pub(crate) async fn own_objects(cluster: &dyn ClusterReader, live: &Object) -> R
     // Another agent can have the name of this agent's candidate.
     let namesake = ObjectKey::agent(&AgentKey::new(&agent.namespace, names::candidate_deployment(&agent.name)));
     let mut own = Vec::new();
-    let from_git = Vec::from_iter(workload_objects(live).iter().map(Object::key));
+    let from_git = workload_keys(live);
     let mut keys = Vec::from_iter(own_keys(&agent).chain([namesake, ObjectKey::agent_rollout(&agent)]));
     if has_workload_ref(live) {
         let unused = workload::version_keys(&agent, AgentSide::Stable);

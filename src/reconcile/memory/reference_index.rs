@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use serde_json::Value;
 
 use crate::api::version::content::{ContentItem, VersionContent};
-use crate::api::workload::workload_objects;
+use crate::api::workload::workload_keys;
 use crate::ids::AgentKey;
 use crate::object::{Kind, Object, ObjectKey};
 use crate::rollout::{ROUTERS, RolloutState};
@@ -168,7 +168,7 @@ impl AgentReferences {
                 .collect(),
             peers: workload::peers(agent).map(|peer| ObjectKey::agent(&peer)).collect(),
             copies,
-            workload: workload_objects(agent).iter().map(Object::key).collect(),
+            workload: workload_keys(agent).into_iter().collect(),
         }
     }
 

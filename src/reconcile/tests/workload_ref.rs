@@ -232,7 +232,7 @@ fn without_its_agent_the_deployment_serves_on_with_what_git_had() {
     let mut test = running("steps: [{setWeight: 100}, {pause: {}}]");
     test.push_files(&[
         (OTHERS, format!("{SERVICE}{}{AUTOSCALER}", prompt("brief"))),
-        (DEPLOYMENT, deployment("bot:2")),
+        (DEPLOYMENT, deployment("bot:2") + "  strategy: {rollingUpdate: {maxUnavailable: 0}}\n"),
     ]);
     let target = |test: &AgentTest| {
         test.live(Kind::HORIZONTAL_POD_AUTOSCALER, "load").unwrap().spec()["scaleTargetRef"]["kind"].clone()
@@ -252,6 +252,31 @@ fn without_its_agent_the_deployment_serves_on_with_what_git_had() {
     assert_eq!((test.live_agent(), test.copies()), (None, Vec::new()));
     let service = test.live(Kind::SERVICE, "agent").unwrap();
     assert_eq!((&service.spec()["selector"], service.label("serin.dev/agent")), (&json!({"app": "bot"}), None));
+}
+
+#[test]
+fn an_edit_that_is_not_promoted_reaches_no_user_by_the_deletion_of_its_agent() {
+    for is_in_git in [true, false] {
+        let mut test = running("steps: [{setWeight: 50}, {pause: {}}]");
+        test.push_files(&[(DEPLOYMENT, deployment("bot:2")), (OTHERS, format!("{SERVICE}{}", prompt("rude")))]);
+        match is_in_git {
+            true => test.cluster.delete_by_hand("kubectl", &ObjectKey::new(Kind::AGENT_RUNTIME, "prod", "agent")),
+            false => test.remove(&[AGENT]),
+        }
+        test.fetch();
+        for _ in 0..90 {
+            test.run_for(1);
+            assert!(test.pods_of("agent").ends_with("bot:1 brief"), "{is_in_git}: {:?}", test.both());
+        }
+        if is_in_git {
+            assert_eq!(test.both(), ["2 bot:1 brief", "2 bot:2 rude"]);
+            continue;
+        }
+        assert!(test.health().1.contains("has an edit that is not promoted"), "{:?}", test.health());
+        test.push_files(&[(OTHERS, format!("{SERVICE}{}", prompt("brief")))]);
+        test.run_for(30);
+        assert_eq!((test.live_agent(), test.pods_of("agent").as_str()), (None, "4 bot:1 brief"));
+    }
 }
 
 #[test]

@@ -1,20 +1,23 @@
 //! Gives the objects of a `workloadRef` back before their agent is deleted, without a gap in
 //! service.
 //!
-//! 1. Stable gets all pods, which read the ConfigMaps from git instead of copies.
-//! 2. The candidate loses its pods.
-//! 3. The Service and the autoscaler become what git says.
-//! 4. All objects lose the marks of the agent.
+//! 1. Stable gets all pods, and then the candidate loses its pods.
+//! 2. If git still has the agent, that is all: its successor takes the objects over.
+//! 3. The pods read the ConfigMaps from git instead of copies, once these have the proven content.
+//! 4. The Service and the autoscaler become what git says.
+//! 5. All objects lose the marks of the agent.
 
 use serde_json::json;
 
 use crate::api::names::{APPLIED_ANNOTATION, candidate_deployment};
-use crate::api::workload::{WORKLOAD_KINDS, workload_objects};
+use crate::api::version::content::{ContentItem, VersionContent};
+use crate::api::workload::{WORKLOAD_KINDS, has_workload_ref, workload_objects};
 use crate::api::{AgentRuntime, Autoscaling};
 use crate::apply::add_hash;
 use crate::apply::hand_over::give_back;
 use crate::object::{Kind, MergePatch, Object, Part};
 use crate::rollout::input::deployment::own_deployments;
+use crate::rollout::input::git::{AgentOrigin, GitView};
 use crate::rollout::input::world::World;
 use crate::rollout::plan::{Plan, Stage, Write};
 use crate::rollout::writes::workloads::apply;
@@ -23,9 +26,30 @@ use crate::workload::of_deployment::{label_pods, marked_objects};
 
 /// Plans the next step. Returns what the deletion waits for. `None`: all objects are given back.
 pub(super) fn plan(world: &World, plan: &mut Plan) -> Option<String> {
-    let (agent, uid) = (&world.agent, world.agent.uid()?);
+    let (agent, uid) = (Some(&world.agent).filter(|it| has_workload_ref(it))?, world.agent.uid()?);
     let own = |object: &Object| world.live_at(&object.key()).filter(|live| live.is_controlled_by(&uid));
     let refused = |object: &Object| world.server.refused_applies.get(&object.key());
+    let scaled = Autoscaling::read(agent.spec()).and_then(|_| world.agent_rollout()?.integer("/spec/replicas"));
+    let in_git = AgentRuntime::read(agent).ok()?.total_replicas();
+    let replicas = scaled.unwrap_or(in_git.into()).max(i64::from(in_git.min(1)));
+    if let Some(why) = end_candidate(world, replicas, plan) {
+        return Some(why.to_owned());
+    }
+    if matches!(&world.origin, AgentOrigin::Git(GitView { manifest: Some(_), .. })) {
+        return None;
+    }
+    let (mut deployments, others): (Vec<_>, Vec<_>) =
+        marked_objects(agent, &WORKLOAD_KINDS).into_iter().partition(|it| it.is_of(&Kind::DEPLOYMENT));
+    let mut deployment = deployments.pop()?;
+    let is_edited = |item: &ContentItem| world.live_at(&item.key()).is_some_and(|live| !item.is_in(live));
+    if let Some(item) =
+        own(&deployment).and(VersionContent::of(agent)).and_then(|it| it.items.into_iter().find(is_edited))
+    {
+        return Some(format!(
+            "{} has an edit that is not promoted; revert it, or add the agent to git again",
+            item.key()
+        ));
+    }
     let mut ensure = |mut object: Object| {
         let live = own(&object)?;
         add_hash(&mut object);
@@ -40,26 +64,11 @@ pub(super) fn plan(world: &World, plan: &mut Plan) -> Option<String> {
         }
         Some(why)
     };
-    let (mut deployments, others): (Vec<_>, Vec<_>) =
-        marked_objects(agent, &WORKLOAD_KINDS).into_iter().partition(|it| it.is_of(&Kind::DEPLOYMENT));
-    let mut deployment = deployments.pop()?;
     // The pods keep their labels, because the Service may still select them by their track.
     label_pods(agent, &mut deployment, AgentSide::Stable);
-    let scaled = Autoscaling::read(agent.spec()).and_then(|_| world.agent_rollout()?.integer("/spec/replicas"));
-    let in_git = AgentRuntime::read(agent).ok()?.total_replicas();
-    deployment.set(&["spec", "replicas"], scaled.unwrap_or(in_git.into()).max(i64::from(in_git.min(1))));
-    if let Some(why) = ensure(deployment) {
+    deployment.set(&["spec", "replicas"], replicas);
+    if let Some(why) = ensure(deployment).or_else(|| awaits_stable(world).map(str::to_owned)) {
         return Some(why);
-    }
-    let [stable, candidate] = own_deployments(agent, &world.live);
-    if stable.is_some_and(|it| !it.is_observed || it.lacks_pods() && !it.has_exceeded_deadline) {
-        return Some("waiting for the pods of the Deployment".to_owned());
-    }
-    if let Some(candidate) = candidate.filter(|it| it.desired > 0 || it.pods > 0 || !it.is_observed) {
-        let live = world.live(&Kind::DEPLOYMENT, &candidate_deployment(agent.name())).filter(|_| candidate.desired > 0);
-        let patch = live.and_then(|live| MergePatch::of(live, Part::Main, json!({"spec": {"replicas": 0}})));
-        patch.into_iter().for_each(|patch| plan.add(Stage::RemovePods, Write::Patch(Box::new(patch))));
-        return Some("waiting for the pods of the candidate to end".to_owned());
     }
     if let Some(why) = others.into_iter().find_map(ensure) {
         return Some(why);
@@ -70,4 +79,30 @@ pub(super) fn plan(world: &World, plan: &mut Plan) -> Option<String> {
         plan.add(Stage::CleanUp, Write::Patch(Box::new(MergePatch::of(live, Part::Main, give_back(&written))?)));
     }
     Some(refused(&written).map_or_else(|| format!("giving {} back", written.key()), |it| it.why.clone()))
+}
+
+/// Moves all `replicas` to stable. Returns what that waits for.
+fn end_candidate(world: &World, replicas: i64, plan: &mut Plan) -> Option<&'static str> {
+    let [stable, candidate] = own_deployments(&world.agent, &world.live);
+    let candidate = candidate.filter(|it| it.desired > 0 || it.pods > 0 || !it.is_observed)?;
+    let mut scale = |name: &str, stage, replicas: i64| {
+        let live = world.live(&Kind::DEPLOYMENT, name);
+        let patch = live.and_then(|live| MergePatch::of(live, Part::Main, json!({"spec": {"replicas": replicas}})));
+        patch.into_iter().for_each(|patch| plan.add(stage, Write::Patch(Box::new(patch))));
+    };
+    if stable.is_some_and(|it| i64::from(it.desired) < replicas) {
+        scale(world.agent.name(), Stage::AddPods, replicas);
+        return Some(AWAITS_STABLE);
+    }
+    if candidate.desired > 0 && awaits_stable(world).is_none() {
+        scale(&candidate_deployment(world.agent.name()), Stage::RemovePods, 0);
+    }
+    awaits_stable(world).or(Some("waiting for the pods of the candidate to end"))
+}
+
+const AWAITS_STABLE: &str = "waiting for the pods of the Deployment";
+
+fn awaits_stable(world: &World) -> Option<&'static str> {
+    let [stable, _] = own_deployments(&world.agent, &world.live);
+    stable.filter(|it| !it.is_observed || it.lacks_pods() && !it.has_exceeded_deadline).map(|_| AWAITS_STABLE)
 }
