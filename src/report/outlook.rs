@@ -56,6 +56,8 @@ impl AgentView {
                 Some(reported) if reported.reason == WaitCause::MetricValue => {
                     WaitsFor { needs_person: true, ..reported }
                 }
+                // A problem such as an autoscaler without metrics holds no pause.
+                Some(reported) if reported.reason == WaitCause::Pause => reported,
                 Some(_) | None => WaitsFor::of(WaitCause::Problem),
             }),
             AgentHealth::Paused | AgentHealth::Progressing => {
