@@ -95,7 +95,7 @@ impl Setup {
         source["serviceAccounts"] = accounts.into();
         let rbac = Vec::from_iter(more.iter().filter(|kind| !WORKLOAD_KINDS.contains(kind)).map(rule_for));
         let values = json!({
-            "image": {"repository": "registry.example.com/serin"},
+            "image": {"repository": "registry.example.com/serin", "tag": env!("CARGO_PKG_VERSION")},
             "rbac": {"rules": rbac},
             "settings": {"clusterName": "prod", "sources": [without_empty(source)]},
         });
@@ -123,7 +123,7 @@ impl Setup {
              serin diff . --config {VALUES_FILE}\n\
              2. {stop}\n     \
              kubectl annotate -n {namespace} deployment {name} {HANDED_OVER_ANNOTATION}=true\n\
-             3. Set `image` and `repo` in {VALUES_FILE}. Install Serin from its clone, with a token that may push:\n     \
+             3. Set the image of Serin and `repo` in {VALUES_FILE}. Install Serin from its clone, with a token that may push:\n     \
              kubectl create namespace serin\n     \
              kubectl create secret generic serin-git -n serin --from-file=password=TOKEN_FILE\n     \
              helm install serin SERIN_CLONE/deploy/helm/serin -n serin --values {VALUES_FILE} --wait\n\
