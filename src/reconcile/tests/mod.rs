@@ -8,6 +8,7 @@ mod charts;
 mod comparisons;
 mod content;
 mod conversations;
+mod costs;
 mod decisions;
 mod earlier_tools;
 mod edits_of_pods;

@@ -1,0 +1,78 @@
+//! What common events cost, by counts. A change that needs more must raise these limits on purpose.
+
+use super::*;
+
+/// The numbers of agents.
+const SIZES: [usize; 2] = [8, 32];
+
+const THREE_WEIGHTS: &str = "[{setWeight: 25}, {setWeight: 50}, {setWeight: 100}]";
+
+/// The reconciles, the requests that a watch cannot answer, and the calls to git.
+type Cost = [usize; 3];
+
+impl AgentTest {
+    /// The cost of `event`, and of the minutes after it.
+    fn cost_of(&mut self, event: impl FnOnce(&mut Self)) -> Cost {
+        event(self);
+        let [requests, calls] = [0; 2].map(|count| Arc::new(AtomicUsize::new(count)));
+        let (of_cluster, of_git) = (Arc::clone(&requests), Arc::clone(&calls));
+        self.cluster.inject_faults(Box::new(move |call| {
+            let is_watched = [Verb::Get, Verb::List, Verb::Serves].contains(&call.verb);
+            of_cluster.fetch_add(usize::from(!is_watched), Ordering::Relaxed);
+            ClusterFault::None
+        }));
+        self.repository.inject_faults(move |_| {
+            of_git.fetch_add(1, Ordering::Relaxed);
+            simulated::GitFault::None
+        });
+        let (end, mut reconciles) = (self.clock.now() + SignedDuration::from_mins(1), 0);
+        loop {
+            while let Some((task, outcome)) = self.run_next() {
+                assert!(outcome.is_ok(), "{task}");
+                reconciles += 1;
+            }
+            if !self.advance_to_next_event(end) {
+                return [reconciles, requests.load(Ordering::Relaxed), calls.load(Ordering::Relaxed)];
+            }
+        }
+    }
+
+    fn push_agents(&mut self, agents: std::ops::Range<usize>, manifest: impl Fn(&str) -> String) {
+        let file = |i| (TreePath::new(format!("prod/{i}.yaml")), Some(manifest(&format!("agent-{i}")).into_bytes()));
+        self.commit(agents.map(file).collect());
+        self.fetch();
+    }
+}
+
+/// The costs of an install, of one change, of one rollout, and of a restart during rollouts.
+fn costs(size: usize) -> [Cost; 4] {
+    let mut test = AgentTest::alone(STEPS);
+    test.run_for(60);
+    let manifest = |candidate, steps| move |name: &str| agent_named(name, candidate, steps).replace("as: 2", "as: 4");
+    let install = test.cost_of(|test| test.push_agents(0..size, manifest("", THREE_WEIGHTS)));
+    let change = test.cost_of(|test| test.push_agents(0..1, |name| agent_named(name, "", THREE_WEIGHTS)));
+    let rollout = test.cost_of(|test| test.push_agents(1..2, manifest("2.0.0", THREE_WEIGHTS)));
+    assert_eq!(test.commits("promote"), 1);
+    test.cost_of(|test| test.push_agents(0..size, manifest("3.0.0", "[{setWeight: 50}, {pause: {}}]")));
+    [install, change, rollout, test.cost_of(|test| test.restart())]
+}
+
+#[test]
+fn an_install_and_a_restart_cost_the_same_for_each_agent_and_one_change_does_not_grow_with_them() {
+    // For each event, its limits for the whole source, and for each agent.
+    let limits: [(&str, Cost, Cost); 4] = [
+        ("install", [6, 0, 20], [7, 10, 4]),
+        ("one change", [7, 6, 13], [0; 3]),
+        ("one rollout", [35, 23, 40], [0; 3]),
+        ("restart", [6, 0, 15], [3, 0, 0]),
+    ];
+    for size in SIZES {
+        for (cost, (event, once, each)) in costs(size).into_iter().zip(limits) {
+            let limit: Cost = std::array::from_fn(|i| once[i] + each[i] * size);
+            assert!(
+                cost.iter().zip(limit).all(|(cost, limit)| *cost <= limit),
+                "{event} of {size}: {cost:?} > {limit:?}"
+            );
+        }
+    }
+}
