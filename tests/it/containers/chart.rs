@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::support::cluster;
 use super::support::installation::Installation;
-use super::support::outside::{assert_none_failed, read_answer};
+use super::support::outside::{BROKEN_MODEL, assert_none_failed, read_answer};
 use crate::cli::program::serin_in;
 use crate::support::site::AGENT;
 
@@ -97,8 +97,23 @@ async fn a_release_of_helm_is_handed_over_guarded_and_given_back_without_a_faile
     assert_eq!(site.server_file(VALUES), good);
     site.until_image("1.0.2").await;
 
-    // 4. Without the agent, the Deployment goes on with the ConfigMap from the chart.
+    // 4. A failed template stays in git. An agent that is deleted by hand still keeps it from users.
     site.clone.pull();
+    let written = site.clone.read(template);
+    site.clone.push_file(template, &written.replace("{{ .Values.model.name | quote }}", BROKEN_MODEL), "another model");
+    let is_blocked = || async { site.agent().await["status"].to_string().contains("revert the commit") };
+    site.until("the status names the commit to revert", is_blocked).await;
+    let uid = site.agent().await["metadata"]["uid"].clone();
+    site.kubectl(&["delete", "agentruntime", AGENT, "--wait=false"]);
+    let is_new = |agent: &Value| agent["metadata"]["uid"] != uid && agent["status"].to_string().contains("rolled back");
+    site.until("a new agent has the edit as rejected", || async {
+        site.list("agentruntimes").await.iter().any(is_new)
+    })
+    .await;
+    site.until_image("1.0.2").await;
+    site.clone.push_file(template, &written, "the earlier model");
+
+    // 5. Without the agent, the Deployment goes on with the ConfigMap from the chart.
     site.clone.push_file(MANIFESTS, manifests.split_once("---\n").unwrap().1, "remove the agent");
     site.until("the agent is gone", || async { site.list("agentruntimes").await.is_empty() }).await;
     let volume =
