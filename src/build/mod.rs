@@ -30,8 +30,10 @@ mod program;
 mod recipe;
 
 pub(crate) use builder::blocking;
+pub(crate) use helm::CHART_FILE;
 pub(crate) use history::{BuiltCommits, BuiltVersion};
 pub(crate) use inputs::resolve;
+pub(crate) use kustomize::kustomization::FILE_NAMES as KUSTOMIZATION_FILES;
 pub(crate) use kustomize::no_effect::StaleReference;
 pub(crate) use overlay::{Overlay, WriteFailure};
 pub(crate) use recipe::Recipe;

@@ -92,7 +92,7 @@ pub(crate) use pack::{ACCEPT_INVALID_PACK, PackCheck, has_invalid_candidate, pla
 pub(crate) use parse::{ParseBudget, check_keys, parse_document, parse_strings};
 pub(crate) use references::{FileFields, unresolved};
 pub use references::{add_positions, changed_in_use, check_references, rejected_before};
-pub(crate) use rules::AddedSettings;
+pub(crate) use rules::{AddedSettings, kind_name};
 pub use rules::{BuildTool, DEFAULT_MAX_FILE_BYTES, DEFAULT_OWN_NAMESPACE, KindRule, Namespaces, Rules};
 
 pub use crate::api::version::OnEdit;

@@ -199,6 +199,11 @@ impl KindRule {
     }
 }
 
+/// A kind as the settings write it, such as `Job.batch`.
+pub(crate) fn kind_name(kind: &Kind) -> String {
+    KindRule::one(kind).to_string()
+}
+
 impl fmt::Display for KindRule {
     /// The notation of the settings.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

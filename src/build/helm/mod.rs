@@ -15,10 +15,9 @@ use std::collections::BTreeSet;
 use super::inputs::{is_below, join};
 use super::output::{Build, DIRECTORY};
 use crate::ids::TreePath;
-use crate::manifest::{ChartSettings, CheckRule, Diagnostic, KindRule, Position, is_manifest};
-use crate::object::Kind;
+use crate::manifest::{ChartSettings, CheckRule, Diagnostic, Position, is_manifest, kind_name};
 
-const CHART_FILE: &str = "Chart.yaml";
+pub(crate) const CHART_FILE: &str = "Chart.yaml";
 
 /// Helm begins each document with this, and the path of its template.
 const SOURCE_COMMENT: &str = "# Source: ";
@@ -78,9 +77,4 @@ impl Chart {
             ..diagnostic
         }
     }
-}
-
-/// A kind as the settings write it.
-fn kind_name(kind: &Kind) -> String {
-    KindRule::one(kind).to_string()
 }

@@ -5,12 +5,12 @@ use std::sync::LazyLock;
 
 use regex::Regex;
 
-use super::{Chart, kind_name};
+use super::Chart;
 use crate::build::inputs::{BuildInputs, join};
 use crate::build::output::{objects, values};
 use crate::build::program::{self, COPY, Program, ProgramFailure};
 use crate::ids::TreePath;
-use crate::manifest::{Diagnostic, Position};
+use crate::manifest::{Diagnostic, Position, kind_name};
 use crate::object::Object;
 
 const HOOK_ANNOTATION: &str = "helm.sh/hook";

@@ -12,7 +12,7 @@ use crate::manifest::{Diagnostic, Position};
 use crate::spelling::did_you_mean;
 
 /// The names that a kustomization can have.
-pub(in crate::build) const FILE_NAMES: [&str; 3] = ["kustomization.yaml", "kustomization.yml", "Kustomization"];
+pub(crate) const FILE_NAMES: [&str; 3] = ["kustomization.yaml", "kustomization.yml", "Kustomization"];
 
 /// The fields that name no file.
 const WITHOUT_PATHS: [&str; 16] = [

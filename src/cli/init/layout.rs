@@ -5,13 +5,12 @@ use std::sync::LazyLock;
 
 use regex::bytes::Regex;
 
+use crate::build::{CHART_FILE, KUSTOMIZATION_FILES};
 use crate::ids::TreePath;
 use crate::manifest::is_manifest;
 
 /// The directory of the source, beside a chart or a kustomization.
 pub(super) const OWN_DIRECTORY: &str = "serin";
-
-const KUSTOMIZATIONS: [&str; 3] = ["kustomization.yaml", "kustomization.yml", "Kustomization"];
 
 static DEPLOYMENT: LazyLock<Regex> =
     LazyLock::new(|| Regex::new(r#"(?m)(^|[ {,])"?kind"?: *["']?Deployment\b"#).expect("a valid pattern"));
@@ -35,11 +34,11 @@ pub(super) fn candidates(
         let marks = files.iter().map(|path| (path, path.as_str().rsplit_once('/').unwrap_or(("", path.as_str()))));
         BTreeSet::from_iter(marks.filter(|(path, (_, name))| is_mark(path, name)).map(|(_, (directory, _))| directory))
     };
-    let charts = directories(&|_, name| name == "Chart.yaml");
+    let charts = directories(&|_, name| name == CHART_FILE);
     let is_dependency = |it: &&str| charts.iter().any(|outer| it.starts_with(&below(outer, "charts/")));
     let found = [
         (Packaging::Chart, charts.iter().copied().filter(|it| !is_dependency(it)).collect()),
-        (Packaging::Kustomization, directories(&|_, name| KUSTOMIZATIONS.contains(&name))),
+        (Packaging::Kustomization, directories(&|_, name| KUSTOMIZATION_FILES.contains(&name))),
     ];
     if let Some((packaging, _)) = found.iter().find(|(_, all)| all.contains(named)) {
         return Some((*packaging, vec![named.to_owned()]));

@@ -7,7 +7,6 @@ use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{self, IsTerminal as _, Write as _};
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::sync::Arc;
 
 use clap::Args as _;
@@ -15,15 +14,19 @@ use layout::{Packaging, below, from_own_directory};
 use plan::{FoundDeployment, Setup, VALUES_FILE};
 use serde_json::{Value, json};
 
+use crate::build::CHART_FILE;
 use crate::cli::check::{self, CheckArgs, CheckFormat, FailOn};
 use crate::cli::common::connect::repository_failure;
 use crate::cli::common::overlay::load_checkout;
+use crate::cli::common::user_git::{read_git, user_git};
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::cli::output::{print_note, print_result, to_yaml};
 use crate::git::checkout::{Checkout, MAIN_BRANCH};
 use crate::git::working_tree::{WorkingTree, WorkingTreeFiles, read_file};
 use crate::ids::TreePath;
-use crate::manifest::{CheckRule, DEFAULT_MAX_FILE_BYTES, Desired, KindRule, Schemas, assemble, load_file_with};
+use crate::manifest::{
+    CheckRule, DEFAULT_MAX_FILE_BYTES, Desired, KindRule, Schemas, assemble, kind_name, load_file_with,
+};
 use crate::object::{Kind, Object};
 use crate::reconcile::source::SourceConfig;
 use crate::settings::{Environment, GivenSettings, SettingsUse, load};
@@ -104,11 +107,14 @@ pub(super) fn run(args: &InitArgs, environment: &Environment) -> Result<ExitStat
         assemble([load_file_with(&TreePath::new(path), text.as_bytes(), &options.rules, &added, &Schemas::embedded())])
     };
     let skipped = Vec::from_iter(helm["skipKinds"].as_array().into_iter().flatten().filter_map(Value::as_str));
-    let is_applied = |it: &Arc<Object>| !skipped.contains(&KindRule::one(&it.kind()).to_string().as_str());
+    let is_applied = |it: &Arc<Object>| !skipped.contains(&kind_name(&it.kind()).as_str());
     let objects = Vec::from_iter(desired.objects.values().map(|manifest| manifest.object()).filter(is_applied));
     let objects = Vec::from_iter(objects.iter().map(AsRef::as_ref));
     let deployment = choose_deployment(&objects, &desired, args)?;
-    let git = |arguments: &[&str], otherwise: &str| git_says(&root, arguments).unwrap_or_else(|| otherwise.to_owned());
+    let git = |arguments: &[&str], otherwise: &str| {
+        let answer = read_git(&mut user_git(&root, arguments)).ok().filter(|answer| !answer.is_empty());
+        answer.unwrap_or_else(|| otherwise.to_owned())
+    };
     let setup = Setup::new(&FoundDeployment {
         packaging,
         directory: &directory,
@@ -183,10 +189,9 @@ fn load_objects(
     environment: &Environment,
 ) -> Result<Desired, Failure> {
     let mut given = GivenSettings::default();
-    let text = |kind: &Kind| KindRule::one(kind).to_string();
-    let mut skipped = BTreeSet::from_iter(args.helm_skip_kind.iter().cloned().chain([text(&Kind::SECRET)]));
+    let mut skipped = BTreeSet::from_iter(args.helm_skip_kind.iter().cloned().chain([kind_name(&Kind::SECRET)]));
     if packaging == Packaging::Chart {
-        let description = fs::read_to_string(root.join(below(directory, "Chart.yaml"))).map_err(Failure::internal)?;
+        let description = fs::read_to_string(root.join(below(directory, CHART_FILE))).map_err(Failure::internal)?;
         let description: Value = serde_saphyr::from_str(&description).unwrap_or_default();
         helm["releaseName"] = args.release.as_deref().or(description["name"].as_str()).into();
         given = given.with("sources[].build", "helm").with("sources[].helm.chart", ".");
@@ -213,7 +218,7 @@ fn load_objects(
             loaded.desired.diagnostics.iter().filter(|it| it.rule == CheckRule::Unsupported && it.field == "kind");
         let of_cluster = errors.filter_map(|error| error.object.as_ref());
         let keys = loaded.desired.objects.keys().filter(|key| SKIPPED.contains(&key.kind)).chain(of_cluster);
-        skipped.extend(keys.map(|key| text(&key.kind)));
+        skipped.extend(keys.map(|key| kind_name(&key.kind)));
         helm["skipKinds"] = skipped.into_iter().collect();
     }
     Ok(loaded.desired.clone())
@@ -268,12 +273,6 @@ fn write_new(root: &Path, files: &[(String, String)]) -> Result<(), Failure> {
         print_note(&format!("created {path}"));
     }
     Ok(())
-}
-
-fn git_says(root: &Path, arguments: &[&str]) -> Option<String> {
-    let output =
-        Command::new("git").current_dir(root).args(arguments).output().ok().filter(|it| it.status.success())?;
-    Some(String::from_utf8(output.stdout).ok()?.trim().to_owned()).filter(|text| !text.is_empty())
 }
 
 /// The URL of a clone can have a token, which must not be committed.

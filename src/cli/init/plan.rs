@@ -10,7 +10,7 @@ use super::layout::{OWN_DIRECTORY, Packaging, below, from_own_directory};
 use crate::api::names::HANDED_OVER_ANNOTATION;
 use crate::api::workload::{WORKLOAD_KINDS, account_of};
 use crate::ids::Weight;
-use crate::manifest::{KindRule, Rules, find_parts, services_of};
+use crate::manifest::{Rules, find_parts, kind_name, services_of};
 use crate::object::{Kind, Object, ObjectKey};
 use crate::settings::yaml_string;
 
@@ -85,11 +85,12 @@ impl Setup {
         }
         let accounts = Vec::from_iter(account_of(&deployment.spec()["template"]));
         let kinds_of = |objects: &mut dyn Iterator<Item = &&Object>| BTreeSet::from_iter(objects.map(|it| it.kind()));
-        let (rules, text) = (Rules::default(), |kind: &Kind| KindRule::one(kind).to_string());
+        let rules = Rules::default();
         let mut more = kinds_of(&mut objects.iter().filter(|it| !parts.contains(it)));
         more.retain(|kind| !rules.grants_kind(kind));
-        let kinds = rules.kinds.iter().map(ToString::to_string).chain(more.iter().map(text));
-        let adopted = kinds_of(&mut objects.iter()).into_iter().filter(|kind| !rules.adopts(kind)).map(|it| text(&it));
+        let kinds = rules.kinds.iter().map(ToString::to_string).chain(more.iter().map(kind_name));
+        let adopted =
+            kinds_of(&mut objects.iter()).into_iter().filter(|kind| !rules.adopts(kind)).map(|it| kind_name(&it));
         source["adoptKinds"] = adopted.collect();
         source["kinds"] = kinds.filter(|_| !more.is_empty()).collect();
         source["serviceAccounts"] = accounts.into();
@@ -99,7 +100,7 @@ impl Setup {
             "rbac": {"rules": rbac},
             "settings": {"clusterName": "prod", "sources": [without_empty(source)]},
         });
-        Ok(Self { files, values, more_kinds: more.iter().map(text).collect(), agent: agent.key() })
+        Ok(Self { files, values, more_kinds: more.iter().map(kind_name).collect(), agent: agent.key() })
     }
 
     /// What the user does next. `release` is the name of the release of a chart.
@@ -139,7 +140,7 @@ fn without_empty(mut object: Value) -> Value {
     object
 }
 
-/// The weight nearest to a quarter that the pods of these `parts` can deliver. `None`: one pod.
+/// The weight of a quarter of the pods, rounded up to a whole pod. `None`: there is only one pod.
 fn first_share(parts: &[&Object]) -> Option<Weight> {
     let is_scaled = parts.iter().any(|part| part.is_of(&Kind::HORIZONTAL_POD_AUTOSCALER));
     let pods: u32 = if is_scaled { 4 } else { parts.first()?.integer("/spec/replicas")?.try_into().ok()? };
