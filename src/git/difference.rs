@@ -9,6 +9,9 @@ use super::objects::read_tree;
 /// [`TreeComparison::compare`] is recursive, and no checkout has paths this deep.
 pub(super) const MAX_DEPTH: usize = 256;
 
+/// If the directories that differ have more entries, the differences could need too much memory.
+const MAX_ENTRIES: usize = 30_000;
+
 /// A file or a whole directory that was added, changed or removed.
 pub(super) struct TreeDifference {
     /// The directory that has it.
@@ -21,14 +24,9 @@ pub(super) struct TreeDifference {
 }
 
 /// The differences between two versions of `directory`. `None`: the directories that differ have
-/// more than `max_entries`, or one of them is damaged.
-pub(super) fn differences(
-    repo: &Repository,
-    directory: &str,
-    trees: [&Tree<'_>; 2],
-    max_entries: usize,
-) -> Option<Vec<TreeDifference>> {
-    let mut comparison = TreeComparison { repo, entries_left: max_entries, found: Vec::new() };
+/// more than [`MAX_ENTRIES`], or one of them is damaged.
+pub(super) fn differences(repo: &Repository, directory: &str, trees: [&Tree<'_>; 2]) -> Option<Vec<TreeDifference>> {
+    let mut comparison = TreeComparison { repo, entries_left: MAX_ENTRIES, found: Vec::new() };
     comparison.compare(directory, trees, 0)?;
     Some(comparison.found)
 }

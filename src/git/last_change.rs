@@ -16,10 +16,8 @@ const MAX_COMMITS: usize = if cfg!(test) { 50 } else { 1_000 };
 /// How many commits are remembered, in a few megabytes.
 const MAX_KNOWN: usize = 10_000;
 
-/// A commit is remembered without its paths if they have more bytes, or if the directories that it
-/// changes have more entries.
+/// If the paths that a commit has changed are longer in total, it is remembered without them.
 const MAX_PATH_BYTES: usize = 2_048;
-const MAX_ENTRIES: usize = 30_000;
 
 /// What the commits that were searched have changed. So one walk of the history serves all files.
 #[derive(Debug, Default)]
@@ -87,7 +85,7 @@ impl ChangeLog {
 
 fn changed_paths(repo: &Repository, commits: [&Commit<'_>; 2]) -> Option<Box<[TreePath]>> {
     let [before, after] = commits.map(|commit| read_tree(repo, commit.tree_id()).ok());
-    let found = differences(repo, "", [&before?, &after?], MAX_ENTRIES)?;
+    let found = differences(repo, "", [&before?, &after?])?;
     let is_short = found.iter().map(|it| it.path.len()).sum::<usize>() <= MAX_PATH_BYTES;
     is_short.then(|| found.into_iter().map(|it| TreePath::new(it.path)).collect())
 }

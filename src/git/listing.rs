@@ -18,9 +18,6 @@ const MAX_ENTRIES: usize = 1_000_000;
 /// The length of all paths. Names can have 64 KB, and each path repeats those of its directories.
 const MAX_PATH_BYTES: usize = 256 << 20;
 
-/// If the directories that have changed are larger, the differences could need too much memory.
-const MAX_CHANGED_ENTRIES: usize = 30_000;
-
 /// The longest path that Linux follows.
 const MAX_LINK_LENGTH: usize = 4_096;
 
@@ -97,7 +94,7 @@ impl Listing<'_> {
     /// whole listing can tell them.
     fn with_changes(mut self, directory: &str, tree: &Tree<'_>) -> Option<Listed> {
         let before = directory_at(self.repo, &self.listed.snapshot.commit, directory).ok()?.1?;
-        let found = differences(self.repo, directory, [&before, tree], MAX_CHANGED_ENTRIES)?;
+        let found = differences(self.repo, directory, [&before, tree])?;
         // A file can take the place of a directory, so all removals come first.
         let files = &mut self.listed.snapshot.files;
         for difference in &found {
