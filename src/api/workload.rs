@@ -18,9 +18,10 @@ pub(crate) const WORKLOAD: &str = "workload";
 pub(crate) const WORKLOAD_KINDS: [Kind; 4] =
     [Kind::DEPLOYMENT, Kind::SERVICE, Kind::HORIZONTAL_POD_AUTOSCALER, Kind::POD_DISRUPTION_BUDGET];
 
-/// The pointer to [`WORKLOAD_LABEL`], and that to the name of what an autoscaler scales. Watches
-/// have an index for them.
+/// The JSON pointer to [`WORKLOAD_LABEL`], which names the agent of an object. Watches index it.
 pub(crate) const AGENT_OF_PART: &str = "/metadata/labels/serin.dev~1agent";
+
+/// The JSON pointer to the name of the object that an autoscaler scales. Watches index it.
 pub(crate) const SCALED_NAME: &str = "/spec/scaleTargetRef/name";
 
 /// The lists of containers in the spec of a pod.
@@ -40,6 +41,12 @@ pub(crate) fn deployment_of(agent: &Object) -> Option<ObjectKey> {
     has_workload_ref(agent).then(|| ObjectKey::new(Kind::DEPLOYMENT, agent.namespace(), agent.name()))
 }
 
+/// Whether `autoscaler` scales the Deployment with this name.
+pub(crate) fn scales_deployment(autoscaler: &Object, name: &str) -> bool {
+    let target = &autoscaler.spec()["scaleTargetRef"];
+    target["kind"] == "Deployment" && target["name"] == name
+}
+
 /// The number of pods that the spec of any agent asks for.
 pub(crate) fn replicas_in(spec: &Value) -> Option<&Value> {
     match Workload::in_spec(spec) {
@@ -54,7 +61,7 @@ pub(crate) fn service_name(agent: &Object) -> &str {
     service.and_then(|service| service["metadata"]["name"].as_str()).unwrap_or(agent.name())
 }
 
-/// Its namespace and name, by which routes know the agent.
+/// The namespace and name of the Service of an agent. Routes refer to the agent by them.
 pub(crate) fn service_key(agent: &Object) -> AgentKey {
     AgentKey::new(agent.namespace(), service_name(agent))
 }
@@ -151,9 +158,10 @@ pub(crate) fn workload_objects(agent: &Object) -> Vec<Object> {
     Workload::in_spec(agent.spec()).map(|workload| workload.objects(agent.namespace())).unwrap_or_default()
 }
 
-/// The keys of these objects. While they are given back, also those of the ConfigMaps of the pods.
+/// The keys of [`workload_objects`]. While the agent is being deleted, also the keys of the
+/// ConfigMaps that its pods read.
 pub(crate) fn workload_keys(agent: &Object) -> Vec<ObjectKey> {
-    let content = VersionContent::of(agent).filter(|_| has_workload_ref(agent) && agent.is_terminating());
+    let content = if has_workload_ref(agent) && agent.is_terminating() { VersionContent::of(agent) } else { None };
     let config_maps = content.unwrap_or_default().items.into_iter().map(|item| item.key());
     workload_objects(agent).iter().map(Object::key).chain(config_maps).collect()
 }

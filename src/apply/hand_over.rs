@@ -5,7 +5,7 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 
 use crate::api::names::{HANDED_OVER_ANNOTATION, MANAGED_BY_LABEL, WORKLOAD_LABEL};
-use crate::api::workload::{Workload, has_workload_ref, workload_objects};
+use crate::api::workload::{Workload, has_workload_ref, scales_deployment, workload_objects};
 use crate::apply::managed_fields::take_entries;
 use crate::apply::{SourceViews, tracked_by};
 use crate::ids::{SourceName, Uid};
@@ -84,8 +84,7 @@ pub(crate) fn why_not_handed_over(
     live.objects.iter().find_map(|live| {
         let (key, owner) = (live.key(), live.label(WORKLOAD_LABEL));
         let Some(written) = find(live) else {
-            let target = &live.spec()["scaleTargetRef"];
-            let competes = target["kind"] == "Deployment" && target["name"] == manifest.name();
+            let competes = scales_deployment(live, manifest.name());
             return competes.then(|| format!("{key} scales the Deployment too; add it to git, or delete it"));
         };
         if let Some(why) = why_applied_by_other(live, written) {

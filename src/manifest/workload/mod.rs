@@ -4,10 +4,10 @@ pub(super) mod rules;
 
 use serde_json::Value;
 
-use crate::api::names::CANARY;
+use crate::api::names::candidate_deployment;
 use crate::api::preset;
 use crate::api::version::annotate_pods;
-use crate::api::workload::{WORKLOAD, Workload};
+use crate::api::workload::{WORKLOAD, Workload, scales_deployment};
 use crate::object::{Kind, Object, non_null};
 use crate::text::some_of;
 
@@ -56,26 +56,24 @@ pub(crate) fn find_parts<'a>(agent: &Object, beside: &[&'a Object]) -> Result<Ve
             return error("spec.workloadRef.service", message, "add the Service to the same source");
         }
     };
-    let (deployments, target) = (beside.iter().filter(|it| it.is_of(&Kind::DEPLOYMENT)), "/spec/scaleTargetRef");
+    let deployments = beside.iter().filter(|it| it.is_of(&Kind::DEPLOYMENT));
     if let Some(other) = deployments.clone().find(|it| it.name() != name && selects(&service.spec()["selector"], it)) {
         let message = format!("Service {:?} also selects the pods of Deployment {:?}", service.name(), other.name());
         return error("spec.workloadRef.service", message, "give each Deployment a label and a Service of its own");
     }
-    if deployments.clone().any(|it| it.name() == format!("{name}-{CANARY}")) {
-        return error(
-            "spec.workloadRef.name",
-            format!("Deployment \"{name}-{CANARY}\" has the name of the candidate"),
-            "rename it",
-        );
+    let candidate = candidate_deployment(name);
+    if deployments.clone().any(|it| it.name() == candidate) {
+        let message = format!("Deployment \"{candidate}\" has the name of the candidate");
+        return error("spec.workloadRef.name", message, "rename it");
     }
-    let scales = |it: &&Object| it.at(target).is_some_and(|it| it["kind"] == "Deployment" && it["name"] == name);
+    let autoscaler = beside.iter().copied().find(|it| scales_deployment(it, name));
     // A budget that several Deployments share stays with the sync.
     let protects = |it: &&Object| {
         let labels = &it.spec()["selector"]["matchLabels"];
         it.is_of(&Kind::POD_DISRUPTION_BUDGET)
             && deployments.clone().all(|of| selects(labels, of) == (of.name() == name))
     };
-    let (autoscaler, budgets) = (beside.iter().copied().find(scales), beside.iter().copied().filter(protects));
+    let budgets = beside.iter().copied().filter(protects);
     Ok([deployment, service].into_iter().chain(autoscaler).chain(budgets).collect())
 }
 

@@ -29,6 +29,9 @@ pub(super) fn plan(world: &World, plan: &mut Plan) -> Option<String> {
     let (agent, uid) = (Some(&world.agent).filter(|it| has_workload_ref(it))?, world.agent.uid()?);
     let own = |object: &Object| world.live_at(&object.key()).filter(|live| live.is_controlled_by(&uid));
     let refused = |object: &Object| world.server.refused_applies.get(&object.key());
+    let may_write = |object: &Object| refused(object).is_none_or(|refused| refused.is_due);
+    let waits_for =
+        |object: &Object| refused(object).map_or_else(|| format!("giving {} back", object.key()), |it| it.why.clone());
     let scaled = Autoscaling::read(agent.spec()).and_then(|_| world.agent_rollout()?.integer("/spec/replicas"));
     let in_git = AgentRuntime::read(agent).ok()?.total_replicas();
     let replicas = scaled.unwrap_or(in_git.into()).max(i64::from(in_git.min(1)));
@@ -58,8 +61,8 @@ pub(super) fn plan(world: &World, plan: &mut Plan) -> Option<String> {
         if live.annotation(APPLIED_ANNOTATION) == object.annotation(APPLIED_ANNOTATION) {
             return None;
         }
-        let why = refused(&object).map_or_else(|| format!("giving {} back", object.key()), |it| it.why.clone());
-        if refused(&object).is_none_or(|refused| refused.is_due) {
+        let why = waits_for(&object);
+        if may_write(&object) {
             plan.add(Stage::AddPods, apply(object, Some(live), Part::Main));
         }
         Some(why)
@@ -75,10 +78,10 @@ pub(super) fn plan(world: &World, plan: &mut Plan) -> Option<String> {
     }
     // The Deployment is last, so that an interrupted deletion goes on with the same steps.
     let (written, live) = workload_objects(agent).into_iter().rev().find_map(|it| own(&it).map(|live| (it, live)))?;
-    if refused(&written).is_none_or(|refused| refused.is_due) {
+    if may_write(&written) {
         plan.add(Stage::CleanUp, Write::Patch(Box::new(MergePatch::of(live, Part::Main, give_back(&written))?)));
     }
-    Some(refused(&written).map_or_else(|| format!("giving {} back", written.key()), |it| it.why.clone()))
+    Some(waits_for(&written))
 }
 
 /// Moves all `replicas` to stable. Returns what that waits for.
