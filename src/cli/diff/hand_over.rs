@@ -15,7 +15,8 @@ pub(super) fn add_hand_overs(plan: &mut SyncPlan, input: &DiffInput, live: &[Arc
     let find = |key: &ObjectKey| live.iter().find(|object| object.is_named_by(key));
     let mut notes = Vec::new();
     for (key, manifest) in desired.objects.iter().filter(|(key, _)| key.kind == Kind::AGENT_RUNTIME) {
-        let wanted = workload_objects(&manifest.object());
+        let manifest = manifest.object();
+        let wanted = workload_objects(&manifest);
         if wanted.is_empty() {
             continue;
         }
@@ -25,7 +26,7 @@ pub(super) fn add_hand_overs(plan: &mut SyncPlan, input: &DiffInput, live: &[Arc
         };
         let objects = Vec::from_iter(live.iter().filter(is_needed).cloned());
         let workload = LiveWorkload { agent: find(key).map(AsRef::as_ref), objects: &objects };
-        let agent = cluster_manifest(manifest.object(), live).object;
+        let agent = cluster_manifest(manifest, live).object;
         let why = why_not_handed_over(&agent, &workload, desired, (&input.source.name, &input.sources()));
         notes.extend(why.map(|why| format!("{key} is not applied yet: {why}")));
         for object in wanted {

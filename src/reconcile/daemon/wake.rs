@@ -50,8 +50,10 @@ impl Controller {
         ];
         if !shared.contains(&changed.kind) {
             for owner in owners_by_name(changed) {
-                agents
-                    .extend(self.agents_behind(owner.clone()).filter(|_| changed.kind == Kind::SERVICE).chain([owner]));
+                if changed.kind == Kind::SERVICE {
+                    agents.extend(self.agents_behind(owner.clone()));
+                }
+                agents.extend([owner]);
             }
         }
         let mut tasks: Vec<Task> = agents.into_iter().map(Task::Agent).collect();

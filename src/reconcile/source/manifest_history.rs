@@ -273,8 +273,10 @@ impl<'a> ManifestHistory<'a> {
             self.gap = Some(format!("{file} is too large in commit {}", change.commit.short()));
         }
         let manifest = text.flatten().and_then(|text| find_manifest(self.source, &self.key, &file, &text));
-        let manifest =
-            manifest.map(|it| self.agent.as_ref().map_or_else(|| it.clone(), |agent| with_pods_of(agent, &it)));
+        let manifest = match &self.agent {
+            Some(agent) => manifest.map(|deployment| with_pods_of(agent, &deployment)),
+            None => manifest,
+        };
         self.child = manifest.is_some().then(|| change.commit.clone());
         (self.from, self.left) = (change.parent, self.left - 1);
         Ok(Some(ManifestVersion { commit: change.commit, manifest }))

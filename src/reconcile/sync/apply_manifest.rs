@@ -81,9 +81,9 @@ impl Controller {
         let plan = self.plan_one(source, loaded, Arc::clone(manifest), live.as_slice(), &[]);
         let is_applied = plan.refused.is_empty() && plan.undecided.is_empty() && plan.terminating.is_empty();
         if is_applied {
-            let is_new = !plan.applies.is_empty();
+            let has_changed = !plan.applies.is_empty();
             let mut why =
-                self.why_workload_is_refused(leading, (source, loaded), manifest, live.as_deref(), is_new).await?;
+                self.why_workload_is_refused(leading, (source, loaded), manifest, live.as_deref(), has_changed).await?;
             if why.is_none() {
                 why = self.copy_content(leading, source, loaded, manifest).await?;
             }

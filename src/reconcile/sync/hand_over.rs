@@ -9,15 +9,15 @@ use crate::reconcile::sync::apply_manifest::is_transient;
 use crate::reconcile::{Controller, PassError, list_if_readable};
 
 impl Controller {
-    /// Why the `manifest` of an agent, which is now `live`, must not be applied. With `is_new`, its
-    /// objects are also shown to the policies, because no sync applies them.
+    /// Why the `manifest` of an agent, which is now `live`, must not be applied. If the manifest
+    /// `has_changed`, the policies also check its objects here, because no sync applies them.
     pub(super) async fn why_workload_is_refused(
         &self,
         leading: &Leading,
         (source, loaded): (&Source, &LoadedCommit),
         manifest: &Object,
         live: Option<&Object>,
-        is_new: bool,
+        has_changed: bool,
     ) -> Result<Option<String>, PassError> {
         let (wanted, mut objects) = (workload_objects(manifest), Vec::new());
         if wanted.is_empty() && !live.is_some_and(has_workload_ref) {
@@ -36,7 +36,7 @@ impl Controller {
                 (self.sources.views(source, &loaded.commit), LiveWorkload { agent: live, objects: &objects });
             why_not_handed_over(manifest, &live, &loaded.desired, (&source.options.name, &views.source_views()))
         };
-        if why.is_some() || !is_new {
+        if why.is_some() || !has_changed {
             return Ok(why);
         }
         let writer = source.options.writer(manifest.namespace());
