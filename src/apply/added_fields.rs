@@ -71,7 +71,8 @@ impl AddedField {
     fn is_refused(&self, why: &str) -> bool {
         // The message has the items of lists: `.spec.metrics[0].dryRun`.
         let without_items: String = why.split(['[', ']']).step_by(2).collect();
-        // Without a pack and a facade, no agent would be left.
+        // `workloadRef` and `workload` are never omitted: such an agent has no pack and no facade,
+        // so it would be invalid without them.
         !self.path.starts_with("spec.workload")
             && without_items.contains(&format!(".{}: field not declared in schema", self.path))
             || self.path == STANDALONE && why.contains(STANDALONE_REFUSAL)

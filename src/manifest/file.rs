@@ -91,9 +91,10 @@ pub(super) struct NamedObject {
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum WorkloadRole {
     None,
-    /// It is a valid agent that has one.
+    /// It is a valid agent with a `workloadRef`.
     Agent,
-    /// An agent may refer to it, also if its kind is not allowed. It has these errors then.
+    /// A `workloadRef` may bring it, even if the source does not allow its kind. The errors count
+    /// only if one does.
     Part(Box<(Arc<Manifest>, Vec<Diagnostic>)>),
 }
 

@@ -166,8 +166,8 @@ impl ManifestReader {
     }
 }
 
-/// The agent that applies an object for its `workloadRef`. An invalid one may mean the Deployment
-/// with its name.
+/// The agent that applies an object because of its `workloadRef`. The `workloadRef` of an invalid
+/// agent is unknown, so that agent is assumed to apply the Deployment with its name.
 fn applying_agent(desired: &Desired, key: &ObjectKey) -> Option<ObjectKey> {
     let agent = |name: &str| ObjectKey::new(Kind::AGENT_RUNTIME, &key.namespace, name);
     let marked = desired.objects.get(key).and_then(|it| it.object().annotation(APPLIED_BY_ANNOTATION).map(agent));

@@ -55,7 +55,8 @@ pub(super) struct ClusterState {
     pub(super) terminating: Vec<TerminatingPod>,
     /// Changed Deployments that the controller has not processed, with the time of the change.
     pub(super) dirty: BTreeMap<ObjectKey, Timestamp>,
-    /// When Deployments have work again. An entry counts only if its Deployment still agrees.
+    /// The time of the next event of each Deployment. An entry that differs from its
+    /// `next_event_at` is out of date, and is skipped.
     pub(super) due: BTreeSet<(Timestamp, ObjectKey)>,
     ownership: Ownership,
     /// Changed objects that the gateway has not processed.

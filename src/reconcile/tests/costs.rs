@@ -11,7 +11,7 @@ const THREE_WEIGHTS: &str = "[{setWeight: 25}, {setWeight: 50}, {setWeight: 100}
 type Cost = [usize; 3];
 
 impl AgentTest {
-    /// The cost of `event`, and of the minutes after it.
+    /// The cost of `event`, and of the minute after it.
     fn cost_of(&mut self, event: impl FnOnce(&mut Self)) -> Cost {
         event(self);
         let [requests, calls] = [0; 2].map(|count| Arc::new(AtomicUsize::new(count)));
@@ -48,7 +48,8 @@ impl AgentTest {
 fn costs(size: usize) -> [Cost; 4] {
     let mut test = AgentTest::alone(STEPS);
     test.run_for(60);
-    let manifest = |candidate, steps| move |name: &str| agent_named(name, candidate, steps).replace("as: 2", "as: 4");
+    let manifest =
+        |candidate, steps| move |name: &str| agent_named(name, candidate, steps).replace("replicas: 2", "replicas: 4");
     let install = test.cost_of(|test| test.push_agents(0..size, manifest("", THREE_WEIGHTS)));
     let change = test.cost_of(|test| test.push_agents(0..1, |name| agent_named(name, "", THREE_WEIGHTS)));
     let rollout = test.cost_of(|test| test.push_agents(1..2, manifest("2.0.0", THREE_WEIGHTS)));

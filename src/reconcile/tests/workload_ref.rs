@@ -292,7 +292,7 @@ fn an_autoscaler_goes_with_its_manifest_but_not_with_a_typo() {
     }
 }
 
-/// A rollout at 50 % behind a Service whose name is not that of the Deployment.
+/// An agent with this `trafficRouting`, behind a Service whose name is not that of the Deployment.
 fn routed(routing: &str) -> AgentTest {
     let mut test = empty(|_| {});
     let [deployment, (path, others), agent] = files(&format!("{PAUSES}, trafficRouting: {routing}"));

@@ -118,7 +118,8 @@ pub(crate) struct ServerLimits {
 /// Inputs for messages only. No step depends on them.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ForPeople {
-    /// Whether the decision cannot be written to the files, which a command would find too.
+    /// Whether the decision cannot be written to the files in git. A command that edits them would
+    /// fail too, so the status does not suggest one.
     pub(crate) is_unwritable: bool,
     /// The error of a read or write for the agent that has been failing for a minute.
     pub(crate) failure: Option<String>,

@@ -97,7 +97,7 @@ async fn a_release_of_helm_is_handed_over_guarded_and_given_back_without_a_faile
     assert_eq!(site.server_file(VALUES), good);
     site.until_image("1.0.2").await;
 
-    // 4. A failed template stays in git. An agent that is deleted by hand still keeps it from users.
+    // 4. A failed template stays in git. Users do not get it, even if the agent is deleted by hand.
     site.clone.pull();
     let written = site.clone.read(template);
     site.clone.push_file(template, &written.replace("{{ .Values.model.name | quote }}", BROKEN_MODEL), "another model");

@@ -98,7 +98,7 @@ spec:
                     promptPackRef.track
               properties:
                 workloadRef: # not in Omnia
-                  description: The Deployment in git whose pods are the agent. With it, the spec has only rollout besides.
+                  description: The Deployment in git whose pods are the agent. If it is set, the only other field to set in the spec is rollout.
                   type: object
                   required: [kind, name]
                   properties:
