@@ -1,7 +1,7 @@
 //! The state of one pod, and how its containers have ended.
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 
 use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
@@ -115,13 +115,31 @@ impl<'a> Pod<'a> {
         };
         let restarts = containers(object).filter_map(|container| container["restartCount"].as_u64()).max();
         let pod = Self { object, side, state, since, restarts: restarts.and_then(|n| n.try_into().ok()).unwrap_or(0) };
-        let is_short = state == PodState::Down && now.duration_since(since).abs() < SHORTEST_OUTAGE;
-        Some(if is_short && pod.exit().is_none() { Self { state: PodState::Ready, ..pod } } else { pod })
+        Some(if pod.may_be_outdated(now) && pod.exit().is_none() {
+            Self { state: PodState::Ready, ..pod }
+        } else {
+            pod
+        })
     }
 
-    /// When a pod that has just lost its readiness counts as down.
+    /// Whether it has been down for less than [`SHORTEST_OUTAGE`], and all its containers run.
+    pub(crate) fn may_be_outdated(&self, now: Timestamp) -> bool {
+        self.state == PodState::Down && now.duration_since(self.since).abs() < SHORTEST_OUTAGE && !self.has_stopped()
+    }
+
+    /// When a pod that has just lost its readiness is certain to be down.
     pub(crate) fn down_at(&self) -> Option<Timestamp> {
-        (self.state == PodState::Ready && is_unready(self.object)).then(|| after(self.since, SHORTEST_OUTAGE))
+        let has_been_ready = matches!(self.state, PodState::Ready | PodState::Down);
+        (has_been_ready && is_unready(self.object)).then(|| after(self.since, SHORTEST_OUTAGE))
+    }
+
+    /// Whether a container has ended, and has not been started again.
+    pub(crate) fn has_stopped(&self) -> bool {
+        let has_ended = |container: &Value| {
+            container.pointer("/state/terminated").is_some()
+                || container.pointer("/state/waiting").is_some() && container.pointer("/lastState/terminated").is_some()
+        };
+        self.state == PodState::OverLimit || unready_containers(self.object).any(has_ended)
     }
 
     /// Turns a `Starting` pod into a `Down` one if it existed at `all_ready_at`, when all pods were
@@ -155,6 +173,13 @@ impl<'a> Pod<'a> {
         };
         let exits = containers(self.object).filter(is_relevant).filter_map(|container| self.exit_of(container));
         exits.max_by_key(|exit| exit.at)
+    }
+
+    /// The last exit of a container, if the pod has been down `since` that time. It may be ready
+    /// again.
+    pub(crate) fn exit_in_outage(&self, since: Timestamp) -> Option<ContainerExit> {
+        let down = Self { state: PodState::Down, since, ..*self };
+        containers(self.object).filter_map(|container| down.exit_of(container)).max_by_key(|exit| exit.at)
     }
 
     fn exit_of(&self, container: &Value) -> Option<ContainerExit> {

@@ -61,6 +61,7 @@ impl Stability {
         let unseen = restarts.saturating_sub(counted.outage.is_some().into());
         let (failures, outage) = match pod.state {
             PodState::Ready => (unseen, None),
+            PodState::Down if restarts == 0 && pod.may_be_outdated(now) => return counted,
             PodState::Down => (unseen.max((counted.outage != Some(pod.since)).into()), Some(pod.since)),
             // An evicted pod stays until its ReplicaSet is deleted, so an eviction in stable may be
             // old.
@@ -69,7 +70,6 @@ impl Stability {
             PodState::Starting => (0, (pod.restarts > 0 || pod.exit().is_some()).then_some(pod.since)),
             PodState::Unschedulable | PodState::Unreachable | PodState::Terminating => return counted,
         };
-        let exit = pod.exit().map(|exit| exit.words);
         if failures > 0 {
             let instability = self.instability.get_or_insert_with(|| Instability {
                 since: now,
@@ -88,10 +88,14 @@ impl Stability {
         let has_failed = counted.has_failed || failures > 0;
         if let Some(instability) = self.instability.as_mut().filter(|_| has_failed) {
             instability.restarts = instability.restarts.saturating_add(restarts);
-            // Keep the cause that was seen while the pod was down. The status of a pod that is
-            // ready again is less precise.
-            if let Some(exit) = exit.filter(|_| failures > 0 || pod.state != PodState::Ready) {
-                instability.cause = exit;
+            // Only a new exit is the cause. Whether a probe has killed the container follows from
+            // the start of its outage, which the status loses when the pod is ready again.
+            let exit = match counted.outage.filter(|_| counted.has_failed && restarts == 1) {
+                Some(since) => pod.exit_in_outage(since),
+                None => pod.exit().filter(|_| restarts > 0 || pod.has_stopped()),
+            };
+            if let Some(exit) = exit {
+                instability.cause = exit.words;
             }
         }
         CountedPod { restarts: pod.restarts, outage, has_failed }
@@ -122,4 +126,43 @@ fn restarts_before(pod: &Pod<'_>, started: Timestamp) -> u32 {
     }
     let is_new = pod.exit().and_then(|exit| exit.at).is_some_and(|at| at > started);
     pod.restarts - u32::from(is_new)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::object::Object;
+    use crate::rollout::input::pod::tests::{at, pod, restarted};
+
+    /// The failures and their cause, after Serin has seen each status at its second.
+    fn after_seeing(statuses: &[(i64, &Object)]) -> (u32, String) {
+        let (mut stability, mut counted) = (Stability::default(), CountedPod::default());
+        for (second, status) in statuses {
+            counted = stability.count(&Pod::read(status, at(*second)).unwrap(), counted, at(*second));
+        }
+        stability.instability.map(|it| (it.failures, it.cause)).unwrap()
+    }
+
+    #[test]
+    fn a_kill_by_a_probe_keeps_its_cause_and_counts_once_whichever_statuses_are_seen() {
+        let killed = restarted(137, "Error", 200);
+        let mut recovered = killed.clone();
+        recovered["ready"] = true.into();
+        let [hangs, starts, ready] =
+            [pod(false, 60, json!({})), pod(false, 60, killed.clone()), pod(true, 201, recovered)];
+        let [outdated, hangs_again] = [202, 260].map(|second| pod(false, second, killed.clone()));
+        for (failures, statuses) in [
+            (1, &[(70, &hangs), (200, &starts), (201, &ready)][..]),
+            (1, &[(70, &hangs), (201, &ready)]),
+            (1, &[(70, &hangs), (200, &starts), (201, &ready), (202, &outdated), (203, &ready)]),
+            (2, &[(70, &hangs), (200, &starts), (201, &ready), (202, &outdated), (204, &outdated)]),
+            (2, &[(70, &hangs), (270, &hangs_again)]),
+        ] {
+            let seconds = Vec::from_iter(statuses.iter().map(|(second, _)| second));
+            let cause = "container runtime was killed by its liveness probe".to_owned();
+            assert_eq!(after_seeing(statuses), (failures, cause), "{seconds:?}");
+        }
+    }
 }
