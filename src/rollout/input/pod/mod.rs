@@ -133,6 +133,12 @@ impl<'a> Pod<'a> {
         (has_been_ready && is_unready(self.object)).then(|| after(self.since, SHORTEST_OUTAGE))
     }
 
+    /// When a ready pod is certain to have recovered. While the kubelet restarts a container, it
+    /// can report the old one as ready for a moment.
+    pub(crate) fn recovered_at(&self) -> Option<Timestamp> {
+        (self.state == PodState::Ready).then(|| after(self.since, REPORTING_DELAY))
+    }
+
     /// Whether a container has ended, and has not been started again.
     pub(crate) fn has_stopped(&self) -> bool {
         let has_ended = |container: &Value| {

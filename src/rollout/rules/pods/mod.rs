@@ -29,6 +29,7 @@ pub(crate) fn next_change(agent: &AgentContext<'_>, record: &PodRecord) -> Optio
     let unstable = versions.into_iter().filter_map(|(side, pods)| Some((side, pods.instability.as_ref()?)));
     let times = unstable.flat_map(|(side, it)| [it.end(side, deadline), Some(after(it.since, deadline))]);
     times
+        .chain(versions.map(|(side, pods)| pods.next_recovery(agent, side)))
         .chain(agent.all_pods().map(Pod::down_at))
         .chain([broken::deadline(agent, record), missing::next_change(agent), room::next_change(agent, record)])
         .flatten()

@@ -59,9 +59,14 @@ impl Stability {
     fn count(&mut self, pod: &Pod<'_>, counted: CountedPod, now: Timestamp) -> CountedPod {
         let restarts = pod.restarts.saturating_sub(counted.restarts);
         let unseen = restarts.saturating_sub(counted.outage.is_some().into());
+        let is_recovering = counted.has_failed && pod.recovered_at().is_some_and(|at| now < at);
+        if restarts == 0 && (is_recovering || pod.may_be_outdated(now)) {
+            return counted;
+        }
+        let is_starting_again = restarts > 0 && !pod.has_stopped() && pod.exit().is_some();
         let (failures, outage) = match pod.state {
             PodState::Ready => (unseen, None),
-            PodState::Down if restarts == 0 && pod.may_be_outdated(now) => return counted,
+            PodState::Down if is_starting_again => (unseen, Some(pod.since)),
             PodState::Down => (unseen.max((counted.outage != Some(pod.since)).into()), Some(pod.since)),
             // An evicted pod stays until its ReplicaSet is deleted, so an eviction in stable may be
             // old.
@@ -99,6 +104,12 @@ impl Stability {
             }
         }
         CountedPod { restarts: pod.restarts, outage, has_failed }
+    }
+
+    /// When the next outage ends whose pod is ready again.
+    pub(super) fn next_recovery(&self, agent: &AgentContext<'_>, side: AgentSide) -> Option<Timestamp> {
+        let has_outage = |pod: &&Pod<'_>| self.pods.get(pod.object.name()).is_some_and(|it| it.outage.is_some());
+        agent.pods_of(side).filter(has_outage).filter_map(Pod::recovered_at).min()
     }
 
     /// Whether most pods of stable fail now, or have failed again and again. If fewer fail, stable
@@ -153,11 +164,16 @@ mod tests {
         let [hangs, starts, ready] =
             [pod(false, 60, json!({})), pod(false, 60, killed.clone()), pod(true, 201, recovered)];
         let [outdated, hangs_again] = [202, 260].map(|second| pod(false, second, killed.clone()));
+        let old_one_is_ready = pod(true, 200, json!({"ready": true}));
+        let starts_after_that = pod(false, 201, killed.clone());
         for (failures, statuses) in [
             (1, &[(70, &hangs), (200, &starts), (201, &ready)][..]),
             (1, &[(70, &hangs), (201, &ready)]),
             (1, &[(70, &hangs), (200, &starts), (201, &ready), (202, &outdated), (203, &ready)]),
             (2, &[(70, &hangs), (200, &starts), (201, &ready), (202, &outdated), (204, &outdated)]),
+            (1, &[(70, &hangs), (200, &old_one_is_ready), (201, &starts_after_that), (203, &ready)]),
+            (1, &[(70, &hangs), (200, &old_one_is_ready), (203, &ready)]),
+            (1, &[(70, &hangs), (201, &starts_after_that), (204, &starts_after_that)]),
             (2, &[(70, &hangs), (270, &hangs_again)]),
         ] {
             let seconds = Vec::from_iter(statuses.iter().map(|(second, _)| second));
