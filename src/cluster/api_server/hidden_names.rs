@@ -3,6 +3,10 @@
 //! Before Serin creates an object, its name must be free. The first names are read one by one,
 //! because a rollout must not start if the name of its candidate was just taken. Installing a
 //! thousand agents checks five thousand names, so after a few reads one list answers the rest.
+//!
+//! That list comes from the cache of the API server. For a list from etcd, the server would decode
+//! all objects of the kind, also those of Serin. An outdated answer does no harm, because the
+//! creation fails if the name is taken.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,10 +17,10 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::discovery::Resource;
-use super::list::PAGE_SIZE;
-use super::request::{ApiOperation, Http, RequestTarget};
+use super::list::list;
+use super::request::{ApiOperation, Http};
 use crate::cluster::ClusterError;
-use crate::object::{Kind, ObjectKey};
+use crate::object::{Kind, Object, ObjectKey};
 
 /// How long the results of reads and lists stay valid.
 const CACHE_TIME: Duration = Duration::from_secs(5);
@@ -35,20 +39,13 @@ struct KnownNames {
     reads: u32,
     /// Names that a read did not find.
     free: BTreeSet<String>,
-    taken: TakenNames,
-}
-
-enum TakenNames {
-    NotListed,
-    /// All names of hidden objects.
-    Listed(BTreeSet<String>),
-    /// There is more than one page. Single reads cost less.
-    TooMany,
+    /// All names of hidden objects, if they were listed.
+    taken: Option<BTreeSet<String>>,
 }
 
 impl Default for KnownNames {
     fn default() -> Self {
-        Self { since: Instant::now(), reads: 0, free: BTreeSet::new(), taken: TakenNames::NotListed }
+        Self { since: Instant::now(), reads: 0, free: BTreeSet::new(), taken: None }
     }
 }
 
@@ -62,8 +59,8 @@ impl KnownNames {
     /// `None`: unknown.
     fn is_free(&self, name: &str) -> Option<bool> {
         match &self.taken {
-            TakenNames::Listed(taken) => Some(!taken.contains(name)),
-            TakenNames::NotListed | TakenNames::TooMany => self.free.contains(name).then_some(true),
+            Some(taken) => Some(!taken.contains(name)),
+            None => self.free.contains(name).then_some(true),
         }
     }
 }
@@ -85,19 +82,15 @@ impl HiddenNames {
         if let Some(is_free) = names.is_free(&key.name) {
             return Ok(is_free);
         }
-        if names.reads < MAX_READS || matches!(names.taken, TakenNames::TooMany) {
+        if names.reads < MAX_READS {
             names.reads += 1;
             return Ok(false);
         }
-        let since = Instant::now();
-        let params = ListParams::default().labels(selector).limit(PAGE_SIZE);
-        let target = RequestTarget::collection(&key.kind, Some(&key.namespace));
-        let page = http.send(&target, resource, &ApiOperation::ListNames(params)).await?.body;
-        let is_complete = page["metadata"]["continue"].as_str().is_none_or(str::is_empty);
-        let items = page["items"].as_array().into_iter().flatten();
-        let listed = items.filter_map(|item| item["metadata"]["name"].as_str().map(str::to_owned)).collect();
-        let taken = if is_complete { TakenNames::Listed(listed) } else { TakenNames::TooMany };
-        *names = KnownNames { since, taken, ..KnownNames::default() };
+        let (since, mut taken) = (Instant::now(), BTreeSet::new());
+        let params = ListParams::default().labels(selector).match_any();
+        let take = |object: Object| _ = taken.insert(object.name().to_owned());
+        list(http, resource, Some(&key.namespace), ApiOperation::ListNames, params, take).await?;
+        *names = KnownNames { since, taken: Some(taken), ..KnownNames::default() };
         Ok(names.is_free(&key.name) == Some(true))
     }
 
@@ -114,7 +107,7 @@ impl HiddenNames {
         let names = self.names(key);
         let mut names = names.lock().await;
         names.free.remove(&key.name);
-        if let TakenNames::Listed(taken) = &mut names.taken {
+        if let Some(taken) = &mut names.taken {
             taken.insert(key.name.clone());
         }
     }

@@ -18,13 +18,14 @@ use crate::cluster::ClusterError;
 use crate::object::{Kind, Object};
 
 /// Objects in one page. The texts of the first pages of all kinds are in memory at the same time.
-pub(super) const PAGE_SIZE: u32 = 250;
+const PAGE_SIZE: u32 = 250;
 
-/// Lists a collection page by page. Returns the version of the list.
+/// Lists a collection page by page, with this `operation`. Returns the version of the list.
 pub(super) async fn list(
     http: &Http,
     resource: &Resource,
     namespace: Option<&str>,
+    operation: fn(ListParams) -> ApiOperation<'static>,
     mut params: ListParams,
     mut take: impl FnMut(Object),
 ) -> Result<String, ClusterError> {
@@ -33,7 +34,7 @@ pub(super) async fn list(
     params.limit = params.resource_version.is_none().then_some(PAGE_SIZE);
     loop {
         let read = |text: &[u8]| read_page(text, &resource.kind, &mut take);
-        let operation = ApiOperation::List(params.clone());
+        let operation = operation(params.clone());
         let page = http.send_with(target.path_in(resource), &target, &operation, read).await?;
         let ListMeta { continue_, resource_version, .. } = page.body;
         match [continue_, resource_version].map(|text| text.filter(|text| !text.is_empty())) {

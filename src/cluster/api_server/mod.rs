@@ -202,7 +202,7 @@ impl ApiServer {
         let mut objects = Vec::new();
         for namespace in namespaces {
             let take = |object| objects.push(Arc::new(object));
-            list::list(&self.http, &resource, namespace, params.clone(), take).await?;
+            list::list(&self.http, &resource, namespace, ApiOperation::List, params.clone(), take).await?;
         }
         Ok(sorted(objects))
     }

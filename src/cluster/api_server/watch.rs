@@ -84,7 +84,8 @@ async fn list_and_watch(
         informer.begin_list();
         let mut listed = Vec::new();
         let take = |object| listed.push(informer.pack(object));
-        let mut version = match list(http, resource, informer.namespace.as_deref(), params, take).await {
+        let namespace = informer.namespace.as_deref();
+        let mut version = match list(http, resource, namespace, ApiOperation::List, params, take).await {
             Ok(version) => version,
             Err(error) => return error,
         };

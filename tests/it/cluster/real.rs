@@ -302,7 +302,7 @@ async fn free_names_are_known_from_a_few_reads_and_one_list() {
     let cluster =
         connect(plane, User::Admin, ApiServerOptions { observer, ..ApiServerOptions::watching(watches) }).await;
     cluster.ready().await;
-    let before = counts.lock().expect("a lock").clone();
+    let (before, mark) = (counts.lock().expect("a lock").clone(), plane.audit_mark());
     let reads = (0..50).flat_map(|i| [format!("free-{i}"), format!("taken-{i}")]);
     let reads = reads.map(|name| {
         let (cluster, key) = (&cluster, key(&namespace, &name));
@@ -316,6 +316,12 @@ async fn free_names_are_known_from_a_few_reads_and_one_list() {
     };
     assert!(since("get") <= 12, "{} reads", since("get"));
     assert!((1..=3).contains(&since("list")), "{} lists", since("list"));
+    let lists = crate::support::eventually("the list is in the audit log", || async {
+        let lists = plane.audit_since(mark).into_iter().filter(|it| it.verb() == "list" && it.namespace() == namespace);
+        Some(Vec::from_iter(lists)).filter(|lists| !lists.is_empty())
+    })
+    .await;
+    assert!(lists.iter().all(|list| list.uri().contains("resourceVersion=0")), "a list from etcd: {lists:?}");
     // A free name may be taken later.
     let mut ours = config_map(&namespace, "free-1", json!({}));
     create(&cluster, ours.clone()).await;
