@@ -59,8 +59,16 @@ impl RolloutReport {
 /// Decides what to do about one agent.
 #[must_use]
 pub fn evaluate(world: &World, now: Timestamp) -> Evaluation {
-    let engine::Evaluation { plan, facts, decision, wake_at, measurements, report, has_only_current_pods: _ } =
-        engine::evaluate(&to_successor(world.clone()), now);
+    let engine::Evaluation {
+        plan,
+        facts,
+        decision,
+        wake_at,
+        measurements,
+        report,
+        has_only_current_pods: _,
+        is_routine: _,
+    } = engine::evaluate(&to_successor(world.clone()), now);
     let report = convert!(report into RolloutReport { phase, state, step, desired_weight, delivered_weight, message, waiting_for, awaited });
     Evaluation { plan, facts, decision, wake_at, measurements, report }
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use serde_json::Value;
 
+use crate::api::duration::after;
 use crate::cluster::ClusterError;
 use crate::ids::AgentKey;
 use crate::object::{Kind, MergePatch, Object, ObjectKey, Part};
@@ -16,6 +17,7 @@ use crate::reconcile::sync::apply_manifest::why_refused;
 use crate::reconcile::{Controller, NextTasks, PassError, Task};
 use crate::rollout::engine::Evaluation;
 use crate::rollout::input::world::World;
+use crate::rollout::plan::MAX_DELAY;
 use crate::rollout::{Stage, Write};
 use crate::telemetry::event;
 
@@ -46,12 +48,18 @@ impl Controller {
         let writer = writer.as_deref().filter(|_| !world.agent.is_terminating());
         let mut next = NextTasks::default();
         // After a refusal, no write is delayed. Serin would forget a refusal whose retry it skips.
+        // A delay also saves nothing if the next change is a measurement that is due after it.
+        let is_quiet = evaluation.is_routine && evaluation.wake_at.is_none_or(|at| at > after(now, MAX_DELAY));
         let can_wait = evaluation.plan.writes().iter().any(|action| action.can_wait)
+            && !is_quiet
             && self.agents.refused_writes.first(agent).is_none();
         let deferred_until = self.status.cache.deferred_until(agent, can_wait, self.clock.now());
         let (record, rest): (Vec<_>, Vec<_>) =
             evaluation.plan.writes().iter().partition(|action| action.stage == Stage::Record);
         for action in record {
+            if let Some(recorded) = world.live_at(&ObjectKey::agent_rollout(agent)).filter(|_| evaluation.is_routine) {
+                self.agents.own_writes.expect(Arc::clone(recorded), &action.write);
+            }
             let refusal_changed = self.write(leading, agent, writer, &action.write).await?;
             next.now.extend(refusal_changed.then(|| again.clone()));
             if refusable(&action.write).is_some_and(|write| self.agents.refused_writes.contains(agent, &write)) {
@@ -69,6 +77,13 @@ impl Controller {
         self.agents.measurements.request(agent, evaluation.measurements.clone());
         let mut outcome = Ok(());
         for action in rest.into_iter().filter(|action| !action.can_wait || deferred_until.is_none()) {
+            if action.stage == Stage::Status {
+                // `world.agent` can have fields that the API server lacks, such as those of the preset.
+                let stored = self.get(&ObjectKey::agent(agent)).await?;
+                if let Some(stored) = stored.filter(|it| it.resource_version() == world.agent.resource_version()) {
+                    self.agents.own_writes.expect(stored, &action.write);
+                }
+            }
             match self.write(leading, agent, writer, &action.write).await {
                 Ok(refusal_changed) => next.now.extend(refusal_changed.then(|| again.clone())),
                 Err(error) => {

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use super::credential_digests::CredentialDigests;
 use super::measurements::Measurements;
+use super::own_writes::OwnWrites;
 use super::refused_writes::RefusedWrites;
 use super::signing_keys::SigningKeys;
 use crate::clock::Clock;
@@ -15,6 +16,7 @@ use crate::telemetry::Metrics;
 /// The state of [`Task::Agent`](crate::reconcile::Task::Agent).
 pub(crate) struct AgentMemory {
     pub(crate) measurements: Arc<Measurements>,
+    pub(crate) own_writes: OwnWrites,
     pub(super) credential_digests: CredentialDigests,
     pub(super) refused_writes: RefusedWrites,
     pub(super) signing_keys: SigningKeys,
@@ -29,6 +31,7 @@ impl AgentMemory {
     ) -> Self {
         Self {
             measurements: Arc::new(Measurements::new(metric_source, cluster, clock, metrics)),
+            own_writes: OwnWrites::default(),
             credential_digests: CredentialDigests::default(),
             refused_writes: RefusedWrites::default(),
             signing_keys: SigningKeys::default(),

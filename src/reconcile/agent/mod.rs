@@ -11,6 +11,7 @@ mod measurements;
 mod memory;
 pub(crate) mod observe;
 mod origin;
+mod own_writes;
 pub(super) mod pods;
 mod refused_writes;
 pub(super) mod remembered_state;
@@ -46,6 +47,8 @@ const UNLOADED_RETRY: SignedDuration = SignedDuration::from_secs(3);
 impl Controller {
     /// Applies the manifest of an agent, and continues its rollout.
     pub(super) async fn agent(&self, leading: &Leading, agent: &AgentKey) -> Result<NextTasks, PassError> {
+        self.agents.own_writes.forget(agent);
+
         // 1. Apply the manifest.
         let live = self.get(&ObjectKey::agent(agent)).await?;
         let recorded = self.get(&ObjectKey::agent_rollout(agent)).await?;

@@ -56,6 +56,11 @@ impl Controller {
                 agents.extend([owner]);
             }
         }
+        if let Some(expected) = self.agents.own_writes.take(changed)
+            && self.get(changed).await.is_ok_and(|live| live.is_some_and(|live| expected.explains(&live)))
+        {
+            agents.remove(&AgentKey::new(&changed.namespace, &changed.name));
+        }
         let mut tasks: Vec<Task> = agents.into_iter().map(Task::Agent).collect();
         let is_in =
             |source: &Arc<Source>| source.loaded().is_some_and(|loaded| loaded.desired.objects.contains_key(changed));

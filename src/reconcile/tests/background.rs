@@ -6,14 +6,19 @@ use super::*;
 use crate::ids::MetricValue;
 use crate::rollout::MeasuredValue;
 
-const PAUSED: &str = "[{setWeight: 50}, {pause: {}}]";
+pub(super) const PAUSED: &str = "[{setWeight: 50}, {pause: {}}]";
 
 /// When something was measured: the seconds since the push, the step, and the metric.
 type Log = Arc<Mutex<Vec<(i64, usize, String)>>>;
 
 /// A rollout with the template `quality`. A metric has the value that `value` returns for its name
 /// and the number of the measurement; 1 passes.
-fn rollout(metrics: &[&str], steps: &str, background: &str, value: fn(&str, u32) -> Option<f64>) -> (AgentTest, Log) {
+pub(super) fn rollout(
+    metrics: &[&str],
+    steps: &str,
+    background: &str,
+    value: fn(&str, u32) -> Option<f64>,
+) -> (AgentTest, Log) {
     let mut test = AgentTest::alone(steps);
     let metric = |fields: &&str| {
         format!(
@@ -42,7 +47,7 @@ fn rollout(metrics: &[&str], steps: &str, background: &str, value: fn(&str, u32)
     (test, log)
 }
 
-const QUALITY: &str = "{templateName: quality}";
+pub(super) const QUALITY: &str = "{templateName: quality}";
 
 fn last_message(test: &AgentTest) -> String {
     test.repository.log(&test.branch).remove(0).message

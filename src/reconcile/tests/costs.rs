@@ -1,5 +1,6 @@
 //! What common events cost, by counts. A change that needs more must raise these limits on purpose.
 
+use super::background::{PAUSED, QUALITY, rollout};
 use super::*;
 
 /// The numbers of agents.
@@ -62,9 +63,9 @@ fn costs(size: usize) -> [Cost; 4] {
 fn an_install_and_a_restart_cost_the_same_for_each_agent_and_one_change_does_not_grow_with_them() {
     // For each event, its limits for the whole source, and for each agent.
     let limits: [(&str, Cost, Cost); 4] = [
-        ("install", [6, 0, 20], [7, 10, 4]),
-        ("one change", [7, 6, 13], [0; 3]),
-        ("one rollout", [35, 23, 40], [0; 3]),
+        ("install", [6, 0, 20], [6, 10, 4]),
+        ("one change", [6, 6, 13], [0; 3]),
+        ("one rollout", [34, 23, 40], [0; 3]),
         ("restart", [6, 0, 15], [3, 0, 0]),
     ];
     for size in SIZES {
@@ -76,4 +77,16 @@ fn an_install_and_a_restart_cost_the_same_for_each_agent_and_one_change_does_not
             );
         }
     }
+}
+
+#[test]
+fn a_measurement_that_changes_no_verdict_costs_no_pass_for_its_own_writes() {
+    let metrics = ["name: a, interval: 10s", "name: b, interval: 10s", "name: c, interval: 10s"];
+    let metrics = metrics.map(|metric| format!("{metric}, count: 100"));
+    let (mut test, taken) = rollout(&metrics.each_ref().map(String::as_str), PAUSED, QUALITY, |_, _| Some(1.0));
+    test.run_for(60);
+    let [reconciles, requests, _] = test.cost_of(|_| taken.lock().clear());
+    assert_eq!(taken.lock().len(), 3 * 6);
+    // Each of the six rounds: one pass asks and one records, with one write.
+    assert!(reconciles <= 2 * 6 && requests <= 6, "{reconciles} reconciles, {requests} requests");
 }

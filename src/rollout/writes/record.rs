@@ -2,9 +2,11 @@
 
 use serde_json::{Value, json};
 
+use crate::api::Standing;
 use crate::apply::owned_fields;
 use crate::decision::{Decision, PlannedObject, plan_object};
 use crate::object::{FieldManager, Kind, MergePatch, Object, ObjectKey, Part, merge_patch_between};
+use crate::rollout::fact::Fact;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::git::AgentOrigin;
 use crate::rollout::input::world::World;
@@ -66,6 +68,25 @@ pub(crate) fn plan_record(
         plan.add(Stage::Record, apply(object, None, Part::Main));
     }
     !plan.is_empty()
+}
+
+/// Whether `plan` records nothing but the measurements among `facts`, and all of them have passed
+/// or leave their verdict open.
+pub(crate) fn adds_only_measurements(facts: &[Fact], plan: &Plan) -> bool {
+    let is_routine = |fact: &Fact| {
+        matches!(fact, Fact::Measured { measurement, .. }
+            if measurement.passed && measurement.evidence.is_none_or(|it| it.standing != Standing::Held))
+    };
+    let mut record = plan.writes().iter().filter(|action| action.stage == Stage::Record);
+    !facts.is_empty()
+        && facts.iter().all(is_routine)
+        && record.all(|action| matches!(&action.write, Write::Patch(it) if changes_only_metrics(&it.patch)))
+}
+
+/// Whether a patch of the state changes only lists of metrics, of a step or of the background.
+fn changes_only_metrics(patch: &Value) -> bool {
+    let is_metrics = |(name, below): (&String, &Value)| name == "metrics" || changes_only_metrics(below);
+    patch.as_object().is_some_and(|fields| !fields.is_empty() && fields.iter().all(is_metrics))
 }
 
 /// Plans the write of the status of the AgentRuntime.
