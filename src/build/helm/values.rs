@@ -21,7 +21,7 @@ use crate::build::output::{Build, objects};
 use crate::build::{BuiltVersion, Overlay, WriteFailure};
 use crate::decision::edit::Blocked;
 use crate::ids::TreePath;
-use crate::object::Object;
+use crate::object::{Kind, Object, ObjectKey};
 
 /// The maximum number of changed keys that a rollback looks at. Each takes a rendering.
 const MAX_KEYS: usize = 40;
@@ -69,6 +69,23 @@ impl Overlay {
         Restoring { overlay, chart, intended }.run(recent)
     }
 
+    /// Why no values of the chart would take `objects` back to an `earlier` build. Of a Deployment,
+    /// only the pod template goes back. `None`: there are such values, or this is no chart.
+    pub(crate) fn why_not_restorable(&self, earlier: &Self, objects: &[ObjectKey]) -> Option<String> {
+        let chart = self.build.inputs.chart.as_ref()?;
+        let (mut intended, last_good) = (rendered_objects(chart, &self.build), rendered_objects(chart, &earlier.build));
+        for (key, file) in objects.iter().filter_map(|key| Some((key, self.build.file_of(key)?))) {
+            let part = if key.kind == Kind::DEPLOYMENT { "/spec/template" } else { "" };
+            let now = intended.get_mut(file).and_then(|object| object.pointer_mut(part));
+            if let Some((now, before)) = now.zip(last_good.get(file).and_then(|object| object.pointer(part))) {
+                now.clone_from(before);
+            }
+        }
+        let restoring = Restoring { overlay: self, chart, intended };
+        let wanted = Some(restoring.differences(&self.build)).filter(|wanted| !wanted.is_empty())?;
+        restoring.prove(&wanted, &[&earlier.build]).ok()?.err()
+    }
+
     pub(in crate::build) fn cannot_edit_rendered(&self, object: &Object) -> WriteFailure {
         let (kind, name) = (object.kind().kind, object.name());
         self.blocked(format!(
@@ -93,12 +110,9 @@ impl Restoring<'_> {
         if let Some(object) = of_serin.and_then(|(file, _)| self.overlay.build.object(file)) {
             return Err(self.overlay.cannot_edit_rendered(&object));
         }
-        let why = match self.restore(&wanted, recent)? {
-            None => format!("no earlier values render the last good {}", self.name(&wanted)),
-            Some(restored) => match self.differences(&restored.build) {
-                others if others.is_empty() => return Ok(restored),
-                others => format!("its earlier values would also change {}", self.name(&others)),
-            },
+        let why = match self.prove(&wanted, &Vec::from_iter(recent.iter().map(|version| version.build.as_ref())))? {
+            Ok(restored) => return Ok(restored),
+            Err(why) => why,
         };
         let has_made_it = |pair: &&[BuiltVersion]| {
             pair[1].build.failure.is_none() && pair[0].build.text(file) != pair[1].build.text(file)
@@ -108,8 +122,19 @@ impl Restoring<'_> {
         Err(self.overlay.blocked(format!("{why}; revert {}", commit.as_deref().unwrap_or("the edit"))).into())
     }
 
+    /// The chart in which only the `wanted` fields have changed, or why there is none.
+    fn prove(&self, wanted: &Fields, recent: &[&Build]) -> Result<Result<Overlay, String>, WriteFailure> {
+        Ok(match self.restore(wanted, recent)? {
+            None => Err(format!("no earlier values render the last good {}", self.name(wanted))),
+            Some(restored) => match self.differences(&restored.build) {
+                others if others.is_empty() => Ok(restored),
+                others => Err(format!("its earlier values would also change {}", self.name(&others))),
+            },
+        })
+    }
+
     /// The chart with as few earlier values as make the `wanted` fields as intended.
-    fn restore(&self, wanted: &Fields, recent: &[BuiltVersion]) -> Result<Option<Overlay>, WriteFailure> {
+    fn restore(&self, wanted: &Fields, recent: &[&Build]) -> Result<Option<Overlay>, WriteFailure> {
         let try_with = |parts: &[EarlierPart]| {
             let edited = self.overlay.of_inputs(self.with(parts)?)?;
             let overlaps = |(file, field): &(TreePath, String)| {
@@ -122,8 +147,8 @@ impl Restoring<'_> {
             let is_right = edited.build.failure.is_none() && !self.differences(&edited.build).iter().any(overlaps);
             Ok::<_, WriteFailure>(is_right.then_some(edited))
         };
-        for earlier in recent.iter().filter(|earlier| earlier.build.failure.is_none()) {
-            let mut parts = self.parts_of(&earlier.build.inputs);
+        for earlier in recent.iter().filter(|earlier| earlier.failure.is_none()) {
+            let mut parts = self.parts_of(&earlier.inputs);
             let found = if (1..=MAX_KEYS).contains(&parts.len()) { try_with(&parts)? } else { None };
             let Some(mut best) = found else { continue };
             for index in (0..parts.len()).rev() {

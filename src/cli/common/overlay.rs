@@ -5,6 +5,8 @@ use std::sync::Arc;
 
 use futures::FutureExt as _;
 
+use crate::api::version::content::VersionContent;
+use crate::api::workload::deployment_of;
 use crate::build::{StaleReference, WriteFailure};
 use crate::cli::common::connect::repository_failure;
 use crate::cli::exit::{ExitStatus, Failure};
@@ -13,6 +15,7 @@ use crate::git::checkout::Checkout;
 use crate::manifest::{CheckRule, Diagnostic, FileFields, add_positions, unresolved};
 use crate::object::ObjectKey;
 use crate::reconcile::source::{LoadedCommit, Source, SourceConfig, SourceOptions};
+use crate::rollout::rules::on_edit::rolls_out_edits;
 use crate::simulation::SCHEMAS;
 
 /// For how many agents edits are tried. Each can take builds.
@@ -58,6 +61,27 @@ pub(crate) fn check_overlay(
         Some(warning.hint("a rollback takes the traffic away, but a person has to commit it"))
     });
     found.extend(warnings);
+}
+
+/// Warnings about those `agents` whose edit since `before` is rolled out, and could not be taken
+/// back in the values of a chart.
+pub(crate) fn check_rollbacks(
+    before: &LoadedCommit,
+    after: &LoadedCommit,
+    agents: impl Iterator<Item = ObjectKey>,
+) -> Vec<Diagnostic> {
+    let Some((earlier, overlay)) = before.overlay.as_ref().zip(after.overlay.as_ref()) else { return Vec::new() };
+    let warning = |key: ObjectKey| {
+        let manifest = after.desired.objects.get(&key)?;
+        let agent = Some(manifest.object()).filter(|agent| rolls_out_edits(agent))?;
+        let content = VersionContent::of(&agent).into_iter().flat_map(|content| content.items).map(|item| item.key());
+        let objects = Vec::from_iter(content.chain(deployment_of(&agent)).chain([key.clone()]));
+        let message =
+            format!("Serin cannot commit a rollback of this edit: {}", overlay.why_not_restorable(earlier, &objects)?);
+        let warning = FileFields::diagnostic(None, &key, manifest, CheckRule::Suspicious, "", message);
+        Some(warning.hint("a rollback takes the traffic away, but a person has to revert the edit"))
+    };
+    agents.take(MAX_TRIED).filter_map(warning).collect()
 }
 
 /// The failure of a command whose edit cannot be written.

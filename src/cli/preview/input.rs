@@ -190,6 +190,9 @@ impl PreviewInput {
             KnownAgents::on_branch(&source, environment, last.map(|last| &last.known)).await
         };
         notes.extend(revealing_notes(&after.loaded));
+        notes.extend(args.scenario.as_ref().and(after.loaded.overlay.as_ref()).map(|_| {
+            "the scenario shows which built manifests Serin would change, and not whether it can commit that".to_owned()
+        }));
         notes.extend(known.note.clone());
         notes.extend(on_edit_note(&before.loaded.desired, |agent| known.statuses.get(agent).map(AgentStatus::on_edit)));
         notes.extend(after.loaded.policies.note());

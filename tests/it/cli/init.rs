@@ -34,6 +34,16 @@ fn init(directory: &TempDir, flags: &[&str]) -> String {
     fs::read_to_string(directory.path().join(".serin-values.yaml")).unwrap()
 }
 
+/// Commits all files, and previews an edit of one.
+fn preview_of(directory: &TempDir, file: &str, text: &str) -> Output {
+    for arguments in [&["add", "."][..], &["-c", "user.name=P", "-c", "user.email=p@example.com", "commit", "-qm", "a"]]
+    {
+        assert!(hermetic_git().current_dir(directory.path()).args(arguments).status().unwrap().success());
+    }
+    fs::write(directory.path().join(file), text).unwrap();
+    serin_in(directory.path(), &["preview", "--config", ".serin-values.yaml"])
+}
+
 #[test]
 fn an_empty_repository_gets_a_deployment_and_a_second_run_overwrites_nothing() {
     let directory = repository(&[]);
@@ -93,18 +103,33 @@ fn a_chart_is_found_also_in_the_root_and_its_rollout_has_a_preview() {
             (concat!(env!("CARGO_MANIFEST_DIR"), "/examples/helm/assistant/."), directory.path().join(place));
         assert!(Command::new("cp").args(["-R", example]).arg(chart).status().unwrap().success());
         assert!(init(&directory, &["-f", ".prod.yaml", "--release", "bot"]).contains("releaseName: bot"));
-        for arguments in
-            [&["add", "."][..], &["-c", "user.name=P", "-c", "user.email=p@example.com", "commit", "-qm", "a"]]
-        {
-            assert!(hermetic_git().current_dir(directory.path()).args(arguments).status().unwrap().success());
-        }
-        fs::write(directory.path().join(".prod.yaml"), "replicas: 4\nimage: {tag: 2.0.0}\n").unwrap();
-        let output = serin_in(directory.path(), &["preview", "--config", ".serin-values.yaml"]);
+        let output = preview_of(&directory, ".prod.yaml", "replicas: 4\nimage: {tag: 2.0.0}\n");
         assert!(
             output.stdout.contains("image own-agent:2.0.0 (was 1.0.0)") && output.stdout.contains("2.0.0 ●"),
             "{}{}",
             output.stdout,
             output.stderr
         );
+    }
+}
+
+#[test]
+#[ignore = "needs helm"]
+fn the_preview_warns_if_a_rollback_would_also_change_another_deployment() {
+    let templated = |name: &str, value: &str| {
+        let image = DEPLOYMENT.lines().find_map(|line| line.trim().strip_prefix("image: ")).unwrap();
+        DEPLOYMENT.replace(image, &format!("bot:{{{{ .Values.{value} }}}}")).replace("assistant", name)
+    };
+    for (value_of_worker, warns) in [("tag", true), ("workerTag", false)] {
+        let directory = repository(&[
+            ("chart/Chart.yaml", "{apiVersion: v2, name: bot, version: 1.0.0}"),
+            ("chart/values.yaml", "tag: 1.0.0\nworkerTag: 1.0.0\n"),
+            ("chart/templates/assistant.yaml", &templated("assistant", "tag")),
+            ("chart/templates/worker.yaml", &templated("worker", value_of_worker)),
+        ]);
+        init(&directory, &["--deployment", "assistant"]);
+        let shown = preview_of(&directory, "chart/values.yaml", "tag: 2.0.0\nworkerTag: 2.0.0\n").stderr;
+        let warning = "cannot commit a rollback of this edit: its earlier values would also change";
+        assert_eq!(shown.contains(warning) && shown.contains("Deployment \"worker\""), warns, "{shown}");
     }
 }
