@@ -129,7 +129,10 @@ pub(super) fn run(args: &InitArgs, environment: &Environment) -> Result<ExitStat
     new_files.push((VALUES_FILE.to_owned(), format!("{VALUES_HEADER}{}", to_yaml(&setup.values)?)));
     write_new(&root, &new_files)?;
     if !skipped.is_empty() {
-        print_note(&format!("note: Serin will not apply these kinds of the chart: {}", skipped.join(", ")));
+        print_note(&format!(
+            "note: if the chart has objects of these kinds, Serin will not apply them: {}",
+            skipped.join(", ")
+        ));
     }
     if packaging == Packaging::Chart && args.values.is_empty() {
         print_note(

@@ -128,7 +128,8 @@ impl Setup {
              kubectl create namespace serin\n     \
              kubectl create secret generic serin-git -n serin --from-file=password=TOKEN_FILE\n     \
              helm install serin SERIN_CLONE/deploy/helm/serin -n serin --values {VALUES_FILE} --wait\n\
-             4. Wait until the agent is healthy. Then push a new image or prompt, and watch its rollout:\n     \
+             4. Wait until the agent is healthy. Then edit the image or the prompt, preview its rollout, push, and watch:\n     \
+             serin preview --config {VALUES_FILE}\n     \
              serin status -n {namespace} {name} --watch\n"
         )
     }
