@@ -2,7 +2,7 @@
 //!
 //! The agents have no pods, so that a small machine holds many. Renewals of the Lease do not count.
 //!
-//! `cargo bench --bench idle -- --agents=100 --seconds=60`
+//! `cargo bench --bench idle -- --agents=1000 --seconds=20`
 
 #[expect(dead_code, reason = "each program uses a part of it")]
 #[path = "common/agents.rs"]
@@ -16,17 +16,16 @@ mod support;
 use std::time::Duration;
 
 use agents::Agents;
-use common::{Goal, Process, Table, application, now, option};
+use common::{Goal, Process, Table, application, now, option, repeat};
 use support::site::Site;
 
 fn main() {
-    let (agents, seconds) = (option("agents", 100), option("seconds", 60));
-    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().expect("a runtime");
-    runtime.block_on(measure(agents, seconds));
+    let (agents, seconds) = (option("agents", 1000), option("seconds", 20));
+    repeat(async |table| measure(agents, seconds, table).await).print("none");
 }
 
-async fn measure(agents: u64, seconds: u64) {
-    let site = Site::empty().await;
+async fn measure(agents: u64, seconds: u64, table: &mut Table) {
+    let site = Site::alone().await;
     for i in 0..agents {
         for (file, text) in application(&site.namespace, i, "as it was") {
             site.clone.write(&file, &text);
@@ -36,17 +35,18 @@ async fn measure(agents: u64, seconds: u64) {
     site.clone.push();
     let watched = Agents::of(&site).await;
     let started = now();
-    site.start().await;
+    agents::start(&site).await;
     watched.until(agents, "all run", |agent| !agent["status"]["serviceEndpoint"].is_null()).await;
     drop(watched);
     let installed = started.elapsed();
     agents::until_synced(&site, agents).await;
     let process = Process::of(&site.namespace);
-    let (peak, spent) = (process.kib("VmHWM"), process.cpu());
+    let (peak, spent) = (process.mib("VmHWM"), process.cpu());
+    let server = agents::api_server(&site).mib("VmHWM");
     // After a restart, the memory of the first install does not count.
     site.kill();
     let started = now();
-    site.start().await;
+    agents::start(&site).await;
     let ready = started.elapsed();
     agents::until_synced(&site, agents).await;
     let looked_at = started.elapsed();
@@ -59,15 +59,17 @@ async fn measure(agents: u64, seconds: u64) {
     let requests = site.requests_since(mark);
     let asked = requests.iter().filter(|request| request.verb() != "watch").count();
     let writes = requests.iter().filter(|request| request.is_write()).count();
-    let mib = |kib: f64| kib / 1024.0;
+    // The aims are for 1000 and for 10 000 agents.
+    let memory = Goal::AtMost(if agents <= 1000 { 50.0 } else { 200.0 });
 
-    let mut table = Table::default();
     table.row("agents", agents as f64, None, "", Goal::None);
     table.row("window", window.as_secs_f64(), None, "s", Goal::None);
     table.row("writes", writes as f64, None, "", Goal::AtMost(0.0));
     table.row("requests without watches", asked as f64, None, "", Goal::AtMost(0.0));
-    table.row("RSS", mib(process.kib("VmRSS")), None, "MiB", Goal::AtMost(200.0));
-    table.row("RSS, maximum during the install", mib(peak), None, "MiB", Goal::None);
+    table.row("RSS", process.mib("VmRSS"), None, "MiB", memory);
+    table.row("RSS, of it the program's file", process.mib("RssFile"), None, "MiB", Goal::None);
+    table.row("RSS, maximum during the install", peak, None, "MiB", Goal::None);
+    table.row("RSS of the API server, maximum during the install", server, None, "MiB", Goal::None);
     table.row("CPU, of one core", 100.0 * cpu.as_secs_f64() / window.as_secs_f64(), None, "%", Goal::AtMost(1.0));
     table.row("first install", installed.as_secs_f64(), None, "s", Goal::None);
     table.row(
@@ -79,5 +81,4 @@ async fn measure(agents: u64, seconds: u64) {
     );
     table.row("restart, to ready", ready.as_secs_f64(), None, "s", Goal::None);
     table.row("restart, until all agents had a pass", looked_at.as_secs_f64(), None, "s", Goal::None);
-    table.print("none");
 }

@@ -58,7 +58,7 @@ async fn measure(agents: u64, pages: u64, seconds: u64) {
         let sample = async {
             let mut most: f64 = 0.0;
             while started.elapsed() < window {
-                most = most.max(process.kib("VmRSS") / 1024.0);
+                most = most.max(process.mib("VmRSS"));
                 tokio::time::sleep(Duration::from_millis(50)).await;
             }
             most
@@ -66,7 +66,7 @@ async fn measure(agents: u64, pages: u64, seconds: u64) {
         let (_, memory) = tokio::join!(join_all((0..open).map(page)), sample);
         let requests = site.requests_since(mark).iter().filter(|request| request.verb() != "watch").count();
         let cpu = 100.0 * (process.cpu() - cpu).as_secs_f64() / started.elapsed().as_secs_f64();
-        windows.push((requests as f64, memory, process.kib("VmRSS") / 1024.0, cpu));
+        windows.push((requests as f64, memory, process.mib("VmRSS"), cpu));
     }
 
     let mut table = Table::default();

@@ -11,7 +11,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use common::{Goal, Table, median, now, option};
+use common::{Goal, Table, median, now, option, runs};
 
 const SERIN: &str = env!("CARGO_BIN_EXE_serin");
 const QUICKSTART: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/quickstart");
@@ -32,13 +32,19 @@ fn main() {
     run(clone, "git", &["-c", "user.name=P", "-c", "user.email=p@example.com", "commit", "--message=all of them"]);
     write_agents(clone, agents, "1.1.0");
 
-    let check = median((0..CHECKS).map(|_| run(clone, SERIN, &["check"]).0).collect());
-    let (preview, text) = run(clone, SERIN, &["preview", &format!("--limit={agents}")]);
-    assert_eq!(text.lines().filter(|line| line.ends_with(": promoted")).count() as u64, agents);
-
-    let mut table = Table::default();
-    let cores = std::thread::available_parallelism().expect("Linux");
-    table.row(&format!("preview of {agents} rollouts on {cores} cores"), preview, Some(check), "s", Goal::Ratio(15.0));
+    let (mut table, cores) = (Table::default(), std::thread::available_parallelism().expect("Linux"));
+    for _ in 0..runs() {
+        let check = median((0..CHECKS).map(|_| run(clone, SERIN, &["check"]).0).collect());
+        let (preview, text) = run(clone, SERIN, &["preview", &format!("--limit={agents}")]);
+        assert_eq!(text.lines().filter(|line| line.ends_with(": promoted")).count() as u64, agents);
+        table.row(
+            &format!("preview of {agents} rollouts on {cores} cores"),
+            preview,
+            Some(check),
+            "s",
+            Goal::Ratio(15.0),
+        );
+    }
     table.print("`serin check` of the same files");
 }
 

@@ -1,15 +1,16 @@
 //! Syncs a repository with a thousand applications to a real control plane.
 //!
 //! Three pushes are measured: the first install, a change of one application, and a change of each.
-//! The floor is a loop that sends the same applies to another namespace, 32 at a time. For the
+//! The floor is a loop that sends the same applies to another control plane, 32 at a time. For the
 //! install, the loop also writes everything that Serin creates, and the statuses. The agents have
 //! no pods, because pods would measure the controllers of Kubernetes.
 //!
 //! The change of one application is timed from the start of `git push`. Its floor is the same push,
-//! a `git fetch` and one apply. With `--grow-to`, it is measured again at the end, among more agents.
+//! a `git fetch` and one apply. The change is a field, a field and a new file, or the prompt of an
+//! agent with `preset: safe`. With `--grow-to`, it is measured again at the end, among more agents.
 //! These lack their packs, so they have no workloads and take a third of the time to install.
 //!
-//! `cargo bench --bench sync -- --applications=1000 --grow-to=10000`
+//! `cargo bench --bench sync -- --applications=1000`
 
 #[path = "common/agents.rs"]
 mod agents;
@@ -23,14 +24,15 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use agents::{Agents, until_quiet};
-use common::{Goal, Process, Table, application, median, now, option};
+use common::{Goal, Process, Table, application, median, now, option, repeat};
 use futures::StreamExt as _;
 use kube::api::{ListParams, Patch, PatchParams};
 use serde_json::{Value, json};
 use serin::object::{Kind, ObjectKey};
 use support::control_plane::User;
-use support::site::Site;
-use support::{git_clone, rights};
+use support::git_clone;
+use support::manifests::{Manifest, pack};
+use support::site::{AGENT, AGENT_FILE, Site};
 
 /// The number of concurrent requests of the floor.
 const CONCURRENT_REQUESTS: usize = 32;
@@ -56,12 +58,12 @@ const OWNED: [(&str, &str); 6] = [
 
 fn main() {
     let (applications, grow_to) = (option("applications", 1_000), option("grow-to", 0));
-    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().expect("a runtime");
-    runtime.block_on(measure(applications, grow_to));
+    let table = repeat(async |table| measure(applications, grow_to, table).await);
+    table.print("a bare loop of the same applies, 32 at once; for one change, git push, git fetch and one apply");
 }
 
-async fn measure(applications: u64, grow_to: u64) {
-    let site = Site::empty().await;
+async fn measure(applications: u64, grow_to: u64, table: &mut Table) {
+    let site = Site::alone().await;
     for i in 0..applications {
         write(&site, i, "as it was");
     }
@@ -69,32 +71,42 @@ async fn measure(applications: u64, grow_to: u64) {
     site.clone.push();
 
     let agents = Agents::of(&site).await;
-    let started = now();
-    site.start().await;
+    let (server, started) = (ServerLoad::begin(&site), now());
+    agents::start(&site).await;
     agents.until(applications, "all are applied", |agent| has_note(agent, "as it was")).await;
     let installed = started.elapsed();
     agents.until(applications, "all run", |agent| !agent["status"]["serviceEndpoint"].is_null()).await;
     let installed_whole = started.elapsed();
+    let [cpu, memory] = server.end();
     agents::until_synced(&site, applications).await;
     let asked = site.requests();
     let reads = asked.iter().filter(|request| ["get", "list"].contains(&request.verb())).count();
     let written = asked.iter().filter(|request| request.is_write()).count();
-    let (floor_install, floor_agents) = floor_of_an_install(&site).await;
+    let bare = Site::alone().await;
+    let server = ServerLoad::begin(&bare);
+    let (floor_install, floor_agents) = floor_of_an_install(&site, &bare).await;
+    let [floor_cpu, floor_memory] = server.end().map(Some);
 
-    let mut table = Table::default();
     let (seconds, floor) = (|time: Duration| time.as_secs_f64(), Some(floor_install.as_secs_f64()));
     table.row("first install, what git says", seconds(installed), None, "s", Goal::None);
     table.row("first install, with what agents run as", seconds(installed_whole), floor, "s", Goal::Ratio(1.1));
     let of_each = |count: usize| count as f64 / applications as f64;
     table.row("first install, writes of each application", of_each(written), Some(11.0), "", Goal::None);
     table.row("first install, reads of each application", of_each(reads), None, "", Goal::None);
+    table.row("first install, CPU time of the API server", cpu, floor_cpu, "s", Goal::None);
+    table.row("first install, peak memory of the API server", memory, floor_memory, "MiB", Goal::None);
 
-    let floor_agent = floor_agents[0].clone();
-    change_one(&site, &agents, applications, &floor_agent, &mut table).await;
-    let memory = Process::of(&site.namespace).kib("VmRSS") / 1024.0;
-    table.row("memory at rest after the install", memory, None, "MiB", Goal::AtMost(64.0));
+    let floor_agent = (bare.plane.client(User::Serin).await, floor_agents[0].clone());
+    change_one(&site, &agents, applications, &floor_agent, table).await;
+    table.row(
+        "memory at rest after the install",
+        Process::with_id(site.process()).mib("VmRSS"),
+        None,
+        "MiB",
+        Goal::None,
+    );
 
-    let floor_all = floor_of_a_field(&site, floor_agents).await;
+    let floor_all = floor_of_a_field(&bare, floor_agents).await;
     let mark = site.plane.audit_mark();
     for i in 0..applications {
         write(&site, i, "all");
@@ -110,8 +122,6 @@ async fn measure(applications: u64, grow_to: u64) {
 
     table.row("a field in each", seconds(all), Some(seconds(floor_all)), "s", Goal::Ratio(1.3));
     table.row("a field in each, writes", writes as f64, Some(applications as f64), "", Goal::None);
-    let floors = "a bare loop of the same applies, 32 at once; for one change, git push, git fetch and one apply";
-    table.print(floors);
 
     if grow_to > applications {
         for i in applications..grow_to {
@@ -122,43 +132,97 @@ async fn measure(applications: u64, grow_to: u64) {
         site.clone.push();
         site.announce();
         agents.until(grow_to, "all have a status", |agent| !agent["status"].is_null()).await;
-        let mut table = Table::default();
-        change_one(&site, &agents, grow_to, &floor_agent, &mut table).await;
-        table.print(floors);
+        change_one(&site, &agents, grow_to, &floor_agent, table).await;
     }
 }
 
-/// Changes one of `count` agents, and adds the rows. The floor applies `floor_agent`.
-async fn change_one(site: &Site, agents: &Agents, count: u64, floor_agent: &Write, table: &mut Table) {
-    let key = ObjectKey::new(Kind::AGENT_RUNTIME, &site.namespace, "agent-0");
-    let (client, mirror) = (site.plane.client(User::Serin).await, git_clone::Clone::of(&site.repo()));
-    // The daemon is connected already.
-    send_all(&client, [vec![floor_agent.clone()]]).await;
-    until_quiet(site).await;
-    let (mut ours, mut floor, mut requests) = (Vec::new(), Vec::new(), Vec::new());
-    for run in 0..SINGLE_CHANGES {
-        let (note, mark) = (format!("change {run} among {count}"), site.plane.audit_mark());
-        write(site, 0, &note);
-        site.clone.commit(&note);
-        let started = now();
-        site.clone.push();
-        let pushed = started.elapsed();
-        site.announce();
-        agents.until_one(&key, |agent| has_note(agent, &note)).await;
-        ours.push(1e3 * started.elapsed().as_secs_f64());
-        until_quiet(site).await;
-        requests.push(site.requests_since(mark).iter().filter(|request| request.verb() != "watch").count() as f64);
+/// What an API server spends from a moment on.
+struct ServerLoad(Process, Duration);
 
-        let mut apply = floor_agent.clone();
-        apply.object["metadata"]["annotations"]["note"] = note.into();
-        let started = now();
-        mirror.git(&["fetch", "--quiet", "--no-tags", "--no-auto-maintenance", "origin", "main"]);
-        send_all(&client, [vec![apply]]).await;
-        floor.push(1e3 * (pushed + started.elapsed()).as_secs_f64());
+impl ServerLoad {
+    fn begin(site: &Site) -> Self {
+        let process = agents::api_server(site);
+        let spent = process.cpu();
+        Self(process, spent)
     }
-    let what = format!("one of {count} changed");
-    table.row(&format!("{what}, from the push to applied"), median(ours), Some(median(floor)), "ms", Goal::Ratio(1.5));
-    table.row(&format!("{what}, API requests"), median(requests), None, "", Goal::AtMost(5.0));
+
+    /// Its CPU time in seconds, and its peak memory in MiB.
+    fn end(self) -> [f64; 2] {
+        [(self.0.cpu() - self.1).as_secs_f64(), self.0.mib("VmHWM")]
+    }
+}
+
+/// What a commit changes.
+#[derive(Clone, Copy)]
+enum Change {
+    Field,
+    FieldAndNewFile,
+    Prompt,
+}
+
+impl Change {
+    const ALL: [(Self, &str); 3] =
+        [(Self::Field, "a field"), (Self::FieldAndNewFile, "a field and a new file"), (Self::Prompt, "the prompt")];
+
+    /// Edits the files, with a text that is new.
+    fn write(self, site: &Site, text: &str) {
+        match self {
+            Self::Field => write(site, 0, text),
+            Self::FieldAndNewFile => {
+                write(site, 0, text);
+                site.clone.write(&format!("apps/0/{text}.md"), text);
+            }
+            Self::Prompt => site.clone.write("pack.yaml", &pack(&site.namespace, "1.0.0").replace("Be brief.", text)),
+        }
+    }
+
+    /// The agent whose annotations show it.
+    fn agent(self) -> &'static str {
+        if matches!(self, Self::Prompt) { AGENT } else { "agent-0" }
+    }
+}
+
+/// Changes one of `count` agents in each way, and adds the rows. The floor sends `floor_agent`.
+async fn change_one(site: &Site, agents: &Agents, count: u64, floor_agent: &(kube::Client, Write), table: &mut Table) {
+    let guarded = Manifest { replicas: 2, ..Manifest::new(&["50", "forever"]) }.render(&site.namespace);
+    Change::Prompt.write(site, "Be brief.");
+    site.push_file(AGENT_FILE, &guarded.replace("  rollout:\n", "  rollout:\n    preset: safe\n"), "a guarded agent");
+    site.until_stable("1.0.0", 2).await;
+    let ((client, floor_agent), mirror) = (floor_agent, git_clone::Clone::of(&site.repo()));
+    // The daemon is connected already.
+    send_all(client, [vec![floor_agent.clone()]]).await;
+    until_quiet(site).await;
+    for (change, name) in Change::ALL {
+        let key = ObjectKey::new(Kind::AGENT_RUNTIME, &site.namespace, change.agent());
+        let (mut ours, mut floor) = (Vec::new(), Vec::new());
+        for run in 0..SINGLE_CHANGES {
+            let note = format!("{name} {run} among {count}");
+            let before = site.get("agentruntimes", &key.name).await.expect("an agent");
+            change.write(site, &note);
+            site.clone.commit(&note);
+            let started = now();
+            site.clone.push();
+            let pushed = started.elapsed();
+            site.announce();
+            agents.until_one(&key, |agent| agent["metadata"]["annotations"] != before["metadata"]["annotations"]).await;
+            ours.push(1e3 * started.elapsed().as_secs_f64());
+            until_quiet(site).await;
+
+            let mut apply = floor_agent.clone();
+            apply.object["metadata"]["annotations"]["note"] = note.into();
+            let started = now();
+            mirror.git(&["fetch", "--quiet", "--no-tags", "--no-auto-maintenance", "origin", "main"]);
+            send_all(client, [vec![apply]]).await;
+            floor.push(1e3 * (pushed + started.elapsed()).as_secs_f64());
+        }
+        let what = format!("one of {count}, {name}, from the push to applied");
+        table.row(&what, median(ours), Some(median(floor)), "ms", Goal::Ratio(1.2));
+    }
+    site.clone.git(&["rm", "--quiet", AGENT_FILE]);
+    site.clone.commit("no guarded agent");
+    site.clone.push();
+    site.announce();
+    until_quiet(site).await;
 }
 
 fn write(site: &Site, i: u64, note: &str) {
@@ -171,25 +235,23 @@ fn has_note(agent: &Value, note: &str) -> bool {
     agent["metadata"]["annotations"]["note"] == note
 }
 
-/// Applies the same objects to another namespace. Returns the time, and the applies of agents.
-async fn floor_of_an_install(site: &Site) -> (Duration, Vec<Write>) {
-    let namespace = site.plane.namespace().await;
+/// Applies the objects of `site` to `target`. Returns the time, and the applies of agents.
+async fn floor_of_an_install(site: &Site, target: &Site) -> (Duration, Vec<Write>) {
     // The same user and rights, because authorization takes time too.
-    rights::grant(site.plane, &namespace).await;
-    let client = site.plane.client(User::Serin).await;
+    let (client, namespace) = (target.plane.client(User::Serin).await, &target.namespace);
     let (mut first, mut of_agents): (Vec<Write>, BTreeMap<String, Vec<Write>>) = Default::default();
     let (mut agents, mut statuses) = (Vec::new(), Vec::new());
     for (root, plural) in APPLIED.into_iter().chain(OWNED) {
         let path = format!("{root}/namespaces/{}/{plural}", site.namespace);
         let request = kube::core::Request::new(path).list(&ListParams::default()).expect("a request");
-        let list: Value = client.request(request).await.expect("a list");
+        let list: Value = site.client.request(request).await.expect("a list");
         let (version, kind) = (list["apiVersion"].clone(), list["kind"].as_str().unwrap_or_default().to_owned());
         let kind = kind.strip_suffix("List").unwrap_or_default().to_owned();
         let items = list["items"].as_array().cloned().unwrap_or_default();
         let path = format!("{root}/namespaces/{namespace}/{plural}");
         for item in items {
             let name = item["metadata"]["name"].as_str().unwrap_or_default().to_owned();
-            let (object, status) = bare(item, &version, &kind, &namespace);
+            let (object, status) = bare(item, &version, &kind, namespace);
             let write = Write { path: path.clone(), part: "", object };
             match name.strip_suffix("-facade").unwrap_or(&name) {
                 pack if pack.starts_with("pack-") => first.push(write),

@@ -10,7 +10,7 @@ use serin::cluster::api_server::{ApiServer, ApiServerOptions, Connection, Watche
 use serin::manifest::Namespaces;
 use serin::object::{Kind, ObjectKey};
 
-use crate::common::patiently;
+use crate::common::{Process, patiently};
 use crate::support::control_plane::User;
 use crate::support::site::Site;
 
@@ -66,6 +66,17 @@ impl Agents {
         let most = Duration::from_secs(300 + count);
         tokio::time::timeout(most, search).await.unwrap_or_else(|_| panic!("{what} within {most:?}"));
     }
+}
+
+/// Starts the daemon. Unlike in tests, it logs and commits its status as by default.
+pub(crate) async fn start(site: &Site) {
+    let source = [format!("--repo={}", site.repo()), format!("--default-namespace={}", site.namespace)];
+    site.start_with_flags(&[&source[0], &source[1], "--log-level=info", "--status-interval=10s"]).await;
+}
+
+/// The API server of a site.
+pub(crate) fn api_server(site: &Site) -> Process {
+    Process::api_server(site.plane.address().port())
 }
 
 /// Pushes a ConfigMap and waits until it is applied. By then, the daemon has processed all earlier

@@ -42,6 +42,19 @@ pub(crate) fn option(name: &str, default: u64) -> u64 {
     }
 }
 
+/// Measures as often as `--runs` says, three times by default. Each run adds its rows to the table.
+pub(crate) fn repeat(mut run: impl AsyncFnMut(&mut Table)) -> Table {
+    let mut table = Table::default();
+    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().expect("a runtime");
+    (0..runs()).for_each(|_| runtime.block_on(run(&mut table)));
+    table
+}
+
+/// How often to measure.
+pub(crate) fn runs() -> u64 {
+    option("runs", 3)
+}
+
 /// Waits until `holds` returns true. `count`: the number of objects, on which the interval and the
 /// timeout depend.
 pub(crate) async fn patiently<F: Future<Output = bool>>(count: u64, what: &str, mut holds: impl FnMut() -> F) {
@@ -84,46 +97,73 @@ pub(crate) enum Goal {
 /// A table of results.
 #[derive(Default)]
 pub(crate) struct Table {
-    rows: Vec<[String; 5]>,
+    rows: Vec<Row>,
 }
 
-impl Table {
-    /// Adds a row. `unit` follows both numbers.
-    pub(crate) fn row(&mut self, what: &str, ours: f64, floor: Option<f64>, unit: &str, goal: Goal) {
+/// One figure, with its value in each run.
+struct Row {
+    what: String,
+    ours: Vec<f64>,
+    floors: Vec<f64>,
+    unit: String,
+    goal: Goal,
+}
+
+impl Row {
+    fn cells(&self) -> [String; 6] {
         let number = |value: f64| match value.abs() {
-            small if small < 1.0 => format!("{value:.4} {unit}"),
-            middle if middle < 100.0 => format!("{value:.2} {unit}"),
-            _ => format!("{value:.0} {unit}"),
+            small if small < 1.0 => format!("{value:.4}"),
+            middle if middle < 100.0 => format!("{value:.2}"),
+            _ => format!("{value:.0}"),
         };
+        let with_unit = |value: f64| format!("{} {}", number(value), self.unit);
+        let (ours, floor) = (median(self.ours.clone()), (!self.floors.is_empty()).then(|| median(self.floors.clone())));
         let ratio = floor.map(|floor| ours / floor);
         let result = |is_reached: bool| if is_reached { "reached" } else { "MISSED" };
-        let goal = match goal {
-            Goal::AtMost(most) => format!("<= {} {}", number(most), result(ours <= most)),
-            Goal::AtLeast(least) => format!(">= {} {}", number(least), result(ours >= least)),
+        let goal = match self.goal {
+            Goal::AtMost(most) => format!("<= {} {}", with_unit(most), result(ours <= most)),
+            Goal::AtLeast(least) => format!(">= {} {}", with_unit(least), result(ours >= least)),
             Goal::Ratio(most) => format!("<= {most} x {}", result(ratio.is_some_and(|ratio| ratio <= most))),
             Goal::None => String::new(),
         };
-        self.rows.push([
-            what.to_owned(),
-            number(ours),
-            floor.map(number).unwrap_or_default(),
+        let runs = self.ours.iter().filter(|_| self.ours.len() > 1).map(|value| number(*value));
+        [
+            self.what.clone(),
+            with_unit(ours),
+            floor.map(with_unit).unwrap_or_default(),
             ratio.map(|ratio| format!("{ratio:.2}")).unwrap_or_default(),
             goal,
-        ]);
+            runs.collect::<Vec<_>>().join(" "),
+        ]
+    }
+}
+
+impl Table {
+    /// Adds a row, or one more run to the row with this name. The table shows the medians. `unit`
+    /// follows both numbers.
+    pub(crate) fn row(&mut self, what: &str, ours: f64, floor: Option<f64>, unit: &str, goal: Goal) {
+        let index = self.rows.iter().position(|row| row.what == what).unwrap_or_else(|| {
+            let (what, unit) = (what.to_owned(), unit.to_owned());
+            self.rows.push(Row { what, ours: Vec::new(), floors: Vec::new(), unit, goal });
+            self.rows.len() - 1
+        });
+        self.rows[index].ours.push(ours);
+        self.rows[index].floors.extend(floor);
     }
 
     /// Prints the table and the load of the machine.
     #[expect(clippy::print_stdout, reason = "the table is what these programs are for")]
     pub(crate) fn print(&self, floor: &str) {
-        let head = ["", "ours", "floor", "ratio", "goal"].map(str::to_owned);
+        let head = ["", "ours", "floor", "ratio", "goal", "runs"].map(str::to_owned);
+        let rows: Vec<_> = self.rows.iter().map(Row::cells).collect();
         let widths: Vec<usize> = (0..head.len())
             .map(|column| {
-                let cells = self.rows.iter().chain([&head]).map(|row| row[column].chars().count());
+                let cells = rows.iter().chain([&head]).map(|row| row[column].chars().count());
                 cells.max().unwrap_or(0)
             })
             .collect();
         let mut text = String::new();
-        for row in [&head].into_iter().chain(&self.rows) {
+        for row in [&head].into_iter().chain(&rows) {
             for (cell, width) in row.iter().zip(&widths) {
                 let _ = write!(text, "{cell:width$}  ");
             }
@@ -145,21 +185,29 @@ impl Process {
 
     /// Finds the daemon by its cluster name.
     pub(crate) fn of(cluster: &str) -> Self {
-        let flag = format!("--cluster-name={cluster}");
+        Self::with_flag(&format!("--cluster-name={cluster}"))
+    }
+
+    /// Finds the API server that listens on a port.
+    pub(crate) fn api_server(port: u16) -> Self {
+        Self::with_flag(&format!("--secure-port={port}"))
+    }
+
+    fn with_flag(flag: &str) -> Self {
         let all = std::fs::read_dir("/proc").expect("Linux").flatten().map(|entry| entry.path());
         let is_it = |directory: &PathBuf| {
             let arguments = std::fs::read(directory.join("cmdline")).unwrap_or_default();
             arguments.split(|byte| *byte == 0).any(|argument| argument == flag.as_bytes())
         };
-        Self(all.into_iter().find(is_it).expect("a daemon that runs"))
+        Self(all.into_iter().find(is_it).expect("a process that runs"))
     }
 
-    /// A line of `status`, in KiB.
-    pub(crate) fn kib(&self, name: &str) -> f64 {
+    /// A line of `status`, in MiB.
+    pub(crate) fn mib(&self, name: &str) -> f64 {
         let status = std::fs::read_to_string(self.0.join("status")).expect("it runs");
         let line =
             status.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':')).expect("a line of that name");
-        line.split_whitespace().next().and_then(|number| number.parse().ok()).expect("a number")
+        line.split_whitespace().next().and_then(|number| number.parse::<f64>().ok()).expect("a number") / 1024.0
     }
 
     /// The CPU time of all threads so far.

@@ -197,15 +197,15 @@ impl Site {
         let direct = self.plane.kubeconfig(User::Serin);
         let kubeconfig = self.kubeconfig.lock().expect("never poisoned").clone().unwrap_or(direct);
         let mirrors = self.directory.join(mirrors);
-        let is_poll_interval = |flag: &&str| flag.starts_with("--poll-interval=");
-        let arguments = [
+        let name = |flag: &str| flag.split('=').next().map(str::to_owned);
+        let defaults = [
             "run",
             &format!("--cluster-name={}", self.namespace),
             &format!("--kubeconfig={}", kubeconfig.display()),
             &format!("--lease-namespace={}", self.namespace),
             &format!("--mirror-dir={}", mirrors.display()),
             &format!("--listen=127.0.0.1:{port}"),
-            source.iter().map(String::as_str).find(is_poll_interval).unwrap_or("--poll-interval=5m"),
+            "--poll-interval=5m",
             "--status-interval=1s",
             "--log-format=text",
             "--log-level=info,serin=debug",
@@ -214,8 +214,9 @@ impl Site {
         let disk = *self.disk.lock().expect("never poisoned");
         let wrapper = disk.map_or_else(Vec::new, |disk| disk.command(&mirrors));
         let serin = [env!("CARGO_BIN_EXE_serin").to_owned()];
-        let others: Vec<String> = source.iter().filter(|flag| !is_poll_interval(&flag.as_str())).cloned().collect();
-        let command = [&wrapper[..], &serin, &arguments, &others].concat();
+        let defaults =
+            Vec::from_iter(defaults.into_iter().filter(|it| source.iter().all(|flag| name(flag) != name(it))));
+        let command = [&wrapper[..], &serin, &defaults, source].concat();
         let process = Running::start(Path::new(&command[0]), &command[1..], log.clone());
         Daemon { process, port, log }
     }
