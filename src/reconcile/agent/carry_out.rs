@@ -5,7 +5,6 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use serde_json::Value;
 
-use crate::api::duration::after;
 use crate::cluster::ClusterError;
 use crate::ids::AgentKey;
 use crate::object::{Kind, MergePatch, Object, ObjectKey, Part};
@@ -17,7 +16,6 @@ use crate::reconcile::sync::apply_manifest::why_refused;
 use crate::reconcile::{Controller, NextTasks, PassError, Task};
 use crate::rollout::engine::Evaluation;
 use crate::rollout::input::world::World;
-use crate::rollout::plan::MAX_DELAY;
 use crate::rollout::{Stage, Write};
 use crate::telemetry::event;
 
@@ -48,10 +46,7 @@ impl Controller {
         let writer = writer.as_deref().filter(|_| !world.agent.is_terminating());
         let mut next = NextTasks::default();
         // After a refusal, no write is delayed. Serin would forget a refusal whose retry it skips.
-        // A delay also saves nothing if the next change is a measurement that is due after it.
-        let is_quiet = evaluation.is_routine && evaluation.wake_at.is_none_or(|at| at > after(now, MAX_DELAY));
         let can_wait = evaluation.plan.writes().iter().any(|action| action.can_wait)
-            && !is_quiet
             && self.agents.refused_writes.first(agent).is_none();
         let deferred_until = self.status.cache.deferred_until(agent, can_wait, self.clock.now());
         let (record, rest): (Vec<_>, Vec<_>) =
@@ -78,7 +73,7 @@ impl Controller {
         let mut outcome = Ok(());
         for action in rest.into_iter().filter(|action| !action.can_wait || deferred_until.is_none()) {
             if action.stage == Stage::Status {
-                // `world.agent` can have fields that the API server lacks, such as those of the preset.
+                // `world.agent` has more fields than the API server, such as those of the preset.
                 let stored = self.get(&ObjectKey::agent(agent)).await?;
                 if let Some(stored) = stored.filter(|it| it.resource_version() == world.agent.resource_version()) {
                     self.agents.own_writes.expect(stored, &action.write);
