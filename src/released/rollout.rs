@@ -67,7 +67,7 @@ pub fn evaluate(world: &World, now: Timestamp) -> Evaluation {
         measurements,
         report,
         has_only_current_pods: _,
-        is_routine: _,
+        adds_only_measurements: _,
     } = engine::evaluate(&to_successor(world.clone()), now);
     let report = convert!(report into RolloutReport { phase, state, step, desired_weight, delivered_weight, message, waiting_for, awaited });
     Evaluation { plan, facts, decision, wake_at, measurements, report }

@@ -43,9 +43,9 @@ pub(crate) struct Evaluation {
     pub(crate) report: RolloutReport,
     /// Whether no pod of an earlier version is left, which could need a copy of its content.
     pub(crate) has_only_current_pods: bool,
-    /// Whether the state only gets measurements that change no verdict. Then its record needs no
-    /// further evaluation.
-    pub(crate) is_routine: bool,
+    /// Whether the plan only records measurements that change no verdict. If so, the agent needs
+    /// no new evaluation after that write.
+    pub(crate) adds_only_measurements: bool,
 }
 
 /// Decides what to do about one agent.
@@ -85,7 +85,7 @@ pub(crate) fn evaluate(world: &World, now: Timestamp) -> Evaluation {
     let pod_check = pods::next_change(&agent, &next.pods);
     let wake_at = [record_at, next.wake_at, agent.routes_effective_at(), router_check, autoscaler_check, pod_check];
     let wake_at = wake_at.into_iter().flatten().min();
-    let is_routine = adds_only_measurements(&next.facts, &plan);
+    let adds_only_measurements = adds_only_measurements(&next.facts, &plan);
     let Transition { facts, measurements, .. } = next;
     Evaluation {
         plan,
@@ -95,7 +95,7 @@ pub(crate) fn evaluate(world: &World, now: Timestamp) -> Evaluation {
         measurements,
         report,
         has_only_current_pods: agent.has_only_current_pods(),
-        is_routine,
+        adds_only_measurements,
     }
 }
 

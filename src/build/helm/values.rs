@@ -69,8 +69,9 @@ impl Overlay {
         Restoring { overlay, chart, intended }.run(recent)
     }
 
-    /// Why no values of the chart would take `objects` back to an `earlier` build. Of a Deployment,
-    /// only the pod template goes back. `None`: there are such values, or this is no chart.
+    /// Why an edit of the values cannot restore `objects` to their state in an `earlier` build. For
+    /// a Deployment, only the pod template counts. `None`: it can, this is not a chart, or the
+    /// search itself has failed.
     pub(crate) fn why_not_restorable(&self, earlier: &Self, objects: &[ObjectKey]) -> Option<String> {
         let chart = self.build.inputs.chart.as_ref()?;
         let (mut intended, last_good) = (rendered_objects(chart, &self.build), rendered_objects(chart, &earlier.build));

@@ -63,8 +63,8 @@ pub(crate) fn check_overlay(
     found.extend(warnings);
 }
 
-/// Warnings about those `agents` whose edit since `before` is rolled out, and could not be taken
-/// back in the values of a chart.
+/// Warns of each of the `agents` that rolls out its edit since `before`, if Serin could not revert
+/// that edit in the values of the chart.
 pub(crate) fn check_rollbacks(
     before: &LoadedCommit,
     after: &LoadedCommit,

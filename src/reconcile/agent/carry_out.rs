@@ -52,7 +52,9 @@ impl Controller {
         let (record, rest): (Vec<_>, Vec<_>) =
             evaluation.plan.writes().iter().partition(|action| action.stage == Stage::Record);
         for action in record {
-            if let Some(recorded) = world.live_at(&ObjectKey::agent_rollout(agent)).filter(|_| evaluation.is_routine) {
+            if let Some(recorded) =
+                world.live_at(&ObjectKey::agent_rollout(agent)).filter(|_| evaluation.adds_only_measurements)
+            {
                 self.agents.own_writes.expect(Arc::clone(recorded), &action.write);
             }
             let refusal_changed = self.write(leading, agent, writer, &action.write).await?;

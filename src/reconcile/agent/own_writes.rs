@@ -1,6 +1,7 @@
-//! The writes of a pass from which nothing follows, such as that of a status.
+//! Serin's own writes that need no further pass, such as the status of an agent.
 //!
-//! A watch reports these changes like all others, and each would cost another pass.
+//! A watch reports these writes like any other change. Serin remembers them, so that it can ignore
+//! those reports.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -122,7 +122,8 @@ impl<'a> Pod<'a> {
         })
     }
 
-    /// Whether it has been down for less than [`SHORTEST_OUTAGE`], and all its containers run.
+    /// Whether its loss of readiness may be an outdated report of the kubelet: it has been down for
+    /// less than [`SHORTEST_OUTAGE`], and no container has stopped.
     pub(crate) fn may_be_outdated(&self, now: Timestamp) -> bool {
         self.state == PodState::Down && now.duration_since(self.since).abs() < SHORTEST_OUTAGE && !self.has_stopped()
     }
@@ -181,8 +182,8 @@ impl<'a> Pod<'a> {
         exits.max_by_key(|exit| exit.at)
     }
 
-    /// The last exit of a container, if the pod has been down `since` that time. It may be ready
-    /// again.
+    /// The last exit of a container, read as part of an outage that began at `since`. Unlike
+    /// [`Self::exit`], this recognizes a kill by a probe after the pod is ready again.
     pub(crate) fn exit_in_outage(&self, since: Timestamp) -> Option<ContainerExit> {
         let down = Self { state: PodState::Down, since, ..*self };
         containers(self.object).filter_map(|container| down.exit_of(container)).max_by_key(|exit| exit.at)

@@ -106,7 +106,7 @@ impl Stability {
         CountedPod { restarts: pod.restarts, outage, has_failed }
     }
 
-    /// When the next outage ends whose pod is ready again.
+    /// The earliest time at which a pod that is ready again counts as recovered.
     pub(super) fn next_recovery(&self, agent: &AgentContext<'_>, side: AgentSide) -> Option<Timestamp> {
         let has_outage = |pod: &&Pod<'_>| self.pods.get(pod.object.name()).is_some_and(|it| it.outage.is_some());
         agent.pods_of(side).filter(has_outage).filter_map(Pod::recovered_at).min()
