@@ -16,6 +16,12 @@ use crate::object::{Kind, Object, ObjectKey};
 /// The field of a PromptPack with the name that all versions of the pack share.
 pub(crate) const PACK_NAME: &str = "/spec/packName";
 
+/// The field of a PromptPack with the name of its ConfigMap.
+pub(crate) const PACK_CONTENT: &str = "/spec/source/configMapRef/name";
+
+/// The fields of an agent that name a pack by its [`PACK_NAME`].
+pub(crate) const PACKS_OF_AGENT: [&str; 2] = ["/spec/promptPackRef/name", "/spec/rollout/candidate/promptPackRef/name"];
+
 /// The file with the prompts.
 pub const PACK_FILE: &str = "pack.json";
 
@@ -34,7 +40,7 @@ impl PromptPack {
     /// Reads the view from an object.
     pub fn read(object: &Object) -> Self {
         let is_config_map = object.text("/spec/source/type") == Some("configmap");
-        let config_map = object.text("/spec/source/configMapRef/name").filter(|name| is_config_map && !name.is_empty());
+        let config_map = object.text(PACK_CONTENT).filter(|name| is_config_map && !name.is_empty());
         Self {
             version: object.text("/spec/version").unwrap_or_default().to_owned(),
             config_map: config_map.map(str::to_owned),

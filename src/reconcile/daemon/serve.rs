@@ -10,7 +10,7 @@ use tokio::task::JoinSet;
 use url::Url;
 
 use crate::api::names;
-use crate::api::prompt_pack::PACK_NAME;
+use crate::api::prompt_pack::{PACK_CONTENT, PACK_NAME, PACKS_OF_AGENT};
 use crate::api::workload::{AGENT_OF_PART, SCALED_NAME};
 use crate::clock::Clock;
 use crate::cluster::Cluster;
@@ -315,14 +315,15 @@ pub(crate) fn workload_settings(settings: &Settings) -> WorkloadSettings {
 
 /// The kinds that are watched. Of workload kinds and Secrets, only objects with our labels are.
 fn watched() -> Vec<WatchedKind> {
-    let all = [Kind::AGENT_RUNTIME, Kind::AGENT_ROLLOUT, Kind::CONFIG_MAP];
+    let all = [Kind::AGENT_ROLLOUT, Kind::CONFIG_MAP];
+    let agents = PACKS_OF_AGENT.into_iter().fold(WatchedKind::all(Kind::AGENT_RUNTIME), WatchedKind::indexed_by);
     // Without the right to read them, only the agents that refer to them fail.
     let referred =
         [Kind::ROLLOUT_ANALYSIS, Kind::PROVIDER, Kind::TOOL_REGISTRY].map(|kind| WatchedKind::all(kind).optional());
     let labelled = PARTLY_WATCHED.into_iter().filter(|kind| !kind.is_secret());
     let ours = |kind| WatchedKind::labelled(kind, names::MANAGED_BY_LABEL);
     let credentials = WatchedKind::labelled(Kind::SECRET, names::CREDENTIALS_LABEL).optional();
-    let packs = WatchedKind::all(Kind::PROMPT_PACK).indexed_by(PACK_NAME);
+    let packs = WatchedKind::all(Kind::PROMPT_PACK).indexed_by(PACK_NAME).indexed_by(PACK_CONTENT);
     let routes = ROUTERS.iter().flat_map(|router| router.kinds()).map(|RouterKind { kind, label, index }| {
         let watched =
             label.map_or_else(|| WatchedKind::all(kind.clone()), |label| WatchedKind::labelled(kind.clone(), label));
@@ -332,8 +333,9 @@ fn watched() -> Vec<WatchedKind> {
         SCALING_KINDS.map(|kind| WatchedKind::all(kind).optional().indexed_by(AGENT_OF_PART).indexed_by(SCALED_NAME));
     let pods = ours(Kind::POD).optional().indexed_by(AGENT_OF_POD).indexed_by(AGENT_OF_PART);
     let workspaces = WatchedKind::all(Kind::WORKSPACE).cluster_scoped().optional();
-    all.into_iter()
-        .map(WatchedKind::all)
+    [agents]
+        .into_iter()
+        .chain(all.map(WatchedKind::all))
         .chain(referred)
         .chain(routes)
         .chain(scaling)

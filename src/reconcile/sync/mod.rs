@@ -4,6 +4,7 @@
 pub(crate) mod apply_manifest;
 mod copies;
 mod hand_over;
+mod in_use;
 pub(crate) mod live_reader;
 pub(crate) mod policies;
 
@@ -14,13 +15,10 @@ use jiff::SignedDuration;
 
 use crate::api::names::OMITTED_FIELDS_ANNOTATION;
 use crate::apply::plan::{KeptFields as _, plan_sync};
-use crate::apply::{
-    CONFIRM_PRUNE, ObjectsInUse, Prune, SkippedObject, SourceViews, SyncPlan, refuse_pack_edits_with, stop_large_prune,
-    with_omitted_fields,
-};
+use crate::apply::{CONFIRM_PRUNE, Prune, SkippedObject, SourceViews, SyncPlan, stop_large_prune, with_omitted_fields};
 use crate::cluster::ClusterError;
 use crate::ids::{AgentKey, SourceName};
-use crate::object::{Expect, Kind, Object, ObjectKey};
+use crate::object::{Kind, Object, ObjectKey};
 use crate::reconcile::fetch::{agents_among, agents_of};
 use crate::reconcile::leader::Leading;
 use crate::reconcile::source::{LoadedCommit, Source, SourceOptions};
@@ -171,40 +169,6 @@ impl Controller {
             event::source::prune_stopped(&source.options.name, &loaded.commit, &why);
         }
         Ok(is_news)
-    }
-
-    /// Takes changes of PromptPack versions, and deletions of any objects, out of a plan if agents
-    /// use them.
-    pub(super) async fn protect_objects_in_use(&self, source: &Source, plan: &mut SyncPlan) -> Result<(), PassError> {
-        let is_of_pack = |key: &ObjectKey| [Kind::CONFIG_MAP, Kind::PROMPT_PACK].contains(&key.kind);
-        let edited = plan.applies.iter().filter(|apply| apply.expect != Expect::Absent).map(|apply| apply.object.key());
-        let deleted = plan.deletes.iter().map(|(key, _)| key.clone());
-        let deleted = deleted.filter(|key| is_of_pack(key) || ObjectsInUse::may_have(&key.kind));
-        let changed: Vec<ObjectKey> = edited.filter(is_of_pack).chain(deleted).collect();
-        let mut live = Vec::new();
-        for key in changed.iter().filter(|key| is_of_pack(key)) {
-            live.extend(self.get(key).await?);
-        }
-        let mut namespaces: BTreeSet<String> = changed.iter().map(|key| key.namespace.clone()).collect();
-        let mut kinds = vec![Kind::PROMPT_PACK, Kind::AGENT_RUNTIME];
-        if !changed.iter().all(is_of_pack) {
-            // Agents in other namespaces can name a Provider or a ToolRegistry, and so its Secret.
-            let in_git =
-                source.loaded().into_iter().flat_map(|it| it.desired.objects.keys().cloned().collect::<Vec<_>>());
-            let known = self.status.cache.keys().into_iter().chain(in_git.filter_map(|key| key.as_agent()));
-            namespaces.extend(known.map(|agent| agent.namespace));
-            kinds.extend([Kind::PROVIDER, Kind::TOOL_REGISTRY]);
-        }
-        for namespace in &namespaces {
-            for kind in &kinds {
-                match self.cluster.list(kind, Some(namespace)).await {
-                    Err(ClusterError::NotServed { .. }) => {}
-                    listed => live.extend(listed?),
-                }
-            }
-        }
-        refuse_pack_edits_with(plan, &live, &source.options.publish_command());
-        Ok(())
     }
 
     /// Compares all objects. Reads them in chunks to save memory.

@@ -54,6 +54,15 @@ fn content_in_use_stays_until_the_edit_is_reverted() {
 }
 
 #[test]
+fn content_that_only_a_candidate_uses_stays_too() {
+    let mut test = AgentTest::with_content();
+    test.push_candidate("2.0.0", "[{setWeight: 50}, {pause: {}}]");
+    test.run_for(20);
+    test.push_content("prod/content-2.0.0.yaml", &content("2.0.0", "edited"));
+    assert_eq!((test.live_content("2.0.0").as_str(), test.not_applied()), ("first", 1));
+}
+
+#[test]
 fn a_draft_can_change() {
     let mut test = AgentTest::with_content();
     test.push_content("prod/content-2.0.0.yaml", &content("2.0.0", "edited"));
