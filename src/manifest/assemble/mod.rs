@@ -140,7 +140,7 @@ impl Assembly {
         for object in &changed {
             self.update_object(object);
         }
-        self.update_workloads(&mut changed);
+        self.update_workloads(&before, &mut changed);
         self.refused = refused;
         self.desired.unbuilt = self.files.values().filter(|it| it.marks_unbuilt).map(|it| it.path.clone()).collect();
         self.update_unreadable();
@@ -237,7 +237,7 @@ impl Assembly {
         let files = self.files.values().map(AsRef::as_ref).chain(&self.refused);
         let mut diagnostics: Vec<Diagnostic> = files.flat_map(|file| file.diagnostics.iter().cloned()).collect();
         diagnostics.retain(|diagnostic| !self.workloads.allows(diagnostic));
-        diagnostics.extend(self.workloads.errors.iter().cloned());
+        diagnostics.extend(self.workloads.errors().cloned());
         for key in &self.desired.invalid {
             match &self.find(key)[..] {
                 [(file, object)] if object.manifest.is_some() => {

@@ -1,33 +1,38 @@
 //! Joins the agents with a `workloadRef` and their objects, in an [`Assembly`].
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::mem;
+use std::ptr;
 use std::sync::Arc;
 
-use super::Assembly;
+use imbl::OrdMap;
+
+use super::{Assembly, Desired};
 use crate::api::names::APPLIED_BY_ANNOTATION;
 use crate::api::workload::WORKLOAD_KINDS;
 use crate::ids::TreePath;
 use crate::manifest::diagnostic::{CheckRule, Diagnostic};
 use crate::manifest::file::{LoadedFile, Manifest, WorkloadRole};
 use crate::manifest::references::about_field;
-use crate::manifest::workload::{WorkloadError, complete, find_parts};
-use crate::object::{Object, ObjectKey};
+use crate::manifest::workload::{WorkloadError, complete, find_parts, has_same_links};
+use crate::object::{Kind, Object, ObjectKey};
 
-/// The result of the last join.
+/// The results of the joins.
 #[derive(Clone, Debug, Default)]
 pub(super) struct JoinedWorkloads {
-    /// The agents with a `workloadRef`.
-    agents: BTreeSet<ObjectKey>,
-    /// Their objects, which need no entry in `kinds`.
-    parts: BTreeSet<ObjectKey>,
-    pub(super) errors: Vec<Diagnostic>,
+    /// The agents with a `workloadRef`, each with its errors.
+    agents: OrdMap<ObjectKey, Vec<Diagnostic>>,
+    /// Their objects, which need no entry in `kinds`, each with its agent.
+    parts: OrdMap<ObjectKey, ObjectKey>,
 }
 
 impl JoinedWorkloads {
     /// Whether a diagnostic only says that the kind of an object of an agent is not allowed.
     pub(super) fn allows(&self, diagnostic: &Diagnostic) -> bool {
-        diagnostic.is_kind_refused() && diagnostic.object.as_ref().is_some_and(|key| self.parts.contains(key))
+        diagnostic.is_kind_refused() && diagnostic.object.as_ref().is_some_and(|key| self.parts.contains_key(key))
+    }
+
+    pub(super) fn errors(&self) -> impl Iterator<Item = &Diagnostic> {
+        self.agents.values().flatten()
     }
 }
 
@@ -40,19 +45,41 @@ struct PartManifest {
 }
 
 impl Assembly {
-    /// Joins all of them again, and adds their agents to the `changed` objects.
-    pub(super) fn update_workloads(&mut self, changed: &mut BTreeSet<ObjectKey>) {
-        let JoinedWorkloads { mut agents, parts, .. } = mem::take(&mut self.workloads);
-        agents.iter().chain(&parts).for_each(|key| self.update_object(key));
-        let refers = |key: &ObjectKey| matches!(self.find(key)[..], [(_, it)] if it.role == WorkloadRole::Agent);
-        agents = agents.into_iter().chain(changed.iter().cloned()).filter(refers).collect();
+    /// Joins the agents that the objects `changed` since `before` can affect, and adds them to
+    /// `changed`.
+    pub(super) fn update_workloads(&mut self, before: &Desired, changed: &mut BTreeSet<ObjectKey>) {
+        let mut agents = self.affected_agents(before, changed);
+        let parts =
+            self.workloads.parts.iter().filter(|(_, agent)| agents.contains(*agent)).map(|(key, _)| key.clone());
+        for key in agents.iter().cloned().chain(parts).collect::<Vec<_>>() {
+            if self.workloads.agents.remove(&key).is_some() || self.workloads.parts.remove(&key).is_some() {
+                self.update_object(&key);
+            }
+        }
+        agents.retain(|key| matches!(self.find(key)[..], [(_, it)] if it.role == WorkloadRole::Agent));
         let mut by_namespace = BTreeMap::new();
         for key in &agents {
             let beside = by_namespace.entry(&key.namespace).or_insert_with(|| self.parts_in(&key.namespace));
-            self.join(key, beside);
+            let errors = self.join(key, beside);
+            self.workloads.agents.insert(key.clone(), errors);
         }
-        changed.extend(agents.iter().cloned());
-        self.workloads.agents = agents;
+        changed.extend(agents);
+    }
+
+    /// An edit that leaves an object with its agent, such as a new image, affects only that agent.
+    /// After any other change, each agent in the namespace may have other objects.
+    fn affected_agents(&self, before: &Desired, changed: &BTreeSet<ObjectKey>) -> BTreeSet<ObjectKey> {
+        let mut agents: BTreeSet<&ObjectKey> = changed.iter().filter(|key| key.kind == Kind::AGENT_RUNTIME).collect();
+        let mut namespaces = BTreeSet::new();
+        for key in changed.iter().filter(|key| WORKLOAD_KINDS.contains(&key.kind)) {
+            let stays = || Some(has_same_links(&before.objects.get(key)?.object(), &self.part(key)?.object));
+            match self.workloads.parts.get(key).filter(|_| stays() == Some(true)) {
+                Some(agent) => agents.insert(agent),
+                None => namespaces.insert(&key.namespace),
+            };
+        }
+        let beside = self.workloads.agents.keys().filter(|agent| namespaces.contains(&agent.namespace));
+        agents.into_iter().chain(beside).cloned().collect()
     }
 
     fn parts_in(&self, namespace: &str) -> Vec<PartManifest> {
@@ -61,21 +88,23 @@ impl Assembly {
             let following = self.places.range((ObjectKey::new(kind.clone(), namespace, ""), TreePath::new(""))..);
             following.map(|(key, _)| key).take_while(move |key| key.kind == *kind && key.namespace == namespace)
         });
-        let part = |key| {
-            let [(file, object)] = self.find(key)[..] else { return None };
-            let WorkloadRole::Part(part) = &object.role else { return None };
-            let (manifest, errors) = &**part;
-            let file = Arc::clone(self.files.get(&file.path)?);
-            Some(PartManifest { object: manifest.object(), file, line: manifest.line, errors: errors.clone() })
-        };
-        keys.filter_map(part).collect()
+        keys.filter_map(|key| self.part(key)).collect()
     }
 
-    fn join(&mut self, key: &ObjectKey, beside: &[PartManifest]) {
-        let Some(manifest) = self.desired.objects.get(key).cloned() else { return };
+    fn part(&self, key: &ObjectKey) -> Option<PartManifest> {
+        let [(file, object)] = self.find(key)[..] else { return None };
+        let WorkloadRole::Part(part) = &object.role else { return None };
+        let (manifest, errors) = &**part;
+        let file = Arc::clone(self.files.get(&file.path)?);
+        Some(PartManifest { object: manifest.object(), file, line: manifest.line, errors: errors.clone() })
+    }
+
+    /// Returns why the agent is invalid.
+    fn join(&mut self, key: &ObjectKey, beside: &[PartManifest]) -> Vec<Diagnostic> {
+        let Some(manifest) = self.desired.objects.get(key).cloned() else { return Vec::new() };
         let (agent, objects) = (manifest.object(), Vec::from_iter(beside.iter().map(|part| &*part.object)));
         let (found, mut errors) = (find_parts(&agent, &objects), Vec::new());
-        let is_found = |part: &&PartManifest| found.iter().flatten().any(|it| it.is_named_by(&part.object.key()));
+        let is_found = |part: &&PartManifest| found.iter().flatten().any(|it| ptr::eq(*it, &*part.object));
         for PartManifest { object, file, line, errors: of_part } in beside.iter().filter(is_found) {
             let about_agent =
                 |it: &Diagnostic| Diagnostic { file: file.path.clone(), object: Some(key.clone()), ..it.clone() };
@@ -84,22 +113,22 @@ impl Assembly {
             marked.set(&["metadata", "annotations", APPLIED_BY_ANNOTATION], agent.name());
             self.desired.invalid.remove(&object.key());
             self.desired.objects.insert(object.key(), Arc::new(Manifest::new(marked, file.path.clone(), *line)));
-            self.workloads.parts.insert(object.key());
+            self.workloads.parts.insert(object.key(), key.clone());
         }
         match found.and_then(|parts| complete(&agent, &parts)) {
             Ok(agent) if errors.is_empty() => {
                 self.desired
                     .objects
                     .insert(key.clone(), Arc::new(Manifest::new(agent, manifest.file.clone(), manifest.line)));
-                return;
+                return errors;
             }
             Err(WorkloadError { field, message, hint }) if errors.is_empty() => {
                 errors.push(about_field(key, &manifest, CheckRule::InvalidField, field, message).hint(hint));
             }
             Ok(_) | Err(_) => {}
         }
-        self.workloads.errors.extend(errors);
         self.desired.objects.remove(key);
         self.desired.invalid.insert(key.clone());
+        errors
     }
 }

@@ -6,6 +6,7 @@ mod as_saved;
 mod assembling;
 mod files;
 mod granting;
+mod joins;
 mod lists;
 mod never_works;
 mod omnia_images;

@@ -77,6 +77,12 @@ pub(crate) fn find_parts<'a>(agent: &Object, beside: &[&'a Object]) -> Result<Ve
     Ok([deployment, service].into_iter().chain(autoscaler).chain(budgets).collect())
 }
 
+/// Whether two states of an object are the same to [`find_parts`].
+pub(super) fn has_same_links(before: &Object, after: &Object) -> bool {
+    let links = ["/spec/selector", "/spec/template/metadata/labels", "/spec/scaleTargetRef"];
+    links.iter().all(|field| before.at(field) == after.at(field))
+}
+
 /// `agent` with the objects that [`find_parts`] has found.
 pub(super) fn complete(agent: &Object, parts: &[&Object]) -> Result<Object, WorkloadError> {
     let (service, mut completed) = (parts[1], agent.clone());

@@ -57,6 +57,7 @@ const PURE_LIBRARIES: &[&str] = &[
     "std::io",
     "std::iter",
     "std::mem",
+    "std::ptr",
     "std::ops",
     "std::path::Path",
     "std::rc",
