@@ -42,12 +42,21 @@ pub struct WatchedKind {
     /// Whether its objects are in no namespace.
     pub(super) is_cluster_scoped: bool,
     pub(super) indexes: Vec<&'static str>,
+    /// Whether Serin never writes its objects.
+    pub(super) is_read_only: bool,
 }
 
 impl WatchedKind {
     /// Watches all objects of `kind`.
     pub fn all(kind: Kind) -> Self {
-        Self { kind, label: None, is_optional: false, is_cluster_scoped: false, indexes: Vec::new() }
+        Self {
+            kind,
+            label: None,
+            is_optional: false,
+            is_cluster_scoped: false,
+            indexes: Vec::new(),
+            is_read_only: false,
+        }
     }
 
     /// Watches the objects with a label. Others are hidden from `get` and `list`.
@@ -65,6 +74,13 @@ impl WatchedKind {
     #[must_use]
     pub fn cluster_scoped(self) -> Self {
         Self { is_cluster_scoped: true, ..self }
+    }
+
+    /// Stores the objects without `metadata.managedFields`, which only a writer needs. They can be
+    /// half of an object.
+    #[must_use]
+    pub(crate) fn read_only(self) -> Self {
+        Self { is_read_only: true, ..self }
     }
 
     /// Adds an index for [`crate::cluster::ClusterReader::list_where`] on the JSON pointer `field`.

@@ -10,6 +10,8 @@
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
 
+use serde_json::json;
+
 use super::options::WatchedKind;
 use crate::cluster::{stands_for, with_text};
 use crate::ids::Uid;
@@ -103,7 +105,7 @@ impl Store {
 
     /// Packs one item of a list, so that a long list is never in memory as a whole.
     pub(super) fn pack(&mut self, object: Object) -> (NamespacedName, StoredObject) {
-        (name_of(&object), self.pack_one(&Arc::new(object)))
+        (name_of(&object), self.pack_one(&self.trimmed(object)))
     }
 
     /// Replaces the objects by a complete list. Returns the changed keys.
@@ -143,7 +145,7 @@ impl Store {
         if self.is_deleted(&object) {
             return None;
         }
-        self.put_object(&Arc::new(object))
+        self.put_object(&self.trimmed(object))
     }
 
     /// Takes a deleted object from the watch. It has the version of the deletion.
@@ -210,6 +212,13 @@ impl Store {
         self.objects.get(name).is_some_and(|entry| entry.has(version))
     }
 
+    fn trimmed(&self, mut object: Object) -> Arc<Object> {
+        if self.watched.is_read_only {
+            object.merge(&json!({"metadata": {"managedFields": null}}));
+        }
+        Arc::new(object)
+    }
+
     fn pack_one(&mut self, object: &Arc<Object>) -> StoredObject {
         StoredObject { version: resource_version(object), is_old: false, object: self.packer.pack(object) }
     }
@@ -270,8 +279,6 @@ fn name_of(object: &Object) -> NamespacedName {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
     use crate::object::Kind;
 

@@ -331,7 +331,7 @@ fn watched() -> Vec<WatchedKind> {
     });
     let scaling =
         SCALING_KINDS.map(|kind| WatchedKind::all(kind).optional().indexed_by(AGENT_OF_PART).indexed_by(SCALED_NAME));
-    let pods = ours(Kind::POD).optional().indexed_by(AGENT_OF_POD).indexed_by(AGENT_OF_PART);
+    let pods = ours(Kind::POD).optional().read_only().indexed_by(AGENT_OF_POD).indexed_by(AGENT_OF_PART);
     let workspaces = WatchedKind::all(Kind::WORKSPACE).cluster_scoped().optional();
     [agents]
         .into_iter()
