@@ -6,6 +6,7 @@
 //! | Part | Task | What it does |
 //! |---|---|---|
 //! | [`leader`] | | says whether this process may write |
+//! | [`queue`] | | says which task is due |
 //! | [`source`] | | a repository, its loaded commit, and what the tasks keep about it |
 //! | `memory` | | what the tasks know of each other's passes |
 //! | `failures` | | shows what keeps failing |
@@ -31,6 +32,7 @@ mod fetch;
 pub mod leader;
 pub(crate) mod memory;
 mod news;
+pub mod queue;
 mod requests;
 pub mod source;
 pub(crate) mod status;
@@ -70,7 +72,7 @@ use crate::rollout::input::freeze::Freeze;
 use crate::telemetry::{Metrics, event};
 use crate::workload::WorkloadSettings;
 
-pub use daemon::{queue, serve};
+pub use daemon::serve;
 
 /// A unit of work. A task never runs twice at the same time.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -287,6 +289,16 @@ impl Controller {
     /// If a read or write fails, or if this process does not lead any more. A pass can be
     /// interrupted at any point, and the next one continues.
     pub async fn run(&self, leading: &Leading, task: &Task) -> Result<NextTasks, PassError> {
+        let mut next = self.run_and_plan(leading, task).await?;
+        if let Task::Agent(agent) = task {
+            next.later.extend(self.agents.upcoming.remove(agent).map(|due| (task.clone(), due)));
+        }
+        Ok(next)
+    }
+
+    /// Like [`Self::run`], but no pass is queued only to ask for measurements. The caller has to
+    /// call [`Self::start_due_measurements`] at the time of the [`Self::next_measurement`].
+    pub(crate) async fn run_and_plan(&self, leading: &Leading, task: &Task) -> Result<NextTasks, PassError> {
         let source = task.source().and_then(|name| self.sources.get(name));
         let began = self.status.applied.begin();
         let shown = self.failures.begin(task, self.clock.now());
@@ -395,6 +407,18 @@ impl Controller {
     /// that has a new result, and so needs a pass. Empty if called a second time.
     pub fn measured_agents(&self) -> BoxStream<'static, AgentKey> {
         self.agents.measurements.run()
+    }
+
+    /// When the first of the measurements that passes have planned is due.
+    pub(crate) fn next_measurement(&self) -> Option<Timestamp> {
+        self.agents.upcoming.next_due()
+    }
+
+    /// Starts the planned measurements that are due.
+    pub(crate) fn start_due_measurements(&self) {
+        while let Some((agent, requests)) = self.agents.upcoming.take_due(&*self.clock) {
+            self.agents.measurements.request(&agent, requests);
+        }
     }
 
     /// The sources.

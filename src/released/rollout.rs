@@ -68,7 +68,9 @@ pub fn evaluate(world: &World, now: Timestamp) -> Evaluation {
         report,
         has_only_current_pods: _,
         adds_only_measurements: _,
+        upcoming,
     } = engine::evaluate(&to_successor(world.clone()), now);
+    let wake_at = wake_at.into_iter().chain(upcoming.iter().map(|it| it.due)).min();
     let report = convert!(report into RolloutReport { phase, state, step, desired_weight, delivered_weight, message, waiting_for, awaited });
     Evaluation { plan, facts, decision, wake_at, measurements, report }
 }

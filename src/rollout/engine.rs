@@ -8,7 +8,7 @@ use crate::decision::Decision;
 use crate::rollout::fact::Fact;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::deployment::own_deployments;
-use crate::rollout::input::measurement::MeasurementRequest;
+use crate::rollout::input::measurement::{MeasurementRequest, UpcomingMeasurement};
 use crate::rollout::input::routes::{hides_candidate, reaching_users};
 use crate::rollout::input::world::World;
 use crate::rollout::plan::Plan;
@@ -39,6 +39,9 @@ pub(crate) struct Evaluation {
     pub(crate) wake_at: Option<Timestamp>,
     /// The measurements to take. Their results belong into the next [`World`].
     pub(crate) measurements: Vec<MeasurementRequest>,
+    /// The measurements to take later, unless another evaluation comes first. They do not count for
+    /// `wake_at`.
+    pub(crate) upcoming: Vec<UpcomingMeasurement>,
     /// The state of the agent, for people.
     pub(crate) report: RolloutReport,
     /// Whether no pod of an earlier version is left, which could need a copy of its content.
@@ -86,13 +89,14 @@ pub(crate) fn evaluate(world: &World, now: Timestamp) -> Evaluation {
     let wake_at = [record_at, next.wake_at, agent.routes_effective_at(), router_check, autoscaler_check, pod_check];
     let wake_at = wake_at.into_iter().flatten().min();
     let adds_only_measurements = adds_only_measurements(&next.facts, &plan);
-    let Transition { facts, measurements, .. } = next;
+    let Transition { facts, measurements, upcoming, .. } = next;
     Evaluation {
         plan,
         facts,
         decision,
         wake_at,
         measurements,
+        upcoming,
         report,
         has_only_current_pods: agent.has_only_current_pods(),
         adds_only_measurements,

@@ -33,9 +33,9 @@ use crate::ids::{AgentKey, BranchName, ClusterName, CommitSha, SourceName, TreeP
 use crate::manifest::{KindRule, Namespaces, Rules, Schemas};
 use crate::measure::{MetricSource, SimulatedMetrics};
 use crate::object::{Kind, Object, ObjectKey};
-use crate::reconcile::daemon::queue::{Priority, WorkQueue};
 use crate::reconcile::daemon::{LONGEST_RETRY, RESYNC, retry_after};
 use crate::reconcile::leader::Leading;
+use crate::reconcile::queue::{Priority, WorkQueue};
 use crate::reconcile::source::host::SourceHost;
 use crate::reconcile::source::{Source, SourceConfig, SourceOptions};
 use crate::reconcile::{Controller, ControllerOptions, PassError, Task};
@@ -252,7 +252,7 @@ impl Simulation {
     /// # Errors
     /// As [`Controller::run`]. The pass is queued again for later.
     pub fn run(&mut self, key: &Task) -> Result<(), PassError> {
-        let outcome = at_once(self.controller.run(&Leading::alone(), key)).map(|next| {
+        let outcome = at_once(self.controller.run_and_plan(&Leading::alone(), key)).map(|next| {
             self.failures.remove(key);
             next.now.into_iter().for_each(|key| self.queue.wake(key));
             next.later.into_iter().for_each(|(key, at)| self.queue.wake_at(key, at));
@@ -278,6 +278,10 @@ impl Simulation {
             // What cannot be read now is found at the next resync.
             let keys = at_once(self.controller.tasks_after_change(&changed)).unwrap_or_default();
             keys.into_iter().for_each(|key| self.queue.wake(key));
+        }
+        // Passes at the same moment come first, because they may need other measurements.
+        if self.queue.depth() == 0 && self.queue.next_due().is_none_or(|due| due > self.clock.now()) {
+            self.controller.start_due_measurements();
         }
         while let Some(Some(agent)) = self.measured.next().now_or_never() {
             self.queue.wake(Task::Agent(agent));
@@ -309,8 +313,8 @@ impl Simulation {
         // A clock that was set back must not delay the resync.
         self.next_resync = self.next_resync.min(now + self.resync_interval);
         let is_busy = self.queue.depth() > 0;
-        let events =
-            [self.queue.next_due(), self.cluster.advance(), is_busy.then(|| now + SignedDuration::from_secs(1))];
+        let next_pass = is_busy.then(|| now + SignedDuration::from_secs(1));
+        let events = [self.queue.next_due(), self.controller.next_measurement(), self.cluster.advance(), next_pass];
         let events = events.into_iter().flatten().filter(|at| *at > now);
         let next = events.fold(self.next_resync.max(now), Timestamp::min).min(end);
         self.clock.set(next);

@@ -72,6 +72,7 @@ impl Controller {
             self.agents.measurements.forget(agent);
         }
         self.agents.measurements.request(agent, evaluation.measurements.clone());
+        self.agents.upcoming.set(agent, &evaluation.upcoming);
         let mut outcome = Ok(());
         for action in rest.into_iter().filter(|action| !action.can_wait || deferred_until.is_none()) {
             if action.stage == Stage::Status {

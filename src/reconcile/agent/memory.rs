@@ -7,6 +7,7 @@ use super::measurements::Measurements;
 use super::own_writes::OwnWrites;
 use super::refused_writes::RefusedWrites;
 use super::signing_keys::SigningKeys;
+use super::upcoming::UpcomingMeasurements;
 use crate::clock::Clock;
 use crate::cluster::ClusterReader;
 use crate::ids::AgentKey;
@@ -16,6 +17,7 @@ use crate::telemetry::Metrics;
 /// The state of [`Task::Agent`](crate::reconcile::Task::Agent).
 pub(crate) struct AgentMemory {
     pub(crate) measurements: Arc<Measurements>,
+    pub(crate) upcoming: UpcomingMeasurements,
     pub(crate) own_writes: OwnWrites,
     pub(super) credential_digests: CredentialDigests,
     pub(super) refused_writes: RefusedWrites,
@@ -31,6 +33,7 @@ impl AgentMemory {
     ) -> Self {
         Self {
             measurements: Arc::new(Measurements::new(metric_source, cluster, clock, metrics)),
+            upcoming: UpcomingMeasurements::default(),
             own_writes: OwnWrites::default(),
             credential_digests: CredentialDigests::default(),
             refused_writes: RefusedWrites::default(),
@@ -47,6 +50,7 @@ impl AgentMemory {
     /// Forgets everything that another leader may have changed.
     pub(crate) fn start_over(&self) {
         self.measurements.clear();
+        self.upcoming.clear();
         self.refused_writes.clear();
     }
 }

@@ -17,6 +17,7 @@ mod refused_writes;
 pub(super) mod remembered_state;
 mod routers;
 mod signing_keys;
+mod upcoming;
 
 use std::sync::Arc;
 
@@ -48,6 +49,7 @@ impl Controller {
     /// Applies the manifest of an agent, and continues its rollout.
     pub(super) async fn agent(&self, leading: &Leading, agent: &AgentKey) -> Result<NextTasks, PassError> {
         self.agents.own_writes.forget(agent);
+        self.agents.upcoming.remove(agent);
 
         // 1. Apply the manifest.
         let live = self.get(&ObjectKey::agent(agent)).await?;

@@ -7,7 +7,6 @@
 //! queues everything.
 
 mod page;
-pub mod queue;
 pub mod serve;
 mod wake;
 
@@ -28,12 +27,14 @@ use crate::clock::Clock;
 use crate::cluster::Cluster;
 use crate::ids::{CommitSha, SourceName};
 use crate::object::ObjectKey;
-use crate::reconcile::daemon::queue::{Priority, WorkQueue};
 use crate::reconcile::leader::{Elector, Leadership, LeadershipChange, Leading, RENEW_INTERVAL, request_fetch};
+use crate::reconcile::queue::{Priority, WorkQueue};
 use crate::reconcile::{Controller, NextTasks, PassError, Task};
 use crate::telemetry::event::daemon::FailedReconcile;
 use crate::telemetry::{Metrics, event};
 use crate::web::HookTarget;
+
+pub use crate::reconcile::queue;
 
 /// The wait after a failed pass. It doubles with each failure in a row.
 const FIRST_RETRY: Duration = Duration::from_millis(500);
@@ -318,7 +319,7 @@ impl Daemon {
             let started = self.clock.now();
             let pass = async {
                 match self.leading() {
-                    Some(leading) => self.controller.run(&leading, &task).await,
+                    Some(leading) => self.controller.run_and_plan(&leading, &task).await,
                     None => self.controller.stand_by(&task).await,
                 }
             };
@@ -331,6 +332,7 @@ impl Daemon {
     async fn next_task(&self) -> Option<Task> {
         loop {
             let woken = self.wakeup.notified();
+            self.controller.start_due_measurements();
             let due = {
                 let mut queue = self.queue.lock();
                 if queue.is_stopping {
@@ -346,7 +348,8 @@ impl Daemon {
                     }
                     return Some(task);
                 }
-                queue.tasks.next_due().map(|due| due.duration_since(now).unsigned_abs())
+                let due = queue.tasks.next_due().into_iter().chain(self.controller.next_measurement()).min();
+                due.map(|due| Duration::try_from(due.duration_since(now)).unwrap_or_default())
             };
             match due {
                 Some(wait) => {

@@ -80,13 +80,16 @@ fn an_install_and_a_restart_cost_the_same_for_each_agent_and_one_change_does_not
 }
 
 #[test]
-fn a_measurement_that_changes_no_verdict_costs_no_pass_for_its_own_writes() {
+fn a_round_of_measurements_that_changes_no_verdict_costs_one_pass_for_each_write() {
     let metrics = ["name: a, interval: 10s", "name: b, interval: 10s", "name: c, interval: 10s"];
     let metrics = metrics.map(|metric| format!("{metric}, count: 100"));
-    let (mut test, taken) = rollout(&metrics.each_ref().map(String::as_str), PAUSED, QUALITY, |_, _| Some(1.0));
-    test.run_for(60);
-    let [reconciles, requests, _] = test.cost_of(|_| taken.lock().clear());
-    assert_eq!(taken.lock().len(), 3 * 6);
-    // Each of the six rounds: one pass asks and one records, with one write.
-    assert!(reconciles <= 2 * 6 && requests <= 6, "{reconciles} reconciles, {requests} requests");
+    // In a step, a second pass writes the measurements to the status of the agent, after a delay.
+    let in_step = "[{setWeight: 50}, {analysis: {templateName: quality}}]";
+    for (steps, background, writes) in [(PAUSED, QUALITY, 1), (in_step, "", 2)] {
+        let (mut test, taken) = rollout(&metrics.each_ref().map(String::as_str), steps, background, |_, _| Some(1.0));
+        test.run_for(60);
+        let [reconciles, requests, _] = test.cost_of(|_| taken.lock().clear());
+        assert_eq!(taken.lock().len(), 3 * 6);
+        assert_eq!([reconciles, requests], [6 * writes; 2], "{steps}");
+    }
 }

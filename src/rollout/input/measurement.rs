@@ -71,6 +71,13 @@ pub struct MeasurementRequest {
     pub quantity: MeasuredQuantity,
 }
 
+/// A measurement that will be due, if nothing changes before.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct UpcomingMeasurement {
+    pub(crate) due: Timestamp,
+    pub(crate) request: MeasurementRequest,
+}
+
 /// What a measurement is about.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MeasuredQuantity {

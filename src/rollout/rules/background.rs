@@ -282,7 +282,7 @@ impl BackgroundProgress {
         let (failed_runs, since) = watched.period.map_or((0, self.since), |period| (period.number, period.since));
         let run = AnalysisRun { step, template: watched.template.clone(), failed_runs, taken };
         let (delay, retry) = (metric.initial_delay, metric.interval.clamp(MIN_INTERVAL, RETRY));
-        let next = NextMeasurement { template, metric, run, since, delay, retry };
+        let next = NextMeasurement { template, metric, run, since, delay, retry, is_complete: |_, _| false };
         if let Reading::Taken(taken) = measuring.read(next, &mut watched.record, &mut watched.side_records) {
             watched.count(metric, taken.passed);
         }

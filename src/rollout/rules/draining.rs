@@ -48,7 +48,7 @@ pub(crate) fn wait(agent: &AgentContext<'_>, rollout: &ActiveRollout, side: Agen
         MeasurementRequest { target, repeats: last.map(|last| last.at), quantity: MeasuredQuantity::Connections(side) };
     let measurements = if next <= agent.now { vec![request] } else { Vec::new() };
     let until: Option<Timestamp> = Some(if measurements.is_empty() { next.min(end) } else { end });
-    Some(Wait { reason: Some(WaitReason::Connections(side)), until, measurements, lack: None })
+    Some(Wait { reason: Some(WaitReason::Connections(side)), until, measurements, ..Wait::default() })
 }
 
 fn timeout(agent: &AgentContext<'_>) -> SignedDuration {

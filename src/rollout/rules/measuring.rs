@@ -15,7 +15,7 @@ use crate::object::Object;
 use crate::rollout::fact::Fact;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::measurement::{
-    AnalysisRun, ConversationRequest, MeasuredQuantity, MeasurementRequest, MeasurementTarget,
+    AnalysisRun, ConversationRequest, MeasuredQuantity, MeasurementRequest, MeasurementTarget, UpcomingMeasurement,
 };
 use crate::rollout::input::version::AgentVersion;
 use crate::rollout::rules::judging::{JudgedValue, MeasuredVersions, judge};
@@ -67,6 +67,20 @@ pub(super) struct NextMeasurement<'a> {
     pub(super) delay: SignedDuration,
     /// How long to wait after an error.
     pub(super) retry: SignedDuration,
+    /// Whether no measurement follows those of a record.
+    pub(super) is_complete: fn(&Metric, &MetricRecord) -> bool,
+}
+
+impl NextMeasurement<'_> {
+    fn target(&self, rollout: &RolloutId) -> MeasurementTarget {
+        MeasurementTarget { rollout: rollout.clone(), metric: self.metric.name.clone(), run: Some(self.run.clone()) }
+    }
+
+    /// What a query asks for at a time.
+    fn quantity(&self, query: &MetricQuery, at: Timestamp) -> MeasuredQuantity {
+        let credentials = self.template.annotation(CREDENTIALS_ANNOTATION).map(str::to_owned);
+        MeasuredQuantity::Metric { query: query.at(self.since, at), credentials }
+    }
 }
 
 /// What has become of the next measurement.
@@ -97,11 +111,11 @@ impl<'a> Measuring<'a> {
         record: &mut MetricRecord,
         others: &mut Vec<MetricRecord>,
     ) -> Reading {
-        let NextMeasurement { template, metric, run, since, delay, retry } = next;
-        let (now, step, interval) = (self.agent.now, run.step, metric.interval.max(MIN_INTERVAL));
+        let NextMeasurement { template, metric, since, delay, retry, .. } = next;
+        let (now, step, interval) = (self.agent.now, next.run.step, metric.interval.max(MIN_INTERVAL));
         // If the clock was set back, the last measurement counts as taken now.
         record.last.last_mut().into_iter().for_each(|last| last.at = last.at.min(now));
-        let target = MeasurementTarget { rollout: self.rollout.clone(), metric: metric.name.clone(), run: Some(run) };
+        let target = next.target(self.rollout);
         let find =
             |target: &MeasurementTarget| self.agent.world.analysis.measurements.iter().find(|it| it.target == *target);
         let (candidate, stable) = (find(&target), metric.query_of_stable().map(|_| find(&target.of_stable())));
@@ -126,7 +140,10 @@ impl<'a> Measuring<'a> {
                 for value in values {
                     self.add(template, metric, step, value, (record, others));
                 }
-                self.wake_at(after(at.min(now), interval));
+                if !(next.is_complete)(metric, record) {
+                    let run = AnalysisRun { taken: record.taken(), ..next.run };
+                    self.plan(&NextMeasurement { run, ..next }, after(at.min(now), interval));
+                }
                 return Reading::Taken(own);
             }
             Some((at, Err(why))) => {
@@ -146,14 +163,12 @@ impl<'a> Measuring<'a> {
                 record.last.last().map_or(first_at, |last| after(last.at, interval))
             }
         };
-        if due > now {
+        if due > now && measured.is_none() {
+            self.plan(&next, due);
+        } else if due > now {
             self.wake_at(due);
         } else {
-            let credentials = template.annotation(CREDENTIALS_ANNOTATION).map(str::to_owned);
-            let ask = |query: &MetricQuery| MeasuredQuantity::Metric {
-                query: query.at(since, now),
-                credentials: credentials.clone(),
-            };
+            let ask = |query: &MetricQuery| next.quantity(query, now);
             let of_candidate = match metric.query.conversation() {
                 // If the request cannot be built, `find_template` has already reported the error.
                 Some(query) => ConversationRequest::new(self.agent, metric, query, before)
@@ -172,6 +187,20 @@ impl<'a> Measuring<'a> {
             self.awaits_answer |= !metric.is_dry_run;
         }
         if measured.is_some() { Reading::Error } else { Reading::Open }
+    }
+
+    /// Plans the first attempt at a measurement. Conversations cost money, so the engine looks at
+    /// the agent again before it asks for them.
+    fn plan(&mut self, next: &NextMeasurement<'_>, due: Timestamp) {
+        if next.metric.query.conversation().is_some() {
+            return self.wake_at(due);
+        }
+        let target = next.target(self.rollout);
+        let of_stable = next.metric.query_of_stable().map(|query| (target.of_stable(), query));
+        for (target, query) in [(target, &next.metric.query)].into_iter().chain(of_stable) {
+            let request = MeasurementRequest { target, repeats: None, quantity: next.quantity(query, due) };
+            self.wait.upcoming.push(UpcomingMeasurement { due, request });
+        }
     }
 
     /// Reports a value, and adds it to its record.

@@ -15,7 +15,7 @@ use crate::object::ObjectKey;
 use crate::rollout::fact::Fact;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::git::Veto;
-use crate::rollout::input::measurement::MeasurementRequest;
+use crate::rollout::input::measurement::{MeasurementRequest, UpcomingMeasurement};
 use crate::rollout::routing::istio::replaced_load_balancer;
 use crate::rollout::rules::pods::room;
 use crate::rollout::rules::steps::{self, CandidateFailure, StepOutcome};
@@ -46,6 +46,8 @@ pub(crate) struct Transition {
     pub(crate) is_promotion_due: bool,
     /// Measurements to take.
     pub(crate) measurements: Vec<MeasurementRequest>,
+    /// Measurements to take later.
+    pub(crate) upcoming: Vec<UpcomingMeasurement>,
     /// What happened, once `state` is recorded.
     pub(crate) facts: Vec<Fact>,
 }
@@ -59,6 +61,7 @@ impl Transition {
             wake_at: None,
             is_promotion_due: false,
             measurements: Vec::new(),
+            upcoming: Vec::new(),
             facts: Vec::new(),
         }
     }
@@ -172,9 +175,9 @@ fn decide(agent: &AgentContext<'_>) -> Transition {
     next.wake_at = Some(agent.now);
     let mut lack = watch.lack;
     match outcome {
-        PhaseOutcome::Stay(Wait { reason, until, measurements, lack: of_step }) => {
+        PhaseOutcome::Stay(Wait { reason, until, measurements, upcoming, lack: of_step }) => {
             lack = lack.max(of_step);
-            (next.waiting, next.wake_at, next.measurements) = (reason, until, measurements);
+            (next.waiting, next.wake_at, next.measurements, next.upcoming) = (reason, until, measurements, upcoming);
             next.state.active = Some(rollout);
         }
         PhaseOutcome::CommitPromotion => {
@@ -213,6 +216,7 @@ fn decide(agent: &AgentContext<'_>) -> Transition {
         PhaseOutcome::Finish => finish(agent, &mut next, rollout),
     }
     next.measurements.extend(watch.measurements);
+    next.upcoming.extend(watch.upcoming);
     let (unmeasured, until) = unmeasured::next(agent, &next.state, lack);
     next.pods.unmeasured = unmeasured;
     next.wake_at = next.wake_at.into_iter().chain(watch.until).chain(until).min();

@@ -13,7 +13,7 @@ use crate::api::{Reason, names};
 use crate::decision::RollbackReason;
 use crate::ids::{AgentKey, RolloutId};
 use crate::rollout::input::freeze::ActiveFreeze;
-use crate::rollout::input::measurement::MeasurementRequest;
+use crate::rollout::input::measurement::{MeasurementRequest, UpcomingMeasurement};
 use crate::rollout::rules::trigger::TriggerWait;
 use crate::rollout::state::pods::Unmeasured;
 use crate::text::{counted, shorten};
@@ -31,6 +31,8 @@ pub(crate) struct Wait {
     pub(crate) until: Option<Timestamp>,
     /// Measurements that are due. The next evaluation follows after their results.
     pub(crate) measurements: Vec<MeasurementRequest>,
+    /// Measurements that are due later, and need no evaluation before.
+    pub(crate) upcoming: Vec<UpcomingMeasurement>,
     /// Why the last attempts at measurements had no value.
     pub(crate) lack: Option<Lack>,
 }

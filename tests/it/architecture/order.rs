@@ -12,6 +12,7 @@ const ROLLOUT: &[&str] = &["state", "plan", "fact", "input", "routing", "rules",
 
 const RECONCILE: &[&str] = &[
     "leader",
+    "queue",
     "source",
     "memory",
     "failures",

@@ -164,7 +164,7 @@ impl Pass<'_> {
         // measurements.
         let delay = if failed_runs == 0 { metric.initial_delay } else { SignedDuration::ZERO };
         let since = analysis.started_at;
-        let next = NextMeasurement { template: self.template, metric, run, since, delay, retry: RETRY };
+        let next = NextMeasurement { template: self.template, metric, run, since, delay, retry: RETRY, is_complete };
         let end = analysis.metrics.len();
         let reading = measuring.read(next, &mut record, &mut analysis.metrics);
         // The state keeps no warnings and only the last measurements, so the summary records the
