@@ -10,6 +10,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use serde_json::Value;
 
+use crate::api::prompt_pack::PACKS_OF_AGENT;
 use crate::api::version::content::{ContentItem, VersionContent};
 use crate::api::workload::workload_keys;
 use crate::ids::AgentKey;
@@ -38,28 +39,32 @@ pub(crate) struct ReferenceIndex(Mutex<Tables>);
 #[derive(Default)]
 struct Tables {
     by_agent: BTreeMap<AgentKey, BTreeSet<Arc<Referent>>>,
-    by_referent: BTreeMap<Arc<Referent>, BTreeSet<AgentKey>>,
+    /// Most referents have one agent. A set for each would take several times the memory.
+    by_referent: BTreeSet<(Arc<Referent>, AgentKey)>,
+}
+
+impl Tables {
+    fn agents_of(&self, referent: Referent) -> impl Iterator<Item = &AgentKey> {
+        let first = (Arc::new(referent), AgentKey::new("", ""));
+        self.by_referent.range(&first..).take_while(move |(other, _)| *other == first.0).map(|(_, agent)| agent)
+    }
 }
 
 impl ReferenceIndex {
     /// Replaces the references of an agent. Returns whether any is new. Earlier changes of a new
     /// reference's target have not woken the agent.
     pub(crate) fn replace(&self, agent: &AgentKey, referents: BTreeSet<Referent>) -> bool {
-        let referents: BTreeSet<Arc<Referent>> = referents.into_iter().map(Arc::new).collect();
         let mut tables = self.0.lock();
         let before = tables.by_agent.remove(agent).unwrap_or_default();
+        let shared = |referent: Referent| before.get(&referent).cloned().unwrap_or_else(|| Arc::new(referent));
+        let referents: BTreeSet<Arc<Referent>> = referents.into_iter().map(shared).collect();
         for old in before.difference(&referents) {
-            if let Some(agents) = tables.by_referent.get_mut(old) {
-                agents.remove(agent);
-                if agents.is_empty() {
-                    tables.by_referent.remove(old);
-                }
-            }
+            tables.by_referent.remove(&(Arc::clone(old), agent.clone()));
         }
         let mut has_new = false;
         for new in referents.difference(&before) {
             has_new = true;
-            tables.by_referent.entry(Arc::clone(new)).or_default().insert(agent.clone());
+            tables.by_referent.insert((Arc::clone(new), agent.clone()));
         }
         if !referents.is_empty() {
             tables.by_agent.insert(agent.clone(), referents);
@@ -71,7 +76,7 @@ impl ReferenceIndex {
     pub(crate) fn add(&self, agent: &AgentKey, referents: impl Iterator<Item = Referent>) {
         for new in referents.map(Arc::new) {
             let mut tables = self.0.lock();
-            tables.by_referent.entry(Arc::clone(&new)).or_default().insert(agent.clone());
+            tables.by_referent.insert((Arc::clone(&new), agent.clone()));
             tables.by_agent.entry(agent.clone()).or_default().insert(new);
         }
     }
@@ -89,8 +94,8 @@ impl ReferenceIndex {
     /// Filters `agents` for the agents that refer to one of `objects`, or that had no pass yet.
     pub(crate) fn possible_users(&self, agents: Vec<AgentKey>, objects: &[&ObjectKey]) -> Vec<AgentKey> {
         let tables = self.0.lock();
-        let users = objects.iter().filter_map(|object| tables.by_referent.get(&Referent::Object((*object).clone())));
-        let users: BTreeSet<&AgentKey> = users.flatten().collect();
+        let users = objects.iter().flat_map(|object| tables.agents_of(Referent::Object((*object).clone())));
+        let users: BTreeSet<&AgentKey> = users.collect();
         agents.into_iter().filter(|agent| users.contains(agent) || !tables.by_agent.contains_key(agent)).collect()
     }
 
@@ -110,7 +115,7 @@ impl ReferenceIndex {
     }
 
     pub(crate) fn to(&self, referent: &Referent) -> BTreeSet<AgentKey> {
-        self.0.lock().by_referent.get(referent).cloned().unwrap_or_default()
+        self.0.lock().agents_of(referent.clone()).cloned().collect()
     }
 }
 
@@ -141,7 +146,6 @@ impl AgentReferences {
             let text = |field| reference.get(field).and_then(Value::as_str).filter(|text| !text.is_empty());
             Some(ObjectKey::new(kind, text("namespace").unwrap_or(namespace), text("name")?))
         };
-        let packs = ["/spec/promptPackRef/name", "/spec/rollout/candidate/promptPackRef/name"];
         let providers = ["/spec/providers", "/spec/rollout/candidate/providerRefs"];
         let providers = providers.iter().filter_map(|list| agent.at(list)?.as_array()).flatten();
         let providers = providers.filter_map(|item| item.get("providerRef"));
@@ -157,7 +161,7 @@ impl AgentReferences {
         Self {
             routes: ROUTERS.iter().flat_map(|router| router.references(agent, state)).collect(),
             analyses: templates.map(|name| ObjectKey::new(Kind::ROLLOUT_ANALYSIS, namespace, name)).collect(),
-            packs: packs.iter().filter_map(|field| agent.text(field)).map(str::to_owned).collect(),
+            packs: PACKS_OF_AGENT.iter().filter_map(|field| agent.text(field)).map(str::to_owned).collect(),
             providers: providers
                 .filter_map(|reference| key(Kind::PROVIDER, reference))
                 .chain(copies_of(Kind::PROVIDER))
