@@ -25,8 +25,8 @@ pub struct Overview {
     agents: usize,
     /// The number of rollouts in progress.
     rollouts: usize,
-    /// The agents that have a row, sorted by namespace and name.
-    rows: Vec<AgentStatus>,
+    /// The rows of the table, sorted by namespace and name.
+    rows: Vec<String>,
     /// Agents that do not exist yet because their manifests are not applied, and why.
     pub invalid: Vec<(AgentKey, String)>,
     /// What else keeps the cluster from being as in git.
@@ -49,7 +49,7 @@ impl Overview {
             all.truncate(MOST_ROWS);
         }
         all.sort_by(|a, b| a.agent.cmp(&b.agent));
-        Self { agents, rollouts, rows: all.into_iter().cloned().collect(), ..Self::default() }
+        Self { agents, rollouts, rows: all.into_iter().map(row).collect(), ..Self::default() }
     }
 }
 
@@ -73,8 +73,8 @@ pub(super) fn render(cluster: &ClusterName, overview: &Overview) -> String {
         }
         page.push_str("| agent | status | step | weight | stable | candidate | message | last outcome |\n");
         page.push_str("|---|---|---|---|---|---|---|---|\n");
-        for status in rows {
-            let _ = writeln!(page, "{}", row(status));
+        for row in rows {
+            let _ = writeln!(page, "{row}");
         }
     }
     if !invalid.is_empty() {

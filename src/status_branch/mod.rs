@@ -50,13 +50,13 @@ pub const DASHBOARD: &str = "README.md";
 const HEADER: &str = "# Written by Serin. Changes to this file are overwritten: edit the config branch instead.\n";
 
 /// Renders the dashboard and the files of these agents and rollouts.
-pub(crate) fn render_files(
+pub(crate) fn render_files<'a>(
     cluster: &ClusterName,
     overview: &Overview,
-    statuses: &[AgentStatus],
+    statuses: impl IntoIterator<Item = &'a AgentStatus>,
     histories: &[RolloutHistory],
 ) -> BTreeMap<TreePath, Vec<u8>> {
-    let statuses = statuses.iter().map(|status| (status_path(&status.agent), to_yaml(status)));
+    let statuses = statuses.into_iter().map(|status| (status_path(&status.agent), to_yaml(status)));
     let histories = histories.iter().map(|history| (history_path(&history.agent, &history.rollout), to_yaml(history)));
     let dashboard = (TreePath::new(DASHBOARD), dashboard::render(cluster, overview));
     let files = statuses.chain(histories).chain([dashboard]);

@@ -4,6 +4,7 @@
 //! happens to a rollout. After a restart, the next pass and the status branch restore it.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use jiff::Timestamp;
 use parking_lot::Mutex;
@@ -52,7 +53,8 @@ struct CachedAgent {
     /// The commit of a decision, until a pass has seen the new spec.
     unseen_decision: Option<CommitSha>,
     report: Option<RolloutReport>,
-    status: Option<AgentStatus>,
+    /// Shared, so that a commit of all statuses needs no copy of them.
+    status: Option<Arc<AgentStatus>>,
     /// See [`AgentCache::confirm_status`].
     is_confirmed: bool,
     /// The last rollouts, oldest first.
@@ -98,7 +100,7 @@ pub(crate) struct StatusUpdate {
 /// The data for a commit on a status branch.
 pub(crate) struct StatusData {
     pub(crate) overview: Overview,
-    pub(crate) statuses: Vec<AgentStatus>,
+    pub(crate) statuses: Vec<Arc<AgentStatus>>,
     pub(crate) histories: Vec<RolloutHistory>,
 }
 
@@ -203,9 +205,9 @@ impl AgentCache {
         }
         let commit_before = known.status.as_ref().filter(|_| is_same_spec).and_then(|it| it.config_commit.clone());
         status.config_commit = config_commit.cloned().or(commit_before);
-        let is_changed = has_moved || known.status.as_ref() != Some(&status);
+        let is_changed = has_moved || known.status.as_deref() != Some(&status);
         let problem = status.lasting_problem().map(|reason| (reason.to_owned(), status.message.clone()));
-        known.status = Some(status);
+        known.status = Some(Arc::new(status));
         known.is_unpublished |= is_changed;
         let before = known.report.replace(evaluation.report.clone());
         StatusUpdate { before, left: source_before.filter(|_| has_moved), is_changed, problem }
@@ -234,7 +236,7 @@ impl AgentCache {
         known.add_decision_commit(&mut status);
         status.config_commit = known.status.as_ref().and_then(|before| before.config_commit.clone());
         known.source = known.source.take().or_else(|| source.cloned());
-        (known.status, known.is_unpublished) = (Some(status), true);
+        (known.status, known.is_unpublished) = (Some(Arc::new(status)), true);
     }
 
     /// The report of the last pass that the engine has evaluated.
@@ -407,7 +409,7 @@ impl AgentCache {
             known.is_unpublished = known.histories.iter().any(|known| known.is_partial);
         }
         let all: Vec<&CachedAgent> = agents.of(sources).map(|(_, known)| &*known).collect();
-        let overview = Overview::of_agents(all.into_iter().filter_map(|known| known.status.as_ref()));
+        let overview = Overview::of_agents(all.into_iter().filter_map(|known| known.status.as_deref()));
         StatusData { overview, statuses, histories }
     }
 }
@@ -496,7 +498,7 @@ impl CachedAgent {
     /// Restores two commits from the published status: the one of the last decision, and the one
     /// that has last changed the agent.
     fn restore_status(&mut self, published: Option<AgentStatus>) {
-        let (Some(status), Some(published)) = (&mut self.status, published) else { return };
+        let (Some(status), Some(published)) = (self.status.as_mut().map(Arc::make_mut), published) else { return };
         if let (Some(last), Some(before)) = (&mut status.last_outcome, &published.last_outcome) {
             last.keep_commit(before);
         }

@@ -9,6 +9,7 @@ pub(crate) mod other_clusters;
 mod sources;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use crate::api::duration::after;
 use crate::git::{NewCommit, Publication, PublishOutcome, with_prefix};
@@ -158,13 +159,14 @@ impl Controller {
                     Some(tip) => read_status(writer, tip, &agent).await?,
                     None => None,
                 };
-                statuses.extend(match why {
+                let status = match why {
                     Some(why) => {
                         let state = known.and_then(|status| status.state);
                         Some(AgentStatus { state, ..AgentStatus::not_applied(agent, why) })
                     }
                     None => known,
-                });
+                };
+                statuses.extend(status.map(Arc::new));
             }
             overview.invalid = invalid;
             let all = sources.iter().filter_map(|source| self.sources.get(source));
@@ -173,7 +175,8 @@ impl Controller {
                 // A source without agents needs no branch.
                 return Ok(());
             }
-            let mut files = render_files(&self.options.cluster_name, &overview, &statuses, &histories);
+            let mut files =
+                render_files(&self.options.cluster_name, &overview, statuses.iter().map(Arc::as_ref), &histories);
             files.extend([render_cluster(&self.cluster_record(target))]);
             files.extend(records);
             let mut edits = self.status.branches.edits(pass, &extent, &files);
@@ -204,7 +207,7 @@ impl Controller {
                         let repo = repository.address();
                         event::status_branch::pushed(&repo, branch, commit, count);
                     }
-                    let agents: Vec<AgentKey> = statuses.into_iter().map(|status| status.agent).collect();
+                    let agents: Vec<AgentKey> = statuses.iter().map(|status| status.agent.clone()).collect();
                     self.status.branches.committed(pass, tip, &agents, &files, &gone);
                     return Ok(());
                 }
