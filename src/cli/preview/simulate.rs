@@ -386,7 +386,7 @@ impl<'a> Run<'a> {
             if step.is_some() && reached >= step || now.duration_since(changed_at) > wait {
                 return outcome;
             }
-            match self.resume_pause() {
+            match self.resume_pause(view.as_ref()) {
                 Some(step) => add(PreviewEvent::Resume { step }),
                 None if now >= latest => {
                     outcome.message = "the preview stops here, because the rollout takes more than 10 years".to_owned();
@@ -451,8 +451,8 @@ impl<'a> Run<'a> {
     }
 
     /// Ends a pause that waits for a person. Returns the number of the step.
-    fn resume_pause(&mut self) -> Option<usize> {
-        let rollout = self.view()?.status.rollout.filter(|rollout| rollout.is_paused)?;
+    fn resume_pause(&mut self, view: Option<&AgentView>) -> Option<usize> {
+        let rollout = view?.status.rollout.as_ref().filter(|rollout| rollout.is_paused)?;
         let steps = AgentRuntime::read(&self.push.manifest()?).ok()?.rollout?.steps;
         let Step::Pause(Pause::Indefinite) = steps.get(rollout.step?.checked_sub(1)?)? else { return None };
         self.simulation.resume(self.push.agent).ok()
