@@ -67,6 +67,10 @@ pub(super) fn check(desired: &Desired, is_checked: impl Fn(&ObjectKey) -> bool) 
             if let Some(message) = metrics_of(step).iter().find_map(|metric| other_agents::find(metric, key, &agents)) {
                 found.push(about_field(key, manifest, CheckRule::OtherAgent, &field, message).hint(SELECTOR_HINT));
             }
+            if let Some(why) = unknown_protocol(&metrics_of(step), &manifest.object()) {
+                let hint = "the rollout would wait for it; set `protocol` in the template";
+                found.push(about_field(key, manifest, CheckRule::Suspicious, &field, why).hint(hint));
+            }
         }
         for (field, analysis) in rollout.iter().flat_map(Rollout::in_background) {
             let warning = |(rule, message, hint)| about_field(key, manifest, rule, &field, message).hint(hint);
@@ -74,9 +78,9 @@ pub(super) fn check(desired: &Desired, is_checked: impl Fn(&ObjectKey) -> bool) 
         }
         // Test conversations get a pod of their own.
         for (i, step) in analyses_at_weight_zero(&manifest.object()) {
-            let template = ObjectKey::new(Kind::ROLLOUT_ANALYSIS, &key.namespace, &step.template);
-            let has_no_conversation = metrics_of(&step).iter().all(|metric| metric.query.conversation().is_none());
-            if has_no_conversation && !desired.invalid.contains(&template) {
+            // Without the template, its metrics are not known.
+            let metrics = metrics_of(&step);
+            if !metrics.is_empty() && metrics.iter().all(|metric| metric.query.conversation().is_none()) {
                 let (rule, field) = (CheckRule::NothingToMeasure, format!("spec.rollout.steps[{i}].analysis"));
                 found.push(about_field(key, manifest, rule, &field, NO_PODS.0.to_owned()).hint(NO_PODS.1));
             }
@@ -171,6 +175,12 @@ impl Analysis {
             (CheckRule::RuntimeLimit, message, "add a `pause` before it, or measure `omnia_provider_requests_total`")
         })
     }
+}
+
+/// Why the test conversations of these metrics cannot talk to `agent`.
+fn unknown_protocol(metrics: &[Metric], agent: &Object) -> Option<String> {
+    let why = |metric: &Metric| metric.query.conversation()?.protocol_of(agent).err();
+    metrics.iter().find_map(|metric| Some(format!("{}: {}", metric.name, why(metric)?)))
 }
 
 /// The first problem of the metrics of a background analysis.

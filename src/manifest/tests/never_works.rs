@@ -211,3 +211,25 @@ fn images_names_and_variables_that_no_node_resolves_are_warnings() {
         assert_finding(&[agent], start);
     }
 }
+
+#[test]
+fn conversations_with_an_agent_of_unknown_protocol_are_reported() {
+    let tests = json!([{"turns": [{"message": "hello", "assert": [{"type": "contains", "value": "hi"}]}]}]);
+    let mut agent = measured(json!([]));
+    agent["spec"]["facades"] = json!([{"type": "a2a"}]);
+    for (conversation, start) in [
+        (json!({"tests": tests}), "warning: m: test conversations need `protocol`"),
+        (json!({"tests": tests, "protocol": "a2a"}), ""),
+    ] {
+        assert_finding(&[agent.clone(), template(json!({"conversation": conversation}))], start);
+    }
+}
+
+#[test]
+fn an_analysis_without_pods_is_only_reported_if_its_template_is_known() {
+    let mut agent = measured(json!([]));
+    agent["spec"]["rollout"]["steps"] =
+        json!([{"setWeight": 0}, {"analysis": {"templateName": "errors"}}, {"setWeight": 100}]);
+    assert_finding(&[agent.clone(), query("x")], "warning: the candidate has no pods");
+    assert_finding(&[agent], "");
+}
