@@ -220,7 +220,7 @@ fn effect(planned: &PlannedVersion, built_from: Option<&TreePath>) -> String {
         built_from.map(|path| format!(" in each environment that is built from {path}, as `rollout.after` allows"));
     let place = place.unwrap_or_default();
     match &agents[..] {
-        [] => format!("{title} exists, and no agent uses it yet"),
+        [] => format!("{title} exists, and no agent names it yet"),
         [agent] => format!("{agent} starts to roll out {title}{place}"),
         _ => format!("{} start to roll out {title}{place}", agents.join(", ")),
     }

@@ -114,7 +114,7 @@ pub(crate) fn users(desired: &Desired, pack: &Object) -> Vec<Arc<Object>> {
 fn why_without_steps(spec: &AgentRuntime) -> Option<&'static str> {
     let PromptPackRef { version, .. } = &spec.prompt_pack_ref;
     if version.is_none() {
-        return Some("it follows a release channel, and gets new versions at once");
+        return Some("it follows a release channel, which selects its version");
     }
     let has_steps = spec.rollout.as_ref().is_some_and(|rollout| !rollout.steps.is_empty());
     (!has_steps).then_some("it has no `rollout.steps`")

@@ -433,7 +433,7 @@ fn only_agents_with_steps_get_the_candidate() {
     team.fails(&["prod", "--yes", "--version", "v1.0.0"], 2, "support-pack v1.0.0 already exists");
     let output = team.serin(&["pack", "publish", "prod", "--dry-run"]);
     for line in [
-        "note: channel gets no candidate: it follows a release channel, and gets new versions at once",
+        "note: channel gets no candidate: it follows a release channel, which selects its version",
         "note: plain gets no candidate: it has no `rollout.steps`",
         "quickstart/second, quickstart/support-agent start to roll out support-pack 1.1.0",
     ] {
