@@ -43,8 +43,8 @@ pub struct EvalArgs {
     #[arg(value_name = "TEMPLATE")]
     pub template: String,
 
-    /// The agent. With ws:// it is a WebSocket facade, with a path /functions/NAME a function, and
-    /// otherwise an OpenAI-compatible chat
+    /// The agent. With ws:// it is a WebSocket facade. Otherwise the template's protocol applies.
+    /// Without one, a path /functions/NAME is a function, and any other an OpenAI-compatible chat
     #[arg(long, value_name = "URL")]
     pub url: String,
 

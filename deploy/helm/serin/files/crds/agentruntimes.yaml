@@ -273,7 +273,7 @@ spec:
                             name: { type: string, minLength: 1, maxLength: 253, description: Name of the ToolRegistry. }
                             namespace: { type: string, description: "Must be the namespace of the agent, if set." }
                     steps:
-                      description: The steps of the rollout. The candidate is promoted after the last one.
+                      description: The steps of the rollout. The candidate is promoted after the last one. Serin accepts at most 250.
                       type: array
                       minItems: 1
                       maxItems: 1000

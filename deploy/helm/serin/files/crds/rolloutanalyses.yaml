@@ -210,7 +210,7 @@ spec:
                                 required: [name]
                                 properties:
                                   name: { type: string, minLength: 1, description: "The name of the Secret. {{args.<name>}} is replaced." }
-                              protocol: { type: string, enum: [websocket, rest, openai, a2a, http], description: "The default is the type of the agent's facade, and openai for a custom one." }
+                              protocol: { type: string, enum: [websocket, rest, openai, a2a, http], description: "The default is websocket or rest for a facade of that type, and openai for a custom one. Required for other agents." }
                               openai: # not in Omnia
                                 description: Settings of the protocol openai.
                                 type: object
