@@ -26,8 +26,9 @@ impl Running {
         let file = File::options().create(true).append(true).open(&log).expect("log file");
         let mut command = ending_with_the_tests(program);
         command.args(arguments);
-        // The control plane is written in Go. With more memory, it needs less CPU.
-        command.env("GOGC", "400");
+        // The control plane is written in Go. With more memory, it needs less CPU. Without the
+        // limit, the heap of the API server would be five times what 10 000 agents need.
+        command.env("GOGC", "400").env("GOMEMLIMIT", "10GiB");
         command.env("GIT_CONFIG_NOSYSTEM", "1").env("GIT_CONFIG_GLOBAL", "/dev/null");
         command.stdin(Stdio::null()).stdout(file.try_clone().expect("log file")).stderr(file);
         Self { child: spawn(command), log }
