@@ -143,7 +143,8 @@ fn request(write: &AuditEvent) -> hyper::Request<Vec<u8>> {
     let (method, content) = match write.verb() {
         "create" => ("POST", "application/json"),
         "delete" => ("DELETE", "application/json"),
-        _ if write.uri().contains("force=true") => ("PATCH", "application/apply-patch+yaml"),
+        // Only an apply has a whole object.
+        _ if body["kind"].is_string() => ("PATCH", "application/apply-patch+yaml"),
         _ => ("PATCH", "application/merge-patch+json"),
     };
     if write.verb() == "delete" {
