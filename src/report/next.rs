@@ -52,6 +52,7 @@ pub(super) fn next_event(
     };
     let allowed = progress_deadline(agent);
     let at_deadline = |deadline: Timestamp, unless: &str| {
+        let deadline = record.fails_at.map_or(deadline, |earlier| earlier.min(deadline));
         let mode = AgentRuntime::read(agent).ok().and_then(|spec| spec.rollout).map(|rollout| rollout.rollback.mode);
         let what = match mode {
             Some(RollbackMode::Automatic) => "rollback",

@@ -17,7 +17,7 @@ use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::git::Veto;
 use crate::rollout::input::measurement::{MeasurementRequest, UpcomingMeasurement};
 use crate::rollout::routing::istio::replaced_load_balancer;
-use crate::rollout::rules::pods::room;
+use crate::rollout::rules::pods::{broken, room};
 use crate::rollout::rules::steps::{self, CandidateFailure, StepOutcome};
 use crate::rollout::rules::waiting::{Wait, WaitReason};
 use crate::rollout::rules::{
@@ -115,7 +115,7 @@ fn remembered_pods(agent: &AgentContext<'_>, next: &Transition) -> PodRecord {
     let Some(rollout) = &next.state.active else { return at_rest };
     match rollout.phase {
         Phase::Stepping(_) | Phase::AwaitingPromotion { .. } if next.state.rollout() == agent.state.rollout() => {
-            next.pods.clone()
+            PodRecord { fails_at: broken::earliest_deadline(agent, &next.pods), ..next.pods.clone() }
         }
         // A rollout that starts again keeps its pods.
         Phase::Stepping(_) | Phase::AwaitingPromotion { .. } => {

@@ -29,6 +29,10 @@ pub(crate) struct PodRecord {
     /// Since when the progress deadline does not count, because the fault is not the candidate's.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) deadline_stopped: Stopped,
+    /// When the candidate fails before its progress deadline, if its pods stay broken. Only for
+    /// people.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) fails_at: Option<Timestamp>,
     /// Since when a rollback waits for pods of stable.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) rollback_waits_since: Option<Timestamp>,
