@@ -18,6 +18,7 @@ use crate::reconcile::{Controller, PassError, Task, get_if_served, list_if_reada
 use crate::rollout::input::world::{AnalysisInputs, ForPeople, Gates, References, RouterInputs, ServerLimits, World};
 use crate::rollout::routing::{ROUTERS, RouterKind, own_keys, router_of};
 use crate::rollout::rules::conversations::needed_inputs;
+use crate::rollout::rules::known_template::as_recorded;
 use crate::rollout::{AgentOrigin, RolloutState, needed_pack_contents};
 use crate::workload::{self, AgentSide, WorkloadSettings};
 
@@ -53,9 +54,11 @@ impl Controller {
             note_unapplied_reference(source, &mut world);
         }
         let is_loading = self.sources.iter().any(|source| !source.was_tried());
-        for template in world.analysis.templates.iter_mut().flat_map(BTreeMap::values_mut) {
-            *template = template.clone().and_then(|live| self.sources.current_views().source_views().trusted(live));
+        let mut templates = world.analysis.templates.take();
+        for template in templates.iter_mut().flat_map(BTreeMap::values_mut) {
+            *template = template.clone().and_then(|live| self.trusted_template(&world, &live));
         }
+        world.analysis.templates = templates;
         // Find the test inputs after the templates. The templates in git name these inputs, and the
         // live templates may lack that field.
         let inputs = needed_inputs(&world);
@@ -97,6 +100,14 @@ impl Controller {
                 failure: self.failures.of(&Task::Agent(agent.clone())),
             },
             ..world
+        })
+    }
+
+    /// A RolloutAnalysis as it is in git, or why that is not known.
+    fn trusted_template(&self, world: &World, live: &Arc<Object>) -> Result<Arc<Object>, String> {
+        self.sources.current_views().source_views().trusted(Arc::clone(live)).or_else(|why| {
+            let unloaded = self.sources.owner_of(live).filter(|owner| owner.loaded().is_none());
+            unloaded.and_then(|_| as_recorded(world, live)).map(Arc::new).ok_or(why)
         })
     }
 }

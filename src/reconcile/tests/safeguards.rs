@@ -141,3 +141,40 @@ fn the_traffic_returns_as_soon_as_a_server_answers_that_it_has_no_data() {
     test.metrics.lacks_data.store(true, Ordering::Relaxed);
     assert!(test.seconds_until(|test| test.delivered_weight() == 50) < 60);
 }
+
+/// Restarts Serin while git is unreachable. Then `edit` changes the metric of the live template.
+fn restart_without_git(steps: &str, rest: &str, edit: Value) -> AgentTest {
+    let mut test = rolling_out(steps, &safe(rest), None);
+    test.measure_if(|| true);
+    test.run_for(15);
+    test.restart();
+    let error = || RepositoryError::Unreachable { address: "a".into(), why: "b".into() };
+    test.repository.inject_faults(move |_| simulated::GitFault::FailBefore(error()));
+    let change = |template: &mut Object| json_patch::merge(&mut template.fields_mut()["spec"]["metrics"][0], &edit);
+    test.cluster.edit("kubectl", &ObjectKey::new(Kind::ROLLOUT_ANALYSIS, "prod", "errors"), change).unwrap();
+    let value = MeasuredValue { value: MetricValue::new(1.0).unwrap(), warnings: Vec::new() };
+    test.metrics.set_script(Box::new(move |_| Ok(value.clone())));
+    test.run_for(90);
+    test
+}
+
+#[test]
+fn a_candidate_that_fails_after_a_restart_without_git_loses_its_traffic() {
+    // What the API server adds.
+    let defaults = json!({"failureLimit": 0, "provider": {"web": {"method": "GET", "timeout": 30}}});
+    for (steps, rest) in [(MEASURED, ""), (PAUSED, IN_BACKGROUND)] {
+        for edit in [json!({}), defaults.clone()] {
+            let test = restart_without_git(steps, rest, edit);
+            assert_eq!((test.delivered_weight(), test.available("agent-canary")), (0, 0), "{}", test.message());
+        }
+    }
+}
+
+#[test]
+fn a_template_that_was_edited_in_the_cluster_is_not_measured_without_git() {
+    for (steps, rest) in [(MEASURED, ""), (PAUSED, IN_BACKGROUND)] {
+        let test = restart_without_git(steps, rest, json!({"successCondition": "result[0] == 1"}));
+        let problem = test.view().status.waits_for.and_then(|it| it.problem).unwrap_or_default();
+        assert!(problem.ends_with("source main is not loaded yet"), "{problem}");
+    }
+}

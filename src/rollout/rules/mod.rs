@@ -10,6 +10,7 @@
 //! | When is a step done? | `steps`, with one file for each kind |
 //! | When does an analysis pass? | `steps/analysis`, `background`, `measuring`, `judging`, `conversations` |
 //! | What if a metric has no value for a long time? | `unmeasured` |
+//! | Does an analysis go on after a restart without git? | `known_template` |
 //! | What if pods fail, do not start, or have no room? | `pods`, then `steps/pods` |
 //! | How is an edit of the spec rolled out and reverted? | `on_edit` |
 //! | Which change is committed? | `decision` |
@@ -27,6 +28,7 @@ pub(crate) mod decision;
 pub(crate) mod draining;
 pub(crate) mod isolation;
 mod judging;
+pub(crate) mod known_template;
 mod measuring;
 pub(crate) mod on_edit;
 pub(crate) mod pack_content;

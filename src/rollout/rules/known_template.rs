@@ -1,0 +1,52 @@
+//! Recognizes the template of a running analysis while git cannot be read, such as after a restart.
+//!
+//! Serin does not trust a live template, because an edit of it could let a candidate pass. But the
+//! state has a digest of the template in git. A live template with that digest is unchanged.
+
+use serde_json::{Value, json};
+
+use crate::api::{AgentRuntime, AnalysisStep};
+use crate::object::Object;
+use crate::rollout::input::world::World;
+use crate::rollout::state::Phase;
+use crate::rollout::state::measurements::TemplateVersion;
+
+/// The `live` template as it is in git, if the rollout has begun to measure with it.
+pub(crate) fn as_recorded(world: &World, live: &Object) -> Option<Object> {
+    let (state, rollout) = (world.recorded_state(), AgentRuntime::read(&world.agent).ok()?.rollout?);
+    let of_step = match &state.active.as_ref()?.phase {
+        Phase::Stepping(progress) => progress.analysis.as_ref().map(|analysis| &analysis.template),
+        Phase::AwaitingPromotion { .. } | Phase::Promoting | Phase::RollingBack { .. } => None,
+    };
+    let is_watched = |version: &TemplateVersion, analysis: &AnalysisStep| {
+        let version = version.clone().with(&analysis.arguments);
+        state.background.iter().flat_map(|background| &background.metrics).any(|it| it.template == version)
+    };
+    before_defaults(live).into_iter().find(|template| {
+        let version = TemplateVersion::of(template);
+        of_step == Some(&version) || rollout.background_analysis.iter().any(|it| is_watched(&version, it))
+    })
+}
+
+/// What the template may have been before the API server has added its defaults. A default that
+/// only some of its metrics spell out is not found.
+fn before_defaults(live: &Object) -> Vec<Object> {
+    let defaults = [
+        ("", "failureLimit", json!(0)),
+        ("/provider/web", "method", json!("GET")),
+        ("/provider/web", "timeout", json!(30)),
+    ];
+    let mut found = vec![live.clone()];
+    for (parent, field, default) in defaults {
+        for mut template in found.clone() {
+            let metrics = template.fields_mut().get_mut("spec").and_then(|spec| spec.get_mut("metrics"));
+            let metrics = metrics.and_then(Value::as_array_mut).into_iter().flatten();
+            for fields in metrics.filter_map(|metric| metric.pointer_mut(parent)?.as_object_mut()) {
+                fields.retain(|name, value| name != field || *value != default);
+            }
+            found.push(template);
+        }
+    }
+    found.dedup();
+    found
+}
