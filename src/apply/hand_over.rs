@@ -91,7 +91,7 @@ pub(crate) fn why_not_handed_over(
             return Some(why);
         }
         if live.at("/metadata/ownerReferences/0").is_some() || owner.is_some_and(|owner| owner != manifest.name()) {
-            return Some(format!("{key} belongs to another agent or controller"));
+            return Some(format!("{key} belongs to another agent or controller; first remove it from that owner"));
         }
         match (owner, tracked_by(live)) {
             (Some(_), _) => None,
