@@ -1,6 +1,8 @@
 //! Measures a daemon with idle agents on a real control plane: requests, memory and CPU time.
 //!
 //! The agents have no pods, so that a small machine holds many. Renewals of the Lease do not count.
+//! They are spread over namespaces, because the API server reads all RoleBindings of a namespace to
+//! authorize a request.
 //!
 //! `cargo bench --bench idle -- --agents=1000 --seconds=20`
 
@@ -17,25 +19,33 @@ use std::time::Duration;
 
 use agents::Agents;
 use common::{Goal, Process, Table, application, now, option, repeat};
+use support::rights;
 use support::site::Site;
 
 fn main() {
     let (agents, seconds) = (option("agents", 1000), option("seconds", 20));
-    repeat(async |table| measure(agents, seconds, table).await).print("none");
+    let namespaces = option("namespaces", agents.div_ceil(1000));
+    repeat(async |table| measure(agents, namespaces, seconds, table).await).print("none");
 }
 
-async fn measure(agents: u64, seconds: u64, table: &mut Table) {
+async fn measure(agents: u64, namespaces: u64, seconds: u64, table: &mut Table) {
     let site = Site::alone().await;
-    for i in 0..agents {
-        for (file, text) in application(&site.namespace, i, "as it was") {
+    let mut others = Vec::new();
+    for _ in 1..namespaces {
+        let namespace = site.plane.namespace().await;
+        rights::grant(site.plane, &namespace).await;
+        others.push(namespace);
+    }
+    for (i, namespace) in (0..agents).zip([&site.namespace].into_iter().chain(&others).cycle()) {
+        for (file, text) in application(namespace, i, "as it was") {
             site.clone.write(&file, &text);
         }
     }
     site.clone.commit("all of them");
     site.clone.push();
-    let watched = Agents::of(&site).await;
+    let watched = Agents::also_in(&site, &others).await;
     let started = now();
-    agents::start(&site).await;
+    agents::start_also_in(&site, &others).await;
     watched.until(agents, "all run", |agent| !agent["status"]["serviceEndpoint"].is_null()).await;
     drop(watched);
     let installed = started.elapsed();
@@ -46,7 +56,7 @@ async fn measure(agents: u64, seconds: u64, table: &mut Table) {
     // After a restart, the memory of the first install does not count.
     site.kill();
     let started = now();
-    agents::start(&site).await;
+    agents::start_also_in(&site, &others).await;
     let ready = started.elapsed();
     agents::until_synced(&site, agents).await;
     let looked_at = started.elapsed();

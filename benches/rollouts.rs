@@ -84,7 +84,7 @@ fn by_kind(requests: &[AuditEvent]) -> BTreeMap<String, usize> {
 /// Sends the writes again. Returns the time, and the number of refused writes.
 async fn floor(site: &Site, writes: &[AuditEvent]) -> (Duration, usize) {
     let client = site.plane.client(User::Serin).await;
-    let cluster = agents::watching(site, Kind::DEPLOYMENT).await;
+    let cluster = agents::watching(site, &[], Kind::DEPLOYMENT).await;
     let mut of_agents: BTreeMap<String, Vec<hyper::Request<Vec<u8>>>> = BTreeMap::new();
     for write in writes {
         let about = write.body().and_then(|body| body.pointer("/regarding/name")).and_then(Value::as_str);

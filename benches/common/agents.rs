@@ -23,7 +23,12 @@ pub(crate) struct Agents(ApiServer);
 impl Agents {
     /// Starts the watch.
     pub(crate) async fn of(site: &Site) -> Self {
-        Self(watching(site, Kind::AGENT_RUNTIME).await)
+        Self::also_in(site, &[]).await
+    }
+
+    /// Starts the watch, also of `others` than the namespace of the site.
+    pub(crate) async fn also_in(site: &Site, others: &[String]) -> Self {
+        Self(watching(site, others, Kind::AGENT_RUNTIME).await)
     }
 
     /// Waits until `holds` returns true for one agent. Reads no others, which would take time.
@@ -70,8 +75,15 @@ impl Agents {
 
 /// Starts the daemon. Unlike in tests, it logs and commits its status as by default.
 pub(crate) async fn start(site: &Site) {
-    let source = [format!("--repo={}", site.repo()), format!("--default-namespace={}", site.namespace)];
-    site.start_with_flags(&[&source[0], &source[1], "--log-level=info", "--status-interval=10s"]).await;
+    start_also_in(site, &[]).await;
+}
+
+/// Like [`start`], and lets it watch `others` than the namespace of the site too.
+pub(crate) async fn start_also_in(site: &Site, others: &[String]) {
+    let mut flags = vec![format!("--repo={}", site.repo()), format!("--default-namespace={}", site.namespace)];
+    flags.extend(others.iter().map(|namespace| format!("--watch-namespace={namespace}")));
+    let flags = flags.iter().map(String::as_str).chain(["--log-level=info", "--status-interval=10s"]);
+    site.start_with_flags(&Vec::from_iter(flags)).await;
 }
 
 /// The API server of a site.
@@ -86,10 +98,10 @@ pub(crate) async fn until_synced(site: &Site, count: u64) {
     patiently(count, "a mark is applied", || async { site.get("configmaps", &mark).await.is_some() }).await;
 }
 
-/// Watches a kind in the namespace of a site.
-pub(crate) async fn watching(site: &Site, kind: Kind) -> ApiServer {
+/// Watches a kind in the namespace of a site, and in `others`.
+pub(crate) async fn watching(site: &Site, others: &[String], kind: Kind) -> ApiServer {
     let connection = Connection::Kubeconfig { path: Some(site.plane.kubeconfig(User::Admin)), context: None };
-    let namespaces = Namespaces::Only(vec![site.namespace.clone()]);
+    let namespaces = Namespaces::Only([&site.namespace].into_iter().chain(others).cloned().collect());
     let settings = ApiServerOptions { namespaces, ..ApiServerOptions::watching(vec![WatchedKind::all(kind)]) };
     let cluster = ApiServer::connect(&connection, settings).await.expect("a kubeconfig");
     cluster.ready().await;
