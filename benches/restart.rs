@@ -41,6 +41,8 @@ async fn measure(agents: u64) -> Table {
     fleet.until_at_rest("2.0.0").await;
     fleet.push(&Manifest { replicas: PODS, ..Manifest::new(&["50", "forever"]) }.version("2.0.0").candidate("3.0.0"));
     fleet.until_second_step().await;
+    // The controllers of Kubernetes can be minutes behind. Their late changes would count as writes.
+    fleet.watched.until(agents, "stable has its share", |agent| agent["status"]["replicas"]["ready"] == PODS / 2).await;
 
     let (site, mut table) = (&fleet.site, Table::default());
     for _ in 0..runs() {
