@@ -64,10 +64,11 @@ pub(super) fn check(desired: &Desired, is_checked: impl Fn(&ObjectKey) -> bool) 
         };
         let steps = rollout.as_ref().map(|rollout| rollout.steps.as_slice()).unwrap_or_default();
         for (field, step) in rollout.iter().flat_map(Rollout::analyses) {
-            if let Some(message) = metrics_of(step).iter().find_map(|metric| other_agents::find(metric, key, &agents)) {
+            let metrics = metrics_of(step);
+            if let Some(message) = metrics.iter().find_map(|metric| other_agents::find(metric, key, &agents)) {
                 found.push(about_field(key, manifest, CheckRule::OtherAgent, &field, message).hint(SELECTOR_HINT));
             }
-            if let Some(why) = unknown_protocol(&metrics_of(step), &manifest.object()) {
+            if let Some(why) = unknown_protocol(&metrics, &manifest.object()) {
                 let hint = "the rollout would wait for it; set `protocol` in the template";
                 found.push(about_field(key, manifest, CheckRule::Suspicious, &field, why).hint(hint));
             }
