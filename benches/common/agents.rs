@@ -26,7 +26,7 @@ impl Agents {
         Self::also_in(site, &[]).await
     }
 
-    /// Starts the watch, also of `others` than the namespace of the site.
+    /// Starts a watch of the namespace of the site, and of the namespaces in `others`.
     pub(crate) async fn also_in(site: &Site, others: &[String]) -> Self {
         Self(watching(site, others, Kind::AGENT_RUNTIME).await)
     }
@@ -78,7 +78,7 @@ pub(crate) async fn start(site: &Site) {
     start_also_in(site, &[]).await;
 }
 
-/// Like [`start`], and lets it watch `others` than the namespace of the site too.
+/// Like [`start`], but the daemon also watches the namespaces in `others`.
 pub(crate) async fn start_also_in(site: &Site, others: &[String]) {
     let mut flags = vec![format!("--repo={}", site.repo()), format!("--default-namespace={}", site.namespace)];
     flags.extend(others.iter().map(|namespace| format!("--watch-namespace={namespace}")));

@@ -45,8 +45,8 @@ struct PartManifest {
 }
 
 impl Assembly {
-    /// Joins the agents that the objects `changed` since `before` can affect, and adds them to
-    /// `changed`.
+    /// Joins each agent with its objects again if the `changed` objects can affect it, and adds
+    /// these agents to `changed`. `before` is the previous commit.
     pub(super) fn update_workloads(&mut self, before: &Desired, changed: &mut BTreeSet<ObjectKey>) {
         let mut agents = self.affected_agents(before, changed);
         let parts =

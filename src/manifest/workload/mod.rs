@@ -77,7 +77,7 @@ pub(crate) fn find_parts<'a>(agent: &Object, beside: &[&'a Object]) -> Result<Ve
     Ok([deployment, service].into_iter().chain(autoscaler).chain(budgets).collect())
 }
 
-/// Whether two states of an object are the same to [`find_parts`].
+/// Whether an edit leaves the fields unchanged by which [`find_parts`] assigns objects to agents.
 pub(super) fn has_same_links(before: &Object, after: &Object) -> bool {
     let links = ["/spec/selector", "/spec/template/metadata/labels", "/spec/scaleTargetRef"];
     links.iter().all(|field| before.at(field) == after.at(field))

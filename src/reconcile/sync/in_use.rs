@@ -23,8 +23,11 @@ impl Controller {
         for key in changed.iter().filter(|key| is_of_pack(key)) {
             live.extend(self.get(key).await?);
         }
-        let users =
-            if deleted.is_empty() { self.users_of_packs(&live).await? } else { self.beside(source, &changed).await? };
+        let users = if deleted.is_empty() {
+            self.users_of_packs(&live).await?
+        } else {
+            self.possible_users(source, &changed).await?
+        };
         live.extend(users);
         refuse_pack_edits_with(plan, &live, &source.options.publish_command());
         Ok(())
@@ -52,7 +55,7 @@ impl Controller {
     }
 
     /// All objects that can refer to the `changed` ones.
-    async fn beside(&self, source: &Source, changed: &[ObjectKey]) -> Result<Vec<Arc<Object>>, ClusterError> {
+    async fn possible_users(&self, source: &Source, changed: &[ObjectKey]) -> Result<Vec<Arc<Object>>, ClusterError> {
         let mut namespaces: BTreeSet<String> = changed.iter().map(|key| key.namespace.clone()).collect();
         let mut kinds = vec![Kind::PROMPT_PACK, Kind::AGENT_RUNTIME];
         if !changed.iter().all(is_of_pack) {

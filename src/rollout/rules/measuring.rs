@@ -67,7 +67,7 @@ pub(super) struct NextMeasurement<'a> {
     pub(super) delay: SignedDuration,
     /// How long to wait after an error.
     pub(super) retry: SignedDuration,
-    /// Whether no measurement follows those of a record.
+    /// Whether a record has all measurements of its metric.
     pub(super) is_complete: fn(&Metric, &MetricRecord) -> bool,
 }
 

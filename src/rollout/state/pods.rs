@@ -29,8 +29,8 @@ pub(crate) struct PodRecord {
     /// Since when the progress deadline does not count, because the fault is not the candidate's.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) deadline_stopped: Stopped,
-    /// When the candidate fails before its progress deadline, if its pods stay broken. Only for
-    /// people.
+    /// When the candidate fails before its progress deadline, if its pods stay broken. It is only
+    /// shown, and no decision reads it.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) fails_at: Option<Timestamp>,
     /// Since when a rollback waits for pods of stable.

@@ -26,8 +26,8 @@ impl Running {
         let file = File::options().create(true).append(true).open(&log).expect("log file");
         let mut command = ending_with_the_tests(program);
         command.args(arguments);
-        // The control plane is written in Go. With more memory, it needs less CPU. Without the
-        // limit, the heap of the API server would be five times what 10 000 agents need.
+        // The control plane is written in Go. With more memory, it needs less CPU. The limit keeps
+        // the API server within the memory of the machine in large benchmarks.
         command.env("GOGC", "400").env("GOMEMLIMIT", "10GiB");
         command.env("GIT_CONFIG_NOSYSTEM", "1").env("GIT_CONFIG_GLOBAL", "/dev/null");
         command.stdin(Stdio::null()).stdout(file.try_clone().expect("log file")).stderr(file);

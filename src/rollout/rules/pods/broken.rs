@@ -18,7 +18,7 @@ pub(crate) fn deadline(agent: &AgentContext<'_>, record: &PodRecord) -> Option<T
     broken_since(agent, record.repeated_failures().filter(|it| counts(it))).map(|since| after(since, allowed))
 }
 
-/// Like [`deadline`], if pods that have recovered fail again.
+/// Like [`deadline`], but assumes that pods that have recovered will fail again.
 pub(crate) fn earliest_deadline(agent: &AgentContext<'_>, record: &PodRecord) -> Option<Timestamp> {
     Some(after(broken_since(agent, record.repeated_failures())?, agent.safeguards.failure_deadline?))
 }
