@@ -210,6 +210,14 @@ pub enum ClusterError {
     },
 }
 
+/// An empty answer instead of the error that the CRD is not installed.
+pub(crate) fn if_served<T: Default>(answer: Result<T, ClusterError>) -> Result<T, ClusterError> {
+    match answer {
+        Err(ClusterError::NotServed { .. }) => Ok(T::default()),
+        answer => answer,
+    }
+}
+
 /// The scope of a request, in the words of RBAC.
 fn scope(namespace: &str) -> String {
     if namespace.is_empty() { "at the cluster scope".to_owned() } else { format!("in namespace {namespace:?}") }

@@ -57,7 +57,7 @@ use telling::Telling;
 use crate::api::duration::after;
 use crate::chain::Chain;
 use crate::clock::Clock;
-use crate::cluster::{Cluster, ClusterError, ClusterReader};
+use crate::cluster::{Cluster, ClusterError, ClusterReader, if_served};
 use crate::git::RepositoryError;
 use crate::git_host::{HostError, HostFault};
 use crate::ids::{AgentKey, BranchName, ClusterName, SourceName};
@@ -439,10 +439,7 @@ impl Controller {
 
     /// The keys of all live objects of a kind. Empty if its CRD is not installed.
     async fn keys(&self, kind: &Kind) -> Result<Vec<ObjectKey>, PassError> {
-        match self.cluster.keys(kind, None).await {
-            Err(ClusterError::NotServed { .. }) => Ok(Vec::new()),
-            other => Ok(other?),
-        }
+        Ok(if_served(self.cluster.keys(kind, None).await)?)
     }
 
     fn later(&self, task: Task, wait: SignedDuration) -> (Task, Timestamp) {
@@ -466,8 +463,5 @@ async fn list_if_readable(
 
 /// A live object. `None` also if its CRD is not installed.
 async fn get_if_served(cluster: &dyn ClusterReader, key: &ObjectKey) -> Result<Option<Arc<Object>>, ClusterError> {
-    match cluster.get(key).await {
-        Err(ClusterError::NotServed { .. }) => Ok(None),
-        other => other,
-    }
+    if_served(cluster.get(key).await)
 }

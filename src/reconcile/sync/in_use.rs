@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use crate::api::prompt_pack::{PACK_CONTENT, PACK_NAME, PACKS_OF_AGENT};
 use crate::apply::{ObjectsInUse, SyncPlan, refuse_pack_edits_with};
-use crate::cluster::ClusterError;
+use crate::cluster::{ClusterError, if_served};
 use crate::object::{Expect, Kind, Object, ObjectKey};
 use crate::reconcile::source::Source;
 use crate::reconcile::{Controller, PassError};
@@ -78,12 +78,4 @@ impl Controller {
 
 fn is_of_pack(key: &ObjectKey) -> bool {
     [Kind::CONFIG_MAP, Kind::PROMPT_PACK].contains(&key.kind)
-}
-
-/// An empty list if the CRD is not installed.
-fn if_served(listed: Result<Vec<Arc<Object>>, ClusterError>) -> Result<Vec<Arc<Object>>, ClusterError> {
-    match listed {
-        Err(ClusterError::NotServed { .. }) => Ok(Vec::new()),
-        listed => listed,
-    }
 }
