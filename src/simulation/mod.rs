@@ -92,10 +92,29 @@ impl Simulation {
     /// Like [`Self::new`], with all settings of the sources.
     pub(crate) fn with_configs(start: Timestamp, sources: Vec<SourceConfig>) -> Self {
         let clock = Arc::new(SimulatedClock::starting_at(start));
-        let cluster = Arc::new(SimulatedCluster::new(Arc::clone(&clock) as Arc<dyn Clock>));
-        let branch = BranchName::new(CONFIG_BRANCH);
-        let repository = SimulatedRepository::new("git", Revision::Branch(branch.clone()));
-        let metrics = Arc::new(SimulatedMetrics::new());
+        let cluster = SimulatedCluster::new(Arc::clone(&clock) as Arc<dyn Clock>);
+        let repository = SimulatedRepository::new("git", Revision::Branch(BranchName::new(CONFIG_BRANCH)));
+        Self::of_parts(clock, cluster, repository, sources)
+    }
+
+    /// A simulation in which Serin has just started on copies of the cluster and the repository.
+    /// Scripts, faults and the git host are not copied.
+    pub(crate) fn fork(&self) -> Self {
+        let clock = Arc::new(SimulatedClock::starting_at(self.clock.now()));
+        let cluster = self.cluster.fork(Arc::clone(&clock) as Arc<dyn Clock>);
+        let mut fork = Self::of_parts(clock, cluster, self.repository.fork(), self.sources.clone());
+        fork.resync_interval = self.resync_interval;
+        fork.resync();
+        fork
+    }
+
+    fn of_parts(
+        clock: Arc<SimulatedClock>,
+        cluster: SimulatedCluster,
+        repository: SimulatedRepository,
+        sources: Vec<SourceConfig>,
+    ) -> Self {
+        let (cluster, metrics) = (Arc::new(cluster), Arc::new(SimulatedMetrics::new()));
         let controller = controller(&clock, &cluster, &metrics, &repository, &sources, None);
         Self {
             measured: controller.measured_agents(),
@@ -104,12 +123,12 @@ impl Simulation {
             changes: cluster.changes(),
             failures: BTreeMap::new(),
             resync_interval: RESYNC,
-            next_resync: start + RESYNC,
+            next_resync: clock.now() + RESYNC,
             clock,
             cluster,
             repository,
             metrics,
-            branch,
+            branch: BranchName::new(CONFIG_BRANCH),
             sources,
             host: None,
         }

@@ -28,7 +28,7 @@ use crate::cli::exit::{ExitStatus, Failure};
 use crate::cli::output::{print_note, print_result, to_json, to_yaml};
 use crate::cli::preview::input::PreviewInput;
 use crate::cli::preview::report::{AgentPreview, ChangedObject, PreviewReport};
-use crate::cli::preview::simulate::{Moment, PlannedPush, PodSpeed, PreviewEvent, SimulatedOutcome};
+use crate::cli::preview::simulate::{Moment, PlannedPush, PreviewEvent, SimulatedOutcome};
 use crate::encoding::text_of;
 use crate::ids::AgentKey;
 use crate::manifest::Diagnostic;
@@ -187,7 +187,7 @@ fn preview_agent(input: &PreviewInput, agent: &AgentKey) -> AgentPreview {
 
 fn simulate_agent(push: &PlannedPush<'_>) -> AgentPreview {
     let agent = push.agent.clone();
-    let SimulatedOutcome { moments, message, problem } = push.simulate(PodSpeed::Fast);
+    let (SimulatedOutcome { moments, message, problem }, with_slow_pods) = push.simulate();
     if moments.is_empty() {
         return AgentPreview::without_timeline(agent, "the agent is deleted, with its pods".to_owned());
     }
@@ -198,11 +198,10 @@ fn simulate_agent(push: &PlannedPush<'_>) -> AgentPreview {
         let problem = problem.map(|problem| format!(", and the agent has a problem: {problem}")).unwrap_or_default();
         return AgentPreview::without_timeline(agent, format!("no rollout starts{problem}"));
     }
-    let slow = push.simulate(PodSpeed::Slow);
     let end = |moments: &[Moment]| moments.last().map_or(0, |moment| moment.seconds);
     AgentPreview {
         earliest_end: end(&moments),
-        latest_end: end(&slow.moments),
+        latest_end: end(&with_slow_pods().moments),
         timeline: moments,
         message,
         agent,

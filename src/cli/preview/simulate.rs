@@ -120,11 +120,12 @@ pub(super) struct SimulatedOutcome {
 }
 
 impl PlannedPush<'_> {
-    /// Simulates the push, with measurements that pass.
-    pub(super) fn simulate(&self, speed: PodSpeed) -> SimulatedOutcome {
-        let mut run = self.start(speed);
-        self.push_to(&mut run.simulation);
-        run.follow(None)
+    /// Simulates the push with fast pods. The returned function simulates it with slow pods.
+    pub(super) fn simulate(&self) -> (SimulatedOutcome, impl FnOnce() -> SimulatedOutcome) {
+        let run = self.start(PodSpeed::Fast);
+        // If the push finds a rollout in progress, the speed of the earlier pods matters too.
+        let at_rest = active_rollout(&run.simulation, self.agent).is_none().then(|| run.fork(PodSpeed::Slow));
+        (run.follow_push(), move || at_rest.unwrap_or_else(|| self.start(PodSpeed::Slow)).follow_push())
     }
 
     /// Simulates the push and then the events of a scenario. Returns the timeline.
@@ -133,7 +134,7 @@ impl PlannedPush<'_> {
     }
 
     /// Simulates what has happened before the push.
-    fn start(&self, speed: PodSpeed) -> Run<'_> {
+    pub(super) fn start(&self, speed: PodSpeed) -> Run<'_> {
         let mut run = Run::new(self, speed);
         run.follow(self.step_in_progress());
         if let Some(left) = self.pause_left {
@@ -204,6 +205,13 @@ impl PlannedPush<'_> {
         Some(self.options.rules.translate_with(&self.options.added, agent))
     }
 
+    fn set_scripts(&self, simulation: &Simulation, speed: PodSpeed) {
+        let pod_start = self.pod_start(speed);
+        simulation.cluster.set_pod_script(Box::new(move |_, _| PodBehaviour::ReadyAfter(pod_start)));
+        let cluster = Arc::clone(&simulation.cluster);
+        simulation.metrics.set_script(Box::new(move |request| passing_value(&cluster, request)));
+    }
+
     /// How long each pod takes to become available.
     fn pod_start(&self, speed: PodSpeed) -> SignedDuration {
         match (speed, self.manifest()) {
@@ -229,7 +237,8 @@ fn end_of_pause(view: AgentView) -> Option<Timestamp> {
     view.pause_ends_at.filter(|_| view.status.rollout.is_some_and(|rollout| rollout.is_paused))
 }
 
-struct Run<'a> {
+/// One simulation of a push, with measurements that pass.
+pub(super) struct Run<'a> {
     push: &'a PlannedPush<'a>,
     simulation: Simulation,
     /// The longest time in which nothing changes during a rollout.
@@ -261,10 +270,7 @@ impl<'a> Run<'a> {
             simulation.set_mesh(&push.agent.namespace, true);
         }
         simulation.resync_interval = NEVER.unsigned_abs();
-        let pod_start = push.pod_start(speed);
-        simulation.cluster.set_pod_script(Box::new(move |_, _| PodBehaviour::ReadyAfter(pod_start)));
-        let cluster = Arc::clone(&simulation.cluster);
-        simulation.metrics.set_script(Box::new(move |request| passing_value(&cluster, request)));
+        push.set_scripts(&simulation, speed);
         if let (Some(branch), Some(status)) = (status_branch, push.status) {
             // A new cluster takes over what the status branch has, such as rejected candidates.
             let mut status = status.clone();
@@ -291,6 +297,19 @@ impl<'a> Run<'a> {
         }
         simulation.push("before", files);
         Self { push, simulation, longest_wait: push.longest_wait() }
+    }
+
+    /// A copy in which new pods have another speed.
+    fn fork(&self, speed: PodSpeed) -> Self {
+        let simulation = self.simulation.fork();
+        self.push.set_scripts(&simulation, speed);
+        Self { simulation, ..*self }
+    }
+
+    /// Pushes, and runs until nothing changes any more.
+    pub(super) fn follow_push(mut self) -> SimulatedOutcome {
+        self.push.push_to(&mut self.simulation);
+        self.follow(None)
     }
 
     fn view(&self) -> Option<AgentView> {

@@ -1,6 +1,7 @@
 use jiff::{SignedDuration, Timestamp};
 
 use super::metric::PreviewedMetric;
+use super::simulate::PodSpeed;
 use super::*;
 use crate::ids::TreePath;
 use crate::report::status::AgentStatus;
@@ -67,7 +68,10 @@ fn simulate_from(
     let at = Timestamp::UNIX_EPOCH;
     let push =
         PlannedPush { agent: &agent, options: &options, before, after, status, proven_content: &[], pause_left, at };
-    let lines = push.simulate(PodSpeed::Fast).moments.into_iter().map(|moment| match moment.event {
+    let (fast, with_slow_pods) = push.simulate();
+    let from_empty_cluster = push.start(PodSpeed::Slow).follow_push();
+    assert_eq!(with_slow_pods(), from_empty_cluster, "a shared install must not change the outcome");
+    let lines = fast.moments.into_iter().map(|moment| match moment.event {
         PreviewEvent::Rollout(row) => format!("{}s {}", moment.seconds, row.render(Paint::Plain, 0)),
         PreviewEvent::Commit { subject, .. } => format!("{}s {subject}", moment.seconds),
         PreviewEvent::Measurements(PreviewedMetric { metric, count, interval, condition, .. }) => {

@@ -25,6 +25,7 @@ const MANAGER: &str = "kube-controller-manager";
 const HISTORY: usize = 10;
 
 /// The state of the controller for one Deployment.
+#[derive(Clone)]
 pub(super) struct DeploymentState {
     uid: String,
     sets: Vec<ReplicaSet>,
@@ -39,6 +40,7 @@ pub(super) struct DeploymentState {
     next_event_at: Option<Timestamp>,
 }
 
+#[derive(Clone)]
 struct ReplicaSet {
     revision: u64,
     template: Value,

@@ -6,7 +6,7 @@ use std::mem;
 use crate::object::{Object, ObjectKey};
 
 /// Who owns which objects.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct Ownership {
     /// How many objects have each uid. During a restore, two can have the same.
     live: BTreeMap<String, usize>,

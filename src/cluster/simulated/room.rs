@@ -23,6 +23,7 @@ const FAST_RETRIES: u32 = 10;
 const RETRIES_FOR_A_POD: u32 = 4;
 
 /// A deleted pod that still takes room.
+#[derive(Clone)]
 pub(super) struct TerminatingPod {
     pub(super) object: Arc<Object>,
     pub(super) end: Timestamp,

@@ -117,6 +117,23 @@ impl ClusterState {
         }
     }
 
+    /// The same objects and pods, with another script. The copy has no faults, readers or logs.
+    pub(super) fn fork(&self, pod_script: PodScript) -> Self {
+        Self {
+            objects: self.objects.clone(),
+            workloads: self.workloads.clone(),
+            terminating: self.terminating.clone(),
+            dirty: self.dirty.clone(),
+            due: self.due.clone(),
+            ownership: self.ownership.clone(),
+            unrouted: self.unrouted.clone(),
+            revision: self.revision,
+            uids: self.uids,
+            visible_revision: self.revision,
+            ..Self::new(pod_script)
+        }
+    }
+
     pub(super) fn lose_everything(&mut self) {
         self.catch_up();
         self.objects.clear();

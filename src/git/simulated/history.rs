@@ -39,7 +39,7 @@ pub(super) struct Commit {
     pub(super) tree: OrdMap<TreePath, BlobId>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct History {
     blobs: BTreeMap<BlobId, Arc<[u8]>>,
     commits: BTreeMap<CommitSha, Arc<Commit>>,

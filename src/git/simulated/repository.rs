@@ -72,6 +72,13 @@ impl SimulatedRepository {
         Self { remote: self.remote.clone(), local: Arc::new(LocalState::new(revision)) }
     }
 
+    /// A new remote that has a copy of the history of this one, and a mirror of it.
+    pub(crate) fn fork(&self) -> Self {
+        let fork = Self::new(&*self.remote.address, self.local.revision.clone());
+        fork.remote.state().history = self.remote.state().history.clone();
+        fork
+    }
+
     /// The mirror of another source in the same process. It has its own commits, and the same
     /// faults.
     pub(crate) fn of_other_source(&self) -> Self {
