@@ -71,7 +71,8 @@ pub(crate) fn find_parts<'a>(agent: &Object, beside: &[&'a Object]) -> Result<Ve
     let protects = |it: &&Object| {
         let labels = &it.spec()["selector"]["matchLabels"];
         it.is_of(&Kind::POD_DISRUPTION_BUDGET)
-            && deployments.clone().all(|of| selects(labels, of) == (of.name() == name))
+            && selects(labels, deployment)
+            && !deployments.clone().any(|other| other.name() != name && selects(labels, other))
     };
     let budgets = beside.iter().copied().filter(protects);
     Ok([deployment, service].into_iter().chain(autoscaler).chain(budgets).collect())
