@@ -8,7 +8,7 @@ use serde_json::json;
 use super::fetch_request::last_request;
 use super::identity::HolderIdentity;
 use super::lease::{
-    ACQUIRE_TIMEOUT, LeaseAction, LeaseRecord, LeaseTime, ObservedLease, RETRY_INTERVAL, next_action,
+    ACQUIRE_TIMEOUT, LeaseAction, LeaseRecord, LeaseTime, ObservedLease, RENEW_DEADLINE, RETRY_INTERVAL, next_action,
     until_next_renewal,
 };
 use super::{Leading, LeaseClock, Term};
@@ -102,6 +102,9 @@ impl Elector {
         loop {
             tokio::time::sleep(std::mem::take(&mut self.next_attempt_in)).await;
             let limit = self.time_left().unwrap_or(ACQUIRE_TIMEOUT);
+            if limit.is_zero() {
+                return self.expired();
+            }
             let change = match within(limit, self.attempt()).await {
                 Ok(Attempt::Held(sent)) => self.held(sent),
                 Ok(Attempt::HeldByOther(holder, wait)) => self.held_by_other(&holder, wait),
@@ -110,7 +113,10 @@ impl Elector {
                     self.next_attempt_in = CONFLICT_RETRY;
                     None
                 }
-                Err(error) => self.failed(&error),
+                Err(error) => {
+                    self.failed(&error);
+                    None
+                }
             };
             if let Some(change) = change {
                 return change;
@@ -229,23 +235,35 @@ impl Elector {
         change
     }
 
-    fn failed(&mut self, error: &ClusterError) -> Option<LeadershipChange> {
-        let left = self.time_left();
+    fn failed(&mut self, error: &ClusterError) {
         self.live = None;
-        self.next_attempt_in = match (left, error) {
+        self.next_attempt_in = match (self.time_left(), error) {
             (Some(left), _) => left.min(RETRY_INTERVAL),
             (None, ClusterError::TooManyRequests { retry_after: Some(asked) }) => (*asked).max(RETRY_INTERVAL),
             (None, _) => RETRY_INTERVAL,
         };
         let error = Chain(error).to_string();
-        let change = if left.is_some_and(|left| left.is_zero()) { self.lose(&error) } else { None };
         if self.reported != error {
             error.clone_into(&mut self.reported);
-            let state = if self.term.is_some() { "leading" } else { "standby" };
-            self.check.ready(format!("{state}, but {} cannot be read or written: {error}", self.lease));
+            self.report_error(if self.term.is_some() { "leading" } else { "standby" });
             event::lease::unavailable(&self.lease, &error);
         }
-        change
+    }
+
+    fn report_error(&self, state: &str) {
+        self.check.ready(format!("{state}, but {} cannot be read or written: {}", self.lease, self.reported));
+    }
+
+    /// Ends a term without a renewal in time: the requests have failed, or this process was suspended.
+    fn expired(&mut self) -> LeadershipChange {
+        let why = format!("{} was not renewed within {RENEW_DEADLINE:?}", self.lease);
+        if self.reported.is_empty() {
+            self.check.ready(format!("standby, {why}"));
+        } else {
+            self.report_error("standby");
+        }
+        self.lose(&why);
+        LeadershipChange::Lost
     }
 
     /// How long this process may try to renew the Lease. `None`: it does not lead.

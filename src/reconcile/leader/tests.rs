@@ -8,7 +8,7 @@ use tokio::time::timeout;
 
 use super::lease::LeaseRecord;
 use super::*;
-use crate::clock::SystemClock;
+use crate::clock::{SimulatedClock, SystemClock};
 use crate::cluster::ClusterError;
 use crate::cluster::simulated::{ClusterFault, SimulatedCluster, Verb};
 use crate::object::{Kind, Object, ObjectKey};
@@ -34,11 +34,14 @@ impl TestLease {
     }
 
     fn runner(&self) -> Runner {
+        self.runner_with(Arc::new(SystemClock))
+    }
+
+    fn runner_with(&self, clock: Arc<dyn Clock>) -> Runner {
         let me = HolderIdentity::stored_in(std::path::Path::new("/proc/not writable"));
         let (health, metrics, name) = (Health::new(), Metrics::new(), me.name().to_owned());
         let check = health.check("lease", "the first look");
         let cluster = Arc::clone(&self.cluster) as Arc<dyn Cluster>;
-        let clock: Arc<dyn Clock> = Arc::new(SystemClock);
         let elector = Elector::new(cluster, self.key.clone(), me, clock, metrics.clone(), check);
         Runner { elector, name, health, metrics }
     }
@@ -135,6 +138,18 @@ async fn a_holder_that_was_replaced_stops_leading_at_its_next_renewal() {
     assert_eq!(lease.record().holder, "another");
     runner.elector.release().await;
     assert_eq!(lease.record().holder, "another", "only the holder releases the Lease");
+}
+
+#[tokio::test]
+async fn a_holder_that_was_suspended_does_not_blame_the_api_server() {
+    let (lease, clock) = (TestLease::new(), Arc::new(SimulatedClock::starting_at(SystemClock.now())));
+    let mut runner = lease.runner_with(clock.clone());
+    runner.until_elected().await;
+    clock.advance(jiff::SignedDuration::from_mins(1));
+    assert!(matches!(timeout(Duration::from_secs(30), runner.elector.next_change()).await, Ok(LeadershipChange::Lost)));
+    let report = runner.health.report().to_string();
+    assert!(report.contains("standby, Lease serin/serin was not renewed within 7s"), "{report}");
+    runner.until_elected().await.check().unwrap();
 }
 
 #[tokio::test]
