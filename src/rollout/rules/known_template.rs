@@ -31,13 +31,8 @@ pub(crate) fn as_recorded(world: &World, live: &Object) -> Option<Object> {
 /// What the template may have been before the API server has added its defaults. A default that
 /// only some of its metrics spell out is not found.
 fn before_defaults(live: &Object) -> Vec<Object> {
-    let defaults = [
-        ("", "failureLimit", json!(0)),
-        ("/provider/web", "method", json!("GET")),
-        ("/provider/web", "timeout", json!(30)),
-    ];
     let mut found = vec![live.clone()];
-    for (parent, field, default) in defaults {
+    for (parent, field, default) in defaults_of_metric() {
         for mut template in found.clone() {
             let metrics = template.fields_mut().get_mut("spec").and_then(|spec| spec.get_mut("metrics"));
             let metrics = metrics.and_then(Value::as_array_mut).into_iter().flatten();
@@ -49,4 +44,34 @@ fn before_defaults(live: &Object) -> Vec<Object> {
     }
     found.dedup();
     found
+}
+
+/// The defaults in the CRD: the parent of the field within a metric, the field, and the value.
+fn defaults_of_metric() -> [(&'static str, &'static str, Value); 3] {
+    [("", "failureLimit", json!(0)), ("/provider/web", "method", json!("GET")), ("/provider/web", "timeout", json!(30))]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::api::crds;
+    use crate::object::Kind;
+
+    fn defaults_in(schema: &Value, path: &str) -> Vec<(String, Value)> {
+        let fields = schema["properties"].as_object().into_iter().flatten();
+        let mut found: Vec<_> =
+            fields.flat_map(|(name, field)| defaults_in(field, &format!("{path}/{name}"))).collect();
+        found.extend(schema.get("items").into_iter().flat_map(|item| defaults_in(item, path)));
+        found.extend(schema.get("default").map(|value| (path.to_owned(), value.clone())));
+        found
+    }
+
+    #[test]
+    fn the_defaults_are_those_of_the_crd() {
+        let mut schemas = crds::all().into_iter().flat_map(|(_, crd)| crds::schemas::<Value>(crd).unwrap());
+        let (_, schema) = schemas.find(|(kind, _)| *kind == Kind::ROLLOUT_ANALYSIS).unwrap();
+        let known =
+            defaults_of_metric().map(|(parent, field, value)| (format!("/spec/metrics{parent}/{field}"), value));
+        assert_eq!(defaults_in(&schema, ""), known);
+    }
 }
