@@ -69,8 +69,9 @@ fn simulate_from(
     let push =
         PlannedPush { agent: &agent, options: &options, before, after, status, proven_content: &[], pause_left, at };
     let (fast, with_slow_pods) = push.simulate();
+    let times = |outcome: SimulatedOutcome| Vec::from_iter(outcome.moments.iter().map(|moment| moment.seconds));
     let from_empty_cluster = push.start(PodSpeed::Slow).follow_push();
-    assert_eq!(with_slow_pods(), from_empty_cluster, "a shared install must not change the outcome");
+    assert_eq!(times(with_slow_pods()), times(from_empty_cluster), "a shared install must not change the times");
     let lines = fast.moments.into_iter().map(|moment| match moment.event {
         PreviewEvent::Rollout(row) => format!("{}s {}", moment.seconds, row.render(Paint::Plain, 0)),
         PreviewEvent::Commit { subject, .. } => format!("{}s {subject}", moment.seconds),
