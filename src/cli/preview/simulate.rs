@@ -134,8 +134,8 @@ impl PlannedPush<'_> {
     }
 
     /// Simulates what has happened before the push.
-    pub(super) fn start(&self, speed: PodSpeed) -> Run<'_> {
-        let mut run = Run::new(self, speed);
+    pub(super) fn start(&self, speed: PodSpeed) -> PreviewRun<'_> {
+        let mut run = PreviewRun::new(self, speed);
         run.follow(self.step_in_progress());
         if let Some(left) = self.pause_left {
             run.shorten_pause(left);
@@ -238,7 +238,7 @@ fn end_of_pause(view: AgentView) -> Option<Timestamp> {
 }
 
 /// One simulation of a push, with measurements that pass.
-pub(super) struct Run<'a> {
+pub(super) struct PreviewRun<'a> {
     push: &'a PlannedPush<'a>,
     simulation: Simulation,
     /// The longest time in which nothing changes during a rollout.
@@ -250,7 +250,7 @@ fn active_rollout(simulation: &Simulation, agent: &AgentKey) -> Option<ActiveRol
     RolloutState::read(&*simulation.cluster.live(&ObjectKey::agent(agent))?, recorded.as_deref()).active
 }
 
-impl<'a> Run<'a> {
+impl<'a> PreviewRun<'a> {
     fn new(push: &'a PlannedPush<'a>, speed: PodSpeed) -> Self {
         let simulated = source("main", push.options.root.as_str());
         let options = SourceOptions {
