@@ -254,7 +254,7 @@ impl Elector {
         self.check.ready(format!("{state}, but {} cannot be read or written: {}", self.lease, self.reported));
     }
 
-    /// Ends a term without a renewal in time: the requests have failed, or this process was suspended.
+    /// Ends a term that was not renewed in time, after failed requests or a suspension.
     fn expired(&mut self) -> LeadershipChange {
         let why = format!("{} was not renewed within {RENEW_DEADLINE:?}", self.lease);
         if self.reported.is_empty() {
