@@ -1,7 +1,7 @@
 //! `serin promote`, `abort`, `resume` and `retry` with real git, without a cluster.
 
 use std::fs;
-use std::os::unix::fs::{PermissionsExt as _, symlink};
+use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -107,10 +107,7 @@ impl Team {
 
     /// Installs a hook in the clone or on the server.
     fn install_hook(directory: &Path, name: &str, script: &str) {
-        let hook = directory.join("hooks").join(name);
-        fs::create_dir_all(hook.parent().unwrap()).unwrap();
-        fs::write(&hook, format!("#!/bin/sh\n{script}\n")).unwrap();
-        fs::set_permissions(&hook, fs::Permissions::from_mode(0o755)).unwrap();
+        process::write_script(&directory.join("hooks").join(name), &format!("#!/bin/sh\n{script}\n"));
     }
 
     /// A colleague pushes during the next push from the clone.

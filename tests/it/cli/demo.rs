@@ -1,12 +1,12 @@
 //! `serin demo`.
 
 use std::fs::{self, File};
-use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
 use crate::support::eventually;
 use crate::support::git_clone::hermetic_git;
+use crate::support::process::write_script;
 
 /// `serin demo` in a directory. Of the environment, only `PATH` is passed on.
 fn demo(directory: &Path, args: &[&str]) -> Command {
@@ -168,14 +168,12 @@ fn a_failed_push_ends_the_demo_with_the_message_of_git() {
     let dir = tempfile::tempdir().expect("a directory");
     // A git whose second push fails.
     let fake = dir.path().join("bin/git");
-    fs::create_dir(dir.path().join("bin")).expect("a directory");
     let script = "#!/bin/sh\n\
                   case \" $* \" in *\" push \"*)\n\
                   [ -e \"$0.pushed\" ] && { echo 'fatal: the disk is full' >&2; exit 128; }\n\
                   : >\"$0.pushed\";; esac\n\
                   PATH=${PATH#*:} exec git \"$@\"\n";
-    fs::write(&fake, script).expect("a file");
-    fs::set_permissions(&fake, fs::Permissions::from_mode(0o755)).expect("a file of ours");
+    write_script(&fake, script);
     let path = std::env::var("PATH").expect("a path");
     let ended = run(demo(dir.path(), &[]).env("PATH", format!("{}/bin:{path}", dir.path().display())));
     assert_eq!(ended.code, Some(70), "{}", ended.stdout);

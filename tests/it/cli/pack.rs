@@ -1,7 +1,7 @@
 //! `serin pack publish` and the check of published versions with real git, without a cluster.
 
 use std::fs;
-use std::os::unix::fs::{PermissionsExt as _, symlink};
+use std::os::unix::fs::symlink;
 use std::path::PathBuf;
 use std::process::Command;
 
@@ -325,9 +325,7 @@ fn a_refused_push_restores_what_was_edited_and_staged() {
     team.clone.git(&["add", PACK]);
     team.clone.write(PACK, &edited());
     let hook = team.server.join("hooks/pre-receive");
-    fs::create_dir_all(hook.parent().unwrap()).unwrap();
-    fs::write(&hook, "#!/bin/sh\nexit 1\n").unwrap();
-    fs::set_permissions(&hook, fs::Permissions::from_mode(0o755)).unwrap();
+    process::write_script(&hook, "#!/bin/sh\nexit 1\n");
     let staged = team.clone.git(&["diff", "--cached"]);
     team.fails(&["prod", "--yes"], 4, "the commit to main was undone");
     assert!(staged.contains("rudely"), "{staged}");

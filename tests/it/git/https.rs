@@ -2,7 +2,6 @@
 
 use std::fs;
 use std::io::{Read as _, Write as _};
-use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
 use serin::git::mirror::Mirror;
@@ -170,10 +169,8 @@ async fn the_daemon_logs_no_secret_and_needs_no_restart_for_a_new_token() {
     fs::write(&token, "0ld-t0ken").unwrap();
     // Records the arguments of git, which every user of the machine can read.
     let (programs, recorded) = (directory.join("programs"), directory.join("arguments"));
-    fs::create_dir(&programs).unwrap();
     let script = format!("#!/bin/sh\necho \"$@\" >> '{}'\nPATH=${{PATH#*:}} exec git \"$@\"\n", recorded.display());
-    fs::write(programs.join("git"), script).unwrap();
-    fs::set_permissions(programs.join("git"), fs::Permissions::from_mode(0o755)).unwrap();
+    process::write_script(&programs.join("git"), &script);
     let arguments = [
         format!("PATH={}:{}", programs.display(), std::env::var("PATH").unwrap()),
         env!("CARGO_BIN_EXE_serin").to_owned(),

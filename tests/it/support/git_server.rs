@@ -1,7 +1,6 @@
 //! Real git servers on the loopback interface. Everybody may fetch and push.
 
 use std::io::Write as _;
-use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::{Arc, Mutex};
@@ -127,10 +126,7 @@ impl GitServer {
     /// Installs the shell script `script` as the hook `hook` (`pre-receive`, `update`, ...) of the
     /// repository `name`.
     pub(crate) fn install_hook(&self, name: &str, hook: &str, script: &str) {
-        let path = self.repository(name).join("hooks").join(hook);
-        std::fs::create_dir_all(path.parent().expect("a directory above")).expect("the directory of the hooks");
-        std::fs::write(&path, format!("#!/bin/sh\n{script}\n")).expect("the hook");
-        std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o755)).expect("an executable hook");
+        process::write_script(&self.repository(name).join("hooks").join(hook), &format!("#!/bin/sh\n{script}\n"));
     }
 
     /// Removes a hook.

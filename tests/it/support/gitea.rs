@@ -31,7 +31,9 @@ impl Gitea {
         let (directory, port) = (tempfile::tempdir().expect("a directory"), process::free_port());
         let mut gitea = Self { server: None, port, token: String::new(), directory };
         let (root, url) = (gitea.directory.path(), gitea.url());
-        fs::copy(script_output("tests/gitea"), root.join("gitea")).expect("a copy of Gitea");
+        // Not `fs::copy`, for the reason in `process::write_script`.
+        let copied = Command::new("cp").arg(script_output("tests/gitea")).arg(root.join("gitea")).status();
+        assert!(copied.expect("cp").success());
         let settings = format!(
             "[server]\nHTTP_ADDR = 127.0.0.1\nHTTP_PORT = {port}\nROOT_URL = {url}/\nOFFLINE_MODE = true\n\
              DISABLE_SSH = true\n[database]\nDB_TYPE = sqlite3\nSQLITE_JOURNAL_MODE = WAL\nSQLITE_TIMEOUT = 30000\n\

@@ -87,6 +87,13 @@ pub(crate) fn signal(process: u32, name: &str) {
     assert!(sent.status.success(), "kill: {}", String::from_utf8_lossy(&sent.stderr));
 }
 
+/// Writes an executable script, and creates its directory. Another process does that: if this one
+/// had the file open while a test starts a program, running the script could fail with `ETXTBSY`.
+pub(crate) fn write_script(path: &Path, text: &str) {
+    let write = r#"mkdir -p "${0%/*}" && printf %s "$1" >"$0" && chmod 755 "$0""#;
+    assert!(Command::new("sh").args(["-c", write]).arg(path).arg(text).status().expect("sh").success());
+}
+
 /// Creates the directory `<what>-<pid>-<n>` for test files. The first call deletes the directories of
 /// ended processes.
 pub(crate) fn scratch(what: &str) -> PathBuf {
