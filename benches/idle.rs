@@ -50,6 +50,8 @@ async fn measure(agents: u64, namespaces: u64, seconds: u64, table: &mut Table) 
     drop(watched);
     let installed = started.elapsed();
     agents::until_synced(&site, agents).await;
+    // The controller of Deployments can be minutes behind, and Serin records what it does.
+    agents::until_quiet(&site).await;
     let process = Process::of(&site.namespace);
     let (peak, spent) = (process.mib("VmHWM"), process.cpu());
     let server = agents::api_server(&site).mib("VmHWM");
