@@ -51,7 +51,7 @@ async fn measure(agents: u64, namespaces: u64, seconds: u64, table: &mut Table) 
     let installed = started.elapsed();
     agents::until_synced(&site, agents).await;
     // The controller of Deployments can be minutes behind, and Serin records what it does.
-    agents::until_quiet(&site).await;
+    agents::until_at_rest(&site, agents).await;
     let process = Process::of(&site.namespace);
     let (peak, spent) = (process.mib("VmHWM"), process.cpu());
     let server = agents::api_server(&site).mib("VmHWM");
@@ -62,12 +62,12 @@ async fn measure(agents: u64, namespaces: u64, seconds: u64, table: &mut Table) 
     let ready = started.elapsed();
     agents::until_synced(&site, agents).await;
     let looked_at = started.elapsed();
-    tokio::time::sleep(Duration::from_secs(5)).await;
+    agents::until_at_rest(&site, agents).await;
 
     let process = Process::of(&site.namespace);
-    let (mark, cpu, started) = (site.plane.audit_mark(), process.cpu(), now());
+    let (mark, for_restart, started) = (site.plane.audit_mark(), process.cpu(), now());
     tokio::time::sleep(Duration::from_secs(seconds)).await;
-    let (cpu, window) = (process.cpu() - cpu, started.elapsed());
+    let (cpu, window) = (process.cpu() - for_restart, started.elapsed());
     let requests = site.requests_since(mark);
     let asked = requests.iter().filter(|request| request.verb() != "watch").count();
     let writes = requests.iter().filter(|request| request.is_write()).count();
@@ -93,4 +93,6 @@ async fn measure(agents: u64, namespaces: u64, seconds: u64, table: &mut Table) 
     );
     table.row("restart, to ready", ready.as_secs_f64(), None, "s", Goal::None);
     table.row("restart, until all agents had a pass", looked_at.as_secs_f64(), None, "s", Goal::None);
+    table.row("restart, CPU time until at rest", for_restart.as_secs_f64(), None, "s", Goal::None);
+    table.row("restart, maximum RSS", process.mib("VmHWM"), None, "MiB", Goal::None);
 }
