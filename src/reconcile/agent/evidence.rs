@@ -8,14 +8,16 @@ use crate::api::duration::after;
 use crate::ids::{AgentKey, BranchName, ClusterName};
 use crate::object::ObjectKey;
 use crate::reconcile::Controller;
+use crate::reconcile::memory::reference_index::Referent;
 use crate::reconcile::source::Source;
 use crate::reconcile::source::status_files::read_status;
 use crate::rollout::RolloutState;
 use crate::rollout::input::world::{EarlierStage, World};
 use crate::status_branch::DEFAULT_PREFIX;
 
-/// How often an agent of the same cluster is looked at. That takes no request.
-const LOCAL_INTERVAL: SignedDuration = SignedDuration::from_secs(5);
+/// How often an agent of the same cluster is read although it has not changed. The recovery of a
+/// failed watch changes no object.
+const LOCAL_INTERVAL: SignedDuration = SignedDuration::from_mins(1);
 
 impl Controller {
     /// Reads the state of the agent that `rollout.after` names, but only while a candidate has not
@@ -29,7 +31,7 @@ impl Controller {
         let (other, cluster) = (rule.agent(&own), rule.cluster.filter(|it| *it != self.options.cluster_name));
         let (state, again_at) = match (&cluster, source) {
             (None, _) if other == own => return EarlierStage::Itself,
-            (None, _) => (self.state_here(&other, source).await, after(self.clock.now(), LOCAL_INTERVAL)),
+            (None, _) => (self.state_here(&own, &other, source).await, after(self.clock.now(), LOCAL_INTERVAL)),
             (Some(cluster), Some(source)) => self.state_on_branch(&other, cluster, source).await,
             (Some(_), None) => (
                 Err("only an agent in git can wait for another cluster".to_owned()),
@@ -39,16 +41,24 @@ impl Controller {
         EarlierStage::Read { state: state.map(Box::new), again_at }
     }
 
-    async fn state_here(&self, agent: &AgentKey, source: Option<&Source>) -> Result<RolloutState, String> {
+    /// The state of `agent`. From now on, each change of it wakes the agent `waiting`.
+    async fn state_here(
+        &self,
+        waiting: &AgentKey,
+        agent: &AgentKey,
+        source: Option<&Source>,
+    ) -> Result<RolloutState, String> {
         let namespace = &agent.namespace;
         if !source
             .map_or_else(|| self.sources.allows_by_hand(namespace), |it| it.options.rules.grants_namespace(namespace))
         {
             return Err(format!("namespace {namespace:?} is not allowed"));
         }
+        let (runtime, rollout) = (ObjectKey::agent(agent), ObjectKey::agent_rollout(agent));
+        self.reference_index.add(waiting, [&runtime, &rollout].into_iter().cloned().map(Referent::Object));
         let get = async |key| self.get(&key).await.map_err(|error| error.to_string());
-        let live = get(ObjectKey::agent(agent)).await?.ok_or("agent not found")?;
-        Ok(RolloutState::read(&live, get(ObjectKey::agent_rollout(agent)).await?.as_deref()))
+        let live = get(runtime).await?.ok_or("agent not found")?;
+        Ok(RolloutState::read(&live, get(rollout).await?.as_deref()))
     }
 
     async fn state_on_branch(

@@ -9,11 +9,11 @@ const SIZES: [usize; 2] = [8, 32];
 const THREE_WEIGHTS: &str = "[{setWeight: 25}, {setWeight: 50}, {setWeight: 100}]";
 
 /// The reconciles, the requests that a watch cannot answer, and the calls to git.
-type Cost = [usize; 3];
+pub(super) type Cost = [usize; 3];
 
 impl AgentTest {
     /// The cost of `event`, and of the minute after it.
-    fn cost_of(&mut self, event: impl FnOnce(&mut Self)) -> Cost {
+    pub(super) fn cost_of(&mut self, event: impl FnOnce(&mut Self)) -> Cost {
         event(self);
         let [requests, calls] = [0; 2].map(|count| Arc::new(AtomicUsize::new(count)));
         let (of_cluster, of_git) = (Arc::clone(&requests), Arc::clone(&calls));

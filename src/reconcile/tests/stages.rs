@@ -54,6 +54,20 @@ fn a_version_starts_after_its_soak_and_a_return_does_not_wait() {
 }
 
 #[test]
+fn an_agent_that_waits_is_woken_by_the_earlier_stage() {
+    let after = "{name: early}";
+    let mut test = AgentTest::in_stages(after);
+    test.push_edit("agent", "2.0.0", &format!("\n    after: {after}"));
+    test.run_for(70);
+    let [reconciles, ..] = test.cost_of(|_| ());
+    assert!(reconciles <= 2, "{reconciles} reconciles in a minute");
+
+    test.push_edit("early", "2.0.0", "");
+    test.run_for(20);
+    assert_eq!(test.started(), Some(1));
+}
+
+#[test]
 fn a_version_that_has_failed_or_was_replaced_too_early_does_not_start() {
     let after = "{name: early, soak: 1h}";
     let mut test = AgentTest::in_stages(after);
