@@ -51,8 +51,19 @@ pub struct Elector {
     /// The last request to fetch, and whether the leader has to follow it.
     fetch_request: Option<String>,
     is_fetch_due: bool,
-    /// The last reported holder or error, so that each is logged once.
-    reported: String,
+    /// What `/readyz` shows, so that each obstacle is logged once. `None`: there is none.
+    obstacle: Option<Obstacle>,
+}
+
+/// Why this process has not acquired or renewed the Lease.
+#[derive(PartialEq)]
+enum Obstacle {
+    /// Another process holds it.
+    Holder(String),
+    /// A request has failed.
+    Error(String),
+    /// The term has expired without a failed request, as after a suspension.
+    Expired,
 }
 
 /// The result of one attempt to acquire or renew the Lease.
@@ -88,7 +99,7 @@ impl Elector {
             next_attempt_in: Duration::ZERO,
             fetch_request: None,
             is_fetch_due: false,
-            reported: String::new(),
+            obstacle: None,
         }
     }
 
@@ -204,32 +215,39 @@ impl Elector {
         self.next_attempt_in = until_next_renewal(sent, self.clock.now());
         if let Some(term) = &self.term {
             term.renew(sent);
-            if !self.reported.is_empty() {
-                self.report_leading();
-            }
+            self.report(None);
             return std::mem::take(&mut self.is_fetch_due).then_some(LeadershipChange::FetchRequested);
         }
         let term = Term::begin(self.clock.clone(), sent);
         let leading = Leading::in_term(&term);
         self.term = Some(term);
-        self.report_leading();
+        self.report(None);
         self.metrics.sync.set_leader(true);
         let transitions = self.observed.as_ref().map_or(0, |observed| observed.record.transitions);
         event::lease::acquired(&self.lease, self.identity.name(), transitions);
         Some(LeadershipChange::Elected(leading))
     }
 
-    fn report_leading(&mut self) {
-        self.reported.clear();
-        self.check.ready(format!("leading, holds {}", self.lease));
+    /// Shows the state in `/readyz`. Returns whether the obstacle has changed.
+    fn report(&mut self, obstacle: Option<Obstacle>) -> bool {
+        let (role, lease) = (if self.term.is_some() { "leading" } else { "standby" }, &self.lease);
+        self.check.ready(match &obstacle {
+            None => format!("{role}, holds {lease}"),
+            Some(Obstacle::Holder(holder)) => format!("{role}, {lease} is held by {holder}"),
+            Some(Obstacle::Error(error)) => format!("{role}, but {lease} cannot be read or written: {error}"),
+            Some(Obstacle::Expired) => format!("{role}, {}", self.not_renewed()),
+        });
+        std::mem::replace(&mut self.obstacle, obstacle) != self.obstacle
+    }
+
+    fn not_renewed(&self) -> String {
+        format!("{} was not renewed within {RENEW_DEADLINE:?}", self.lease)
     }
 
     fn held_by_other(&mut self, holder: &str, wait: Duration) -> Option<LeadershipChange> {
         self.next_attempt_in = wait;
         let change = self.lose(&format!("{} is held by {holder}", self.lease));
-        if self.reported != holder {
-            holder.clone_into(&mut self.reported);
-            self.check.ready(format!("standby, {} is held by {holder}", self.lease));
+        if self.report(Some(Obstacle::Holder(holder.to_owned()))) {
             event::lease::held_by_other(&self.lease, holder);
         }
         change
@@ -243,26 +261,16 @@ impl Elector {
             (None, _) => RETRY_INTERVAL,
         };
         let error = Chain(error).to_string();
-        if self.reported != error {
-            error.clone_into(&mut self.reported);
-            self.report_error(if self.term.is_some() { "leading" } else { "standby" });
+        if self.report(Some(Obstacle::Error(error.clone()))) {
             event::lease::unavailable(&self.lease, &error);
         }
     }
 
-    fn report_error(&self, state: &str) {
-        self.check.ready(format!("{state}, but {} cannot be read or written: {}", self.lease, self.reported));
-    }
-
     /// Ends a term that was not renewed in time, after failed requests or a suspension.
     fn expired(&mut self) -> LeadershipChange {
-        let why = format!("{} was not renewed within {RENEW_DEADLINE:?}", self.lease);
-        if self.reported.is_empty() {
-            self.check.ready(format!("standby, {why}"));
-        } else {
-            self.report_error("standby");
-        }
-        self.lose(&why);
+        let obstacle = self.obstacle.take().unwrap_or(Obstacle::Expired);
+        self.lose(&self.not_renewed());
+        self.report(Some(obstacle));
         LeadershipChange::Lost
     }
 
@@ -273,7 +281,6 @@ impl Elector {
 
     fn lose(&mut self, why: &str) -> Option<LeadershipChange> {
         self.term.take()?.end();
-        self.reported.clear();
         self.metrics.sync.set_leader(false);
         event::lease::lost(&self.lease, why);
         Some(LeadershipChange::Lost)
