@@ -110,13 +110,6 @@ pub enum WriteEffect {
     Nothing,
 }
 
-/// Time until a pod is ready, if no script says otherwise.
-const DEFAULT_READY: SignedDuration = SignedDuration::from_secs(2);
-
-fn default_script() -> PodScript {
-    Box::new(|_, _| PodBehaviour::ReadyAfter(DEFAULT_READY))
-}
-
 /// A Kubernetes cluster in memory. No method waits.
 pub struct SimulatedCluster {
     clock: Arc<dyn Clock>,
@@ -132,12 +125,12 @@ impl fmt::Debug for SimulatedCluster {
 impl SimulatedCluster {
     /// An empty cluster that serves every kind and whose pods are ready after two seconds.
     pub fn new(clock: Arc<dyn Clock>) -> Self {
-        Self { clock, state: Mutex::new(ClusterState::new(default_script())) }
+        Self { clock, state: Mutex::new(ClusterState::new()) }
     }
 
     /// A new cluster that has copies of the objects and pods of this one.
     pub(crate) fn fork(&self, clock: Arc<dyn Clock>) -> Self {
-        Self { clock, state: Mutex::new(self.state.lock().fork(default_script())) }
+        Self { clock, state: Mutex::new(self.state.lock().fork()) }
     }
 
     /// Stops serving a kind, as if its CRD were deleted. Its objects are gone.

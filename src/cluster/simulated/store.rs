@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use futures::channel::mpsc::UnboundedSender;
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 
 use super::apply::{ManagerEntry, entries_after_update, seconds};
@@ -12,10 +12,13 @@ use super::controllers::DeploymentState;
 use super::faults::{Delivery, DeliveryRule, FaultRule, Verb};
 use super::garbage::Ownership;
 use super::room::TerminatingPod;
-use super::{Admission, PodScript, WriteEffect, WriteRecord};
+use super::{Admission, PodBehaviour, PodScript, WriteEffect, WriteRecord};
 use crate::cluster::ClusterError;
 use crate::ids::Uid;
 use crate::object::{EventRecord, Kind, Object, ObjectKey, Part};
+
+/// Time until a pod is ready, if no script says otherwise.
+pub(super) const DEFAULT_READY: SignedDuration = SignedDuration::from_secs(2);
 
 /// An object with the entries of its `metadata.managedFields`.
 #[derive(Clone)]
@@ -85,7 +88,7 @@ pub(super) struct ClusterState {
 }
 
 impl ClusterState {
-    pub(super) fn new(pod_script: PodScript) -> Self {
+    pub(super) fn new() -> Self {
         Self {
             objects: BTreeMap::new(),
             workloads: BTreeMap::new(),
@@ -99,7 +102,7 @@ impl ClusterState {
             not_served: BTreeSet::new(),
             unwatched: BTreeSet::new(),
             admission: None,
-            pod_script,
+            pod_script: Box::new(|_, _| PodBehaviour::ReadyAfter(DEFAULT_READY)),
             events: Vec::new(),
             log: VecDeque::new(),
             fault_rule: None,
@@ -118,7 +121,7 @@ impl ClusterState {
     }
 
     /// The same objects and pods, with another script. The copy has no faults, readers or logs.
-    pub(super) fn fork(&self, pod_script: PodScript) -> Self {
+    pub(super) fn fork(&self) -> Self {
         Self {
             objects: self.objects.clone(),
             workloads: self.workloads.clone(),
@@ -130,7 +133,7 @@ impl ClusterState {
             revision: self.revision,
             uids: self.uids,
             visible_revision: self.revision,
-            ..Self::new(pod_script)
+            ..Self::new()
         }
     }
 

@@ -5,6 +5,7 @@ use futures::FutureExt as _;
 use futures::executor::block_on;
 use serde_json::json;
 
+use super::store::DEFAULT_READY;
 use super::*;
 use crate::clock::SimulatedClock;
 use crate::object::{Expect, FieldManager};
