@@ -210,7 +210,7 @@ pub enum ClusterError {
     },
 }
 
-/// An empty answer instead of the error that the CRD is not installed.
+/// An empty answer instead of the error that the kind is not served.
 pub(crate) fn if_served<T: Default>(answer: Result<T, ClusterError>) -> Result<T, ClusterError> {
     match answer {
         Err(ClusterError::NotServed { .. }) => Ok(T::default()),

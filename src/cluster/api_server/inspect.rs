@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use super::ApiServer;
 use super::request::{ApiOperation, REQUEST_TIMEOUT, RequestTarget};
 use crate::chain::Chain;
-use crate::cluster::ClusterError;
+use crate::cluster::{ClusterError, if_served};
 use crate::object::{Kind, Object};
 
 /// A right, in the words of RBAC.
@@ -83,11 +83,7 @@ impl ApiServer {
     /// If the credentials are not accepted, or the server does not answer.
     pub async fn user(&self) -> Result<Option<String>, ClusterError> {
         let review = self.review("authentication.k8s.io/v1", "SelfSubjectReview", json!({})).await;
-        match review {
-            Ok(review) => Ok(review["status"]["userInfo"]["username"].as_str().map(str::to_owned)),
-            Err(ClusterError::NotServed { .. }) => Ok(None),
-            Err(error) => Err(error),
-        }
+        Ok(if_served(review)?["status"]["userInfo"]["username"].as_str().map(str::to_owned))
     }
 
     /// Whether this client has a right.
