@@ -123,7 +123,7 @@ impl PlannedPush<'_> {
     /// Simulates the push with fast pods. The returned function simulates it with slow pods.
     pub(super) fn simulate(&self) -> (SimulatedOutcome, impl FnOnce() -> SimulatedOutcome) {
         let run = self.start(PodSpeed::Fast);
-        // If the push finds a rollout in progress, the speed of the earlier pods matters too.
+        // A rollout in progress needs a run of its own, because its pods start before the push.
         let at_rest = active_rollout(&run.simulation, self.agent).is_none().then(|| run.fork(PodSpeed::Slow));
         (run.follow_push(), move || at_rest.unwrap_or_else(|| self.start(PodSpeed::Slow)).follow_push())
     }
@@ -205,6 +205,7 @@ impl PlannedPush<'_> {
         Some(self.options.rules.translate_with(&self.options.added, agent))
     }
 
+    /// Gives new pods this speed, and lets all measurements pass.
     fn set_scripts(&self, simulation: &Simulation, speed: PodSpeed) {
         let pod_start = self.pod_start(speed);
         simulation.cluster.set_pod_script(Box::new(move |_, _| PodBehaviour::ReadyAfter(pod_start)));
