@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::os::unix::fs::symlink;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 
 use serin::clock::{Clock as _, SystemClock};
@@ -105,11 +105,6 @@ impl Team {
         self.on_server(&["show", &format!("main:{FILE}")]) + "\n"
     }
 
-    /// Installs a hook in the clone or on the server.
-    fn install_hook(directory: &Path, name: &str, script: &str) {
-        process::write_script(&directory.join("hooks").join(name), &format!("#!/bin/sh\n{script}\n"));
-    }
-
     /// A colleague pushes during the next push from the clone.
     fn race(&self, path: &str, text: &str) {
         let colleague = self.colleague();
@@ -119,7 +114,7 @@ impl Team {
             "test -e raced && exit 0; touch raced; unset GIT_DIR; git -C '{}' push --quiet origin main",
             colleague.directory().display()
         );
-        Self::install_hook(&self.clone.path(".git"), "pre-push", &script);
+        process::install_hook(&self.clone.path(".git"), "pre-push", &script);
     }
 }
 
@@ -362,7 +357,7 @@ fn a_clone_that_is_not_ready_stays_as_it_is() {
     team.fails(&abort, 1, "main has 1 other commit that would be pushed too\n  hint: ");
     team.clone.git(&["reset", "--quiet", "--hard", "origin/main"]);
     let script = "git diff --cached --quiet -- '*.yaml' || { echo 'no commits on Friday' >&2; exit 1; }";
-    Team::install_hook(&team.clone.path(".git"), "pre-commit", script);
+    process::install_hook(&team.clone.path(".git"), "pre-commit", script);
     team.fails(&abort, 1, "no commits on Friday\nerror: git commit failed; prod/assistant.yaml is unchanged");
 }
 
@@ -370,7 +365,7 @@ fn a_clone_that_is_not_ready_stays_as_it_is() {
 fn a_hook_that_changes_the_manifest_and_fails_is_undone() {
     let team = Team::new();
     let script = format!("echo '# formatted' >> {FILE}; echo 'run the formatter' >&2; exit 1");
-    Team::install_hook(&team.clone.path(".git"), "pre-commit", &script);
+    process::install_hook(&team.clone.path(".git"), "pre-commit", &script);
     let abort = ["abort", "assistant", "--yes"];
     team.fails(&abort, 1, "run the formatter\nerror: git commit failed; prod/assistant.yaml is unchanged\n  hint: ");
     let output = team.serin(&abort).stderr;
@@ -384,7 +379,7 @@ fn a_hook_that_adds_other_changes_stops_the_push() {
     let team = Team::new();
     team.clone.push_file("other.yaml", "a: 1\n", "another file");
     team.clone.write("other.yaml", "a: unfinished\n");
-    Team::install_hook(&team.clone.path(".git"), "pre-commit", "git add -u");
+    process::install_hook(&team.clone.path(".git"), "pre-commit", "git add -u");
     let output = team.serin(&["abort", "assistant", "--yes"]);
     let expected = "a hook has added other.yaml to the commit, so nothing was committed";
     assert!(output.code == 1 && output.stderr.contains(expected), "{}", output.stderr);
@@ -395,7 +390,7 @@ fn a_hook_that_adds_other_changes_stops_the_push() {
 #[ignore = "needs util-linux"]
 fn a_push_that_is_interrupted_is_undone() {
     let team = Team::new();
-    Team::install_hook(&team.clone.path(".git"), "pre-push", "kill -INT 0");
+    process::install_hook(&team.clone.path(".git"), "pre-push", "kill -INT 0");
     let before = team.clone.head();
     // A session of its own, because Ctrl-C reaches all processes of a terminal.
     let mut serin = Command::new("setsid");
@@ -409,7 +404,7 @@ fn a_push_that_is_interrupted_is_undone() {
 fn a_file_that_somebody_edits_during_the_push_is_left_alone() {
     let team = Team::new();
     let script = format!("echo '# unfinished' >> {FILE}; exit 1");
-    Team::install_hook(&team.clone.path(".git"), "pre-push", &script);
+    process::install_hook(&team.clone.path(".git"), "pre-push", &script);
     let output = team.serin(&["abort", "assistant", "--yes"]);
     assert_eq!(output.code, 1, "{}", output.stderr);
     assert!(output.stderr.contains("the clone has changed in the meantime, so commit"), "{}", output.stderr);
@@ -493,7 +488,7 @@ fn a_refused_push_leaves_no_commit() {
     let team = Team::new();
     team.clone.write("staged.txt", "new\n");
     team.clone.git(&["add", "staged.txt"]);
-    Team::install_hook(&team.server, "pre-receive", "echo 'main is protected'; exit 1");
+    process::install_hook(&team.server, "pre-receive", "echo 'main is protected'; exit 1");
     team.fails(&["abort", "assistant", "--yes"], 4, "main is protected");
     team.fails(&["abort", "assistant", "--yes"], 4, "add --pull-request, or commit to another branch with --no-push");
     team.clone.git(&["switch", "--quiet", "--create", "stop-2.0.0"]);

@@ -324,8 +324,7 @@ fn a_refused_push_restores_what_was_edited_and_staged() {
     team.clone.write(PACK, &edited().replace("kindly", "rudely"));
     team.clone.git(&["add", PACK]);
     team.clone.write(PACK, &edited());
-    let hook = team.server.join("hooks/pre-receive");
-    process::write_script(&hook, "#!/bin/sh\nexit 1\n");
+    process::install_hook(&team.server, "pre-receive", "exit 1");
     let staged = team.clone.git(&["diff", "--cached"]);
     team.fails(&["prod", "--yes"], 4, "the commit to main was undone");
     assert!(staged.contains("rudely"), "{staged}");

@@ -126,7 +126,7 @@ impl GitServer {
     /// Installs the shell script `script` as the hook `hook` (`pre-receive`, `update`, ...) of the
     /// repository `name`.
     pub(crate) fn install_hook(&self, name: &str, hook: &str, script: &str) {
-        process::write_script(&self.repository(name).join("hooks").join(hook), &format!("#!/bin/sh\n{script}\n"));
+        process::install_hook(&self.repository(name), hook, script);
     }
 
     /// Removes a hook.

@@ -94,6 +94,11 @@ pub(crate) fn write_script(path: &Path, text: &str) {
     assert!(Command::new("sh").args(["-c", write]).arg(path).arg(text).status().expect("sh").success());
 }
 
+/// Installs shell commands as a hook of the git directory `repository`.
+pub(crate) fn install_hook(repository: &Path, hook: &str, script: &str) {
+    write_script(&repository.join("hooks").join(hook), &format!("#!/bin/sh\n{script}\n"));
+}
+
 /// Creates the directory `<what>-<pid>-<n>` for test files. The first call deletes the directories of
 /// ended processes.
 pub(crate) fn scratch(what: &str) -> PathBuf {
