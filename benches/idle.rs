@@ -18,7 +18,7 @@ mod support;
 use std::time::Duration;
 
 use agents::Agents;
-use common::{Goal, Process, Table, application, now, option, repeat};
+use common::{Goal, Process, Table, application, now, option, patiently, repeat};
 use support::rights;
 use support::site::Site;
 
@@ -51,7 +51,7 @@ async fn measure(agents: u64, namespaces: u64, seconds: u64, table: &mut Table) 
     let installed = started.elapsed();
     agents::until_synced(&site, agents).await;
     // The controller of Deployments can be minutes behind, and Serin records what it does.
-    agents::until_at_rest(&site, agents).await;
+    until_at_rest(&site, agents).await;
     let process = Process::of(&site.namespace);
     let (peak, spent) = (process.mib("VmHWM"), process.cpu());
     let server = agents::api_server(&site).mib("VmHWM");
@@ -62,7 +62,7 @@ async fn measure(agents: u64, namespaces: u64, seconds: u64, table: &mut Table) 
     let ready = started.elapsed();
     agents::until_synced(&site, agents).await;
     let looked_at = started.elapsed();
-    agents::until_at_rest(&site, agents).await;
+    until_at_rest(&site, agents).await;
 
     let process = Process::of(&site.namespace);
     let (mark, for_restart, started) = (site.plane.audit_mark(), process.cpu(), now());
@@ -95,4 +95,15 @@ async fn measure(agents: u64, namespaces: u64, seconds: u64, table: &mut Table) 
     table.row("restart, until all agents had a pass", looked_at.as_secs_f64(), None, "s", Goal::None);
     table.row("restart, CPU time until at rest", for_restart.as_secs_f64(), None, "s", Goal::None);
     table.row("restart, maximum RSS", process.mib("VmHWM"), None, "MiB", Goal::None);
+}
+
+/// Waits until the daemon sends no requests, and has also ended work that needs none, such as a
+/// comparison of the status branch.
+async fn until_at_rest(site: &Site, count: u64) {
+    let process = Process::of(&site.namespace);
+    patiently(count, "the daemon rests", || async {
+        let (cpu, started) = (process.cpu(), now());
+        agents::is_quiet(site).await && process.cpu() - cpu < started.elapsed() / 10
+    })
+    .await;
 }

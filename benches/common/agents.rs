@@ -17,9 +17,6 @@ use crate::support::site::Site;
 /// How long a change of one agent may take.
 const TIMEOUT: Duration = Duration::from_secs(300);
 
-/// How long the daemon must send no requests to count as quiet.
-const QUIET_TIME: Duration = Duration::from_secs(4);
-
 /// A watch of all agents of a site.
 pub(crate) struct Agents(ApiServer);
 
@@ -116,19 +113,9 @@ pub(crate) async fn until_quiet(site: &Site) {
     patiently(1, "the daemon sends no requests", || is_quiet(site)).await;
 }
 
-/// Like [`until_quiet`], but also waits for work without requests, such as a comparison of the
-/// status branch. `count`: the number of agents.
-pub(crate) async fn until_at_rest(site: &Site, count: u64) {
-    let process = Process::of(&site.namespace);
-    patiently(count, "the daemon rests", || async {
-        let before = process.cpu();
-        is_quiet(site).await && process.cpu() - before < QUIET_TIME / 10
-    })
-    .await;
-}
-
-async fn is_quiet(site: &Site) -> bool {
+/// Whether the daemon sends no requests in the next seconds.
+pub(crate) async fn is_quiet(site: &Site) -> bool {
     let mark = site.plane.audit_mark();
-    tokio::time::sleep(QUIET_TIME).await;
+    tokio::time::sleep(Duration::from_secs(4)).await;
     site.requests_since(mark).iter().all(|request| request.verb() == "watch")
 }
