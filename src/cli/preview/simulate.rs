@@ -24,6 +24,7 @@ use crate::object::{Kind, Object, ObjectKey};
 use crate::reconcile::source::{SourceConfig, SourceOptions};
 use crate::report::status::AgentStatus;
 use crate::report::view::AgentView;
+use crate::rollout::rules::waiting::WaitCause;
 use crate::rollout::{ActiveRollout, ClusterManifest, Phase, RolloutState, progress_deadline};
 use crate::simulation::scenario::Scenario;
 use crate::simulation::{FileTexts, ScenarioError, Simulation, commit_diff, find_manifest, passing_value, source};
@@ -136,6 +137,10 @@ impl PlannedPush<'_> {
     /// Simulates what has happened before the push.
     pub(super) fn start(&self, speed: PodSpeed) -> PreviewRun<'_> {
         let mut run = PreviewRun::new(self, speed);
+        if self.is_held() && self.proven_files().is_some() {
+            // Nothing holds the version in a simulation, so it must not be fetched before the push.
+            return run;
+        }
         run.follow(self.step_in_progress());
         if let Some(left) = self.pause_left {
             run.shorten_pause(left);
@@ -156,6 +161,12 @@ impl PlannedPush<'_> {
         }
     }
 
+    /// Whether a version in git has not started, because of an earlier stage or a freeze.
+    fn is_held(&self) -> bool {
+        let wait = self.status.filter(|status| status.rollout.is_none()).and_then(|status| status.waits_for.as_ref());
+        wait.is_some_and(|wait| matches!(wait.reason, WaitCause::EarlierStage | WaitCause::Freeze))
+    }
+
     /// Whether a version was rolled back, and Serin could not take it out of git.
     fn has_rejected_edit(&self) -> bool {
         let mut state = self.status.and_then(|status| status.state.clone()).unwrap_or_default();
@@ -163,7 +174,7 @@ impl PlannedPush<'_> {
         state.active.is_none() && !state.rejected.is_empty()
     }
 
-    /// The files before an edit that is on trial. `None`: there is no such edit.
+    /// The files without the version that is on trial as an edit, or held. `None`: there is none.
     fn proven_files(&self) -> Option<FileTexts> {
         let (mut files, namespace) = (self.before.clone(), &self.options.rules.default_namespace);
         files.extend(self.proven_manifest().map(|(path, text)| (path, text.into())));
@@ -179,17 +190,20 @@ impl PlannedPush<'_> {
         (files != *self.before).then_some(files)
     }
 
-    /// The file of the agent before an edit that is on trial. `None`: there is no such edit.
+    /// The file of the agent, as in [`Self::proven_files`].
     fn proven_manifest(&self) -> Option<(TreePath, Vec<u8>)> {
-        let state = self.status?.state.as_ref()?;
+        let state = self.status?.state.clone().unwrap_or_default();
         let (path, found) = self.find_manifest(self.before)?;
         let mut agent = found.object().clone();
         let applied = ClusterManifest::new(
             Arc::new(self.options.rules.translate_with(&self.options.added, agent.clone())),
-            state,
+            &state,
         );
-        applied.edit?;
-        Version::of(&applied.object).write(&mut agent, &FIELDS);
+        if applied.edit.is_some() {
+            Version::of(&applied.object).write(&mut agent, &FIELDS);
+        } else if !self.is_held() || agent.at("/spec/rollout/candidate").is_none() {
+            return None;
+        }
         agent.merge(&json!({"spec": {"rollout": {"candidate": null}}}));
         Some((path.clone(), found.replace(&agent).ok()?))
     }
@@ -286,7 +300,7 @@ impl<'a> PreviewRun<'a> {
         }
         let files = push.before.iter().map(|(path, text)| (path.clone(), Some(text.to_vec())));
         let files: BTreeMap<_, _> = files.collect();
-        // If an edit is on trial, stable has other versions than git.
+        // Stable can have other versions than git.
         if let Some(proven) = push.proven_files() {
             simulation.push("proven", proven.into_iter().map(|(path, text)| (path, Some(text.to_vec()))).collect());
             if push.has_rejected_edit() {

@@ -185,6 +185,30 @@ fn a_candidate_in_progress_stays_if_edits_are_rolled_out_too() {
 }
 
 #[test]
+fn a_version_that_waits_for_an_earlier_stage_starts_with_the_push() {
+    let steps = "[{setWeight: 50}, {pause: {duration: 5m}}]";
+    let waiting = format!("{steps}\n    after: {{name: staging}}");
+    let as_edit = |steps: &str, version: &str| -> FileTexts {
+        let edit = |text: &[u8]| {
+            let text = String::from_utf8_lossy(text)
+                .replace("name: support,", "annotations: {serin.dev/on-edit: rollout}, name: support,");
+            let version = if version.is_empty() { "1.0.0" } else { version };
+            text.replace("{name: pack, version: 1.0.0}", &format!("{{name: pack, version: {version}}}")).into_bytes()
+        };
+        files(steps, "").into_iter().map(|(path, text)| (path, edit(&text).into())).collect()
+    };
+    for files in [files, as_edit] {
+        let (stable, held) = (files(&waiting, ""), files(&waiting, "1.1.0"));
+        let status = status_after(&stable, &held);
+        assert!(status.message.contains("not started"), "{}", status.message);
+        // The push ends the wait, changes nothing, replaces the version, or takes it back.
+        for after in [files(steps, "1.1.0"), held.clone(), files(&waiting, "1.2.0"), stable.clone()] {
+            assert_eq!(simulate_from(Some(&status), &held, &after, None), simulate(&stable, &after, None));
+        }
+    }
+}
+
+#[test]
 fn a_mesh_and_a_gateway_deliver_any_weight() {
     for routing in ["mode: mesh", "gateway: {parentRefs: [{name: edge}]}"] {
         let routed = |files: FileTexts| -> FileTexts {
