@@ -8,7 +8,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use crate::api::AgentRuntime;
 use crate::api::names::CONTENT_ANNOTATION;
-use crate::api::version::content::VersionContent;
+use crate::api::version::content::{ContentItem, VersionContent};
 use crate::apply::{ObjectsInUse, PackInUse};
 use crate::cli::check::{behind_note, commit_before};
 use crate::cli::common::connect::repository_failure;
@@ -221,13 +221,7 @@ impl PreviewInput {
         problems.extend(warnings(&before, &after, &changes, &agents, &known.statuses));
         let mut problems: Vec<Diagnostic> = problems.into_iter().map(|problem| after.loaded.locate(problem)).collect();
         problems.sort();
-        notes.extend(agents.iter().find_map(|agent| {
-            let rule = AgentRuntime::read(&*after.object(&ObjectKey::agent(agent))?).ok()?.rollout?.after?;
-            Some(format!(
-                "the preview does not wait for {}, which has to run a new version first",
-                rule.describe(agent)
-            ))
-        }));
+        notes.extend(stages_note(&after, &agents));
         let place = format!("{target}, compared with {base_name}");
         Ok(Self {
             root: source.root,
@@ -373,7 +367,10 @@ fn affected_agents(
     let mut affected: BTreeSet<AgentKey> = agents.into_iter().filter_map(ObjectKey::as_agent).collect();
     // The deletion of an object that stays in the cluster is a change of content too.
     let (with_content, _) = after.loaded.desired.changes_since(&before.loaded.desired);
-    let content = |side: &PreviewedManifests, key| VersionContent::of(&*side.object(key)?).map(|content| content.items);
+    // Its file does not count. The manifests from a cluster have other files than those in git.
+    let content = |side: &PreviewedManifests, key| {
+        Some(Vec::from_iter(VersionContent::of(&*side.object(key)?)?.items.iter().map(ContentItem::copy_key)))
+    };
     let with_content = with_content.into_iter().map(|(key, _)| key).filter(|key| !changes.contains_key(key));
     affected
         .extend(with_content.filter(|key| content(before, key) != content(after, key)).filter_map(ObjectKey::as_agent));
@@ -447,4 +444,18 @@ fn policy_note(before: &PreviewedManifests, after: &PreviewedManifests) -> Optio
     });
     let what = if now.is_empty() { "removes" } else { "changes" };
     (!earlier.is_empty() && earlier != now).then(|| format!("this push {what} the policies in {POLICY_FILE}"))
+}
+
+/// A note that names the earlier stages of `agents`.
+fn stages_note(after: &PreviewedManifests, agents: &BTreeSet<AgentKey>) -> Option<String> {
+    let stage_of = |agent: &AgentKey| {
+        let rule = AgentRuntime::read(&*after.object(&ObjectKey::agent(agent))?).ok()?.rollout?.after?;
+        Some(rule.describe(agent))
+    };
+    let stages: BTreeSet<String> = agents.iter().filter_map(stage_of).collect();
+    let first = stages.first()?;
+    Some(match stages.len() - 1 {
+        0 => format!("the preview does not wait for {first}, which has to run a new version first"),
+        more => format!("the preview does not wait for {first} and {more} more, which have to run a new version first"),
+    })
 }

@@ -152,6 +152,14 @@ fn a_deleted_prompt_stays_while_it_is_in_use() {
 }
 
 #[test]
+fn content_that_moves_to_another_file_affects_no_agent() {
+    let clone = quickstart();
+    clone.git(&["mv", "support-pack-1.0.0.yaml", "moved.yaml"]);
+    let stdout = serin_in(clone.directory(), &["preview", "--preset=safe"]).stdout;
+    assert!(stdout.contains("no manifest changes") && !stdout.contains("support-agent"), "{stdout}");
+}
+
+#[test]
 fn a_deleted_agent_has_no_timeline() {
     let clone = quickstart();
     std::fs::remove_file(clone.directory().join("agent.yaml")).unwrap();
