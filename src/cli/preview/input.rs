@@ -367,7 +367,7 @@ fn affected_agents(
     let mut affected: BTreeSet<AgentKey> = agents.into_iter().filter_map(ObjectKey::as_agent).collect();
     // The deletion of an object that stays in the cluster is a change of content too.
     let (with_content, _) = after.loaded.desired.changes_since(&before.loaded.desired);
-    // Its file does not count. The manifests from a cluster have other files than those in git.
+    // Compare names and digests only, because file paths differ between a cluster and git.
     let content = |side: &PreviewedManifests, key| {
         Some(Vec::from_iter(VersionContent::of(&*side.object(key)?)?.items.iter().map(ContentItem::copy_key)))
     };
@@ -446,7 +446,7 @@ fn policy_note(before: &PreviewedManifests, after: &PreviewedManifests) -> Optio
     (!earlier.is_empty() && earlier != now).then(|| format!("this push {what} the policies in {POLICY_FILE}"))
 }
 
-/// A note that names the earlier stages of `agents`.
+/// A note that the preview ignores `rollout.after`. It names one stage, and counts the others.
 fn stages_note(after: &PreviewedManifests, agents: &BTreeSet<AgentKey>) -> Option<String> {
     let stage_of = |agent: &AgentKey| {
         let rule = AgentRuntime::read(&*after.object(&ObjectKey::agent(agent))?).ok()?.rollout?.after?;

@@ -138,7 +138,7 @@ impl PlannedPush<'_> {
     pub(super) fn start(&self, speed: PodSpeed) -> PreviewRun<'_> {
         let mut run = PreviewRun::new(self, speed);
         if self.is_held() && self.proven_files().is_some() {
-            // Nothing holds the version in a simulation, so it must not be fetched before the push.
+            // The simulation ignores stages and freezes, so it would roll out the held version now.
             return run;
         }
         run.follow(self.step_in_progress());
@@ -174,7 +174,7 @@ impl PlannedPush<'_> {
         state.active.is_none() && !state.rejected.is_empty()
     }
 
-    /// The files without the version that is on trial as an edit, or held. `None`: there is none.
+    /// The files of the version that stable runs, if git has an edit on trial or a held version.
     fn proven_files(&self) -> Option<FileTexts> {
         let (mut files, namespace) = (self.before.clone(), &self.options.rules.default_namespace);
         files.extend(self.proven_manifest().map(|(path, text)| (path, text.into())));
@@ -190,7 +190,7 @@ impl PlannedPush<'_> {
         (files != *self.before).then_some(files)
     }
 
-    /// The file of the agent, as in [`Self::proven_files`].
+    /// The file of the agent with the version that stable runs. `None`: git has that version.
     fn proven_manifest(&self) -> Option<(TreePath, Vec<u8>)> {
         let state = self.status?.state.clone().unwrap_or_default();
         let (path, found) = self.find_manifest(self.before)?;
@@ -300,7 +300,7 @@ impl<'a> PreviewRun<'a> {
         }
         let files = push.before.iter().map(|(path, text)| (path.clone(), Some(text.to_vec())));
         let files: BTreeMap<_, _> = files.collect();
-        // Stable can have other versions than git.
+        // If stable runs an earlier version than git has, install that version first.
         if let Some(proven) = push.proven_files() {
             simulation.push("proven", proven.into_iter().map(|(path, text)| (path, Some(text.to_vec()))).collect());
             if push.has_rejected_edit() {

@@ -15,8 +15,8 @@ use crate::rollout::RolloutState;
 use crate::rollout::input::world::{EarlierStage, World};
 use crate::status_branch::DEFAULT_PREFIX;
 
-/// How often an agent of the same cluster is read although it has not changed. The recovery of a
-/// failed watch changes no object.
+/// How often an earlier stage in the same cluster is read without a change. This retries a read
+/// that has failed, because no event reports that a watch works again.
 const LOCAL_INTERVAL: SignedDuration = SignedDuration::from_mins(1);
 
 impl Controller {

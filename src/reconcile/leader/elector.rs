@@ -51,7 +51,7 @@ pub struct Elector {
     /// The last request to fetch, and whether the leader has to follow it.
     fetch_request: Option<String>,
     is_fetch_due: bool,
-    /// What `/readyz` shows, so that each obstacle is logged once. `None`: there is none.
+    /// The last reported obstacle. It is logged again only if it changes.
     obstacle: Option<Obstacle>,
 }
 
