@@ -59,6 +59,7 @@ mod rules;
 mod schema;
 mod secrecy;
 mod source_text;
+mod stages;
 mod standalone;
 mod test_files;
 mod syntax_error;

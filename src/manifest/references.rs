@@ -2,7 +2,7 @@
 //!
 //! Only `serin check` and `serin preview` need this. The daemon finds these objects in the cluster.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::api::names::IGNORE_ANNOTATION;
@@ -24,7 +24,7 @@ use super::node::Node;
 use super::pack::check_packs;
 use super::parse::{ParseBudget, parse_document};
 use super::source_text::{Lines, Position, Snippet};
-use super::{never_resolved, queries, routes};
+use super::{never_resolved, queries, routes, stages};
 
 /// The versions of each pack, by namespace and `spec.packName`.
 pub(super) type PacksByName = BTreeMap<(String, String), Vec<Arc<Object>>>;
@@ -59,8 +59,10 @@ pub fn check_references(
     }
     let kind = Kind::ROLLOUT_ANALYSIS;
     let templates: Vec<_> = of_kind(desired, &kind).map(|(key, manifest)| (key, manifest.object())).collect();
+    let mut with_stage = BTreeSet::new();
     for (key, manifest) in of_kind(desired, &Kind::AGENT_RUNTIME).filter(|(key, _)| is_checked(key)) {
         let Ok(agent) = AgentRuntime::read(&manifest.object()) else { continue };
+        with_stage.extend(agent.rollout.as_ref().and_then(|rollout| rollout.after.as_ref()).map(|_| key.clone()));
         found.extend(routes::check(desired, key, manifest, &agent));
         let about = |rule, field: &str, message| about_field(key, manifest, rule, field, message);
         found.extend(super::rollout::check_with_deployment(&agent, &manifest.object(), &about));
@@ -139,6 +141,7 @@ pub fn check_references(
         }
     }
     found.extend(queries::check(desired, &is_checked));
+    found.extend(stages::check(desired, &with_stage));
     found.retain(|warning| !ignores(desired, warning));
     add_positions(&mut found, &mut read);
     found.extend(conversation_cases::check_references(desired, &is_checked, &mut read));

@@ -233,3 +233,25 @@ fn an_analysis_without_pods_is_only_reported_if_its_template_is_known() {
     assert_finding(&[agent.clone(), query("x")], "warning: the candidate has no pods");
     assert_finding(&[agent], "");
 }
+
+#[test]
+fn an_earlier_stage_that_is_missing_or_in_a_cycle_is_reported() {
+    let waiting = |name: &str, after: Value| {
+        agent("shop", name, json!({"rollout": {"steps": [{"setWeight": 100}], "trafficRouting": {}, "after": after}}))
+    };
+    let after = |name, stage: &str| waiting(name, json!({"name": stage}));
+    assert_finding(&[after("a", "b"), after("b", "c"), after("c", "c")], "");
+    assert_finding(&[after("a", "x"), after("b", "a")], "warning: AgentRuntime \"x\" not found in namespace \"shop\"");
+    // These stages are most likely in another source.
+    assert_finding(&[after("a", "x")], "");
+    assert_finding(&[waiting("a", json!({"namespace": "staging"})), after("b", "a")], "");
+    assert_finding(&[waiting("a", json!({"cluster": "staging", "name": "b"})), after("b", "a")], "");
+
+    let warnings = |stages: &[&str], through: &str| {
+        let warning = |it| format!("warning: shop/{it} waits for this agent too{through}, so no new version starts");
+        Vec::from_iter(stages.iter().map(warning)).join("\n")
+    };
+    assert_eq!(findings(&[after("a", "b"), after("b", "c"), after("c", "b")]), warnings(&["c", "b"], ""));
+    let three = findings(&[after("a", "b"), after("b", "c"), after("c", "a")]);
+    assert_eq!(three, warnings(&["b", "c", "a"], " through 1 other agent"));
+}
