@@ -184,8 +184,7 @@ impl Controller {
 
 /// Whether a decision is due, and no push has shown yet whether the git server takes it.
 fn awaits_push(world: &World, evaluation: &Evaluation) -> bool {
-    let (AgentOrigin::Git(git), Some(decision)) = (&world.origin, &evaluation.decision) else { return false };
-    git.decision != DecisionProgress::Elsewhere && git.decision.obstacle(decision.rollout.as_ref()).is_none()
+    evaluation.decision.as_ref().is_some_and(|decision| world.origin.will_push(decision.rollout.as_ref()))
 }
 
 /// Whether an object that the agent does not control has a name that the agent needs.

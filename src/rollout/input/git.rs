@@ -44,6 +44,11 @@ impl AgentOrigin {
         matches!(self, Self::Git(GitView { decision: DecisionProgress::ReadOnly | DecisionProgress::Elsewhere, .. }))
     }
 
+    /// Whether Serin pushes the decision about `rollout`, and knows of no obstacle.
+    pub(crate) fn will_push(&self, rollout: Option<&RolloutId>) -> bool {
+        matches!(self, Self::Git(git) if !self.is_read_only() && git.decision.obstacle(rollout).is_none())
+    }
+
     /// Whether the promotion or rollback of a rollout does not reach git until a person acts.
     pub(crate) fn has_blocked_decision(&self) -> bool {
         matches!(self, Self::Git(GitView { decision: DecisionProgress::Blocked { rollout: Some(_), .. }, .. }))

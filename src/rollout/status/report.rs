@@ -166,8 +166,9 @@ fn waiting_for(agent: &AgentContext<'_>, next: &Transition, decision: Option<&De
             });
             // The advice of `EditRejected` would lead to a second pull request, or fail.
             let is_futile = is_in_review(agent) || agent.world.telling.is_unwritable;
+            let is_needless = decision.is_some_and(|it| agent.world.origin.will_push(it.rollout.as_ref()));
             let is_advice = matches!(next.waiting, Some(WaitReason::EditRejected { .. }));
-            let waiting = waiting.filter(|_| !(is_advice && not_pushed.is_some() && is_futile));
+            let waiting = waiting.filter(|_| !(is_advice && (is_needless || not_pushed.is_some() && is_futile)));
             joined(waiting, not_pushed)
         }
     }
