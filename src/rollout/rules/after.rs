@@ -122,7 +122,7 @@ pub(crate) fn why_held(agent: &AgentContext<'_>, candidate: &AgentVersion) -> Op
         _ if ran.is_some() => format!("{other} has replaced it before it ran there for {soak}"),
         _ if past.is_some() => format!("{waiting}; it was rolled back there"),
         Some(run) => format!("{waiting}; it runs {}", run.release.title()),
-        None => format!("{waiting}; it has no steps, or not all of its pods"),
+        None => format!("{waiting}; it has not had all of its pods yet, or has no steps"),
     };
     held(why, Some(again_at))
 }
