@@ -35,9 +35,6 @@ use crate::text::one_line;
 /// deadline.
 const POD_START: SignedDuration = SignedDuration::from_secs(1);
 
-/// How much earlier than the deadline the slowest pods become available.
-const BEFORE_DEADLINE: SignedDuration = SignedDuration::from_secs(2);
-
 /// How long an agent needs to start, with some time to spare.
 const SETTLED: SignedDuration = SignedDuration::from_hours(1);
 
@@ -77,7 +74,7 @@ pub(super) struct PlannedPush<'a> {
 pub(super) enum PodSpeed {
     /// Without any delay.
     Fast,
-    /// Just before the progress deadline.
+    /// At the progress deadline.
     Slow,
 }
 
@@ -137,8 +134,10 @@ impl PlannedPush<'_> {
     /// Simulates what has happened before the push.
     pub(super) fn start(&self, speed: PodSpeed) -> PreviewRun<'_> {
         let mut run = PreviewRun::new(self, speed);
-        if self.is_held() && self.proven_files().is_some() {
-            // The simulation ignores stages and freezes, so it would roll out the held version now.
+        let has_stable = self.proven_files().is_some_and(|proven| run.install(&proven));
+        run.simulation.push_files("before", &FileTexts::new(), self.before);
+        if has_stable && self.is_held() {
+            // The simulation would roll out the held version now. It starts with the push instead.
             return run;
         }
         run.follow(self.step_in_progress());
@@ -161,10 +160,15 @@ impl PlannedPush<'_> {
         }
     }
 
-    /// Whether a version in git has not started, because of an earlier stage or a freeze.
+    /// Whether a version in git may be waiting for an earlier stage, for the end of a freeze, or
+    /// for a trigger to make it the candidate.
     fn is_held(&self) -> bool {
-        let wait = self.status.filter(|status| status.rollout.is_none()).and_then(|status| status.waits_for.as_ref());
-        wait.is_some_and(|wait| matches!(wait.reason, WaitCause::EarlierStage | WaitCause::Freeze))
+        let Some(status) = self.status.filter(|status| status.rollout.is_none()) else { return false };
+        let awaits_trigger = |agent: &Object| {
+            agent.at("/spec/rollout/trigger").is_some() && agent.at("/spec/rollout/candidate").is_none()
+        };
+        status.waits_for.as_ref().is_some_and(|it| matches!(it.reason, WaitCause::EarlierStage | WaitCause::Freeze))
+            || self.find_manifest(self.before).is_some_and(|(_, found)| awaits_trigger(found.object()))
     }
 
     /// Whether a version was rolled back, and Serin could not take it out of git.
@@ -201,10 +205,10 @@ impl PlannedPush<'_> {
         );
         if applied.edit.is_some() {
             Version::of(&applied.object).write(&mut agent, &FIELDS);
-        } else if !self.is_held() || agent.at("/spec/rollout/candidate").is_none() {
+        } else if !self.is_held() {
             return None;
         }
-        agent.merge(&json!({"spec": {"rollout": {"candidate": null}}}));
+        agent.merge(&json!({"spec": {"rollout": {"candidate": null, "trigger": null}}}));
         Some((path.clone(), found.replace(&agent).ok()?))
     }
 
@@ -230,7 +234,7 @@ impl PlannedPush<'_> {
     /// How long each pod takes to become available.
     fn pod_start(&self, speed: PodSpeed) -> SignedDuration {
         match (speed, self.manifest()) {
-            (PodSpeed::Slow, Some(agent)) => (progress_deadline(&agent) - BEFORE_DEADLINE).max(POD_START),
+            (PodSpeed::Slow, Some(agent)) => progress_deadline(&agent),
             (PodSpeed::Slow, None) | (PodSpeed::Fast, _) => POD_START,
         }
     }
@@ -298,20 +302,19 @@ impl<'a> PreviewRun<'a> {
             let files = BTreeMap::from([(status_path(push.agent), Some(text))]);
             simulation.repository.person("Serin").commit(&branch, files, "status");
         }
-        let files = push.before.iter().map(|(path, text)| (path.clone(), Some(text.to_vec())));
-        let files: BTreeMap<_, _> = files.collect();
-        // If stable runs an earlier version than git has, install that version first.
-        if let Some(proven) = push.proven_files() {
-            simulation.push("proven", proven.into_iter().map(|(path, text)| (path, Some(text.to_vec()))).collect());
-            if push.has_rejected_edit() {
-                // The edit has to stay rejected, and in git.
-                simulation.repository.refuse_pushes(Some("the preview has not begun"));
-            } else {
-                simulation.run_until(push.at + SETTLED);
-            }
-        }
-        simulation.push("before", files);
         Self { push, simulation, longest_wait: push.longest_wait() }
+    }
+
+    /// Pushes the version that stable runs. Returns whether its pods are available now.
+    fn install(&mut self, proven: &FileTexts) -> bool {
+        self.simulation.push_files("proven", &FileTexts::new(), proven);
+        if self.push.has_rejected_edit() {
+            // The edit has to stay rejected, and in git.
+            self.simulation.repository.refuse_pushes(Some("the preview has not begun"));
+            return false;
+        }
+        self.simulation.run_until(self.push.at + SETTLED);
+        true
     }
 
     /// A copy in which new pods have another speed.

@@ -54,6 +54,22 @@ fn files(steps: &str, candidate: &str) -> FileTexts {
     files.into_iter().map(|(path, text)| (TreePath::new(path), text.into_bytes().into())).collect()
 }
 
+fn replaced(files: FileTexts, old: &str, new: &str) -> FileTexts {
+    let replace = |text: &[u8]| String::from_utf8_lossy(text).replace(old, new).into_bytes().into();
+    files.into_iter().map(|(path, text)| (path, replace(&text))).collect()
+}
+
+fn rolls_out_edits(files: FileTexts) -> FileTexts {
+    replaced(files, "name: support,", "annotations: {serin.dev/on-edit: rollout}, name: support,")
+}
+
+/// Like [`files`], but the version is an edit of the spec.
+fn as_edit(steps: &str, version: &str) -> FileTexts {
+    let reference = |version| format!("{{name: pack, version: {version}}}");
+    let version = if version.is_empty() { "1.0.0" } else { version };
+    replaced(rolls_out_edits(files(steps, "")), &reference("1.0.0"), &reference(version))
+}
+
 fn simulate(before: &FileTexts, after: &FileTexts, pause_left: Option<SignedDuration>) -> Vec<String> {
     simulate_from(None, before, after, pause_left)
 }
@@ -158,12 +174,6 @@ fn status_after(files: &FileTexts, edited: &FileTexts) -> AgentStatus {
 
 #[test]
 fn a_candidate_in_progress_stays_if_edits_are_rolled_out_too() {
-    let rolls_out_edits = |mut files: FileTexts| {
-        let agent = String::from_utf8(files[&TreePath::new("agent.yaml")].to_vec()).unwrap();
-        let agent = agent.replace("name: support,", "annotations: {serin.dev/on-edit: rollout}, name: support,");
-        files.insert(TreePath::new("agent.yaml"), agent.into_bytes().into());
-        files
-    };
     let steps = "[{setWeight: 50}, {pause: {duration: 5m}}]";
     let [before, after] = ["", "1.1.0"].map(|candidate| rolls_out_edits(files(steps, candidate)));
     let status = status_after(&before, &after);
@@ -172,14 +182,7 @@ fn a_candidate_in_progress_stays_if_edits_are_rolled_out_too() {
     let expected = ["0s 2/2 pause 5m 50% 50% 1.0.0 ●● 1.1.0 ●●", "300s promote shop/support to pack 1.1.0 (was 1.0.0)"];
     assert_eq!(lines[..2], expected);
     // An edit on trial is in progress too.
-    let edited: FileTexts = before
-        .iter()
-        .map(|(path, text)| {
-            let text = String::from_utf8(text.to_vec()).unwrap();
-            let text = text.replace("{name: pack, version: 1.0.0}", "{name: pack, version: 1.1.0}");
-            (path.clone(), text.into_bytes().into())
-        })
-        .collect();
+    let edited = as_edit(steps, "1.1.0");
     let lines = simulate_from(Some(&status_after(&before, &edited)), &edited, &edited, None);
     assert_eq!(lines[0], expected[0]);
 }
@@ -188,15 +191,6 @@ fn a_candidate_in_progress_stays_if_edits_are_rolled_out_too() {
 fn a_version_that_waits_for_an_earlier_stage_starts_with_the_push() {
     let steps = "[{setWeight: 50}, {pause: {duration: 5m}}]";
     let waiting = format!("{steps}\n    after: {{name: staging}}");
-    let as_edit = |steps: &str, version: &str| -> FileTexts {
-        let edit = |text: &[u8]| {
-            let text = String::from_utf8_lossy(text)
-                .replace("name: support,", "annotations: {serin.dev/on-edit: rollout}, name: support,");
-            let version = if version.is_empty() { "1.0.0" } else { version };
-            text.replace("{name: pack, version: 1.0.0}", &format!("{{name: pack, version: {version}}}")).into_bytes()
-        };
-        files(steps, "").into_iter().map(|(path, text)| (path, edit(&text).into())).collect()
-    };
     for files in [files, as_edit] {
         let (stable, held) = (files(&waiting, ""), files(&waiting, "1.1.0"));
         let status = status_after(&stable, &held);
@@ -209,14 +203,47 @@ fn a_version_that_waits_for_an_earlier_stage_starts_with_the_push() {
 }
 
 #[test]
+fn a_version_that_a_freeze_holds_starts_with_the_push() {
+    let steps = "[{setWeight: 50}, {pause: {duration: 5m}}]";
+    let with_trigger = |steps: &str, version: &str| match version {
+        "" => files(steps, ""),
+        _ => files(&format!("{steps}\n    trigger: {{promptPackChannel: stable}}"), ""),
+    };
+    let cases: [&dyn Fn(&str, &str) -> FileTexts; 3] = [&files, &as_edit, &with_trigger];
+    for files in cases {
+        let (stable, held) = (files(steps, ""), files(steps, "1.2.0"));
+        let mut frozen = held.clone();
+        frozen.insert(TreePath::new(".serin/freeze"), b"reason: holidays\n".to_vec().into());
+        let lines = simulate_from(Some(&status_after(&stable, &frozen)), &held, &held, None);
+        assert!(lines.iter().any(|line| line.starts_with("1s 2/2 pause 5m")), "{lines:#?}");
+        assert_eq!(lines, simulate(&stable, &held, None));
+    }
+}
+
+#[test]
+fn a_candidate_of_a_trigger_that_waits_for_an_earlier_stage_starts_with_the_push() {
+    let steps = "[{setWeight: 50}, {pause: {duration: 5m}}]";
+    let waiting = format!("{steps}\n    after: {{name: staging}}\n    trigger: {{promptPackChannel: stable}}");
+    let (stable, held) = (files(steps, ""), files(&waiting, "1.2.0"));
+    let lines = simulate_from(Some(&status_after(&stable, &held)), &held, &held, None);
+    assert_eq!(lines, simulate(&stable, &files(steps, "1.2.0"), None));
+}
+
+#[test]
+fn a_trigger_sets_its_candidate_with_the_push_unless_it_was_used_before() {
+    let steps = "[{setWeight: 50}, {pause: {duration: 5m}}]";
+    let triggered = format!("{steps}\n    trigger: {{promptPackChannel: stable}}");
+    let (stable, due) = (files(steps, ""), files(&triggered, ""));
+    // As in a cooldown, the status has no rollout yet.
+    assert_eq!(simulate_from(Some(&status_after(&stable, &stable)), &due, &due, None), simulate(&stable, &due, None));
+    let withdrawn = status_after(&files(&triggered, "1.2.0"), &due);
+    assert_eq!(simulate_from(Some(&withdrawn), &due, &due, None), ["0s - - - 1.0.0 ●●●●"]);
+}
+
+#[test]
 fn a_mesh_and_a_gateway_deliver_any_weight() {
     for routing in ["mode: mesh", "gateway: {parentRefs: [{name: edge}]}"] {
-        let routed = |files: FileTexts| -> FileTexts {
-            let with_mode = |text: &[u8]| {
-                String::from_utf8_lossy(text).replace("mode: replicaWeighted", routing).into_bytes().into()
-            };
-            files.into_iter().map(|(path, text)| (path, with_mode(&text))).collect()
-        };
+        let routed = |files| replaced(files, "mode: replicaWeighted", routing);
         let [before, after] =
             ["", "1.1.0"].map(|candidate| routed(files("[{setWeight: 10}, {pause: {duration: 5m}}]", candidate)));
         let lines = simulate_from(None, &before, &after, None);
