@@ -65,9 +65,9 @@ async fn measure(agents: u64, namespaces: u64, seconds: u64, table: &mut Table) 
     until_at_rest(&site, agents).await;
 
     let process = Process::of(&site.namespace);
-    let (mark, for_restart, started) = (site.plane.audit_mark(), process.cpu(), now());
+    let (mark, cpu_of_restart, started) = (site.plane.audit_mark(), process.cpu(), now());
     tokio::time::sleep(Duration::from_secs(seconds)).await;
-    let (cpu, window) = (process.cpu() - for_restart, started.elapsed());
+    let (cpu, window) = (process.cpu() - cpu_of_restart, started.elapsed());
     let requests = site.requests_since(mark);
     let asked = requests.iter().filter(|request| request.verb() != "watch").count();
     let writes = requests.iter().filter(|request| request.is_write()).count();
@@ -93,7 +93,7 @@ async fn measure(agents: u64, namespaces: u64, seconds: u64, table: &mut Table) 
     );
     table.row("restart, to ready", ready.as_secs_f64(), None, "s", Goal::None);
     table.row("restart, until all agents had a pass", looked_at.as_secs_f64(), None, "s", Goal::None);
-    table.row("restart, CPU time until at rest", for_restart.as_secs_f64(), None, "s", Goal::None);
+    table.row("restart, CPU time until at rest", cpu_of_restart.as_secs_f64(), None, "s", Goal::None);
     table.row("restart, maximum RSS", process.mib("VmHWM"), None, "MiB", Goal::None);
 }
 
