@@ -180,3 +180,8 @@ mod released;
 
 /// The released name of [`build`].
 pub mod kustomize {}
+
+/// The allocator of the `serin` binary, which is faster than that of the system.
+#[cfg(test)]
+#[global_allocator]
+static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
