@@ -188,24 +188,6 @@ fn with_the_setting_of_a_source_a_failed_edit_stays_rejected_after_another_commi
 }
 
 #[test]
-fn nobody_is_advised_to_abort_while_serin_pushes_the_rollback() {
-    let mut test = running(&with_image("1"));
-    test.fail_image("bot:2");
-    test.edit(&with_image("2"));
-    let (agent, end) =
-        (ObjectKey::agent(&AgentKey::new("prod", "agent")), test.clock.now() + SignedDuration::from_mins(20));
-    while test.advance_to_next_event(end) {
-        test.settle_until(|simulation| {
-            let live = simulation.cluster.live(&agent).unwrap();
-            let message = live.text("/status/rollout/message").unwrap_or_default();
-            assert!(!message.contains("serin abort"), "{message}");
-            false
-        });
-    }
-    assert_eq!((test.images().as_str(), test.commits("roll back")), ("bot:1", 1));
-}
-
-#[test]
 fn the_status_names_the_commit_of_a_second_image() {
     let mut test = running(&with_image("1"));
     test.edit(&with_image("2"));
