@@ -9,11 +9,11 @@ use crate::text::counted;
 
 use super::assemble::Desired;
 use super::diagnostic::{CheckRule, Diagnostic};
-use super::references::{ELSEWHERE, about_field, names_beside, unresolved};
+use super::references::{about_field, names_beside, unresolved};
 
 const FIELD: &str = "spec.rollout.after";
 
-/// Warns of each of `agents` whose earlier stage has no manifest, or waits for it in turn.
+/// Warns of each of `agents` whose earlier stage is misspelled, or waits for it in turn.
 pub(super) fn check(desired: &Desired, agents: &BTreeSet<ObjectKey>) -> Vec<Diagnostic> {
     let mut found = Vec::from_iter(agents.iter().filter_map(|agent| unknown_stage(desired, agent)));
     let mut visited = BTreeSet::new();
@@ -37,14 +37,13 @@ fn stage_of(desired: &Desired, agent: &ObjectKey) -> Option<ObjectKey> {
     Some(ObjectKey::agent(&rule.agent(&manifest.agent_key()))).filter(|stage| stage != agent)
 }
 
-/// Warns only if the manifests have other agents in the namespace of the stage.
+/// Warns only if another agent has a similar name, because stages are often in separate sources.
 fn unknown_stage(desired: &Desired, agent: &ObjectKey) -> Option<Diagnostic> {
     let is_known = |key: &ObjectKey| desired.objects.contains_key(key) || desired.invalid.contains(key);
     let stage = stage_of(desired, agent).filter(|stage| !is_known(stage))?;
     let mut others = names_beside(desired, &stage);
     others.retain(|name| *name != agent.name || stage.namespace != agent.namespace);
-    let warning = unresolved(desired, agent, FIELD, &stage).filter(|_| !others.is_empty())?;
-    Some(warning.hint(did_you_mean(&stage.name, others).unwrap_or_else(|| ELSEWHERE.to_owned())))
+    Some(unresolved(desired, agent, FIELD, &stage)?.hint(did_you_mean(&stage.name, others)?))
 }
 
 fn in_cycle(desired: &Desired, agent: &ObjectKey, stage: &ObjectKey, length: usize) -> Diagnostic {

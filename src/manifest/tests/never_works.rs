@@ -235,15 +235,15 @@ fn an_analysis_without_pods_is_only_reported_if_its_template_is_known() {
 }
 
 #[test]
-fn an_earlier_stage_that_is_missing_or_in_a_cycle_is_reported() {
+fn an_earlier_stage_that_is_misspelled_or_in_a_cycle_is_reported() {
     let waiting = |name: &str, after: Value| {
         agent("shop", name, json!({"rollout": {"steps": [{"setWeight": 100}], "trafficRouting": {}, "after": after}}))
     };
     let after = |name, stage: &str| waiting(name, json!({"name": stage}));
     assert_finding(&[after("a", "b"), after("b", "c"), after("c", "c")], "");
-    assert_finding(&[after("a", "x"), after("b", "a")], "warning: AgentRuntime \"x\" not found in namespace \"shop\"");
+    assert_finding(&[after("a", "stagin"), after("staging", "a")], "warning: AgentRuntime \"stagin\" not found in");
     // These stages are most likely in another source.
-    assert_finding(&[after("a", "x")], "");
+    assert_finding(&[after("support-2", "support-1"), after("billing", "support-2")], "");
     assert_finding(&[waiting("a", json!({"namespace": "staging"})), after("b", "a")], "");
     assert_finding(&[waiting("a", json!({"cluster": "staging", "name": "b"})), after("b", "a")], "");
 
