@@ -6,7 +6,6 @@ use std::sync::Arc;
 
 use jiff::{SignedDuration, Timestamp};
 
-use crate::api::AgentRuntime;
 use crate::api::names::CONTENT_ANNOTATION;
 use crate::api::version::content::{ContentItem, VersionContent};
 use crate::apply::{ObjectsInUse, PackInUse};
@@ -18,6 +17,7 @@ use crate::cli::common::published_packs::used_by;
 use crate::cli::common::source::{on_edit_note, source_of};
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::cli::preview::PreviewArgs;
+use crate::cli::preview::holds;
 use crate::cli::preview::live::LiveManifests;
 use crate::cli::preview::manifests::{PreviewedManifests, referent};
 use crate::cli::preview::problems::{errors, warnings};
@@ -196,9 +196,6 @@ impl PreviewInput {
         notes.extend(known.note.clone());
         notes.extend(on_edit_note(&before.loaded.desired, |agent| known.statuses.get(agent).map(AgentStatus::on_edit)));
         notes.extend(after.loaded.policies.note());
-        notes.extend(
-            after.loaded.freeze.as_ref().map(|freeze| format!("the preview ignores this freeze: {}", freeze.reason)),
-        );
 
         let mut changes = changes(&before, &after);
         notes.extend(keep_objects_in_use(&mut changes, &before, &after));
@@ -207,7 +204,8 @@ impl PreviewInput {
         notes.extend(prune_stop.clone());
         let mut problems = errors(&before, &after, &changes).await?;
         mark_refused(&mut changes, &before, &after, &problems, prune_stop.is_some());
-        let agents = affected_agents(&before, &after, &changes);
+        let mut agents = affected_agents(&before, &after, &changes);
+        agents.extend(holds::unfrozen_agents(&in_git, &after, &known));
         let edited = changes.iter().filter(|(_, change)| **change == Change::Changed);
         notes.extend(edited.filter_map(|(key, _)| restart_note(&after.loaded.desired, key)));
         for (agent, status) in known.statuses.iter_mut().filter(|(agent, _)| agents.contains(*agent)) {
@@ -221,7 +219,9 @@ impl PreviewInput {
         problems.extend(warnings(&before, &after, &changes, &agents, &known.statuses));
         let mut problems: Vec<Diagnostic> = problems.into_iter().map(|problem| after.loaded.locate(problem)).collect();
         problems.sort();
-        notes.extend(stages_note(&after, &agents));
+        let committed_at = committed_at.unwrap_or_default();
+        notes.extend(holds::freeze_note(&in_git, &after));
+        notes.extend(holds::notes_on_agents(&after, &agents, &known, committed_at));
         let place = format!("{target}, compared with {base_name}");
         Ok(Self {
             root: source.root,
@@ -233,7 +233,7 @@ impl PreviewInput {
             agents,
             problems,
             prune_stop,
-            committed_at: committed_at.unwrap_or_default(),
+            committed_at,
             place,
             notes,
         })
@@ -444,18 +444,4 @@ fn policy_note(before: &PreviewedManifests, after: &PreviewedManifests) -> Optio
     });
     let what = if now.is_empty() { "removes" } else { "changes" };
     (!earlier.is_empty() && earlier != now).then(|| format!("this push {what} the policies in {POLICY_FILE}"))
-}
-
-/// A note that the preview ignores `rollout.after`. It names one stage, and counts the others.
-fn stages_note(after: &PreviewedManifests, agents: &BTreeSet<AgentKey>) -> Option<String> {
-    let stage_of = |agent: &AgentKey| {
-        let rule = AgentRuntime::read(&*after.object(&ObjectKey::agent(agent))?).ok()?.rollout?.after?;
-        Some(rule.describe(agent))
-    };
-    let stages: BTreeSet<String> = agents.iter().filter_map(stage_of).collect();
-    let first = stages.first()?;
-    Some(match stages.len() - 1 {
-        0 => format!("the preview does not wait for {first}, which has to run a new version first"),
-        more => format!("the preview does not wait for {first} and {more} more, which have to run a new version first"),
-    })
 }

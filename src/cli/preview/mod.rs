@@ -3,6 +3,7 @@
 //! The simulation is Serin itself with another cluster, repository and clock
 //! ([`crate::simulation`]). It changes nothing, and only reads a cluster with `--context`.
 
+mod holds;
 mod input;
 mod live;
 mod manifests;

@@ -205,13 +205,12 @@ fn a_version_that_waits_for_an_earlier_stage_starts_with_the_push() {
 #[test]
 fn a_version_that_a_freeze_holds_starts_with_the_push() {
     let steps = "[{setWeight: 50}, {pause: {duration: 5m}}]";
-    let with_trigger = |steps: &str, version: &str| match version {
-        "" => files(steps, ""),
-        _ => files(&format!("{steps}\n    trigger: {{promptPackChannel: stable}}"), ""),
-    };
-    let cases: [&dyn Fn(&str, &str) -> FileTexts; 3] = [&files, &as_edit, &with_trigger];
-    for files in cases {
-        let (stable, held) = (files(steps, ""), files(steps, "1.2.0"));
+    let with_trigger = files(&format!("{steps}\n    trigger: {{promptPackChannel: stable}}"), "");
+    for (stable, held) in [
+        (files(steps, ""), files(steps, "1.2.0")),
+        (as_edit(steps, ""), as_edit(steps, "1.2.0")),
+        (files(steps, ""), with_trigger),
+    ] {
         let mut frozen = held.clone();
         frozen.insert(TreePath::new(".serin/freeze"), b"reason: holidays\n".to_vec().into());
         let lines = simulate_from(Some(&status_after(&stable, &frozen)), &held, &held, None);

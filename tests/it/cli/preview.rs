@@ -159,6 +159,51 @@ fn content_that_moves_to_another_file_affects_no_agent() {
     assert!(stdout.contains("no manifest changes") && !stdout.contains("support-agent"), "{stdout}");
 }
 
+/// Pushes a status branch in which the agent of the quickstart has these fields.
+fn push_status(clone: &Clone, fields: &str) {
+    clone.git(&["switch", "--quiet", "--orphan", "serin/status/prod"]);
+    let status = format!("version: 1\nagent: {{namespace: quickstart, name: support-agent}}\nphase: idle\n{fields}\n");
+    clone.write("quickstart/support-agent/status.yaml", &status);
+    clone.commit("status");
+    clone.git(&["push", "--quiet", "origin", "serin/status/prod"]);
+    clone.git(&["switch", "--quiet", "main"]);
+}
+
+#[test]
+fn the_end_of_a_freeze_starts_the_version_that_it_holds() {
+    let clone = quickstart();
+    let candidate = "    candidate: {promptPackRef: {name: support-pack, version: 1.1.0}}\n";
+    clone.write("agent.yaml", &(clone.read("agent.yaml") + candidate));
+    clone.push_file(".serin/freeze", "reason: holidays\n", "try 1.1.0 after the holidays");
+    push_status(&clone, "waitsFor: {reason: Freeze, what: the end of a freeze}");
+    assert_eq!(serin_in(clone.directory(), &["preview"]).stdout, "no manifest changes\n");
+
+    std::fs::remove_file(clone.path(".serin/freeze")).unwrap();
+    let Output { stdout, stderr, .. } = serin_in(clone.directory(), &["preview"]);
+    assert!(stderr.contains("note: this push ends the freeze: holidays"), "{stderr}");
+    assert!(stdout.contains("0s  1/5 setWeight 25") && stdout.contains("Ends after 8s"), "{stdout}");
+}
+
+#[test]
+fn the_stages_and_cooldowns_that_a_preview_ignores_are_named() {
+    let clone = quickstart();
+    let notes = || serin_in(clone.directory(), &["preview"]).stderr;
+    push_status(&clone, "lastOutcome: {rollout: r-1, outcome: rolled-back, candidate: a, at: 2090-01-01T00:00:00Z}");
+    let waiting = clone.read("agent.yaml") + "    after: {namespace: staging}\n";
+    clone.write("agent.yaml", &waiting);
+    let stderr = notes();
+    assert!(
+        stderr.contains("wait for staging/support-agent, which has to") && !stderr.contains("cooldown"),
+        "{stderr}"
+    );
+
+    clone.write("other.yaml", &waiting.replace("name: support-agent", "name: tutor"));
+    clone.write("agent.yaml", &(waiting + "    trigger: {promptPackChannel: stable}\n"));
+    let stderr = notes();
+    assert!(stderr.contains("wait for staging/support-agent and 1 more, which have to"), "{stderr}");
+    assert!(stderr.contains("the cooldown of quickstart/support-agent (until 2090-01-01T00:05:00Z)"), "{stderr}");
+}
+
 #[test]
 fn a_deleted_agent_has_no_timeline() {
     let clone = quickstart();
