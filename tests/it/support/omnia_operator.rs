@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use serin::api::names::OPERATOR_FINALIZER;
 use tokio::task::JoinHandle;
 
-use super::POLL_INTERVAL;
+use super::SLOWEST_POLL;
 use super::site::Site;
 
 const AGENTS: &str = "/apis/omnia.altairalabs.ai/v1alpha1";
@@ -73,7 +73,7 @@ impl OmniaOperator {
                     // As in the operator, an error ends the pass, and the next one begins anew.
                     let _retried = reconcile(&client, &agents, &deployments, &services, agent).await;
                 }
-                tokio::time::sleep(POLL_INTERVAL).await;
+                tokio::time::sleep(SLOWEST_POLL).await;
             }
         }))
     }
