@@ -59,10 +59,12 @@ pub fn check_references(
     }
     let kind = Kind::ROLLOUT_ANALYSIS;
     let templates: Vec<_> = of_kind(desired, &kind).map(|(key, manifest)| (key, manifest.object())).collect();
-    let mut with_stage = BTreeSet::new();
+    let mut with_earlier_stage = BTreeSet::new();
     for (key, manifest) in of_kind(desired, &Kind::AGENT_RUNTIME).filter(|(key, _)| is_checked(key)) {
         let Ok(agent) = AgentRuntime::read(&manifest.object()) else { continue };
-        with_stage.extend(agent.rollout.as_ref().and_then(|rollout| rollout.after.as_ref()).map(|_| key.clone()));
+        if agent.rollout.as_ref().is_some_and(|rollout| rollout.after.is_some()) {
+            with_earlier_stage.insert(key.clone());
+        }
         found.extend(routes::check(desired, key, manifest, &agent));
         let about = |rule, field: &str, message| about_field(key, manifest, rule, field, message);
         found.extend(super::rollout::check_with_deployment(&agent, &manifest.object(), &about));
@@ -141,7 +143,7 @@ pub fn check_references(
         }
     }
     found.extend(queries::check(desired, &is_checked));
-    found.extend(stages::check(desired, &with_stage));
+    found.extend(stages::check(desired, &with_earlier_stage));
     found.retain(|warning| !ignores(desired, warning));
     add_positions(&mut found, &mut read);
     found.extend(conversation_cases::check_references(desired, &is_checked, &mut read));
