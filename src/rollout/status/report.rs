@@ -164,11 +164,12 @@ fn waiting_for(agent: &AgentContext<'_>, next: &Transition, decision: Option<&De
                 Outcome::FollowsBase => push("removal of the patch", None),
                 Outcome::Promoted | Outcome::Settled => None,
             });
-            // The advice of `EditRejected` would lead to a second pull request, or fail.
-            let is_futile = is_in_review(agent) || agent.world.telling.is_unwritable;
+            // `EditRejected` advises `serin abort`. That is futile if it would open a second pull
+            // request or fail, and needless while Serin pushes the rollback itself.
+            let is_futile = not_pushed.is_some() && (is_in_review(agent) || agent.world.telling.is_unwritable);
             let is_needless = decision.is_some_and(|it| agent.world.origin.will_push(it.rollout.as_ref()));
             let is_advice = matches!(next.waiting, Some(WaitReason::EditRejected { .. }));
-            let waiting = waiting.filter(|_| !(is_advice && (is_needless || not_pushed.is_some() && is_futile)));
+            let waiting = waiting.filter(|_| !(is_advice && (is_futile || is_needless)));
             joined(waiting, not_pushed)
         }
     }
