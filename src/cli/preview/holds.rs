@@ -37,13 +37,13 @@ pub(super) fn unfrozen_agents(
     frozen.map(|(agent, _)| agent.clone()).collect()
 }
 
-/// Notes on the earlier stages of `agents`, and on their cooldowns that end after `since`. Each
-/// note names one of them, and counts the others.
-pub(super) fn notes_on_agents(
+/// Notes that the preview ignores the earlier stages of `agents`, and the cooldowns of their
+/// triggers. Cooldowns that had ended at `last_commit_at` are left out.
+pub(super) fn stage_and_cooldown_notes(
     pushed: &PreviewedManifests,
     agents: &BTreeSet<AgentKey>,
     known: &KnownAgents,
-    since: Timestamp,
+    last_commit_at: Timestamp,
 ) -> Vec<String> {
     let (mut stages, mut cooldowns) = (BTreeSet::new(), BTreeSet::new());
     for agent in agents {
@@ -52,16 +52,18 @@ pub(super) fn notes_on_agents(
         stages.extend(rollout.after.as_ref().map(|rule| rule.describe(agent)));
         let last = known.statuses.get(agent).and_then(|status| status.last_outcome.as_ref());
         let rollback = last.filter(|last| rollout.trigger.is_some() && last.outcome == RolloutOutcome::RolledBack);
-        let end = rollback.map(|rollback| after(rollback.at, rollout.rollback.cooldown)).filter(|end| *end > since);
+        let end =
+            rollback.map(|rollback| after(rollback.at, rollout.rollback.cooldown)).filter(|end| *end > last_commit_at);
         cooldowns.extend(end.map(|end| format!("{agent} (until {})", end.strftime("%Y-%m-%dT%H:%M:%SZ"))));
     }
     let verb = if stages.len() == 1 { "has" } else { "have" };
-    let stages = first_of(&stages).map(|stages| format!("{stages}, which {verb} to run a new version first"));
-    let cooldowns = first_of(&cooldowns).map(|cooldowns| format!("the cooldown of {cooldowns}"));
+    let stages = first_and_count(&stages).map(|stages| format!("{stages}, which {verb} to run a new version first"));
+    let cooldowns = first_and_count(&cooldowns).map(|cooldowns| format!("the cooldown of {cooldowns}"));
     stages.into_iter().chain(cooldowns).map(|what| format!("the preview does not wait for {what}")).collect()
 }
 
-fn first_of(names: &BTreeSet<String>) -> Option<String> {
+/// The first name and the number of the others, as in "a and 2 more".
+fn first_and_count(names: &BTreeSet<String>) -> Option<String> {
     let first = names.first()?;
     Some(if names.len() == 1 { first.clone() } else { format!("{first} and {} more", names.len() - 1) })
 }

@@ -221,7 +221,7 @@ impl PreviewInput {
         problems.sort();
         let committed_at = committed_at.unwrap_or_default();
         notes.extend(holds::freeze_note(&in_git, &after));
-        notes.extend(holds::notes_on_agents(&after, &agents, &known, committed_at));
+        notes.extend(holds::stage_and_cooldown_notes(&after, &agents, &known, committed_at));
         let place = format!("{target}, compared with {base_name}");
         Ok(Self {
             root: source.root,

@@ -134,9 +134,9 @@ impl PlannedPush<'_> {
     /// Simulates what has happened before the push.
     pub(super) fn start(&self, speed: PodSpeed) -> PreviewRun<'_> {
         let mut run = PreviewRun::new(self, speed);
-        let has_stable = self.proven_files().is_some_and(|proven| run.install(&proven));
+        let is_installed = self.proven_files().is_some_and(|proven| run.install(&proven));
         run.simulation.push_files("before", &FileTexts::new(), self.before);
-        if has_stable && self.is_held() {
+        if is_installed && self.is_held() {
             // The simulation would roll out the held version now. It starts with the push instead.
             return run;
         }
@@ -208,6 +208,7 @@ impl PlannedPush<'_> {
         } else if !self.is_held() {
             return None;
         }
+        // A trigger would roll out a newer version while stable is being installed.
         agent.merge(&json!({"spec": {"rollout": {"candidate": null, "trigger": null}}}));
         Some((path.clone(), found.replace(&agent).ok()?))
     }
