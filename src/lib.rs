@@ -181,6 +181,10 @@ mod released;
 /// The released name of [`build`].
 pub mod kustomize {}
 
+// Unit tests include files of the integration tests, which use this name.
+#[cfg(test)]
+extern crate self as serin;
+
 /// The allocator of the `serin` binary, which is faster than that of the system.
 #[cfg(test)]
 #[global_allocator]

@@ -9,8 +9,8 @@ use crate::manifest::BuildTool;
 
 pub(super) const PROMPT: &str = "prod/prompt.yaml";
 pub(super) const MODEL: &str = "prod/model.yaml";
-const SETTINGS: &str = "prod/settings.yaml";
-const TOOLS: &str = "prod/tools.yaml";
+pub(super) const SETTINGS: &str = "prod/settings.yaml";
+pub(super) const TOOLS: &str = "prod/tools.yaml";
 
 pub(super) const OLD: &str = "Be brief. small-1 level=1 http://tools/1";
 
@@ -28,13 +28,13 @@ pub(super) fn model(name: &str) -> String {
     )
 }
 
-fn settings(level: &str) -> String {
+pub(super) fn settings(level: &str) -> String {
     format!(
         "apiVersion: v1\nkind: ConfigMap\nmetadata:\n  name: settings\n  namespace: prod\ndata: {{LEVEL: '{level}'}}\n"
     )
 }
 
-fn tools(version: u32) -> String {
+pub(super) fn tools(version: u32) -> String {
     format!(
         "apiVersion: omnia.altairalabs.ai/v1alpha1\nkind: ToolRegistry\nmetadata: {{name: tools, namespace: prod}}\n\
          spec:\n  handlers:\n  - name: find\n    type: http\n    httpConfig: {{endpoint: 'http://tools/{version}'}}\n    \

@@ -28,6 +28,7 @@ mod policies;
 mod preset_of_source;
 mod prune;
 mod references;
+mod releases;
 mod requests;
 mod rights;
 mod routes;

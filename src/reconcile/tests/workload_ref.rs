@@ -69,7 +69,7 @@ fn running(rollout: &str) -> AgentTest {
 
 impl AgentTest {
     /// The number of pods of a Deployment, their image and their prompt.
-    fn pods_of(&self, name: &str) -> String {
+    pub(super) fn pods_of(&self, name: &str) -> String {
         let Some(live) = self.live(Kind::DEPLOYMENT, name) else { return "none".to_owned() };
         let container = &live.spec()["template"]["spec"]["containers"][0];
         let prompt = self.live(Kind::CONFIG_MAP, container["envFrom"][0]["configMapRef"]["name"].as_str().unwrap());

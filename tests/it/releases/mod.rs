@@ -3,15 +3,18 @@
 //! `tests/fixtures/releases/<version>` has what a release leaves behind when it stops in the middle
 //! of several rollouts. The files of a release never change. Those of the current version must be
 //! what it writes. `offered.yaml` lists what scripts could use of a release.
+//!
+//! `src/reconcile/tests/releases.rs` tests the subdirectories `workloads` and `chart`.
 
 mod c76c927;
+mod fixtures;
 mod mirror;
 mod offered;
 mod repository;
 mod snapshot;
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
@@ -26,32 +29,11 @@ use serin::status_branch;
 use sha2::{Digest as _, Sha256};
 
 use crate::cli::program::serin;
+use fixtures::{RELEASED, check_or_update, is_writable, releases, releases_with};
 use snapshot::Snapshot;
-
-const VERSION: &str = env!("CARGO_PKG_VERSION");
-
-/// Set this variable to write the files of the current version.
-const UPDATE: &str = "UPDATE_RELEASE";
 
 /// The release 35cd7bf.
 const FIRST_RELEASE: &str = "0.1.0";
-
-/// The files that earlier builds wrote, and the start of their SHA-256. Add those of each release.
-const RELEASED: &[(&str, &str)] = &[
-    ("0.1.0/cluster.yaml", "48675c2b7f62e2f0"),
-    ("0.1.0/git.yaml", "0d45ed8fdd69e283"),
-    ("0.1.0/mirror.yaml", "2bd19cde9820fbc5"),
-    ("0.1.0/offered.yaml", "3011d19e2267db9e"),
-    ("0.1.0/serin.yaml", "3c6e0c663d4b8eab"),
-    ("0.2.0/cluster.yaml", "a1b2ce22e66179f1"),
-    ("0.2.0/git.yaml", "363d796d057eebde"),
-    ("0.2.0/mirror.yaml", "2bd19cde9820fbc5"),
-    ("0.2.0/offered.yaml", "d0b7c96e95084280"),
-    ("0.2.0/serin.yaml", "8921401e06a922b1"),
-    ("c76c927/git.yaml", "4f9d525802ff03db"),
-    ("c76c927/offered.yaml", "8ada423478b6e2c7"),
-    ("c76c927/serin.yaml", "b0416cb9408331b6"),
-];
 
 /// One agent for each phase: its name, its steps, and the version that it has at the end.
 const AGENTS: [(&str, &str, &str); 6] = [
@@ -62,6 +44,10 @@ const AGENTS: [(&str, &str, &str); 6] = [
     ("rolling-back", "[{setWeight: 100}, {pause: {}}]", "1.0.0"),
     ("rejected", "[{setWeight: 50}]", "1.0.0"),
 ];
+
+/// The kinds with the state of an agent. Serin creates the others again.
+const KINDS: [Kind; 5] =
+    [Kind::AGENT_RUNTIME, Kind::AGENT_ROLLOUT, Kind::DEPLOYMENT, Kind::PROMPT_PACK, Kind::ROLLOUT_ANALYSIS];
 
 /// The Deployments whose new pods do not become available before the upgrade.
 const STUCK: [&str; 3] = ["promoting", "rolling-back", "rejected-canary"];
@@ -88,10 +74,6 @@ spec:
       successCondition: result[0] >= 0.8
       provider: {prometheus: {address: 'http://prometheus:9090', query: score}}
 ";
-
-fn releases() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/releases")
-}
 
 fn agent(name: &str) -> AgentKey {
     AgentKey::new("shop", name)
@@ -202,32 +184,6 @@ fn recover(simulation: &mut Simulation) {
     simulation.restart();
 }
 
-/// The directories of the releases that have this file.
-fn releases_with(name: &str) -> impl Iterator<Item = PathBuf> {
-    let all = std::fs::read_dir(releases()).unwrap().map(|release| release.unwrap().path());
-    all.filter(move |release| release.join(name).exists())
-}
-
-/// Whether [`UPDATE`] may write the files of a version.
-fn is_writable(version: &str, changelog: &str) -> bool {
-    let is_released = RELEASED.iter().any(|(file, _)| Path::new(file).starts_with(version));
-    !is_released && changelog.contains(&format!("## {version} (not released yet)"))
-}
-
-/// Compares a file of the current version with what this version writes, or writes it.
-fn check_or_update(name: &str, written: &str) {
-    let file = releases().join(VERSION).join(name);
-    if std::env::var_os(UPDATE).is_some() {
-        let changelog = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/CHANGELOG.md")).unwrap();
-        let hint = "set the next version in Cargo.toml and CHANGELOG.md";
-        assert!(is_writable(VERSION, &changelog), "the files of a release never change; {hint}");
-        std::fs::create_dir_all(file.parent().unwrap()).unwrap();
-        std::fs::write(&file, written).unwrap();
-    }
-    let is_same = std::fs::read_to_string(&file).is_ok_and(|found| found == written);
-    assert!(is_same, "{} has changed; write it with {UPDATE}=1 cargo test --test it releases", file.display());
-}
-
 /// All settings and their values, without the comments that say where they come from.
 fn print_settings(arguments: &[&str]) -> String {
     let output = serin(&[&["run", "--print-config"], arguments].concat());
@@ -237,7 +193,7 @@ fn print_settings(arguments: &[&str]) -> String {
 
 #[test]
 fn the_files_of_this_version_are_what_it_writes() {
-    for (name, text) in Snapshot::of(&stop_in_each_phase()).to_files() {
+    for (name, text) in Snapshot::of(&stop_in_each_phase(), &KINDS).to_files() {
         check_or_update(name, &text);
     }
     let settings = print_settings(&[

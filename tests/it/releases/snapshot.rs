@@ -18,10 +18,6 @@ use serin::simulation::Simulation;
 
 pub(super) const STATUS_BRANCH: &str = "serin/status/simulation";
 
-/// The kinds with the state of an agent. Serin creates the others again.
-const KINDS: [Kind; 5] =
-    [Kind::AGENT_RUNTIME, Kind::AGENT_ROLLOUT, Kind::DEPLOYMENT, Kind::PROMPT_PACK, Kind::ROLLOUT_ANALYSIS];
-
 /// What a release leaves behind.
 pub(super) struct Snapshot {
     /// The fields that Serin has written.
@@ -52,9 +48,9 @@ struct Commit {
 }
 
 impl Snapshot {
-    pub(super) fn of(simulation: &Simulation) -> Self {
+    pub(super) fn of(simulation: &Simulation, kinds: &[Kind]) -> Self {
         let objects = simulation.cluster.all_objects();
-        let objects = objects.iter().filter(|object| KINDS.contains(&object.kind())).map(|object| written(object));
+        let objects = objects.iter().filter(|object| kinds.contains(&object.kind())).map(|object| written(object));
         let repository = &simulation.repository;
         let text = |bytes: &Arc<[u8]>| String::from_utf8(bytes.to_vec()).unwrap();
         let commits = repository.log(&simulation.branch).into_iter().rev().map(|commit| {

@@ -1,0 +1,59 @@
+//! The files in `tests/fixtures/releases`, and which of them are frozen.
+
+use std::path::{Path, PathBuf};
+
+const VERSION: &str = env!("CARGO_PKG_VERSION");
+
+/// Set this variable to write the files of the current version.
+const UPDATE: &str = "UPDATE_RELEASE";
+
+/// The files that earlier builds wrote, and the start of their SHA-256. Add those of each release.
+pub(super) const RELEASED: &[(&str, &str)] = &[
+    ("0.1.0/cluster.yaml", "48675c2b7f62e2f0"),
+    ("0.1.0/git.yaml", "0d45ed8fdd69e283"),
+    ("0.1.0/mirror.yaml", "2bd19cde9820fbc5"),
+    ("0.1.0/offered.yaml", "3011d19e2267db9e"),
+    ("0.1.0/serin.yaml", "3c6e0c663d4b8eab"),
+    ("0.2.0/cluster.yaml", "a1b2ce22e66179f1"),
+    ("0.2.0/git.yaml", "363d796d057eebde"),
+    ("0.2.0/mirror.yaml", "2bd19cde9820fbc5"),
+    ("0.2.0/offered.yaml", "d0b7c96e95084280"),
+    ("0.2.0/serin.yaml", "8921401e06a922b1"),
+    ("c76c927/git.yaml", "4f9d525802ff03db"),
+    ("c76c927/offered.yaml", "8ada423478b6e2c7"),
+    ("c76c927/serin.yaml", "b0416cb9408331b6"),
+];
+
+pub(super) fn releases() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/releases")
+}
+
+/// The directories of the releases that have this file.
+pub(super) fn releases_with(name: &str) -> impl Iterator<Item = PathBuf> {
+    let all = std::fs::read_dir(releases()).unwrap().map(|release| release.unwrap().path());
+    all.filter(move |release| release.join(name).exists())
+}
+
+/// Whether [`UPDATE`] may write the files of a version.
+pub(super) fn is_writable(version: &str, changelog: &str) -> bool {
+    let is_released = RELEASED.iter().any(|(file, _)| Path::new(file).starts_with(version));
+    !is_released && changelog.contains(&format!("## {version} (not released yet)"))
+}
+
+/// Compares a file of the current version with what this version writes, or writes it.
+pub(super) fn check_or_update(name: &str, written: &str) {
+    let file = releases().join(VERSION).join(name);
+    if std::env::var_os(UPDATE).is_some() {
+        let changelog = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/CHANGELOG.md")).unwrap();
+        let hint = "set the next version in Cargo.toml and CHANGELOG.md";
+        assert!(is_writable(VERSION, &changelog), "the files of a release never change; {hint}");
+        std::fs::create_dir_all(file.parent().unwrap()).unwrap();
+        std::fs::write(&file, written).unwrap();
+    }
+    let is_same = std::fs::read_to_string(&file).is_ok_and(|found| found == written);
+    assert!(
+        is_same,
+        "{} has changed; write it with {UPDATE}=1 cargo test releases -- --include-ignored",
+        file.display()
+    );
+}
