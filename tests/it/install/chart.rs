@@ -35,6 +35,21 @@ fn a_wrong_value_is_refused() {
 }
 
 #[test]
+#[ignore = "needs Helm"]
+fn the_chart_supports_kubernetes_1_29_with_a_warning() {
+    // `helm template` prints no notes, so a ConfigMap includes them.
+    let (copy, values) = (copy_of_chart(), example_values());
+    let notes = r#"{kind: ConfigMap, data: {notes: {{ include "serin/templates/NOTES.txt" . | quote }} }}"#;
+    std::fs::write(copy.join("templates/notes.yaml"), notes).unwrap();
+    for (version, warns) in [("1.29.0", true), ("1.29.8-eks-a737599", true), ("1.30.0-gke.1", false)] {
+        let [copy, values] = [&copy, &values].map(|path| path.to_str().unwrap());
+        let output = run("helm", &["template", copy, "--values", values, "--kube-version", version]);
+        assert!(output.status.success(), "{output:?}");
+        assert_eq!(String::from_utf8(output.stdout).unwrap().contains("drops `preStop.sleep`"), warns, "{version}");
+    }
+}
+
+#[test]
 #[ignore = "needs Helm and a control plane"]
 fn the_values_in_the_documentation_are_valid() {
     let file = scratch("values").join("values.yaml");
@@ -105,12 +120,17 @@ fn an_installation_for_some_namespaces_has_no_right_in_the_others() {
     assert_eq!(rules(&some, "Role", Some("tools")), everywhere);
 }
 
-/// Copies the chart, as it could have been in an earlier release: a CRD has one column less, and
-/// Provider and ToolRegistry have no CRDs.
-fn earlier_chart() -> PathBuf {
+fn copy_of_chart() -> PathBuf {
     let copy = scratch("chart").join("serin");
     let copied = std::process::Command::new("cp").arg("-r").args([chart(), copy.clone()]).status().unwrap();
     assert!(copied.success());
+    copy
+}
+
+/// Copies the chart, as it could have been in an earlier release: a CRD has one column less, and
+/// Provider and ToolRegistry have no CRDs.
+fn earlier_chart() -> PathBuf {
+    let copy = copy_of_chart();
     let file = copy.join("files/crds/agentrollouts.yaml");
     let text = std::fs::read_to_string(&file).unwrap();
     let column = "        - { name: Phase, type: string, jsonPath: .status.summary.phase }\n";
