@@ -7,18 +7,20 @@
 use serde_json::Value;
 
 use super::container::{ENDPOINT_REMOVAL_SECONDS, sleep_before_stop};
+use super::pod::service_links;
 use super::volumes::PROVIDERS_VOLUME;
 use crate::api::names::{PROVIDERS_ANNOTATION, STANDALONE_LABEL, STARTUP_HASH_ANNOTATION};
 use crate::object::Object;
 
-/// The Deployments of earlier releases for the inputs of `rendered`, the newest first.
-pub(crate) fn earlier_deployments(rendered: &Object) -> Vec<Object> {
-    of_0_2_0(rendered).into_iter().chain(of_0_1_0(rendered)).collect()
+/// The Deployments that earlier releases render for `agent` instead of `rendered`, newest first.
+pub(crate) fn earlier_deployments(agent: &Object, rendered: &Object) -> Vec<Object> {
+    of_0_2_0(agent, rendered).into_iter().chain(of_0_1_0(rendered)).collect()
 }
 
-/// `None` for an agent with Omnia's images, whose Deployment is the same.
-fn of_0_2_0(rendered: &Object) -> Option<Object> {
-    let mut deployment = rendered.at("/spec/template/spec/enableServiceLinks").map(|_| rendered.clone())?;
+/// Only the default of standalone agents has changed. A value that the user sets is an edit.
+fn of_0_2_0(agent: &Object, rendered: &Object) -> Option<Object> {
+    let has_default = rendered.label(STANDALONE_LABEL.0).is_some() && service_links(agent.spec()).is_none();
+    let mut deployment = has_default.then(|| rendered.clone())?;
     remove(deployment.fields_mut().get_mut("spec")?.pointer_mut("/template/spec")?, "enableServiceLinks");
     Some(deployment)
 }

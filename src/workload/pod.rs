@@ -98,11 +98,13 @@ pub(super) fn render_template(inputs: &Inputs<'_>, labels: Map<String, Value>) -
             (render_containers(inputs, &facades, &volumes)?, volumes, omnia_annotations(inputs))
         }
     };
+    // Each Service adds `NAME_PORT=tcp://...`, on which programs such as vLLM fail.
+    let has_service_links = service_links(spec).unwrap_or(own_container.is_none());
     let pod = object([
         ("serviceAccountName", Some(service_account(inputs.agent, inputs.settings)?.into())),
         ("automountServiceAccountToken", own_container.as_ref().map(|_| false.into())),
-        // Each Service would add `NAME_PORT=tcp://...`, on which programs such as vLLM fail.
-        ("enableServiceLinks", own_container.map(|_| false.into())),
+        // Kubernetes defaults to true. Omitting it gives the template of 0.2.0, whose pods stay.
+        ("enableServiceLinks", (!has_service_links).then_some(false.into())),
         ("securityContext", Some(security_context())),
         ("terminationGracePeriodSeconds", Some(facades.grace_period_seconds().into())),
         ("containers", Some(containers.into())),
@@ -116,6 +118,11 @@ pub(super) fn render_template(inputs: &Inputs<'_>, labels: Map<String, Value>) -
     ]);
     let metadata = json!({"labels": labels, "annotations": with_common_annotations(inputs, annotations)});
     Ok(object([("metadata", Some(metadata)), ("spec", Some(pod))]))
+}
+
+/// `podOverrides.enableServiceLinks`, if it is set.
+pub(super) fn service_links(spec: &Value) -> Option<bool> {
+    spec["podOverrides"]["enableServiceLinks"].as_bool()
 }
 
 /// The annotations of pods with Omnia's images.

@@ -32,7 +32,7 @@ pub(crate) const ACCOUNT: &VersionField = &template("podOverrides.serviceAccount
 pub(crate) const WORKLOAD_IMAGE: &VersionField = &image("workload.image", "image");
 
 /// All fields of a version. An edit of any other field reaches all pods at once.
-pub(crate) const FIELDS: [VersionField; 30] = [
+pub(crate) const FIELDS: [VersionField; 31] = [
     reference("promptPackRef", "promptPackRef", "prompts"),
     reference("providers", "providerRefs", "providers"),
     reference("toolRegistryRef", "toolRegistryRef", "tools"),
@@ -45,6 +45,7 @@ pub(crate) const FIELDS: [VersionField; 30] = [
     template("runtime.extraEnv", "variables"),
     template("podOverrides.extraEnv", "variables"),
     template("podOverrides.extraEnvFrom", "variables"),
+    template("podOverrides.enableServiceLinks", "variables"),
     template("runtime.resources", "resources"),
     template("runtime.volumes", "volumes"),
     template("runtime.volumeMounts", "volumes"),

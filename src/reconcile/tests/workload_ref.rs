@@ -112,6 +112,14 @@ fn an_edit_of_the_template_or_of_a_config_map_reaches_stable_only_with_its_promo
 }
 
 #[test]
+fn an_edit_that_disables_service_links_reaches_stable() {
+    let mut test = running(PAUSES);
+    test.push_files(&[(DEPLOYMENT, deployment("bot:1") + "      enableServiceLinks: false\n")]);
+    test.run_for(200);
+    assert_eq!(test.live(Kind::DEPLOYMENT, "agent").unwrap().spec()["template"]["spec"]["enableServiceLinks"], false);
+}
+
+#[test]
 fn one_commit_reverts_the_deployment_and_its_config_map() {
     let mut test = running(PAUSES);
     test.push_files(&[

@@ -9,7 +9,7 @@ use crate::api::names::OMITTED_FIELDS_ANNOTATION;
 use crate::object::Kind;
 use crate::rollout::{AgentOrigin, ManifestStatus};
 
-fn standalone() -> Bench {
+pub(super) fn standalone() -> Bench {
     let mut bench = Bench::new(json!({"steps": [{"setWeight": 100}]}));
     bench.push(|spec| {
         spec["facades"] = json!([{"type": "custom"}]);

@@ -5,24 +5,26 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 
 use super::Bench;
+use super::standalone::standalone;
 use crate::api::names::{APPLIED_ANNOTATION, KEPT_TEMPLATE_ANNOTATION};
 use crate::apply::{add_hash, hash_of, owned_fields};
 use crate::object::{FieldManager, Kind, Object, Part};
 use crate::rollout::writes::workloads::apply;
 use crate::workload::earlier_deployments;
 
-/// The Deployment that the first release applies instead of `live`, without its hash.
-fn of_first_release(live: &Object) -> Object {
+/// The Deployment that the first release to run `agent` applies instead of `live`, without its
+/// hash.
+fn of_first_release(agent: &Object, live: &Object) -> Object {
     let mut rendered = owned_fields(live, FieldManager::Rollout, Part::Main);
     rendered.remove_annotation(APPLIED_ANNOTATION);
-    earlier_deployments(&rendered).pop().unwrap()
+    earlier_deployments(agent, &rendered).pop().unwrap()
 }
 
 impl Bench {
     /// Replaces the Deployments with those of the first release.
     fn downgrade(&mut self) {
         for live in self.world.live.clone().iter().filter(|live| live.is_of(&Kind::DEPLOYMENT)) {
-            let mut earlier = of_first_release(live);
+            let mut earlier = of_first_release(&self.world.agent, live);
             add_hash(&mut earlier);
             self.perform(&apply(earlier, Some(live), Part::Main));
         }
@@ -93,7 +95,7 @@ fn a_template_of_the_operator_that_the_first_release_has_kept_stays() {
     let mut bench = Bench::new(json!({"steps": [{"setWeight": 100}]}));
     bench.run();
     let live = Arc::clone(bench.deployment("support").unwrap());
-    let mut kept = of_first_release(&live);
+    let mut kept = of_first_release(&bench.world.agent, &live);
     let hash = hash_of(&kept);
     kept.set(&["metadata", "annotations", KEPT_TEMPLATE_ANNOTATION], hash);
     kept.set(&["spec", "template", "spec", "containers"], json!([{"name": "theirs"}]));
@@ -105,4 +107,24 @@ fn a_template_of_the_operator_that_the_first_release_has_kept_stays() {
     bench.push(|spec| spec["externalAuth"] = json!({"edgeTrust": {}}));
     bench.run();
     assert!(is_current(&bench.templates()[0]));
+}
+
+#[test]
+fn standalone_pods_of_0_2_0_stay_with_service_links_and_are_replaced_without() {
+    for is_enabled in [true, false] {
+        let mut bench = standalone();
+        bench.downgrade();
+        let before = bench.templates();
+        bench.run();
+        assert_eq!(bench.templates(), before);
+        bench.push(|spec| spec["podOverrides"] = json!({"enableServiceLinks": is_enabled}));
+        bench.run();
+        assert_eq!(bench.templates() == before, is_enabled);
+
+        bench.push(|spec| spec["framework"]["image"] = "bot:2".into());
+        bench.run();
+        let pod = &bench.deployment("support").unwrap().spec()["template"]["spec"];
+        assert_eq!(pod["containers"][0]["image"], "bot:2");
+        assert_eq!(pod["enableServiceLinks"].as_bool().unwrap_or(true), is_enabled);
+    }
 }

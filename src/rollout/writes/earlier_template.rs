@@ -26,7 +26,7 @@ pub(super) fn kept_deployment(agent: &Object, live: &Object, desired: &Object) -
     if !is_unchanged {
         return None;
     }
-    earlier_deployments(&rendered).into_iter().find_map(|mut earlier| {
+    earlier_deployments(agent, &rendered).into_iter().find_map(|mut earlier| {
         let path = ["metadata", "annotations", PENDING_TEMPLATE_ANNOTATION];
         pending.into_iter().for_each(|pending| earlier.set(&path, pending));
         (hash_of(&earlier) == applied).then(|| {
@@ -40,7 +40,7 @@ pub(super) fn kept_deployment(agent: &Object, live: &Object, desired: &Object) -
 /// Whether `hash` is that of `rendered`, or of what an earlier release renders instead.
 pub(super) fn has_same_inputs(agent: &Object, hash: &str, rendered: &Object) -> bool {
     hash == hash_of(rendered)
-        || is_observed(agent) && earlier_deployments(rendered).iter().any(|earlier| hash_of(earlier) == hash)
+        || is_observed(agent) && earlier_deployments(agent, rendered).iter().any(|earlier| hash_of(earlier) == hash)
 }
 
 /// Whether the spec was the same before the upgrade, as far as a status tells. The hashes of

@@ -89,8 +89,9 @@ fn the_deployments_of_the_first_release_are_recognized() {
     without_volumes.pack["spec"]["source"] = json!({});
     let a2a = Fixture::new().facades(json!([{"type": "a2a", "port": 9000, "drainTimeout": "1m"}]));
     let hashes = [with_tools, without_volumes, a2a].map(|fixture| {
+        let agent = Object::from_value(fixture.agent.clone()).unwrap();
         [AgentSide::Stable, AgentSide::Candidate]
-            .map(|side| crate::apply::hash_of(earlier_deployments(&fixture.deployment(side)).last().unwrap()))
+            .map(|side| crate::apply::hash_of(earlier_deployments(&agent, &fixture.deployment(side)).last().unwrap()))
     });
     assert_eq!(
         hashes,

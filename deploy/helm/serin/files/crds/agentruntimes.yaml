@@ -680,6 +680,9 @@ spec:
                   properties:
                     serviceAccountName: { type: string, description: Another ServiceAccount for the pods. The settings of the source have to allow it. }
                     priorityClassName: { type: string, description: The PriorityClass of the pods. }
+                    enableServiceLinks: # not in Omnia
+                      description: Whether the containers get environment variables for the Services in the namespace. Defaults to false for a standalone agent, and to true otherwise.
+                      type: boolean
                     labels: { type: object, x-kubernetes-preserve-unknown-fields: true, description: More labels of the pods. }
                     annotations: { type: object, x-kubernetes-preserve-unknown-fields: true, description: More annotations of the pods. }
                     nodeSelector: { type: object, x-kubernetes-preserve-unknown-fields: true, description: More labels that the node of a pod must have. }
