@@ -69,7 +69,7 @@ fn the_budget_and_the_autoscaler_cover_the_pods_of_both_versions() {
 }
 
 #[test]
-fn a_drain_leaves_half_of_the_pods() {
+fn a_drain_leaves_half_of_the_pods_or_min_available() {
     let kept = |runtime: Value| {
         let agent = Object::from_value(Fixture::new().with(&["spec", "runtime"], runtime).agent).unwrap();
         render_disruption_budget(&agent).unwrap().integer("/spec/minAvailable").unwrap()
@@ -77,6 +77,7 @@ fn a_drain_leaves_half_of_the_pods() {
     assert_eq!([2, 3, 4, 5, 10].map(|replicas| kept(json!({"replicas": replicas}))), [1, 1, 2, 2, 5]);
     let scaled = |min| json!({"replicas": 20, "autoscaling": {"enabled": true, "type": "keda", "minReplicas": min}});
     assert_eq!([0, 1, 6].map(|min| kept(scaled(min))), [1, 1, 3]);
+    assert_eq!([0, 1, 9].map(|count| kept(json!({"replicas": 10, "minAvailable": count}))), [0, 1, 9]);
 }
 
 #[test]

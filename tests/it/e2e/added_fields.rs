@@ -28,7 +28,9 @@ fn crd_of_omnia() -> Value {
 fn standalone(site: &Site, manifest: &Manifest, health_path: &str) -> String {
     let framework =
         format!("  framework: {{ type: custom, image: 'bot:1', standalone: {{ healthPath: {health_path} }} }}\n");
-    manifest.render(&site.namespace).replace("type: websocket", "type: custom") + &framework
+    let of_0_2_0 = "  podOverrides: { enableServiceLinks: true }\n  runtime:\n    minAvailable: 1\n";
+    manifest.render(&site.namespace).replace("type: websocket", "type: custom").replace("  runtime:\n", of_0_2_0)
+        + &framework
 }
 
 /// The paths of the readiness probes of all containers of stable.
@@ -62,6 +64,9 @@ async fn a_standalone_agent_runs_from_git_although_the_crd_lacks_its_field() {
     site.push_file(AGENT_FILE, &standalone(&site, &manifest.candidate("2.0.0"), "/ready"), "try 2.0.0");
     site.until_decided("2.0.0").await;
     assert_eq!(health_paths(&site).await, ["/ready"]);
+    assert_eq!(site.get("poddisruptionbudgets", AGENT).await.unwrap()["spec"]["minAvailable"], 1);
+    let stable = site.get("deployments", AGENT).await.unwrap();
+    assert_eq!(stable["spec"]["template"]["spec"].get("enableServiceLinks"), None);
 
     // Without a valid manifest, the field is unknown after a restart.
     let generation = || async { site.get("deployments", AGENT).await.unwrap()["metadata"]["generation"].clone() };

@@ -638,6 +638,11 @@ spec:
                       # Two pods on each node of the largest cluster that Kubernetes supports.
                       maximum: 10000
                       default: 1
+                    minAvailable: # not in Omnia
+                      description: The `minAvailable` of the agent's PodDisruptionBudget. Defaults to half of the replicas, and at least 1. An agent with one pod has no budget.
+                      type: integer
+                      format: int32
+                      minimum: 0
                     autoscaling:
                       description: Lets an autoscaler decide how many pods the agent has. Serin splits them between both versions.
                       type: object
