@@ -154,13 +154,13 @@ fn resolve_source(
     let access = resolve_access(resolver, &repo, repo_origin, flags, source, defaults);
     // Commands that read a clone have no use for the host.
     let has_host = resolver.usage == SettingsUse::Daemon || resolver.usage == SettingsUse::Repository && repo.is_http();
-    let host = has_host.then(|| resolve_host(resolver, given_for_host, &repo, &access)).flatten();
-    let is_merged_by_github =
-        host.as_ref().is_some_and(|(it, policy)| it.kind == HostKind::GitHub && policy.merge.is_some());
-    if let Some(signers) = given.get(ALLOWED_SIGNERS).filter(|_| is_merged_by_github && allowed_signers.is_some()) {
-        let message =
-            "GitHub signs no merge with an ssh key, so `allowedSignersFile` would refuse those of `host.merge`";
-        resolver.problems.push(SettingProblem::new(&signers.origin, message));
+    let mut host = has_host.then(|| resolve_host(resolver, given_for_host, &repo, &access)).flatten();
+    if let (Some((host, policy)), Some(_)) = (&mut host, &allowed_signers)
+        && host.kind == HostKind::GitHub
+        && policy.merge.take().is_some()
+    {
+        let why = "GitHub signs no merge with an ssh key, so `allowedSignersFile` would refuse it";
+        resolver.warnings.push(format!("ignoring `host.merge` for {repo}: {why}"));
     }
     let access = Access { signing_key, allowed_signers, ..access };
     let name = name?;

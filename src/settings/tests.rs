@@ -120,7 +120,11 @@ fn only_signed_commits_can_be_followed_if_serin_signs_too() {
     let flags = ["--repo=/r", "--cluster-name=a", &signers];
     assert!(bad(&flags, None).contains("`allowedSignersFile` requires `signingKeyFile`"));
     let host = ["--repo=https://a:b@github.com/a/b", "--git-host=github", "--merge=squash", &key];
-    assert!(bad(&[&flags[1..], &host].concat(), None).contains("GitHub signs no merge with an ssh key"));
+    let loaded = good(&[&flags[1..], &host].concat(), None);
+    assert!(
+        loaded.warnings[0].contains("GitHub signs no merge with an ssh key") && !loaded.warnings[0].contains("a:b")
+    );
+    assert_eq!(loaded.settings.sources[0].host.as_ref().unwrap().1.merge, None);
     for more in [&key, "--tag=v1", "--no-decisions"] {
         let access = &good(&[&flags[..], &[more]].concat(), None).settings.sources[0].access;
         assert!(access.allowed_signers.is_some(), "{more}");
