@@ -210,7 +210,8 @@ mod tests {
     #[test]
     #[ignore = "needs Envoy"]
     fn envoy_accepts_each_cohort_with_its_default_limit() {
-        let envoy = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/envoy")).output().unwrap().stdout;
+        let install = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/tools/install");
+        let envoy = Command::new(install).arg("envoy").output().unwrap().stdout;
         let accepts = |cohort: fn(&RolloutId, Weight) -> String| {
             let route = |number: u64| {
                 let regex = cohort(&RolloutId::new(format!("r{}", number / 99)), Weight::new(number % 99 + 1).unwrap());

@@ -6,7 +6,7 @@ use std::path::Path;
 use serde_json::{Value, json};
 
 use crate::cli::program::serin_in;
-use crate::support::control_plane::script_output;
+use crate::support::control_plane::tool;
 use crate::support::process::{self, Running};
 
 const GUIDE: &str = include_str!("../../../docs/guides/agent-protocols.md");
@@ -34,7 +34,7 @@ impl Framework {
         let (port, directory) = (process::free_port(), process::scratch(name));
         let arguments = [
             format!("--chdir={}", directory.display()),
-            format!("PYTHONPATH={}", script_output("tests/agent-frameworks").display()),
+            format!("PYTHONPATH={}", tool("agent-frameworks").display()),
             "python3".to_owned(),
             format!("{}/tests/it/cli/frameworks.py", env!("CARGO_MANIFEST_DIR")),
             name.to_owned(),

@@ -507,13 +507,13 @@ fn write_configuration(directory: &Path, port: u16) {
 
 /// The directory with the programs.
 pub(crate) fn assets() -> PathBuf {
-    script_output("tests/control-plane")
+    tool("control-plane")
 }
 
-/// The path that a script prints.
-pub(crate) fn script_output(script: &str) -> PathBuf {
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join(script);
-    let installed = Command::new(&script).output().expect("bash");
-    assert!(installed.status.success(), "{}:\n{}", script.display(), String::from_utf8_lossy(&installed.stderr));
+/// The path of an entry of `tests/tools/versions`, which is installed first if necessary.
+pub(crate) fn tool(name: &str) -> PathBuf {
+    let installed =
+        Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/tools/install")).arg(name).output().expect("bash");
+    assert!(installed.status.success(), "{name}:\n{}", String::from_utf8_lossy(&installed.stderr));
     String::from_utf8(installed.stdout).expect("a path").trim_end().into()
 }

@@ -8,7 +8,7 @@ use std::process::Command;
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use super::control_plane::script_output;
+use super::control_plane::tool;
 use super::git_clone::Clone;
 use super::process::{self, Running};
 
@@ -32,7 +32,7 @@ impl Gitea {
         let mut gitea = Self { server: None, port, token: String::new(), directory };
         let (root, url) = (gitea.directory.path(), gitea.url());
         // Not `fs::copy`, for the reason in `process::write_script`.
-        let copied = Command::new("cp").arg(script_output("tests/gitea")).arg(root.join("gitea")).status();
+        let copied = Command::new("cp").arg(tool("gitea")).arg(root.join("gitea")).status();
         assert!(copied.expect("cp").success());
         let settings = format!(
             "[server]\nHTTP_ADDR = 127.0.0.1\nHTTP_PORT = {port}\nROOT_URL = {url}/\nOFFLINE_MODE = true\n\

@@ -15,7 +15,7 @@ const PACKS: usize = 6_000;
 fn verdicts_are_those_of_the_published_schema() {
     let published = std::env::var_os("SERIN_TEST_CRDS").expect("SERIN_TEST_CRDS is set");
     let schema = Path::new(&published).join("promptpack.schema.json");
-    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/generate_packs.py");
+    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/tools/generate_packs.py");
     let output = Command::new("/usr/bin/python3").arg(script).arg(schema).arg(PACKS.to_string()).output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     let (mut valid, mut invalid) = (0, 0);

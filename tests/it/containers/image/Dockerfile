@@ -1,4 +1,4 @@
-# Everything that the tests run beside Serin and the example. tests/build-images adds the two programs.
+# Everything that the tests run beside Serin and the example. tests/tools/build-images adds the two programs.
 FROM python:3.13-slim
 RUN apt-get update && apt-get install --yes --no-install-recommends git && rm -rf /var/lib/apt/lists/*
 COPY prometheus traefik /usr/local/bin/

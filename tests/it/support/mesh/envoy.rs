@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use serde_json::{Value, json};
 
 use super::istio::EnvoyConfig;
-use crate::support::control_plane::script_output;
+use crate::support::control_plane::tool;
 use crate::support::process::{self, Running};
 use crate::support::until;
 
@@ -34,7 +34,7 @@ impl Envoy {
         let bootstrap = bootstrap.to_str().expect("UTF-8");
         let arguments = ["-c", bootstrap, "--concurrency", "1", "--disable-hot-restart", "--log-level", "warning"];
         let arguments = arguments.map(str::to_owned);
-        let mut process = Running::start(&script_output("tests/envoy"), &arguments, directory.join("envoy.log"));
+        let mut process = Running::start(&tool("envoy"), &arguments, directory.join("envoy.log"));
         process::wait_for_port(port, &mut process);
         // The client wants a provider for TLS, although it does not use it. A second call has no
         // effect.
