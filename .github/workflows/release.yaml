@@ -35,6 +35,9 @@ jobs:
           persist-credentials: false
       - if: runner.os == 'macOS'
         run: rustup default 1.95
+      # The runner's user owns the checkout, and the container runs as root.
+      - if: runner.os == 'Linux'
+        run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: deploy/release program
       - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         with:
