@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 use crate::cli::program::serin;
 use crate::support::control_plane::{ControlPlane, User};
 use crate::support::foreign_crds::published;
+use crate::support::git_server::Protocol;
 use crate::support::manifests::Manifest;
 use crate::support::site::{AGENT, AGENT_FILE, Site};
 
@@ -14,14 +15,23 @@ fn crd_of_omnia() -> Value {
     if let Some(text) = published("omnia.altairalabs.ai_agentruntimes.yaml") {
         return serde_saphyr::from_str(&text).unwrap();
     }
-    let (_, text) = serin::api::crds::all().into_iter().find(|(name, _)| *name == "agentruntimes.yaml").unwrap();
-    let mut crd: Value = serde_saphyr::from_str(text).unwrap();
+    let mut crd = earlier_crd("agentruntimes.yaml", "status/properties/rollout", &["waitsFor"]);
     let spec = &mut crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"];
     // Otherwise the API server drops an unknown field below `spec`, and does not refuse it.
     spec.as_object_mut().unwrap().remove("x-kubernetes-preserve-unknown-fields");
     let text = json!({"type": "string"});
     spec["properties"]["framework"] = json!({"type": "object", "properties": {"type": text, "image": text}});
     spec["x-kubernetes-validations"] = json!([{"rule": "self.facades.all(f, f.type != 'custom' || has(f.image))"}]);
+    crd
+}
+
+fn crd_without_conversations() -> Value {
+    let mut crd = earlier_crd("rolloutanalyses.yaml", "spec/properties/metrics/items", &["verdict"]);
+    let metric = &mut crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"]["properties"]["metrics"]
+        ["items"];
+    metric["x-kubernetes-validations"] = json!([]);
+    metric["required"].as_array_mut().unwrap().push("count".into());
+    metric["properties"]["provider"]["properties"].as_object_mut().unwrap().remove("conversation");
     crd
 }
 
@@ -40,16 +50,24 @@ async fn health_paths(site: &Site) -> Vec<Value> {
     containers.iter().map(|container| container["readinessProbe"]["httpGet"]["path"].clone()).collect()
 }
 
+/// One test, so that the cases share a control plane that stops after them.
 #[tokio::test]
 #[ignore = "needs a control plane"]
-async fn a_standalone_agent_runs_from_git_although_the_crd_lacks_its_field() {
+async fn agents_run_from_git_although_omnias_crds_lack_their_fields() {
     let plane = ControlPlane::start_private();
     plane.install_crd(&crd_of_omnia()).await;
+    plane.install_crd(&crd_without_conversations()).await;
     let site = Site::owning(plane).await;
+    conversations_and_verdicts_run_from_git(&Site::on(site.plane, Protocol::Git).await).await;
+    what_an_agent_waits_for_moves_to_its_state(&Site::on(site.plane, Protocol::Git).await).await;
+    a_standalone_agent_runs_from_git(&site).await;
+}
+
+async fn a_standalone_agent_runs_from_git(site: &Site) {
     let manifest = Manifest::new(&["50", "100"]);
     site.start_with(&manifest).await;
-    site.push_file(AGENT_FILE, &standalone(&site, &manifest, "/up"), "run our own container");
-    site.until("one container", || async { health_paths(&site).await == ["/up"] }).await;
+    site.push_file(AGENT_FILE, &standalone(site, &manifest, "/up"), "run our own container");
+    site.until("one container", || async { health_paths(site).await == ["/up"] }).await;
     assert_eq!(site.agent().await["spec"]["framework"].get("standalone"), None);
 
     // A change of only this field reaches the pods, and `serin diff` sees it.
@@ -58,12 +76,12 @@ async fn a_standalone_agent_runs_from_git_although_the_crd_lacks_its_field() {
         serin(&["diff", site.clone.directory().to_str().unwrap(), &kubeconfig, "--allow-namespace", &site.namespace])
     };
     assert_eq!(diff().stdout, "no differences, 7 unchanged\n");
-    site.clone.write(AGENT_FILE, &standalone(&site, &manifest, "/ready"));
+    site.clone.write(AGENT_FILE, &standalone(site, &manifest, "/ready"));
     let output = diff().stdout;
     assert!(output.contains("updates the pods of the stable version"), "{output}");
-    site.push_file(AGENT_FILE, &standalone(&site, &manifest.candidate("2.0.0"), "/ready"), "try 2.0.0");
+    site.push_file(AGENT_FILE, &standalone(site, &manifest.candidate("2.0.0"), "/ready"), "try 2.0.0");
     site.until_decided("2.0.0").await;
-    assert_eq!(health_paths(&site).await, ["/ready"]);
+    assert_eq!(health_paths(site).await, ["/ready"]);
     assert_eq!(site.get("poddisruptionbudgets", AGENT).await.unwrap()["spec"]["minAvailable"], 1);
     let stable = site.get("deployments", AGENT).await.unwrap();
     assert_eq!(stable["spec"]["template"]["spec"].get("enableServiceLinks"), None);
@@ -73,7 +91,7 @@ async fn a_standalone_agent_runs_from_git_although_the_crd_lacks_its_field() {
     let before = generation().await;
     site.kill();
     site.clone.pull();
-    site.push_file(AGENT_FILE, &standalone(&site, &manifest.version("2.0.0"), "no-slash"), "a mistake");
+    site.push_file(AGENT_FILE, &standalone(site, &manifest.version("2.0.0"), "no-slash"), "a mistake");
     site.start().await;
     site.until("the status says that the field is unknown", || async {
         let message = site.condition(AGENT, "DeploymentReady").await["message"].clone();
@@ -140,18 +158,7 @@ async fn a_background_analysis_runs_from_git_although_the_crds_lack_its_fields()
     site.until_rollout("the status names the CRD", is_told).await;
 }
 
-#[tokio::test]
-#[ignore = "needs a control plane"]
-async fn conversations_and_verdicts_run_from_git_although_the_crd_lacks_them() {
-    let plane = ControlPlane::start_private();
-    let mut crd = earlier_crd("rolloutanalyses.yaml", "spec/properties/metrics/items", &["verdict"]);
-    let metric = &mut crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"]["properties"]["metrics"]
-        ["items"];
-    metric["x-kubernetes-validations"] = json!([]);
-    metric["required"].as_array_mut().unwrap().push("count".into());
-    metric["properties"]["provider"]["properties"].as_object_mut().unwrap().remove("conversation");
-    plane.install_crd(&crd).await;
-    let site = Site::owning(plane).await;
+async fn conversations_and_verdicts_run_from_git(site: &Site) {
     let template = format!(
         "apiVersion: omnia.altairalabs.ai/v1alpha1\nkind: RolloutAnalysis\nmetadata: {{name: smoke, namespace: {}}}\n\
          spec: {{metrics: [{{name: smoke, interval: 1s, successCondition: 'result[0] > 0.8', verdict: {{}}, provider: \
@@ -168,12 +175,7 @@ async fn conversations_and_verdicts_run_from_git_although_the_crd_lacks_them() {
     assert_eq!(site.get("rolloutanalyses", "smoke").await.unwrap()["spec"]["metrics"][0]["provider"], json!({}));
 }
 
-#[tokio::test]
-#[ignore = "needs a control plane"]
-async fn what_an_agent_waits_for_moves_to_its_state_if_the_crd_drops_the_field() {
-    let plane = ControlPlane::start_private();
-    plane.install_crd(&earlier_crd("agentruntimes.yaml", "status/properties/rollout", &["waitsFor"])).await;
-    let site = Site::owning(plane).await;
+async fn what_an_agent_waits_for_moves_to_its_state(site: &Site) {
     let manifest = Manifest::new(&["50", "forever"]);
     site.start_with(&manifest).await;
     site.push_file(AGENT_FILE, &manifest.candidate("2.0.0").render(&site.namespace), "try 2.0.0");
