@@ -143,7 +143,7 @@ fn compared(is_paired: bool, mean: f64, outage: std::ops::Range<u32>) -> (f64, f
 
 #[test]
 #[ignore = "looks at millions of samples"]
-fn chance_and_outages_rarely_decide_a_comparison() {
+fn at_scale_chance_and_outages_rarely_decide_a_comparison() {
     for is_paired in [false, true] {
         let ends = [(0.9, 0..0), (0.8, 0..0), (0.7, 0..0), (0.9, 20..60), (0.6, 1..60)];
         let ends = ends.map(|(mean, outage)| compared(is_paired, mean, outage));

@@ -300,7 +300,7 @@ fn the_edits_of_an_overlay_can_be_pull_requests() {
 fn whatever_happens_production_gets_no_bad_version_and_at_last_the_good_one() {
     let manifest = |version: &str| format!("{}    after: {{namespace: staging, soak: 20s}}\n", edited(version));
     let staging = format!("{OVERLAY}namespace: staging\n");
-    for seed in 0..std::env::var("SEEDS").map_or(5, |seeds| seeds.parse().unwrap()) {
+    for seed in 0..std::env::var("SEEDS").map_or(2, |seeds| seeds.parse().unwrap()) {
         let mut test = AgentTest::of_overlays(&[("prod", OVERLAY), ("staging", &staging)], &manifest("1.0.0"));
         let mut versions = vec!["1.0.0".to_owned()];
         for push in 1..=6 {

@@ -279,12 +279,23 @@ fn a_trigger_takes_the_same_way() {
 
 #[test]
 #[ignore = "slow"]
-fn a_rollback_goes_before_a_thousand_promotions_that_wait_for_the_limits_of_github() {
+fn a_rollback_goes_before_promotions_that_wait_for_githubs_limit_per_minute() {
+    roll_back_during_promotions(300, 180);
+}
+
+#[test]
+#[ignore = "slow"]
+fn at_scale_a_rollback_goes_before_promotions_that_wait_for_githubs_limit_per_hour() {
+    roll_back_during_promotions(1000, 3 * 3600);
+}
+
+/// All pull requests must be open `seconds` after the rollback.
+fn roll_back_during_promotions(agents: usize, seconds: i64) {
     let mut it = HostTest::new(None);
     for candidate in ["", "2.0.0"] {
         let file =
             |name: String| (TreePath::new(format!("prod/{name}.yaml")), agent_named(&name, candidate, AUTOMATIC));
-        let files = (0..1000).map(|i| file(format!("agent-{i}")));
+        let files = (0..agents).map(|i| file(format!("agent-{i}")));
         it.test.commit(files.map(|(path, text)| (path, Some(text.into_bytes()))).collect());
         it.test.fetch();
         it.test.run_for(120);
@@ -294,10 +305,13 @@ fn a_rollback_goes_before_a_thousand_promotions_that_wait_for_the_limits_of_gith
     it.test.fetch();
     it.test.run_for(75);
     let requests = it.requests();
-    assert!(requests.len() < 500 && requests.iter().skip(before).take(80).any(|it| it == "Open roll"), "{requests:?}");
+    assert!(
+        requests.len() < agents.min(500) && requests.iter().skip(before).take(80).any(|it| it == "Open roll"),
+        "{requests:?}"
+    );
     it.test.resync_interval = Duration::from_secs(4 * 3600);
-    it.test.run_for(3 * 3600);
-    assert_eq!(it.requests().len(), 1001);
+    it.test.run_for(seconds);
+    assert_eq!(it.requests().len(), agents + 1);
     let writes: Vec<_> = it.host.calls().into_iter().filter(|(_, is_write)| *is_write).map(|(at, _)| at).collect();
     assert!(writes.windows(81).all(|calls| calls[80].duration_since(calls[0]).as_secs() >= 60));
 }

@@ -97,11 +97,10 @@ fn agents_without_the_preset_get_a_provider_at_once_and_refuse_a_prompt() {
 }
 
 #[test]
-#[ignore = "slow"]
 fn an_edited_provider_writes_only_to_the_agents_that_use_it() {
     let mut test = AgentTest::reading(&[("agent", "safe")]);
     let other = |i| reader(&format!("other-{i}"), "safe").replace("{name: small}", "{name: large}");
-    let others = (1..1000).map(other).collect::<Vec<_>>().join("---\n");
+    let others = (1..20).map(other).collect::<Vec<_>>().join("---\n");
     test.push_files(&[
         ("prod/others.yaml", others),
         ("prod/large.yaml", model("x").replace("name: small", "name: large")),

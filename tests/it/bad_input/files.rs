@@ -223,7 +223,7 @@ type Files = Vec<(String, String)>;
 
 #[test]
 #[ignore = "measures memory on Linux, with large inputs"]
-fn no_file_takes_too_much_memory() {
+fn at_scale_no_file_takes_too_much_memory() {
     let most = 4 << 20;
     let fill = |text: &str| text.repeat(most / text.len());
     let broken_files: Vec<(String, String)> =
@@ -269,7 +269,7 @@ fn no_file_takes_too_much_memory() {
 
 #[test]
 #[ignore = "measures memory on Linux, with large inputs"]
-fn neither_a_hundred_thousand_files_nor_one_of_a_gigabyte_take_too_much_memory() {
+fn at_scale_neither_a_hundred_thousand_files_nor_one_of_a_gigabyte_take_too_much_memory() {
     let directory = large_repository();
     git(&directory, &["checkout", "--quiet", "main", "."]);
     let (code, output, peak) = check(&directory, &[]);
@@ -294,7 +294,7 @@ fn neither_a_hundred_thousand_files_nor_one_of_a_gigabyte_take_too_much_memory()
 
 #[test]
 #[ignore = "needs a git server"]
-fn a_file_of_a_gigabyte_in_git_is_reported_and_not_loaded() {
+fn at_scale_a_file_of_a_gigabyte_in_git_is_reported_and_not_loaded() {
     let server = GitServer::start(Protocol::Git);
     server.create("shop");
     let bare = server.repository("shop");

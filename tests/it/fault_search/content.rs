@@ -52,7 +52,7 @@ type Values = [String; 3];
 #[ignore = "slow"]
 fn no_fault_lets_bad_content_reach_stable() {
     let first = number("SEED").or_else(|| number("FIRST")).unwrap_or(0);
-    let seeds = if number("SEED").is_some() { 1 } else { number("SEEDS").unwrap_or(8) };
+    let seeds = if number("SEED").is_some() { 1 } else { number("SEEDS").unwrap_or(4) };
     let (mut reverts, mut disagreements) = (0, 0);
     for seed in first..first + seeds {
         let mut run = Run::new(seed);

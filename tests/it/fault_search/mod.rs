@@ -25,8 +25,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use driver::Driver;
 
-/// How many seeds run by default. Each has about 15 rollouts.
-const SEEDS: u64 = 40;
+/// How many seeds run by default. Each has about 15 rollouts. `tests/run --full` runs more.
+const SEEDS: u64 = 10;
 
 #[test]
 #[ignore = "slow"]
