@@ -45,7 +45,7 @@ fn the_chart_supports_kubernetes_1_29_with_a_warning() {
         let [copy, values] = [&copy, &values].map(|path| path.to_str().unwrap());
         let output = run("helm", &["template", copy, "--values", values, "--kube-version", version]);
         assert!(output.status.success(), "{output:?}");
-        assert_eq!(String::from_utf8(output.stdout).unwrap().contains("drops `preStop.sleep`"), warns, "{version}");
+        assert_eq!(String::from_utf8(output.stdout).unwrap().contains("`preStop.sleep`"), warns, "{version}");
     }
 }
 
