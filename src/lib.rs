@@ -136,7 +136,7 @@
 //! Tests enforce the rules: `tests/it/architecture` the purity, direction and size of modules;
 //! `tests/it/fault_search` the rules on git, traffic and rejected candidates, while everything
 //! fails at random; `tests/scenarios` shows each kind of rollout as a timeline. `tests/it/releases`
-//! checks that the data and the programs of earlier releases still work.
+//! and `tests/api.rs` check that the data and the programs of earlier releases still work.
 
 #![cfg_attr(test, expect(clippy::disallowed_methods, reason = "tests read the git objects that they have written"))]
 
