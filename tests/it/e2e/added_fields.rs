@@ -15,7 +15,8 @@ fn crd_of_omnia() -> Value {
     if let Some(text) = published("omnia.altairalabs.ai_agentruntimes.yaml") {
         return serde_saphyr::from_str(&text).unwrap();
     }
-    let mut crd = earlier_crd("agentruntimes.yaml", "status/properties/rollout", &["waitsFor"]);
+    let (_, text) = serin::api::crds::all().into_iter().find(|(name, _)| *name == "agentruntimes.yaml").unwrap();
+    let mut crd: Value = serde_saphyr::from_str(text).unwrap();
     let spec = &mut crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"];
     // Otherwise the API server drops an unknown field below `spec`, and does not refuse it.
     spec.as_object_mut().unwrap().remove("x-kubernetes-preserve-unknown-fields");
@@ -59,7 +60,6 @@ async fn agents_run_from_git_although_omnias_crds_lack_their_fields() {
     plane.install_crd(&crd_without_conversations()).await;
     let site = Site::owning(plane).await;
     conversations_and_verdicts_run_from_git(&Site::on(site.plane, Protocol::Git).await).await;
-    what_an_agent_waits_for_moves_to_its_state(&Site::on(site.plane, Protocol::Git).await).await;
     a_standalone_agent_runs_from_git(&site).await;
 }
 
@@ -175,7 +175,12 @@ async fn conversations_and_verdicts_run_from_git(site: &Site) {
     assert_eq!(site.get("rolloutanalyses", "smoke").await.unwrap()["spec"]["metrics"][0]["provider"], json!({}));
 }
 
-async fn what_an_agent_waits_for_moves_to_its_state(site: &Site) {
+#[tokio::test]
+#[ignore = "needs a control plane"]
+async fn what_an_agent_waits_for_moves_to_its_state_if_the_crd_drops_the_field() {
+    let plane = ControlPlane::start_private();
+    plane.install_crd(&earlier_crd("agentruntimes.yaml", "status/properties/rollout", &["waitsFor"])).await;
+    let site = Site::owning(plane).await;
     let manifest = Manifest::new(&["50", "forever"]);
     site.start_with(&manifest).await;
     site.push_file(AGENT_FILE, &manifest.candidate("2.0.0").render(&site.namespace), "try 2.0.0");
