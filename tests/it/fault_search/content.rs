@@ -2,7 +2,7 @@
 //! which people edit in place. An edit can be bad for one agent, and good for the other.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use jiff::SignedDuration;
 use serde_json::Value;
@@ -13,15 +13,13 @@ use serin::object::{Kind, ObjectKey};
 use serin::rollout::MeasuredValue;
 use serin::simulation::{Simulation, source};
 
-use super::agent_invariants::MOST_LAG;
 use super::at_rest::{candidate_deployment, stable_deployment};
 use super::desired::{NAMES, SECRET};
-use super::faults::{self, Faults, SharedFaults};
 use super::invariants::{agent, state};
 use super::metrics::TEMPLATE;
-use super::number;
 use super::people::{pick, startup};
 use super::reviews::Reviews;
+use super::trial::{Search, Trial, seeds};
 use crate::support::random::SeededRandom;
 
 /// The files of the shared objects. Each has one value, in the place of `VALUE`.
@@ -51,19 +49,17 @@ type Values = [String; 3];
 #[test]
 #[ignore = "slow"]
 fn no_fault_lets_bad_content_reach_stable() {
-    let first = number("SEED").or_else(|| number("FIRST")).unwrap_or(0);
-    let seeds = if number("SEED").is_some() { 1 } else { number("SEEDS").unwrap_or(4) };
-    let (mut reverts, mut disagreements) = (0, 0);
-    for seed in first..first + seeds {
+    let (mut reverts, mut disagreements, count) = (0, 0, seeds(4).count() as u64);
+    for seed in seeds(4) {
         let mut run = Run::new(seed);
         if let Err(error) = run.with_faults().and_then(|()| run.recover()) {
-            panic!("{}\n{error}\nrun it again with SEED={seed}", run.trace.join("\n"));
+            panic!("{}\n{error}\nrun it again with SEED={seed}", run.trial.trace.join("\n"));
         }
         reverts += run.reverts;
         disagreements += u64::from(run.has_disagreed);
     }
-    println!("{seeds} seeds from {first}: {reverts} reverts, {disagreements} runs in which the agents disagreed");
-    assert!(seeds == 1 || reverts > seeds / 4 && disagreements > seeds / 8);
+    println!("{count} seeds: {reverts} reverts, {disagreements} runs in which the agents disagreed");
+    assert!(count == 1 || reverts > count / 4 && disagreements > count / 8);
 }
 
 fn manifest(name: &str, random: &mut SeededRandom) -> String {
@@ -117,14 +113,12 @@ fn read_by(cluster: &SimulatedCluster, deployment: &ObjectKey) -> Result<Option<
 
 struct Run {
     random: SeededRandom,
-    simulation: Simulation,
-    faults: SharedFaults,
+    trial: Trial,
     reviews: Option<Reviews>,
     checked: BTreeSet<CommitSha>,
     reverts: u64,
     /// Whether the agents had different content while neither had a rollout.
     has_disagreed: bool,
-    trace: Vec<String>,
 }
 
 impl Run {
@@ -153,19 +147,11 @@ impl Run {
         simulation.resync();
         simulation.run_until(simulation.clock.now() + SignedDuration::from_mins(5));
 
-        let percent = [0, 1, 3, 8][pick(&mut random, 4)];
-        let faults = Faults { random: SeededRandom::new(random.next_number()), percent, crash: false, log: Vec::new() };
-        let faults = Arc::new(Mutex::new(faults));
-        let reviews = (seed % 4 == 1).then(|| Reviews::begin(&mut simulation, &faults));
-        faults::inject_into_cluster(&faults, &simulation.cluster);
-        faults::inject_into_repository(&faults, &simulation.repository);
-        simulation.cluster.set_lag(random.below(MOST_LAG + 1) * random.below(2));
         let checked = simulation.repository.log(&simulation.branch).into_iter().map(|commit| commit.sha).collect();
-        Self { random, simulation, faults, reviews, checked, reverts: 0, has_disagreed: false, trace: Vec::new() }
-    }
-
-    fn log(&mut self, line: &str) {
-        self.trace.push(format!("{} {line}", self.simulation.clock.now().strftime("%T")));
+        let mut trial = Trial::without_faults(simulation);
+        let reviews = (seed % 4 == 1).then(|| Reviews::begin(&mut trial.simulation, &trial.faults));
+        trial.begin_faults(&mut random);
+        Self { random, trial, reviews, checked, reverts: 0, has_disagreed: false }
     }
 
     fn with_faults(&mut self) -> Result<(), String> {
@@ -176,11 +162,11 @@ impl Run {
             }
             match self.random.below(100) {
                 0 => {
-                    self.log("the cluster is lost");
-                    self.simulation.cluster.lose_everything();
-                    self.restart();
+                    self.trial.log("the cluster is lost");
+                    self.trial.simulation.cluster.lose_everything();
+                    self.trial.restart();
                 }
-                1..3 => self.restart(),
+                1..3 => self.trial.restart(),
                 3..5 => self.revert(),
                 5..15 => self.review(),
                 _ => self.run_for(SignedDuration::from_secs(15))?,
@@ -195,93 +181,32 @@ impl Run {
         for _ in 0..=self.random.below(2) {
             let bad_for = ["none", "none", "none", "agent", "helper", "agent-helper"][pick(&mut self.random, 6)];
             let (file, value) = (OBJECTS[pick(&mut self.random, OBJECTS.len())], format!("{bad_for}-{turn}"));
-            self.log(&format!("person: {value} in {}", file.0));
+            self.trial.log(&format!("person: {value} in {}", file.0));
             files.extend([with_value(file, &value)]);
         }
-        self.simulation.repository.person("A Person").commit(&self.simulation.branch, files, "edit");
+        self.trial.simulation.repository.person("A Person").commit(&self.trial.simulation.branch, files, "edit");
         if self.random.is_in_percent(80) {
-            self.simulation.fetch();
+            self.trial.simulation.fetch();
         }
     }
 
     fn revert(&mut self) {
-        let Simulation { repository, branch, .. } = &self.simulation;
+        let Simulation { repository, branch, .. } = &self.trial.simulation;
         let last = repository.log(branch).remove(0);
         if last.parent.is_some() && repository.person("A Person").revert(branch, &last.sha).is_ok() {
-            self.log(&format!("person: revert {:?}", last.subject()));
+            self.trial.log(&format!("person: revert {:?}", last.subject()));
         }
     }
 
     fn review(&mut self) {
         for what in self.reviews.as_ref().map(|reviews| reviews.review(&mut self.random, 0)).unwrap_or_default() {
-            self.log(&format!("person: {what}"));
+            self.trial.log(&format!("person: {what}"));
         }
-    }
-
-    fn restart(&mut self) {
-        self.log("the process starts again");
-        self.faults.lock().unwrap().crash = false;
-        self.simulation.restart();
-        faults::inject_into_repository(&self.faults, &self.simulation.repository);
-    }
-
-    /// Checks the invariants after each reconcile.
-    fn run_for(&mut self, time: SignedDuration) -> Result<(), String> {
-        let end = self.simulation.clock.now() + time;
-        for _ in 0..100_000 {
-            let Some((task, outcome)) = self.simulation.run_next() else {
-                if self.simulation.clock.now() >= end {
-                    return Ok(());
-                }
-                self.simulation.advance_to_next_event(end);
-                continue;
-            };
-            self.log(&outcome.map_or_else(|error| format!("{task}: {error}"), |()| task.to_string()));
-            self.trace.append(&mut self.faults.lock().unwrap().log);
-            if self.simulation.cluster.is_crashed() || self.faults.lock().unwrap().crash {
-                self.restart();
-            }
-            self.simulation.follow();
-            self.check()?;
-        }
-        Err("the reconciles do not end".to_owned())
-    }
-
-    /// Pods have their objects, stable never has bad content, and no commit of Serin takes from an
-    /// agent what it has promoted.
-    fn check(&mut self) -> Result<(), String> {
-        let Simulation { cluster, repository, branch, .. } = &self.simulation;
-        let mut of_stable = Vec::new();
-        for name in NAMES {
-            read_by(cluster, &candidate_deployment(name))?;
-            let Some(values) = read_by(cluster, &stable_deployment(name))? else { continue };
-            if !are_good(&values, name) {
-                return Err(format!("stable of {name} has {values:?}"));
-            }
-            of_stable.extend(state(cluster, &agent(name)).active.is_none().then_some(values));
-        }
-        self.has_disagreed |= matches!(&of_stable[..], [one, other] if one != other);
-        if repository.tip(branch).is_some_and(|tip| self.checked.contains(&tip)) {
-            return Ok(());
-        }
-        for commit in repository.log(branch) {
-            if !self.checked.insert(commit.sha.clone()) || commit.author.name != "Serin" {
-                continue;
-            }
-            let (before, after) = (self.in_git(commit.parent.as_ref().unwrap())?, self.in_git(&commit.sha)?);
-            let is_taken = |values: &Values| (0..3).any(|i| values[i] == before[i] && before[i] != after[i]);
-            if before == after || of_stable.iter().any(is_taken) {
-                return Err(format!("{:?} changes {before:?} to {after:?} beside {of_stable:?}", commit.subject()));
-            }
-            self.trace.push(format!("  Serin: {:?}: {after:?}", commit.subject()));
-            self.reverts += 1;
-        }
-        Ok(())
     }
 
     /// The values in a commit. Nothing else in their files may have changed.
     fn in_git(&self, commit: &CommitSha) -> Result<Values, String> {
-        let files = self.simulation.repository.files(commit);
+        let files = self.trial.simulation.repository.files(commit);
         let value = |(path, template): (&str, &str)| {
             let (text, (head, tail)) =
                 (String::from_utf8_lossy(&files[&TreePath::new(path)]), template.split_once("VALUE").unwrap());
@@ -294,23 +219,15 @@ impl Run {
     /// Ends all faults. Each agent must get the content in git unless that is bad for it, and no
     /// other copy may be left.
     fn recover(&mut self) -> Result<(), String> {
-        self.log("no more faults");
-        self.faults.lock().unwrap().percent = 0;
-        self.simulation.cluster.clear_faults();
-        self.simulation.resync();
+        self.trial.end_faults();
         for _ in 0..12 {
             self.review();
             self.run_for(SignedDuration::from_mins(5))?;
         }
-        let writes = self.simulation.cluster.write_log().len();
-        self.simulation.resync();
-        self.run_for(SignedDuration::from_mins(5))?;
+        self.check_resync_writes_nothing()?;
         self.reviews.as_ref().map_or(Ok(0), Reviews::check_at_rest)?;
 
-        let Simulation { cluster, repository, branch, .. } = &self.simulation;
-        if let Some(write) = cluster.write_log().get(writes) {
-            return Err(format!("a resync at rest wrote {}", write.key));
-        }
+        let Simulation { cluster, repository, branch, .. } = &self.trial.simulation;
         let in_git = self.in_git(&repository.tip(branch).unwrap())?;
         let mut used = BTreeSet::new();
         for name in NAMES {
@@ -334,6 +251,44 @@ impl Run {
             Some((path, _)) => Err(format!("{path} on the status branch has the content of a ConfigMap")),
             None => Ok(()),
         }
+    }
+}
+
+impl Search for Run {
+    fn trial(&mut self) -> &mut Trial {
+        &mut self.trial
+    }
+
+    /// Pods have their objects, stable never has bad content, and no commit of Serin takes from an
+    /// agent what it has promoted.
+    fn check(&mut self) -> Result<(), String> {
+        let Simulation { cluster, repository, branch, .. } = &self.trial.simulation;
+        let mut of_stable = Vec::new();
+        for name in NAMES {
+            read_by(cluster, &candidate_deployment(name))?;
+            let Some(values) = read_by(cluster, &stable_deployment(name))? else { continue };
+            if !are_good(&values, name) {
+                return Err(format!("stable of {name} has {values:?}"));
+            }
+            of_stable.extend(state(cluster, &agent(name)).active.is_none().then_some(values));
+        }
+        self.has_disagreed |= matches!(&of_stable[..], [one, other] if one != other);
+        if repository.tip(branch).is_some_and(|tip| self.checked.contains(&tip)) {
+            return Ok(());
+        }
+        for commit in repository.log(branch) {
+            if !self.checked.insert(commit.sha.clone()) || commit.author.name != "Serin" {
+                continue;
+            }
+            let (before, after) = (self.in_git(commit.parent.as_ref().unwrap())?, self.in_git(&commit.sha)?);
+            let is_taken = |values: &Values| (0..3).any(|i| values[i] == before[i] && before[i] != after[i]);
+            if before == after || of_stable.iter().any(is_taken) {
+                return Err(format!("{:?} changes {before:?} to {after:?} beside {of_stable:?}", commit.subject()));
+            }
+            self.trial.trace.push(format!("  Serin: {:?}: {after:?}", commit.subject()));
+            self.reverts += 1;
+        }
+        Ok(())
     }
 }
 

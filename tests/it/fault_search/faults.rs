@@ -49,7 +49,7 @@ pub(super) fn inject_into_cluster(faults: &SharedFaults, cluster: &SimulatedClus
     }));
 }
 
-fn is_write(call: &ClusterCall<'_>) -> bool {
+pub(super) fn is_write(call: &ClusterCall<'_>) -> bool {
     matches!(call.verb, Verb::Apply(..) | Verb::Patch | Verb::Delete)
 }
 

@@ -20,6 +20,8 @@ mod people;
 mod pods;
 mod reviews;
 mod routes;
+mod trial;
+mod workload_ref;
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
