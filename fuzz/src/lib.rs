@@ -33,6 +33,8 @@ pub mod packed;
 mod released {
     #[macro_use]
     mod convert;
+    pub(crate) mod apply;
+    pub(crate) mod manifest;
     pub(crate) mod rollout;
     pub(crate) mod routing;
     pub mod world;

@@ -214,6 +214,13 @@ fn rejected(object: &Object) -> Option<String> {
     (object.text("/status/phase") == Some("Failed")).then(|| "status.phase is Failed".to_owned())
 }
 
+/// The advice for an edit of a version that is in use. `command` makes a new version.
+pub(crate) fn how_to_publish(command: Option<&str>) -> String {
+    let how =
+        command.map_or("add a PromptPack with its own ConfigMap".to_owned(), |command| format!("run `{command}`"));
+    format!("to roll out the change as a new version, {how}")
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::json;

@@ -17,9 +17,9 @@ mod edited_pods;
 pub(crate) mod hand_over;
 mod large_prune;
 mod managed_fields;
-mod ownership;
+pub(crate) mod ownership;
 mod objects_in_use;
-mod packs_in_use;
+pub(crate) mod packs_in_use;
 pub(crate) mod plan;
 mod trust;
 
@@ -28,6 +28,7 @@ mod ownership_tests;
 #[cfg(test)]
 mod plan_tests;
 
+pub use crate::released::apply::{SourceView, SourceViews, refuse_pack_edits};
 pub use crate::released::routing::{RolloutFields, plan_sync};
 pub(crate) use added_fields::{
     is_added_field, omitted_fields, with_omitted_fields, without_dropped_fields, without_refused_fields,
@@ -39,8 +40,8 @@ pub(crate) use edited_pods::write_of_edited_pods;
 pub use large_prune::{CONFIRM_PRUNE, stop_large_prune};
 pub use managed_fields::{owned_fields, take_ownership};
 pub(crate) use objects_in_use::ObjectsInUse;
-pub use ownership::{ObjectOwner, SourceView, SourceViews, tracked_by, tracking_id};
-pub use packs_in_use::{PackEdit, PackInUse, PacksInUse, is_same_version, publish_command, refuse_pack_edits};
-pub(crate) use packs_in_use::{has_other_config_map, refuse_pack_edits_with};
+pub use ownership::{ObjectOwner, tracked_by, tracking_id};
+pub(crate) use packs_in_use::has_other_config_map;
+pub use packs_in_use::{PackEdit, PackInUse, PacksInUse, is_same_version, publish_command};
 pub use plan::{Prune, SkippedObject, SyncPlan, is_of_source};
 pub use protected_fields::remove_additions;

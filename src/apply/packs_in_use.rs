@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use crate::api::candidate::pack_refs;
 use crate::api::names::APPLIED_ANNOTATION;
-use crate::api::prompt_pack::{PromptPack, resolve_pack};
+use crate::api::prompt_pack::{PromptPack, how_to_publish, resolve_pack};
 use crate::api::version::content::VersionContent;
 use crate::apply::managed_fields::owned_fields;
 use crate::apply::objects_in_use::keep_objects_in_use;
@@ -172,13 +172,8 @@ pub fn publish_command(directory: &TreePath) -> String {
 /// `pack_edits` and `kept`, as do the deletions of other objects that pods read.
 ///
 /// `live` are the live objects that the plan changes, and the agents, PromptPacks, Providers and
-/// ToolRegistries beside them. `directory` has the manifests.
-pub fn refuse_pack_edits(plan: &mut SyncPlan, live: &[Arc<Object>], directory: &TreePath) {
-    refuse_pack_edits_with(plan, live, &publish_command(directory));
-}
-
-/// Like `refuse_pack_edits`. `command` is the command that makes a new version.
-pub(crate) fn refuse_pack_edits_with(plan: &mut SyncPlan, live: &[Arc<Object>], command: &str) {
+/// ToolRegistries beside them. `command` makes a new version.
+pub(crate) fn refuse_pack_edits(plan: &mut SyncPlan, live: &[Arc<Object>], command: Option<&str>) {
     let deleted: BTreeSet<&ObjectKey> = plan.deletes.iter().map(|(key, _)| key).collect();
     let staying = live.iter().filter(|object| !object.is_of(&Kind::AGENT_RUNTIME) || !deleted.contains(&object.key()));
     let staying: Vec<Arc<Object>> = staying.cloned().collect();
@@ -202,9 +197,10 @@ pub(crate) fn refuse_pack_edits_with(plan: &mut SyncPlan, live: &[Arc<Object>], 
         let after = after_apply(before, &apply.object);
         let Some(pack) = in_use.changed_by(before, &after).filter(|_| !is_correction) else { return true };
         let why = format!(
-            "{key} has changed in git, but {} is in use and cannot change; to roll out the change as a new version, run \
-             `{command}`, or give its agents `rollout.preset: safe`; to undo it, revert the commit",
-            pack.title()
+            "{key} has changed in git, but {} is in use and cannot change; {}, or give its agents \
+             `rollout.preset: safe`; to undo it, revert the commit",
+            pack.title(),
+            how_to_publish(command)
         );
         let without_copy = in_use.without_copy.get(&key).filter(|_| has_only_other_content(before, &after));
         edits.push(PackEdit { agents: without_copy.unwrap_or(&pack.agents).clone(), key, why });
@@ -339,7 +335,7 @@ mod tests {
         let sync = |live: Option<Object>, manifest: Object| {
             let mut plan = apply(manifest);
             let live: Vec<_> = live.map(Arc::new).into_iter().chain(beside.iter().cloned()).collect();
-            refuse_pack_edits(&mut plan, &live, &TreePath::new(""));
+            refuse_pack_edits(&mut plan, &live, Some(&publish_command(&TreePath::new(""))));
             (plan.applies.len(), plan.pack_edits)
         };
         let (applies, edits) = sync(Some(applied("old")), applied("new"));

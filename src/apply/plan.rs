@@ -21,7 +21,6 @@ use crate::apply::ownership::{ObjectOwner, SourceViews, tracked_by, tracking_id}
 use crate::apply::packs_in_use::PackEdit;
 use crate::apply::protected_fields::has_changed_values;
 use crate::ids::{SourceName, Uid};
-use crate::manifest::Desired;
 use crate::object::{Apply, CONTROLLER_ANNOTATION, Expect, FieldManager, Kind, MergePatch, Object, ObjectKey, Part};
 
 /// Whether a sync deletes objects that are gone from git.
@@ -108,14 +107,6 @@ impl SyncPlan {
             || self.pack_edits.iter().any(|edit| edit.key == *key)
             || self.undecided.contains(key)
             || self.terminating.contains(key)
-    }
-
-    /// Keeps live objects that have a manifest in any API version. The plans of `plan_sync` do so
-    /// already.
-    pub fn keep_other_versions(&mut self, desired: &Desired) {
-        let is_in_git = |key: &ObjectKey| desired.objects.contains_key(key) || desired.invalid.contains(key);
-        self.deletes.retain(|(key, _)| !is_in_git(key));
-        self.releases.retain(|patch| !is_in_git(&patch.key));
     }
 
     fn sort(&mut self) {

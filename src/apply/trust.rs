@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use crate::apply::{SourceView, SourceViews, tracked_by};
+use crate::apply::ownership::{SourceView, SourceViews};
+use crate::apply::tracked_by;
 use crate::ids::SourceName;
 use crate::object::Object;
 
@@ -35,7 +36,7 @@ impl<'a> SourceViews<'a> {
     ///
     /// Only the source that owns the agent can allow them. An agent that was applied by hand gets
     /// none, because another source could take it over, and give their rights to another image.
-    pub(crate) fn trusted_accounts(&self, live: &Object, managing: Option<&SourceName>) -> Option<&'a [String]> {
+    pub(crate) fn trusted_accounts(&self, live: &Object, managing: Option<&SourceName>) -> Option<&[String]> {
         let owner = match managing {
             Some(managing) => self.0.iter().find(|view| view.source == managing),
             None => self.unloaded_owner(live).filter(|owner| owner.rules.grants_namespace(live.namespace())),

@@ -6,12 +6,14 @@ use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
 
+use super::Overlay;
 use super::builder::{Builder, blocking};
 use super::inputs::BuildInputs;
 use super::output::Build;
-use super::{Overlay, Recipe};
 use crate::git::{FileVersion, LastChange, Repository, RepositoryError};
 use crate::ids::{BlobId, CommitSha, TreePath};
+use crate::manifest::Recipe;
+use crate::manifest::rules::Rules;
 
 /// The limits on commits and on builds for a search that has no commit to stop at.
 const MAX_COMMITS: usize = 200;
@@ -25,6 +27,8 @@ pub(crate) struct BuiltCommits {
     repository: Arc<dyn Repository>,
     root: TreePath,
     recipe: Recipe,
+    /// The namespace of a Helm release.
+    namespace: String,
     builder: Mutex<Arc<Builder>>,
     known: Mutex<BTreeMap<CommitSha, Weak<Build>>>,
 }
@@ -44,8 +48,16 @@ struct Search<'a> {
 }
 
 impl BuiltCommits {
-    pub(crate) fn new(repository: Arc<dyn Repository>, root: TreePath, recipe: Recipe) -> Self {
-        Self { repository, root, recipe, builder: Mutex::default(), known: Mutex::default() }
+    /// `None`: the files of the source are its manifests.
+    pub(crate) fn of(repository: &Arc<dyn Repository>, root: &TreePath, rules: &Rules) -> Option<Self> {
+        Some(Self {
+            repository: Arc::clone(repository),
+            root: root.clone(),
+            recipe: rules.build.clone()?,
+            namespace: rules.default_namespace.clone(),
+            builder: Mutex::default(),
+            known: Mutex::default(),
+        })
     }
 
     /// The build of a commit, for edits.
@@ -68,8 +80,10 @@ impl BuiltCommits {
         if let Some(known) = self.known.lock().get(commit).and_then(Weak::upgrade) {
             return Ok(known);
         }
-        let (inputs, builder) =
-            (BuildInputs::read(&*self.repository, commit, &self.root, &self.recipe).await?, self.builder());
+        let (inputs, builder) = (
+            BuildInputs::read(&*self.repository, commit, &self.root, &self.recipe, &self.namespace).await?,
+            self.builder(),
+        );
         let build = blocking(move || builder.build(inputs)).await.map_err(|why| self.error(why))?;
         let mut known = self.known.lock();
         if known.len() >= MAX_KNOWN {

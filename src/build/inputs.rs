@@ -5,13 +5,12 @@ use std::sync::Arc;
 
 use imbl::OrdMap;
 
-use super::Recipe;
 use super::helm::Chart;
 use super::kustomize::kustomization::FILE_NAMES;
 use super::kustomize::walk::kustomizations;
 use crate::git::{Repository, RepositoryError};
 use crate::ids::{BlobId, CommitSha, TreePath};
-use crate::manifest::{DEFAULT_MAX_FILE_BYTES, Diagnostic, Position};
+use crate::manifest::{DEFAULT_MAX_FILE_BYTES, Diagnostic, Position, Recipe};
 
 const MAX_FILES: usize = 20_000;
 const MAX_BYTES: usize = 64 << 20;
@@ -38,6 +37,7 @@ impl BuildInputs {
         commit: &CommitSha,
         root: &TreePath,
         recipe: &Recipe,
+        namespace: &str,
     ) -> Result<Self, RepositoryError> {
         let root = resolve(&TreePath::new(""), root.as_str().trim_matches('/')).unwrap_or_else(|| root.clone());
         let listed = repository.snapshot(commit, &root).await?.files;
@@ -45,7 +45,7 @@ impl BuildInputs {
         let mut walk = Walk { repository, commit, listed, directories: [root].into(), bytes: 0, inputs };
         let result = match recipe {
             Recipe::Kustomize => walk.read_overlay().await,
-            Recipe::Helm { settings, namespace } => walk.read_chart(settings, namespace).await,
+            Recipe::Helm(settings) => walk.read_chart(settings, namespace).await,
         };
         match result {
             Ok(()) => Ok(walk.inputs),

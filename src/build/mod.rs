@@ -11,7 +11,6 @@
 //!
 //! | File | Contents |
 //! |---|---|
-//! | `recipe` | which program builds a source |
 //! | `inputs` | collects the files of a build from a commit |
 //! | `program` | runs the program on a copy of them, with limits |
 //! | `output`, `builder` | the built files, and the builds that are kept |
@@ -27,7 +26,6 @@ mod kustomize;
 mod output;
 mod overlay;
 mod program;
-mod recipe;
 
 pub(crate) use builder::blocking;
 pub(crate) use helm::CHART_FILE;
@@ -36,4 +34,3 @@ pub(crate) use inputs::resolve;
 pub(crate) use kustomize::kustomization::FILE_NAMES as KUSTOMIZATION_FILES;
 pub(crate) use kustomize::no_effect::StaleReference;
 pub(crate) use overlay::{Overlay, WriteFailure};
-pub(crate) use recipe::Recipe;

@@ -21,9 +21,8 @@ use crate::git::checkout::Checkout;
 use crate::git::working_tree::WorkingTree;
 use crate::ids::TreePath;
 use crate::rollout::beyond_limit;
-use crate::settings::Environment;
+use crate::settings::{Environment, SourceOptions};
 use crate::simulation::scenario::{Scenario, is_scenario};
-use crate::simulation::source;
 use crate::text::{counted, without_controls};
 
 pub(crate) const EXAMPLES: &str = "\
@@ -155,8 +154,8 @@ fn timeline(place: &Path, text: &str) -> Result<String, String> {
     }
     if scenario.build.is_some() {
         let checkout = Checkout::find(tree.root()).map_err(|error| error.to_string())?;
-        let mut options = source("main", &checkout.path_of(&root).unwrap_or_default());
-        options.rules.build = scenario.build;
+        let mut options = SourceOptions::unrestricted("main", &checkout.path_of(&root).unwrap_or_default());
+        options.rules.build = scenario.build.map(Into::into);
         let loaded = load_checkout(checkout, &options.clone().into()).map_err(|failure| failure.text().to_owned())?;
         let builds = || loaded.overlay.iter().map(|overlay| &overlay.build);
         builds().find_map(|build| build.failure.as_ref()).map_or(Ok(()), |failure| Err(failure.render()))?;

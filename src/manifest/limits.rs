@@ -7,8 +7,8 @@ use crate::ids::TreePath;
 
 use super::diagnostic::Diagnostic;
 use super::file::{FileHistory, LoadedFile};
-use super::load::{is_read_alike, load_file_with};
-use super::rules::{AddedSettings, Rules};
+use super::load::{is_read_alike, load_file};
+use super::rules::Rules;
 use super::schema::Schemas;
 use super::source_text::Position;
 
@@ -66,20 +66,13 @@ impl SourceUsage {
         self.allows(contents.len()) && (self.excess < MAX_EXCESS || !may_have_aliases())
     }
 
-    /// As [`load_file_with`], but parses a file with many nested aliases only once.
-    pub(crate) fn load(
-        &mut self,
-        path: &TreePath,
-        contents: &[u8],
-        rules: &Rules,
-        added: &AddedSettings,
-        schemas: &Schemas,
-    ) -> LoadedFile {
+    /// As [`load_file`], but parses a file with many nested aliases only once.
+    pub(crate) fn load(&mut self, path: &TreePath, contents: &[u8], rules: &Rules, schemas: &Schemas) -> LoadedFile {
         let mut slow_files = self.slow_files.iter();
         if let Some((_, file)) = slow_files.find(|(other, file)| other == contents && is_read_alike(&file.path, path)) {
             return file.copy_at(path);
         }
-        let file = load_file_with(path, contents, rules, added, schemas);
+        let file = load_file(path, contents, rules, schemas);
         if file.cost >= file.bytes + LARGE_EXCESS {
             self.slow_files.push((contents.to_vec(), file.clone()));
         }

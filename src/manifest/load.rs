@@ -8,27 +8,22 @@ use crate::encoding::{InvalidEncoding, decode, decode_lossy};
 use crate::ids::TreePath;
 use crate::object::{Kind, Object, ObjectKey};
 
-use super::agent;
-use super::analysis_template;
-use super::annotations;
 use super::diagnostic::{CheckRule, Diagnostic, QUOTE_IT};
 use super::documents::{Document, documents, has_json_name};
 use super::file::{LoadedFile, Manifest, NamedObject, WorkloadRole};
-use super::foreign;
 use super::list::{is_list, items_of};
 use super::look_alikes::OddWords;
 use super::node::{Content, Node};
 use super::object_rules::{self, Identity, identify, to_object};
 use super::parse::{ParseBudget, check_keys, parse_document};
-use super::prompt_pack;
-use super::provider_and_tools;
-use super::rules::{AddedSettings, Rules};
+use super::rules::Rules;
 use super::schema::Schemas;
 use super::secrecy::{contains_secret, may_contain_secret};
 use super::source_text::{Lines, Position, Snippet, end_of};
 use super::unbuilt::{has_marking_name, marker};
 use super::validate::validate;
 use super::workload::rules::check_part;
+use super::{agent, analysis_template, annotations, foreign, prompt_pack, provider_and_tools};
 
 /// The default limit of etcd, in bytes. The API server refuses larger objects.
 const MAX_OBJECT_BYTES: usize = 1_572_864;
@@ -40,27 +35,16 @@ const MAX_FILE_DIAGNOSTICS: usize = 1_000;
 const MAX_DOCUMENTS: usize = 20_000;
 
 /// Loads one file.
-pub fn load_file(path: &TreePath, bytes: &[u8], rules: &Rules, schemas: &Schemas) -> LoadedFile {
-    load_file_with(path, bytes, rules, &AddedSettings::default(), schemas)
-}
-
-/// Like [`load_file`], with all settings of the source.
-pub(crate) fn load_file_with(
-    path: &TreePath,
-    bytes: &[u8],
-    rules: &Rules,
-    added: &AddedSettings,
-    schemas: &Schemas,
-) -> LoadedFile {
+pub(crate) fn load_file(path: &TreePath, bytes: &[u8], rules: &Rules, schemas: &Schemas) -> LoadedFile {
     if bytes.len() > rules.max_file_bytes {
         return LoadedFile::too_large(path, rules.max_file_bytes);
     }
     let text = match decode(bytes) {
         Ok(text) => text,
-        Err(error) => return invalid_encoding(path, bytes, &error, rules, added, schemas),
+        Err(error) => return invalid_encoding(path, bytes, &error, rules, schemas),
     };
     let text = text.strip_prefix('\u{feff}').unwrap_or(&text);
-    let mut loader = Loader::new(path, text, rules, added, schemas);
+    let mut loader = Loader::new(path, text, rules, schemas);
     match documents(path, text) {
         _ if text.starts_with("version https://git-lfs.github.com/spec/") => {
             let error = Diagnostic::of_file(path, Position::START, "Git LFS is not supported");
@@ -86,11 +70,10 @@ fn invalid_encoding(
     bytes: &[u8],
     error: &InvalidEncoding,
     rules: &Rules,
-    added: &AddedSettings,
     schemas: &Schemas,
 ) -> LoadedFile {
     let before = error.before.strip_prefix('\u{feff}').unwrap_or(&error.before);
-    let mut loader = Loader::new(path, before, rules, added, schemas);
+    let mut loader = Loader::new(path, before, rules, schemas);
     loader.hides_source |= may_contain_secret(&decode_lossy(bytes));
     loader.unreadable(Diagnostic::of_file(path, end_of(before), error.to_string()).hint("save the file as UTF-8"));
     loader.finish()
@@ -102,7 +85,6 @@ struct Loader<'a> {
     /// The lines of `text`, once a diagnostic needs them.
     lines: Option<Lines<'a>>,
     rules: &'a Rules,
-    added: &'a AddedSettings,
     schemas: &'a Schemas,
     budget: ParseBudget,
     /// The file may contain a Secret.
@@ -116,14 +98,13 @@ struct Loader<'a> {
 }
 
 impl<'a> Loader<'a> {
-    fn new(path: &TreePath, text: &'a str, rules: &'a Rules, added: &'a AddedSettings, schemas: &'a Schemas) -> Self {
+    fn new(path: &TreePath, text: &'a str, rules: &'a Rules, schemas: &'a Schemas) -> Self {
         let has_secret = may_contain_secret(text);
         Self {
             file: LoadedFile { bytes: text.len(), ..LoadedFile::empty(path) },
             text,
             lines: None,
             rules,
-            added,
             schemas,
             budget: ParseBudget::of_file(text),
             has_secret,
@@ -242,7 +223,7 @@ impl<'a> Loader<'a> {
             // Without a valid name, the other fields are validated all the same.
             let namespace = key.as_ref().map_or(&self.rules.default_namespace, |key| &key.namespace);
             let name = key.as_ref().map_or("", |key| &key.name);
-            validate_object(root, &ObjectKey::new(kind, namespace, name), self.added, self.schemas, &mut found)
+            validate_object(root, &ObjectKey::new(kind, namespace, name), self.rules, self.schemas, &mut found)
         });
         if key.is_none() {
             // A stray `---` in a Secret leaves a part without a kind.
@@ -271,7 +252,7 @@ impl<'a> Loader<'a> {
         }
         if let Some(key) = key {
             let name_at = root.locate("metadata.name");
-            let object = object.filter(|_| is_valid || may_be_part).map(|it| self.rules.translate_with(self.added, it));
+            let object = object.filter(|_| is_valid || may_be_part).map(|it| self.rules.translate(it));
             let is_agent = key.kind == Kind::AGENT_RUNTIME && object.as_ref().is_some_and(has_workload_ref);
             let errors = object.as_ref().filter(|_| may_be_part).map(|it| check_part(it, root, self.rules));
             let manifest = object.map(|object| Arc::new(Manifest::new(object, self.file.path.clone(), root.at.line)));
@@ -300,7 +281,7 @@ fn is_scenario(root: &Node) -> bool {
 fn validate_object(
     root: &Node,
     key: &ObjectKey,
-    added: &AddedSettings,
+    rules: &Rules,
     schemas: &Schemas,
     found: &mut Vec<Diagnostic>,
 ) -> Option<Object> {
@@ -325,7 +306,7 @@ fn validate_object(
     let (object, warnings) = to_object(root, key, schemas);
     found.extend(warnings);
     let mut object = object?;
-    added.preset.set_default(&mut object);
+    rules.preset.set_default(&mut object);
     let more = if key.kind == Kind::AGENT_RUNTIME {
         agent::check(&object, root)
     } else if key.kind == Kind::ROLLOUT_ANALYSIS {

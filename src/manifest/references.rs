@@ -6,16 +6,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::api::names::IGNORE_ANNOTATION;
-use crate::api::prompt_pack::{is_same_version, resolve_pack};
+use crate::api::prompt_pack::{how_to_publish, is_same_version, resolve_pack};
 use crate::api::{AgentRuntime, PromptPackRef, ProviderRef, Rollout, RolloutAnalysis};
 use crate::ids::TreePath;
 use crate::object::{Kind, Object, ObjectKey};
 use crate::spelling::did_you_mean;
 
 use super::analysis_template::check_arguments;
-use super::annotations;
 use super::assemble::Desired;
-use super::conversation_cases;
 use super::diagnostic::{CheckRule, Diagnostic};
 use super::documents::{documents, only_documents_at};
 use super::file::Manifest;
@@ -24,7 +22,7 @@ use super::node::Node;
 use super::pack::check_packs;
 use super::parse::{ParseBudget, parse_document};
 use super::source_text::{Lines, Position, Snippet};
-use super::{never_resolved, queries, routes, stages};
+use super::{annotations, conversation_cases, never_resolved, queries, routes, stages};
 
 /// The versions of each pack, by namespace and `spec.packName`.
 pub(super) type PacksByName = BTreeMap<(String, String), Vec<Arc<Object>>>;
@@ -188,12 +186,12 @@ pub fn add_positions(found: &mut [Diagnostic], mut read: impl FnMut(&TreePath) -
     }
 }
 
-/// The error for a change of the PromptPack `version`, which agents use. `command` makes a new one.
-pub fn changed_in_use(key: &ObjectKey, manifest: &Manifest, version: &str, command: &str) -> Diagnostic {
+/// The error for a change of the PromptPack `version`, which agents use. `command` makes a new
+/// version, if the source has such a command.
+pub(crate) fn changed_in_use(key: &ObjectKey, manifest: &Manifest, version: &str, command: Option<&str>) -> Diagnostic {
     let field = if key.kind == Kind::CONFIG_MAP { "data" } else { "spec" };
     let message = format!("{version} is in use and cannot change");
-    let hint = format!("to roll out the change as a new version, run `{command}`");
-    about_field(key, manifest, CheckRule::PackInUse, field, message).hint(hint)
+    about_field(key, manifest, CheckRule::PackInUse, field, message).hint(how_to_publish(command))
 }
 
 /// The warning that an earlier rollout has rejected the candidate of an agent, unless an annotation

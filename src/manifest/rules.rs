@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde_json::Value;
 
-use super::ChartSettings;
+use super::Recipe;
 use crate::api::names::{CONTENT_ANNOTATION, EDIT_ANNOTATION, facade_account};
 use crate::api::preset::{self, Preset};
 use crate::api::version::{OnEdit, annotate_pods};
@@ -18,50 +18,31 @@ pub const DEFAULT_OWN_NAMESPACE: &str = "serin";
 
 /// What a source may apply, from its settings.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Rules {
+pub(crate) struct Rules {
     /// The allowed kinds.
-    pub kinds: Vec<KindRule>,
+    pub(crate) kinds: Vec<KindRule>,
     /// The allowed namespaces. [`Namespaces::Any`] includes neither `kube-*` nor `own_namespace`.
-    pub namespaces: Namespaces,
+    pub(crate) namespaces: Namespaces,
     /// The namespace that Serin runs in.
-    pub own_namespace: String,
+    pub(crate) own_namespace: String,
     /// The ServiceAccounts that the pods of agents may run as, besides the one of each agent.
-    pub service_accounts: Vec<String>,
+    pub(crate) service_accounts: Vec<String>,
     /// The kinds whose existing objects are taken over, besides those of `omnia.altairalabs.ai`.
-    pub adopt_kinds: Vec<KindRule>,
+    pub(crate) adopt_kinds: Vec<KindRule>,
     /// What an edit of an agent's versions does, unless the agent has an annotation that says so.
-    pub on_edit: OnEdit,
-    /// The namespace of manifests without one.
-    pub default_namespace: String,
-    /// The size limit of a file in bytes.
-    pub max_file_bytes: usize,
-    /// Whether this cluster promotes candidates. If not, it ignores candidates.
-    pub decides: bool,
-    /// The program that makes the manifests. `None`: they are the files.
-    pub build: Option<BuildTool>,
-    /// Whether `rollout.after` counts. A simulation has no other cluster.
-    pub waits_for_others: bool,
-}
-
-/// The settings of a source that came after the release of [`Rules`].
-///
-/// A new field in a released type breaks programs that compile today. So each new setting of a
-/// source is a field here, and its default keeps the released behaviour.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct AddedSettings {
+    pub(crate) on_edit: OnEdit,
     /// The preset of the agents that name none.
     pub(crate) preset: Preset,
-    /// Set with `build: helm`. [`Rules::build`] is then `None`, because [`BuildTool`] cannot grow.
-    pub(crate) chart: Option<ChartSettings>,
-}
-
-/// A program that builds a source.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-#[serde(rename_all = "lowercase")]
-pub enum BuildTool {
-    /// `kustomize build`.
-    Kustomize,
+    /// The namespace of manifests without one.
+    pub(crate) default_namespace: String,
+    /// The size limit of a file in bytes.
+    pub(crate) max_file_bytes: usize,
+    /// Whether this cluster promotes candidates. If not, it ignores candidates.
+    pub(crate) decides: bool,
+    /// The program that makes the manifests. `None`: they are the files.
+    pub(crate) build: Option<Recipe>,
+    /// Whether `rollout.after` counts. A simulation has no other cluster.
+    pub(crate) waits_for_others: bool,
 }
 
 impl Default for Rules {
@@ -74,6 +55,7 @@ impl Default for Rules {
             service_accounts: Vec::new(),
             adopt_kinds: Vec::new(),
             on_edit: OnEdit::Apply,
+            preset: Preset::None,
             default_namespace: "default".to_owned(),
             max_file_bytes: DEFAULT_MAX_FILE_BYTES,
             decides: true,
@@ -87,19 +69,20 @@ impl Rules {
     /// How to keep a manifest away from Serin, for a hint.
     pub(super) fn how_to_skip(&self) -> &'static str {
         match self.build {
-            Some(_) => "take it out of `resources` of its kustomization",
+            Some(Recipe::Helm(_)) => "add its kind to `helm.skipKinds`",
+            Some(Recipe::Kustomize) => "take it out of `resources` of its kustomization",
             None => "add this file to .serinignore",
         }
     }
 
     /// Whether `kind` is allowed. AgentRollouts never are, because only Serin writes them.
-    pub fn grants_kind(&self, kind: &Kind) -> bool {
+    pub(crate) fn grants_kind(&self, kind: &Kind) -> bool {
         !KindRule::one(&Kind::AGENT_ROLLOUT).matches(kind) && self.kinds.iter().any(|rule| rule.matches(kind))
     }
 
     /// Whether `namespace` is allowed. With access to the namespace of Serin or to those of
     /// Kubernetes, a manifest could take over the cluster, so the settings must name them.
-    pub fn grants_namespace(&self, namespace: &str) -> bool {
+    pub(crate) fn grants_namespace(&self, namespace: &str) -> bool {
         match &self.namespaces {
             Namespaces::Any => !namespace.starts_with("kube-") && namespace != self.own_namespace,
             named @ Namespaces::Only(_) => named.permit(namespace),
@@ -107,21 +90,16 @@ impl Rules {
     }
 
     /// Whether the pods of `agent` may run as the ServiceAccount `account`.
-    pub fn grants_account(&self, agent: &str, account: &str) -> bool {
+    pub(crate) fn grants_account(&self, agent: &str, account: &str) -> bool {
         account == facade_account(agent) || self.service_accounts.iter().any(|allowed| allowed == account)
     }
 
     /// The object that the cluster gets for a valid manifest. Without decisions, no candidate in it
     /// starts a rollout.
-    pub fn translate(&self, manifest: Object) -> Object {
-        self.translate_with(&AddedSettings::default(), manifest)
-    }
-
-    /// Like [`Self::translate`], with all settings of the source.
-    pub(crate) fn translate_with(&self, added: &AddedSettings, mut manifest: Object) -> Object {
+    pub(crate) fn translate(&self, mut manifest: Object) -> Object {
         let is_agent = manifest.is_of(&Kind::AGENT_RUNTIME);
         if is_agent {
-            added.preset.set_default(&mut manifest);
+            self.preset.set_default(&mut manifest);
             preset::resolve(&mut manifest);
             self.on_edit.set_default(&mut manifest);
             // The manifest may be a copy of a live object.
@@ -143,7 +121,7 @@ impl Rules {
     }
 
     /// Whether an existing object of this kind is taken over if it belongs to no source.
-    pub fn adopts(&self, kind: &Kind) -> bool {
+    pub(crate) fn adopts(&self, kind: &Kind) -> bool {
         kind.group == Kind::AGENT_RUNTIME.group || self.adopt_kinds.iter().any(|rule| rule.matches(kind))
     }
 }

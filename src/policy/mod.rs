@@ -65,6 +65,14 @@ pub struct Policies {
     problems: Vec<Diagnostic>,
 }
 
+impl PartialEq for Policies {
+    fn eq(&self, other: &Self) -> bool {
+        self.files == other.files
+    }
+}
+
+impl Eq for Policies {}
+
 impl Policies {
     /// Whether there are none.
     pub fn is_empty(&self) -> bool {

@@ -3,7 +3,9 @@ use std::fmt::Write as _;
 use serde_json::json;
 
 use super::*;
-use crate::manifest::{Desired, Rules, Schemas, assemble, load_file};
+use crate::manifest::load::load_file;
+use crate::manifest::rules::Rules;
+use crate::manifest::{Desired, Schemas, assemble};
 
 /// The policy `p` with these fields of its spec, and a binding with these.
 fn policies(policy: &Value, binding: &Value, others: &[Value]) -> Policies {

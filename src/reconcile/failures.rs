@@ -15,7 +15,7 @@ use crate::cluster::ClusterError;
 use crate::ids::AgentKey;
 use crate::object::{Apply, Expect, FieldManager, Object, ObjectKey, Part};
 use crate::reconcile::leader::Leading;
-use crate::reconcile::source::Source;
+use crate::reconcile::sources::Source;
 use crate::reconcile::{Controller, PassError, Task};
 use crate::report::status::AgentStatus;
 use crate::rollout::state::recorded_state;

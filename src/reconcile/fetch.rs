@@ -7,7 +7,7 @@ use jiff::{SignedDuration, Timestamp};
 use crate::api::duration::after;
 use crate::ids::CommitSha;
 use crate::object::ObjectKey;
-use crate::reconcile::source::{FetchGuard, LoadedCommit, Source};
+use crate::reconcile::sources::{FetchGuard, LoadedCommit, Source};
 use crate::reconcile::{Controller, NextTasks, PassError, Task};
 use crate::settings::POLL_JITTER_PERCENT;
 use crate::telemetry::event;

@@ -7,7 +7,7 @@
 //! |---|---|---|
 //! | [`leader`] | | says whether this process may write |
 //! | [`queue`] | | says which task is due |
-//! | [`source`] | | a repository, its loaded commit, and what the tasks keep about it |
+//! | `sources` | | a repository, its loaded commit, and what the tasks keep about it |
 //! | `memory` | | what the tasks know of each other's passes |
 //! | `failures` | | shows what keeps failing |
 //! | `telling` | [`Task::Announce`], [`Task::Notify`] | posts a commit status and a comment, or a notification |
@@ -34,7 +34,7 @@ pub(crate) mod memory;
 mod news;
 pub mod queue;
 mod requests;
-pub mod source;
+pub(crate) mod sources;
 pub(crate) mod status;
 pub(crate) mod sync;
 pub(crate) mod telling;
@@ -50,8 +50,8 @@ use failures::Failures;
 use futures::stream::BoxStream;
 use jiff::{SignedDuration, Timestamp};
 use leader::{GuardedCluster, Leading, NotLeading};
-use source::Source;
-use source::all::Sources;
+use sources::Source;
+use sources::all::Sources;
 use telling::Telling;
 
 use crate::api::duration::after;
@@ -72,6 +72,8 @@ use crate::rollout::input::freeze::Freeze;
 use crate::telemetry::{Metrics, event};
 use crate::workload::WorkloadSettings;
 
+pub(crate) use crate::released::controller::ReleasedSources;
+pub use crate::released::source;
 pub use daemon::serve;
 
 /// A unit of work. A task never runs twice at the same time.
@@ -246,19 +248,20 @@ pub struct Controller {
     metric_source: Arc<dyn MetricSource>,
 
     // Each of these fields has its own locks, and holds a lock for one call at most.
-    sources: Sources,
+    pub(crate) sources: Sources,
     agents: AgentMemory,
     reference_index: ReferenceIndex,
     copies: CopyUsers,
     status: StatusMemory,
     failures: Failures,
     pub(crate) telling: Telling,
+    pub(crate) released: ReleasedSources,
 }
 
 impl Controller {
     /// A controller for a cluster and some sources. If two sources contain the same new object, it
     /// belongs to the first one.
-    pub fn new(
+    pub(crate) fn following(
         options: ControllerOptions,
         cluster: Arc<dyn Cluster>,
         metric_source: Arc<dyn MetricSource>,
@@ -275,6 +278,7 @@ impl Controller {
             sources: Sources::new(sources),
             failures: Failures::default(),
             telling: Telling::default(),
+            released: ReleasedSources::default(),
             options,
             cluster: GuardedCluster::new(cluster),
             clock,
@@ -419,11 +423,6 @@ impl Controller {
         while let Some((agent, requests)) = self.agents.upcoming.take_due(&*self.clock) {
             self.agents.measurements.request(&agent, requests);
         }
-    }
-
-    /// The sources.
-    pub fn sources(&self) -> impl Iterator<Item = &Arc<Source>> {
-        self.sources.iter()
     }
 
     /// What can hold the rollouts of the agents of a source.

@@ -7,7 +7,12 @@
 
 #[macro_use]
 mod convert;
+pub(crate) mod apply;
+pub(crate) mod controller;
+pub(crate) mod manifest;
 pub(crate) mod report;
 pub(crate) mod rollout;
 pub(crate) mod routing;
+pub(crate) mod settings;
+pub mod source;
 pub mod world;

@@ -65,7 +65,7 @@ pub fn plan_sync<'a>(
     source: &SourceName,
     sources: &SourceViews<'_>,
 ) -> SyncPlan {
-    plan::plan_sync(desired, invalid, prune, live, rollouts, source, sources)
+    plan::plan_sync(desired, invalid, prune, live, rollouts, source, &sources.to_successor())
 }
 
 /// The keys of all possible objects of one side in the order to delete them: the Deployment is

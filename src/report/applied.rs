@@ -4,7 +4,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::api::preset::Preset;
 use crate::ids::{BranchName, CommitSha, SourceName, TreePath};
-use crate::manifest::{AddedSettings, BuildTool, ChartSettings};
+use crate::manifest::rules::Rules;
+use crate::manifest::{BuildTool, ChartSettings, Recipe};
 use crate::object::Kind;
 use crate::report::FormatVersion;
 
@@ -58,11 +59,15 @@ impl SourceRecord {
     /// The key in the ConfigMap of the sources. It has their records by name, without a commit.
     pub(crate) const KEY: &str = "settings.json";
 
-    /// A value that only a later release knows counts as the default.
-    pub(crate) fn added_settings(&self) -> AddedSettings {
-        AddedSettings {
+    /// The rules with which a reader loads the manifests of the source, over those of `base`. A
+    /// value that only a later release knows counts as the default.
+    pub(crate) fn rules(&self, base: Rules) -> Rules {
+        Rules {
+            build: self.helm.clone().map(Recipe::Helm).or(self.build.map(Recipe::from)),
+            default_namespace: self.default_namespace.clone(),
             preset: self.preset.as_deref().and_then(Preset::parse).unwrap_or_default(),
-            chart: self.helm.clone(),
+            service_accounts: self.service_accounts.iter().flat_map(|it| it.split(',')).map(str::to_owned).collect(),
+            ..base
         }
     }
 

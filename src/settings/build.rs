@@ -4,7 +4,7 @@ use super::GivenSettings;
 use super::parse::{Invalid, Parsed, parse_kind_rule, parse_label};
 use super::problem::SettingProblem;
 use super::resolve::Resolver;
-use crate::manifest::{ChartSettings, KindRule};
+use crate::manifest::{ChartSettings, KindRule, Recipe};
 
 /// The limit of Helm.
 const MAX_RELEASE_NAME: usize = 53;
@@ -19,8 +19,21 @@ pub(super) enum BuildName {
     Helm,
 }
 
-/// The settings of the chart of a source that may apply `kinds`.
-pub(super) fn resolve_chart(resolver: &mut Resolver<'_>, given: &GivenSettings, kinds: &[KindRule]) -> ChartSettings {
+/// The recipe of a source that may apply `kinds`.
+pub(super) fn resolve_recipe(
+    resolver: &mut Resolver<'_>,
+    given: &GivenSettings,
+    build: BuildName,
+    kinds: &[KindRule],
+) -> Option<Recipe> {
+    match build {
+        BuildName::None => None,
+        BuildName::Kustomize => Some(Recipe::Kustomize),
+        BuildName::Helm => Some(Recipe::Helm(resolve_chart(resolver, given, kinds))),
+    }
+}
+
+fn resolve_chart(resolver: &mut Resolver<'_>, given: &GivenSettings, kinds: &[KindRule]) -> ChartSettings {
     let skipped = resolver.list(given, SKIP_KINDS, parse_skipped_kind);
     // Serin would prune the objects of such a kind that it has applied before.
     let is_applied = |skipped: &&KindRule| {

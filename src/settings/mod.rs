@@ -15,26 +15,28 @@ mod given;
 mod host;
 mod list;
 mod notifications;
+pub(crate) mod options;
 mod parse;
 mod policies;
-mod print;
+pub(crate) mod print;
 mod problem;
-mod resolve;
+pub(crate) mod resolve;
 mod source;
 #[cfg(test)]
 mod tests;
-mod validated;
+pub(crate) mod validated;
 
+pub use crate::released::settings::{LoadedSettings, Settings, SourceSettings, load, render_config};
 pub use environment::Environment;
 pub use given::{GivenSettings, SettingOrigin};
 pub use list::setting_flags;
+pub(crate) use options::SourceOptions;
 pub(crate) use parse::{parse_seconds, parse_source_name};
-pub use print::render_config;
 pub(crate) use print::yaml_string;
 pub use problem::SettingProblems;
 pub(crate) use resolve::load_host;
-pub use resolve::{LoadedSettings, SettingsUse, load, load_log_settings};
+pub use resolve::{SettingsUse, load_log_settings};
 pub use validated::{
-    ClusterAccess, ImageSettings, LeaseSettings, LogFormat, LogLevel, LogSettings, POLL_JITTER_PERCENT, Settings,
-    SourceSettings, StatusBranch, WebhookSecret,
+    ClusterAccess, ImageSettings, LeaseSettings, LogFormat, LogLevel, LogSettings, POLL_JITTER_PERCENT, StatusBranch,
+    WebhookSecret,
 };

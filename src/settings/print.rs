@@ -1,7 +1,6 @@
 //! `--print-config`: the settings that count, as a settings file with the origin of each value.
 
 use super::given::SettingOrigin;
-use super::resolve::LoadedSettings;
 
 /// A value that counts.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -15,10 +14,10 @@ pub(crate) struct EffectiveValue {
 
 /// Renders the settings as a file that means the same when it is given as `--config`. Secrets in
 /// addresses are printed as `***`, which such a file is refused for.
-pub fn render_config(loaded: &LoadedSettings) -> String {
-    let mut lines: Vec<String> = loaded.warnings.iter().map(|warning| format!("# warning: {warning}")).collect();
+pub(crate) fn render_config(values: &[EffectiveValue], warnings: &[String]) -> String {
+    let mut lines: Vec<String> = warnings.iter().map(|warning| format!("# warning: {warning}")).collect();
     let mut open_sections: Vec<&str> = Vec::new();
-    for EffectiveValue { key, yaml, origin } in &loaded.values {
+    for EffectiveValue { key, yaml, origin } in values {
         let mut sections: Vec<&str> = key.split('.').collect();
         let field = sections.pop().unwrap_or_default();
         let common = sections.iter().zip(&open_sections).take_while(|(one, other)| one == other).count();

@@ -22,8 +22,8 @@ use super::validated::{ClusterAccess, ImageSettings, LeaseSettings, LogSettings,
 use crate::encoding::text_of;
 use crate::git::{Access, NetworkLimits, RepoAddress};
 use crate::git_host::HostSettings;
-use crate::ids::{ClusterName, SourceName};
-use crate::manifest::{AddedSettings, Namespaces};
+use crate::ids::ClusterName;
+use crate::manifest::Namespaces;
 use crate::measure::{Explanations, FailedAnswers, MetadataServices};
 use crate::rollout::input::freeze::{Freeze, FreezeWindow};
 use crate::status_branch::DEFAULT_PREFIX;
@@ -42,29 +42,19 @@ pub enum SettingsUse {
 
 /// Settings, and what `--print-config` shows about them.
 #[derive(Clone, Debug)]
-pub struct LoadedSettings {
+pub(crate) struct LoadedSettings {
     /// The settings.
-    pub settings: Settings,
+    pub(crate) settings: Settings,
     /// What is allowed but probably a mistake.
-    pub warnings: Vec<String>,
-    /// The settings of each source that `settings` cannot hold.
-    pub(crate) added: BTreeMap<SourceName, AddedSettings>,
-    pub(super) values: Vec<EffectiveValue>,
-}
-
-impl LoadedSettings {
-    /// The added settings of a source. A command can give the only source another name.
-    pub(crate) fn added_to(&self, source: &SourceName) -> AddedSettings {
-        let only = self.added.values().next().filter(|_| self.added.len() == 1);
-        self.added.get(source).or(only).cloned().unwrap_or_default()
-    }
+    pub(crate) warnings: Vec<String>,
+    pub(crate) values: Vec<EffectiveValue>,
 }
 
 /// Loads the settings from flags, environment variables and the settings file `config`.
 ///
 /// # Errors
 /// All problems at once.
-pub fn load(
+pub(crate) fn load(
     config: Option<&str>,
     given: GivenSettings,
     environment: &Environment,
@@ -99,9 +89,9 @@ pub(super) fn load_with_file(
         None => SettingsFile::default(),
     };
     let settings = resolver.settings(&given, file);
-    let Resolver { problems, values, warnings, added, .. } = resolver;
+    let Resolver { problems, values, warnings, .. } = resolver;
     if problems.is_empty() {
-        Ok(LoadedSettings { settings, warnings, added, values })
+        Ok(LoadedSettings { settings, warnings, values })
     } else {
         Err(SettingProblems::new(problems))
     }
@@ -138,14 +128,13 @@ pub(super) struct Resolver<'a> {
     file_dir: PathBuf,
     pub(super) problems: Vec<SettingProblem>,
     pub(super) warnings: Vec<String>,
-    pub(super) added: BTreeMap<SourceName, AddedSettings>,
     values: Vec<EffectiveValue>,
 }
 
 impl<'a> Resolver<'a> {
     fn new(environment: &'a Environment, usage: SettingsUse) -> Self {
         let (problems, warnings, values) = (Vec::new(), Vec::new(), Vec::new());
-        Self { environment, usage, file_dir: PathBuf::new(), problems, warnings, added: BTreeMap::new(), values }
+        Self { environment, usage, file_dir: PathBuf::new(), problems, warnings, values }
     }
 
     /// Fields are resolved in the order in which `--print-config` prints them.
@@ -207,7 +196,7 @@ impl<'a> Resolver<'a> {
         if !may_push {
             refuse_remote_sources(self, &settings, &origins);
         }
-        settings
+        settings.completed()
     }
 
     fn cluster(&mut self, given: &GivenSettings) -> ClusterAccess {

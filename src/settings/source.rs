@@ -1,11 +1,12 @@
 //! The sources: those of the settings file, or the one that flags describe.
 
-use super::build::{BuildName, parse_build, resolve_chart};
+use super::build::{parse_build, resolve_recipe};
 use super::credentials::{check_file, is_login, resolve_access};
 use super::file::SettingsFile;
 use super::given::{GivenSettings, GivenValue, SettingOrigin};
 use super::host::resolve_host;
 use super::list::{Scope, Setting};
+use super::options::{SourceOptions, signed};
 use super::parse::{
     Invalid, Parsed, parse_account_name, parse_bool, parse_branch, parse_commit, parse_directory, parse_email,
     parse_kind_rule, parse_label, parse_on_edit, parse_percent, parse_preset, parse_seconds, parse_source_name,
@@ -18,7 +19,8 @@ use super::validated::{ClusterAccess, Settings, SourceSettings, WebhookSecret};
 use crate::git::{Access, Author, RepoAddress, Revision};
 use crate::git_host::HostKind;
 use crate::ids::ClusterName;
-use crate::manifest::{AddedSettings, BuildTool, DEFAULT_OWN_NAMESPACE, Namespaces, Rules};
+use crate::manifest::rules::Rules;
+use crate::manifest::{DEFAULT_OWN_NAMESPACE, Namespaces};
 
 const SIGNING_KEY: &str = "sources[].signingKeyFile";
 const ALLOWED_SIGNERS: &str = "sources[].allowedSignersFile";
@@ -92,28 +94,7 @@ fn resolve_source(
         Some(key @ "sources[].tag") => resolver.optional(&given, key, parse_tag).map(Revision::Tag),
         _ => Some(Revision::Branch(resolver.value(&given, "sources[].branch", parse_branch))),
     };
-    let path = resolver.value(&given, "sources[].path", parse_directory);
-    let build = resolver.value(&given, "sources[].build", parse_build);
-    let default_namespace = resolver.value(&given, "sources[].defaultNamespace", parse_label);
-    let kinds = resolver.list(&given, "sources[].kinds", parse_kind_rule);
-    let chart = (build == BuildName::Helm).then(|| resolve_chart(resolver, &given, &kinds));
-    let namespaces = resolver.namespaces(&given, "sources[].namespaces");
-    let service_accounts = resolver.list(&given, "sources[].serviceAccounts", parse_account_name);
-    let tenant = resolver.optional(&given, "sources[].serviceAccount", parse_tenant_account);
-    let adopt_kinds = resolver.list(&given, "sources[].adoptKinds", parse_kind_rule);
-    let own_namespace = resolver.environment.pod_namespace.as_deref().unwrap_or(DEFAULT_OWN_NAMESPACE).to_owned();
-    let decides = resolver.value(&given, "sources[].decisions", parse_bool);
-    let on_edit = resolver.value(&given, "sources[].onEdit", parse_on_edit);
-    let added = AddedSettings { preset: resolver.value(&given, "sources[].preset", parse_preset), chart };
-    let max_prune_percent = resolver.value(&given, "sources[].maxPrune", parse_percent);
-    let poll_interval = resolver.value(&given, "sources[].pollInterval", parse_seconds);
-    let author = Author {
-        name: resolver.value(&given, "sources[].author.name", parse_text),
-        // Nobody can own an address in `.invalid` (RFC 2606).
-        email: resolver.value_or(&given, "sources[].author.email", &format!("serin@{cluster}.invalid"), parse_email),
-    };
-    let commit_prefix = resolver.optional(&given, "sources[].commitPrefix", parse_prefix);
-    let annotates_outcomes = resolver.value(&given, "sources[].annotateOutcomes", parse_bool);
+    let options = resolve_options(resolver, &given, cluster);
     let (signing_key, allowed_signers) = match resolver.usage {
         SettingsUse::Daemon => (
             resolver.checked_path(&given, SIGNING_KEY, check_file),
@@ -123,7 +104,7 @@ fn resolve_source(
         SettingsUse::Repository | SettingsUse::Files => (None, None),
     };
     if let (None, Some(signers), Some(Revision::Branch(_)), true) =
-        (given.get(SIGNING_KEY), given.get(ALLOWED_SIGNERS), &revision, decides)
+        (given.get(SIGNING_KEY), given.get(ALLOWED_SIGNERS), &revision, options.rules.decides)
     {
         let message = "`allowedSignersFile` requires `signingKeyFile`, because Serin applies its own commits too";
         resolver.problems.push(SettingProblem::new(&signers.origin, message));
@@ -163,36 +144,46 @@ fn resolve_source(
         resolver.warnings.push(format!("ignoring `host.merge` for {repo}: {why}"));
     }
     let access = Access { signing_key, allowed_signers, ..access };
-    let name = name?;
-    resolver.added.insert(name.clone(), added);
-    Some(SourceSettings {
-        name,
-        repo,
-        access,
-        revision: revision?,
-        path,
+    let options = SourceOptions { name: name?, adopt_from, ..options };
+    Some(SourceSettings { repo, access, revision: revision?, webhook, host, options })
+}
+
+/// Fields are resolved in the order in which `--print-config` prints them. The caller and
+/// [`Settings::completed`] set the others.
+fn resolve_options(resolver: &mut Resolver<'_>, given: &GivenSettings, cluster: &ClusterName) -> SourceOptions {
+    let root = resolver.value(given, "sources[].path", parse_directory);
+    let build = resolver.value(given, "sources[].build", parse_build);
+    let default_namespace = resolver.value(given, "sources[].defaultNamespace", parse_label);
+    let kinds = resolver.list(given, "sources[].kinds", parse_kind_rule);
+    let build = resolve_recipe(resolver, given, build, &kinds);
+    let namespaces = resolver.namespaces(given, "sources[].namespaces");
+    let service_accounts = resolver.list(given, "sources[].serviceAccounts", parse_account_name);
+    SourceOptions {
+        tenant: resolver.optional(given, "sources[].serviceAccount", parse_tenant_account),
         rules: Rules {
+            build,
+            default_namespace,
             kinds,
             namespaces,
-            own_namespace,
             service_accounts,
-            adopt_kinds,
-            on_edit,
-            default_namespace,
-            decides,
-            build: (build == BuildName::Kustomize).then_some(BuildTool::Kustomize),
+            adopt_kinds: resolver.list(given, "sources[].adoptKinds", parse_kind_rule),
+            own_namespace: resolver.environment.pod_namespace.as_deref().unwrap_or(DEFAULT_OWN_NAMESPACE).to_owned(),
+            decides: resolver.value(given, "sources[].decisions", parse_bool),
+            on_edit: resolver.value(given, "sources[].onEdit", parse_on_edit),
+            preset: resolver.value(given, "sources[].preset", parse_preset),
             ..Rules::default()
         },
-        tenant,
-        max_prune_percent,
-        poll_interval,
-        author,
-        annotates_outcomes,
-        webhook,
-        adopt_from,
-        host,
-        commit_prefix,
-    })
+        max_prune_percent: resolver.value(given, "sources[].maxPrune", parse_percent),
+        poll_interval: signed(resolver.value(given, "sources[].pollInterval", parse_seconds)),
+        author: Author {
+            name: resolver.value(given, "sources[].author.name", parse_text),
+            // Nobody can own an address in `.invalid` (RFC 2606).
+            email: resolver.value_or(given, "sources[].author.email", &format!("serin@{cluster}.invalid"), parse_email),
+        },
+        commit_prefix: resolver.optional(given, "sources[].commitPrefix", parse_prefix),
+        annotates_outcomes: resolver.value(given, "sources[].annotateOutcomes", parse_bool),
+        ..SourceOptions::unrestricted("", root.as_str())
+    }
 }
 
 fn parse_prefix(text: &str) -> Parsed<String> {
@@ -213,21 +204,23 @@ fn parse_repo(resolver: &mut Resolver<'_>, value: &GivenValue) -> Option<RepoAdd
 pub(super) fn check_sources(resolver: &mut Resolver<'_>, settings: &Settings, origins: &[SettingOrigin]) {
     for (i, (source, origin)) in settings.sources.iter().zip(origins).enumerate() {
         let mut refuse = |message: String| resolver.problems.push(SettingProblem::new(origin, message));
-        let name = source.name.as_str();
+        let name = source.options.name.as_str();
         for other in &settings.sources[..i] {
-            let other_name = other.name.as_str();
-            if other.name == source.name {
+            let other_name = other.options.name.as_str();
+            if other.options.name == source.options.name {
                 refuse(format!("duplicate source name {name:?}"));
             }
-            if other.adopt_from.contains(&source.name) && source.adopt_from.contains(&other.name) {
+            if other.options.adopt_from.contains(&source.options.name)
+                && source.options.adopt_from.contains(&other.options.name)
+            {
                 refuse(format!("sources {other_name:?} and {name:?} adopt from each other"));
             }
             let is_same_revision = other.repo.is_same_repository(&source.repo) && other.revision == source.revision;
-            if is_same_revision && other.path.overlaps(&source.path) {
+            if is_same_revision && other.options.root.overlaps(&source.options.root) {
                 refuse(format!("sources {other_name:?} and {name:?} contain the same files of {}", source.repo));
             }
         }
-        if source.adopt_from.contains(&source.name) {
+        if source.options.adopt_from.contains(&source.options.name) {
             refuse(format!("source {name:?} adopts from itself"));
         }
         if let (Some(status), Revision::Branch(branch)) = (&settings.status_branch, &source.revision) {
@@ -239,7 +232,7 @@ pub(super) fn check_sources(resolver: &mut Resolver<'_>, settings: &Settings, or
             }
         }
         if let (ClusterAccess::Kubernetes { namespaces: watched, .. }, Namespaces::Only(names)) =
-            (&settings.cluster, &source.rules.namespaces)
+            (&settings.cluster, &source.options.rules.namespaces)
         {
             for namespace in names.iter().filter(|name| !watched.permit(name)) {
                 refuse(format!("source {name:?} may apply to namespace {namespace:?}, which is not watched"));
@@ -265,9 +258,9 @@ pub(super) fn refuse_remote_sources(resolver: &mut Resolver<'_>, settings: &Sett
 }
 
 fn warnings(source: &SourceSettings) -> Vec<String> {
-    let name = source.name.as_str();
+    let name = source.options.name.as_str();
     let mut warnings = Vec::new();
-    if !source.is_writable() && source.rules.decides {
+    if !source.is_writable() && source.options.rules.decides {
         let followed = if matches!(source.revision, Revision::Tag(_)) { "a tag" } else { "a commit" };
         let effect = "so Serin cannot commit: candidates are not promoted";
         warnings.push(format!("source {name:?} follows {followed}, {effect}"));
@@ -278,8 +271,8 @@ fn warnings(source: &SourceSettings) -> Vec<String> {
     if source.host.as_ref().is_some_and(|(host, _)| host.url.scheme() == "http" && !source.repo.is_plain_http()) {
         warnings.push(format!("source {name:?} sends its token unencrypted to its git host"));
     }
-    let namespace = &source.rules.default_namespace;
-    if !source.rules.grants_namespace(namespace) {
+    let namespace = &source.options.rules.default_namespace;
+    if !source.options.rules.grants_namespace(namespace) {
         warnings.push(format!("source {name:?} may not apply to its default namespace {namespace:?}"));
     }
     warnings

@@ -1,11 +1,12 @@
 //! From flags and a settings file to settings, and back.
 
-use std::time::Duration;
+use jiff::SignedDuration;
 
-use super::resolve::load_with_file;
+use super::print::render_config;
+use super::resolve::{LoadedSettings, load_with_file};
 use super::*;
 use crate::git::{Access, Revision};
-use crate::ids::{BranchName, CommitSha, SourceName};
+use crate::ids::{BranchName, CommitSha};
 use crate::manifest::{KindRule, Namespaces, OnEdit};
 use crate::object::Kind;
 use crate::rollout::input::freeze::active_freeze;
@@ -56,7 +57,7 @@ sources:
 #[test]
 fn two_flags_are_enough() {
     let loaded = good(&["--repo", "https://git.example.com/a.git", "--cluster-name", "prod"], None);
-    insta::assert_snapshot!(render_config(&loaded), @r#"
+    insta::assert_snapshot!(render_config(&loaded.values, &loaded.warnings), @r#"
     simulate: false # default
     clusterName: prod # --cluster-name
     sources:
@@ -188,23 +189,32 @@ fn every_flag_reaches_its_setting() {
     let namespaces = Namespaces::Only(["shop", "tools", "extra"].map(str::to_owned).into());
     assert_eq!(source.repo.as_str(), "/here/repo.git");
     assert_eq!(source.revision, Revision::Commit(CommitSha::new(sha)));
-    assert_eq!(source.path.as_str(), "clusters/prod");
-    assert_eq!((source.max_prune_percent, source.rules.decides, source.annotates_outcomes), (20, false, true));
-    assert_eq!(source.rules.on_edit, OnEdit::Rollout);
+    assert_eq!(source.options.root.as_str(), "clusters/prod");
+    assert_eq!(
+        (source.options.max_prune_percent, source.options.rules.decides, source.options.annotates_outcomes),
+        (20, false, true)
+    );
+    assert_eq!(source.options.rules.on_edit, OnEdit::Rollout);
     assert_eq!(settings.status_branch.as_ref().unwrap().history_limit, Some(20));
     let freeze = active_freeze(&settings.freeze, "2026-12-24T00:00:00Z".parse().unwrap()).unwrap();
     assert_eq!(freeze.to_string(), "frozen until 2027-01-02T07:00:00Z: holidays");
-    assert_eq!(source.poll_interval, Duration::from_secs(5400));
+    assert_eq!(source.options.poll_interval, SignedDuration::from_secs(5400));
     assert_eq!(source.webhook, Some(WebhookSecret::File("/here/hook".into())));
-    assert_eq!((&source.rules.kinds[..], &source.rules.namespaces), (&[KindRule::Any][..], &namespaces));
-    assert_eq!((source.author.name.as_str(), source.author.email.as_str()), ("Rollout Bot", "bot@example.com"));
+    assert_eq!(
+        (&source.options.rules.kinds[..], &source.options.rules.namespaces),
+        (&[KindRule::Any][..], &namespaces)
+    );
+    assert_eq!(
+        (source.options.author.name.as_str(), source.options.author.email.as_str()),
+        ("Rollout Bot", "bot@example.com")
+    );
     assert_eq!(settings.mirror_dir, std::path::Path::new("/here/mirrors"));
     assert_eq!(settings.listen, None);
     assert_eq!(settings.images.frameworks["custom"], "reg/c@sha256:00");
     let (kubeconfig, context) = (Some("/here/k.yaml".into()), Some("blue-admin".into()));
     assert_eq!(settings.cluster, ClusterAccess::Kubernetes { kubeconfig, context, namespaces });
     // All others are set by a flag, so a flag that is ignored shows here.
-    let config = render_config(&loaded);
+    let config = render_config(&loaded.values, &loaded.warnings);
     let defaults: Vec<_> = config.lines().filter_map(|line| line.strip_suffix(" # default")).collect();
     assert_eq!(
         defaults,
@@ -216,11 +226,17 @@ fn every_flag_reaches_its_setting() {
 fn a_settings_file_has_several_sources_with_common_defaults() {
     let loaded = good(&[], Some(TWO_SOURCES));
     let [agents, packs] = &loaded.settings.sources[..] else { panic!("two sources") };
-    assert_eq!((agents.poll_interval, packs.poll_interval), (Duration::from_secs(120), Duration::from_secs(600)));
-    assert_eq!((agents.author.email.as_str(), packs.author.email.as_str()), ("serin@prod.invalid", "bot@example.com"));
+    assert_eq!(
+        (agents.options.poll_interval, packs.options.poll_interval),
+        (SignedDuration::from_secs(120), SignedDuration::from_secs(600))
+    );
+    assert_eq!(
+        (agents.options.author.email.as_str(), packs.options.author.email.as_str()),
+        ("serin@prod.invalid", "bot@example.com")
+    );
     // Relative to the settings file.
     assert_eq!(packs.repo.as_str(), "/here/packs");
-    assert!(render_config(&loaded).contains("  tag: v1.2 # etc/serin.yaml:11:8\n"));
+    assert!(render_config(&loaded.values, &loaded.warnings).contains("  tag: v1.2 # etc/serin.yaml:11:8\n"));
 }
 
 #[test]
@@ -228,14 +244,14 @@ fn the_printed_settings_are_a_file_that_means_the_same() {
     let file = TWO_SOURCES.replace("ann:secret@", "") + "  adoptFrom: [old]\n  webhook: {secretEnv: HOOK}\n";
     let flags = ["--status-branch=a-b", "--framework-image=yes=reg/x:1", "--listen=[::1]:9", "--context=a b"];
     let loaded = good(&flags, Some(&file));
-    let printed = render_config(&loaded);
+    let printed = render_config(&loaded.values, &loaded.warnings);
     assert_eq!(good(&[], Some(&printed)).settings, loaded.settings, "{printed}");
 }
 
 #[test]
 fn secrets_are_not_printed() {
     let loaded = good(&[], Some(TWO_SOURCES));
-    let printed = render_config(&loaded);
+    let printed = render_config(&loaded.values, &loaded.warnings);
     assert!(printed.contains("repo: \"https://ann:***@git.example.com/team/agents.git\""), "{printed}");
     assert!(!format!("{printed}{loaded:?}").contains("secret@"));
     assert!(bad(&[], Some(&printed)).contains("write the real password"));
@@ -256,14 +272,14 @@ fn secrets_are_not_printed() {
 #[test]
 fn each_source_has_its_own_preset() {
     let presets = |loaded: LoadedSettings| -> Vec<&str> {
-        loaded.settings.sources.iter().map(|source| loaded.added_to(&source.name).preset.as_str()).collect()
+        loaded.settings.sources.iter().map(|source| source.options.rules.preset.as_str()).collect()
     };
     assert_eq!(presets(good(&[], Some(TWO_SOURCES))), ["none", "none"]);
     let file = TWO_SOURCES.replace("defaults:\n", "defaults:\n  preset: safe\n") + "  preset: none\n";
     assert_eq!(presets(good(&[], Some(&file))), ["safe", "none"]);
 
     let alone = good(&["--repo=a.git", "--cluster-name=c", "--preset=safe"], None);
-    assert_eq!(alone.added_to(&SourceName::new("renamed")).preset.as_str(), "safe");
+    assert_eq!(presets(alone), ["safe"]);
     let problem = bad(&["--repo=a.git", "--cluster-name=c", "--preset=save"], None);
     assert_eq!(problem, "--preset: invalid value \"save\": must be safe or none");
 }
@@ -332,7 +348,10 @@ fn a_flag_overrides_a_variable_and_both_override_the_file() {
         let given = given(flags, &variables);
         load_with_file(Some(("f.yaml", file)), given, &environment, SettingsUse::Daemon).unwrap().settings
     };
-    assert_eq!(load(&[], None).sources[0].rules.namespaces, Namespaces::Only(vec!["shop".into(), "tools".into()]));
+    assert_eq!(
+        load(&[], None).sources[0].options.rules.namespaces,
+        Namespaces::Only(vec!["shop".into(), "tools".into()])
+    );
     assert_eq!(load(&[], None).sources[0].revision, Revision::Branch(BranchName::new("release")));
     assert_eq!(load(&["--branch=b"], None).sources[0].revision, Revision::Branch(BranchName::new("b")));
     let sha = "0123456789012345678901234567890123456789";
@@ -348,14 +367,14 @@ fn a_flag_cannot_be_about_one_of_several_sources() {
     let problems = bad(&["--branch=main"], Some(TWO_SOURCES));
     assert!(problems.starts_with("--branch cannot be used with the 2 sources of the settings file"), "{problems}");
     let loaded = good(&["--poll-interval=7s"], Some(TWO_SOURCES));
-    assert!(loaded.settings.sources.iter().all(|source| source.poll_interval == Duration::from_secs(7)));
+    assert!(loaded.settings.sources.iter().all(|source| source.options.poll_interval == SignedDuration::from_secs(7)));
 }
 
 #[test]
 fn the_settings_name_accounts_and_kinds_to_take_over() {
     let settings =
         good(&["--repo=/r", "--cluster-name=c", "--allow-service-account=cloud", "--adopt-kind=ConfigMap"], None);
-    let rules = &settings.settings.sources[0].rules;
+    let rules = &settings.settings.sources[0].options.rules;
     assert!(rules.grants_account("bot", "cloud") && !rules.grants_account("bot", "other"));
     assert!(rules.adopts(&Kind::CONFIG_MAP) && !rules.adopts(&Kind::SERVICE));
 }
@@ -365,7 +384,7 @@ fn a_tenant_is_an_account_in_the_namespace_of_each_object_or_in_one_namespace() 
     for (given, user) in [("deployer", "shop:deployer"), ("tenants/deployer", "tenants:deployer")] {
         let flag = format!("--service-account={given}");
         let settings = good(&["--repo=/r", "--cluster-name=c", &flag], None).settings;
-        let tenant = settings.sources[0].tenant.clone().unwrap();
+        let tenant = settings.sources[0].options.tenant.clone().unwrap();
         assert_eq!(tenant.user("shop"), format!("system:serviceaccount:{user}"));
     }
 }
@@ -376,7 +395,7 @@ fn the_namespace_of_the_pod_is_closed_to_sources_that_do_not_name_it() {
     let may_apply = |flags: &[&str]| {
         let given = given(&[&["--repo=/r", "--cluster-name=c"], flags].concat(), &[]);
         let loaded = load_with_file(None, given, &environment, SettingsUse::Daemon).unwrap();
-        loaded.settings.sources[0].rules.grants_namespace("gitops")
+        loaded.settings.sources[0].options.rules.grants_namespace("gitops")
     };
     assert!(!may_apply(&[]) && may_apply(&["--allow-namespace=gitops"]));
 }
@@ -476,7 +495,7 @@ fn each_repository_cluster_and_source_has_a_mirror_of_its_own() {
 fn a_source_applies_to_watched_namespaces_only() {
     let flags = ["--repo=/r", "--cluster-name=c", "--watch-namespace=shop,tools"];
     let watched = Namespaces::Only(vec!["shop".into(), "tools".into()]);
-    assert_eq!(good(&flags, None).settings.sources[0].rules.namespaces, watched);
+    assert_eq!(good(&flags, None).settings.sources[0].options.rules.namespaces, watched);
     let problem = bad(&[&flags[..], &["--allow-namespace=shop,bank"]].concat(), None);
     assert_eq!(problem, "--repo: source \"default\" may apply to namespace \"bank\", which is not watched");
 }
@@ -570,7 +589,7 @@ fn credentials_are_printed_without_secrets() {
         "--proxy=http://u:s3cret@p:3128",
     ];
     let loaded = good(&flags, None);
-    let printed = render_config(&loaded);
+    let printed = render_config(&loaded.values, &loaded.warnings);
     for line in [
         format!("    tokenFile: {dir}/token # --token-file\n"),
         "    tokenAs: basic # default\n".to_owned(),

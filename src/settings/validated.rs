@@ -8,15 +8,16 @@ use std::time::Duration;
 
 use url::Url;
 
+use super::options::{SourceOptions, signed};
 use crate::git::mirror::MirrorSettings;
-use crate::git::{Access, Author, NetworkLimits, RepoAddress, Revision, TokenIssuer};
+use crate::git::{Access, NetworkLimits, RepoAddress, Revision, TokenIssuer};
 use crate::git_host::{HostSettings, RequestPolicy};
-use crate::ids::{BranchName, ClusterName, SourceName, TenantAccount, TreePath};
-use crate::manifest::{Namespaces, Rules};
+use crate::ids::{BranchName, ClusterName};
+use crate::manifest::Namespaces;
 use crate::measure::{Explanations, FailedAnswers, MetadataServices};
 use crate::notification::RecipientSettings;
 use crate::object::short_hash;
-use crate::policy::PolicyFile;
+use crate::policy::{Policies, PolicyFile};
 use crate::rollout::input::freeze::Freeze;
 use crate::workload::MeshUse;
 
@@ -26,50 +27,64 @@ pub const POLL_JITTER_PERCENT: u32 = 10;
 
 /// The settings of `serin run`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Settings {
+pub(crate) struct Settings {
     /// The name of this cluster. It is part of the name of the status branch and of commit
     /// trailers.
-    pub cluster_name: ClusterName,
+    pub(crate) cluster_name: ClusterName,
     /// The cluster, and how to connect to it.
-    pub cluster: ClusterAccess,
+    pub(crate) cluster: ClusterAccess,
     /// The sources; at least one. Names are unique.
-    pub sources: Vec<SourceSettings>,
+    pub(crate) sources: Vec<SourceSettings>,
     /// The directory for the bare mirrors of the repositories. Absolute.
-    pub mirror_dir: PathBuf,
+    pub(crate) mirror_dir: PathBuf,
     /// Time limits for git servers.
-    pub git_limits: NetworkLimits,
+    pub(crate) git_limits: NetworkLimits,
     /// The status branch; `None`: no status is written to git.
-    pub status_branch: Option<StatusBranch>,
+    pub(crate) status_branch: Option<StatusBranch>,
     /// Whether analyses may use metadata services.
-    pub metadata_services: MetadataServices,
+    pub(crate) metadata_services: MetadataServices,
     /// Whether commits quote why evaluations have failed.
-    pub explanations: Explanations,
+    pub(crate) explanations: Explanations,
     /// Whether the history has the answers to failed test conversations.
-    pub answers: FailedAnswers,
+    pub(crate) answers: FailedAnswers,
     /// Address of metrics, health checks and webhooks; `None`: no server.
-    pub listen: Option<SocketAddr>,
+    pub(crate) listen: Option<SocketAddr>,
     /// Address of webhooks; `None`: that of `listen`.
-    pub webhook_listen: Option<SocketAddr>,
+    pub(crate) webhook_listen: Option<SocketAddr>,
     /// Address of the web page; `None`: there is no page.
-    pub ui_listen: Option<SocketAddr>,
+    pub(crate) ui_listen: Option<SocketAddr>,
     /// The address at which people open the web page.
-    pub ui_url: Option<Url>,
+    pub(crate) ui_url: Option<Url>,
     /// Format and level of the log.
-    pub log: LogSettings,
+    pub(crate) log: LogSettings,
     /// The policies for the objects of all sources.
-    pub policies: Vec<PolicyFile>,
+    pub(crate) policies: Vec<PolicyFile>,
     /// What holds all rollouts.
-    pub freeze: Option<Freeze>,
+    pub(crate) freeze: Option<Freeze>,
     /// Whether Istio can split the traffic of agents.
-    pub mesh: MeshUse,
+    pub(crate) mesh: MeshUse,
     /// Images for AgentRuntimes that do not set them.
-    pub images: ImageSettings,
+    pub(crate) images: ImageSettings,
     /// How many agents are reconciled at the same time, 1 to 256.
-    pub workers: usize,
+    pub(crate) workers: usize,
     /// The Lease for leader election; `None`: this Serin always leads.
-    pub lease: Option<LeaseSettings>,
+    pub(crate) lease: Option<LeaseSettings>,
     /// Who gets notifications.
-    pub recipients: Vec<RecipientSettings>,
+    pub(crate) recipients: Vec<RecipientSettings>,
+}
+
+impl Settings {
+    /// Fills in the options of each source that follow from other settings.
+    pub(crate) fn completed(mut self) -> Self {
+        let policies = Arc::new(Policies::read(self.policies.clone()));
+        for SourceSettings { options, revision, access, .. } in &mut self.sources {
+            options.branch = if let Revision::Branch(branch) = revision { Some(branch.clone()) } else { None };
+            options.requires_signatures = access.allowed_signers.is_some();
+            options.policies = Arc::clone(&policies);
+            options.status = self.status_branch.as_ref().map(|status| (status.name.clone(), signed(status.interval)));
+        }
+        self
+    }
 }
 
 /// The Lease (`coordination.k8s.io/v1`) whose holder leads.
@@ -100,38 +115,18 @@ pub enum ClusterAccess {
 
 /// A source: one repository, revision and directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct SourceSettings {
-    /// The name of the source. Objects that are applied from it have it as a label.
-    pub name: SourceName,
-    /// The repository.
-    pub repo: RepoAddress,
+pub(crate) struct SourceSettings {
+    pub(crate) repo: RepoAddress,
     /// The credentials, apart from those in the address.
-    pub access: Access,
+    pub(crate) access: Access,
     /// The followed revision. Only a branch can be written to.
-    pub revision: Revision,
-    /// The directory with the manifests; empty: the whole repository.
-    pub path: TreePath,
-    /// What may be applied, and how.
-    pub rules: Rules,
-    /// The ServiceAccount that writes the objects of the source; `None`: Serin itself.
-    pub tenant: Option<TenantAccount>,
-    /// The share of its objects that a commit may delete without a confirmation.
-    pub max_prune_percent: u8,
-    /// How often to fetch, give or take [`POLL_JITTER_PERCENT`].
-    pub poll_interval: Duration,
-    /// The author of commits.
-    pub author: Author,
-    /// Whether decisions are noted in annotations of the manifests.
-    pub annotates_outcomes: bool,
+    pub(crate) revision: Revision,
     /// Where the secret of the webhook is; `None`: there is no webhook.
-    pub webhook: Option<WebhookSecret>,
-    /// Sources whose objects this source takes over when they no longer contain them. They may be
-    /// removed from the settings.
-    pub adopt_from: Vec<SourceName>,
+    pub(crate) webhook: Option<WebhookSecret>,
     /// Its git host, and what Serin does with pull requests there.
-    pub host: Option<(HostSettings, RequestPolicy)>,
-    /// The beginning of the subject of each commit.
-    pub commit_prefix: Option<String>,
+    pub(crate) host: Option<(HostSettings, RequestPolicy)>,
+    /// All other settings.
+    pub(crate) options: SourceOptions,
 }
 
 /// Where the secret of a webhook is. It is read again when it changes.
@@ -145,7 +140,7 @@ pub enum WebhookSecret {
 
 impl SourceSettings {
     /// Whether decisions can be committed. A tag or a commit can only be read.
-    pub fn is_writable(&self) -> bool {
+    pub(crate) fn is_writable(&self) -> bool {
         matches!(self.revision, Revision::Branch(_))
     }
 
@@ -156,11 +151,11 @@ impl SourceSettings {
 
     /// The mirror of the repository, in a directory below `dir` with the name of the repository.
     /// Each `user`, such as a cluster, has its own mirror: only one process at a time can use it.
-    pub fn mirror(&self, dir: &Path, user: &str, limits: NetworkLimits) -> MirrorSettings {
+    pub(crate) fn mirror(&self, dir: &Path, user: &str, limits: NetworkLimits) -> MirrorSettings {
         let address = self.repo.as_str();
         let name = address.rsplit(['/', ':']).next().unwrap_or_default().trim_end_matches(".git");
         let name: String = name.chars().filter(|c| c.is_ascii_alphanumeric() || *c == '-').take(40).collect();
-        let id = short_hash(format!("{address}\n{user}\n{}", self.name).as_bytes());
+        let id = short_hash(format!("{address}\n{user}\n{}", self.options.name).as_bytes());
         MirrorSettings {
             address: self.repo.clone(),
             revision: self.revision.clone(),

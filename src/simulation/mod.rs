@@ -23,32 +23,31 @@ use crate::clock::{Clock, SimulatedClock};
 use crate::cluster::simulated::SimulatedCluster;
 use crate::cluster::{Cluster, ClusterReader as _};
 use crate::decision::by_hand;
-use crate::git::Repository as _;
+use crate::git::checkout::MAIN_BRANCH;
 use crate::git::simulated::SimulatedRepository;
-use crate::git::{Author, Revision};
+use crate::git::{Repository as _, Revision};
 use crate::git_host::allowance::Allowance;
 use crate::git_host::simulated::SimulatedHost;
 use crate::git_host::{HostKind, RequestPolicy};
-use crate::ids::{AgentKey, BranchName, ClusterName, CommitSha, SourceName, TreePath};
-use crate::manifest::{KindRule, Namespaces, Rules, Schemas};
+use crate::ids::{AgentKey, BranchName, ClusterName, CommitSha, TreePath};
+use crate::manifest::{Namespaces, Schemas};
 use crate::measure::{MetricSource, SimulatedMetrics};
 use crate::object::{Kind, Object, ObjectKey};
 use crate::reconcile::daemon::{LONGEST_RETRY, RESYNC, retry_after};
 use crate::reconcile::leader::Leading;
 use crate::reconcile::queue::{Priority, WorkQueue};
-use crate::reconcile::source::host::SourceHost;
-use crate::reconcile::source::{Source, SourceConfig, SourceOptions};
+use crate::reconcile::sources::Source;
+use crate::reconcile::sources::host::SourceHost;
 use crate::reconcile::{Controller, ControllerOptions, PassError, Task};
 use crate::rollout::{Phase, RolloutState};
+use crate::settings::SourceOptions;
 use crate::telemetry::Metrics;
 use crate::workload::WorkloadSettings;
 
+pub use crate::released::controller::source;
 pub use run::{FileTexts, ScenarioError};
 pub(crate) use run::{find_manifest, passing_value};
 pub(crate) use timeline::{commit_diff, indented, pack_version};
-
-/// The config branch of a simulation.
-const CONFIG_BRANCH: &str = "main";
 
 /// How many reconciles run before the clock moves by a second. Reconciles that trigger each other
 /// forever must not stop the time.
@@ -75,7 +74,7 @@ pub struct Simulation {
     pub queue: WorkQueue<Task>,
     /// How often Serin reconciles everything. Without faults, it never has to.
     pub resync_interval: Duration,
-    sources: Vec<SourceConfig>,
+    sources: Vec<SourceOptions>,
     host: Option<(Arc<SimulatedHost>, RequestPolicy)>,
     changes: BoxStream<'static, ObjectKey>,
     measured: BoxStream<'static, AgentKey>,
@@ -85,15 +84,10 @@ pub struct Simulation {
 
 impl Simulation {
     /// Starts with an empty cluster and an empty repository. No reconcile is due yet.
-    pub fn new(start: Timestamp, sources: Vec<SourceOptions>) -> Self {
-        Self::with_configs(start, sources.into_iter().map(SourceConfig::from).collect())
-    }
-
-    /// Like [`Self::new`], with all settings of the sources.
-    pub(crate) fn with_configs(start: Timestamp, sources: Vec<SourceConfig>) -> Self {
+    pub(crate) fn following(start: Timestamp, sources: Vec<SourceOptions>) -> Self {
         let clock = Arc::new(SimulatedClock::starting_at(start));
         let cluster = SimulatedCluster::new(Arc::clone(&clock) as Arc<dyn Clock>);
-        let repository = SimulatedRepository::new("git", Revision::Branch(BranchName::new(CONFIG_BRANCH)));
+        let repository = SimulatedRepository::new("git", Revision::Branch(BranchName::new(MAIN_BRANCH)));
         Self::of_parts(clock, cluster, repository, sources)
     }
 
@@ -112,7 +106,7 @@ impl Simulation {
         clock: Arc<SimulatedClock>,
         cluster: SimulatedCluster,
         repository: SimulatedRepository,
-        sources: Vec<SourceConfig>,
+        sources: Vec<SourceOptions>,
     ) -> Self {
         let (cluster, metrics) = (Arc::new(cluster), Arc::new(SimulatedMetrics::new()));
         let controller = controller(&clock, &cluster, &metrics, &repository, &sources, None);
@@ -128,7 +122,7 @@ impl Simulation {
             cluster,
             repository,
             metrics,
-            branch: BranchName::new(CONFIG_BRANCH),
+            branch: BranchName::new(MAIN_BRANCH),
             sources,
             host: None,
         }
@@ -166,12 +160,13 @@ impl Simulation {
     /// The build of the config branch. `None`: the first source is not built.
     fn overlay(&self) -> Result<Option<Overlay>, String> {
         let (source, tip) = (&self.sources[0], self.repository.tip(&self.branch));
-        let Some((tip, recipe)) = tip.zip(source.recipe()) else { return Ok(None) };
+
         // A person has a clone of their own, which no fault affects.
         let clone = SimulatedRepository::new("clone", Revision::Branch(self.branch.clone()));
+        let commits = BuiltCommits::of(&(Arc::new(clone.clone()) as _), &source.root, &source.rules);
+        let Some((tip, commits)) = tip.zip(commits) else { return Ok(None) };
         let files = self.repository.files(&tip).into_iter().map(|(path, text)| (path, Some(text.to_vec())));
         clone.person("A Person").commit(&self.branch, files.collect(), "copy");
-        let commits = BuiltCommits::new(Arc::new(clone.clone()), source.root.clone(), recipe);
         let overlay = at_once(async { commits.overlay(&clone.fetch().await?).await }).map_err(|error| error.why())?;
         overlay.build.failure.as_ref().map_or(Ok(Some(overlay.clone())), |failure| Err(failure.to_string()))
     }
@@ -201,7 +196,7 @@ impl Simulation {
         let files = self.manifests()?;
         let (path, manifest) = find_manifest(&files, agent, &self.sources[0].rules.default_namespace)
             .ok_or_else(|| format!("manifest of {agent} not found"))?;
-        let applied = self.sources[0].rules.translate_with(&self.sources[0].added, manifest.object().clone());
+        let applied = self.sources[0].rules.translate(manifest.object().clone());
         let steps = AgentRuntime::read(&applied).ok().and_then(|spec| spec.rollout).map(|rollout| rollout.steps);
         let recorded = self.cluster.live(&ObjectKey::agent_rollout(agent));
         let live = self.cluster.live(&ObjectKey::agent(agent));
@@ -353,39 +348,19 @@ impl Simulation {
     }
 }
 
-/// A source that follows a directory of the repository, with the default settings.
-pub fn source(name: &str, directory: &str) -> SourceOptions {
-    SourceOptions {
-        name: SourceName::new(name),
-        root: TreePath::new(directory),
-        branch: Some(BranchName::new(CONFIG_BRANCH)),
-        annotates_outcomes: false,
-        requires_signatures: false,
-        author: Author { name: "Serin".into(), email: "serin@example.com".into() },
-        // A simulated cluster has nothing to protect.
-        rules: Rules { kinds: vec![KindRule::Any], ..Rules::default() },
-        policies: Arc::default(),
-        tenant: None,
-        adopt_from: Vec::new(),
-        max_prune_percent: 50,
-        poll_interval: SignedDuration::from_mins(5),
-        status: Some((BranchName::new("serin/status/simulation"), SignedDuration::from_mins(1))),
-    }
-}
-
 fn controller(
     clock: &Arc<SimulatedClock>,
     cluster: &Arc<SimulatedCluster>,
     metrics: &Arc<SimulatedMetrics>,
     repository: &SimulatedRepository,
-    sources: &[SourceConfig],
+    sources: &[SourceOptions],
     host: Option<&(Arc<SimulatedHost>, RequestPolicy)>,
 ) -> Controller {
     let allowance = Arc::new(Allowance::new(HostKind::GitHub));
     // As in the daemon, each source has a mirror of its own.
-    let source = |(index, config): (usize, &SourceConfig)| {
+    let source = |(index, options): (usize, &SourceOptions)| {
         let mirror = if index == 0 { repository.clone() } else { repository.of_other_source() };
-        let mut source = Source::with_config(config.clone(), Arc::new(mirror), Arc::clone(&SCHEMAS));
+        let mut source = Source::new(options.clone(), Arc::new(mirror), Arc::clone(&SCHEMAS));
         source.host = host
             .map(|(host, policy)| SourceHost::new("github", Arc::clone(host) as _, *policy, Arc::clone(&allowance)));
         Arc::new(source)
@@ -399,7 +374,14 @@ fn controller(
     };
     let (cluster, clock) = (Arc::clone(cluster) as Arc<dyn Cluster>, Arc::clone(clock) as Arc<dyn Clock>);
     let metrics = Arc::clone(metrics) as Arc<dyn MetricSource>;
-    Controller::new(options, cluster, metrics, clock, sources.iter().enumerate().map(source).collect(), Metrics::new())
+    Controller::following(
+        options,
+        cluster,
+        metrics,
+        clock,
+        sources.iter().enumerate().map(source).collect(),
+        Metrics::new(),
+    )
 }
 
 /// Runs a future that never waits, because the simulated parts answer at once.

@@ -8,11 +8,10 @@ use jiff::{SignedDuration, Timestamp};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 
-use crate::api::Metric;
-use crate::api::RolloutAnalysis;
 use crate::api::candidate::pack_refs;
 use crate::api::names::candidate_deployment;
 use crate::api::prompt_pack::{PromptPack, resolve_pack};
+use crate::api::{Metric, RolloutAnalysis};
 use crate::build::resolve;
 use crate::clock::Clock;
 use crate::cluster::ClusterError;
@@ -20,13 +19,16 @@ use crate::cluster::simulated::{ClusterFault, PodBehaviour, PodCount, SimulatedC
 use crate::decision::edit::{ObjectInFile, find_object};
 use crate::git::simulated::LoggedCommit;
 use crate::ids::{AgentKey, MetricValue, TreePath, Weight};
-use crate::manifest::{Desired, Rules, assemble, is_manifest, load_file_with};
+use crate::manifest::load::load_file;
+use crate::manifest::rules::Rules;
+use crate::manifest::{Desired, assemble, is_manifest};
 use crate::object::{Kind, Object, ObjectKey};
 use crate::rollout::input::measurement::{MeasuredValue, MeasurementRequest};
 use crate::rollout::state::side_records::SideRecord;
+use crate::settings::SourceOptions;
 use crate::simulation::scenario::{Component, Event, Lost, MetricEvent, Move, Push, Resumed, Scenario, WrittenFile};
 use crate::simulation::timeline::{Timeline, images, is_candidate_hidden, pack_version, routed_weight};
-use crate::simulation::{RESYNC, SCHEMAS, Simulation, source};
+use crate::simulation::{RESYNC, SCHEMAS, Simulation};
 use crate::spelling::did_you_mean;
 use crate::text::counted;
 
@@ -71,10 +73,14 @@ impl Scenario {
         manifests: BTreeMap<TreePath, Vec<u8>>,
     ) -> Result<String, ScenarioError> {
         let start: Timestamp = START.parse().expect("a valid time");
-        let mut followed = source("main", directory.as_str());
-        followed.rules =
-            Rules { decides: self.decisions, build: self.build, waits_for_others: false, ..followed.rules };
-        let mut run = Run::new(self, Simulation::with_configs(start, vec![followed.into()]));
+        let mut followed = SourceOptions::unrestricted("main", directory.as_str());
+        followed.rules = Rules {
+            decides: self.decisions,
+            build: self.build.map(Into::into),
+            waits_for_others: false,
+            ..followed.rules
+        };
+        let mut run = Run::new(self, Simulation::following(start, vec![followed]));
         let files = manifests.into_iter().map(|(path, text)| (path, Some(text)));
         run.simulation.push("Add the manifests", files.collect());
         run.follow(&self.events)
@@ -244,7 +250,7 @@ impl Run {
         let source = &self.simulation.sources[0];
         let manifests =
             self.simulation.manifests().unwrap_or_default().into_iter().filter(|(path, _)| is_manifest(path));
-        assemble(manifests.map(|(path, text)| load_file_with(&path, &text, &source.rules, &source.added, &SCHEMAS)))
+        assemble(manifests.map(|(path, text)| load_file(&path, &text, &source.rules, &SCHEMAS)))
     }
 
     /// The names of all metrics that the manifests have.

@@ -5,12 +5,13 @@ use futures::FutureExt as _;
 use serde_json::{Value, json};
 
 use crate::build::inputs::BuildInputs;
-use crate::build::{BuiltCommits, Overlay, Recipe};
+use crate::build::{BuiltCommits, Overlay};
 use crate::decision::edit::render_object;
 use crate::git::simulated::SimulatedRepository;
 use crate::git::{Repository as _, Revision};
 use crate::ids::{AgentKey, BranchName, CommitSha, TreePath};
-use crate::manifest::{Diagnostic, Position};
+use crate::manifest::rules::Rules;
+use crate::manifest::{Diagnostic, Position, Recipe};
 use crate::object::ObjectKey;
 
 const OWN: &str = "prod/kustomization.yaml";
@@ -36,12 +37,17 @@ fn commit(files: &[(&str, &str)]) -> (SimulatedRepository, CommitSha) {
 
 fn inputs(files: &[(&str, &str)]) -> BuildInputs {
     let (repository, tip) = commit(files);
-    BuildInputs::read(&repository, &tip, &TreePath::new("prod"), &Recipe::Kustomize).now_or_never().unwrap().unwrap()
+    BuildInputs::read(&repository, &tip, &TreePath::new("prod"), &Recipe::Kustomize, "default")
+        .now_or_never()
+        .unwrap()
+        .unwrap()
 }
 
 fn overlay(files: &[(&str, &str)]) -> Overlay {
     let (repository, tip) = commit(files);
-    BuiltCommits::new(Arc::new(repository), TreePath::new("prod"), Recipe::Kustomize)
+    let rules = Rules { build: Some(Recipe::Kustomize), ..Rules::default() };
+    BuiltCommits::of(&(Arc::new(repository) as _), &TreePath::new("prod"), &rules)
+        .unwrap()
         .overlay(&tip)
         .now_or_never()
         .unwrap()

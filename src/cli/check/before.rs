@@ -7,9 +7,10 @@ use futures::FutureExt as _;
 use crate::git::Repository as _;
 use crate::git::checkout::Checkout;
 use crate::ids::{CommitSha, TreePath};
-use crate::manifest::{Desired, Schemas, assemble, load_file_with};
+use crate::manifest::load::load_file;
+use crate::manifest::{Desired, Schemas, assemble};
 use crate::object::Kind;
-use crate::reconcile::source::{SourceConfig, SourceOptions};
+use crate::settings::SourceOptions;
 
 /// The last common commit with the branch that Serin follows, as the clone knows it. Without that
 /// branch, the last commit.
@@ -31,7 +32,7 @@ pub(crate) fn behind_note(checkout: &Checkout, options: &SourceOptions) -> Optio
 pub(super) fn manifests_before(
     root: &Path,
     desired: &Desired,
-    options: &SourceConfig,
+    options: &SourceOptions,
     schemas: &Schemas,
 ) -> Option<Desired> {
     let (kinds, rules) = ([Kind::AGENT_RUNTIME, Kind::PROVIDER, Kind::TOOL_REGISTRY], &options.rules);
@@ -49,5 +50,5 @@ pub(super) fn manifests_before(
     let limit = u64::try_from(rules.max_file_bytes).unwrap_or(u64::MAX);
     let contents = clone.read(&blobs, limit).now_or_never()?.ok()?;
     let files = paths.into_iter().zip(contents).filter_map(|(path, bytes)| Some((path, bytes?)));
-    Some(assemble(files.map(|(path, bytes)| load_file_with(path, &bytes, rules, &options.added, schemas))))
+    Some(assemble(files.map(|(path, bytes)| load_file(path, &bytes, rules, schemas))))
 }

@@ -14,7 +14,8 @@ use crate::git::checkout::Checkout;
 use crate::git::working_tree::{WorkingTree, WorkingTreeFiles, read_file};
 use crate::ids::TreePath;
 use crate::manifest::{Desired, LoadedFile, Schemas, SourceUsage, assemble, is_manifest};
-use crate::reconcile::source::{LoadedCommit, SourceConfig};
+use crate::reconcile::sources::LoadedCommit;
+use crate::settings::SourceOptions;
 
 /// The name of stdin in reports, and its path.
 const STDIN: (&str, &str) = ("<stdin>", "/dev/stdin");
@@ -34,7 +35,7 @@ pub(super) struct CheckedFiles {
 }
 
 impl CheckedFiles {
-    pub(super) fn plain(tree: &WorkingTree, paths: &[PathBuf], options: &SourceConfig) -> Result<Self, Failure> {
+    pub(super) fn plain(tree: &WorkingTree, paths: &[PathBuf], options: &SourceOptions) -> Result<Self, Failure> {
         let (root, rules) = (tree.root().join(options.root.as_str()), &options.rules);
         let mut found = WorkingTreeFiles::default();
         for path in paths.iter().filter(|path| !is_stdin(path)) {
@@ -74,7 +75,7 @@ impl CheckedFiles {
                     usage.refuse(path);
                     continue;
                 }
-                Some(bytes) => usage.load(path, &bytes, rules, &options.added, &schemas),
+                Some(bytes) => usage.load(path, &bytes, rules, &schemas),
                 None => LoadedFile::too_large(path, rules.max_file_bytes),
             };
             files.push(usage.add(file));
@@ -102,7 +103,7 @@ impl CheckedFiles {
         })
     }
 
-    pub(super) fn built(tree: &WorkingTree, paths: &[PathBuf], options: &SourceConfig) -> Result<Self, Failure> {
+    pub(super) fn built(tree: &WorkingTree, paths: &[PathBuf], options: &SourceOptions) -> Result<Self, Failure> {
         let [directory] = paths else { return Err(one_directory()) };
         if is_stdin(directory) || directory.is_file() {
             return Err(one_directory());

@@ -33,9 +33,9 @@ use crate::manifest::{
 };
 use crate::object::ObjectKey;
 use crate::policy::{Policies, PolicyFile, check_policies};
-use crate::reconcile::source::SourceConfig;
 use crate::rollout::input::freeze::{FREEZE_FILE, Freeze, WRONG_FREEZE_FILES};
-use crate::settings::{Environment, GivenSettings, SettingsUse, load, setting_flags};
+use crate::settings::resolve::load;
+use crate::settings::{Environment, GivenSettings, SettingsUse, SourceOptions, setting_flags};
 
 pub(crate) use crate::cli::check::before::{behind_note, commit_before};
 
@@ -136,11 +136,11 @@ pub fn run(args: &CheckArgs, given: GivenSettings, environment: &Environment) ->
     let loaded = load(config, given, environment, SettingsUse::Files).map_err(Failure::usage)?;
     let source = find_source(&loaded.settings.sources, source.as_deref())?;
     let paths = match &paths[..] {
-        [] if has_directory => vec![tree.root().join(source.path.as_str())],
+        [] if has_directory => vec![tree.root().join(source.options.root.as_str())],
         [] => vec![here.clone()],
         paths => paths.iter().map(|path| if is_stdin(path) { path.clone() } else { here.join(path) }).collect(),
     };
-    let report = check(&tree, &paths, &SourceConfig::new(source, &loaded))?;
+    let report = check(&tree, &paths, &source.options)?;
     print_result(&match output {
         CheckFormat::Text => text::render(&report, Paint::for_stdout()),
         CheckFormat::Json => json::render(&report),
@@ -159,8 +159,8 @@ pub fn run(args: &CheckArgs, given: GivenSettings, environment: &Environment) ->
 const NO_HISTORY: &str = "Serin cannot read the commits of this repository, so it has not checked what has changed";
 
 /// Loads the files at `paths` as the daemon loads a commit.
-fn check(tree: &WorkingTree, paths: &[PathBuf], options: &SourceConfig) -> Result<CheckReport, Failure> {
-    let files = match options.recipe() {
+fn check(tree: &WorkingTree, paths: &[PathBuf], options: &SourceOptions) -> Result<CheckReport, Failure> {
+    let files = match options.rules.build {
         Some(_) => CheckedFiles::built(tree, paths, options)?,
         None => CheckedFiles::plain(tree, paths, options)?,
     };
@@ -209,7 +209,7 @@ fn check(tree: &WorkingTree, paths: &[PathBuf], options: &SourceConfig) -> Resul
 /// The policies of the settings, and those in the file of the working tree.
 fn policies_of(
     place: &Path,
-    options: &SourceConfig,
+    options: &SourceOptions,
     read: impl Fn(&Path) -> Result<Option<Vec<u8>>, Failure>,
 ) -> Result<Arc<Policies>, Failure> {
     let problem = |why: &str| Failure::message(ExitStatus::Findings, format!("{POLICY_FILE}: {why}"));

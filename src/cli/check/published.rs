@@ -12,14 +12,14 @@ use crate::git::checkout::Checkout;
 use crate::ids::TreePath;
 use crate::manifest::{Desired, Diagnostic, add_positions};
 use crate::object::Kind;
-use crate::reconcile::source::SourceConfig;
+use crate::settings::SourceOptions;
 
 /// Compares `desired`, the manifests at `paths`, with the branch that Serin follows, as the clone
 /// at `root` knows it. Without that branch, compares with the last commit.
 pub(super) fn changes(
     root: &Path,
     paths: &[PathBuf],
-    options: &SourceConfig,
+    options: &SourceOptions,
     desired: &Desired,
     read: impl Fn(&TreePath) -> Option<Vec<u8>>,
 ) -> Result<Vec<Diagnostic>, Failure> {

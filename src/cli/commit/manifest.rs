@@ -26,10 +26,11 @@ use crate::ids::{AgentKey, BlobId, CommitSha, TreePath};
 use crate::manifest::{KindRule, Schemas, has_invalid_candidate, users_of};
 use crate::object::{Object, ObjectKey};
 use crate::policy::{Request, Verdict};
-use crate::reconcile::source::manifest_history::{last_change, restore_proven_pods};
-use crate::reconcile::source::{LoadedCommit, Source, SourceConfig};
+use crate::reconcile::sources::manifest_history::{last_change, restore_proven_pods};
+use crate::reconcile::sources::{LoadedCommit, Source};
 use crate::rollout::RolloutState;
-use crate::settings::{Environment, GivenSettings, SettingsUse, load};
+use crate::settings::resolve::load;
+use crate::settings::{Environment, GivenSettings, SettingsUse, SourceOptions};
 use crate::text::some_of;
 
 pub(super) struct AgentManifest {
@@ -71,7 +72,7 @@ impl AgentManifest {
         environment: &Environment,
     ) -> Result<Self, Failure> {
         let configured = load(None, given.clone(), environment, SettingsUse::Files).map_err(Failure::usage)?;
-        let mut options = SourceConfig::new(&configured.settings.sources[0], &configured);
+        let mut options = configured.settings.sources[0].options.clone();
         // The cluster may allow more kinds than the default, and a rollback restores those too.
         options.rules.kinds = vec![KindRule::Any];
         let (directory, default_namespace) = (options.root.clone(), options.rules.default_namespace.clone());
@@ -100,7 +101,7 @@ impl AgentManifest {
         let contents = read(&source, &loaded.snapshot.files[&path]).await?;
         let mut object = find(&path, &contents, &agent, &default_namespace)?;
         let has_own_preset = Preset::in_spec(object.spec()).is_some();
-        source.added.preset.set_default(&mut object);
+        source.options.rules.preset.set_default(&mut object);
         if let Some(workload) = manifest.object().spec().get(WORKLOAD) {
             object.set(&["spec", WORKLOAD], workload.clone());
         }
@@ -293,7 +294,7 @@ impl AgentManifest {
     async fn deepen(&mut self, clone: &UserClone) -> Result<bool, Failure> {
         let has_more = clone.deepen();
         if has_more {
-            (self.source, self.loaded) = open(clone.root(), &self.loaded.commit, self.source.config()).await?;
+            (self.source, self.loaded) = open(clone.root(), &self.loaded.commit, self.source.options.clone()).await?;
         }
         Ok(has_more)
     }
@@ -314,7 +315,7 @@ impl AgentManifest {
             let contents = read(&self.source, &version.blob).await?;
             // An earlier version of the file may be invalid, or not have the agent.
             let Ok(mut object) = find(&self.path, &contents, &self.agent, self.default_namespace()) else { continue };
-            self.source.added.preset.set_default(&mut object);
+            self.source.options.rules.preset.set_default(&mut object);
             let has_candidate = title(&object).is_some();
             earlier.push(object);
             if has_candidate {
@@ -343,9 +344,9 @@ impl AgentManifest {
 }
 
 /// Reads the manifests of a commit in the clone at `root`.
-async fn open(root: &Path, commit: &CommitSha, options: SourceConfig) -> Result<(Source, Arc<LoadedCommit>), Failure> {
+async fn open(root: &Path, commit: &CommitSha, options: SourceOptions) -> Result<(Source, Arc<LoadedCommit>), Failure> {
     let checkout = Checkout::find(root).and_then(|clone| clone.at(commit.as_str())).map_err(repository_failure)?;
-    let source = Source::with_config(options, Arc::new(checkout), Arc::new(Schemas::embedded()));
+    let source = Source::new(options, Arc::new(checkout), Arc::new(Schemas::embedded()));
     let loaded = source.load(commit).await.map_err(repository_failure)?;
     Ok((source, loaded))
 }

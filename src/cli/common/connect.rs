@@ -10,7 +10,8 @@ use crate::cluster::ClusterError;
 use crate::cluster::api_server::Connection;
 use crate::git::RepositoryError;
 use crate::git::mirror::Mirror;
-use crate::settings::{ClusterAccess, Environment, GivenSettings, Settings, SourceSettings};
+use crate::settings::validated::{Settings, SourceSettings};
+use crate::settings::{ClusterAccess, Environment, GivenSettings};
 
 /// How long a person waits for the cluster.
 pub(crate) const CLUSTER_TIMEOUT: Duration = Duration::from_secs(20);
@@ -80,7 +81,7 @@ pub(crate) fn command_mirror(source: &SourceSettings, settings: &Settings) -> Re
     match open(&settings.mirror_dir.join("commands")) {
         Ok(mirror) => Ok(CommandMirror { mirror, _temporary: None }),
         Err(RepositoryError::Mirror { .. }) => {
-            let name = format!("serin-{}-{}", std::process::id(), source.name);
+            let name = format!("serin-{}-{}", std::process::id(), source.options.name);
             let directory = TemporaryDirectory(std::env::temp_dir().join(name));
             Ok(CommandMirror { mirror: open(&directory.0)?, _temporary: Some(directory) })
         }

@@ -16,7 +16,8 @@ use crate::ids::{BranchName, TreePath};
 use crate::manifest::ChartSettings;
 use crate::report::ClusterRecord;
 use crate::report::applied::SourceRecord;
-use crate::settings::{Environment, GivenSettings, SettingsUse, load};
+use crate::settings::resolve::load;
+use crate::settings::{Environment, GivenSettings, SettingsUse};
 use crate::status_branch::{CLUSTER, DEFAULT_PREFIX, SOURCES, parse};
 
 const REPO: &str = "sources[].repo";

@@ -9,7 +9,7 @@ use crate::cli::exit::Failure;
 use crate::cluster::{ClusterError, ClusterReader};
 use crate::manifest::{Desired, Namespaces};
 use crate::object::{Kind, Object};
-use crate::reconcile::source::LoadedCommit;
+use crate::reconcile::sources::LoadedCommit;
 use crate::reconcile::sync::synced_kinds;
 
 /// What was read from a cluster.

@@ -7,9 +7,11 @@ use std::sync::Arc;
 use crate::apply::{PackInUse, PacksInUse, is_same_version};
 use crate::git::{Repository, RepositoryError};
 use crate::ids::CommitSha;
-use crate::manifest::{Desired, Diagnostic, Schemas, changed_in_use};
+use crate::manifest::references::changed_in_use;
+use crate::manifest::{Desired, Diagnostic, Schemas};
 use crate::object::{Kind, Object, ObjectKey};
-use crate::reconcile::source::{LoadedCommit, Source, SourceConfig};
+use crate::reconcile::sources::{LoadedCommit, Source};
+use crate::settings::SourceOptions;
 
 /// The versions that agents use at a commit.
 pub(crate) struct PublishedPacks {
@@ -30,9 +32,9 @@ impl PublishedPacks {
     pub(crate) async fn read(
         repository: Arc<dyn Repository>,
         commit: &CommitSha,
-        options: SourceConfig,
+        options: SourceOptions,
     ) -> Result<Self, RepositoryError> {
-        let source = Source::with_config(options, repository, Arc::new(Schemas::embedded()));
+        let source = Source::new(options, repository, Arc::new(Schemas::embedded()));
         let tip = source.load(commit).await?;
         Ok(Self::new(source, tip))
     }
@@ -46,7 +48,7 @@ impl PublishedPacks {
     pub(crate) async fn errors(&self, now: &Desired) -> Result<Vec<Diagnostic>, RepositoryError> {
         let command = self.source.options.publish_command();
         let error = |ChangedPack { key, version, .. }: ChangedPack| {
-            changed_in_use(&key, &now.objects[&key], &version.title(), &command)
+            changed_in_use(&key, &now.objects[&key], &version.title(), command.as_deref())
         };
         let (changed, in_use_now) = (self.changed_since(now).await?, in_use(now));
         let is_rolled_out = |changed: &ChangedPack| {

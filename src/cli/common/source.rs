@@ -7,7 +7,8 @@ use crate::cli::exit::{ExitStatus, Failure};
 use crate::git::RepoAddress;
 use crate::ids::AgentKey;
 use crate::manifest::{Desired, OnEdit};
-use crate::settings::{Settings, SourceSettings, parse_source_name};
+use crate::settings::parse_source_name;
+use crate::settings::validated::{Settings, SourceSettings};
 use crate::spelling::nearest;
 
 /// Finds the source that `--source` names. Without a name, the settings must have only one source.
@@ -15,14 +16,14 @@ pub(crate) fn find_source<'a>(
     sources: &'a [SourceSettings],
     name: Option<&str>,
 ) -> Result<&'a SourceSettings, Failure> {
-    let names = || sources.iter().map(|source| source.name.as_str());
+    let names = || sources.iter().map(|source| source.options.name.as_str());
     let message = match (name, sources) {
         (None, [only]) => return Ok(only),
         (None, _) => {
             let names: Vec<&str> = names().collect();
             format!("--source is required: the settings have several sources\n  hint: use one of {}", names.join(", "))
         }
-        (Some(name), _) => match sources.iter().find(|source| source.name.as_str() == name) {
+        (Some(name), _) => match sources.iter().find(|source| source.options.name.as_str() == name) {
             Some(source) => return Ok(source),
             None => {
                 let hint = nearest(name, names()).map(|near| format!("\n  hint: did you mean {near}?"));
@@ -44,7 +45,9 @@ pub(crate) fn source_of(
     let name = parse_source_name(name).map_err(|invalid| {
         Failure::message(ExitStatus::Usage, format!("invalid value {name:?} for --source: {}", invalid.why))
     })?;
-    Ok(SourceSettings { name, ..settings.sources[0].clone() })
+    let mut source = settings.sources[0].clone();
+    source.options.name = name;
+    Ok(source)
 }
 
 /// The note that a command does not know the setting `onEdit` of the source. `live` says which

@@ -20,7 +20,8 @@ use crate::object::{Kind, ObjectKey};
 use crate::reconcile::daemon::StopReason;
 use crate::reconcile::daemon::serve::DaemonProcess;
 use crate::rollout::MeasuredValue;
-use crate::settings::{Environment, GivenSettings, LoadedSettings, SettingsUse, load};
+use crate::settings::resolve::{LoadedSettings, load};
+use crate::settings::{Environment, GivenSettings, SettingsUse};
 use crate::simulation::pack_version;
 use crate::telemetry::Metrics;
 use crate::workload::AgentSide;
@@ -58,7 +59,7 @@ impl DemoDaemon {
     /// Starts the daemon with a settings file that names the simulated cluster.
     pub(super) fn start(config: &str, given: GivenSettings) -> Result<Self, Failure> {
         let loaded = load(Some(config), given, &Environment::of_process(), SettingsUse::Daemon);
-        let LoadedSettings { settings, added, .. } = loaded.map_err(Failure::usage)?;
+        let LoadedSettings { settings, .. } = loaded.map_err(Failure::usage)?;
         let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().map_err(Failure::internal)?;
         let scores = SimulatedMetrics::new();
         let mut bad = BAD_SCORES.into_iter();
@@ -67,8 +68,7 @@ impl DemoDaemon {
             Ok(MeasuredValue { value, warnings: Vec::new() })
         }));
         let scores = Arc::new(scores);
-        let process =
-            DaemonProcess::with_added(&settings, &added, scores.clone(), Metrics::new(), Arc::new(SystemClock));
+        let process = DaemonProcess::open(&settings, scores.clone(), Metrics::new(), Arc::new(SystemClock));
         let process = runtime.block_on(process).map_err(serve_failure)?;
         let cluster = process.simulated_cluster().cloned().expect("the settings name the simulated cluster");
         cluster.set_pod_script(Box::new(|_, template| match pack_version(template) {

@@ -14,7 +14,7 @@ use crate::cluster::simulated::with_defaults;
 use crate::cluster::{Cluster, ClusterError};
 use crate::manifest::Manifest;
 use crate::object::{Apply, Expect, Kind, Object, ObjectKey};
-use crate::reconcile::source::LoadedCommit;
+use crate::reconcile::sources::LoadedCommit;
 use crate::reconcile::sync::apply_manifest::next_attempt;
 use crate::reconcile::sync::cluster_manifest;
 use crate::reconcile::sync::policies::PolicyReview;

@@ -27,7 +27,7 @@ pub(super) fn add_hand_overs(plan: &mut SyncPlan, input: &DiffInput, live: &[Arc
         let objects = Vec::from_iter(live.iter().filter(is_needed).cloned());
         let workload = LiveWorkload { agent: find(key).map(AsRef::as_ref), objects: &objects };
         let agent = cluster_manifest(manifest, live).object;
-        let why = why_not_handed_over(&agent, &workload, desired, (&input.source.name, &input.sources()));
+        let why = why_not_handed_over(&agent, &workload, desired, (&input.source.options.name, &input.sources()));
         notes.extend(why.map(|why| format!("{key} is not applied yet: {why}")));
         for object in wanted {
             let live = find(&object.key()).map(AsRef::as_ref);

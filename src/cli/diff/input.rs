@@ -1,8 +1,10 @@
 //! The manifests to compare: from a clone, a directory or a remote repository.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
-use crate::apply::{CONFIRM_PRUNE, SourceView, SourceViews, SyncPlan, stop_large_prune};
+use crate::apply::ownership::{SourceView, SourceViews};
+use crate::apply::{CONFIRM_PRUNE, SyncPlan, stop_large_prune};
 use crate::cli::check::behind_note;
 use crate::cli::common::connect::{CommandMirror, command_mirror, repository_failure};
 use crate::cli::common::live_objects::LiveObjects;
@@ -13,10 +15,12 @@ use crate::cli::output::print_note;
 use crate::git::checkout::Checkout;
 use crate::git::{Repository, RepositoryError, Revision};
 use crate::ids::{BranchName, CommitSha, SourceName};
-use crate::manifest::{Rules, Schemas};
+use crate::manifest::Schemas;
 use crate::object::ObjectKey;
-use crate::reconcile::source::{LoadedCommit, Source, SourceConfig, SourceOptions};
-use crate::settings::{Environment, GivenSettings, LoadedSettings, Settings, SettingsUse, SourceSettings, load};
+use crate::reconcile::sources::{LoadedCommit, Source};
+use crate::settings::resolve::load;
+use crate::settings::validated::{Settings, SourceSettings};
+use crate::settings::{Environment, GivenSettings, SettingsUse, SourceOptions};
 
 /// Where the name of the source comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,7 +39,6 @@ pub(super) struct DiffInput {
     pub(super) loaded: Arc<LoadedCommit>,
     /// Where the manifests are, for people.
     pub(super) place: String,
-    rules: Rules,
     repository: Arc<dyn Repository>,
     /// Keeps a temporary mirror until the end of the command.
     _mirror: Option<CommandMirror>,
@@ -71,16 +74,16 @@ impl DiffInput {
             Some(checkout)
         };
         let settings_use = if checkout.is_some() { SettingsUse::Files } else { SettingsUse::Repository };
-        let configured = load(config.as_deref(), given, environment, settings_use).map_err(Failure::usage)?;
+        let settings = load(config.as_deref(), given, environment, settings_use).map_err(Failure::usage)?.settings;
         let named_by = match (&config, &source_name) {
             (Some(_), _) => SourceNamedBy::SettingsFile,
             (None, Some(_)) => SourceNamedBy::Flag,
             (None, None) => SourceNamedBy::Default,
         };
-        let source = source_of(&configured.settings, config.as_deref(), source_name.as_deref())?;
+        let source = source_of(&settings, config.as_deref(), source_name.as_deref())?;
         let input = match checkout {
-            Some(checkout) => Self::from_checkout(configured, source, checkout, revision.as_deref()).await,
-            None => Self::from_remote(configured, source, revision.as_deref()).await,
+            Some(checkout) => Self::from_checkout(settings, source, checkout, revision.as_deref()).await,
+            None => Self::from_remote(settings, source, revision.as_deref()).await,
         };
         Ok(Self { named_by, ..input? })
     }
@@ -88,7 +91,7 @@ impl DiffInput {
     /// Without a name, takes that of the source that owns the live objects.
     pub(super) fn find_source_name(&mut self, live: &LiveObjects) {
         if let (SourceNamedBy::Default, Some(owner)) = (self.named_by, live.owner(&self.loaded.desired)) {
-            self.source.name = SourceName::new(owner);
+            self.source.options.name = SourceName::new(owner);
         }
     }
 
@@ -101,7 +104,7 @@ impl DiffInput {
     }
 
     async fn from_checkout(
-        configured: LoadedSettings,
+        settings: Settings,
         source: SourceSettings,
         checkout: Checkout,
         revision: Option<&str>,
@@ -119,26 +122,24 @@ impl DiffInput {
             _ => "the working tree".to_owned(),
         };
         let place = format!("{at} of {}", checkout.address());
-        behind_note(&checkout, &SourceOptions::new(&source, &configured.settings))
-            .iter()
-            .for_each(|note| print_note(note));
+        behind_note(&checkout, &source.options).iter().for_each(|note| print_note(note));
         let repository: Arc<dyn Repository> = Arc::new(checkout);
         let commit = repository.fetch().await.map_err(repository_failure)?;
-        Self::load(configured, source, repository, &commit, place, None).await
+        Self::load(settings, source, repository, &commit, place, None).await
     }
 
     async fn from_remote(
-        configured: LoadedSettings,
+        settings: Settings,
         mut source: SourceSettings,
         revision: Option<&str>,
     ) -> Result<Self, Failure> {
         if let Some(revision) = revision {
             source.revision = commit_or_branch(revision);
         }
-        let mut fetched = fetch(&configured.settings, &source).await;
+        let mut fetched = fetch(&settings, &source).await;
         if let (Err(RepositoryError::NotFound { .. }), Some(revision)) = (&fetched, revision) {
             source.revision = Revision::Tag(revision.to_owned());
-            fetched = fetch(&configured.settings, &source).await;
+            fetched = fetch(&settings, &source).await;
             if let Err(RepositoryError::NotFound { what, .. }) = &mut fetched {
                 *what = format!("branch, tag or commit {revision:?}");
             }
@@ -146,47 +147,36 @@ impl DiffInput {
         let (mirror, commit) = fetched.map_err(repository_failure)?;
         let place = format!("{} of {}", commit.short(), mirror.mirror.address());
         let repository: Arc<dyn Repository> = mirror.mirror.clone();
-        Self::load(configured, source, repository, &commit, place, Some(mirror)).await
+        Self::load(settings, source, repository, &commit, place, Some(mirror)).await
     }
 
     async fn load(
-        configured: LoadedSettings,
+        settings: Settings,
         source: SourceSettings,
         repository: Arc<dyn Repository>,
         commit: &CommitSha,
         place: String,
         mirror: Option<CommandMirror>,
     ) -> Result<Self, Failure> {
-        let options = SourceConfig::new(&source, &configured);
-        let rules = options.rules.clone();
-        let reader = Source::with_config(options, Arc::clone(&repository), Arc::new(Schemas::embedded()));
+        let reader = Source::new(source.options.clone(), Arc::clone(&repository), Arc::new(Schemas::embedded()));
         let mut loaded = reader.load(commit).await.map_err(repository_failure)?;
         // The mirror of a remote is shallow, and the whole history may be large.
         if mirror.is_none() && !loaded.desired.allows_pruning() && reader.read_history().await.unwrap_or(false) {
             loaded = reader.loaded().unwrap_or(loaded);
         }
-        let place = match source.path.as_str() {
+        let place = match source.options.root.as_str() {
             "" => place,
             directory => format!("{directory} in {place}"),
         };
-        Ok(Self {
-            settings: configured.settings,
-            source,
-            named_by: SourceNamedBy::Default,
-            loaded,
-            place,
-            rules,
-            repository,
-            _mirror: mirror,
-        })
+        Ok(Self { settings, source, named_by: SourceNamedBy::Default, loaded, place, repository, _mirror: mirror })
     }
 
     /// The sources that may own an object. Only the manifests of this source were read.
     pub(super) fn sources(&self) -> SourceViews<'_> {
         SourceViews(vec![SourceView {
-            source: &self.source.name,
-            adopts_from: &self.source.adopt_from,
-            rules: &self.rules,
+            source: &self.source.options.name,
+            adopts_from: &self.source.options.adopt_from,
+            rules: Cow::Borrowed(&self.source.options.rules),
             desired: Some(&self.loaded.desired),
             was_tried: true,
             is_behind: false,
@@ -195,14 +185,14 @@ impl DiffInput {
 
     /// The names of the other sources in the settings.
     pub(super) fn other_sources(&self) -> Vec<&str> {
-        let names = self.settings.sources.iter().map(|source| source.name.as_str());
+        let names = self.settings.sources.iter().map(|source| source.options.name.as_str());
         // Without a settings file, the only source may have another name there.
-        names.filter(|name| *name != self.source.name.as_str() && self.settings.sources.len() > 1).collect()
+        names.filter(|name| *name != self.source.options.name.as_str() && self.settings.sources.len() > 1).collect()
     }
 
     /// Why the daemon would not prune the objects of a plan. `None`: it would.
     pub(super) async fn prune_stop(&self, mut plan: SyncPlan) -> Option<String> {
-        let SourceSettings { author, max_prune_percent, .. } = &self.source;
+        let SourceOptions { author, max_prune_percent, .. } = &self.source.options;
         let confirmed = self.repository.trailer(&self.loaded.commit, CONFIRM_PRUNE, &author.name).await.ok().flatten();
         stop_large_prune(&mut plan, &self.loaded.desired, *max_prune_percent, confirmed.as_deref())
     }

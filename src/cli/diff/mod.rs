@@ -21,8 +21,9 @@ use clap::ValueEnum;
 
 use crate::api::version::{OnEdit, skipped_edit};
 use crate::api::workload::has_workload_ref;
+use crate::apply::packs_in_use::refuse_pack_edits;
 use crate::apply::plan::KeptFields as _;
-use crate::apply::{refuse_pack_edits, tracked_by};
+use crate::apply::tracked_by;
 use crate::cli::common::connect::{connection_of, with_cluster_timeout};
 use crate::cli::common::followed::{Reach, with_followed};
 use crate::cli::common::live_objects::LiveObjects;
@@ -131,10 +132,10 @@ fn render_problem(problem: &Diagnostic) -> String {
 async fn compare(cluster: &dyn Cluster, mut input: DiffInput, clock: &dyn Clock) -> Result<DiffReport, Failure> {
     let mut live = with_cluster_timeout(read_live(cluster, &input)).await?;
     input.find_source_name(&live);
-    print_note(&format!("comparing {} as source {}", input.place, input.source.name));
+    print_note(&format!("comparing {} as source {}", input.place, input.source.options.name));
     let (input, loaded) = (&input, &input.loaded);
-    let mut plan = plan_whole(loaded, &live.objects, &input.source.name, &input.sources());
-    refuse_pack_edits(&mut plan, &live.objects, &input.source.path);
+    let mut plan = plan_whole(loaded, &live.objects, &input.source.options.name, &input.sources());
+    refuse_pack_edits(&mut plan, &live.objects, input.source.options.publish_command().as_deref());
     for refusal in &mut plan.refused {
         let owner =
             live.objects.iter().find(|object| object.is_named_by(&refusal.key)).and_then(|live| tracked_by(live));
@@ -180,8 +181,8 @@ async fn read_live(cluster: &dyn Cluster, input: &DiffInput) -> Result<LiveObjec
     let has_edits = loaded.desired.objects.values().any(|manifest| rolls_out_edits(&manifest.object()));
     let needs_states = has_edits || synced_kinds(loaded).iter().any(RoutedFields::are_in);
     let states = needs_states.then_some(Kind::AGENT_ROLLOUT);
-    let mut live = LiveObjects::read(cluster, loaded, &input.source.rules.namespaces, states).await?;
-    live.objects.extend(of_unused_kinds(cluster, &input.source.rules, &synced_kinds(loaded)).await);
+    let mut live = LiveObjects::read(cluster, loaded, &input.source.options.rules.namespaces, states).await?;
+    live.objects.extend(of_unused_kinds(cluster, &input.source.options.rules, &synced_kinds(loaded)).await);
     Ok(live)
 }
 
@@ -193,7 +194,7 @@ async fn add_outlooks(
     live: &mut LiveObjects,
     clock: &dyn Clock,
 ) {
-    let after = ClusterAfterSync::new(cluster, &live.objects, &input.loaded, &input.source.name);
+    let after = ClusterAfterSync::new(cluster, &live.objects, &input.loaded, &input.source.options.name);
     for entry in entries.iter_mut().filter(|entry| entry.object.kind == Kind::AGENT_RUNTIME) {
         if entry.action == SyncAction::Prune {
             let has_deployment = live.objects.iter().any(|it| it.is_named_by(&entry.object) && has_workload_ref(it));

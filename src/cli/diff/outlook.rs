@@ -23,7 +23,7 @@ use crate::object::{Kind, Object, ObjectKey, Part};
 use crate::reconcile::agent::credential_digests::CredentialDigests;
 use crate::reconcile::agent::observe::{all_of, observe};
 use crate::reconcile::daemon::serve::workload_settings;
-use crate::reconcile::source::LoadedCommit;
+use crate::reconcile::sources::LoadedCommit;
 use crate::reconcile::sync::synced_kinds;
 use crate::rollout::engine::{Evaluation, evaluate};
 use crate::rollout::input::world::World;
@@ -131,9 +131,9 @@ pub(super) async fn outlook(
         manifest,
         edit: edit.flatten(),
         manifest_status: ManifestStatus::Valid,
-        decision: if input.source.rules.decides { DecisionProgress::Idle } else { DecisionProgress::Elsewhere },
+        decision: if input.source.options.rules.decides { DecisionProgress::Idle } else { DecisionProgress::Elsewhere },
     });
-    let settings = workload_settings(&input.settings).with_accounts(&input.source.rules.service_accounts);
+    let settings = workload_settings(&input.settings).with_accounts(&input.source.options.rules.service_accounts);
     let mut world = observe(cluster, Arc::clone(agent), origin, Arc::new(settings), |_| false).await?;
     if world.found(Kind::NAMESPACE).next().is_none() && state.routing().as_ref().is_some_and(is_mesh) {
         // The daemon may read the namespace, and this user may not.

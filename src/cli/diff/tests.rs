@@ -10,7 +10,8 @@ use crate::cluster::simulated::SimulatedCluster;
 use crate::cluster::{ClusterError, ClusterReader as _};
 use crate::ids::TreePath;
 use crate::object::{Apply, Expect, FieldManager, Part};
-use crate::simulation::{self, Simulation};
+use crate::settings::SourceOptions;
+use crate::simulation::Simulation;
 
 const AGENT: &str = "\
 apiVersion: omnia.altairalabs.ai/v1alpha1
@@ -61,7 +62,7 @@ impl Fixture {
         for kind in synced_kinds(&input.loaded) {
             live.extend(self.cluster.list(&kind, None).await.unwrap());
         }
-        for write in plan_whole(&input.loaded, &live, &input.source.name, &input.sources()).applies {
+        for write in plan_whole(&input.loaded, &live, &input.source.options.name, &input.sources()).applies {
             self.cluster.apply(&write).await.unwrap();
         }
     }
@@ -587,7 +588,7 @@ async fn a_source_of_the_settings_file_sets_the_directory_and_rules_for_a_clone(
         ..DiffArgs::default()
     };
     let input = DiffInput::read(args.clone(), GivenSettings::default(), &Environment::default()).await.unwrap();
-    assert_eq!(input.source.name.as_str(), "packs");
+    assert_eq!(input.source.options.name.as_str(), "packs");
     let keys: Vec<&str> = input.loaded.desired.objects.keys().map(|key| key.name.as_str()).collect();
     assert_eq!(keys, ["a"]);
     // Local files need no credentials.
@@ -654,7 +655,7 @@ async fn a_field_of_an_earlier_kubectl_apply_is_shown_as_removed() {
 
 #[tokio::test]
 async fn a_harmless_edit_continues_a_rollout_in_a_mesh() {
-    let mut simulation = Simulation::new(Timestamp::UNIX_EPOCH, vec![simulation::source("default", "")]);
+    let mut simulation = Simulation::following(Timestamp::UNIX_EPOCH, vec![SourceOptions::unrestricted("default", "")]);
     simulation.set_mesh("shop", true);
     let pack = |version: &str| {
         format!(

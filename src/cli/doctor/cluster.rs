@@ -18,7 +18,8 @@ use crate::cluster::{ClusterError, ClusterReader as _};
 use crate::manifest::KindRule;
 use crate::object::{Kind, Object, ObjectKey};
 use crate::report::SourcesStatus;
-use crate::settings::{ClusterAccess, Settings};
+use crate::settings::ClusterAccess;
+use crate::settings::validated::Settings;
 
 /// How far the clocks may be apart. Replicas share the times of pauses, so a pause may end that
 /// much too early.

@@ -26,7 +26,9 @@ use crate::cli::exit::{ExitStatus, Failure};
 use crate::cli::output::{print_note, print_result};
 use crate::notification::{HttpSender, RecipientSettings};
 use crate::report::SourceStatus;
-use crate::settings::{Environment, GivenSettings, Settings, SettingsUse, SourceSettings, load, setting_flags};
+use crate::settings::resolve::load;
+use crate::settings::validated::{Settings, SourceSettings};
+use crate::settings::{Environment, GivenSettings, SettingsUse, setting_flags};
 use crate::text::counted;
 use crate::web::check_hook_secret;
 
@@ -79,9 +81,9 @@ pub fn run(args: &DoctorArgs, given: GivenSettings, environment: &Environment) -
     let report = runtime.block_on(async {
         let published = cluster::published(&connection, settings).await;
         let sources = published.map(|published| published.sources).unwrap_or_default();
-        let published = |source: &SourceSettings| sources.iter().find(|status| status.name == source.name);
+        let published = |source: &SourceSettings| sources.iter().find(|status| status.name == source.options.name);
         let repositories =
-            join_all(settings.sources.iter().map(|source| repository::check(&loaded, source, published(source))));
+            join_all(settings.sources.iter().map(|source| repository::check(settings, source, published(source))));
         let ((cluster, agents), repositories) =
             tokio::join!(cluster::check(&connection, args.user.as_deref(), settings), repositories);
         let manifests = settings.sources.iter().filter_map(published).filter_map(check_manifests);
@@ -131,15 +133,15 @@ fn check_webhooks(settings: &Settings) -> Vec<DoctorCheck> {
         Some(match (check_hook_secret(secret), settings.webhook_listen.or(settings.listen)) {
             (Err(why), _) => {
                 let hint = "create the secret, and enter the same one in the webhook of the git server";
-                DoctorCheck::failed("webhook", format!("{}: {why}", source.name), hint)
+                DoctorCheck::failed("webhook", format!("{}: {why}", source.options.name), hint)
             }
             (Ok(()), None) => {
-                let message = format!("{}: the endpoint is off", source.name);
+                let message = format!("{}: the endpoint is off", source.options.name);
                 DoctorCheck::failed("webhook", message, "set `listen` to an address")
             }
             (Ok(()), Some(address)) => DoctorCheck::ok(
                 "webhook",
-                format!("{}: /hooks/{} on port {}", source.name, source.name, address.port()),
+                format!("{}: /hooks/{} on port {}", source.options.name, source.options.name, address.port()),
             ),
         })
     };

@@ -16,10 +16,11 @@ use crate::git::{NewCommit, Publication, PublishOutcome, Repository, RepositoryE
 use crate::git_host::{HostError, RequestUse};
 use crate::ids::BranchName;
 use crate::manifest::Schemas;
-use crate::reconcile::source::{Source, SourceConfig};
+use crate::reconcile::sources::Source;
 use crate::reconcile::status::other_clusters::read_clusters;
 use crate::report::{DecidedDirectory, SourceStatus, rival_clusters};
-use crate::settings::{LoadedSettings, Settings, SourceSettings, WebhookSecret};
+use crate::settings::WebhookSecret;
+use crate::settings::validated::{Settings, SourceSettings};
 
 const MESSAGE: &str =
     "Check that Serin can push\n\nThis commit is from `serin doctor`, and changes no file.\n\n[skip ci]\n";
@@ -30,18 +31,17 @@ const MAX_CONFLICTS: usize = 5;
 /// Checks the repository of one source. `published` is what the running daemon says about it. Also
 /// returns the namespaces of its manifests.
 pub(super) async fn check(
-    configured: &LoadedSettings,
+    settings: &Settings,
     source: &SourceSettings,
     published: Option<&SourceStatus>,
 ) -> (Vec<DoctorCheck>, BTreeSet<String>) {
-    let (settings, about) = (&configured.settings, format!("{}: ", source.name));
+    let about = format!("{}: ", source.options.name);
     let mut checks = Vec::from_iter(check_credentials(source));
     let read = async {
         let opened = command_mirror(source, settings)?;
         let commit = opened.mirror.fetch().await?;
         let repository = Arc::clone(&opened.mirror);
-        let reader =
-            Source::with_config(SourceConfig::new(source, configured), repository, Arc::new(Schemas::embedded()));
+        let reader = Source::new(source.options.clone(), repository, Arc::new(Schemas::embedded()));
         Ok::<_, RepositoryError>((opened, reader.load(&commit).await?))
     };
     let (opened, loaded) = match read.await {
@@ -67,7 +67,7 @@ pub(super) fn check_credentials(source: &SourceSettings) -> Option<DoctorCheck> 
     }
     let keys: Vec<_> = unused.iter().filter_map(|path| Some(path.file_name()?.to_string_lossy())).collect();
     let directory = unused.first()?.parent()?.display();
-    let message = format!("{}: Serin does not use these keys in {directory}: {}", source.name, keys.join(", "));
+    let message = format!("{}: Serin does not use these keys in {directory}: {}", source.options.name, keys.join(", "));
     let hint = "certificate authorities must be in ca.crt; a GitHub App is set in `host`; client certificates are not supported";
     Some(DoctorCheck::unknown("credentials", message, hint))
 }
@@ -79,7 +79,7 @@ async fn check_pushes(
     published: Option<&SourceStatus>,
     repository: &Mirror,
 ) -> Vec<DoctorCheck> {
-    let about = format!("{}: ", source.name);
+    let about = format!("{}: ", source.options.name);
     if let Err(error) = repository.check_push() {
         return vec![DoctorCheck::error("git push", &about, &error)];
     }
@@ -165,18 +165,19 @@ pub(super) async fn check_clusters(
     repository: &dyn Repository,
 ) -> Option<DoctorCheck> {
     let (Revision::Branch(branch), Some(_)) = (&source.revision, &settings.status_branch) else { return None };
-    let about = format!("{}: ", source.name);
+    let about = format!("{}: ", source.options.name);
     let records = match read_clusters(repository).await {
         Ok(records) => records,
         Err(error) => return Some(DoctorCheck::error("clusters", &about, &error)),
     };
-    let directory = DecidedDirectory { branch: branch.clone(), path: source.path.clone(), requires_signatures: false };
+    let directory =
+        DecidedDirectory { branch: branch.clone(), path: source.options.root.clone(), requires_signatures: false };
     let others = rival_clusters(&settings.cluster_name, &directory, &records, SystemClock.now());
     match SourceStatus::rivalry(&others) {
-        Some((problem, hint)) if source.rules.decides => {
+        Some((problem, hint)) if source.options.rules.decides => {
             Some(DoctorCheck::failed("clusters", format!("{about}{problem}"), hint))
         }
-        None if !source.rules.decides => {
+        None if !source.options.rules.decides => {
             let message = format!("{about}no cluster promotes the candidates in these manifests");
             Some(DoctorCheck::failed("clusters", message, "set `decisions: true` for the source in one cluster"))
         }
@@ -189,7 +190,7 @@ pub(super) async fn check_clusters(
 pub(super) fn writes_status(settings: &Settings, source: &SourceSettings) -> bool {
     let sharing = settings.sources.iter().filter(|other| other.repo.is_same_repository(&source.repo));
     let writer = sharing.min_by_key(|other| !matches!(other.revision, Revision::Branch(_)));
-    writer.is_some_and(|writer| writer.name == source.name)
+    writer.is_some_and(|writer| writer.options.name == source.options.name)
 }
 
 /// Pushes an empty commit.
@@ -202,8 +203,8 @@ async fn push(
     for _ in 0..MAX_CONFLICTS {
         let expected_tip = repository.fetch_branch(branch).await?;
         let commit = NewCommit {
-            message: with_prefix(source.commit_prefix.as_deref(), MESSAGE),
-            author: source.author.clone(),
+            message: with_prefix(source.options.commit_prefix.as_deref(), MESSAGE),
+            author: source.options.author.clone(),
             at: SystemClock.now(),
             edits: [].into(),
         };

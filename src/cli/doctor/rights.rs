@@ -10,9 +10,11 @@ use serde::Deserialize;
 
 use super::report::DoctorCheck;
 use crate::cluster::api_server::AccessRight;
-use crate::manifest::{KindRule, Namespaces, Rules};
+use crate::manifest::rules::Rules;
+use crate::manifest::{KindRule, Namespaces};
 use crate::object::Kind;
-use crate::settings::{ClusterAccess, Settings, SourceSettings};
+use crate::settings::ClusterAccess;
+use crate::settings::validated::{Settings, SourceSettings};
 use crate::workload::MeshUse;
 
 const RBAC: &str = include_str!("../../../deploy/kustomize/serin.yaml");
@@ -87,7 +89,7 @@ pub(super) fn added_kinds(settings: &Settings) -> BTreeSet<KindRule> {
         KindRule::Kind { group, .. } => usual.contains(rule) || usual.contains(&KindRule::Group(group.clone())),
         KindRule::Any | KindRule::Group(_) => usual.contains(rule),
     };
-    let rules = settings.sources.iter().flat_map(|source| &source.rules.kinds);
+    let rules = settings.sources.iter().flat_map(|source| &source.options.rules.kinds);
     rules.filter(|rule| !is_usual(rule)).cloned().collect()
 }
 
@@ -116,7 +118,7 @@ pub(super) fn needed_rights(
     if settings.mesh == MeshUse::Never {
         own.retain(|right| right.group != Kind::VIRTUAL_SERVICE.group && right.resource != "pods");
     }
-    if settings.sources.iter().all(|source| source.tenant.is_some()) {
+    if settings.sources.iter().all(|source| source.options.tenant.is_some()) {
         // Serin still writes the status of agents.
         let of_tenants = rights_in(TENANT, "Role", None);
         own.retain(|right| {
@@ -131,9 +133,9 @@ pub(super) fn needed_rights(
     for source in &settings.sources {
         for namespace in namespaces_of(source) {
             let namespace = namespace.map(String::as_str);
-            let writer = source.tenant.as_ref().map(|tenant| tenant.user(namespace.unwrap_or_default()));
+            let writer = source.options.tenant.as_ref().map(|tenant| tenant.user(namespace.unwrap_or_default()));
             let mut add = |user: &Option<String>, rights| needed.entry(user.clone()).or_default().extend(rights);
-            if let Some(tenant) = &source.tenant {
+            if let Some(tenant) = &source.options.tenant {
                 let home = tenant.namespace.as_deref().or(namespace);
                 let impersonate = right(home, "", "serviceaccounts", "impersonate");
                 add(&None, BTreeSet::from([AccessRight { name: Some(tenant.name.clone()), ..impersonate }]));
@@ -143,7 +145,7 @@ pub(super) fn needed_rights(
                     rights.into_iter().filter(|right| right.verb != "impersonate" && is_used(right)).collect(),
                 );
             }
-            for (group, plural) in source.rules.kinds.iter().filter_map(|rule| added.get(rule)) {
+            for (group, plural) in source.options.rules.kinds.iter().filter_map(|rule| added.get(rule)) {
                 let reads = READS_OF_ADDED_KINDS.map(|verb| right(namespace, group, plural, verb));
                 add(&None, reads.into());
                 add(&writer, WRITES_OF_ADDED_KINDS.map(|verb| right(namespace, group, plural, verb)).into());
@@ -163,9 +165,9 @@ fn is_for_adoption(right: &AccessRight) -> bool {
 /// The namespaces that a source writes to. `None`: all. A tenant has rights in a few of them, so
 /// the default one stands for them.
 fn namespaces_of(source: &SourceSettings) -> Vec<Option<&String>> {
-    match &source.rules.namespaces {
+    match &source.options.rules.namespaces {
         Namespaces::Only(names) => names.iter().map(Some).collect(),
-        Namespaces::Any => vec![source.tenant.as_ref().map(|_| &source.rules.default_namespace)],
+        Namespaces::Any => vec![source.options.tenant.as_ref().map(|_| &source.options.rules.default_namespace)],
     }
 }
 

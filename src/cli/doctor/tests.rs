@@ -18,7 +18,9 @@ use crate::git::simulated::SimulatedRepository;
 use crate::ids::{BranchName, ClusterName, TreePath};
 use crate::object::{Kind, Object, ObjectKey};
 use crate::report::{ClusterRecord, DecidedDirectory};
-use crate::settings::{Environment, GivenSettings, Settings, SettingsUse, load};
+use crate::settings::resolve::load;
+use crate::settings::validated::Settings;
+use crate::settings::{Environment, GivenSettings, SettingsUse};
 use crate::status_branch::render_cluster;
 
 fn settings(given: &[(&str, &str)]) -> Settings {
@@ -204,7 +206,7 @@ fn the_url_of_a_retired_connector_of_teams_is_a_warning() {
 fn the_push_of_the_status_is_tried_with_the_first_source_that_follows_a_branch() {
     let mut settings = settings(&[]);
     let mut pinned = settings.sources[0].clone();
-    (pinned.name, pinned.revision) = (crate::ids::SourceName::new("packs"), Revision::Tag("v1".to_owned()));
+    (pinned.options.name, pinned.revision) = (crate::ids::SourceName::new("packs"), Revision::Tag("v1".to_owned()));
     settings.sources.insert(0, pinned);
     assert_eq!(Vec::from_iter(settings.sources.iter().map(|source| writes_status(&settings, source))), [false, true]);
 }

@@ -24,12 +24,11 @@ use crate::cli::output::{print_note, print_result, to_yaml};
 use crate::git::checkout::{Checkout, MAIN_BRANCH};
 use crate::git::working_tree::{WorkingTree, WorkingTreeFiles, read_file};
 use crate::ids::TreePath;
-use crate::manifest::{
-    CheckRule, DEFAULT_MAX_FILE_BYTES, Desired, KindRule, Schemas, assemble, kind_name, load_file_with,
-};
+use crate::manifest::load::load_file;
+use crate::manifest::{CheckRule, DEFAULT_MAX_FILE_BYTES, Desired, KindRule, Schemas, assemble, kind_name};
 use crate::object::{Kind, Object};
-use crate::reconcile::source::SourceConfig;
-use crate::settings::{Environment, GivenSettings, SettingsUse, load};
+use crate::settings::resolve::load;
+use crate::settings::{Environment, GivenSettings, SettingsUse, SourceOptions};
 
 pub(super) const NAME: &str = "init";
 
@@ -102,9 +101,9 @@ pub(super) fn run(args: &InitArgs, environment: &Environment) -> Result<ExitStat
         load_objects(&root, (packaging, &directory), args, &mut helm, environment)?
     } else {
         let (path, text) = (below(&directory, "deployment.yaml"), include_str!("deployment.yaml"));
-        let SourceConfig { options, added } = source(args, GivenSettings::default(), environment)?;
+        let options = source(args, GivenSettings::default(), environment)?;
         new_files.push((path.clone(), text.to_owned()));
-        assemble([load_file_with(&TreePath::new(path), text.as_bytes(), &options.rules, &added, &Schemas::embedded())])
+        assemble([load_file(&TreePath::new(path), text.as_bytes(), &options.rules, &Schemas::embedded())])
     };
     let skipped = Vec::from_iter(helm["skipKinds"].as_array().into_iter().flatten().filter_map(Value::as_str));
     let is_applied = |it: &Arc<Object>| !skipped.contains(&kind_name(&it.kind()).as_str());
@@ -175,12 +174,12 @@ fn find_directory(root: &Path, named: &str) -> Result<Option<(Packaging, String)
 }
 
 /// A source with these settings, and with all kinds.
-fn source(args: &InitArgs, given: GivenSettings, environment: &Environment) -> Result<SourceConfig, Failure> {
+fn source(args: &InitArgs, given: GivenSettings, environment: &Environment) -> Result<SourceOptions, Failure> {
     let given = given.with("sources[].repo", ".").with("sources[].defaultNamespace", &args.namespace);
     let loaded = load(None, given, environment, SettingsUse::Files).map_err(Failure::usage)?;
-    let mut config = SourceConfig::new(&loaded.settings.sources[0], &loaded);
-    config.options.rules.kinds = vec![KindRule::Any];
-    Ok(config)
+    let mut options = loaded.settings.sources[0].options.clone();
+    options.rules.kinds = vec![KindRule::Any];
+    Ok(options)
 }
 
 /// Builds the directory. For a chart, completes the settings in `helm`.
@@ -211,7 +210,7 @@ fn load_objects(
         given = given.with("sources[].build", "kustomize");
     }
     let mut config = source(args, given, environment)?;
-    config.options.root = TreePath::new(directory);
+    config.root = TreePath::new(directory);
     let loaded = load_checkout(Checkout::find(root).map_err(repository_failure)?, &config)?;
     if let Some(failure) = loaded.overlay.as_ref().and_then(|overlay| overlay.build.failure.as_ref()) {
         return Err(Failure::message(ExitStatus::Findings, failure.render()));

@@ -10,7 +10,8 @@ use super::layout::{OWN_DIRECTORY, Packaging, below, from_own_directory};
 use crate::api::names::HANDED_OVER_ANNOTATION;
 use crate::api::workload::{WORKLOAD_KINDS, account_of};
 use crate::ids::Weight;
-use crate::manifest::{Rules, find_parts, kind_name, services_of};
+use crate::manifest::rules::Rules;
+use crate::manifest::{find_parts, kind_name, services_of};
 use crate::object::{Kind, Object, ObjectKey};
 use crate::settings::yaml_string;
 

@@ -10,14 +10,14 @@ use crate::ids::TreePath;
 use crate::manifest::Desired;
 use crate::object::{Kind, Object, ObjectKey};
 use crate::policy::Policies;
-use crate::reconcile::source::SourceConfig;
+use crate::settings::SourceOptions;
 
 /// The manifests in the clone of the user.
 pub(super) struct ClonedManifests<'a> {
     pub(super) root: &'a Path,
     pub(super) desired: &'a Desired,
     pub(super) policies: &'a Policies,
-    pub(super) options: &'a SourceConfig,
+    pub(super) options: &'a SourceOptions,
     /// Set if the source is built.
     pub(super) overlay: Option<&'a Overlay>,
 }

@@ -23,8 +23,8 @@ use crate::decision::publish_pack::EditChoice;
 use crate::git::checkout::Checkout;
 use crate::ids::{AgentKey, TreePath};
 use crate::manifest::OnEdit;
-use crate::reconcile::source::SourceConfig;
-use crate::settings::{Environment, GivenSettings, SettingsUse, load, setting_flags};
+use crate::settings::resolve::load;
+use crate::settings::{Environment, GivenSettings, SettingsUse, setting_flags};
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -133,8 +133,8 @@ pub fn run(args: &PackArgs, given: &GivenSettings, environment: &Environment) ->
         given = given.with("sources[].path", checkout.path_of(manifests).unwrap_or_default());
     }
     let loaded = load(None, given.clone(), environment, SettingsUse::Files).map_err(Failure::usage)?;
-    let options = SourceConfig::new(&loaded.settings.sources[0], &loaded);
-    if options.added.chart.is_some() {
+    let options = loaded.settings.sources[0].options.clone();
+    if options.publish_command().is_none() {
         let failure = Failure::message(ExitStatus::Usage, "a pack cannot be published to a source with `build: helm`");
         return Err(failure.hint("with `rollout.preset: safe`, edit the prompt in place"));
     }
@@ -172,7 +172,7 @@ pub fn run(args: &PackArgs, given: &GivenSettings, environment: &Environment) ->
     }
     // Several overlays can have this base, so the message names no cluster and no namespace.
     let cluster = if is_built { cluster.without_name() } else { cluster };
-    let built_from = is_built.then_some(&loaded.settings.sources[0].path);
+    let built_from = is_built.then_some(&loaded.settings.sources[0].options.root);
     print_note(&format!("{}, {}.", args.commit.when(&cluster, DuringFreeze::Waits), effect(&planned, built_from)));
     planned.notes.iter().for_each(|note| print_note(&format!("  note: {note}")));
 

@@ -20,10 +20,12 @@ use crate::encoding::Encoding;
 use crate::git::checkout::Checkout;
 use crate::git::{Repository, RepositoryError};
 use crate::ids::{AgentKey, BlobId, CommitSha, TreePath};
-use crate::manifest::{Diagnostic, Schemas, assemble, load_file_with};
+use crate::manifest::load::load_file;
+use crate::manifest::{Diagnostic, Schemas, assemble};
 use crate::object::{Object, ObjectKey};
 use crate::policy::check_policies;
-use crate::reconcile::source::{Source, SourceConfig};
+use crate::reconcile::sources::Source;
+use crate::settings::SourceOptions;
 
 /// What the user asks for.
 #[derive(Clone, Debug, Default)]
@@ -70,13 +72,13 @@ pub(super) async fn plan(
     request: &PublishRequest,
     root: &Path,
     base: &CommitSha,
-    options: SourceConfig,
+    options: SourceOptions,
 ) -> Result<PlannedVersion, Failure> {
     if options.rules.build.is_some() {
         return plan_in_overlay(request, root, base, &options).await;
     }
     let checkout = Arc::new(Checkout::find(root).map_err(repository_failure)?);
-    let source = Source::with_config(options.clone(), checkout.clone(), Arc::new(Schemas::embedded()));
+    let source = Source::new(options.clone(), checkout.clone(), Arc::new(Schemas::embedded()));
     let now = source.load(base).await.map_err(repository_failure)?;
     let manifests = ClonedManifests {
         root: checkout.root(),
@@ -114,7 +116,7 @@ async fn plan_in_overlay(
     request: &PublishRequest,
     root: &Path,
     base: &CommitSha,
-    options: &SourceConfig,
+    options: &SourceOptions,
 ) -> Result<PlannedVersion, Failure> {
     if !content::is_pack(&request.directory) {
         let hint = "name the directory with the prompts, and the overlay with --path";
@@ -217,9 +219,7 @@ impl ClonedManifests<'_> {
         let is_of_pack = |path: &TreePath| planned.files.contains_key(path) && !planned.agent_files.contains(path);
         for (path, before) in planned.before.iter().filter(|(path, _)| is_of_pack(path)) {
             let now = self.read(path).unwrap_or_default();
-            if let Some(other) =
-                other_change(path, [before, &now], &planned.copied, &self.options.rules, &self.options.added)
-            {
+            if let Some(other) = other_change(path, [before, &now], &planned.copied, &self.options.rules) {
                 let why = format!("{path} has other uncommitted changes, in {other}");
                 return Err(Failure::message(ExitStatus::Findings, why).hint("commit or stash them first"));
             }
@@ -253,7 +253,7 @@ impl ClonedManifests<'_> {
         let schemas = Schemas::embedded();
         let mut loaded = Vec::new();
         for (path, text) in &files.edited {
-            let file = load_file_with(path, text, &self.options.rules, &self.options.added, &schemas);
+            let file = load_file(path, text, &self.options.rules, &schemas);
             if let Some(problem) = file.diagnostics().find(|problem| problem.is_error()) {
                 return Err(failed(problem.render()));
             }

@@ -16,12 +16,11 @@ use crate::cli::common::overlay::revealing_notes;
 use crate::cli::common::published_packs::used_by;
 use crate::cli::common::source::{on_edit_note, source_of};
 use crate::cli::exit::{ExitStatus, Failure};
-use crate::cli::preview::PreviewArgs;
-use crate::cli::preview::holds;
 use crate::cli::preview::live::LiveManifests;
 use crate::cli::preview::manifests::{PreviewedManifests, referent};
 use crate::cli::preview::problems::{errors, warnings};
 use crate::cli::preview::report::Change;
+use crate::cli::preview::{PreviewArgs, holds};
 use crate::cli::status::{BranchStatuses, statuses_on_branch};
 use crate::cluster::simulated::with_defaults;
 use crate::git::checkout::Checkout;
@@ -29,10 +28,10 @@ use crate::ids::{AgentKey, CommitSha, TreePath};
 use crate::manifest::{Diagnostic, POLICY_FILE, restart_note};
 use crate::object::{Kind, Object, ObjectKey};
 use crate::reconcile::memory::reference_index::Referent;
-use crate::reconcile::source::SourceConfig;
 use crate::report::status::AgentStatus;
 use crate::rollout::rules::remembered;
-use crate::settings::{Environment, GivenSettings, SettingsUse, load};
+use crate::settings::resolve::load;
+use crate::settings::{Environment, GivenSettings, SettingsUse, SourceOptions};
 use crate::simulation::FileTexts;
 
 /// The latest start of a simulation, 2100-01-01. A later one could pass the end of time.
@@ -82,7 +81,7 @@ pub(super) struct PreviewedSource {
     directory: PathBuf,
     /// The top directory of the clone.
     root: PathBuf,
-    pub(super) options: SourceConfig,
+    pub(super) options: SourceOptions,
     /// Whether the user has named it. Otherwise, the cluster may know another name.
     pub(super) is_named: bool,
     /// The settings that find its status branch.
@@ -111,7 +110,7 @@ impl PreviewedSource {
         let given = if config.is_some() { given } else { &in_directory };
         let loaded = load(config, given.clone(), environment, SettingsUse::Files).map_err(Failure::usage)?;
         let source = source_of(&loaded.settings, config, args.source.as_deref())?;
-        let options = SourceConfig::new(&source, &loaded);
+        let options = source.options.clone();
         // The settings file names the cluster.
         let status_branch = options.status.as_ref().filter(|_| config.is_some()).map(|(branch, _)| branch.to_string());
         let given = match status_branch {
@@ -126,7 +125,7 @@ impl PreviewedSource {
 pub(super) struct PreviewInput {
     /// The top directory of the clone.
     pub(super) root: PathBuf,
-    pub(super) options: SourceConfig,
+    pub(super) options: SourceOptions,
     before: Arc<PreviewedManifests>,
     after: PreviewedManifests,
     pub(super) known: KnownAgents,
@@ -158,7 +157,7 @@ impl PreviewInput {
         let source = PreviewedSource::find(args, given, environment)?;
         let Compared { base, mut after, target, mut notes } = Compared::find(args, &source.directory, &source.options)?;
         // A build also reads other directories than the one that was listed.
-        if let Some((last, changed)) = last.filter(|_| source.options.recipe().is_none()) {
+        if let Some((last, changed)) = last.filter(|_| source.options.rules.build.is_none()) {
             after = after.after_changes(&last.after.loaded.snapshot, changed);
         }
         let last = last.map(|(last, _)| last);
@@ -181,7 +180,8 @@ impl PreviewInput {
         let mut known = if is_live {
             let live = LiveManifests::read(&after.loaded, &source, given, environment).await?;
             let parsed = last.map(|last| &*last.before);
-            let as_files = source.options.clone().unbuilt();
+            let mut as_files = source.options.clone();
+            as_files.rules.build = None;
             before = Arc::new(PreviewedManifests::load(live.repository, &as_files, parsed).await?);
             base_name = "the cluster".to_owned();
             notes.extend(live.notes);
@@ -288,7 +288,7 @@ struct Compared {
 impl Compared {
     /// Finds the commits that `--rev` names. By default, the working tree is compared with the
     /// branch that Serin follows.
-    fn find(args: &PreviewArgs, directory: &Path, options: &SourceConfig) -> Result<Self, Failure> {
+    fn find(args: &PreviewArgs, directory: &Path, options: &SourceOptions) -> Result<Self, Failure> {
         let at = |revision: Option<&str>| {
             let clone = Checkout::find(directory)?;
             if let Some(revision) = revision { clone.at(revision) } else { Ok(clone) }

@@ -20,11 +20,11 @@ use crate::git::simulated::SimulatedRepository;
 use crate::git::{Repository, Revision};
 use crate::ids::{BranchName, TreePath};
 use crate::object::{FieldManager, Kind, Object, ObjectKey, Part};
-use crate::reconcile::source::{LoadedCommit, SourceOptions};
+use crate::reconcile::sources::LoadedCommit;
 use crate::reconcile::sync::cluster_manifest;
 use crate::report::AgentCondition;
 use crate::report::view::agent_views;
-use crate::settings::{Environment, GivenSettings};
+use crate::settings::{Environment, GivenSettings, SourceOptions};
 
 /// What a source has applied to a cluster, as a repository, and what happens to its agents.
 pub(super) struct LiveManifests {

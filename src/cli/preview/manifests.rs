@@ -17,10 +17,11 @@ use crate::ids::{AgentKey, TreePath, Uid};
 use crate::manifest::{Diagnostic, only_documents_at};
 use crate::object::{Kind, Object, ObjectKey};
 use crate::reconcile::memory::reference_index::{AgentReferences, Referent};
-use crate::reconcile::source::manifest_history::restore_proven_pods;
-use crate::reconcile::source::{LoadedCommit, Source, SourceConfig};
+use crate::reconcile::sources::manifest_history::restore_proven_pods;
+use crate::reconcile::sources::{LoadedCommit, Source};
 use crate::rollout::RolloutState;
 use crate::rollout::rules::conversations::inputs_of;
+use crate::settings::SourceOptions;
 use crate::simulation::{FileTexts, SCHEMAS};
 
 /// The manifests of a commit, of the working tree, or of a cluster.
@@ -38,11 +39,11 @@ impl PreviewedManifests {
     /// `known`.
     pub(super) async fn load(
         repository: Arc<dyn Repository>,
-        options: &SourceConfig,
+        options: &SourceOptions,
         known: Option<&Self>,
     ) -> Result<Self, Failure> {
         let commit = repository.fetch().await.map_err(repository_failure)?;
-        let source = Source::with_config(options.clone(), repository, Arc::clone(&SCHEMAS));
+        let source = Source::new(options.clone(), repository, Arc::clone(&SCHEMAS));
         if let Some(known) = known {
             source.reuse_files(&known.source);
         }
@@ -116,7 +117,7 @@ impl PreviewedManifests {
     /// The versions of prompt packs that agents use.
     pub(super) fn published_packs(&self) -> PublishedPacks {
         let repository = &self.source.repository;
-        let source = Source::with_config(self.source.config(), Arc::clone(repository), Arc::clone(&SCHEMAS));
+        let source = Source::new(self.source.options.clone(), Arc::clone(repository), Arc::clone(&SCHEMAS));
         source.reuse_files(&self.source);
         PublishedPacks::new(source, Arc::clone(&self.loaded))
     }

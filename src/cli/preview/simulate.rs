@@ -19,15 +19,16 @@ use crate::decision::AnalysisPlace;
 use crate::decision::edit::{ObjectInFile, find_object};
 use crate::git::simulated::LoggedCommit;
 use crate::ids::{AgentKey, CommitSha, TreePath, Weight};
-use crate::manifest::{KindRule, Rules};
+use crate::manifest::KindRule;
+use crate::manifest::rules::Rules;
 use crate::object::{Kind, Object, ObjectKey};
-use crate::reconcile::source::{SourceConfig, SourceOptions};
 use crate::report::status::AgentStatus;
 use crate::report::view::AgentView;
 use crate::rollout::rules::waiting::WaitCause;
 use crate::rollout::{ActiveRollout, ClusterManifest, Phase, RolloutState, progress_deadline};
+use crate::settings::SourceOptions;
 use crate::simulation::scenario::Scenario;
-use crate::simulation::{FileTexts, ScenarioError, Simulation, commit_diff, find_manifest, passing_value, source};
+use crate::simulation::{FileTexts, ScenarioError, Simulation, commit_diff, find_manifest, passing_value};
 use crate::status_branch::status_path;
 use crate::text::one_line;
 
@@ -54,7 +55,7 @@ const NEVER: SignedDuration = SignedDuration::from_hours(24 * 365);
 pub(super) struct PlannedPush<'a> {
     pub(super) agent: &'a AgentKey,
     /// The source that the manifests belong to.
-    pub(super) options: &'a SourceConfig,
+    pub(super) options: &'a SourceOptions,
     /// The files of the branch now.
     pub(super) before: &'a FileTexts,
     /// The files after the push.
@@ -199,10 +200,7 @@ impl PlannedPush<'_> {
         let state = self.status?.state.clone().unwrap_or_default();
         let (path, found) = self.find_manifest(self.before)?;
         let mut agent = found.object().clone();
-        let applied = ClusterManifest::new(
-            Arc::new(self.options.rules.translate_with(&self.options.added, agent.clone())),
-            &state,
-        );
+        let applied = ClusterManifest::new(Arc::new(self.options.rules.translate(agent.clone())), &state);
         if applied.edit.is_some() {
             Version::of(&applied.object).write(&mut agent, &FIELDS);
         } else if !self.is_held() {
@@ -221,7 +219,7 @@ impl PlannedPush<'_> {
     /// The manifest of the agent after the push, with its preset and the settings of its source.
     pub(super) fn manifest(&self) -> Option<Object> {
         let agent = self.find_manifest(self.after)?.1.object().clone();
-        Some(self.options.rules.translate_with(&self.options.added, agent))
+        Some(self.options.rules.translate(agent))
     }
 
     /// Gives new pods this speed, and lets all measurements pass.
@@ -272,9 +270,14 @@ fn active_rollout(simulation: &Simulation, agent: &AgentKey) -> Option<ActiveRol
 
 impl<'a> PreviewRun<'a> {
     fn new(push: &'a PlannedPush<'a>, speed: PodSpeed) -> Self {
-        let simulated = source("main", push.options.root.as_str());
+        let simulated = SourceOptions::unrestricted("main", push.options.root.as_str());
         let options = SourceOptions {
-            rules: Rules { kinds: vec![KindRule::Any], waits_for_others: false, ..push.options.rules.clone() },
+            rules: Rules {
+                kinds: vec![KindRule::Any],
+                build: None,
+                waits_for_others: false,
+                ..push.options.rules.clone()
+            },
             author: push.options.author.clone(),
             annotates_outcomes: push.options.annotates_outcomes,
             // The simulation only has a part of the source.
@@ -283,8 +286,7 @@ impl<'a> PreviewRun<'a> {
             ..simulated
         };
         let status_branch = options.status.clone().map(|(branch, _)| branch);
-        let config = SourceConfig { options, added: push.options.added.clone() }.unbuilt();
-        let mut simulation = Simulation::with_configs(push.at, vec![config]);
+        let mut simulation = Simulation::following(push.at, vec![options]);
         let mode = push.manifest().and_then(|agent| agent.text("/spec/rollout/trafficRouting/mode").map(str::to_owned));
         if mode.as_deref() == Some("mesh") {
             simulation.set_mesh(&push.agent.namespace, true);

@@ -5,7 +5,8 @@ use super::simulate::PodSpeed;
 use super::*;
 use crate::ids::TreePath;
 use crate::report::status::AgentStatus;
-use crate::simulation::{Simulation, source};
+use crate::settings::SourceOptions;
+use crate::simulation::Simulation;
 use crate::status_branch::{parse, status_path};
 
 const AGENT: &str = "\
@@ -80,7 +81,7 @@ fn simulate_from(
     after: &FileTexts,
     pause_left: Option<SignedDuration>,
 ) -> Vec<String> {
-    let (agent, options) = (AgentKey::new("shop", "support"), source("main", "").into());
+    let (agent, options) = (AgentKey::new("shop", "support"), SourceOptions::unrestricted("main", "").into());
     let at = Timestamp::UNIX_EPOCH;
     let push =
         PlannedPush { agent: &agent, options: &options, before, after, status, proven_content: &[], pause_left, at };
@@ -159,9 +160,9 @@ fn a_pause_in_progress_only_takes_the_time_that_is_left() {
 /// What Serin has written to the status branch one minute after a push of `files` to a new cluster,
 /// and another one of `edited`.
 fn status_after(files: &FileTexts, edited: &FileTexts) -> AgentStatus {
-    let options = source("main", "");
+    let options = SourceOptions::unrestricted("main", "");
     let (branch, _) = options.status.clone().unwrap();
-    let mut simulation = Simulation::new(Timestamp::UNIX_EPOCH, vec![options]);
+    let mut simulation = Simulation::following(Timestamp::UNIX_EPOCH, vec![options]);
     for (files, minutes) in [(files, 5), (edited, 6)] {
         let files = files.iter().map(|(path, text)| (path.clone(), Some(text.to_vec())));
         simulation.push("files", files.collect());

@@ -15,7 +15,9 @@ use crate::clock::SystemClock;
 use crate::measure::HttpMetricSource;
 use crate::reconcile::daemon::serve::{DaemonProcess, ServeError};
 use crate::reconcile::daemon::{Daemon, StopReason};
-use crate::settings::{Environment, GivenSettings, LoadedSettings, SettingsUse, load, render_config, setting_flags};
+use crate::settings::print::render_config;
+use crate::settings::resolve::{LoadedSettings, load};
+use crate::settings::{Environment, GivenSettings, SettingsUse, setting_flags};
 use crate::telemetry::{Metrics, event, start_logging};
 
 /// Flags of `serin run`.
@@ -39,7 +41,7 @@ pub fn run(args: &RunArgs, given: GivenSettings, environment: &Environment) -> R
     let loaded =
         load(args.config.as_deref(), given.clone(), environment, SettingsUse::Daemon).map_err(Failure::usage)?;
     if args.print_config {
-        print_result(&render_config(&loaded))?;
+        print_result(&render_config(&loaded.values, &loaded.warnings))?;
         loaded.warnings.iter().for_each(|warning| print_note(&format!("warning: {warning}")));
         return Ok(ExitStatus::Ok);
     }
@@ -65,8 +67,7 @@ fn run_daemon(
             .with_answers(settings.answers);
         let metric_source = Arc::new(metric_source);
         let metrics = Metrics::new();
-        let process =
-            DaemonProcess::with_added(settings, &loaded.added, metric_source, metrics.clone(), Arc::new(SystemClock));
+        let process = DaemonProcess::open(settings, metric_source, metrics.clone(), Arc::new(SystemClock));
         let process = process.await.map_err(serve_failure)?;
         let terminal_closed = follow_hangups(hangups, had_terminal, Arc::clone(&process.daemon));
         let stop = stop_signal(terminal_closed)?;

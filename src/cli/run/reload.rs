@@ -10,8 +10,9 @@ use std::process::Command;
 use std::time::Duration;
 
 use crate::chain::Chain;
-use crate::reconcile::daemon::serve::check_start;
-use crate::settings::{Environment, GivenSettings, LoadedSettings, SettingsUse, load};
+use crate::reconcile::daemon::serve::check_restart;
+use crate::settings::resolve::{LoadedSettings, load};
+use crate::settings::{Environment, GivenSettings, SettingsUse};
 use crate::telemetry::{Metrics, event};
 
 /// How often the file is read. The kubelet updates a mounted ConfigMap about once a minute.
@@ -37,7 +38,7 @@ impl SettingsWatch<'_> {
         loop {
             tokio::time::sleep(READ_INTERVAL).await;
             let found = load(config, given.clone(), environment, SettingsUse::Daemon);
-            let found = found.map(|loaded| (loaded.settings, loaded.added));
+            let found = found.map(|loaded| loaded.settings);
             // An editor may write a file in parts, and the first part may be valid too.
             let is_complete = last.as_ref() == Some(&found);
             let found = last.insert(found);
@@ -45,8 +46,8 @@ impl SettingsWatch<'_> {
                 continue;
             }
             let problems = match found {
-                Ok((settings, added)) if *settings == running.settings && *added == running.added => Vec::new(),
-                Ok((settings, _)) => match check_start(settings, &running.settings).await {
+                Ok(settings) if *settings == running.settings => Vec::new(),
+                Ok(settings) => match check_restart(settings, &running.settings).await {
                     Ok(()) => return event::daemon::settings_changed(),
                     Err(error) => vec![Chain(&error).to_string()],
                 },

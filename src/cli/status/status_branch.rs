@@ -21,7 +21,8 @@ use crate::report::RolloutHistory;
 use crate::report::status::AgentStatus;
 use crate::report::times::moment;
 use crate::report::view::AgentView;
-use crate::settings::{Environment, GivenSettings, SettingsUse, load};
+use crate::settings::resolve::load;
+use crate::settings::{Environment, GivenSettings, SettingsUse};
 use crate::spelling::nearest;
 use crate::status_branch::{DEFAULT_PREFIX, parse, status_path};
 

@@ -9,13 +9,15 @@ use crate::api::version::content::VersionContent;
 use crate::git::RepositoryError;
 use crate::git::checkout::Checkout;
 use crate::ids::{AgentKey, CommitSha, TreePath};
-use crate::manifest::{Desired, Diagnostic, assemble, load_file_with};
+use crate::manifest::load::load_file;
+use crate::manifest::{Desired, Diagnostic, assemble};
 use crate::object::{Kind, Object, ObjectKey};
-use crate::reconcile::source::manifest_history::read_manifest;
-use crate::reconcile::source::{LoadedCommit, Source, SourceConfig};
+use crate::reconcile::sources::manifest_history::read_manifest;
+use crate::reconcile::sources::{LoadedCommit, Source};
 use crate::report::applied::SourceRecord;
 use crate::report::commit_result::CommittedChange;
-use crate::simulation::{SCHEMAS, source};
+use crate::settings::SourceOptions;
+use crate::simulation::SCHEMAS;
 
 /// How many commits stay loaded.
 const MAX_LOADED: usize = 16;
@@ -30,16 +32,9 @@ impl ManifestReader {
     /// the real ones. So this also reads manifests that the daemon would refuse.
     pub(super) fn new(clone: &Path, record: &SourceRecord, commit: &CommitSha) -> Result<Self, RepositoryError> {
         let checkout = Checkout::find(clone)?.at(commit.as_str())?.allow_missing();
-        let mut options =
-            SourceConfig { options: source("default", record.path.as_str()), added: record.added_settings() };
-        options.rules.build = record.build;
-        options.rules.default_namespace.clone_from(&record.default_namespace);
-        options.rules.service_accounts =
-            record.service_accounts.iter().flat_map(|it| it.split(',')).map(str::to_owned).collect();
-        Ok(Self {
-            source: Source::with_config(options, Arc::new(checkout), Arc::clone(&SCHEMAS)),
-            loaded: BTreeMap::new(),
-        })
+        let mut options = SourceOptions::unrestricted("default", record.path.as_str());
+        options.rules = record.rules(options.rules);
+        Ok(Self { source: Source::new(options, Arc::new(checkout), Arc::clone(&SCHEMAS)), loaded: BTreeMap::new() })
     }
 
     async fn load(&mut self, commit: &CommitSha) -> Result<Arc<LoadedCommit>, RepositoryError> {
@@ -68,8 +63,8 @@ impl ManifestReader {
         Ok(revealed.map(|(overlay, mut agent)| {
             agent.set(&["metadata", "namespace"], key.namespace.as_str());
             if has_content {
-                let (rules, added) = (&self.source.options.rules, &self.source.added);
-                let load = |(path, text): (_, &Arc<[u8]>)| load_file_with(path, text, rules, added, &SCHEMAS);
+                let rules = &self.source.options.rules;
+                let load = |(path, text): (_, &Arc<[u8]>)| load_file(path, text, rules, &SCHEMAS);
                 let with_content = assemble(overlay.build.texts().map(load)).objects.get(key).map(|it| it.object());
                 agent = with_content.map_or(agent, Arc::unwrap_or_clone);
             }

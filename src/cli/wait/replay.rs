@@ -10,7 +10,7 @@ use crate::cli::exit::Failure;
 use crate::git::RepositoryError;
 use crate::ids::{AgentKey, BlobId, BranchName, CommitSha, TreePath};
 use crate::object::ObjectKey;
-use crate::reconcile::source::status_files::{read_blob, read_file};
+use crate::reconcile::sources::status_files::{read_blob, read_file};
 use crate::report::RolloutHistory;
 use crate::report::applied::SourceRecord;
 use crate::report::commit_result::{ChangeResult, CommittedChange, LaterState};

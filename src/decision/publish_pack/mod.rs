@@ -232,7 +232,9 @@ pub fn set_pack_version(text: &str, version: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::manifest::{Rules, Schemas, assemble, load_file};
+    use crate::manifest::load::load_file;
+    use crate::manifest::rules::Rules;
+    use crate::manifest::{Schemas, assemble};
 
     const PACK: &str = "\
 # Answers questions about orders.

@@ -1,7 +1,9 @@
 //! Finds uncommitted changes that the commit of a new version would take along.
 
 use crate::ids::TreePath;
-use crate::manifest::{AddedSettings, Desired, Rules, Schemas, assemble, load_file_with};
+use crate::manifest::load::load_file;
+use crate::manifest::rules::Rules;
+use crate::manifest::{Desired, Schemas, assemble};
 use crate::object::ObjectKey;
 
 /// An object that differs between two contents of a file, and is not among the `expected` ones.
@@ -10,10 +12,9 @@ pub(crate) fn other_change(
     contents: [&[u8]; 2],
     expected: &[ObjectKey],
     rules: &Rules,
-    added: &AddedSettings,
 ) -> Option<ObjectKey> {
     let schemas = Schemas::embedded();
-    let [before, now] = contents.map(|text| assemble([load_file_with(path, text, rules, added, &schemas)]));
+    let [before, now] = contents.map(|text| assemble([load_file(path, text, rules, &schemas)]));
     let object = |desired: &Desired, key: &ObjectKey| desired.objects.get(key).map(|manifest| manifest.object());
     let mut others = before.objects.keys().chain(now.objects.keys()).filter(|key| !expected.contains(key));
     others.find(|key| object(&before, key) != object(&now, key)).cloned()

@@ -21,7 +21,9 @@ use std::sync::LazyLock;
 
 use serde_json::Value;
 
-use super::{Assembly, Desired, LoadedFile, Rules, Schemas, load_file};
+use super::load::load_file;
+use super::rules::Rules;
+use super::{Assembly, Desired, LoadedFile, Schemas};
 use crate::ids::TreePath;
 
 /// Small CRDs with all keywords that the validator supports.

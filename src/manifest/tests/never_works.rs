@@ -3,7 +3,9 @@
 use serde_json::{Value, json};
 
 use crate::ids::TreePath;
-use crate::manifest::{Rules, Schemas, assemble, check_references, load_file};
+use crate::manifest::load::load_file;
+use crate::manifest::rules::Rules;
+use crate::manifest::{Schemas, assemble, check_references};
 
 /// Severity and message of each finding, one to a line.
 fn findings(objects: &[Value]) -> String {

@@ -3,7 +3,9 @@
 use serde_json::{Value, json};
 
 use crate::ids::TreePath;
-use crate::manifest::{Desired, Rules, Schemas, assemble, check_edits, check_images, check_references, load_file};
+use crate::manifest::load::load_file;
+use crate::manifest::rules::Rules;
+use crate::manifest::{Desired, Schemas, assemble, check_edits, check_images, check_references};
 
 /// An agent that answers, with this merge patch for its spec, and other objects beside it.
 fn desired(patch: &Value, others: &[Value]) -> Desired {

@@ -2,7 +2,9 @@
 
 use crate::api::preset::Preset;
 use crate::ids::TreePath;
-use crate::manifest::{AddedSettings, LoadedFile, Rules, Schemas, load_file, load_file_with};
+use crate::manifest::load::load_file;
+use crate::manifest::rules::Rules;
+use crate::manifest::{LoadedFile, Schemas};
 
 fn agent(rollout: &str) -> String {
     format!(
@@ -19,10 +21,10 @@ fn fields(file: &LoadedFile) -> Vec<String> {
 /// The fields with a problem, without and with the preset.
 fn problems(rollout: &str) -> [Vec<String>; 2] {
     let (path, text, rules, schemas) = (TreePath::new("a.yaml"), agent(rollout), Rules::default(), Schemas::embedded());
-    let added = AddedSettings { preset: Preset::Safe, ..AddedSettings::default() };
+    let safe = Rules { preset: Preset::Safe, ..Rules::default() };
     [
         fields(&load_file(&path, text.as_bytes(), &rules, &schemas)),
-        fields(&load_file_with(&path, text.as_bytes(), &rules, &added, &schemas)),
+        fields(&load_file(&path, text.as_bytes(), &safe, &schemas)),
     ]
 }
 

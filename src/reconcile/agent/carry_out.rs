@@ -11,7 +11,7 @@ use crate::object::{Kind, MergePatch, Object, ObjectKey, Part};
 use crate::reconcile::agent::refused_writes::{RefusableWrite, WriteKind};
 use crate::reconcile::leader::Leading;
 use crate::reconcile::news::News;
-use crate::reconcile::source::{LoadedCommit, Source};
+use crate::reconcile::sources::{LoadedCommit, Source};
 use crate::reconcile::sync::apply_manifest::why_refused;
 use crate::reconcile::{Controller, NextTasks, PassError, Task};
 use crate::rollout::engine::Evaluation;

@@ -7,7 +7,7 @@ use crate::api::prompt_pack::{PACK_NAME, PromptPack, resolve_pack};
 use crate::api::version::content::{ContentItem, VersionContent};
 use crate::ids::AgentKey;
 use crate::object::{Kind, Object, ObjectKey};
-use crate::reconcile::source::{LoadedCommit, Source};
+use crate::reconcile::sources::{LoadedCommit, Source};
 use crate::reconcile::{Controller, PassError, Task};
 use crate::rollout::RolloutState;
 use crate::rollout::state::ActiveRollout;

@@ -7,7 +7,7 @@ use crate::git::RepositoryError;
 use crate::ids::{AgentKey, CommitSha};
 use crate::object::Object;
 use crate::reconcile::Controller;
-use crate::reconcile::source::{Source, manifest_history};
+use crate::reconcile::sources::{Source, manifest_history};
 use crate::rollout::{Fact, Veto};
 
 impl Controller {

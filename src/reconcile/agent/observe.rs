@@ -13,7 +13,7 @@ use crate::reconcile::agent::origin::{Origin, note_unapplied_reference};
 use crate::reconcile::agent::refused_writes::WriteKind;
 use crate::reconcile::agent::routers::UsedRouters;
 use crate::reconcile::memory::reference_index::{AgentReferences, Referent};
-use crate::reconcile::source::Source;
+use crate::reconcile::sources::Source;
 use crate::reconcile::{Controller, PassError, Task, get_if_served, list_if_readable};
 use crate::rollout::input::world::{AnalysisInputs, ForPeople, Gates, References, RouterInputs, ServerLimits, World};
 use crate::rollout::routing::{ROUTERS, RouterKind, own_keys, router_of};

@@ -146,7 +146,7 @@ impl Daemon {
 
     /// Fetches all sources now, as after a SIGHUP.
     pub fn fetch_all(&self) {
-        for source in self.controller.sources() {
+        for source in self.controller.sources.iter() {
             self.wake(Task::Fetch(source.options.name.clone()));
         }
     }
@@ -156,7 +156,7 @@ impl Daemon {
     pub async fn run(self: &Arc<Self>, workers: usize, stop: impl Future<Output = StopReason>) -> StopReason {
         let mut triggers = JoinSet::new();
         triggers.spawn(Arc::clone(self).follow_cluster());
-        for source in self.controller.sources() {
+        for source in self.controller.sources.iter() {
             let (daemon, task) = (Arc::clone(self), Task::Fetch(source.options.name.clone()));
             let mut changes = source.repository.changes();
             triggers.spawn(async move {
@@ -414,7 +414,7 @@ impl HookTarget for Daemon {
             // Only the leader knows whether it has loaded the commit.
             return false;
         }
-        let source = self.controller.sources().find(|known| known.options.name == *source);
+        let source = self.controller.sources.iter().find(|known| known.options.name == *source);
         source.and_then(|source| source.loaded()).is_some_and(|loaded| loaded.commit == *commit)
     }
 

@@ -8,9 +8,9 @@ use crate::api::names::sources_config;
 use crate::cluster::ClusterReader;
 use crate::object::{Kind, ObjectKey};
 use crate::reconcile::daemon::Daemon;
-use crate::reconcile::source::Source;
+use crate::reconcile::sources::Source;
 use crate::report::{SourceStatus, SourcesStatus};
-use crate::settings::Settings;
+use crate::settings::validated::Settings;
 use crate::ui::page::RepositoryLinks;
 use crate::ui::read::{HistoryBranch, PageReader, SourcesReader, SourcesReport};
 
@@ -20,14 +20,15 @@ impl Daemon {
         let (controller, writers) = (&self.controller, self.controller.status.branches.writers());
         let branch = |writer: &Arc<Source>| {
             let (name, _) = writer.options.status.clone().filter(|_| writers.contains(&writer.options.name))?;
-            let sharing = controller.sources().filter(|source| source.shares_status_with(writer));
+            let sharing = controller.sources.iter().filter(|source| source.shares_status_with(writer));
             let names: Vec<_> = sharing.map(|source| source.options.name.clone()).collect();
-            let host = settings.sources.iter().filter(|it| names.contains(&it.name)).find_map(|it| it.host.as_ref());
+            let host =
+                settings.sources.iter().filter(|it| names.contains(&it.options.name)).find_map(|it| it.host.as_ref());
             let links = host.map(|(host, _)| RepositoryLinks::of_page(host.below(&host.repository)));
             let links = links.or_else(|| RepositoryLinks::of_address(&writer.repository.address()));
             Some(HistoryBranch::new(Arc::clone(&writer.repository), name, links, names))
         };
-        let branches = controller.sources().filter_map(branch).collect();
+        let branches = controller.sources.iter().filter_map(branch).collect();
         let cluster = Arc::clone(&self.cluster) as Arc<dyn ClusterReader>;
         let sources = Arc::clone(self) as Arc<dyn SourcesReader>;
         PageReader::new(settings.cluster_name.to_string(), Some(cluster), branches, sources, Arc::clone(&self.clock))

@@ -20,25 +20,28 @@ use crate::git::RepositoryError;
 use crate::git::mirror::{Mirror, MirrorSettings};
 use crate::git_host::allowance::Allowance;
 use crate::ids::SourceName;
-use crate::manifest::{AddedSettings, Namespaces, Schemas};
+use crate::manifest::{Namespaces, Schemas};
 use crate::measure::MetricSource;
 use crate::object::{Kind, ObjectKey};
 use crate::reconcile::agent::observe::SCALING_KINDS;
 use crate::reconcile::agent::pods::AGENT_OF_POD;
 use crate::reconcile::daemon::{Daemon, StopReason};
 use crate::reconcile::leader::{Elector, HolderIdentity, Leadership};
-use crate::reconcile::source::host::SourceHost;
-use crate::reconcile::source::{Source, SourceConfig, SourceOptions};
+use crate::reconcile::sources::Source;
+use crate::reconcile::sources::host::SourceHost;
 use crate::reconcile::sync::live_reader::PARTLY_WATCHED;
 use crate::reconcile::telling::Recipient;
 use crate::reconcile::{Controller, ControllerOptions};
 use crate::rollout::{ROUTERS, RouterKind};
-use crate::settings::{ClusterAccess, Settings, SourceSettings};
+use crate::settings::ClusterAccess;
+use crate::settings::validated::{Settings, SourceSettings};
 use crate::telemetry::{Metrics, event};
 use crate::ui::page_routes;
 use crate::ui::read::PageReader;
 use crate::web::{BindError, Health, HookTarget, HookedSource, Hooks, Server, monitoring_routes, webhook_routes};
 use crate::workload::WorkloadSettings;
+
+pub use crate::released::controller::check_start;
 
 /// Why the daemon does not start.
 #[derive(Debug, thiserror::Error)]
@@ -105,23 +108,9 @@ impl AnyCluster {
 
 impl DaemonProcess {
     /// Connects to the cluster, opens the mirrors and binds the port. Nothing runs until
-    /// [`Self::run`]. [`Settings`] has no field for `sources[].preset`, so no source has a preset.
-    ///
-    /// # Errors
-    /// If one of these fails.
-    pub async fn new(
+    /// [`Self::run`].
+    pub(crate) async fn open(
         settings: &Settings,
-        metric_source: Arc<dyn MetricSource>,
-        metrics: Metrics,
-        clock: Arc<dyn Clock>,
-    ) -> Result<Self, ServeError> {
-        Self::with_added(settings, &BTreeMap::new(), metric_source, metrics, clock).await
-    }
-
-    /// Like [`Self::new`], with all settings of the sources.
-    pub(crate) async fn with_added(
-        settings: &Settings,
-        added: &BTreeMap<SourceName, AddedSettings>,
         metric_source: Arc<dyn MetricSource>,
         metrics: Metrics,
         clock: Arc<dyn Clock>,
@@ -134,10 +123,7 @@ impl DaemonProcess {
         let (mut sources, mut allowances) = (Vec::new(), BTreeMap::new());
         for source in &settings.sources {
             let mirror = open_mirror(source, mirror_settings(source, settings))?;
-            let added = added.get(&source.name).cloned().unwrap_or_default();
-            let config = SourceConfig { options: SourceOptions::new(source, settings), added };
-            let mut new = Source::with_config(config, Arc::new(mirror), Arc::clone(&schemas));
-            new.commit_prefix.clone_from(&source.commit_prefix);
+            let mut new = Source::new(source.options.clone(), Arc::new(mirror), Arc::clone(&schemas));
             new.host = source.host.as_ref().map(|(host, policy)| {
                 let allowance = allowances.entry(&host.url).or_insert_with(|| Arc::new(Allowance::new(host.kind)));
                 let branch = new.decided_directory().map(|directory| directory.branch);
@@ -155,8 +141,14 @@ impl DaemonProcess {
             freeze: settings.freeze.clone(),
             history_limit: settings.status_branch.as_ref().and_then(|status| status.history_limit),
         };
-        let mut controller =
-            Controller::new(options, cluster.shared(), metric_source, Arc::clone(&clock), sources, metrics.clone());
+        let mut controller = Controller::following(
+            options,
+            cluster.shared(),
+            metric_source,
+            Arc::clone(&clock),
+            sources,
+            metrics.clone(),
+        );
         controller.telling.recipients = settings.recipients.iter().map(Recipient::new).collect();
         controller.telling.page_url.clone_from(&settings.ui_url);
         let health = Health::new();
@@ -201,7 +193,7 @@ impl DaemonProcess {
         let (tell_end, end) = watch::channel(false);
         let mut beside = JoinSet::new();
         let lists = health.check("cluster", "the first lists of all kinds");
-        for source in daemon.controller().sources() {
+        for source in daemon.controller().sources.iter() {
             let check = health.check(format!("source {}", source.options.name), "the first fetch");
             let (mut summary, mut end) = (source.summary(), end.clone());
             beside.spawn(async move {
@@ -261,10 +253,7 @@ impl DaemonProcess {
 }
 
 /// Checks what can prevent a start with the settings `new`, while a daemon runs with other ones.
-///
-/// # Errors
-/// As [`DaemonProcess::new`].
-pub async fn check_start(new: &Settings, running: &Settings) -> Result<(), ServeError> {
+pub(crate) async fn check_restart(new: &Settings, running: &Settings) -> Result<(), ServeError> {
     let addresses =
         |settings: &Settings| [settings.listen, settings.webhook_listen, settings.ui_listen].into_iter().flatten();
     for address in addresses(new) {
@@ -290,7 +279,7 @@ fn mirror_settings(source: &SourceSettings, settings: &Settings) -> MirrorSettin
 }
 
 fn open_mirror(source: &SourceSettings, settings: MirrorSettings) -> Result<Mirror, ServeError> {
-    let failure = |error| ServeError::Mirror { source_name: source.name.clone(), source: error };
+    let failure = |error| ServeError::Mirror { source_name: source.options.name.clone(), source: error };
     let mirror = Mirror::open(settings).map_err(failure)?.with_issuer(source.issuer());
     mirror.check_push().map_err(failure)?;
     Ok(mirror)
@@ -351,7 +340,7 @@ fn count_requests(metrics: Metrics) -> RequestObserver {
 fn hooked_sources(settings: &Settings) -> Vec<HookedSource> {
     let hooked = |source: &SourceSettings| {
         let secret = source.webhook.clone()?;
-        Some(HookedSource { name: source.name.clone(), followed: source.revision.clone(), secret })
+        Some(HookedSource { name: source.options.name.clone(), followed: source.revision.clone(), secret })
     };
     settings.sources.iter().filter_map(hooked).collect()
 }

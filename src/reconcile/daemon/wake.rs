@@ -12,7 +12,7 @@ use crate::ids::AgentKey;
 use crate::object::{Kind, ObjectKey};
 use crate::reconcile::fetch::agents_of;
 use crate::reconcile::memory::reference_index::Referent;
-use crate::reconcile::source::Source;
+use crate::reconcile::sources::Source;
 use crate::reconcile::{Controller, PassError, Task, sync};
 use crate::rollout::routing::{ROUTERS, RouterKind, own_keys};
 

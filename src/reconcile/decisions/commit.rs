@@ -10,9 +10,9 @@ use crate::ids::TreePath;
 use crate::object::{Kind, ObjectKey};
 use crate::reconcile::PassError;
 use crate::reconcile::decisions::edits::{EditedFiles, FileEdits};
-use crate::reconcile::source::SourceOptions;
-use crate::reconcile::source::outbox::QueueState;
+use crate::reconcile::sources::outbox::QueueState;
 use crate::rollout::input::freeze::active_freeze;
+use crate::settings::SourceOptions;
 use crate::telemetry::event;
 
 /// What becomes of a decision. Without a commit, the outbox has the reason.
@@ -83,7 +83,7 @@ impl EditedFiles<'_> {
         };
         let message = commit_message(&noted, &self.controller.options.cluster_name);
         Ok(Made::Commit(NewCommit {
-            message: with_prefix(source.commit_prefix.as_deref(), &message),
+            message: with_prefix(source.options.commit_prefix.as_deref(), &message),
             author: source.options.author.clone(),
             at,
             edits: edits.into_iter().map(|(path, contents)| (path, Some(contents))).collect(),

@@ -12,8 +12,8 @@ use crate::decision::{Blocked, Decision, Outcome, Planned, edited_agent, needs_h
 use crate::git::RepositoryError;
 use crate::ids::{AgentKey, TreePath};
 use crate::object::{Kind, Object, ObjectKey};
-use crate::reconcile::source::manifest_history::recent_manifests;
-use crate::reconcile::source::{LoadedCommit, Source};
+use crate::reconcile::sources::manifest_history::recent_manifests;
+use crate::reconcile::sources::{LoadedCommit, Source};
 use crate::reconcile::sync::live_reader::live_object;
 use crate::reconcile::{Controller, PassError};
 

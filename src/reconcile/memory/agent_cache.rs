@@ -15,7 +15,7 @@ use crate::decision::{Decision, Outcome};
 use crate::ids::{AgentKey, CommitSha, RolloutId, SourceName, TreePath};
 use crate::object::{Object, ObjectKey, short_hash};
 use crate::reconcile::memory::start_of_wait;
-use crate::reconcile::source::LoadedCommit;
+use crate::reconcile::sources::LoadedCommit;
 use crate::report::status::AgentStatus;
 use crate::report::{RolloutHistory, RolloutOutcome, RolloutStart};
 use crate::rollout::Fact;

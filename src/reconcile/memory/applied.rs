@@ -12,8 +12,9 @@ use parking_lot::Mutex;
 use crate::api::preset::Preset;
 use crate::api::version::OnEdit;
 use crate::ids::{AgentKey, SourceName};
-use crate::manifest::Rules;
-use crate::reconcile::source::{LoadedCommit, MAX_NAMED, Source};
+use crate::manifest::Recipe;
+use crate::manifest::rules::Rules;
+use crate::reconcile::sources::{LoadedCommit, MAX_NAMED, Source};
 use crate::reconcile::{Controller, Task};
 use crate::report::FormatVersion;
 use crate::report::applied::{RefusedObject, SourceRecord};
@@ -114,13 +115,13 @@ pub(crate) fn record_of(source: &Source, loaded: Option<&LoadedCommit>) -> Sourc
         version: FormatVersion,
         branch: source.options.branch.clone(),
         path: source.options.root.clone(),
-        build: source.options.rules.build,
-        helm: source.added.chart.clone(),
+        build: rules.build.as_ref().and_then(Recipe::as_tool),
+        helm: rules.build.as_ref().and_then(Recipe::chart).cloned(),
         default_namespace: source.options.rules.default_namespace.clone(),
         on_edit: Some(source.options.rules.on_edit).filter(|it| *it != OnEdit::Apply).map(|it| it.as_str().to_owned()),
-        preset: Some(source.added.preset).filter(|it| *it != Preset::None).map(|it| it.as_str().to_owned()),
+        preset: Some(rules.preset).filter(|it| *it != Preset::None).map(|it| it.as_str().to_owned()),
         host: source.host.as_ref().map(|host| host.name.to_owned()),
-        commit_prefix: source.commit_prefix.clone(),
+        commit_prefix: source.options.commit_prefix.clone(),
         commit: loaded.map(|loaded| loaded.commit.clone()),
         not_applied: refused.collect(),
         not_deleted: source.unapplied.prune_stop().or_else(|| loaded?.unreadable()),

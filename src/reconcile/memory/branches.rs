@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use crate::api::duration::after;
 use crate::ids::{AgentKey, CommitSha, SourceName, TreePath};
 use crate::reconcile::memory::start_of_wait;
-use crate::reconcile::source::Source;
+use crate::reconcile::sources::Source;
 use crate::status_branch::{
     ContentDigest, SOURCES, agent_directory, changed_among, changed_files, source_path, status_path,
 };

@@ -13,7 +13,7 @@ use jiff::Timestamp;
 use crate::reconcile::memory::agent_cache::AgentCache;
 use crate::reconcile::memory::applied::AppliedCommits;
 use crate::reconcile::memory::branches::StatusBranches;
-use crate::reconcile::source::Source;
+use crate::reconcile::sources::Source;
 
 /// The contents of the status branches, and the data that is still to be written to them.
 pub(super) struct StatusMemory {

@@ -26,9 +26,9 @@ use crate::git_host::{GitHost, HostError, HostFault};
 use crate::ids::BranchName;
 use crate::object::ObjectKey;
 use crate::reconcile::leader::{Leading, NotLeading};
-use crate::reconcile::source::host::SourceHost;
-use crate::reconcile::source::request_book::{RequestStage, TrackedRequest};
-use crate::reconcile::source::{LoadedCommit, Source};
+use crate::reconcile::sources::host::SourceHost;
+use crate::reconcile::sources::request_book::{RequestStage, TrackedRequest};
+use crate::reconcile::sources::{LoadedCommit, Source};
 use crate::reconcile::{Controller, NextTasks, PassError, Task};
 use crate::rollout::Phase;
 

@@ -12,7 +12,7 @@ use crate::git_host::allowance::{HostCall, Urgency};
 use crate::ids::{AgentKey, BranchName, CommitSha, RolloutId};
 use crate::object::ObjectKey;
 use crate::reconcile::Task;
-use crate::reconcile::source::request_book::{RequestStage, TrackedRequest};
+use crate::reconcile::sources::request_book::{RequestStage, TrackedRequest};
 use crate::rollout::Veto;
 use crate::telemetry::event;
 

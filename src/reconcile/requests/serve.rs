@@ -17,8 +17,8 @@ use crate::object::ObjectKey;
 use crate::reconcile::Task;
 use crate::reconcile::decisions::Made;
 use crate::reconcile::decisions::edits::EditedFiles;
-use crate::reconcile::source::outbox::QueueState;
-use crate::reconcile::source::request_book::{CheckedBranch, OpenRequest, RequestStage, TrackedRequest};
+use crate::reconcile::sources::outbox::QueueState;
+use crate::reconcile::sources::request_book::{CheckedBranch, OpenRequest, RequestStage, TrackedRequest};
 use crate::rollout::WATCH_RETRY;
 use crate::telemetry::event;
 

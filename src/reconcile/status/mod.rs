@@ -18,8 +18,8 @@ use crate::object::{Kind, ObjectKey};
 use crate::reconcile::leader::Leading;
 use crate::reconcile::memory::agent_cache::StatusData;
 use crate::reconcile::memory::branches::{ComparedFiles, StatusPass};
-use crate::reconcile::source::Source;
-use crate::reconcile::source::status_files::{read_files, read_status};
+use crate::reconcile::sources::Source;
+use crate::reconcile::sources::status_files::{read_files, read_status};
 use crate::reconcile::{Controller, NextTasks, PassError, Task};
 use crate::report::status::AgentStatus;
 use crate::status_branch::{
@@ -193,7 +193,7 @@ impl Controller {
             let gone: Vec<TreePath> = gone.map(|(path, _)| path.clone()).collect();
             let message = commit_message(&agents_of(&edits), &self.options.cluster_name);
             let commit = NewCommit {
-                message: with_prefix(writer.commit_prefix.as_deref(), &message),
+                message: with_prefix(writer.options.commit_prefix.as_deref(), &message),
                 author: writer.options.author.clone(),
                 at: self.clock.now(),
                 edits,

@@ -5,7 +5,7 @@ use jiff::Timestamp;
 use crate::ids::{AgentKey, CommitSha};
 use crate::object::Object;
 use crate::reconcile::news::log::log_changes;
-use crate::reconcile::source::Source;
+use crate::reconcile::sources::Source;
 use crate::reconcile::telling::AgentNews;
 use crate::reconcile::{Controller, Task};
 use crate::rollout::engine::Evaluation;

@@ -6,7 +6,7 @@
 
 use crate::git::{Repository, RepositoryError};
 use crate::ids::TreePath;
-use crate::reconcile::source::Source;
+use crate::reconcile::sources::Source;
 use crate::reconcile::status::StatusTarget;
 use crate::reconcile::{Controller, PassError};
 use crate::report::{ClusterRecord, DecidedDirectory, rival_clusters};

@@ -9,7 +9,7 @@ use crate::manifest::Namespaces;
 use crate::object::{Apply, Expect, FieldManager, Kind, Object, ObjectKey, Part};
 use crate::reconcile::leader::Leading;
 use crate::reconcile::memory::applied::record_of;
-use crate::reconcile::source::{MAX_NAMED, Source};
+use crate::reconcile::sources::{MAX_NAMED, Source};
 use crate::reconcile::{Controller, PassError, Task};
 use crate::report::applied::SourceRecord;
 use crate::report::{FormatVersion, SourceStatus, SourcesStatus, UnappliedManifest};

@@ -15,7 +15,7 @@ use crate::apply::{
 use crate::cluster::{Cluster, ClusterError};
 use crate::object::{Apply, Expect, Kind, MergePatch, Object, ObjectKey, Part};
 use crate::reconcile::leader::Leading;
-use crate::reconcile::source::{LoadedCommit, Source};
+use crate::reconcile::sources::{LoadedCommit, Source};
 use crate::reconcile::sync::REFUSED_RETRY;
 use crate::reconcile::sync::live_reader::live_object;
 use crate::reconcile::sync::policies::PolicyReview;

@@ -14,7 +14,7 @@ use crate::cluster::ClusterError;
 use crate::ids::SourceName;
 use crate::object::{Apply, Expect, FieldManager, Kind, Object, ObjectKey, Part};
 use crate::reconcile::leader::Leading;
-use crate::reconcile::source::{LoadedCommit, Source};
+use crate::reconcile::sources::{LoadedCommit, Source};
 use crate::reconcile::sync::apply_manifest::{Sending, is_transient};
 use crate::reconcile::sync::live_reader::LiveReader;
 use crate::reconcile::{Controller, NextTasks, PassError, Task, get_if_served};

@@ -4,7 +4,7 @@ use crate::api::workload::{SCALED_NAME, has_workload_ref, workload_objects};
 use crate::apply::hand_over::{LiveWorkload, why_not_handed_over};
 use crate::object::{Apply, Expect, FieldManager, Kind, Object, Part};
 use crate::reconcile::leader::Leading;
-use crate::reconcile::source::{LoadedCommit, Source};
+use crate::reconcile::sources::{LoadedCommit, Source};
 use crate::reconcile::sync::apply_manifest::is_transient;
 use crate::reconcile::{Controller, PassError, list_if_readable};
 

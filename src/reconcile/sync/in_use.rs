@@ -4,10 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::api::prompt_pack::{PACK_CONTENT, PACK_NAME, PACKS_OF_AGENT};
-use crate::apply::{ObjectsInUse, SyncPlan, refuse_pack_edits_with};
+use crate::apply::packs_in_use::refuse_pack_edits;
+use crate::apply::{ObjectsInUse, SyncPlan};
 use crate::cluster::{ClusterError, if_served};
 use crate::object::{Expect, Kind, Object, ObjectKey};
-use crate::reconcile::source::Source;
+use crate::reconcile::sources::Source;
 use crate::reconcile::{Controller, PassError};
 
 impl Controller {
@@ -29,7 +30,7 @@ impl Controller {
             self.possible_users(source, &changed).await?
         };
         live.extend(users);
-        refuse_pack_edits_with(plan, &live, &source.options.publish_command());
+        refuse_pack_edits(plan, &live, source.options.publish_command().as_deref());
         Ok(())
     }
 

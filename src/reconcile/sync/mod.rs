@@ -14,20 +14,22 @@ use std::sync::Arc;
 use jiff::SignedDuration;
 
 use crate::api::names::OMITTED_FIELDS_ANNOTATION;
+use crate::apply::ownership::SourceViews;
 use crate::apply::plan::{KeptFields as _, plan_sync};
-use crate::apply::{CONFIRM_PRUNE, Prune, SkippedObject, SourceViews, SyncPlan, stop_large_prune, with_omitted_fields};
+use crate::apply::{CONFIRM_PRUNE, Prune, SkippedObject, SyncPlan, stop_large_prune, with_omitted_fields};
 use crate::cluster::ClusterError;
 use crate::ids::{AgentKey, SourceName};
 use crate::object::{Kind, Object, ObjectKey};
 use crate::reconcile::fetch::{agents_among, agents_of};
 use crate::reconcile::leader::Leading;
-use crate::reconcile::source::{LoadedCommit, Source, SourceOptions};
+use crate::reconcile::sources::{LoadedCommit, Source};
 use crate::reconcile::sync::apply_manifest::Applied;
 use crate::reconcile::sync::live_reader::{LiveReader, PARTLY_WATCHED, of_unused_kinds};
 use crate::reconcile::{Controller, NextTasks, PassError, Task};
 use crate::rollout::routing::owned_fields::RoutedFields;
 use crate::rollout::rules::on_edit::rolls_out_edits;
 use crate::rollout::{ClusterManifest, RolloutState};
+use crate::settings::SourceOptions;
 use crate::telemetry::{SyncVerb, event};
 
 /// How long until a write that the API server refused is tried again. A CRD, a namespace or a role

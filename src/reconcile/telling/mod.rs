@@ -17,7 +17,7 @@ use crate::decision::RollbackReason;
 use crate::ids::{AgentKey, CommitSha, RolloutId};
 use crate::notification::{Notification, NotificationEvent};
 use crate::object::Object;
-use crate::reconcile::source::Source;
+use crate::reconcile::sources::Source;
 use crate::reconcile::{Controller, Task};
 use crate::report::commit_page::RolloutLine;
 use crate::rollout::Awaited;

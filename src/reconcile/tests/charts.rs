@@ -2,8 +2,7 @@
 
 use super::*;
 use crate::cluster::simulated::PodBehaviour;
-use crate::manifest::{AddedSettings, ChartSettings};
-use crate::reconcile::source::SourceConfig;
+use crate::manifest::{ChartSettings, Recipe};
 
 const VALUES: &str = "prod/chart/values.yaml";
 const OVERRIDES: &str = "prod/live.yaml";
@@ -35,13 +34,13 @@ impl AgentTest {
     /// A chart with a ConfigMap and a Secret, whose agent is in this file. Pods of the image `bad`
     /// fail.
     fn of_chart(file: &str, agent: &str) -> Self {
-        let mut options = simulation::source("main", "prod");
+        let mut options = SourceOptions::unrestricted("main", "prod");
         (options.rules.default_namespace, options.annotates_outcomes) = ("prod".to_owned(), true);
         let (values_files, skip_kinds) = (vec!["live.yaml".to_owned()], vec!["Secret".to_owned()]);
         let chart =
             ChartSettings { values_files, skip_kinds, kube_version: "1.33.0".to_owned(), ..ChartSettings::default() };
-        let config = SourceConfig { options, added: AddedSettings { chart: Some(chart), ..AddedSettings::default() } };
-        let mut test = Self(Simulation::with_configs("2026-01-01T00:00:00Z".parse().unwrap(), vec![config]));
+        options.rules.build = Some(Recipe::Helm(chart));
+        let mut test = Self(Simulation::following("2026-01-01T00:00:00Z".parse().unwrap(), vec![options]));
         test.cluster.set_pod_script(Box::new(|_, template| match template.to_string().contains("bad:") {
             true => PodBehaviour::NeverReady,
             false => PodBehaviour::ReadyAfter(SignedDuration::from_secs(1)),

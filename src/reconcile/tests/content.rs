@@ -5,7 +5,7 @@ use super::*;
 use crate::api::names::{COPY_LABEL, PROVIDERS_ANNOTATION};
 use crate::cluster::simulated::PodBehaviour;
 use crate::git_host::{MergeMethod, RequestPolicy, RequestUse};
-use crate::manifest::BuildTool;
+use crate::manifest::Recipe;
 
 pub(super) const PROMPT: &str = "prod/prompt.yaml";
 pub(super) const MODEL: &str = "prod/model.yaml";
@@ -404,10 +404,10 @@ fn an_agent_that_is_not_in_git_gets_the_fields_of_the_preset() {
 
 /// An overlay whose prompt and settings come from generators in `directory`.
 fn generated(directory: &str, options: &str) -> AgentTest {
-    let mut source = simulation::source("main", "prod");
-    source.rules.build = Some(BuildTool::Kustomize);
+    let mut source = SourceOptions::unrestricted("main", "prod");
+    source.rules.build = Some(Recipe::Kustomize);
     source.status = Some((BranchName::new(STATUS_BRANCH), SignedDuration::from_secs(1)));
-    let mut test = AgentTest(Simulation::new("2026-01-01T00:00:00Z".parse().unwrap(), vec![source]));
+    let mut test = AgentTest(Simulation::following("2026-01-01T00:00:00Z".parse().unwrap(), vec![source]));
     let kustomization = format!(
         "resources: [all.yaml]\nconfigurations: [references.yaml]\nnamespace: prod\n{options}configMapGenerator:\n\
          - {{name: content-1-0-0, namespace: prod, files: [prompt.md]}}\n\

@@ -191,7 +191,7 @@ fn a_freeze_that_is_pushed_before_the_promotion_holds_it_until_it_is_deleted() {
 
 #[test]
 fn a_decision_is_noted_in_the_manifest_if_the_settings_ask_for_it() {
-    let source = SourceOptions { annotates_outcomes: true, ..simulation::source("main", "prod") };
+    let source = SourceOptions { annotates_outcomes: true, ..SourceOptions::unrestricted("main", "prod") };
     let mut test = AgentTest::following(vec![source], STEPS);
     test.run_for(20);
     test.push_candidate("2.0.0", STEPS);

@@ -4,7 +4,8 @@ use super::policies::{POLICY, policy};
 use super::*;
 use crate::api::names::EDIT_ANNOTATION;
 use crate::cluster::simulated::PodBehaviour;
-use crate::manifest::{OnEdit, Rules};
+use crate::manifest::OnEdit;
+use crate::manifest::rules::Rules;
 
 const PAUSED: &str = "[{setWeight: 50}, {pause: {}}]";
 
@@ -54,7 +55,7 @@ fn running(manifest: &str) -> AgentTest {
 }
 
 fn with_rules(change: impl FnOnce(&mut Rules)) -> AgentTest {
-    let mut source = simulation::source("main", "prod");
+    let mut source = SourceOptions::unrestricted("main", "prod");
     change(&mut source.rules);
     AgentTest::following(vec![source], PAUSED)
 }

@@ -13,7 +13,7 @@ impl AgentTest {
 #[test]
 fn readiness_names_the_current_commit() {
     let mut test = AgentTest::alone(STEPS);
-    let source = Arc::clone(test.controller.sources().next().unwrap());
+    let source = Arc::clone(test.controller.sources.iter().next().unwrap());
     let result = || source.summary().borrow().clone();
     assert_eq!(result(), None);
     for _ in 0..2 {
@@ -54,7 +54,7 @@ fn a_commit_that_cannot_be_loaded_is_reported_until_a_newer_one_is() {
         let error = RepositoryError::TooLarge { address: "git".into(), why: "more than 9 files".into() };
         if *call == is_large { simulated::GitFault::FailBefore(error) } else { simulated::GitFault::None }
     });
-    let summary = |test: &AgentTest| test.controller.sources().next().unwrap().summary().borrow().clone().unwrap();
+    let summary = |test: &AgentTest| test.controller.sources.iter().next().unwrap().summary().borrow().clone().unwrap();
     test.fetch();
     test.run_for(20);
     let problem = format!("commit {} is not applied: git is too large: more than 9 files", large.short());
@@ -69,7 +69,7 @@ fn a_commit_that_cannot_be_loaded_is_reported_until_a_newer_one_is() {
 #[test]
 fn a_newer_commit_ends_the_load_of_an_older_one() {
     let test = AgentTest::alone(STEPS);
-    let source = Arc::clone(test.controller.sources().next().unwrap());
+    let source = Arc::clone(test.controller.sources.iter().next().unwrap());
     // Enough values for a check of the tip.
     (0..40).for_each(|i| test.write(&format!("prod/{i}.yaml"), &pack("prod", &format!("9.0.{i}"))));
     let old = source.repository.fetch().now_or_never().unwrap().unwrap();

@@ -63,10 +63,11 @@ use crate::object::{Kind, Object, ObjectKey, Part};
 use crate::reconcile::Task;
 use crate::reconcile::leader::Leading;
 use crate::reconcile::queue::WorkQueue;
-use crate::reconcile::source::{Source, SourceOptions};
+use crate::reconcile::sources::Source;
 use crate::report::AgentHealth;
 use crate::report::status::AgentStatus;
-use crate::simulation::{self, Simulation};
+use crate::settings::SourceOptions;
+use crate::simulation::Simulation;
 use crate::status_branch::parse;
 
 /// The manifest of the agent.
@@ -111,14 +112,14 @@ impl AgentTest {
         let source = |name: &&str| SourceOptions {
             adopt_from: adopt_from.iter().filter(|from| *from != name).map(|from| SourceName::new(*from)).collect(),
             status: Some((BranchName::new(STATUS_BRANCH), SignedDuration::from_secs(1))),
-            ..simulation::source(name, if *name == "main" { "prod" } else { name })
+            ..SourceOptions::unrestricted(name, if *name == "main" { "prod" } else { name })
         };
         Self::following(names.iter().map(source).collect(), steps)
     }
 
     fn following(sources: Vec<SourceOptions>, steps: &str) -> Self {
         let start = "2026-01-01T00:00:00Z".parse().unwrap();
-        let mut test = Self(Simulation::new(start, sources));
+        let mut test = Self(Simulation::following(start, sources));
         let packs =
             ["1.0.0", "2.0.0", "3.0.0"].map(|version| (format!("prod/pack-{version}.yaml"), pack("prod", version)));
         let files = packs.into_iter().chain([(AGENT.to_owned(), agent("", steps))]);

@@ -4,7 +4,7 @@ use super::lost_objects::{provider, reading};
 use super::*;
 use crate::cluster::simulated::PodBehaviour;
 use crate::git_host::{MergeMethod, RequestPolicy, RequestUse};
-use crate::manifest::BuildTool;
+use crate::manifest::Recipe;
 use crate::object::short_hash;
 use crate::simulation::pack_version;
 
@@ -26,12 +26,13 @@ impl AgentTest {
     /// The sources with these directories build overlays of `base`. The pods of bad versions fail.
     fn of_overlays(overlays: &[(&str, &str)], manifest: &str) -> Self {
         let source = |(directory, _): &(&str, &str)| {
-            let mut source = simulation::source(if *directory == "prod" { "main" } else { directory }, directory);
-            source.rules.build = Some(BuildTool::Kustomize);
+            let mut source =
+                SourceOptions::unrestricted(if *directory == "prod" { "main" } else { directory }, directory);
+            source.rules.build = Some(Recipe::Kustomize);
             SourceOptions { status: Some((BranchName::new(STATUS_BRANCH), SignedDuration::from_secs(1))), ..source }
         };
         let mut test =
-            Self(Simulation::new("2026-01-01T00:00:00Z".parse().unwrap(), overlays.iter().map(source).collect()));
+            Self(Simulation::following("2026-01-01T00:00:00Z".parse().unwrap(), overlays.iter().map(source).collect()));
         test.cluster.set_pod_script(Box::new(|_, template| match pack_version(template).is_some_and(is_bad) {
             true => PodBehaviour::NeverReady,
             false => PodBehaviour::ReadyAfter(SignedDuration::from_secs(1)),

@@ -3,8 +3,6 @@
 use super::*;
 use crate::api::preset::Preset;
 use crate::cluster::simulated::PodBehaviour;
-use crate::manifest::AddedSettings;
-use crate::reconcile::source::SourceConfig;
 
 const CANDIDATE: &str = "  rollout:\n    candidate:\n      promptPackRef: {name: pack, version: 2.0.0}\n";
 
@@ -16,9 +14,9 @@ fn agent_with(rollout: &str) -> String {
 /// A source with the preset, whose agent has no `rollout`.
 fn running() -> AgentTest {
     let status = Some((BranchName::new(STATUS_BRANCH), SignedDuration::from_secs(1)));
-    let options = SourceOptions { status, ..simulation::source("main", "prod") };
-    let config = SourceConfig { options, added: AddedSettings { preset: Preset::Safe, ..AddedSettings::default() } };
-    let mut test = AgentTest(Simulation::with_configs("2026-01-01T00:00:00Z".parse().unwrap(), vec![config]));
+    let mut options = SourceOptions { status, ..SourceOptions::unrestricted("main", "prod") };
+    options.rules.preset = Preset::Safe;
+    let mut test = AgentTest(Simulation::following("2026-01-01T00:00:00Z".parse().unwrap(), vec![options]));
     for version in ["1.0.0", "2.0.0"] {
         test.write(&format!("prod/pack-{version}.yaml"), &pack("prod", version));
     }
@@ -54,7 +52,7 @@ fn a_candidate_is_promoted_although_its_file_has_no_steps() {
 #[test]
 fn a_candidate_that_fails_is_rolled_back_although_its_file_has_no_steps() {
     let mut test = running();
-    test.cluster.set_pod_script(Box::new(|_, template| match simulation::pack_version(template) {
+    test.cluster.set_pod_script(Box::new(|_, template| match crate::simulation::pack_version(template) {
         Some("2.0.0") => PodBehaviour::NeverReady,
         _ => PodBehaviour::ReadyAfter(SignedDuration::ZERO),
     }));

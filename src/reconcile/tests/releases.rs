@@ -12,8 +12,7 @@ use jiff::Timestamp;
 use super::content::{MODEL, PROMPT, SETTINGS, TOOLS, model, prompt, reader, settings, tools};
 use super::*;
 use crate::cluster::simulated::PodBehaviour;
-use crate::manifest::{AddedSettings, ChartSettings};
-use crate::reconcile::source::SourceConfig;
+use crate::manifest::{ChartSettings, Recipe};
 use snapshot::Snapshot;
 
 const KINDS: [Kind; 10] = [
@@ -127,15 +126,15 @@ impl Layout {
 
     /// An empty simulation in which the images `unready` and `crashing` fail.
     fn simulation(self, start: Timestamp) -> AgentTest {
-        let mut options = simulation::source("main", "prod");
+        let mut options = SourceOptions::unrestricted("main", "prod");
         options.rules.default_namespace = "prod".to_owned();
         let chart = (self == Self::Chart).then(|| ChartSettings {
             values_files: AGENTS.map(|(name, ..)| format!("agents/{name}.yaml")).into(),
             kube_version: "1.33.0".to_owned(),
             ..ChartSettings::default()
         });
-        let config = SourceConfig { options, added: AddedSettings { chart, ..AddedSettings::default() } };
-        let test = AgentTest(Simulation::with_configs(start, vec![config]));
+        options.rules.build = chart.map(Recipe::Helm);
+        let test = AgentTest(Simulation::following(start, vec![options]));
         test.cluster.set_pod_script(Box::new(|_, template| match template.to_string().contains("unready:") {
             true => PodBehaviour::NeverReady,
             false => PodBehaviour::ReadyAfter(SignedDuration::ZERO),

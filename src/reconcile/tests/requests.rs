@@ -182,7 +182,7 @@ fn only_an_abort_of_the_current_rollout_takes_the_traffic_off() {
 
 #[test]
 fn a_source_with_signatures_needs_a_commit_that_names_the_abort() {
-    let source = SourceOptions { requires_signatures: true, ..simulation::source("main", "prod") };
+    let source = SourceOptions { requires_signatures: true, ..SourceOptions::unrestricted("main", "prod") };
     let mut it = HostTest::of(AgentTest::following(vec![source], PAUSED), None);
     it.test.push_candidate("2.0.0", PAUSED);
     it.look();

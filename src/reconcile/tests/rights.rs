@@ -42,10 +42,10 @@ fn an_agent_that_is_not_in_git_does_not_run_beside_serin_or_kubernetes() {
 
 #[test]
 fn the_accounts_of_a_source_are_only_for_agents_in_git() {
-    let mut options = simulation::source("main", "prod");
+    let mut options = SourceOptions::unrestricted("main", "prod");
     options.rules.service_accounts = vec!["privileged".to_owned()];
     let start = "2026-01-01T00:00:00Z".parse().unwrap();
-    let mut test = AgentTest(Simulation::new(start, vec![options]));
+    let mut test = AgentTest(Simulation::following(start, vec![options]));
     test.write("prod/pack.yaml", &pack("prod", "1.0.0"));
     test.write(AGENT, &agent("", STEPS));
     test.fetch();

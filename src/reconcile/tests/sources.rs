@@ -97,7 +97,7 @@ fn a_new_object_in_two_sources_belongs_to_the_first_one_in_the_settings() {
 #[test]
 fn an_agent_runs_only_as_a_service_account_that_its_own_source_allows() {
     let allowing = |name: &str, accounts: &[&str]| {
-        let mut source = simulation::source(name, name);
+        let mut source = SourceOptions::unrestricted(name, name);
         source.rules.service_accounts = accounts.iter().map(ToString::to_string).collect();
         source
     };
@@ -109,7 +109,7 @@ fn an_agent_runs_only_as_a_service_account_that_its_own_source_allows() {
         ("", "", None),
     ] {
         let start = "2026-01-01T00:00:00Z".parse().unwrap();
-        let mut test = AgentTest(Simulation::new(start, vec![allowing("a", &["cloud"]), allowing("b", &[])]));
+        let mut test = AgentTest(Simulation::following(start, vec![allowing("a", &["cloud"]), allowing("b", &[])]));
         test.write("a/pack.yaml", &pack("prod", "1.0.0"));
         test.write("b/map.yaml", "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: x, namespace: prod}\n");
         let mut by_hand = Object::from_value(serde_saphyr::from_str(&agent("", STEPS)).unwrap()).unwrap();

@@ -3,7 +3,8 @@
 use super::*;
 use crate::api::names::TRACK_LABEL;
 use crate::cluster::simulated::PodBehaviour;
-use crate::manifest::{BuildTool, KindRule, Rules};
+use crate::manifest::rules::Rules;
+use crate::manifest::{KindRule, Recipe};
 
 const DEPLOYMENT: &str = "prod/deployment.yaml";
 const OTHERS: &str = "prod/others.yaml";
@@ -43,11 +44,11 @@ fn files(rollout: &str) -> [(&'static str, String); 3] {
 
 /// A source without manifests. Pods of the image `bad` fail.
 fn empty(change: impl FnOnce(&mut SourceOptions)) -> AgentTest {
-    let mut source = simulation::source("main", "prod");
+    let mut source = SourceOptions::unrestricted("main", "prod");
     source.rules = Rules { default_namespace: "prod".to_owned(), ..Rules::default() };
     source.status = Some((BranchName::new(STATUS_BRANCH), SignedDuration::from_secs(1)));
     change(&mut source);
-    let test = AgentTest(Simulation::new("2026-01-01T00:00:00Z".parse().unwrap(), vec![source]));
+    let test = AgentTest(Simulation::following("2026-01-01T00:00:00Z".parse().unwrap(), vec![source]));
     test.cluster.set_pod_script(Box::new(|_, template| match template.to_string().contains("bad") {
         true => PodBehaviour::NeverReady,
         false => PodBehaviour::ReadyAfter(SignedDuration::from_secs(1)),
@@ -142,7 +143,7 @@ fn one_commit_reverts_the_deployment_and_its_config_map() {
 #[test]
 #[ignore = "needs kustomize"]
 fn an_overlay_gets_its_image_and_its_generated_prompt_back() {
-    let mut test = empty(|source| source.rules.build = Some(BuildTool::Kustomize));
+    let mut test = empty(|source| source.rules.build = Some(Recipe::Kustomize));
     let overlay = |image: &str, prompt: &str| {
         let text = format!(
             "resources: [deployment.yaml, others.yaml, agent.yaml]\nimages: [{{name: bot, newTag: {image}}}]\n\
@@ -167,7 +168,7 @@ fn an_overlay_gets_its_image_and_its_generated_prompt_back() {
 #[test]
 #[ignore = "needs kustomize"]
 fn a_failed_deployment_of_a_base_is_hidden_until_the_base_moves_on() {
-    let mut test = empty(|source| source.rules.build = Some(BuildTool::Kustomize));
+    let mut test = empty(|source| source.rules.build = Some(Recipe::Kustomize));
     let base = |image: &str, more: &str, prompt: &str| {
         let generator =
             format!("resources: [all.yaml]\nconfigMapGenerator: [{{name: prompt, literals: [PROMPT={prompt}]}}]\n");

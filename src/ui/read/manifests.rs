@@ -3,11 +3,13 @@
 use std::collections::BTreeSet;
 use std::sync::{Arc, LazyLock};
 
-use crate::build::{BuiltCommits, Recipe, blocking};
+use crate::build::{BuiltCommits, blocking};
 use crate::encoding::decode_lossy;
 use crate::git::{IgnoreFiles, Repository, RepositoryError};
 use crate::ids::{BlobId, CommitSha, TreePath};
-use crate::manifest::{AddedSettings, Rules, Schemas, is_manifest, load_file_with};
+use crate::manifest::load::load_file;
+use crate::manifest::rules::Rules;
+use crate::manifest::{Schemas, is_manifest};
 use crate::object::{Kind, Object};
 use crate::report::RolloutStart;
 use crate::report::applied::SourceRecord;
@@ -38,11 +40,8 @@ pub(super) async fn references(
     start: &RolloutStart,
     namespace: &str,
 ) -> Result<Vec<Arc<Object>>, RepositoryError> {
-    let default_namespace = source.default_namespace.clone();
-    let rules = Rules { default_namespace, own_namespace: String::new(), build: source.build, ..Rules::default() };
-    let added = source.added_settings();
-    let built =
-        Recipe::of(&rules, &added).map(|recipe| BuiltCommits::new(Arc::clone(repository), source.path.clone(), recipe));
+    let rules = source.rules(Rules { own_namespace: String::new(), ..Rules::default() });
+    let built = BuiltCommits::of(repository, &source.path, &rules);
     let manifests = match &built {
         Some(built) => {
             let build = built.at(commit).await?;
@@ -54,16 +53,16 @@ pub(super) async fn references(
             Manifests::InGit(&**repository, files.filter(|(path, _)| is_manifest(path)).collect())
         }
     };
-    let mut objects = manifests.with_names(referenced_names(start), &rules, &added).await?;
+    let mut objects = manifests.with_names(referenced_names(start), &rules).await?;
     let contents = pack_contents(start, namespace, &objects).into_iter();
     let missing = contents.filter(|key| !objects.iter().any(|object| object.is_named_by(key)));
     let missing: BTreeSet<String> = missing.map(|key| key.name).collect();
     if !missing.is_empty() {
-        objects.extend(manifests.with_names(missing, &rules, &added).await?);
+        objects.extend(manifests.with_names(missing, &rules).await?);
     }
     for item in missing_content(start, namespace, &objects) {
         let texts = last_versions(&**repository, built.as_ref(), commit, &item.file).await?;
-        let found = Manifests::Read(texts).with_names([item.name.clone()].into(), &rules, &added).await?;
+        let found = Manifests::Read(texts).with_names([item.name.clone()].into(), &rules).await?;
         objects.extend(found.into_iter().filter(|object| item.is_in(object)));
     }
     Ok(objects)
@@ -98,17 +97,10 @@ async fn last_versions(
 
 impl Manifests<'_> {
     /// The objects of the files that have one of `names` as a word. Other files are not parsed.
-    async fn with_names(
-        &self,
-        names: BTreeSet<String>,
-        rules: &Rules,
-        added: &AddedSettings,
-    ) -> Result<Vec<Arc<Object>>, RepositoryError> {
+    async fn with_names(&self, names: BTreeSet<String>, rules: &Rules) -> Result<Vec<Arc<Object>>, RepositoryError> {
         let parse = |files: ManifestTexts| {
-            let (names, rules, added) = (names.clone(), rules.clone(), added.clone());
-            blocking(move || {
-                files.iter().flat_map(|(path, text)| objects_in(path, text, &names, &rules, &added)).collect()
-            })
+            let (names, rules) = (names.clone(), rules.clone());
+            blocking(move || files.iter().flat_map(|(path, text)| objects_in(path, text, &names, &rules)).collect())
         };
         let (repository, files) = match self {
             Self::Read(files) => return Ok(parse(files.clone()).await),
@@ -124,13 +116,7 @@ impl Manifests<'_> {
     }
 }
 
-fn objects_in(
-    path: &TreePath,
-    contents: &[u8],
-    names: &BTreeSet<String>,
-    rules: &Rules,
-    added: &AddedSettings,
-) -> Vec<Arc<Object>> {
+fn objects_in(path: &TreePath, contents: &[u8], names: &BTreeSet<String>, rules: &Rules) -> Vec<Arc<Object>> {
     let text = decode_lossy(contents);
     let is_whole = |(at, name): (usize, &str)| {
         !text[at + name.len()..].starts_with(|next: char| next.is_ascii_alphanumeric() || next == '-')
@@ -138,7 +124,7 @@ fn objects_in(
     if !names.iter().any(|name| text.match_indices(name).any(is_whole)) {
         return Vec::new();
     }
-    let file = load_file_with(path, contents, rules, added, &SCHEMAS);
+    let file = load_file(path, contents, rules, &SCHEMAS);
     let is_wanted = |object: &Arc<Object>| {
         let pack = object.text("/spec/packName").filter(|_| object.is_of(&Kind::PROMPT_PACK));
         names.contains(pack.unwrap_or(object.name()))

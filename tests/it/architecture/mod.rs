@@ -146,15 +146,6 @@ fn the_fuzz_targets_use_the_same_libraries() {
     assert_none(&others, "fuzz/Cargo.toml has other requirements than Cargo.toml:");
 }
 
-/// These released functions give each field of `AddedSettings` its default.
-#[test]
-fn manifests_are_loaded_with_all_settings_of_their_source() {
-    let call = Regex::new(r"\b(load_file|(Source|Simulation|DaemonProcess)::new)\(|\.translate\(").expect("a pattern");
-    let found = source::product().flat_map(|source| source.find(&call));
-    let found: Vec<String> = found.filter(|line| !line.contains("pub fn load_file(")).collect();
-    assert_none(&found, "call `load_file_with`, `translate_with`, `with_config`, `with_configs` or `with_added`:");
-}
-
 #[test]
 fn one_file_changes_what_is_known_about_versions() {
     let lists = r"\.(proven|rejected|promotions|settled|used_versions)";

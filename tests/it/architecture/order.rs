@@ -13,7 +13,7 @@ const ROLLOUT: &[&str] = &["state", "plan", "fact", "input", "routing", "rules",
 const RECONCILE: &[&str] = &[
     "leader",
     "queue",
-    "source",
+    "sources",
     "memory",
     "failures",
     "telling",

@@ -5,7 +5,9 @@ use base64::engine::general_purpose::STANDARD;
 
 use super::smallest;
 use crate::ids::TreePath;
-use crate::manifest::{CheckRule, Diagnostic, Rules, Schemas, assemble, check_references, load_file};
+use crate::manifest::load::load_file;
+use crate::manifest::rules::Rules;
+use crate::manifest::{CheckRule, Diagnostic, Schemas, assemble, check_references};
 use crate::object::{Kind, ObjectKey};
 
 const IGNORE: &str = ", annotations: { serin.dev/ignore-warnings: invalid-pack }";

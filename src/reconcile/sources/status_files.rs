@@ -8,7 +8,7 @@ use serde::de::DeserializeOwned;
 use crate::git::{RepositoryError, Snapshot};
 use crate::ids::{AgentKey, BlobId, ClusterName, CommitSha, TreePath};
 use crate::reconcile::PassError;
-use crate::reconcile::source::Source;
+use crate::reconcile::sources::Source;
 use crate::report::status::AgentStatus;
 use crate::status_branch::{parse, status_path};
 

@@ -5,14 +5,14 @@ use std::sync::Arc;
 
 use crate::git::RepositoryError;
 use crate::ids::{BlobId, TreePath};
-use crate::manifest::{AddedSettings, LoadedFile, Rules, Schemas, SourceUsage};
-use crate::reconcile::source::tree::ManifestTree;
+use crate::manifest::rules::Rules;
+use crate::manifest::{LoadedFile, Schemas, SourceUsage};
+use crate::reconcile::sources::tree::ManifestTree;
 
 /// Reads and parses files.
 pub(super) struct FileLoader<'a> {
     pub(super) tree: &'a ManifestTree,
     pub(super) rules: &'a Rules,
-    pub(super) added: &'a AddedSettings,
     pub(super) schemas: &'a Schemas,
     /// Counts the files against the limits.
     pub(super) usage: SourceUsage,
@@ -34,7 +34,7 @@ impl FileLoader<'_> {
     pub(super) fn parse(&mut self, path: &TreePath, blob: &BlobId, content: Option<Arc<[u8]>>) -> Option<LoadedFile> {
         let file = match content {
             Some(bytes) if self.usage.allows_contents(&bytes) => {
-                self.copies.load(path, blob, || self.usage.load(path, &bytes, self.rules, self.added, self.schemas))
+                self.copies.load(path, blob, || self.usage.load(path, &bytes, self.rules, self.schemas))
             }
             None if self.usage.allows(self.rules.max_file_bytes) => {
                 LoadedFile::too_large(path, self.rules.max_file_bytes)
@@ -73,7 +73,7 @@ fn file_name(path: &TreePath) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::manifest::load_file;
+    use crate::manifest::load::load_file;
 
     #[test]
     fn files_with_the_same_name_and_contents_are_parsed_once() {

@@ -8,7 +8,7 @@ use crate::api::Version;
 use crate::build::{WriteFailure, blocking};
 use crate::ids::{AgentKey, BlobId};
 use crate::object::ObjectKey;
-use crate::reconcile::source::{LoadedCommit, Source};
+use crate::reconcile::sources::{LoadedCommit, Source};
 use crate::rollout::input::world::World;
 use crate::rollout::{MovedBase, OverlayView};
 

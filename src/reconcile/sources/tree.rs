@@ -7,7 +7,7 @@ use crate::build::{BuiltCommits, BuiltVersion, Overlay};
 use crate::git::{FileVersions, IgnoreFiles, LastChange, Repository, RepositoryError, Snapshot};
 use crate::ids::{BlobId, CommitSha, TreePath};
 use crate::manifest::MANIFEST_EXTENSIONS;
-use crate::reconcile::source::SourceConfig;
+use crate::settings::SourceOptions;
 
 /// The files that are read: manifests, and `.serinignore`.
 const READ_ENDINGS: &[&str] =
@@ -21,10 +21,9 @@ pub(crate) struct ManifestTree {
 }
 
 impl ManifestTree {
-    pub(super) fn new(repository: Arc<dyn Repository>, config: &SourceConfig) -> Self {
-        let root = config.root.clone();
-        let built = config.recipe().map(|recipe| BuiltCommits::new(Arc::clone(&repository), root.clone(), recipe));
-        Self { repository, root, built }
+    pub(super) fn new(repository: Arc<dyn Repository>, options: &SourceOptions) -> Self {
+        let built = BuiltCommits::of(&repository, &options.root, &options.rules);
+        Self { repository, root: options.root.clone(), built }
     }
 
     pub(super) fn is_built(&self) -> bool {

@@ -5,7 +5,6 @@
 
 pub(super) mod all;
 pub(crate) mod commit_board;
-mod config;
 mod content_history;
 mod file_loader;
 mod files;
@@ -27,12 +26,11 @@ pub(crate) mod unapplied;
 
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
 
 use content_history::LostContent;
 use files::Files;
 use host::SourceHost;
-use jiff::{SignedDuration, Timestamp};
+use jiff::Timestamp;
 use overlay::OverlayViews;
 use own_commits::OwnCommits;
 use parking_lot::Mutex;
@@ -40,118 +38,41 @@ use remote::RemoteState;
 use tokio::sync::watch;
 use tree::ManifestTree;
 
-use crate::apply::{SkippedObject, SyncPlan, publish_command};
+use crate::apply::{SkippedObject, SyncPlan};
 use crate::decision::Decision;
-use crate::git::{Author, RepoAddress, Repository, RepositoryError, Revision};
-use crate::ids::{AgentKey, BranchName, ClusterName, CommitSha, SourceName, TenantAccount, TreePath};
-use crate::manifest::{AddedSettings, Rules, Schemas};
+use crate::git::{RepoAddress, Repository, RepositoryError};
+use crate::ids::{AgentKey, ClusterName, CommitSha};
+use crate::manifest::Schemas;
 use crate::object::ObjectKey;
-use crate::policy::Policies;
-use crate::reconcile::source::outbox::Outbox;
-use crate::reconcile::source::status_files::OtherBranches;
-use crate::reconcile::source::sync_state::SyncState;
-use crate::reconcile::source::unapplied::UnappliedObjects;
+use crate::reconcile::sources::outbox::Outbox;
+use crate::reconcile::sources::status_files::OtherBranches;
+use crate::reconcile::sources::sync_state::SyncState;
+use crate::reconcile::sources::unapplied::UnappliedObjects;
 use crate::report::DecidedDirectory;
 use crate::rollout::DecisionProgress;
 use crate::rollout::input::freeze::Freeze;
-use crate::settings::{Settings, SourceSettings};
+use crate::settings::SourceOptions;
 
-pub(crate) use config::SourceConfig;
 pub(crate) use files::FetchGuard;
 pub use loaded::LoadedCommit;
 pub(crate) use status::MAX_NAMED;
 
-/// The settings of a source.
-#[derive(Clone, Debug)]
-pub struct SourceOptions {
-    /// Its name.
-    pub name: SourceName,
-    /// The directory with the manifests. Empty: the whole repository.
-    pub root: TreePath,
-    /// The config branch. `None`: the source follows a tag or a commit, so Serin cannot push.
-    pub branch: Option<BranchName>,
-    /// The author of Serin's commits.
-    pub author: Author,
-    /// Whether decisions are noted in annotations of the manifests.
-    pub annotates_outcomes: bool,
-    /// Whether only signed commits are applied.
-    pub requires_signatures: bool,
-    /// Which objects may be applied.
-    pub rules: Rules,
-    /// The policies of the settings.
-    pub policies: Arc<Policies>,
-    /// The ServiceAccount that writes its objects. `None`: Serin itself.
-    pub tenant: Option<TenantAccount>,
-    /// The sources whose objects this one takes over when they were deleted there.
-    pub adopt_from: Vec<SourceName>,
-    /// The share of its objects that a sync may delete without a confirmation.
-    pub max_prune_percent: u8,
-    /// How often the branch is fetched.
-    pub poll_interval: SignedDuration,
-    /// The status branch, and the shortest time between two commits on it.
-    pub status: Option<(BranchName, SignedDuration)>,
-}
-
-impl SourceOptions {
-    /// Takes the options of a source from the settings.
-    pub fn new(source: &SourceSettings, settings: &Settings) -> Self {
-        let signed = |duration: Duration| SignedDuration::try_from(duration).unwrap_or(SignedDuration::MAX);
-        Self {
-            name: source.name.clone(),
-            root: TreePath::new(source.path.as_str()),
-            branch: match &source.revision {
-                Revision::Branch(branch) => Some(branch.clone()),
-                Revision::Tag(_) | Revision::Commit(_) => None,
-            },
-            author: source.author.clone(),
-            annotates_outcomes: source.annotates_outcomes,
-            requires_signatures: source.access.allowed_signers.is_some(),
-            rules: source.rules.clone(),
-            policies: Arc::new(Policies::read(settings.policies.clone())),
-            tenant: source.tenant.clone(),
-            adopt_from: source.adopt_from.clone(),
-            max_prune_percent: source.max_prune_percent,
-            poll_interval: signed(source.poll_interval),
-            status: settings.status_branch.as_ref().map(|status| (status.name.clone(), signed(status.interval))),
-        }
-    }
-
-    /// The command that makes a new version of a pack that has changed.
-    pub(crate) fn publish_command(&self) -> String {
-        match self.rules.build {
-            Some(_) => "serin pack publish PROMPTS --path BASE --build kustomize".to_owned(),
-            None => publish_command(&self.root),
-        }
-    }
-
-    /// The user who writes the objects of the source in `namespace`, which is empty for objects
-    /// without one. `None`: Serin itself.
-    pub(crate) fn writer(&self, namespace: &str) -> Option<String> {
-        let namespace = if namespace.is_empty() { &self.rules.default_namespace } else { namespace };
-        self.tenant.as_ref().map(|tenant| tenant.user(namespace))
-    }
-}
-
 /// A source and its state. Each part has a lock of its own, and holds it for one call at most.
-pub struct Source {
+pub(crate) struct Source {
     /// Its settings.
-    pub options: SourceOptions,
-    /// The settings that `options` cannot hold.
-    pub(crate) added: AddedSettings,
+    pub(crate) options: SourceOptions,
     /// Its repository.
-    pub repository: Arc<dyn Repository>,
+    pub(crate) repository: Arc<dyn Repository>,
     pub(crate) tree: ManifestTree,
     overlay_views: OverlayViews,
     pub(crate) other_branches: OtherBranches,
-    schemas: Arc<Schemas>,
+    pub(crate) schemas: Arc<Schemas>,
     files: Files,
     pub(crate) remote: RemoteState,
     pub(crate) sync_state: SyncState,
     pub(crate) unapplied: UnappliedObjects,
     pub(crate) outbox: Outbox,
     pub(crate) host: Option<SourceHost>,
-    /// The beginning of the subject of each commit.
-    pub(crate) commit_prefix: Option<String>,
     /// The freeze at the last call of `has_new_freeze`.
     known_freeze: Mutex<Option<Freeze>>,
     /// The other clusters that decide about the same manifests.
@@ -167,20 +88,12 @@ pub struct Source {
 
 impl Source {
     /// A source that was not fetched yet.
-    pub fn new(options: SourceOptions, repository: Arc<dyn Repository>, schemas: Arc<Schemas>) -> Self {
-        Self::with_config(options.into(), repository, schemas)
-    }
-
-    /// Like [`Self::new`], with all settings of the source.
-    pub(crate) fn with_config(config: SourceConfig, repository: Arc<dyn Repository>, schemas: Arc<Schemas>) -> Self {
-        let tree = ManifestTree::new(Arc::clone(&repository), &config);
-        let SourceConfig { options, added } = config;
+    pub(crate) fn new(options: SourceOptions, repository: Arc<dyn Repository>, schemas: Arc<Schemas>) -> Self {
         Self {
-            tree,
+            tree: ManifestTree::new(Arc::clone(&repository), &options),
             overlay_views: OverlayViews::default(),
             other_branches: OtherBranches::default(),
             options,
-            added,
             repository,
             schemas,
             remote: RemoteState::default(),
@@ -189,7 +102,6 @@ impl Source {
             unapplied: UnappliedObjects::default(),
             outbox: Outbox::default(),
             host: None,
-            commit_prefix: None,
             known_freeze: Mutex::default(),
             rivals: Mutex::default(),
             known_problems: Mutex::default(),
@@ -198,11 +110,6 @@ impl Source {
             lost_content: LostContent::default(),
             summary: watch::Sender::new(None),
         }
-    }
-
-    /// The settings that it was created with.
-    pub(crate) fn config(&self) -> SourceConfig {
-        SourceConfig { options: self.options.clone(), added: self.added.clone() }
     }
 
     /// Starts with the files of another source, so that it only parses those that differ.
@@ -227,7 +134,7 @@ impl Source {
     }
 
     /// The commit that was loaded last.
-    pub fn loaded(&self) -> Option<Arc<LoadedCommit>> {
+    pub(crate) fn loaded(&self) -> Option<Arc<LoadedCommit>> {
         self.files.loaded()
     }
 
@@ -235,7 +142,7 @@ impl Source {
     ///
     /// # Errors
     /// If the commit cannot be read.
-    pub async fn load(&self, commit: &CommitSha) -> Result<Arc<LoadedCommit>, RepositoryError> {
+    pub(crate) async fn load(&self, commit: &CommitSha) -> Result<Arc<LoadedCommit>, RepositoryError> {
         let guard = self.begin_fetch().await;
         self.load_fetched(&guard, commit).await
     }
@@ -255,7 +162,7 @@ impl Source {
         guard: &FetchGuard<'_>,
         commit: &CommitSha,
     ) -> Result<Arc<LoadedCommit>, RepositoryError> {
-        let loaded = self.files.load(guard, commit, &self.tree, &self.options, &self.added, &self.schemas).await;
+        let loaded = self.files.load(guard, commit, &self.tree, &self.options, &self.schemas).await;
         loaded.inspect_err(|error| self.remote.load_failed(commit, error))
     }
 
@@ -264,8 +171,8 @@ impl Source {
     ///
     /// # Errors
     /// If they cannot be read.
-    pub async fn read_history(&self) -> Result<bool, RepositoryError> {
-        self.files.read_history(&self.tree, &self.options, &self.added, &self.schemas).await
+    pub(crate) async fn read_history(&self) -> Result<bool, RepositoryError> {
+        self.files.read_history(&self.tree, &self.options, &self.schemas).await
     }
 
     /// Whether a commit was loaded, or could not be fetched or loaded. Until then, other sources
@@ -275,7 +182,7 @@ impl Source {
     }
 
     /// The loaded commit, and what is wrong, for people. `None` before the first fetch.
-    pub fn summary(&self) -> watch::Receiver<Option<String>> {
+    pub(crate) fn summary(&self) -> watch::Receiver<Option<String>> {
         self.summary.subscribe()
     }
 

@@ -7,8 +7,10 @@ use crate::decision::lost_objects::{LostObject, NeededObject};
 use crate::encoding::decode_lossy;
 use crate::git::{LastChange, RepositoryError};
 use crate::ids::{BlobId, CommitSha, TreePath};
-use crate::manifest::{assemble, load_file_with};
-use crate::reconcile::source::{LoadedCommit, Source};
+use crate::manifest::assemble;
+use crate::manifest::load::load_file;
+use crate::reconcile::sources::{LoadedCommit, Source};
+use crate::settings::SourceOptions;
 
 /// How many changes of the agent's file are searched for a deleted object. Usually the commit
 /// before the last change has it.
@@ -28,9 +30,8 @@ impl Source {
             let Some(LastChange { commit, parent }) = self.last_change_of(&from, file).await? else { break };
             for commit in [commit].iter().chain(&parent) {
                 let files = self.files_with(needed, loaded, commit).await?;
-                let load = |(path, text): (&TreePath, &Arc<[u8]>)| {
-                    load_file_with(path, text, &self.options.rules, &self.added, &self.schemas)
-                };
+                let load =
+                    |(path, text): (&TreePath, &Arc<[u8]>)| load_file(path, text, &self.options.rules, &self.schemas);
                 let lost = needed.lost_objects(&loaded.desired, &assemble(files.iter().map(load)), &files);
                 if !lost.is_empty() {
                     return Ok(lost);
@@ -80,7 +81,7 @@ mod tests {
     use crate::git::mirror::{Mirror, MirrorSettings};
     use crate::git::{Access, NetworkLimits, RepoAddress, Repository as _, Revision};
     use crate::ids::BranchName;
-    use crate::simulation::{SCHEMAS, source};
+    use crate::simulation::SCHEMAS;
 
     #[tokio::test]
     async fn a_new_mirror_finds_the_pack_that_was_replaced() {
@@ -108,7 +109,7 @@ mod tests {
         });
         let mirror = Arc::new(mirror.unwrap());
         let tip = mirror.fetch().await.unwrap();
-        let source = Source::new(source("main", ""), mirror, Arc::clone(&SCHEMAS));
+        let source = Source::new(SourceOptions::unrestricted("main", ""), mirror, Arc::clone(&SCHEMAS));
         let loaded = source.load(&tip).await.unwrap();
         let reference = PromptPackRef { name: "p".to_owned(), version: Some("1.0.0".to_owned()), track: None };
         let pack = NeededObject::Pack { namespace: "default".to_owned(), reference };

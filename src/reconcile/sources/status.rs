@@ -2,7 +2,7 @@
 
 use crate::manifest::Diagnostic;
 use crate::object::{Kind, ObjectKey};
-use crate::reconcile::source::{LoadedCommit, Source};
+use crate::reconcile::sources::{LoadedCommit, Source};
 use crate::report::{SourceStatus, UnappliedManifest};
 use crate::text::shorten;
 

@@ -8,8 +8,8 @@ use crate::git::{FileVersion, RepositoryError};
 use crate::ids::{CommitSha, TreePath};
 use crate::manifest::FileWords;
 use crate::object::ObjectKey;
-use crate::reconcile::source::file_loader::FileLoader;
-use crate::reconcile::source::files::ReadFiles;
+use crate::reconcile::sources::file_loader::FileLoader;
+use crate::reconcile::sources::files::ReadFiles;
 
 /// Reads earlier commits.
 pub(super) struct HistoryReader<'a> {

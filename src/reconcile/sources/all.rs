@@ -1,15 +1,17 @@
 //! All sources, and which of them owns an object.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use crate::apply::{ObjectOwner, SourceView, SourceViews, tracked_by};
+use crate::apply::ownership::{SourceView, SourceViews};
+use crate::apply::{ObjectOwner, tracked_by};
 use crate::ids::{AgentKey, CommitSha, SourceName};
-use crate::manifest::Rules;
+use crate::manifest::rules::Rules;
 use crate::object::{Object, ObjectKey};
-use crate::reconcile::source::{LoadedCommit, Source};
+use crate::reconcile::sources::{LoadedCommit, Source};
 
 /// All sources.
 pub(crate) struct Sources {
@@ -176,7 +178,7 @@ impl<'a> View<'a> {
         SourceView {
             source: &self.source.options.name,
             adopts_from: &self.source.options.adopt_from,
-            rules: &self.source.options.rules,
+            rules: Cow::Borrowed(&self.source.options.rules),
             desired: self.loaded.as_ref().map(|loaded| &loaded.desired),
             was_tried: self.source.was_tried(),
             is_behind: self.is_behind,

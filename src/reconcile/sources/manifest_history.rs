@@ -14,7 +14,7 @@ use crate::git::{LastChange, RepositoryError};
 use crate::ids::{AgentKey, BlobId, CommitSha, TreePath};
 use crate::manifest::documents;
 use crate::object::{Object, ObjectKey};
-use crate::reconcile::source::{LoadedCommit, Source};
+use crate::reconcile::sources::{LoadedCommit, Source};
 use crate::rollout::{CandidateRemoval, ClusterManifest, RolloutState};
 
 /// How many changes of a file are searched for the removal of a candidate.
@@ -47,9 +47,7 @@ pub(crate) async fn removal_since(
     let Some(current) = loaded.manifest(agent).filter(|_| *since != loaded.commit) else { return Ok(Removal::None) };
     let candidate = current.at(CANDIDATE);
     let has_candidate = |manifest: &Object| {
-        let as_applied = || {
-            ClusterManifest::new(Arc::new(source.options.rules.translate_with(&source.added, manifest.clone())), state)
-        };
+        let as_applied = || ClusterManifest::new(Arc::new(source.options.rules.translate(manifest.clone())), state);
         if candidate.is_some() { manifest.at(CANDIDATE).is_some() } else { as_applied().on_trial().is_some() }
     };
     let is_promoted = |manifest: &Object| {

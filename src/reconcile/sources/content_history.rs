@@ -11,7 +11,7 @@ use super::manifest_history::read_file;
 use crate::api::version::content::ContentItem;
 use crate::git::RepositoryError;
 use crate::ids::CommitSha;
-use crate::manifest::load_file_with;
+use crate::manifest::load::load_file;
 use crate::object::{Object, ObjectKey};
 
 /// How many changes of a file are searched. Usually the one before the last has the content.
@@ -61,7 +61,7 @@ impl Source {
             if let Some(blob) = self.tree.blob_at(&commit, file).await?
                 && let Some(text) = read_file(self, &blob).await?
             {
-                let loaded = load_file_with(file, &text, &self.options.rules, &self.added, &self.schemas);
+                let loaded = load_file(file, &text, &self.options.rules, &self.schemas);
                 if let Some(found) = loaded.valid_objects().find(|it| it.is_named_by(&key) && item.is_in(it)) {
                     return Ok(Some(found));
                 }

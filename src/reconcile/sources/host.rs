@@ -6,9 +6,9 @@ use crate::decision::Decision;
 use crate::git_host::allowance::Allowance;
 use crate::git_host::{GitHost, RequestPolicy, RequestUse};
 use crate::ids::AgentKey;
-use crate::reconcile::source::Source;
-use crate::reconcile::source::commit_board::CommitBoard;
-use crate::reconcile::source::request_book::RequestBook;
+use crate::reconcile::sources::Source;
+use crate::reconcile::sources::commit_board::CommitBoard;
+use crate::reconcile::sources::request_book::RequestBook;
 use crate::rollout::DecisionProgress;
 
 pub(crate) struct SourceHost {

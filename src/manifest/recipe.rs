@@ -1,6 +1,40 @@
-//! The settings of a source with `build: helm`.
+//! The settings `build` and `helm` of a source.
 
 use serde::{Deserialize, Serialize};
+
+/// The tool that renders the manifests of a source, with its settings.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Recipe {
+    Kustomize,
+    Helm(ChartSettings),
+}
+
+/// A program that builds a source.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "lowercase")]
+pub enum BuildTool {
+    /// `kustomize build`.
+    Kustomize,
+}
+
+/// Scenario files and the status branch store a recipe without settings as a [`BuildTool`].
+impl From<BuildTool> for Recipe {
+    fn from(BuildTool::Kustomize: BuildTool) -> Self {
+        Self::Kustomize
+    }
+}
+
+impl Recipe {
+    pub(crate) fn as_tool(&self) -> Option<BuildTool> {
+        matches!(self, Self::Kustomize).then_some(BuildTool::Kustomize)
+    }
+
+    pub(crate) fn chart(&self) -> Option<&ChartSettings> {
+        let Self::Helm(chart) = self else { return None };
+        Some(chart)
+    }
+}
 
 /// How a chart is rendered. Its release has the default namespace of the source. Paths are relative
 /// to the directory of the source.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 
 use crate::ids::CommitSha;
-use crate::reconcile::source::LoadedCommit;
+use crate::reconcile::sources::LoadedCommit;
 
 /// The state of the syncs of a source.
 #[derive(Default)]
