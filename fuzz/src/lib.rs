@@ -37,6 +37,7 @@ mod released {
     pub(crate) mod manifest;
     pub(crate) mod rollout;
     pub(crate) mod routing;
+    pub(crate) mod state;
     pub mod world;
 }
 #[path = "../../src/rollout/mod.rs"]

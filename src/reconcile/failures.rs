@@ -18,7 +18,7 @@ use crate::reconcile::leader::Leading;
 use crate::reconcile::sources::Source;
 use crate::reconcile::{Controller, PassError, Task};
 use crate::report::status::AgentStatus;
-use crate::rollout::state::recorded_state;
+use crate::rollout::state::recorded::recorded_state;
 use crate::rollout::status::report::RolloutReport;
 use crate::rollout::{PATIENCE, with_failure};
 use crate::text::{has_same_words, one_line, shorten};

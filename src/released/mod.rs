@@ -15,4 +15,5 @@ pub(crate) mod rollout;
 pub(crate) mod routing;
 pub(crate) mod settings;
 pub mod source;
+pub(crate) mod state;
 pub mod world;

@@ -84,14 +84,15 @@ impl AgentStatus {
     fn of(status: &status::AgentStatus) -> Self {
         convert!(status into Self {
             version, agent, labels, created_at, config_commit, rolls_out_edits, phase, rollout, stable_version, message,
-            conditions, last_outcome, state
+            conditions, last_outcome; state: status.state.as_deref().map(RolloutState::of).map(Box::new)
         })
     }
 
     fn to_successor(&self) -> status::AgentStatus {
         convert!(self into status::AgentStatus {
             version, agent, labels, created_at, config_commit, rolls_out_edits, phase, rollout, stable_version, message,
-            conditions, last_outcome, state; waits_for: None, preset: None
+            conditions, last_outcome;
+            state: self.state.as_deref().map(RolloutState::to_successor).map(Box::new), waits_for: None, preset: None
         })
     }
 }

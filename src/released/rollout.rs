@@ -1,11 +1,19 @@
 //! The modules and functions of [`rollout`](crate::rollout) at their released paths.
 
-use jiff::Timestamp;
+use std::sync::Arc;
 
+use jiff::Timestamp;
+use serde_json::Value;
+
+use crate::api::Version;
 use crate::decision::Decision;
 use crate::ids::Weight;
+use crate::object::Object;
 use crate::released::world::{World, to_successor};
-use crate::rollout::{Awaited, Fact, MeasurementRequest, PhaseName, Plan, RolloutState, StepPosition, engine, status};
+use crate::rollout::{
+    Awaited, ClusterManifest, Fact, MeasurementRequest, PhaseName, Plan, RolloutState, StepPosition, engine, input,
+    rules, status,
+};
 
 /// What to do about one agent.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -51,7 +59,8 @@ pub struct RolloutReport {
 impl RolloutReport {
     pub(super) fn to_successor(&self) -> status::report::RolloutReport {
         convert!(self into status::report::RolloutReport {
-            phase, state, step, desired_weight, delivered_weight, message, waiting_for, awaited; waits_for: None
+            phase, step, desired_weight, delivered_weight, message, waiting_for, awaited;
+            state: self.state.to_successor(), waits_for: None
         })
     }
 }
@@ -71,13 +80,58 @@ pub fn evaluate(world: &World, now: Timestamp) -> Evaluation {
         upcoming,
     } = engine::evaluate(&to_successor(world.clone()), now);
     let wake_at = wake_at.into_iter().chain(upcoming.iter().map(|it| it.due)).min();
-    let report = convert!(report into RolloutReport { phase, state, step, desired_weight, delivered_weight, message, waiting_for, awaited });
+    let report = convert!(report into RolloutReport {
+        phase, step, desired_weight, delivered_weight, message, waiting_for, awaited;
+        state: RolloutState::of(&report.state)
+    });
     Evaluation { plan, facts, decision, wake_at, measurements, report }
+}
+
+/// What is known of the agent that `rollout.after` names.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum EarlierStage {
+    /// Serin has not looked for that agent.
+    Unread,
+    /// The field names this agent itself. That is allowed, so that a base can set the field for all
+    /// its overlays.
+    Itself,
+    /// Serin has looked for it.
+    Read {
+        /// Its state, or why that is not known.
+        state: Result<Box<RolloutState>, String>,
+        /// When Serin looks again.
+        again_at: Timestamp,
+    },
+}
+
+impl EarlierStage {
+    pub(super) fn into_successor(self) -> input::world::EarlierStage {
+        match self {
+            Self::Unread => input::world::EarlierStage::Unread,
+            Self::Itself => input::world::EarlierStage::Itself,
+            Self::Read { state, again_at } => {
+                input::world::EarlierStage::Read { state: state.map(|it| Box::new(it.to_successor())), again_at }
+            }
+        }
+    }
+}
+
+impl ClusterManifest {
+    /// Translates a manifest in git. `state` is the recorded state of the agent.
+    pub fn new(manifest: Arc<Object>, state: &RolloutState) -> Self {
+        Self::of(manifest, &state.to_successor())
+    }
+}
+
+/// Whether each reference of these versions was in the spec or the candidate of one of these
+/// manifests.
+pub fn was_in_git(versions: &Value, manifests: &[Object]) -> bool {
+    rules::on_edit::was_in_git(&Version::read(versions), manifests)
 }
 
 /// Staging before production.
 pub mod after {
-    pub use crate::rollout::input::world::EarlierStage;
+    pub use crate::released::rollout::EarlierStage;
 }
 
 /// The analysis that watches a whole rollout.
@@ -109,13 +163,14 @@ pub mod measurement {
 
 /// Agents whose edits are rolled out.
 pub mod on_edit {
+    pub use crate::released::rollout::was_in_git;
     pub use crate::rollout::input::git::{EditStage, PendingEdit};
-    pub use crate::rollout::rules::on_edit::{ClusterManifest, rolls_out_edits, was_in_git};
+    pub use crate::rollout::rules::on_edit::{ClusterManifest, rolls_out_edits};
 }
 
 /// The state of an agent in words.
 pub mod report {
-    pub use super::RolloutReport;
+    pub use crate::released::rollout::RolloutReport;
     pub use crate::rollout::state::active::PhaseName;
 }
 

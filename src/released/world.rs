@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use crate::ids::{AgentKey, Digest};
 use crate::object::{Kind, Object, ObjectKey};
+use crate::released::rollout::EarlierStage;
 use crate::rollout::input::freeze::Freeze;
-use crate::rollout::input::world::{Audience, EarlierStage};
+use crate::rollout::input::world::Audience;
 use crate::rollout::{Measurement, RolloutState, input};
 use crate::workload::WorkloadSettings;
 
@@ -116,6 +117,8 @@ macro_rules! conversions {
         fn from_successor(world: input::world::World) -> World {
             World {
                 $($field: world.$($path).+,)*
+                remembered: RolloutState::default(),
+                earlier_stage: EarlierStage::Unread,
                 serves_istio: true,
                 serves_gateway: true,
                 serves_keda: true,
@@ -129,6 +132,8 @@ macro_rules! conversions {
         pub(super) fn to_successor(old: World) -> input::world::World {
             let mut world = input::world::World::new(Arc::clone(&old.agent), AgentOrigin::ByHand, Arc::clone(&old.settings));
             $(world.$($path).+ = old.$field;)*
+            world.remembered = old.remembered.to_successor();
+            world.gates.earlier_stage = old.earlier_stage.into_successor();
             world.routers.found = old.endpoints.into_iter().chain(old.namespace).chain(old.host_routes).collect();
             let kinds = [
                 (old.serves_istio, Kind::VIRTUAL_SERVICE),
@@ -144,11 +149,11 @@ macro_rules! conversions {
 
 conversions! {
     agent = agent, origin = origin, overlay = overlay, settings = settings, live = live,
-    deployments_are_current = deployments_are_current, remembered = remembered, unready_pods = pods,
+    deployments_are_current = deployments_are_current, unready_pods = pods,
     packs = references.packs, pack_contents = references.pack_contents, deleted_packs = references.deleted_packs,
     providers = references.providers, credentials = references.credentials, peers = references.peers,
     tool_registries = references.tool_registries, signing_keys = references.signing_keys,
-    missing_eval_worker = references.missing_eval_worker, earlier_stage = gates.earlier_stage,
+    missing_eval_worker = references.missing_eval_worker,
     freezes = gates.freezes, vetoes = gates.vetoes, history_gap = gates.history_gap, analyses = analysis.templates,
     test_inputs = analysis.test_inputs, measurements = analysis.measurements,
     refused_applies = server.refused_applies, refused_deletes = server.refused_deletes,

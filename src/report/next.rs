@@ -7,10 +7,10 @@ use crate::api::duration::after;
 use crate::api::{AgentRuntime, Pause, RollbackMode, Step};
 use crate::object::Object;
 use crate::rollout::rules::waiting::WaitCause;
-use crate::rollout::state::pods::PodRecord;
+use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::state::{PodProgress, StepProgress};
 use crate::rollout::status::waits_for::WaitsFor;
-use crate::rollout::{Deployment, Phase, RolloutState, progress_deadline};
+use crate::rollout::{Deployment, Phase, progress_deadline};
 use crate::workload::AgentSide;
 
 /// What happens next to an agent.
@@ -27,7 +27,6 @@ pub struct NextEvent {
 pub(super) fn next_event(
     agent: &Object,
     state: &RolloutState,
-    record: &PodRecord,
     candidate: Option<&Deployment>,
     waits_for: Option<&WaitsFor>,
     now: Timestamp,
@@ -42,7 +41,7 @@ pub(super) fn next_event(
         }
         Phase::RollingBack { .. } => return event(None, "the candidate's pods are deleted"),
     };
-    if candidate.is_none() && rollout.routing().bypasses_service() && *pods == PodProgress::Starting {
+    if candidate.is_none() && rollout.routing.bypasses_service() && *pods == PodProgress::Starting {
         return event(None, "the candidate starts, after the gateway has accepted the route");
     }
     let are_pods_missing = match pods {
@@ -52,7 +51,7 @@ pub(super) fn next_event(
     };
     let allowed = progress_deadline(agent);
     let at_deadline = |deadline: Timestamp, unless: &str| {
-        let deadline = record.fails_at.map_or(deadline, |earlier| earlier.min(deadline));
+        let deadline = state.pods.fails_at.map_or(deadline, |earlier| earlier.min(deadline));
         let mode = AgentRuntime::read(agent).ok().and_then(|spec| spec.rollout).map(|rollout| rollout.rollback.mode);
         let what = match mode {
             Some(RollbackMode::Automatic) => "rollback",
@@ -61,15 +60,15 @@ pub(super) fn next_event(
         event(Some(deadline), &format!("{what}, unless the candidate's pods {unless}")).filter(|_| deadline > now)
     };
     let goes_on = |at| event(at, "the rollout goes on, if the candidate's pods stay ready");
-    let is_timed = !record.deadline_stopped.is_stopped();
-    if let Some(failures) = record.repeated_failures() {
+    let is_timed = !state.pods.deadline_stopped.is_stopped();
+    if let Some(failures) = state.pods.repeated_failures() {
         let rollback = at_deadline(after(failures.since, allowed), "stay ready").filter(|_| is_timed);
         return rollback.or_else(|| goes_on(failures.end(AgentSide::Candidate, allowed)));
     }
     if are_pods_missing {
         return if is_timed { at_deadline(pods.deadline(started_at, allowed), "are available") } else { goes_on(None) };
     }
-    if let Some(failure) = &record.candidate.instability {
+    if let Some(failure) = &state.pods.candidate.instability {
         return goes_on(failure.end(AgentSide::Candidate, allowed));
     }
     let Phase::Stepping(StepProgress { steps_done, .. }) = rollout.phase else {
@@ -80,7 +79,7 @@ pub(super) fn next_event(
         Some(step) => format!("step {}: {step}", next + 1),
         None => "promotion".to_owned(),
     };
-    Some(after_holds(end_of_pause(state, record, now), &what, waits_for))
+    Some(after_holds(end_of_pause(state, now), &what, waits_for))
 }
 
 /// The event that is due `at`, delayed by a freeze or by a metric without a value.
@@ -96,9 +95,9 @@ fn after_holds(at: Option<Timestamp>, what: &str, waits_for: Option<&WaitsFor>) 
 }
 
 /// When the current step ends, if it is a pause whose time is running.
-pub(super) fn end_of_pause(state: &RolloutState, record: &PodRecord, now: Timestamp) -> Option<Timestamp> {
+pub(super) fn end_of_pause(state: &RolloutState, now: Timestamp) -> Option<Timestamp> {
     let rollout = state.active.as_ref()?;
     let Phase::Stepping(progress) = &rollout.phase else { return None };
     let Step::Pause(Pause::For(duration)) = Step::read(rollout.steps.get(progress.steps_done)?)? else { return None };
-    Some(after(progress.step_started_at, duration)).filter(|end| *end > now && !record.pause_stopped.is_stopped())
+    Some(after(progress.step_started_at, duration)).filter(|end| *end > now && !state.pods.pause_stopped.is_stopped())
 }

@@ -6,7 +6,8 @@ use serde_json::Value;
 use crate::api::version::Edit;
 use crate::api::{Step, Version};
 use crate::object::Object;
-use crate::rollout::{Phase, RolloutState};
+use crate::rollout::Phase;
+use crate::rollout::state::recorded::RolloutState;
 
 /// The key for the images, beside the references of a version.
 const IMAGES: &str = "images";
@@ -32,7 +33,7 @@ impl RolloutStart {
     /// started it.
     pub(crate) fn of(agent: &Object, state: &RolloutState) -> Option<Self> {
         let rollout = state.active.as_ref()?;
-        let (mut stable, candidate) = (Version::references_of(&rollout.baseline), rollout.version()?);
+        let (mut stable, candidate) = (rollout.baseline.as_ref()?.stable.clone(), rollout.version()?);
         if stable.pack_ref().version.is_none() {
             stable = stable.pinned_to(state.stable_version());
         }

@@ -22,13 +22,13 @@ use crate::report::{
     AgentHealth, LastOutcome, MetricHistory, RolloutHistory, RolloutOutcome, RolloutStatus, add_measurements,
     old_messages,
 };
+use crate::rollout::state::active::ActiveRollout;
 use crate::rollout::state::background::BackgroundProgress;
-use crate::rollout::state::pods::PodRecord;
+use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::status::report::RolloutReport;
 use crate::rollout::status::waits_for::WaitsFor;
 use crate::rollout::{
-    ActiveRollout, Deployment, Phase, PhaseName, RolloutState, RoutedAgent, RouterKind, SeenRoutes, hides_candidate,
-    own_deployments, reaching_users,
+    Deployment, Phase, PhaseName, RoutedAgent, RouterKind, SeenRoutes, hides_candidate, own_deployments, reaching_users,
 };
 
 /// The status of one agent. Scripts read it with `-o json`.
@@ -148,9 +148,8 @@ impl AgentView {
         // The state is written before the status, which may still be about the last step.
         let is_current = is_message_current(agent, &state);
         let waits_for = WaitsFor::read(agent, recorded.map(AsRef::as_ref)).filter(|_| is_current);
-        let record = PodRecord::read(recorded.map(AsRef::as_ref));
-        let next = next_event(agent, &state, &record, candidate, waits_for.as_ref(), now);
-        let pause_ends_at = end_of_pause(&state, &record, now);
+        let next = next_event(agent, &state, candidate, waits_for.as_ref(), now);
+        let pause_ends_at = end_of_pause(&state, now);
         let message = match agent.text("/status/rollout/message") {
             Some(message) if is_current => message.to_owned(),
             Some(_) if state.active.is_none() => state.last_summary().unwrap_or_default(),

@@ -74,7 +74,7 @@ pub(crate) fn evaluate(world: &World, now: Timestamp) -> Evaluation {
 
     let mut plan = Plan::default();
     let is_missing = plan_record(&agent, &next, in_summary, &mut plan);
-    let targets = replicas::targets(&agent, rollout, &next.pods);
+    let targets = replicas::targets(&agent, rollout, &next.state.pods);
     let problems = workloads::plan(&agent, &next.state, targets, &mut plan);
     let decision = decision.and_then(|decision| commit_or_patch(&agent, decision, &mut plan));
     let problem = problems.routes.as_ref().filter(|_| rollout.is_some()).or(problems.candidate.as_ref());
@@ -85,7 +85,7 @@ pub(crate) fn evaluate(world: &World, now: Timestamp) -> Evaluation {
     let record_at = is_missing.then_some(agent.now);
     let router_check = ROUTERS.iter().filter_map(|router| router.wake_at(&agent, &next.state)).min();
     let autoscaler_check = autoscaler::failure(&agent).and_then(Result::err);
-    let pod_check = pods::next_change(&agent, &next.pods);
+    let pod_check = pods::next_change(&agent, &next.state.pods);
     let wake_at = [record_at, next.wake_at, agent.routes_effective_at(), router_check, autoscaler_check, pod_check];
     let wake_at = wake_at.into_iter().flatten().min();
     let adds_only_measurements = adds_only_measurements(&next.facts, &plan);

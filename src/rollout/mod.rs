@@ -45,6 +45,7 @@ pub(crate) mod writes;
 pub use crate::released::rollout::{
     Evaluation, RolloutReport, after, background, conversations, evaluate, freeze, measurement, on_edit, report, untold,
 };
+pub use crate::released::state::{ActiveRollout, RolloutState, RoutingMode};
 pub use crate::released::world::{self, World};
 pub use fact::Fact;
 pub(crate) use input::context::progress_deadline;
@@ -57,7 +58,6 @@ pub use input::measurement::{MeasuredValue, Measurement, MeasurementRequest};
 pub(crate) use input::routes::{hides_candidate, reaching_users};
 pub use input::world::{SigningKeysResult, WriteRefusal};
 pub use plan::{Plan, PlannedWrite, Stage, Write};
-pub use routing::RoutingMode;
 pub(crate) use routing::{ROUTERS, RoutedAgent, RouterKind, SeenRoutes};
 pub(crate) use rules::draining::uncounted_event;
 pub use rules::on_edit::ClusterManifest;
@@ -67,6 +67,6 @@ pub(crate) use rules::steps::analysis::beyond_limit;
 pub(crate) use rules::transition::WATCH_RETRY;
 pub use rules::waiting::Awaited;
 pub use state::active::PhaseName;
-pub use state::{ActiveRollout, Phase, RejectedCandidate, RolloutState, StepPosition};
+pub use state::{Phase, RejectedCandidate, StepPosition};
 pub(crate) use status::with_failure;
 pub(crate) use writes::omnia_operator::is_contested;

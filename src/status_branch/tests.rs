@@ -9,7 +9,8 @@ use crate::report::{
     AgentCondition, FormatVersion, HistoryEvent, LastOutcome, RolloutOutcome, RolloutStatus, StepHistory,
 };
 use crate::rollout::PhaseName;
-use crate::rollout::state::{CandidateVersion, RejectedCandidate, RolloutState};
+use crate::rollout::state::recorded::RolloutState;
+use crate::rollout::state::{CandidateVersion, RejectedCandidate};
 
 fn at(time: &str) -> Timestamp {
     time.parse().unwrap()

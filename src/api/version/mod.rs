@@ -12,7 +12,7 @@ mod tests;
 mod title;
 mod with_content;
 
-use serde::Deserialize as _;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::{Map, Value, json};
 
 use crate::api::agent_runtime::SpecReader;
@@ -32,13 +32,14 @@ pub(crate) use fields::{ACCOUNT, FIELDS, PACK, PROVIDERS, REGISTRY, VersionField
 const PODS: &str = "pods";
 
 /// The key of the content in a stored version.
-pub(crate) const CONTENT: &str = "content";
+const CONTENT: &str = "content";
 
 /// The key among the fields of the pods that says which containers they have.
 const LAYOUT: &str = "layout";
 
-/// A version of an agent, as a manifest writes it.
-#[derive(Clone, Debug, Default)]
+/// A version of an agent, as a manifest writes it. `==` compares the stored form: to compare what
+/// runs, use [`Self::is_same`].
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Version {
     /// The references that are set, by their path.
     references: Map<String, Value>,
@@ -47,7 +48,7 @@ pub(crate) struct Version {
 }
 
 /// What a version says about the other fields.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 enum Pods {
     /// Nothing, so it is the same version with any pods.
     #[default]
@@ -316,6 +317,18 @@ impl Version {
         let mut providers: Vec<Value> = self.provider_refs().into_iter().map(provider).collect();
         providers.sort_by_key(ToString::to_string);
         providers.into()
+    }
+}
+
+impl Serialize for Version {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        self.to_value().serialize(serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for Version {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Value::deserialize(deserializer).map(|stored| Self::read(&stored))
     }
 }
 

@@ -28,7 +28,7 @@ use crate::object::{Object, ObjectKey};
 use crate::policy::{Request, Verdict};
 use crate::reconcile::sources::manifest_history::{last_change, restore_proven_pods};
 use crate::reconcile::sources::{LoadedCommit, Source};
-use crate::rollout::RolloutState;
+use crate::rollout::state::recorded::RolloutState;
 use crate::settings::resolve::load;
 use crate::settings::{Environment, GivenSettings, SettingsUse, SourceOptions};
 use crate::text::some_of;

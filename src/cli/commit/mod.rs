@@ -45,7 +45,8 @@ use crate::report::RolloutStatus;
 use crate::report::status::AgentStatus;
 use crate::rollout::input::freeze::ActiveFreeze;
 use crate::rollout::rules::remembered;
-use crate::rollout::{ClusterManifest, EditStage, PhaseName, RolloutState};
+use crate::rollout::state::recorded::RolloutState;
+use crate::rollout::{ClusterManifest, EditStage, PhaseName};
 use crate::settings::{Environment, GivenSettings, setting_flags};
 
 pub(crate) use clone::{CloneDepth, FileContents, UserClone, not_ready};
@@ -184,7 +185,7 @@ impl AgentInGit {
 
     fn as_applied(&self) -> ClusterManifest {
         let state = self.status.as_ref().ok().and_then(|status| status.state.as_deref());
-        ClusterManifest::new(Arc::new(self.with_settings()), state.unwrap_or(&RolloutState::default()))
+        ClusterManifest::of(Arc::new(self.with_settings()), state.unwrap_or(&RolloutState::default()))
     }
 
     /// The AgentRuntime as the cluster gets it, if its candidate is an edit of the spec in git.

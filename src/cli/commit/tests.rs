@@ -61,7 +61,7 @@ pub(crate) fn edited_agent() -> AgentInGit {
     agent.earlier = vec![agent.manifest.clone()];
     agent.manifest.set(&["spec", "promptPackRef", "version"], "1.1.0");
     let status = agent.status.as_mut().unwrap();
-    status.state = Some(Box::new(RolloutState { proven, ..RolloutState::default() }));
+    status.state = Some(Box::new(serde_json::from_value::<RolloutState>(json!({"proven": proven})).unwrap()));
     agent
 }
 

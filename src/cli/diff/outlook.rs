@@ -28,9 +28,8 @@ use crate::reconcile::sync::synced_kinds;
 use crate::rollout::engine::{Evaluation, evaluate};
 use crate::rollout::input::world::World;
 use crate::rollout::routing::istio::mesh::is_mesh;
-use crate::rollout::{
-    AgentOrigin, ClusterManifest, DecisionProgress, Fact, GitView, ManifestStatus, RolloutState, Write,
-};
+use crate::rollout::state::recorded::RolloutState;
+use crate::rollout::{AgentOrigin, ClusterManifest, DecisionProgress, Fact, GitView, ManifestStatus, Write};
 use crate::text::counted;
 use crate::workload::MeshUse;
 
@@ -121,7 +120,7 @@ pub(super) async fn outlook(
             ancestors.insert(commit.clone());
         }
     }
-    let manifest = input.loaded.manifest(&key).map(|manifest| ClusterManifest::new(manifest, &state));
+    let manifest = input.loaded.manifest(&key).map(|manifest| ClusterManifest::of(manifest, &state));
     let (manifest, edit) = manifest.map(|manifest| (manifest.object, manifest.edit)).unzip();
     let agent = &manifest.iter().fold(Arc::clone(agent), |agent, manifest| with_omitted_fields(agent, manifest));
     let origin = AgentOrigin::Git(GitView {
@@ -135,7 +134,7 @@ pub(super) async fn outlook(
     });
     let settings = workload_settings(&input.settings).with_accounts(&input.source.options.rules.service_accounts);
     let mut world = observe(cluster, Arc::clone(agent), origin, Arc::new(settings), |_| false).await?;
-    if world.found(Kind::NAMESPACE).next().is_none() && state.routing().as_ref().is_some_and(is_mesh) {
+    if world.found(Kind::NAMESPACE).next().is_none() && state.routing().is_some_and(is_mesh) {
         // The daemon may read the namespace, and this user may not.
         Arc::make_mut(&mut world.settings).mesh = MeshUse::Always;
     }

@@ -19,8 +19,8 @@ use crate::object::{Kind, Object, ObjectKey};
 use crate::reconcile::memory::reference_index::{AgentReferences, Referent};
 use crate::reconcile::sources::manifest_history::restore_proven_pods;
 use crate::reconcile::sources::{LoadedCommit, Source};
-use crate::rollout::RolloutState;
 use crate::rollout::rules::conversations::inputs_of;
+use crate::rollout::state::recorded::RolloutState;
 use crate::settings::SourceOptions;
 use crate::simulation::{FileTexts, SCHEMAS};
 

@@ -68,7 +68,7 @@ pub(super) fn warnings(
         // An edit of the spec can be the candidate, too.
         let spec = Version::of(&manifest.object());
         let edit = rolls_out_edits(&manifest.object()) && !state.is_proven(&spec, &agent.namespace);
-        let on_trial = ClusterManifest::new(manifest.object(), state).on_trial().or(edit.then_some(spec))?;
+        let on_trial = ClusterManifest::of(manifest.object(), state).on_trial().or(edit.then_some(spec))?;
         let rejected = state.rejection(&on_trial.known_digest(&agent.namespace)?)?;
         let candidate = &rejected.candidate.title;
         rejected_before(&key, manifest, format!("{candidate} has failed in an earlier rollout: {}", rejected.reason))

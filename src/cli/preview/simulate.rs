@@ -25,7 +25,9 @@ use crate::object::{Kind, Object, ObjectKey};
 use crate::report::status::AgentStatus;
 use crate::report::view::AgentView;
 use crate::rollout::rules::waiting::WaitCause;
-use crate::rollout::{ActiveRollout, ClusterManifest, Phase, RolloutState, progress_deadline};
+use crate::rollout::state::active::ActiveRollout;
+use crate::rollout::state::recorded::RolloutState;
+use crate::rollout::{ClusterManifest, Phase, progress_deadline};
 use crate::settings::SourceOptions;
 use crate::simulation::scenario::Scenario;
 use crate::simulation::{FileTexts, ScenarioError, Simulation, commit_diff, find_manifest, passing_value};
@@ -200,7 +202,7 @@ impl PlannedPush<'_> {
         let state = self.status?.state.clone().unwrap_or_default();
         let (path, found) = self.find_manifest(self.before)?;
         let mut agent = found.object().clone();
-        let applied = ClusterManifest::new(Arc::new(self.options.rules.translate(agent.clone())), &state);
+        let applied = ClusterManifest::of(Arc::new(self.options.rules.translate(agent.clone())), &state);
         if applied.edit.is_some() {
             Version::of(&applied.object).write(&mut agent, &FIELDS);
         } else if !self.is_held() {

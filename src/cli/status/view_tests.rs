@@ -18,7 +18,8 @@ use crate::report::{
     StepHistory,
 };
 use crate::rollout::PhaseName;
-use crate::rollout::state::{CandidateVersion, RejectedCandidate, RolloutState};
+use crate::rollout::state::recorded::RolloutState;
+use crate::rollout::state::{CandidateVersion, RejectedCandidate};
 
 fn now() -> Timestamp {
     at("10:12:30")

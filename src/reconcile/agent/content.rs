@@ -9,8 +9,8 @@ use crate::ids::AgentKey;
 use crate::object::{Kind, Object, ObjectKey};
 use crate::reconcile::sources::{LoadedCommit, Source};
 use crate::reconcile::{Controller, PassError, Task};
-use crate::rollout::RolloutState;
-use crate::rollout::state::ActiveRollout;
+use crate::rollout::state::active::ActiveRollout;
+use crate::rollout::state::recorded::RolloutState;
 
 impl Controller {
     /// Gives the last proven version its content, if the `manifest` is the first to include any.

@@ -11,8 +11,8 @@ use crate::reconcile::Controller;
 use crate::reconcile::memory::reference_index::Referent;
 use crate::reconcile::sources::Source;
 use crate::reconcile::sources::status_files::read_status;
-use crate::rollout::RolloutState;
 use crate::rollout::input::world::{EarlierStage, World};
+use crate::rollout::state::recorded::RolloutState;
 use crate::status_branch::DEFAULT_PREFIX;
 
 /// How often an earlier stage in the same cluster is read without a change. This retries a read

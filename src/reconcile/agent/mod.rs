@@ -32,7 +32,8 @@ use crate::reconcile::sync::REFUSED_RETRY;
 use crate::reconcile::{Controller, NextTasks, PassError, Task};
 use crate::rollout::engine::{Evaluation, evaluate};
 use crate::rollout::input::world::World;
-use crate::rollout::{AgentOrigin, ClusterManifest, DecisionProgress, GitView, RolloutState, is_contested};
+use crate::rollout::state::recorded::RolloutState;
+use crate::rollout::{AgentOrigin, ClusterManifest, DecisionProgress, GitView, is_contested};
 use crate::telemetry::event;
 
 pub(super) use memory::AgentMemory;
@@ -80,7 +81,7 @@ impl Controller {
         if let Some((manifest, live)) = manifest.as_ref().zip(live.as_ref()) {
             self.assume_content(&mut state, manifest, live).await?;
         }
-        let manifest = manifest.map(|manifest| ClusterManifest::new(manifest, &state));
+        let manifest = manifest.map(|manifest| ClusterManifest::of(manifest, &state));
         let as_applied = manifest.as_ref().map(|manifest| Arc::clone(&manifest.object));
         let is_contested = live.as_ref().is_some_and(|live| is_contested(live, self.clock.now()));
         let synced = match (&managing, &manifest) {

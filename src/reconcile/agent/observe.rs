@@ -19,7 +19,8 @@ use crate::rollout::input::world::{AnalysisInputs, ForPeople, Gates, References,
 use crate::rollout::routing::{ROUTERS, RouterKind, own_keys, router_of};
 use crate::rollout::rules::conversations::needed_inputs;
 use crate::rollout::rules::known_template::as_recorded;
-use crate::rollout::{AgentOrigin, RolloutState, needed_pack_contents};
+use crate::rollout::state::recorded::RolloutState;
+use crate::rollout::{AgentOrigin, needed_pack_contents};
 use crate::workload::{self, AgentSide, WorkloadSettings};
 
 /// The autoscalers and the PodDisruptionBudget of an agent.

@@ -13,7 +13,8 @@ use crate::reconcile::sources::manifest_history::{Removal, removal_since};
 use crate::reconcile::sources::{LoadedCommit, Source};
 use crate::reconcile::{Controller, PassError};
 use crate::rollout::input::world::World;
-use crate::rollout::{AgentOrigin, ClusterManifest, GitView, ManifestStatus, RolloutState};
+use crate::rollout::state::recorded::RolloutState;
+use crate::rollout::{AgentOrigin, ClusterManifest, GitView, ManifestStatus};
 
 /// The fields of a [`World`] that come from git.
 pub(super) struct Origin {

@@ -13,7 +13,6 @@ use crate::reconcile::Controller;
 use crate::reconcile::memory::reference_index::Referent;
 use crate::rollout::input::world::World;
 use crate::rollout::rules::pods;
-use crate::rollout::state::pods::PodRecord;
 
 /// The field of a pod with the name of its agent.
 pub(crate) const AGENT_OF_POD: &str = "/metadata/labels/app.kubernetes.io~1instance";
@@ -39,7 +38,7 @@ impl Controller {
         if !pods::are_needed(world) {
             return;
         }
-        let lacks_room = PodRecord::read(world.agent_rollout()).room.is_some();
+        let lacks_room = world.recorded_state().pods.room.is_some();
         let deleted = lacks_room.then(|| Referent::DeletedPods(agent.namespace.clone()));
         self.reference_index.add(agent, deleted.into_iter().chain([Referent::Pods(agent.clone())]));
         match pods_of(&*self.cluster, &world.agent).await {

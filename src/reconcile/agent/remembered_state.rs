@@ -14,9 +14,8 @@ use crate::reconcile::sources::manifest_history::{earlier_file, read_manifest};
 use crate::reconcile::sources::status_files::read_status;
 use crate::reconcile::sources::{LoadedCommit, Source};
 use crate::reconcile::{Controller, PassError};
-use crate::rollout::RolloutState;
 use crate::rollout::rules::remembered;
-use crate::rollout::state::recorded_state;
+use crate::rollout::state::recorded::{RolloutState, recorded_state};
 
 impl Controller {
     /// Whether an agent has no state that can be read, and its source is not loaded. Then nothing

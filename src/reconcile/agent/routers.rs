@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use crate::cluster::{ClusterError, ClusterReader};
 use crate::object::{Kind, Object, ObjectKey};
-use crate::rollout::RolloutState;
 use crate::rollout::routing::{ROUTERS, Router, RouterLookup};
+use crate::rollout::state::recorded::RolloutState;
 use crate::workload::WorkloadSettings;
 
 /// The routers that an agent may use.

@@ -9,7 +9,8 @@ use crate::decision::content::{ContentEdit, ContentNeed, ContentReturn};
 use crate::ids::AgentKey;
 use crate::object::ObjectKey;
 use crate::reconcile::PassError;
-use crate::rollout::{Phase, RolloutState};
+use crate::rollout::Phase;
+use crate::rollout::state::recorded::RolloutState;
 use crate::text::some_of;
 
 /// What a rollback does with the content of the failed version.

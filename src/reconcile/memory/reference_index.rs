@@ -15,7 +15,8 @@ use crate::api::version::content::{ContentItem, VersionContent};
 use crate::api::workload::workload_keys;
 use crate::ids::AgentKey;
 use crate::object::{Kind, Object, ObjectKey};
-use crate::rollout::{ROUTERS, RolloutState};
+use crate::rollout::ROUTERS;
+use crate::rollout::state::recorded::RolloutState;
 use crate::workload;
 
 /// Something that an agent refers to.

@@ -15,7 +15,8 @@ use crate::ids::{AgentKey, BlobId, CommitSha, TreePath};
 use crate::manifest::documents;
 use crate::object::{Object, ObjectKey};
 use crate::reconcile::sources::{LoadedCommit, Source};
-use crate::rollout::{CandidateRemoval, ClusterManifest, RolloutState};
+use crate::rollout::state::recorded::RolloutState;
+use crate::rollout::{CandidateRemoval, ClusterManifest};
 
 /// How many changes of a file are searched for the removal of a candidate.
 const MAX_CHANGES: usize = if cfg!(test) { 50 } else { 1_000 };
@@ -47,13 +48,13 @@ pub(crate) async fn removal_since(
     let Some(current) = loaded.manifest(agent).filter(|_| *since != loaded.commit) else { return Ok(Removal::None) };
     let candidate = current.at(CANDIDATE);
     let has_candidate = |manifest: &Object| {
-        let as_applied = || ClusterManifest::new(Arc::new(source.options.rules.translate(manifest.clone())), state);
+        let as_applied = || ClusterManifest::of(Arc::new(source.options.rules.translate(manifest.clone())), state);
         if candidate.is_some() { manifest.at(CANDIDATE).is_some() } else { as_applied().on_trial().is_some() }
     };
     let is_promoted = |manifest: &Object| {
         manifest.at("/spec").zip(candidate).is_some_and(|(spec, candidate)| spec_has(spec, candidate, &agent.namespace))
     };
-    let edit = ClusterManifest::new(Arc::clone(&current), state).on_trial().filter(|_| candidate.is_none());
+    let edit = ClusterManifest::of(Arc::clone(&current), state).on_trial().filter(|_| candidate.is_none());
     if !has_candidate(&current) {
         return match edit.zip(state.last_proven()) {
             Some((edit, proven)) => removal_of_content(source, agent, since, loaded, [&proven, &edit]).await,

@@ -26,9 +26,10 @@ use crate::reconcile::sources::{LoadedCommit, Source};
 use crate::reconcile::sync::apply_manifest::Applied;
 use crate::reconcile::sync::live_reader::{LiveReader, PARTLY_WATCHED, of_unused_kinds};
 use crate::reconcile::{Controller, NextTasks, PassError, Task};
+use crate::rollout::ClusterManifest;
 use crate::rollout::routing::owned_fields::RoutedFields;
 use crate::rollout::rules::on_edit::rolls_out_edits;
-use crate::rollout::{ClusterManifest, RolloutState};
+use crate::rollout::state::recorded::RolloutState;
 use crate::settings::SourceOptions;
 use crate::telemetry::{SyncVerb, event};
 
@@ -307,7 +308,7 @@ pub(crate) fn cluster_manifest(manifest: Arc<Object>, live: &[Arc<Object>]) -> C
     let agent = manifest.agent_key();
     let recorded = find(ObjectKey::agent_rollout(&agent));
     let state = find(ObjectKey::agent(&agent)).map(|live| RolloutState::read(live, recorded.map(AsRef::as_ref)));
-    ClusterManifest::new(manifest, &state.unwrap_or_default())
+    ClusterManifest::of(manifest, &state.unwrap_or_default())
 }
 
 /// Why nothing is pruned.

@@ -3,7 +3,7 @@
 use super::*;
 use crate::cluster::Cluster as _;
 use crate::object::MergePatch;
-use crate::rollout::RolloutState;
+use crate::rollout::state::recorded::RolloutState;
 
 impl AgentTest {
     /// A promotion, and then the loss of the cluster. Returns the state for the new one.

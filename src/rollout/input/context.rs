@@ -13,12 +13,13 @@ use crate::rollout::input::deployment::{Deployment, delivered_weight, own_deploy
 use crate::rollout::input::freeze::{ActiveFreeze, active_freeze};
 use crate::rollout::input::git::{AgentOrigin, DecisionProgress, GitView};
 use crate::rollout::input::pod::{Pod, read_pods};
-use crate::rollout::input::routes::{LiveRoutes, RouteRecord, hides_candidate, reaching_users};
+use crate::rollout::input::routes::{LiveRoutes, hides_candidate, reaching_users};
 use crate::rollout::input::version::{AgentVersion, read_versions};
 use crate::rollout::input::world::World;
-use crate::rollout::state::pods::PodRecord;
-use crate::rollout::state::routing::Routing;
-use crate::rollout::state::{ActiveRollout, ObservedRoutes, Phase, RolloutState};
+use crate::rollout::state::active::ActiveRollout;
+use crate::rollout::state::recorded::RolloutState;
+use crate::rollout::state::routing::{RouteRecord, Routing};
+use crate::rollout::state::{ObservedRoutes, Phase};
 use crate::workload::AgentSide;
 
 /// The default of `progressDeadlineSeconds` in Kubernetes.
@@ -61,8 +62,6 @@ pub(crate) struct AgentContext<'a> {
     pub(crate) pods: Option<Vec<Pod<'a>>>,
     /// The recorded state.
     pub(crate) state: RolloutState,
-    /// What is recorded about the pods.
-    pub(crate) pod_record: PodRecord,
     /// The routing that the spec asks for, or why the traffic cannot be split like that.
     pub(crate) routing: Result<Routing, String>,
     /// The routes that split the traffic. `None`: there are none.
@@ -100,7 +99,6 @@ impl<'a> AgentContext<'a> {
             stable_deployment,
             candidate_deployment,
             pods: read_pods(world, &spec, &state, now),
-            pod_record: PodRecord::read(world.agent_rollout()),
             is_candidate_hidden: hides_candidate(agent, &world.live),
             routing: Ok(Routing::Unrouted),
             routes: None,
@@ -228,7 +226,7 @@ impl<'a> AgentContext<'a> {
 
     /// Whether the candidate is on trial, and has no traffic because it cannot be measured.
     pub(crate) fn withholds_traffic(&self, rollout: &ActiveRollout) -> bool {
-        self.pod_record.withholds_traffic()
+        self.state.pods.withholds_traffic()
             && self.state.rollout() == Some(&rollout.id)
             && matches!(rollout.phase, Phase::Stepping(_) | Phase::AwaitingPromotion { .. })
     }
@@ -237,7 +235,7 @@ impl<'a> AgentContext<'a> {
     /// can follow routes before they say so.
     pub(crate) fn delivered_weight(&self, rollout: &ActiveRollout) -> Weight {
         let routed = reaching_users(self.routes, self.is_candidate_hidden).and_then(|it| it.weight);
-        let routed = routed.or(rollout.routing().weight_without_routes());
+        let routed = routed.or(rollout.routing.weight_without_routes());
         let (stable, candidate) = (self.stable_deployment.as_ref(), self.candidate_deployment.as_ref());
         delivered_weight(stable, candidate, &rollout.candidate.digest, routed)
     }

@@ -2,8 +2,6 @@
 
 use std::sync::Arc;
 
-use serde_json::Value;
-
 use crate::api::names::{BESIDE_GATEWAY_ANNOTATION, TRACK_LABEL};
 use crate::api::split::AddedRules;
 use crate::api::workload::service_name;
@@ -32,15 +30,6 @@ impl LiveRoutes {
     pub(crate) fn delivered(self) -> Option<Weight> {
         if self.is_accepted { self.weight } else { Some(Weight::ZERO) }
     }
-}
-
-/// What a router has learnt from its proxies during a rollout.
-#[derive(Default)]
-pub(crate) struct RouteRecord {
-    /// A field for the status of the AgentRollout, and its value.
-    pub(crate) stored: Option<(&'static str, Value)>,
-    /// Why the routes stay without a split, so that stable has all traffic.
-    pub(crate) refusal: Option<String>,
 }
 
 /// Whether the Service of `agent`, which is among `live`, keeps all users from the candidate.

@@ -10,8 +10,8 @@ use crate::object::{Kind, Object, ObjectKey};
 use crate::rollout::input::freeze::Freeze;
 use crate::rollout::input::git::{AgentOrigin, OverlayView, Veto};
 use crate::rollout::input::measurement::Measurement;
+use crate::rollout::state::recorded::{RolloutState, belongs_to};
 use crate::rollout::state::untold::OutcomeReceipt;
-use crate::rollout::state::{RolloutState, belongs_to};
 use crate::workload::WorkloadSettings;
 
 /// One agent, the objects that it refers to, and the objects that it runs as.
@@ -225,7 +225,7 @@ pub struct WriteRefusal {
 
 /// What is known of the agent that `rollout.after` names.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum EarlierStage {
+pub(crate) enum EarlierStage {
     /// Serin has not looked for that agent.
     Unread,
     /// The field names this agent itself. That is allowed, so that a base can set the field for all

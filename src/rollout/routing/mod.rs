@@ -20,11 +20,13 @@ use crate::ids::AgentKey;
 use crate::object::{Object, ObjectKey, short_hash};
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::world::World;
+use crate::rollout::state::ObservedRoutes;
+use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::state::routing::Routing;
-use crate::rollout::state::{ObservedRoutes, RolloutState};
 use crate::workload::{AgentSide, version_keys};
 
-pub use crate::rollout::state::routing::{Replicas, RoutingMode};
+pub use crate::released::state::RoutingMode;
+pub use crate::rollout::state::routing::Replicas;
 pub(crate) use router::{RouteChanges, RoutedAgent, Router, RouterKind, RouterLookup, SeenRoutes};
 
 /// All routers. After a change of its mode, an agent can have the routes of several routers. Serin

@@ -9,7 +9,7 @@ use crate::apply::plan::KeptFields;
 use crate::ids::{AgentKey, RolloutId, Weight};
 use crate::object::{Kind, Object};
 use crate::rollout::routing::{ROUTERS, RoutedAgent};
-use crate::rollout::state::RolloutState;
+use crate::rollout::state::recorded::RolloutState;
 
 /// The fields that the rollouts of one agent may set.
 pub(crate) struct RoutedFields {

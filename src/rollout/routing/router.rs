@@ -10,12 +10,12 @@ use crate::api::{AgentRuntime, HeaderRouting};
 use crate::ids::{AgentKey, RolloutId};
 use crate::object::{Kind, Object, ObjectKey};
 use crate::rollout::input::context::AgentContext;
-use crate::rollout::input::routes::{LiveRoutes, RouteRecord};
+use crate::rollout::input::routes::LiveRoutes;
 use crate::rollout::input::world::World;
 use crate::rollout::plan::Stage;
 use crate::rollout::routing::ROUTERS;
-use crate::rollout::state::RolloutState;
-use crate::rollout::state::routing::Routing;
+use crate::rollout::state::recorded::RolloutState;
+use crate::rollout::state::routing::{RouteRecord, Routing};
 use crate::workload::WorkloadSettings;
 
 /// A kind of objects that a router reads. A cluster need not have it.

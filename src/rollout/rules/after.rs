@@ -11,7 +11,7 @@ use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::version::AgentVersion;
 use crate::rollout::input::world::EarlierStage;
 use crate::rollout::rules::waiting::WaitReason;
-use crate::rollout::state::RolloutState;
+use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::state::releases::{PastRelease, Release, ReleaseRun};
 
 impl Release {

@@ -28,9 +28,11 @@ use crate::rollout::rules::measuring::{
 use crate::rollout::rules::steps::CandidateFailure;
 use crate::rollout::rules::transition::{PhaseOutcome, Transition};
 use crate::rollout::rules::waiting::{Wait, WaitReason};
+use crate::rollout::state::Phase;
+use crate::rollout::state::active::ActiveRollout;
 use crate::rollout::state::background::{BackgroundProgress, WatchedMetric, WeightPeriod};
 use crate::rollout::state::measurements::TemplateVersion;
-use crate::rollout::state::{ActiveRollout, Phase, RolloutState};
+use crate::rollout::state::recorded::RolloutState;
 
 impl WatchedMetric {
     fn new(template: TemplateVersion, metric: &Metric) -> Self {
@@ -133,7 +135,7 @@ pub(super) fn watch(
     // Traffic that was withheld counts, also on its way back. Otherwise the rollout would go on
     // without measurements.
     let was_withheld =
-        agent.pod_record.unmeasured.is_some() && rollout.desired_weight(agent.total_replicas()) != Some(Weight::ZERO);
+        agent.state.pods.unmeasured.is_some() && rollout.desired_weight(agent.total_replicas()) != Some(Weight::ZERO);
     let has_traffic = agent.delivered_weight(rollout) > Weight::ZERO || was_withheld;
     let recorded = &mut next.state.background;
     if analyses.is_empty() && agent.is_synced() {

@@ -12,7 +12,8 @@ use crate::rollout::rules::transition::Transition;
 use crate::rollout::rules::trigger::TriggerWait;
 use crate::rollout::rules::waiting::WaitReason;
 use crate::rollout::rules::{on_edit, settled};
-use crate::rollout::state::{CandidateVersion, Phase, RolloutState};
+use crate::rollout::state::recorded::RolloutState;
+use crate::rollout::state::{CandidateVersion, Phase};
 
 /// The decision that is due.
 ///
@@ -24,7 +25,7 @@ use crate::rollout::state::{CandidateVersion, Phase, RolloutState};
 pub(crate) fn due(agent: &AgentContext<'_>, next: &Transition) -> Option<Decision> {
     // Measurements in the background and deliveries go on while a decision waits for git.
     let (background, untold) = (agent.state.background.clone(), agent.state.untold.clone());
-    if agent.state != (RolloutState { background, untold, ..next.state.clone() }) {
+    if agent.state != (RolloutState { background, untold, ..next.state.with_observations_of(&agent.state) }) {
         return None;
     }
     about_version(agent, next).or_else(|| {

@@ -16,8 +16,9 @@ use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::routes::narrowed_service;
 use crate::rollout::rules::replicas::{DeploymentTarget, DeploymentTargets};
 use crate::rollout::rules::rollback;
+use crate::rollout::state::Phase;
+use crate::rollout::state::active::ActiveRollout;
 use crate::rollout::state::routing::Routing;
-use crate::rollout::state::{ActiveRollout, Phase};
 use crate::workload::AgentSide;
 
 /// Lets a Service select only stable.
@@ -36,7 +37,7 @@ pub(crate) fn hide_candidate_beside_gateway(service: &mut Object) {
 /// the traffic of the candidate is withheld.
 pub(crate) fn is_due(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> bool {
     if agent.withholds_traffic(rollout) {
-        return !rollout.routing().bypasses_service();
+        return !rollout.routing.bypasses_service();
     }
     let Phase::Stepping(progress) = &rollout.phase else { return false };
     let passed = rollout.steps.iter().take(progress.number()).enumerate();
@@ -45,10 +46,10 @@ pub(crate) fn is_due(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> bool 
     // A template that is missing may have conversations. Without routing, the pods would start at
     // once and get traffic.
     let if_missing =
-        agent.is_candidate_hidden || rollout.routing() == Routing::Unrouted && agent.candidate_deployment.is_none();
+        agent.is_candidate_hidden || rollout.routing == Routing::Unrouted && agent.candidate_deployment.is_none();
     // Behind a gateway, no caller reaches the candidate at this weight.
     step["setWeight"] == 0
-        && !rollout.routing().bypasses_service()
+        && !rollout.routing.bypasses_service()
         && steps
             .take_while(|step| !matches!(step, Step::SetWeight(weight) if *weight > Weight::ZERO))
             .any(|step| has_conversations(agent, &step).unwrap_or(if_missing))
@@ -69,7 +70,7 @@ fn has_conversations(agent: &AgentContext<'_>, step: &Step) -> Option<bool> {
 
 /// Whether the Service has to select only stable now.
 pub(crate) fn must_hide(agent: &AgentContext<'_>, rollout: Option<&ActiveRollout>) -> bool {
-    if rollout.is_some_and(|rollout| rollout.routing().bypasses_service()) {
+    if rollout.is_some_and(|rollout| rollout.routing.bypasses_service()) {
         return false;
     }
     let (is_due, total) = (rollout.is_some_and(|rollout| is_due(agent, rollout)), agent.total_replicas());
@@ -81,7 +82,7 @@ pub(crate) fn must_hide(agent: &AgentContext<'_>, rollout: Option<&ActiveRollout
         return is_due || may_have_pods && !rollout.is_some_and(gets_traffic);
     }
     if let Some(rollout) = rollout.filter(|rollout| rollback::takes_traffic(agent, rollout)) {
-        return !rollout.routing().has_routes() && agent.candidate_available() > 0;
+        return !rollout.routing.has_routes() && agent.candidate_available() > 0;
     }
     // After an earlier weight, the traffic returns to stable first.
     let has_returned = agent.stable_deployment.as_ref().is_some_and(|stable| stable.available >= total)
@@ -96,7 +97,7 @@ pub(crate) fn keep_hidden(
     targets: DeploymentTargets,
 ) -> DeploymentTargets {
     let selects_too_much = || {
-        rollout.is_some_and(|rollout| rollout.routing().bypasses_service())
+        rollout.is_some_and(|rollout| rollout.routing.bypasses_service())
             && narrowed_service(&agent.world.agent, &agent.world.live).is_none()
     };
     let (is_hidden, must_hide) = (agent.is_candidate_hidden, must_hide(agent, rollout));

@@ -1,6 +1,6 @@
 //! Agents whose edits are rolled out: those with the annotation `serin.dev/on-edit`.
 //!
-//! If git has another version than those that stable has proven, [`ClusterManifest::new`] gives the
+//! If git has another version than those that stable has proven, [`ClusterManifest::of`] gives the
 //! cluster the last proven version as the spec, and the one in git as an annotation. The engine
 //! takes these two versions. Two things differ from the rollout of a candidate, both at the end:
 //!
@@ -21,7 +21,9 @@ use crate::api::version::{Edit, FIELDS, OnEdit, annotate_pods};
 use crate::object::Object;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::git::{AgentOrigin, EditStage, GitView, PendingEdit};
-use crate::rollout::state::{ActiveRollout, Phase, RolloutState};
+use crate::rollout::state::Phase;
+use crate::rollout::state::active::ActiveRollout;
+use crate::rollout::state::recorded::RolloutState;
 
 /// The manifest of an agent as the cluster gets it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -34,7 +36,7 @@ pub struct ClusterManifest {
 
 impl ClusterManifest {
     /// Translates a manifest in git. `state` is the recorded state of the agent.
-    pub fn new(manifest: Arc<Object>, state: &RolloutState) -> Self {
+    pub(crate) fn of(manifest: Arc<Object>, state: &RolloutState) -> Self {
         let manifest = with_last_content(manifest, state);
         match translate(&manifest, state) {
             Some((object, edit)) => Self { object: Arc::new(object), edit: Some(edit) },
@@ -138,10 +140,10 @@ fn has_promotion(manifest: &Object, rollout: &ActiveRollout) -> bool {
     manifest.annotation(PROMOTE_ANNOTATION) == Some(rollout.id.as_str())
 }
 
-/// Whether each reference of these versions was in the spec or the candidate of one of these
+/// Whether each reference of this version was in the spec or the candidate of one of these
 /// manifests.
-pub fn was_in_git(versions: &Value, manifests: &[Object]) -> bool {
-    let version = Version::read(versions).without_pods();
+pub(crate) fn was_in_git(version: &Version, manifests: &[Object]) -> bool {
+    let version = version.clone().without_pods();
     let written = |manifest: &Object| {
         let spec = Version::references_of(manifest.spec());
         spec.with_candidate_of(manifest).into_iter().chain([spec])

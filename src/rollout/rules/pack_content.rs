@@ -12,7 +12,7 @@ use crate::api::version::content::{ContentItem, VersionContent, original_of};
 use crate::manifest::{ACCEPT_INVALID_PACK, Diagnostic, PackCheck};
 use crate::object::{Object, ObjectKey};
 use crate::rollout::input::context::AgentContext;
-use crate::rollout::state::RolloutState;
+use crate::rollout::state::recorded::RolloutState;
 use crate::text::{one_line, shorten};
 
 /// A field of a pack can have a path of any length.

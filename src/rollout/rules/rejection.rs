@@ -26,8 +26,9 @@ use crate::rollout::input::git::{AgentOrigin, GitView};
 use crate::rollout::input::version::AgentVersion;
 use crate::rollout::rules::transition::Transition;
 use crate::rollout::rules::{after, on_edit};
+use crate::rollout::state::active::ActiveRollout;
 use crate::rollout::state::known_versions::RejectionUpdate;
-use crate::rollout::state::{ActiveRollout, Phase, Promotion, RejectedCandidate, RolloutResult};
+use crate::rollout::state::{Phase, Promotion, RejectedCandidate, RolloutResult};
 
 /// Starts the rollback of a rollout, and rejects the candidate if it failed or its promotion was
 /// reverted.

@@ -13,7 +13,7 @@ use crate::api::{PromptPackRef, Version};
 use crate::manifest::Desired;
 use crate::object::{Kind, Object, ObjectKey};
 use crate::rollout::rules::on_edit::{rolls_out_edits, was_in_git};
-use crate::rollout::state::RolloutState;
+use crate::rollout::state::recorded::RolloutState;
 
 /// Whether the proven versions matter, because stable would run one of them instead of the version
 /// in the manifest.
@@ -51,7 +51,7 @@ pub(crate) fn forget_forged(state: &mut RolloutState, earlier: &[Object]) {
 /// Whether a proven version was in one of the `earlier` manifests. If it includes pods, their
 /// fields must have been restored from a manifest.
 fn is_genuine(proven: &Version, earlier: &[Object]) -> bool {
-    proven.has_pods() == proven.has_pod_fields() && was_in_git(&proven.to_value(), earlier)
+    proven.has_pods() == proven.has_pod_fields() && was_in_git(proven, earlier)
 }
 
 /// Whether the PromptPack version of `proven` was deleted. Git then has other versions of the pack,

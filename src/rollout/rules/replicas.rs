@@ -8,9 +8,10 @@ use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::deployment::Deployment;
 use crate::rollout::rules::pods::room;
 use crate::rollout::rules::{isolation, rollback, routes};
+use crate::rollout::state::Phase;
+use crate::rollout::state::active::ActiveRollout;
 use crate::rollout::state::pods::PodRecord;
 use crate::rollout::state::routing::Replicas;
-use crate::rollout::state::{ActiveRollout, Phase};
 
 /// What happens to a Deployment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -58,7 +59,7 @@ pub(crate) fn needed(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> Repli
     if isolation::is_due(agent, rollout) {
         return Replicas { candidate: 1, stable: total };
     }
-    rollout.routing().replicas(total, agent.granted_weight(rollout))
+    rollout.routing.replicas(total, agent.granted_weight(rollout))
 }
 
 /// Decides what happens to the Deployments of an agent.
@@ -86,7 +87,7 @@ fn targets_without_rollout(agent: &AgentContext<'_>, record: &PodRecord) -> Depl
 }
 
 fn targets_of_rollout(agent: &AgentContext<'_>, rollout: &ActiveRollout, record: &PodRecord) -> DeploymentTargets {
-    let has_routes = rollout.routing().has_routes();
+    let has_routes = rollout.routing.has_routes();
     let targets = match rollout.phase {
         Phase::Stepping(_) | Phase::AwaitingPromotion { .. } if has_routes => routes::stepping(agent, rollout),
         Phase::Stepping(_) | Phase::AwaitingPromotion { .. } => stepping(agent, rollout, record),

@@ -18,8 +18,9 @@ use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::pod::PodState;
 use crate::rollout::rules::pods::room;
 use crate::rollout::rules::waiting::{Wait, WaitReason};
+use crate::rollout::state::Phase;
+use crate::rollout::state::active::ActiveRollout;
 use crate::rollout::state::pods::PodRecord;
-use crate::rollout::state::{ActiveRollout, Phase};
 use crate::workload::AgentSide;
 
 /// How long stable gets for half of the pods.
@@ -32,7 +33,7 @@ pub(crate) fn wait(agent: &AgentContext<'_>, rollout: &ActiveRollout, record: &P
     if agent.total_replicas() == 0 || agent.candidate_available() == 0 {
         return None;
     }
-    if rollout.routing().has_routes() {
+    if rollout.routing.has_routes() {
         return waiting(1, None).filter(|_| ready == 0 && !has_no_room_for(1, agent, record));
     }
     let (grace_ends, deadline) = (after(since, GRACE_PERIOD), after(since, agent.progress_deadline()));
@@ -49,14 +50,14 @@ pub(crate) fn wait(agent: &AgentContext<'_>, rollout: &ActiveRollout, record: &P
 
 /// Since when the rollback in the next state waits. Only a rollback without routes needs that time.
 pub(crate) fn waits_since(agent: &AgentContext<'_>, rollout: &ActiveRollout, record: &PodRecord) -> Option<Timestamp> {
-    let has_begun = || !rollout.routing().has_routes() && wait(agent, rollout, record).is_some();
+    let has_begun = || !rollout.routing.has_routes() && wait(agent, rollout, record).is_some();
     // If the clock was set back, the wait starts now.
     record.rollback_waits_since.map(|since| since.min(agent.now)).or_else(|| has_begun().then_some(agent.now))
 }
 
 /// Whether this is a rollback in which stable takes all traffic now.
 pub(crate) fn takes_traffic(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> bool {
-    matches!(rollout.phase, Phase::RollingBack { .. }) && wait(agent, rollout, &agent.pod_record).is_none()
+    matches!(rollout.phase, Phase::RollingBack { .. }) && wait(agent, rollout, &agent.state.pods).is_none()
 }
 
 /// How many pods a candidate on its way out may keep, so that stable has room.
@@ -82,7 +83,7 @@ fn has_no_room_for(pods: u32, agent: &AgentContext<'_>, record: &PodRecord) -> b
 /// The ready pods of stable that may take the traffic.
 fn ready_pods(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> u32 {
     let Some(stable) = &agent.stable_deployment else { return 0 };
-    let is_shared = !rollout.routing().has_routes();
+    let is_shared = !rollout.routing.has_routes();
     match rollout.phase {
         // Some pods of stable may run the version that is rolled back.
         Phase::RollingBack { reason: RollbackReason::PromotionReverted } if is_shared => {

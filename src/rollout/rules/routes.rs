@@ -13,7 +13,8 @@ use crate::rollout::rules::pods::room;
 use crate::rollout::rules::replicas::{self, DeploymentTarget, DeploymentTargets};
 use crate::rollout::rules::waiting::Wait;
 use crate::rollout::rules::{draining, isolation, rollback};
-use crate::rollout::state::{ActiveRollout, Phase};
+use crate::rollout::state::Phase;
+use crate::rollout::state::active::ActiveRollout;
 use crate::workload::AgentSide;
 
 /// The parents of all fields that routes depend on.
@@ -48,7 +49,7 @@ fn weight(agent: &AgentContext<'_>, rollout: Option<&ActiveRollout>) -> Option<W
         let has_routes = agent.routing.as_ref().is_ok_and(|mode| mode.has_routes());
         return has_routes.then_some(Weight::ZERO);
     };
-    if !rollout.routing().has_routes() {
+    if !rollout.routing.has_routes() {
         return None;
     }
     let live = agent.routes.and_then(|routes| routes.weight).unwrap_or_default();
@@ -69,7 +70,7 @@ fn weight(agent: &AgentContext<'_>, rollout: Option<&ActiveRollout>) -> Option<W
     };
     let is_unknown_to_proxies = live == Weight::ZERO && isolation::may_have_ended(agent);
     let available = if is_unknown_to_proxies { 0 } else { agent.candidate_available() };
-    if available >= rollout.routing().replicas(total, Some(desired)).candidate && is_current {
+    if available >= rollout.routing.replicas(total, Some(desired)).candidate && is_current {
         return Some(if agent.routers_know_pods { desired } else { desired.min(live) });
     }
     // Some pods are missing. The available pods keep as much traffic as they can serve.
@@ -124,13 +125,13 @@ pub(crate) fn replaces_in_place(agent: &AgentContext<'_>, rollout: &ActiveRollou
     };
     let live = agent.world.live(&Kind::DEPLOYMENT, &agent.key.name);
     let has_begun = live.and_then(|live| live.integer("/spec/strategy/rollingUpdate/maxSurge")) == Some(0);
-    let has_no_room = stable.refusal.is_some() || room::is_lacking(agent, &agent.pod_record, AgentSide::Stable);
+    let has_no_room = stable.refusal.is_some() || room::is_lacking(agent, &agent.state.pods, AgentSide::Stable);
     has_begun || has_no_room && agent.effective_weight() == Some(Weight::FULL)
 }
 
 /// The open connections that a promotion waits for before it replaces or deletes pods.
 pub(crate) fn wait_for_connections(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> Option<Wait> {
-    if !rollout.routing().has_routes() {
+    if !rollout.routing.has_routes() {
         return None;
     }
     match agent.effective_weight()? {

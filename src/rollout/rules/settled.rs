@@ -11,7 +11,7 @@ use crate::ids::Digest;
 use crate::object::{Object, short_hash};
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::rules::on_edit;
-use crate::rollout::state::RolloutState;
+use crate::rollout::state::recorded::RolloutState;
 
 /// Remembers a candidate that equals the spec, until the manifest has another candidate or none.
 pub(crate) fn update(agent: &AgentContext<'_>, state: &mut RolloutState) {

@@ -1,7 +1,6 @@
 //! Decides whether a candidate starts, and starts its rollout.
 
 use jiff::SignedDuration;
-use serde_json::Value;
 
 use crate::api::{Version, names};
 use crate::ids::RolloutId;
@@ -14,8 +13,9 @@ use crate::rollout::rules::pods::missing;
 use crate::rollout::rules::transition::{Transition, at_step};
 use crate::rollout::rules::waiting::WaitReason;
 use crate::rollout::rules::{after, on_edit, pack_content, settled};
-use crate::rollout::state::routing::RoutingMode;
-use crate::rollout::state::{ActiveRollout, OF_CANDIDATE, OF_EDIT, RejectedCandidate, RolloutState, StableVersion};
+use crate::rollout::state::active::{ActiveRollout, Baseline, OnTrial};
+use crate::rollout::state::recorded::RolloutState;
+use crate::rollout::state::{RejectedCandidate, StableVersion};
 use crate::workload::AgentSide;
 
 /// The interval of evaluations while the CRD of AgentRollouts is missing. Its installation changes
@@ -155,30 +155,20 @@ pub(crate) fn start_unchecked(agent: &AgentContext<'_>, next: &mut Transition, r
         started_at: agent.now,
         candidate: candidate.to_candidate(),
         stable: agent.stable.digest.clone(),
-        baseline: match replaces {
-            Some(rollout) => rollout.baseline.clone(),
-            None => {
-                let edit = on_edit::pending_edit(agent).map(|edit| edit.stage);
-                baseline(
-                    agent.stable_as_edited(),
-                    candidate.written.clone().with_used_content(&agent.key.namespace),
-                    edit,
-                )
-            }
-        },
+        baseline: replaces
+            .map_or_else(|| Some(baseline(agent, &candidate.written)), |rollout| rollout.baseline.clone()),
         steps: agent.steps_as_written().to_vec(),
         completed_at: Vec::new(),
-        routing: RoutingMode::Unrouted,
+        routing,
         metrics: Vec::new(),
         phase: at_step(agent, 0),
     };
-    next.state.active = Some(rollout.with_routing(&routing));
+    next.state.active = Some(rollout);
 }
 
-/// The [`ActiveRollout::baseline`] of a rollout of `version`.
-fn baseline(stable: Version, version: Version, edit: Option<EditStage>) -> Value {
-    let mut baseline = stable.without_pods().to_value();
-    let key = if edit == Some(EditStage::Candidate) { OF_EDIT } else { OF_CANDIDATE };
-    baseline[key] = version.without_values().to_value();
-    baseline
+fn baseline(agent: &AgentContext<'_>, candidate: &Version) -> Baseline {
+    let version = candidate.clone().with_used_content(&agent.key.namespace).without_values();
+    let is_edit = on_edit::pending_edit(agent).is_some_and(|edit| edit.stage == EditStage::Candidate);
+    let on_trial = if is_edit { OnTrial::Edit(version) } else { OnTrial::Candidate(version) };
+    Baseline { stable: agent.stable_as_edited().without_pods(), on_trial: Some(on_trial) }
 }

@@ -7,8 +7,8 @@
 
 use jiff::{SignedDuration, Timestamp};
 
+use crate::api::Step;
 use crate::api::duration::{after, elapsed};
-use crate::api::{Step, Version};
 use crate::decision::{MetricSummary, RollbackReason};
 use crate::ids::{CommitSha, Weight};
 use crate::object::ObjectKey;
@@ -23,9 +23,11 @@ use crate::rollout::rules::waiting::{Wait, WaitReason};
 use crate::rollout::rules::{
     background, on_edit, rejection, replicas, rollback, routes, settled, start, trigger, unmeasured, untold,
 };
+use crate::rollout::state::active::ActiveRollout;
 use crate::rollout::state::pods::PodRecord;
+use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::state::routing::Routing;
-use crate::rollout::state::{ActiveRollout, Phase, PodProgress, Promotion, RolloutResult, RolloutState, StepProgress};
+use crate::rollout::state::{Phase, PodProgress, Promotion, RolloutResult, StepProgress};
 use crate::workload::AgentSide;
 
 /// The interval of evaluations while the Deployment watch is failing. Its recovery changes no
@@ -36,8 +38,6 @@ pub(crate) const WATCH_RETRY: SignedDuration = SignedDuration::from_secs(3);
 pub(crate) struct Transition {
     /// The state to record.
     pub(crate) state: RolloutState,
-    /// What to record about the pods.
-    pub(crate) pods: PodRecord,
     /// What the agent waits for. `None` if it only waits for time, or for nothing.
     pub(crate) waiting: Option<WaitReason>,
     /// When to evaluate again, if no object changes before.
@@ -53,10 +53,9 @@ pub(crate) struct Transition {
 }
 
 impl Transition {
-    fn to(state: RolloutState, pods: PodRecord, waiting: Option<WaitReason>) -> Self {
+    fn to(state: RolloutState, waiting: Option<WaitReason>) -> Self {
         Self {
             state,
-            pods,
             waiting,
             wake_at: None,
             is_promotion_due: false,
@@ -98,32 +97,37 @@ pub(crate) fn next(agent: &AgentContext<'_>) -> Transition {
     if !background::goes_on(&agent.state, &next.state) {
         next.state.background = None;
     }
-    next.pods = remembered_pods(agent, &next);
+    next.state.pods = remembered_pods(agent, &next);
     untold::update(agent, &mut next);
     next.state.routes.clone_from(&agent.observed_routes);
+    next.state.objections.clone_from(&agent.route_record);
     next.state.load_balancer = replaced_load_balancer(agent, &next.state);
     let refused = agent.world.server.refused_applies.get(&ObjectKey::agent_rollout(&agent.key));
     match refused.filter(|refused| !refused.is_due) {
-        Some(refused) if next.state != agent.state => without_record(agent, next, &refused.why),
+        Some(refused) if next.state.with_observations_of(&agent.state) != agent.state => {
+            without_record(agent, next, &refused.why)
+        }
         Some(_) | None => next,
     }
 }
 
 /// The part of the record about the pods that matters in the next phase.
 fn remembered_pods(agent: &AgentContext<'_>, next: &Transition) -> PodRecord {
-    let at_rest = PodRecord { room: next.pods.room, ..PodRecord::default() };
+    let at_rest = PodRecord { room: next.state.pods.room, ..PodRecord::default() };
     let Some(rollout) = &next.state.active else { return at_rest };
     match rollout.phase {
         Phase::Stepping(_) | Phase::AwaitingPromotion { .. } if next.state.rollout() == agent.state.rollout() => {
-            PodRecord { fails_at: broken::earliest_deadline(agent, &next.pods), ..next.pods.clone() }
+            PodRecord { fails_at: broken::earliest_deadline(agent, &next.state.pods), ..next.state.pods.clone() }
         }
         // A rollout that starts again keeps its pods.
-        Phase::Stepping(_) | Phase::AwaitingPromotion { .. } => {
-            PodRecord { candidate: next.pods.candidate.clone(), stable: next.pods.stable.clone(), ..at_rest }
-        }
+        Phase::Stepping(_) | Phase::AwaitingPromotion { .. } => PodRecord {
+            candidate: next.state.pods.candidate.clone(),
+            stable: next.state.pods.stable.clone(),
+            ..at_rest
+        },
         Phase::Promoting => at_rest,
         Phase::RollingBack { .. } => {
-            PodRecord { rollback_waits_since: rollback::waits_since(agent, rollout, &next.pods), ..at_rest }
+            PodRecord { rollback_waits_since: rollback::waits_since(agent, rollout, &next.state.pods), ..at_rest }
         }
     }
 }
@@ -135,14 +139,14 @@ fn without_record(agent: &AgentContext<'_>, next: Transition, why: &str) -> Tran
         Phase::RollingBack { reason } => !reason.is_failure() || next.state.rejection_by(&rollout.id).is_none(),
         Phase::Stepping(_) | Phase::AwaitingPromotion { .. } | Phase::Promoting => false,
     });
-    let state = if follows_from_spec { next.state } else { agent.state.clone() };
+    let state = if follows_from_spec { next.state.with_observations_of(&agent.state) } else { agent.state.clone() };
     let waiting = Some(WaitReason::NotRecorded(Some(why.to_owned())));
-    Transition::to(state, agent.pod_record.clone(), waiting)
+    Transition::to(state, waiting)
 }
 
 fn decide(agent: &AgentContext<'_>) -> Transition {
-    let pods = PodRecord { room: room::measure(agent), ..agent.pod_record.clone() };
-    let mut next = Transition::to(agent.state.clone(), pods, None);
+    let mut next = Transition::to(agent.state.clone(), None);
+    next.state.pods.room = room::measure(agent);
     rejection::update_rejections(agent, &mut next);
     on_edit::note_return(agent, &mut next.state);
     settled::update(agent, &mut next.state);
@@ -157,16 +161,16 @@ fn decide(agent: &AgentContext<'_>) -> Transition {
         return next;
     };
     if matches!(rollout.phase, Phase::Stepping(_) | Phase::AwaitingPromotion { .. }) {
-        next.pods.candidate.update(agent, AgentSide::Candidate, rollout.started_at);
-        next.pods.stable.update(agent, AgentSide::Stable, rollout.started_at);
+        next.state.pods.candidate.update(agent, AgentSide::Candidate, rollout.started_at);
+        next.state.pods.stable.update(agent, AgentSide::Stable, rollout.started_at);
     }
     let outcome = match rollout.phase.clone() {
-        Phase::Stepping(progress) => stepping(agent, &mut rollout, progress, &mut next.pods, &mut next.facts),
+        Phase::Stepping(progress) => stepping(agent, &mut rollout, progress, &mut next.state.pods, &mut next.facts),
         Phase::AwaitingPromotion { since, commit, pods } => {
-            awaiting_promotion(agent, &mut rollout, since, commit, pods, &mut next.pods)
+            awaiting_promotion(agent, &mut rollout, since, commit, pods, &mut next.state.pods)
         }
         Phase::Promoting => promoting(agent, &rollout),
-        Phase::RollingBack { .. } => rolling_back(agent, &rollout, &next.pods),
+        Phase::RollingBack { .. } => rolling_back(agent, &rollout, &next.state.pods),
     };
     let (outcome, watch) = background::watch(agent, &rollout, outcome, &mut next);
     let outcome = held_by(agent, &outcome).map_or(outcome, PhaseOutcome::Stay);
@@ -218,7 +222,7 @@ fn decide(agent: &AgentContext<'_>) -> Transition {
     next.measurements.extend(watch.measurements);
     next.upcoming.extend(watch.upcoming);
     let (unmeasured, until) = unmeasured::next(agent, &next.state, lack);
-    next.pods.unmeasured = unmeasured;
+    next.state.pods.unmeasured = unmeasured;
     next.wake_at = next.wake_at.into_iter().chain(watch.until).chain(until).min();
     next
 }
@@ -267,7 +271,7 @@ fn stepping(
             return outcome;
         }
     };
-    if routing != rollout.routing() {
+    if routing != rollout.routing {
         return PhaseOutcome::RollBack(RollbackReason::RoutingChanged);
     }
     let must_restart = have_steps_changed(agent, rollout, progress.steps_done);
@@ -319,11 +323,11 @@ fn awaiting_promotion(
     // Until git answers, nothing may contradict a promotion that may be on the branch.
     let may_be_promoted = agent.may_be_promoted(rollout);
     let has_new_steps = rollout.steps != agent.steps_as_written();
-    if routing != rollout.routing() || has_new_steps && agent.freeze().is_none() {
+    if routing != rollout.routing || has_new_steps && agent.freeze().is_none() {
         if may_be_promoted {
             return PhaseOutcome::Stay(WaitReason::PromotionPushed.into());
         }
-        if routing != rollout.routing() {
+        if routing != rollout.routing {
             return PhaseOutcome::RollBack(RollbackReason::RoutingChanged);
         }
         let steps_done = rollout.steps.len();
@@ -420,8 +424,7 @@ fn follow_spec(agent: &AgentContext<'_>, rollout: &mut ActiveRollout) {
 
 /// Whether a person has changed a field of the spec that the promotion would overwrite.
 fn has_baseline_changed(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> bool {
-    !rollout.baseline.is_null()
-        && !Version::read(&rollout.baseline).is_same(&agent.stable.written, &agent.key.namespace)
+    rollout.baseline.as_ref().is_some_and(|it| !it.stable.is_same(&agent.stable.written, &agent.key.namespace))
 }
 
 /// Whether a person changed any step up to the one with the index `current`.

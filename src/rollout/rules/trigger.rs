@@ -21,7 +21,7 @@ use crate::rollout::rules::pack_content;
 use crate::rollout::rules::start::CRD_RETRY;
 use crate::rollout::rules::transition::Transition;
 use crate::rollout::rules::waiting::WaitReason;
-use crate::rollout::state::RolloutState;
+use crate::rollout::state::recorded::RolloutState;
 
 /// How long until a trigger checks again whether the sources of the PromptPacks are loaded.
 const UNLOADED_RETRY: SignedDuration = SignedDuration::from_secs(30);

@@ -15,8 +15,9 @@ use crate::api::duration::after;
 use crate::ids::Weight;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::rules::waiting::Lack;
+use crate::rollout::state::Phase;
 use crate::rollout::state::pods::Unmeasured;
-use crate::rollout::state::{Phase, RolloutState};
+use crate::rollout::state::recorded::RolloutState;
 
 /// With 3, a candidate that never has data gets its share for a quarter of the time.
 const SUSPENDED_DEADLINES: i32 = 3;
@@ -38,7 +39,7 @@ pub(super) fn next(
     let of_background = state.background.as_ref().and_then(|background| background.problem.as_ref());
     let has_weight = rollout.desired_weight(agent.total_replicas()) != Some(Weight::ZERO);
     let since = of_step.into_iter().chain(of_background).map(|problem| problem.since).min().filter(|_| has_weight);
-    follow(agent.pod_record.unmeasured, since, lack, agent.progress_deadline(), agent.now)
+    follow(agent.state.pods.unmeasured, since, lack, agent.progress_deadline(), agent.now)
 }
 
 /// `since` is the time of the first measurement without a value. `None`: all have one.

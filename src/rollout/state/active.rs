@@ -11,7 +11,7 @@ use crate::api::{Standing, Step, Version};
 use crate::decision::{AnalysisPlace, MetricSummary, RollbackReason};
 use crate::ids::{CommitSha, Digest, RolloutId, Weight};
 use crate::rollout::state::measurements::{MetricRecord, TemplateVersion};
-use crate::rollout::state::routing::RoutingMode;
+use crate::rollout::state::routing::Routing;
 
 /// The maximum number of metrics whose measurements a rollout remembers for the commit message.
 const MAX_SUMMARIES: usize = 100;
@@ -19,57 +19,68 @@ const MAX_SUMMARIES: usize = 100;
 /// A rollout in progress.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct ActiveRollout {
+pub(crate) struct ActiveRollout {
     /// Its id.
-    pub id: RolloutId,
+    pub(crate) id: RolloutId,
     /// When it started.
-    pub started_at: Timestamp,
+    pub(crate) started_at: Timestamp,
     /// The candidate.
-    pub candidate: CandidateVersion,
+    pub(crate) candidate: CandidateVersion,
     /// The version of stable. A revert of the promotion returns to it.
-    pub stable: Digest,
-    /// The version of stable at the start, to notice edits of the spec. An edit of a field that the
-    /// candidate sets makes the rollout wait for a person. Any other edit replaces the candidate.
-    ///
-    /// The key `candidate` or `edit` has the version on trial, and `routes` the routes of a router
-    /// that [`RoutingMode`] does not have.
-    #[serde(default, skip_serializing_if = "Value::is_null")]
-    pub baseline: Value,
+    pub(crate) stable: Digest,
+    /// The versions at the start.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) baseline: Option<Baseline>,
     /// A copy of `spec.rollout.steps`, to notice changes.
-    pub steps: Vec<Value>,
+    pub(crate) steps: Vec<Value>,
     /// When each completed step ended. A promotion by a person skips the others.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub completed_at: Vec<Timestamp>,
-    /// The routing mode.
-    pub routing: RoutingMode,
+    pub(crate) completed_at: Vec<Timestamp>,
+    /// How it splits the traffic.
+    pub(crate) routing: Routing,
     /// The measurements of completed steps.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub metrics: Vec<MetricSummary>,
+    pub(crate) metrics: Vec<MetricSummary>,
     /// The phase.
     #[serde(flatten)]
-    pub phase: Phase,
+    pub(crate) phase: Phase,
 }
 
-/// The key in [`ActiveRollout::baseline`] for the version of a `spec.rollout.candidate`. The CRD of
-/// 0.1.0 accepts any key there.
-pub(crate) const OF_CANDIDATE: &str = "candidate";
+/// The versions that a rollout has started with.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Baseline {
+    /// The references of stable, to notice edits of the spec. An edit of a field that the candidate
+    /// sets makes the rollout wait for a person. Any other edit replaces the candidate.
+    #[serde(flatten)]
+    pub(crate) stable: Version,
+    /// `None`: Serin 0.1.0 has started the rollout.
+    #[serde(flatten)]
+    pub(crate) on_trial: Option<OnTrial>,
+}
 
-/// The key in `baseline` for the version of an edit.
-pub(crate) const OF_EDIT: &str = "edit";
+/// The version on trial, by its origin.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) enum OnTrial {
+    Candidate(Version),
+    Edit(Version),
+}
 
 impl ActiveRollout {
     /// The version on trial. `None`: Serin 0.1.0 has started the rollout.
     pub(crate) fn version(&self) -> Option<Version> {
-        self.baseline.get(OF_EDIT).map(Version::read).or_else(|| self.version_of_candidate())
+        let (OnTrial::Candidate(version) | OnTrial::Edit(version)) = self.baseline.as_ref()?.on_trial.clone()?;
+        Some(version)
     }
 
     /// The version on trial, if it was the `spec.rollout.candidate` of the manifest.
     pub(crate) fn version_of_candidate(&self) -> Option<Version> {
-        self.baseline.get(OF_CANDIDATE).map(Version::read)
+        let OnTrial::Candidate(version) = self.baseline.as_ref()?.on_trial.clone()? else { return None };
+        Some(version)
     }
 
     /// How many steps are done: the index of the current step. `None` during a rollback.
-    pub fn steps_done(&self) -> Option<usize> {
+    pub(crate) fn steps_done(&self) -> Option<usize> {
         match &self.phase {
             Phase::Stepping(progress) => Some(progress.steps_done),
             Phase::AwaitingPromotion { .. } | Phase::Promoting => Some(self.steps.len()),
@@ -90,7 +101,7 @@ impl ActiveRollout {
     }
 
     /// The current step, or the last one if all are done. `None` during a rollback.
-    pub fn step(&self) -> Option<StepPosition> {
+    pub(crate) fn step(&self) -> Option<StepPosition> {
         self.steps_done().map(|done| StepPosition::new(done, self.steps.len()))
     }
 
@@ -99,13 +110,13 @@ impl ActiveRollout {
     ///
     /// If the last weight rounds to no pod, the candidate gets all `total` pods before its
     /// promotion.
-    pub fn desired_weight(&self, total: u32) -> Option<Weight> {
+    pub(crate) fn desired_weight(&self, total: u32) -> Option<Weight> {
         let passed = self.steps.iter().take(self.steps_done()?.saturating_add(1)).rev();
         let weight = passed.filter_map(Step::read).find_map(|step| match step {
             Step::SetWeight(weight) => Some(weight),
             Step::Pause(_) | Step::Analysis(_) => None,
         });
-        let has_pods = self.routing().replicas(total, weight).candidate > 0;
+        let has_pods = self.routing.replicas(total, weight).candidate > 0;
         match &self.phase {
             Phase::Promoting => Some(Weight::FULL),
             Phase::AwaitingPromotion { .. } if !has_pods => Some(Weight::FULL),

@@ -10,18 +10,19 @@
 
 use std::mem;
 
-use serde::Deserialize as _;
-use serde_json::{Value, json};
+use serde::{Deserialize, Serialize};
 
 use crate::api::Version;
 use crate::api::names::SOURCE_LABEL;
 use crate::api::prompt_pack::canonical_version;
 use crate::api::version::content::VersionContent;
-use crate::api::version::{CONTENT, has_steps};
+use crate::api::version::has_steps;
 use crate::ids::{CommitSha, Digest, RolloutId};
 use crate::object::Object;
+use crate::rollout::state::format::or_default;
+use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::state::releases::{PastRelease, ReleaseRun};
-use crate::rollout::state::{Promotion, RejectedCandidate, RolloutState};
+use crate::rollout::state::{Promotion, RejectedCandidate};
 
 /// The versions that an agent can return to without a rollout: the current one, and the one before.
 const MAX_PROVEN: usize = 2;
@@ -30,22 +31,39 @@ const MAX_PROVEN: usize = 2;
 /// of its own, so that rejections push no other entry out.
 const MAX_REMEMBERED: usize = 20;
 
-/// The key in a proven version for the pod fields of an agent that applies their edits at once.
-/// These fields are not part of the version.
-const APPLIED: &str = "applied";
-
-/// The key in a proven version for the pod fields from before the current candidate.
-const BEFORE_CANDIDATE: &str = "beforeCandidate";
-
-/// The key in a proven version for its release, and since when stable runs it. Earlier CRDs accept
-/// any key there.
-const RELEASE: &str = "release";
-
-/// The key in the last proven version for the releases before it.
-const PAST_RELEASES: &str = "pastReleases";
-
 /// Each past release adds about 100 bytes to each write of the status.
 const MAX_PAST_RELEASES: usize = 100;
+
+/// A version that stable has proven.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(crate) struct ProvenVersion {
+    #[serde(flatten)]
+    version: Version,
+    /// The pod fields of an agent that applies their edits at once, so that `version` lacks them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    applied: Option<Version>,
+    /// The pod fields from before the current candidate.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    before_candidate: Option<Version>,
+    /// Its release, and since when stable runs it.
+    #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "or_default")]
+    release: Option<ReleaseRun>,
+    /// The releases before it. Only the last proven version has them.
+    #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "or_default")]
+    past_releases: Option<Vec<PastRelease>>,
+}
+
+impl ProvenVersion {
+    fn with_applied_pods(&self) -> Version {
+        self.applied.iter().fold(self.version.clone(), Version::with_pods_of)
+    }
+
+    /// Another version with the same releases.
+    fn replaced_by(&self, version: Version) -> Self {
+        Self { version, release: self.release.clone(), past_releases: self.past_releases.clone(), ..Self::default() }
+    }
+}
 
 /// What a commit means for a rejection.
 pub(crate) enum RejectionUpdate {
@@ -62,7 +80,7 @@ impl RolloutState {
     /// reason, it does not stand for any content.
     pub(crate) fn proven_versions(&self) -> Vec<Version> {
         let last = self.last_proven().unwrap_or_default();
-        let versions = self.proven.iter().map(|entry| with_pods_at(entry, APPLIED));
+        let versions = self.proven.iter().map(ProvenVersion::with_applied_pods);
         let versions = versions.map(|version| if version.has_pods() { version } else { version.with_pods_of(&last) });
         let lacks_content = |version: &Version| version.content().is_none() && last.content().is_some();
         versions
@@ -72,7 +90,7 @@ impl RolloutState {
 
     /// The version that stable keeps during the rollout of an edit.
     pub(crate) fn last_proven(&self) -> Option<Version> {
-        self.proven.last().map(|entry| with_pods_at(entry, APPLIED))
+        self.proven.last().map(ProvenVersion::with_applied_pods)
     }
 
     pub(crate) fn is_proven(&self, version: &Version, namespace: &str) -> bool {
@@ -82,21 +100,19 @@ impl RolloutState {
     /// Records that stable runs this version, or is about to. If stable returns to the previous
     /// version, the newer version is no longer proven.
     pub(crate) fn prove(&mut self, version: &Version, namespace: &str) {
-        let version = &version.clone().with_used_content(namespace);
-        let past = self.proven.last_mut().and_then(|last| last.as_object_mut()?.remove(PAST_RELEASES));
-        let known = self.proven_versions().iter().position(|proven| proven.is_same(version, namespace));
+        let version = version.clone().with_used_content(namespace);
+        let past_releases = self.proven.last_mut().and_then(|last| last.past_releases.take());
+        let known = self.proven_versions().iter().position(|proven| proven.is_same(&version, namespace));
         // After a return to the previous version, the run of its release starts anew.
-        let current = self.proven.last().filter(|_| known == self.proven.len().checked_sub(1)).cloned();
+        let current = self.proven.last().filter(|_| known == self.proven.len().checked_sub(1));
+        let release = current.and_then(|current| current.release.clone());
         let known = known.and_then(|at| self.proven.drain(at..).next());
-        let mut entry = version.to_value();
-        if let Some(known) = known.filter(|_| !version.has_pod_fields()) {
-            entry = version.clone().with_pods_of(&Version::read(&known)).to_value();
-            for key in [APPLIED, BEFORE_CANDIDATE] {
-                known.get(key).into_iter().for_each(|pods| entry[key] = pods.clone());
+        self.proven.push(match known.filter(|_| !version.has_pod_fields()) {
+            Some(known) => {
+                ProvenVersion { version: version.with_pods_of(&known.version), release, past_releases, ..known }
             }
-        }
-        past.into_iter().for_each(|past| entry[PAST_RELEASES] = past);
-        self.proven.push(with_release_of(entry, &current.unwrap_or_default()));
+            None => ProvenVersion { version, release, past_releases, ..ProvenVersion::default() },
+        });
         drop_oldest(&mut self.proven, MAX_PROVEN);
     }
 
@@ -106,33 +122,32 @@ impl RolloutState {
     pub(crate) fn note_pods(&mut self, pods: &Version, candidate: Option<&Digest>) {
         let before = self.pods_before_candidate().filter(|_| candidate.is_some() || self.active.is_some());
         let Some(last) = self.proven.last_mut() else { return };
-        *last = with_release_of(Version::read(last).without_pods().to_value(), last);
-        let before = before.filter(|before| !before.has_pods_of(pods));
-        for (key, pods) in [(APPLIED, Some(pods)), (BEFORE_CANDIDATE, before.as_ref())] {
-            if let Some(pods) = pods.filter(|pods| pods.has_pods()) {
-                last[key] = Version::default().with_pods_of(pods).to_value();
-            }
-        }
+        let only_pods = |of: &Version| of.has_pods().then(|| Version::default().with_pods_of(of));
+        last.version = mem::take(&mut last.version).without_pods();
+        last.applied = only_pods(pods);
+        last.before_candidate = before.as_ref().filter(|before| !before.has_pods_of(pods)).and_then(only_pods);
     }
 
     /// The release of each proven version and the start of its run, oldest first.
     pub(crate) fn release_runs(&self) -> Vec<Option<ReleaseRun>> {
-        self.proven.iter().map(|entry| ReleaseRun::deserialize(&entry[RELEASE]).ok()).collect()
+        self.proven.iter().map(|entry| entry.release.clone()).collect()
     }
 
     /// Records the release of the last proven version, and the start of its run.
     pub(crate) fn note_release(&mut self, run: &ReleaseRun) {
-        self.proven.last_mut().into_iter().for_each(|last| last[RELEASE] = json!(run));
+        self.proven.last_mut().into_iter().for_each(|last| last.release = Some(run.clone()));
     }
 
     /// The releases that stable no longer runs, and those that have failed, oldest first.
     pub(crate) fn past_releases(&self) -> Vec<PastRelease> {
-        self.proven.last().and_then(|last| Vec::deserialize(&last[PAST_RELEASES]).ok()).unwrap_or_default()
+        self.proven.last().and_then(|last| last.past_releases.clone()).unwrap_or_default()
     }
 
     pub(crate) fn set_past_releases(&mut self, mut past: Vec<PastRelease>) {
         drop_oldest(&mut past, MAX_PAST_RELEASES);
-        self.proven.last_mut().into_iter().for_each(|last| last[PAST_RELEASES] = json!(past));
+        if let Some(last) = self.proven.last_mut() {
+            last.past_releases = Some(past);
+        }
     }
 
     /// Serin 0.1.0 recorded no pod fields. For such a state, takes them from the `live` agent.
@@ -148,14 +163,14 @@ impl RolloutState {
     /// Sets the content of the last proven version.
     pub(crate) fn set_proven_content(&mut self, content: VersionContent) {
         if let Some(last) = self.proven.last_mut() {
-            last[CONTENT] = json!(content);
+            last.version = mem::take(&mut last.version).with_content(Some(content));
         }
     }
 
     /// The last proven version with the pods from before the current candidate.
     pub(crate) fn pods_before_candidate(&self) -> Option<Version> {
         let last = self.proven.last()?;
-        Some(with_pods_at(last, if last.get(BEFORE_CANDIDATE).is_some() { BEFORE_CANDIDATE } else { APPLIED }))
+        Some(last.before_candidate.iter().fold(last.with_applied_pods(), Version::with_pods_of))
     }
 
     /// Whether the pods of the last proven version are known only by their digest.
@@ -174,7 +189,7 @@ impl RolloutState {
 
     /// Replaces or forgets each proven version.
     pub(crate) fn change_proven(&mut self, mut change: impl FnMut(Version) -> Option<Version>) {
-        let changed = |entry: &Value| Some(with_release_of(change(Version::read(entry))?.to_value(), entry));
+        let changed = |entry: &ProvenVersion| Some(entry.replaced_by(change(entry.version.clone())?));
         self.proven = self.proven.iter().filter_map(changed).collect();
     }
 }
@@ -182,7 +197,7 @@ impl RolloutState {
 /// Rejected versions.
 impl RolloutState {
     /// The rejection of a candidate with this digest.
-    pub fn rejection(&self, candidate: &Digest) -> Option<&RejectedCandidate> {
+    pub(crate) fn rejection(&self, candidate: &Digest) -> Option<&RejectedCandidate> {
         self.rejected.iter().find(|rejected| rejected.candidate.digest == *candidate)
     }
 
@@ -257,28 +272,11 @@ impl RolloutState {
     /// The part of the state that is also true in a new cluster. `None`: there is nothing. It never
     /// moves a rollout forward, because people who can push to the status branch can forge it. Of
     /// the pods of a version it has only a digest, because variables can be secret.
-    pub fn without_cluster(&self) -> Option<Self> {
-        let proven: Vec<Value> =
-            self.proven.iter().map(|it| with_release_of(Version::read(it).without_values().to_value(), it)).collect();
+    pub(crate) fn without_cluster(&self) -> Option<Self> {
+        let proven = self.proven.iter().map(|it| it.replaced_by(it.version.clone().without_values())).collect();
         let Self { started_rollouts, rejected, promotions, settled, used_versions, .. } = self.clone();
         let state = Self { started_rollouts, proven, rejected, promotions, settled, used_versions, ..Self::default() };
         (state != Self::default()).then_some(state)
-    }
-}
-
-fn with_release_of(mut entry: Value, earlier: &Value) -> Value {
-    for key in [RELEASE, PAST_RELEASES] {
-        earlier.get(key).into_iter().for_each(|value| entry[key] = value.clone());
-    }
-    entry
-}
-
-/// A proven version with the pods at `key`, if it has that key.
-fn with_pods_at(entry: &Value, key: &str) -> Version {
-    let version = Version::read(entry);
-    match entry.get(key) {
-        Some(pods) => version.with_pods_of(&Version::read(pods)),
-        None => version,
     }
 }
 

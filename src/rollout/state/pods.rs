@@ -4,14 +4,10 @@
 
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
 use crate::api::duration::elapsed;
-use crate::object::Object;
+use crate::rollout::state::format::is_default;
 use crate::rollout::state::stability::{Instability, Stability};
-
-/// The field in the status of an AgentRollout.
-const FIELD: &str = "pods";
 
 /// What Serin remembers about the pods of an agent.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -57,12 +53,6 @@ pub(crate) enum Unmeasured {
 }
 
 impl PodRecord {
-    /// Reads the record of an AgentRollout. One that cannot be read counts as empty.
-    pub(crate) fn read(agent_rollout: Option<&Object>) -> Self {
-        let recorded = agent_rollout.and_then(|object| object.at("/status")?.get(FIELD));
-        recorded.and_then(|recorded| Self::deserialize(recorded).ok()).unwrap_or_default()
-    }
-
     /// The failures of the candidate's pods, if there were several.
     pub(crate) fn repeated_failures(&self) -> Option<&Instability> {
         self.candidate.instability.as_ref().filter(|instability| instability.is_repeated())
@@ -71,13 +61,6 @@ impl PodRecord {
     /// Whether the candidate has no traffic because it cannot be measured.
     pub(crate) fn withholds_traffic(&self) -> bool {
         matches!(self.unmeasured, Some(Unmeasured::Withheld | Unmeasured::Suspended { .. }))
-    }
-
-    /// Adds the record to the status of an AgentRollout.
-    pub(crate) fn add_to(&self, status: &mut Value) {
-        if !is_default(self) {
-            status[FIELD] = serde_json::to_value(self).expect("the record has only string keys");
-        }
     }
 }
 
@@ -99,8 +82,4 @@ impl Stopped {
     pub(crate) fn resume(&mut self, now: Timestamp) -> Option<SignedDuration> {
         self.0.take().map(|since| elapsed(since, now))
     }
-}
-
-pub(super) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
-    *value == T::default()
 }

@@ -9,23 +9,6 @@ use serde_json::{Value, json};
 
 use crate::api::{GatewayRouting, IstioRouting};
 use crate::ids::Weight;
-use crate::rollout::state::ActiveRollout;
-
-/// The routing mode of a rollout, as it is stored.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub enum RoutingMode {
-    /// Istio objects of Serin split the traffic.
-    Mesh,
-    /// These Istio objects of the user split the traffic.
-    External(IstioRouting),
-    /// This HTTPRoute of Gateway API splits the traffic.
-    Gateway(GatewayRouting),
-    /// The ratio of pods is the weight.
-    ReplicaWeighted,
-    /// The spec has no `trafficRouting`, so weights have no effect.
-    Unrouted,
-}
 
 /// How many pods each version needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,8 +19,9 @@ pub struct Replicas {
     pub stable: u32,
 }
 
-/// How a rollout splits the traffic. [`RoutingMode`] is how it is stored.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// How a rollout splits the traffic.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "StoredRouting", into = "StoredRouting")]
 pub(crate) enum Routing {
     /// The spec has no `trafficRouting`, so weights have no effect.
     Unrouted,
@@ -58,9 +42,6 @@ pub(crate) struct Routes {
     settings: Value,
     pub(crate) bypasses_service: bool,
 }
-
-/// The key in [`ActiveRollout::baseline`] for routes that [`RoutingMode`] has no variant for.
-const OTHER_ROUTES: &str = "routes";
 
 impl Routing {
     /// The routes of a mode, with its settings.
@@ -117,39 +98,63 @@ impl Routing {
     }
 }
 
-impl ActiveRollout {
-    /// How the rollout splits the traffic.
-    pub(crate) fn routing(&self) -> Routing {
-        match &self.routing {
-            RoutingMode::Mesh => Routing::routes("mesh", ()),
-            RoutingMode::External(istio) => Routing::routes("external", istio),
-            RoutingMode::Gateway(route) => {
-                Routing::Routes(Routes { mode: "gateway".to_owned(), settings: json!(route), bypasses_service: true })
+/// A [`Routing`] in the status. The first routers have a short form, and any other is `Routes`.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+enum StoredRouting {
+    Unrouted,
+    ReplicaWeighted,
+    Mesh,
+    External(IstioRouting),
+    Gateway(GatewayRouting),
+    Routes(Routes),
+}
+
+impl From<StoredRouting> for Routing {
+    fn from(stored: StoredRouting) -> Self {
+        match stored {
+            StoredRouting::Unrouted => Self::Unrouted,
+            StoredRouting::ReplicaWeighted => Self::ReplicaWeighted,
+            StoredRouting::Mesh => Self::routes("mesh", ()),
+            StoredRouting::External(istio) => Self::routes("external", istio),
+            StoredRouting::Gateway(route) => {
+                Self::Routes(Routes { mode: "gateway".to_owned(), settings: json!(route), bypasses_service: true })
             }
-            RoutingMode::ReplicaWeighted => Routing::ReplicaWeighted,
-            RoutingMode::Unrouted => {
-                let other = self.baseline.get(OTHER_ROUTES).and_then(|routes| Routes::deserialize(routes).ok());
-                other.map_or(Routing::Unrouted, Routing::Routes)
+            StoredRouting::Routes(routes) => Self::Routes(routes),
+        }
+    }
+}
+
+impl From<Routing> for StoredRouting {
+    fn from(routing: Routing) -> Self {
+        match routing {
+            Routing::Unrouted => Self::Unrouted,
+            Routing::ReplicaWeighted => Self::ReplicaWeighted,
+            Routing::Routes(routes) => {
+                Self::deserialize(json!({&routes.mode: routes.settings})).unwrap_or(Self::Routes(routes))
             }
         }
     }
+}
 
-    /// The same rollout with this routing. [`RoutingMode`] is released and cannot grow, so the
-    /// routes of a later router are stored in the baseline.
-    pub(crate) fn with_routing(mut self, routing: &Routing) -> Self {
-        self.baseline.as_object_mut().map(|baseline| baseline.remove(OTHER_ROUTES));
-        self.routing = match routing {
-            Routing::Unrouted => RoutingMode::Unrouted,
-            Routing::ReplicaWeighted => RoutingMode::ReplicaWeighted,
-            Routing::Routes(routes) => {
-                serde_json::from_value(json!({&routes.mode: routes.settings})).unwrap_or_else(|_| {
-                    self.baseline[OTHER_ROUTES] = json!(routes);
-                    RoutingMode::Unrouted
-                })
-            }
-        };
-        self
-    }
+/// The objections of proxies to the routes during a rollout. Empty for healthy routes.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct RouteRecord {
+    /// The objections that the route has without a split.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) known: Vec<String>,
+    /// If set, the routes stay without a split, so that stable has all traffic.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) refusal: Option<RefusedSplit>,
+}
+
+/// An objection that came with a split.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct RefusedSplit {
+    /// A hash of the rollout and of all that the split depends on, except for the weight.
+    pub(crate) routing: String,
+    pub(crate) objection: String,
 }
 
 #[cfg(test)]
@@ -164,11 +169,6 @@ mod tests {
 
     #[test]
     fn each_routing_is_read_as_it_was_stored_and_released_modes_keep_their_form() {
-        let rollout = json!({
-            "id": "r", "startedAt": "2026-01-01T00:00:00Z", "candidate": {"digest": "c", "title": "", "version": ""},
-            "stable": "s", "steps": [], "routing": "unrouted", "phase": "Promoting",
-        });
-        let mut rollout: ActiveRollout = serde_json::from_value(rollout).unwrap();
         let bypassing =
             |mode: &str, settings| Routing::Routes(Routes { mode: mode.into(), settings, bypasses_service: true });
         let istio = IstioRouting::read(&json!({"virtualService": {"name": "web"}}));
@@ -177,13 +177,11 @@ mod tests {
             (Routing::routes("external", &istio), json!({"external": istio})),
             (bypassing("gateway", json!({"httpRoute": "web"})), json!({"gateway": {"httpRoute": "web"}})),
             (Routing::ReplicaWeighted, json!("replicaWeighted")),
-            (bypassing("later", json!({"name": "web"})), json!("unrouted")),
+            (bypassing("later", Value::Null), json!({"routes": {"mode": "later", "bypassesService": true}})),
             (Routing::Unrouted, json!("unrouted")),
         ] {
-            let written = json!(rollout.with_routing(&routing));
-            assert_eq!(written["routing"], stored);
-            rollout = serde_json::from_value(written).unwrap();
-            assert_eq!(rollout.routing(), routing);
+            assert_eq!(json!(routing), stored);
+            assert_eq!(Routing::deserialize(stored).unwrap(), routing);
         }
     }
 

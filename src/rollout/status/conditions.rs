@@ -157,7 +157,7 @@ pub(super) fn conditions(
         let failure = || Some(Condition::is_false(kind, Reason::ScalingFailed, autoscaler::failure(agent)?.ok()?));
         conditions.push(problem(kind).or_else(failure).unwrap_or_else(is_scaling));
     }
-    conditions.extend(missing::to_report(agent, &next.pods).map(|missing| {
+    conditions.extend(missing::to_report(agent, &next.state.pods).map(|missing| {
         let kind = ConditionType::PodsReady;
         let before = agent.world.agent.condition(&kind.to_string()).and_then(|before| before["message"].as_str());
         Condition::is_false(kind, missing.reason, missing.message(before))
@@ -223,7 +223,7 @@ fn summary(agent: &AgentContext<'_>, next: &Transition, conditions: &[Condition]
         .active
         .as_ref()
         .is_some_and(|rollout| !matches!(rollout.phase, Phase::Promoting | Phase::RollingBack { .. }));
-    let lacks_pods = !agent.is_stable_complete() || room::limits_stable(agent, &next.pods);
+    let lacks_pods = !agent.is_stable_complete() || room::limits_stable(agent, &next.state.pods);
     (!is_on_trial && lacks_pods).then(|| {
         let message = "waiting for all pods of the stable version";
         Condition::is_true(ConditionType::Reconciling, Reason::Progressing, message)

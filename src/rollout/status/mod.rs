@@ -18,7 +18,8 @@ use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::deployment::Deployment;
 use crate::rollout::input::world::World;
 use crate::rollout::rules::transition::Transition;
-use crate::rollout::state::{ActiveRollout, Phase, StepProgress};
+use crate::rollout::state::active::ActiveRollout;
+use crate::rollout::state::{Phase, StepProgress};
 use crate::rollout::status::report::RolloutReport;
 use crate::rollout::writes::workloads::WorkloadErrors;
 
@@ -77,7 +78,7 @@ fn rollout(report: &RolloutReport, degraded: Option<&str>) -> Option<Value> {
         return (!report.message.is_empty()).then_some(status);
     };
     let ActiveRollout { started_at, candidate, phase, .. } = rollout;
-    let routing = rollout.routing();
+    let routing = &rollout.routing;
     status["candidateVersion"] = candidate.version.clone().into();
     status["startedAt"] = started_at.to_string().into();
     if let Some(mode) = routing.mode() {

@@ -10,7 +10,9 @@ use crate::rollout::input::routes::{LiveRoutes, reaching_users};
 use crate::rollout::rules::pods::room;
 use crate::rollout::rules::transition::Transition;
 use crate::rollout::rules::waiting::{Awaited, WaitCause, WaitReason};
-use crate::rollout::state::{ActiveRollout, Phase, PhaseName, RolloutState, StepPosition};
+use crate::rollout::state::active::ActiveRollout;
+use crate::rollout::state::recorded::RolloutState;
+use crate::rollout::state::{Phase, PhaseName, StepPosition};
 use crate::rollout::status::waits_for::WaitsFor;
 use crate::rollout::status::why_not_synced;
 use crate::text::counted;
@@ -48,7 +50,7 @@ impl RolloutReport {
         message: String,
     ) -> Self {
         let active = state.active.as_ref();
-        let routed = routes.and_then(LiveRoutes::delivered).or_else(|| active?.routing().weight_without_routes());
+        let routed = routes.and_then(LiveRoutes::delivered).or_else(|| active?.routing.weight_without_routes());
         let pods = deployments.iter().flatten().map(|deployment| deployment.desired).sum();
         let [stable, candidate] = deployments;
         Self {
@@ -206,7 +208,8 @@ fn message(agent: &AgentContext<'_>, next: &Transition, waiting: Option<&str>) -
     let hidden = (!hidden.is_empty()).then(|| format!("a patch of Serin hides {} of the base", hidden.join(" and ")));
     let unwritable = unwritable.as_ref().filter(|_| !agent.world.origin.has_blocked_decision());
     let unwritable = unwritable.map(|why| format!("Serin cannot commit its decisions: {why}"));
-    let room = next.pods.room.filter(|_| next.state.active.is_some() || room::limits_stable(agent, &next.pods));
+    let room =
+        next.state.pods.room.filter(|_| next.state.active.is_some() || room::limits_stable(agent, &next.state.pods));
     let room = room.map(|pods| format!("a quota has room for only {}", counted(pods, "pod")));
     let sentences = [Some(message).filter(|message| !message.is_empty()), room, refused, hidden, unwritable];
     sentences.into_iter().flatten().collect::<Vec<_>>().join("; ")

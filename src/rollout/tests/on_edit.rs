@@ -7,9 +7,10 @@ use serde_json::{Value, json};
 use crate::decision::{Outcome, RollbackReason};
 use crate::ids::RolloutId;
 use crate::object::Object;
-use crate::rollout::RolloutState;
 use crate::rollout::input::git::{AgentOrigin, DecisionProgress, EditStage, PendingEdit};
-use crate::rollout::rules::on_edit::{ClusterManifest, was_in_git};
+use crate::rollout::on_edit::was_in_git;
+use crate::rollout::rules::on_edit::ClusterManifest;
+use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::tests::Bench;
 
 fn versions(pack: &str) -> Value {
@@ -28,8 +29,8 @@ fn manifest(spec: &Value) -> Object {
 
 /// The spec in the cluster, without the fields that stay the same.
 fn translate(manifest: Object, proven: &[Value]) -> (Value, Option<PendingEdit>) {
-    let state = RolloutState { proven: proven.to_vec(), ..RolloutState::default() };
-    let ClusterManifest { object, edit } = ClusterManifest::new(Arc::new(manifest), &state);
+    let state = serde_json::from_value::<RolloutState>(json!({"proven": proven})).unwrap();
+    let ClusterManifest { object, edit } = ClusterManifest::of(Arc::new(manifest), &state);
     let mut spec = object.at("/spec").unwrap().clone();
     spec.as_object_mut().unwrap().remove("facades");
     spec["rollout"].as_object_mut().unwrap().remove("steps");
@@ -92,10 +93,10 @@ fn a_version_whose_pods_were_not_recorded_lets_no_new_image_skip_the_steps() {
 fn other_manifests_stay_as_they_are() {
     let edited = manifest(&versions("2.0.0"));
     let is_unchanged = |manifest: &Object, state: &RolloutState| {
-        let found = ClusterManifest::new(Arc::new(manifest.clone()), state);
+        let found = ClusterManifest::of(Arc::new(manifest.clone()), state);
         found.edit.is_none() && *found.object == *manifest
     };
-    let proven = |versions: &[Value]| RolloutState { proven: versions.to_vec(), ..RolloutState::default() };
+    let proven = |versions: &[Value]| serde_json::from_value::<RolloutState>(json!({"proven": versions})).unwrap();
     let old = proven(&[versions("1.0.0")]);
     assert!(!is_unchanged(&edited, &old));
     assert!(is_unchanged(&edited, &RolloutState::default()), "a first deployment");
@@ -117,7 +118,7 @@ fn a_promotion_by_hand_is_for_one_rollout() {
     let mut promoted = manifest(&versions("2.0.0"));
     let mut is_promoted = |rollout: &RolloutId| {
         promoted.set(&["metadata", "annotations", "serin.dev/promote"], rollout.as_str());
-        ClusterManifest::new(Arc::new(promoted.clone()), &state).edit.is_none()
+        ClusterManifest::of(Arc::new(promoted.clone()), &state).edit.is_none()
     };
     assert!(is_promoted(state.rollout().unwrap()));
     assert!(!is_promoted(&RolloutId::new("another")));
@@ -128,7 +129,7 @@ fn a_version_that_stable_has_left_is_no_longer_proven() {
     let mut bench = Bench::new(json!({"steps": [{"setWeight": 50}]}));
     let proven = |bench: &Bench| -> Vec<String> {
         let state = bench.state();
-        state.proven.iter().map(|it| it["promptPackRef"]["version"].as_str().unwrap().to_owned()).collect()
+        state.proven.iter().map(|it| json!(it)["promptPackRef"]["version"].as_str().unwrap().to_owned()).collect()
     };
     bench.settle();
     assert!(proven(&bench).is_empty(), "no pod is available yet");
@@ -208,5 +209,5 @@ fn a_promotion_by_hand_is_proven_although_the_manifest_cannot_be_applied_at_its_
     bench.run();
     let state = bench.state();
     assert_eq!(state.rollout(), None);
-    assert_eq!(state.proven.last().unwrap()["promptPackRef"]["version"], "2.0.0");
+    assert_eq!(json!(state.proven.last())["promptPackRef"]["version"], "2.0.0");
 }

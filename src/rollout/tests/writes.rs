@@ -171,5 +171,8 @@ fn the_released_world_gives_the_same_evaluation() {
     assert!(!evaluation.plan.is_empty());
     let working = evaluate(&bench.world, bench.now);
     assert_eq!((evaluation.plan, evaluation.facts, evaluation.wake_at), (working.plan, working.facts, working.wake_at));
-    assert_eq!((evaluation.report.state, evaluation.report.message), (working.report.state, working.report.message));
+    assert_eq!(
+        (json!(evaluation.report.state), evaluation.report.message),
+        (json!(working.report.state), working.report.message)
+    );
 }

@@ -24,7 +24,7 @@ use crate::object::{FieldManager, Kind, MergePatch, Object, ObjectKey, Part};
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::world::World;
 use crate::rollout::plan::{Plan, Stage, Write};
-use crate::rollout::state::belongs_to;
+use crate::rollout::state::recorded::belongs_to;
 use crate::rollout::writes::earlier_template::has_same_inputs;
 
 /// How long the operator may still write after it has lost its finalizer, because a pass over the

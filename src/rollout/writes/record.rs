@@ -12,7 +12,7 @@ use crate::rollout::input::git::AgentOrigin;
 use crate::rollout::input::world::World;
 use crate::rollout::plan::{Plan, PlannedWrite, Stage, Write};
 use crate::rollout::rules::transition::Transition;
-use crate::rollout::state::RolloutState;
+use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::writes::autoscaler;
 use crate::rollout::writes::workloads::apply;
 use crate::workload;
@@ -38,10 +38,6 @@ pub(crate) fn plan_record(
         // An earlier CRD drops this field, so its write must not keep that of the scale waiting.
         if let Some(waits_for) = waits_for.filter(|waits_for| !waits_for.is_null() && scale.is_none()) {
             desired["summary"]["waitsFor"] = waits_for;
-        }
-        next.pods.add_to(&mut desired);
-        if let Some((field, value)) = &agent.route_record.stored {
-            desired[field] = value.clone();
         }
         autoscaler::add_scale_status(agent, &mut desired);
         // Fields that somebody else added are removed, but an empty state is no reason for a write.

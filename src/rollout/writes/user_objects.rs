@@ -12,7 +12,7 @@ use crate::object::{MergePatch, Object, Part, merge_patch_between};
 use crate::rollout::input::world::World;
 use crate::rollout::plan::{Plan, Stage, Write};
 use crate::rollout::routing::{ROUTERS, RoutedAgent};
-use crate::rollout::state::RolloutState;
+use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::writes::release;
 
 /// Plans the writes of the `edited` objects for the next `state`. Returns why a write is refused.

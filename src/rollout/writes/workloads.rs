@@ -15,7 +15,9 @@ use crate::rollout::plan::{Plan, PlannedWrite, Stage, Write};
 use crate::rollout::routing::{ROUTERS, RouteChanges, bypasses_service};
 use crate::rollout::rules::replicas::{DeploymentTarget, DeploymentTargets};
 use crate::rollout::rules::{isolation, routes};
-use crate::rollout::state::{ActiveRollout, Phase, RolloutState};
+use crate::rollout::state::Phase;
+use crate::rollout::state::active::ActiveRollout;
+use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::writes::autoscaler::{self, ScalingObjects};
 use crate::rollout::writes::earlier_template::kept_deployment;
 use crate::rollout::writes::rendering::render;
@@ -81,11 +83,10 @@ impl Workloads<'_> {
             return;
         }
         let (agent, split) = (self.agent, routes::split(self.agent, state.active.as_ref()));
-        let mode = state.routing().or_else(|| agent.routing.clone().ok());
+        let mode = state.routing().or(agent.routing.as_ref().ok());
         let mut of_user = Vec::new();
         for router in ROUTERS {
-            let RouteChanges { own, obsolete, edited, problem } =
-                router.plan(agent, state, mode.as_ref(), split.as_ref());
+            let RouteChanges { own, obsolete, edited, problem } = router.plan(agent, state, mode, split.as_ref());
             self.errors.routes = self.errors.routes.take().or(problem);
             for (stage, object) in own {
                 if !object.is_of(&Kind::SERVICE) {

@@ -16,7 +16,8 @@ use crate::object::{Kind, Object, ObjectKey};
 use crate::report::RolloutStart;
 use crate::report::change::pack_contents;
 use crate::report::view::AgentView;
-use crate::rollout::{RolloutState, RouterKind};
+use crate::rollout::RouterKind;
+use crate::rollout::state::recorded::RolloutState;
 use crate::ui::page::ListedAgent;
 
 pub(super) struct ClusterAgents {

@@ -29,6 +29,7 @@ const PURE: &[&str] = &[
     "released/report",
     "released/rollout",
     "released/routing",
+    "released/state",
     "released/world",
     "ui/page",
     "cluster/secrecy",

@@ -11,7 +11,8 @@ use crate::api::duration::{after, elapsed};
 use crate::api::names::{self, TRACK_LABEL};
 use crate::object::{Kind, Object};
 use crate::rollout::input::world::World;
-use crate::rollout::state::{Phase, PodProgress, RolloutState};
+use crate::rollout::state::recorded::RolloutState;
+use crate::rollout::state::{Phase, PodProgress};
 use crate::text::one_line;
 use crate::workload::AgentSide;
 

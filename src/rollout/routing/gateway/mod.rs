@@ -11,7 +11,6 @@ mod refusal;
 use std::sync::Arc;
 
 use acceptance::{ObjectionKind, is_followed, objections};
-use refusal::GatewayRecord;
 use serde_json::{Value, json};
 
 use crate::api::gateway::{FIELD, SplitForm, TIMEOUT, added_rules, set_header};
@@ -22,13 +21,13 @@ use crate::api::{AgentRuntime, GatewayRouting, GatewaySpec};
 use crate::ids::{AgentKey, Weight};
 use crate::object::{Kind, Object, ObjectKey};
 use crate::rollout::input::context::AgentContext;
-use crate::rollout::input::routes::{LiveRoutes, RouteRecord};
+use crate::rollout::input::routes::LiveRoutes;
 use crate::rollout::input::world::World;
 use crate::rollout::plan::Stage;
 use crate::rollout::routing::owned_fields::LiveSplit;
 use crate::rollout::routing::{RouteChanges, RoutedAgent, Router, RouterKind, RouterLookup, SeenRoutes};
-use crate::rollout::state::RolloutState;
-use crate::rollout::state::routing::Routing;
+use crate::rollout::state::recorded::RolloutState;
+use crate::rollout::state::routing::{RefusedSplit, RouteRecord, Routing};
 use crate::workload::{AgentSide, WorkloadSettings, owned_by, render_track_service, service_port};
 
 const MODE: &str = "gateway";
@@ -163,7 +162,7 @@ impl Router for GatewayApi {
     }
 
     fn record(&self, agent: &AgentContext<'_>) -> Option<RouteRecord> {
-        Some(GatewayRecord::observe(agent, &in_use(&agent.state, None)?).into())
+        Some(refusal::observe(agent, &in_use(&agent.state, None)?))
     }
 
     fn plan(
@@ -253,8 +252,11 @@ fn why_not_followed(agent: &AgentContext<'_>, route: &Object, form: SplitForm) -
         true => "; if the gateway has no filters on backends, set trafficRouting.gateway.backendFilters to false",
         false => "",
     };
-    if let Some(why) = &agent.route_record.refusal {
-        return Some(format!("{why}{filters}"));
+    if let Some(RefusedSplit { objection, .. }) = &agent.route_record.refusal {
+        return Some(format!(
+            "Serin has restored the route, because with the split, {objection}; to try again, change the rule or \
+             trafficRouting, or start a new rollout{filters}"
+        ));
     }
     let worst = objections(&agent.service, route).into_iter().max_by_key(|objection| objection.kind)?;
     let is_own = route.is_controlled_by(&agent.uid);

@@ -12,7 +12,7 @@ use crate::api::{AgentRuntime, IstioRouting};
 use crate::object::{Kind, Object};
 use crate::rollout::input::world::World;
 use crate::rollout::routing::istio::{is_installed, rivals};
-use crate::rollout::state::RolloutState;
+use crate::rollout::state::recorded::RolloutState;
 use crate::workload::AgentSide;
 
 pub(super) const MODE: &str = "external";

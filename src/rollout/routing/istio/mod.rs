@@ -24,7 +24,7 @@ use crate::rollout::plan::Stage;
 use crate::rollout::routing::istio::mesh::is_mesh;
 use crate::rollout::routing::owned_fields::LiveSplit;
 use crate::rollout::routing::{RouteChanges, RoutedAgent, Router, RouterKind, RouterLookup, SeenRoutes};
-use crate::rollout::state::RolloutState;
+use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::state::routing::Routing;
 use crate::workload::WorkloadSettings;
 
@@ -96,7 +96,7 @@ impl Router for Istio {
     /// and the pods are not in one.
     fn wake_at(&self, agent: &AgentContext<'_>, state: &RolloutState) -> Option<Timestamp> {
         let lacks_mesh = mode_of(&agent.spec) == Some(TrafficMode::Mesh) && !agent.routing.as_ref().is_ok_and(is_mesh);
-        let matters = is_installed(agent.world) && (lacks_mesh || state.routing().as_ref().is_some_and(is_mesh));
+        let matters = is_installed(agent.world) && (lacks_mesh || state.routing().is_some_and(is_mesh));
         matters.then(|| after(agent.now, NAMESPACE_RETRY))
     }
 

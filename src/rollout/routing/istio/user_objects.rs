@@ -17,7 +17,8 @@ use crate::rollout::plan::Stage;
 use crate::rollout::routing::RoutedAgent;
 use crate::rollout::routing::istio::external;
 use crate::rollout::routing::owned_fields::LiveSplit;
-use crate::rollout::state::{ReplacedLoadBalancer, RolloutState};
+use crate::rollout::state::ReplacedLoadBalancer;
+use crate::rollout::state::recorded::RolloutState;
 
 /// The load balancer that `stickySession` replaces, to be recorded before the first change. It
 /// stays recorded until the DestinationRule has it back.

@@ -11,13 +11,13 @@ use crate::rollout::input::deployment::Deployment;
 use crate::rollout::input::pod::PodState;
 use crate::rollout::rules::replicas::{DeploymentTarget, DeploymentTargets};
 use crate::rollout::rules::routes;
-use crate::rollout::state::ActiveRollout;
+use crate::rollout::state::active::ActiveRollout;
 use crate::rollout::state::pods::PodRecord;
 use crate::workload::AgentSide;
 
 /// How many pods of the agent fit. `None`: no limit is known, or no pod of the agent will leave.
 pub(crate) fn measure(agent: &AgentContext<'_>) -> Option<u32> {
-    let recorded = agent.pod_record.room;
+    let recorded = agent.state.pods.room;
     if agent.pods.is_none() {
         return recorded.filter(|_| !agent.world.deployments_are_current);
     }

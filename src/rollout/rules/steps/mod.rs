@@ -23,9 +23,10 @@ use crate::rollout::fact::Fact;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::rules::waiting::{Wait, WaitReason};
 use crate::rollout::rules::{isolation, replicas};
+use crate::rollout::state::active::ActiveRollout;
 use crate::rollout::state::pods::PodRecord;
 use crate::rollout::state::routing::Replicas;
-use crate::rollout::state::{ActiveRollout, PodProgress, StepProgress};
+use crate::rollout::state::{PodProgress, StepProgress};
 
 /// The result of a step.
 pub(crate) enum StepOutcome {
@@ -102,7 +103,7 @@ fn check_delivery(
     progress: &mut StepProgress,
     record: &mut PodRecord,
 ) -> StepOutcome {
-    if rollout.routing().has_routes() && !agent.routes.is_some_and(|routes| routes.is_accepted) {
+    if rollout.routing.has_routes() && !agent.routes.is_some_and(|routes| routes.is_accepted) {
         return StepOutcome::Waiting(WaitReason::Routes.into());
     }
     let hides = isolation::must_hide(agent, Some(rollout));

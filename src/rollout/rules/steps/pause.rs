@@ -10,8 +10,9 @@ use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::git::AgentOrigin;
 use crate::rollout::rules::steps::StepOutcome;
 use crate::rollout::rules::waiting::{Wait, WaitReason};
+use crate::rollout::state::StepProgress;
+use crate::rollout::state::active::ActiveRollout;
 use crate::rollout::state::pods::PodRecord;
-use crate::rollout::state::{ActiveRollout, StepProgress};
 
 pub(super) fn run(
     agent: &AgentContext<'_>,
@@ -55,9 +56,7 @@ fn is_used(value: &str, rollout: &RolloutId, step: usize) -> bool {
 pub(super) fn is_delivered(agent: &AgentContext<'_>, rollout: &ActiveRollout, record: &PodRecord) -> bool {
     let desired = rollout.desired_weight(agent.total_replicas()).unwrap_or_default();
     let is_routed = agent.routes.is_some_and(|routes| routes.weight == Some(desired));
-    record.repeated_failures().is_none()
-        && !record.withholds_traffic()
-        && (is_routed || !rollout.routing().has_routes())
+    record.repeated_failures().is_none() && !record.withholds_traffic() && (is_routed || !rollout.routing.has_routes())
 }
 
 /// The value of the annotation that resumes a step. Only the manifest in git counts, because more

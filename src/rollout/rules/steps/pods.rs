@@ -15,8 +15,9 @@ use crate::rollout::input::pod::{Pod, PodState};
 use crate::rollout::rules::pods::{self, room};
 use crate::rollout::rules::steps::{CandidateFailure, StepOutcome};
 use crate::rollout::rules::waiting::{OtherFault, Wait, WaitReason};
+use crate::rollout::state::PodProgress;
+use crate::rollout::state::active::ActiveRollout;
 use crate::rollout::state::pods::PodRecord;
-use crate::rollout::state::{ActiveRollout, PodProgress};
 use crate::text::counted;
 use crate::workload::AgentSide;
 

@@ -6,11 +6,11 @@ use crate::ids::Weight;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::rules::steps::StepOutcome;
 use crate::rollout::rules::waiting::WaitReason;
-use crate::rollout::state::ActiveRollout;
+use crate::rollout::state::active::ActiveRollout;
 use crate::rollout::state::routing::Replicas;
 
 pub(super) fn run(agent: &AgentContext<'_>, rollout: &ActiveRollout, needed: Replicas, weight: Weight) -> StepOutcome {
-    if rollout.routing().has_routes() {
+    if rollout.routing.has_routes() {
         let is_routed = agent.routes.is_some_and(|routes| routes.weight == Some(weight));
         return if is_routed { StepOutcome::Done } else { StepOutcome::Waiting(WaitReason::Routes.into()) };
     }

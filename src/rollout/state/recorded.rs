@@ -1,0 +1,220 @@
+//! The whole state of an agent, and how it is read and written. A new field also needs an entry in
+//! the AgentRollout CRD, or the API server prunes it.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::active::{ActiveRollout, Phase, PhaseName, StepPosition};
+use super::background::BackgroundProgress;
+use super::format::{is_default, or_default, with_sorted_keys};
+use super::known_versions::ProvenVersion;
+use super::pods::PodRecord;
+use super::routing::{RouteRecord, Routing};
+use super::untold::UntoldOutcome;
+use super::{ObservedRoutes, Promotion, RejectedCandidate, ReplacedLoadBalancer, RolloutResult, StableVersion};
+use crate::decision::{AnalysisPlace, MetricSummary, RollbackReason};
+use crate::ids::{CommitSha, Digest, RolloutId};
+use crate::object::Object;
+
+/// `status` of an AgentRollout.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(crate) struct RolloutState {
+    /// How many rollouts have started. Part of their ids, which makes them unique.
+    pub(crate) started_rollouts: u64,
+    /// The last version that stable ran with all its pods available.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) stable: Option<StableVersion>,
+    /// The versions that stable has proven: the one from before, and the current one. An edit to
+    /// any other can be rolled out (`on_edit`).
+    #[serde(skip_serializing_if = "Vec::is_empty", serialize_with = "with_sorted_keys")]
+    pub(crate) proven: Vec<ProvenVersion>,
+    /// The rollout in progress.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) active: Option<ActiveRollout>,
+    /// The measurements of its `backgroundAnalysis`, from the first traffic on.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) background: Option<BackgroundProgress>,
+    /// Candidates that do not start again, oldest first.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) rejected: Vec<RejectedCandidate>,
+    /// The last promotions, oldest first. Removed when the spec has the version from before again.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) promotions: Vec<Promotion>,
+    /// The digest, as written, of a candidate that has equaled the spec. It does not start while it
+    /// stays in the manifest.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) settled: Option<Digest>,
+    /// The versions that the manifest of an agent with a trigger has had, such as `support 1.0.0`,
+    /// oldest first. The trigger sets none of them again.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub used_versions: Vec<String>,
+    /// How the last rollout ended.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) last_result: Option<RolloutResult>,
+    /// The outcomes that a recipient of notifications or the git host lacks, oldest first.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) untold: Vec<UntoldOutcome>,
+    /// A hash of the routes of the agent, and when Serin first saw it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) routes: Option<ObservedRoutes>,
+    /// The load balancer of the user that `stickySession` has replaced.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) load_balancer: Option<ReplacedLoadBalancer>,
+    /// The failures of pods, and the timers that depend on pods.
+    #[serde(skip_serializing_if = "is_default", deserialize_with = "or_default")]
+    pub(crate) pods: PodRecord,
+    /// What the proxies have objected to during the rollout.
+    #[serde(rename = "gateway", skip_serializing_if = "is_default", deserialize_with = "or_default")]
+    pub(crate) objections: RouteRecord,
+}
+
+impl RolloutState {
+    /// Reads the state of `agent` from its AgentRollout.
+    pub(crate) fn read(agent: &Object, agent_rollout: Option<&Object>) -> Self {
+        Self::read_or(agent, agent_rollout, &Self::default())
+    }
+
+    /// Like [`Self::read`]. Without a state that can be read, it is `remembered`.
+    pub(crate) fn read_or(agent: &Object, agent_rollout: Option<&Object>, remembered: &Self) -> Self {
+        recorded_state(agent, agent_rollout).unwrap_or_else(|| remembered.clone())
+    }
+
+    /// This state with the observations in `other`. No decision waits until they are recorded.
+    pub(crate) fn with_observations_of(&self, other: &Self) -> Self {
+        Self { pods: other.pods.clone(), objections: other.objections.clone(), ..self.clone() }
+    }
+
+    /// The name of the current phase.
+    pub(crate) fn phase_name(&self) -> PhaseName {
+        match self.active.as_ref().map(|rollout| &rollout.phase) {
+            None => PhaseName::Idle,
+            Some(Phase::Stepping(_)) => PhaseName::Stepping,
+            Some(Phase::AwaitingPromotion { .. }) => PhaseName::AwaitingPromotion,
+            Some(Phase::Promoting) => PhaseName::Promoting,
+            Some(Phase::RollingBack { .. }) => PhaseName::RollingBack,
+        }
+    }
+
+    /// The id of the rollout in progress.
+    pub(crate) fn rollout(&self) -> Option<&RolloutId> {
+        self.active.as_ref().map(|rollout| &rollout.id)
+    }
+
+    /// The routing of the rollout in progress.
+    pub(crate) fn routing(&self) -> Option<&Routing> {
+        self.active.as_ref().map(|rollout| &rollout.routing)
+    }
+
+    /// The last pack version that stable ran with all its pods available.
+    pub(crate) fn stable_version(&self) -> Option<&str> {
+        self.stable.as_ref()?.version.as_deref()
+    }
+
+    /// The beginning of `status.rollout.message` after a rollout.
+    pub(crate) fn last_summary(&self) -> Option<String> {
+        let RolloutResult { rolled_back, detail, .. } = self.last_result.as_ref()?;
+        Some(match rolled_back {
+            None => "promoted".to_owned(),
+            Some(reason @ RollbackReason::AnalysisFailed) => {
+                let detail = if detail.is_empty() { String::new() } else { format!(": {detail}") };
+                format!("auto-rollback: {reason}{detail}")
+            }
+            Some(reason @ (RollbackReason::PodUnhealthy | RollbackReason::Unknown)) => {
+                format!("auto-rollback: {reason}")
+            }
+            Some(reason) => format!("rolled back: {reason}"),
+        })
+    }
+
+    /// The version of the candidate in progress.
+    pub(crate) fn candidate_version(&self) -> Option<&str> {
+        self.active.as_ref().map(|rollout| rollout.candidate.version.as_str())
+    }
+
+    /// The status to write: the state, and a summary for `kubectl get` that Serin never reads.
+    pub(crate) fn to_status(&self) -> Value {
+        let mut status = serde_json::to_value(self).expect("the state has only string keys");
+        status["summary"] = self.summary();
+        status
+    }
+
+    pub(crate) fn summary(&self) -> Value {
+        let mut summary = json!({"phase": self.phase_name().to_string()});
+        let Some(rollout) = &self.active else {
+            if let Some(last) = &self.last_result {
+                summary["lastResult"] = match last.rolled_back {
+                    None => format!("{} promoted", last.candidate),
+                    Some(reason) => format!("{} rolled back: {reason}", last.candidate),
+                }
+                .into();
+            }
+            return summary;
+        };
+        summary["candidate"] = rollout.candidate.title.clone().into();
+        if let Some(StepPosition { number, of }) = rollout.step() {
+            summary["step"] = format!("{number}/{of}").into();
+        }
+        summary
+    }
+
+    /// The commits that the state refers to. The engine needs to know which of them are ancestors
+    /// of the newest commit.
+    pub(crate) fn commits(&self) -> impl Iterator<Item = &CommitSha> {
+        commits_of(&self.rejected, self.active.as_ref().map(|rollout| &rollout.phase))
+    }
+
+    /// The rollouts for which the engine needs to know whether their candidate was removed, each
+    /// with the commit after which to search. `ancestors` are those of the newest commit.
+    pub(crate) fn searches_for_removal(&self, ancestors: &BTreeSet<CommitSha>) -> Vec<(&RolloutId, &CommitSha)> {
+        self.rejected
+            .iter()
+            // A force push may have undone the removal that is known.
+            .filter(|rejected| rejected.removed_by.as_ref().is_none_or(|removal| !ancestors.contains(removal)))
+            .filter_map(|rejected| Some((&rejected.rollout, rejected.commit.as_ref()?)))
+            .chain(self.awaited_promotion())
+            .filter(|(_, since)| ancestors.contains(since))
+            .collect()
+    }
+
+    /// The rollout that awaits its promotion, and a commit from before that promotion.
+    fn awaited_promotion(&self) -> Option<(&RolloutId, &CommitSha)> {
+        let rollout = self.active.as_ref()?;
+        let Phase::AwaitingPromotion { commit, .. } = &rollout.phase else { return None };
+        Some((&rollout.id, commit.as_ref()?))
+    }
+
+    /// All measurements of `rollout`, with those of its background analysis.
+    pub(crate) fn measurements_of(&self, rollout: &ActiveRollout) -> Vec<MetricSummary> {
+        let background = self.background.iter().flat_map(BackgroundProgress::records);
+        let mut all = rollout.all_metrics();
+        all.extend(background.filter_map(|record| record.summary(AnalysisPlace::Background)));
+        all
+    }
+}
+
+/// The commits that these parts of a state refer to.
+pub(crate) fn commits_of<'a>(
+    rejected: &'a [RejectedCandidate],
+    phase: Option<&'a Phase>,
+) -> impl Iterator<Item = &'a CommitSha> {
+    let awaited = if let Some(Phase::AwaitingPromotion { commit, .. }) = phase { commit.as_ref() } else { None };
+    rejected.iter().flat_map(|rejected| rejected.commit.iter().chain(&rejected.removed_by)).chain(awaited)
+}
+
+/// The state that the AgentRollout of `agent` has. `None` if no state was written yet. One that
+/// cannot be read counts as lost, for example after a downgrade of Serin.
+pub(crate) fn recorded_state(agent: &Object, agent_rollout: Option<&Object>) -> Option<RolloutState> {
+    let status = agent_rollout.filter(|object| belongs_to(object, agent))?.at("/status")?;
+    let mut state = RolloutState::deserialize(status).ok()?;
+    state.assume_pods_of(agent);
+    Some(state)
+}
+
+/// Whether `agent` owns this AgentRollout. It may also be a copy, or that of a deleted agent with
+/// the same name.
+pub(crate) fn belongs_to(agent_rollout: &Object, agent: &Object) -> bool {
+    !agent_rollout.is_terminating() && agent.uid().is_some_and(|uid| agent_rollout.is_controlled_by(&uid))
+}
