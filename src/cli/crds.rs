@@ -1,7 +1,5 @@
 //! `serin crds`: prints the CustomResourceDefinitions.
 
-use clap::{Arg, ArgAction};
-
 use crate::api::crds;
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::cli::output::print_result;
@@ -11,11 +9,12 @@ Examples:
   serin crds --all | kubectl apply -f -   # in a cluster without CRDs from Omnia
   serin crds | kubectl apply -f -         # leaves Provider and ToolRegistry unchanged";
 
-/// The name of the flag `--all`.
-pub(super) const ALL: &str = "all";
-
-pub(super) fn all_flag() -> Arg {
-    Arg::new(ALL).long(ALL).action(ArgAction::SetTrue).help("Also print those of Provider and ToolRegistry")
+/// Flags of `serin crds`.
+#[derive(Debug, clap::Args)]
+pub(crate) struct CrdsArgs {
+    /// Also print those of Provider and ToolRegistry
+    #[arg(long)]
+    pub(super) all: bool,
 }
 
 /// Prints the CustomResourceDefinitions that Serin needs as one YAML stream.

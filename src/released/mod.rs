@@ -8,6 +8,7 @@
 #[macro_use]
 mod convert;
 pub(crate) mod apply;
+pub(crate) mod cli;
 pub(crate) mod controller;
 pub(crate) mod manifest;
 pub(crate) mod report;

@@ -9,7 +9,6 @@ use std::io::{self, IsTerminal as _, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use clap::Args as _;
 use layout::{Packaging, below, from_own_directory};
 use plan::{FoundDeployment, Setup, VALUES_FILE};
 use serde_json::{Value, json};
@@ -30,9 +29,7 @@ use crate::object::{Kind, Object};
 use crate::settings::resolve::load;
 use crate::settings::{Environment, GivenSettings, SettingsUse, SourceOptions};
 
-pub(super) const NAME: &str = "init";
-
-const EXAMPLES: &str = "\
+pub(super) const EXAMPLES: &str = "\
 Examples:
   serin init                                     find the chart, the kustomization or the manifests
   serin init deploy/bot -n shop -f prod.yaml     a chart, with the flags of its helm install
@@ -47,7 +44,7 @@ const SKIPPED: [Kind; 3] = [Kind::SECRET, Kind::ROLE, Kind::ROLE_BINDING];
 
 /// Flags of `serin init`.
 #[derive(Debug, clap::Args)]
-pub(super) struct InitArgs {
+pub(crate) struct InitArgs {
     /// Directory with the chart, the kustomization or the manifests [default: search the current
     /// directory]
     #[arg(value_name = "PATH")]
@@ -72,12 +69,6 @@ pub(super) struct InitArgs {
     /// Kind that another tool applies, such as Job.batch; can be repeated
     #[arg(long, value_name = "KIND", help_heading = "Chart")]
     helm_skip_kind: Vec<String>,
-}
-
-/// The command. It is no variant of [`super::Command`], which is released and cannot grow.
-pub(super) fn command() -> clap::Command {
-    let command = InitArgs::augment_args(clap::Command::new(NAME)).before_help(EXAMPLES);
-    command.about("Set up rollouts for the Deployment, kustomization or Helm chart in this repository").long_about(None)
 }
 
 /// Writes the files, and checks them.

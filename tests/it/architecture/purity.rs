@@ -108,7 +108,7 @@ const RESERVED: &[(&str, &[&str])] = &[
     ("k8s_openapi", &["cluster/api_server"]),
     ("axum", &["web", "ui"]),
     ("prometheus_client", &["telemetry"]),
-    ("clap", &["cli", "settings"]),
+    ("clap", &["cli", "released/cli", "settings"]),
     ("reqwest", &["git_host", "http", "measure", "notification"]),
     ("jsonpath_rust", &["api/json_path"]),
     ("yaml_edit", &["decision", "manifest"]),

@@ -1,0 +1,139 @@
+//! All commands. A new one is a variant of [`Command`], and an arm of [`Command::run`].
+
+use clap::{CommandFactory as _, Parser, Subcommand};
+
+use super::exit::{self, ExitStatus, Failure};
+use super::{
+    abort, check, commit, completion, crds, demo, diff, doctor, eval, init, pack, preview, promote, resume, retry, run,
+    status, test, ui, wait,
+};
+use crate::settings::{Environment, GivenSettings, load_log_settings, setting_flags};
+use crate::telemetry::start_logging;
+
+/// Roll out AI agents on Kubernetes from git
+#[derive(Debug, Parser)]
+#[command(name = "serin", version, max_term_width = 100, before_help = "Try it:\n  serin demo", after_help = exit::HELP)]
+#[command(args(setting_flags("serin").into_iter().map(|flag| flag.global(true))))]
+pub(crate) struct Cli {
+    #[command(subcommand)]
+    pub(crate) command: Command,
+}
+
+/// The commands.
+#[derive(Debug, Subcommand)]
+pub(crate) enum Command {
+    /// Follow git repositories and roll out their agents
+    #[command(before_help = RUN_EXAMPLE, after_help = RUN_HELP)]
+    Run(run::RunArgs),
+    /// Check whether serin run can work: cluster, permissions, git and webhooks
+    #[command(before_help = doctor::EXAMPLES, after_help = doctor::HELP)]
+    Doctor(doctor::DoctorArgs),
+    /// Show five rollouts on this machine, without a cluster
+    Demo(demo::DemoArgs),
+    /// Show what a push would change in the cluster
+    #[command(before_help = diff::EXAMPLES, after_help = diff::HELP)]
+    Diff(diff::DiffArgs),
+    /// Simulate a push: its rollouts over time, and the commits that follow
+    #[command(before_help = preview::EXAMPLES, after_help = preview::HELP)]
+    Preview(preview::PreviewArgs),
+    /// List agents, or show one agent with its steps, pods and decisions
+    #[command(before_help = status::EXAMPLES)]
+    Status(status::StatusArgs),
+    /// Serve a read-only web page of the agents on this machine
+    #[command(before_help = ui::EXAMPLES)]
+    Ui(ui::UiArgs),
+    /// Wait for the result of a commit: live, rolled back, refused or replaced
+    #[command(before_help = wait::EXAMPLES, after_help = wait::HELP)]
+    Wait(wait::WaitArgs),
+    /// Resume a paused rollout at its next step
+    #[command(before_help = resume::EXAMPLES, after_help = commit::HELP)]
+    Resume(commit::CommitArgs),
+    /// Promote the candidate now, and skip the remaining steps
+    #[command(before_help = promote::EXAMPLES, after_help = commit::HELP)]
+    Promote(commit::CommitArgs),
+    /// Abort a rollout: return all traffic to the stable version, and remove the candidate
+    #[command(before_help = abort::EXAMPLES, after_help = commit::HELP)]
+    Abort(commit::CommitArgs),
+    /// Retry the last candidate that was rolled back
+    #[command(before_help = retry::EXAMPLES, after_help = commit::HELP)]
+    Retry(commit::CommitArgs),
+    /// Publish prompt packs
+    Pack(pack::PackArgs),
+    /// Validate manifests, without a cluster
+    #[command(before_help = check::EXAMPLES)]
+    Check(check::CheckArgs),
+    /// Test rollout rules: run scenario files, without a cluster
+    #[command(before_help = test::EXAMPLES)]
+    Test(test::TestArgs),
+    /// Hold the test conversations of a RolloutAnalysis with a running agent
+    #[command(before_help = eval::EXAMPLES, after_help = eval::HELP)]
+    Eval(eval::EvalArgs),
+    /// Print the CustomResourceDefinitions
+    #[command(before_help = crds::EXAMPLES)]
+    Crds(crds::CrdsArgs),
+    /// Print a completion script for a shell
+    #[command(before_help = completion::EXAMPLES)]
+    Completion(completion::CompletionArgs),
+    /// Set up rollouts for the Deployment, kustomization or Helm chart in this repository
+    #[command(before_help = init::EXAMPLES)]
+    Init(init::InitArgs),
+}
+
+const RUN_EXAMPLE: &str = "\
+Example:
+  serin run --repo https://git.example.com/config.git --cluster-name prod --token-file token";
+
+const RUN_HELP: &str = "\
+Environment variables work too: --poll-interval is SERIN_POLL_INTERVAL. Lists are separated
+by commas. A flag overrides its variable, and a variable overrides the settings file.
+Durations have a unit, such as 90s, 5m or 1h30m.";
+
+/// The default template, with the examples (`before_help`) below the description.
+const HELP_TEMPLATE: &str = "\
+{about-with-newline}
+{before-help}{usage-heading} {usage}
+
+{all-args}{after-help}";
+
+/// The command line as the help shows it.
+pub(super) fn definition() -> clap::Command {
+    // RUN_HELP says how the variables are named, so the help does not list them.
+    let hide = |arg: clap::Arg| arg.hide_env(true);
+    let command = |command: clap::Command| command.mut_args(hide).help_template(HELP_TEMPLATE);
+    command(Cli::command()).mut_subcommands(|inner| command(inner).mut_subcommands(command))
+}
+
+impl Command {
+    pub(super) fn run(self, given: GivenSettings, environment: &Environment) -> Result<ExitStatus, Failure> {
+        let log = || load_log_settings(&given, environment).map_err(Failure::usage);
+        match &self {
+            // `run` also reads the log settings from its file, and `demo` logs to a file.
+            Self::Run(_) | Self::Demo(_) | Self::Init(_) => {}
+            // A simulated cluster would log as much as a real one.
+            Self::Preview(_) | Self::Test(_) => drop(log()?),
+            _ => start_logging(&log()?).map_err(Failure::internal)?,
+        }
+        match self {
+            Self::Run(args) => run::run(&args, given, environment),
+            Self::Demo(args) => demo::run(&args, &log()?),
+            Self::Preview(args) => preview::run(&args, &given, environment),
+            Self::Test(args) => test::run(&args, environment),
+            Self::Doctor(args) => doctor::run(&args, given, environment),
+            Self::Diff(args) => diff::run(args, given, environment),
+            Self::Status(args) => status::run(&args, &given, environment),
+            Self::Ui(args) => ui::run(&args, &given, environment),
+            Self::Wait(args) => wait::run(&args, &given, environment),
+            Self::Resume(args) => resume::run(&args, &given, environment),
+            Self::Promote(args) => promote::run(&args, &given, environment),
+            Self::Abort(args) => abort::run(&args, &given, environment),
+            Self::Retry(args) => retry::run(&args, &given, environment),
+            Self::Pack(args) => pack::run(&args, &given, environment),
+            Self::Check(args) => check::run(&args, given, environment),
+            Self::Eval(args) => eval::run(&args, &environment.current_dir, |name| std::env::var(name).ok()),
+            Self::Crds(crds::CrdsArgs { all: true }) => crds::run_all(),
+            Self::Crds(_) => crds::run(),
+            Self::Completion(args) => completion::run(&args, definition()),
+            Self::Init(args) => init::run(&args, environment),
+        }
+    }
+}
