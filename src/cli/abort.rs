@@ -1,6 +1,8 @@
 //! `serin abort`: all traffic returns to the stable version.
 
-use crate::cli::commit::{self, AgentInGit, CloneDepth, CommitArgs, DuringFreeze, PlannedCommit};
+use crate::cli::commit;
+use crate::cli::commit::{AgentInGit, CommitArgs, DuringFreeze, PlannedCommit};
+use crate::cli::common::clone::CloneDepth;
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::decision::by_hand;
 use crate::decision::content::ContentReturn;

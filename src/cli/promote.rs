@@ -1,9 +1,9 @@
 //! `serin promote`: the candidate becomes the stable version now.
 
 use crate::api::{Pause, Step};
-use crate::cli::commit::{
-    self, AgentInGit, CloneDepth, CommitArgs, DuringFreeze, PlannedCommit, not_ready, nothing_to_do,
-};
+use crate::cli::commit;
+use crate::cli::commit::{AgentInGit, CommitArgs, DuringFreeze, PlannedCommit, nothing_to_do};
+use crate::cli::common::clone::{CloneDepth, not_ready};
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::decision::by_hand::{self, ManualEdit};
 use crate::ids::Weight;

@@ -1,7 +1,9 @@
 //! `serin resume`: ends a pause, or an analysis whose verdict is undecided.
 
 use crate::api::Step;
-use crate::cli::commit::{self, AgentInGit, CloneDepth, CommitArgs, DuringFreeze, PlannedCommit, nothing_to_do};
+use crate::cli::commit;
+use crate::cli::commit::{AgentInGit, CommitArgs, DuringFreeze, PlannedCommit, nothing_to_do};
+use crate::cli::common::clone::CloneDepth;
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::decision::by_hand;
 use crate::ids::Weight;

@@ -1,9 +1,9 @@
 //! `serin retry`: tries a candidate again that was rolled back.
 
 use crate::api::Version;
-use crate::cli::commit::{
-    self, AgentInGit, CloneDepth, CommitArgs, DuringFreeze, PlannedCommit, not_ready, nothing_to_do,
-};
+use crate::cli::commit;
+use crate::cli::commit::{AgentInGit, CommitArgs, DuringFreeze, PlannedCommit, nothing_to_do};
+use crate::cli::common::clone::{CloneDepth, not_ready};
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::decision::by_hand::{self, RemovedCandidate};
 use crate::decision::content::ContentReturn;

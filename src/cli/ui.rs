@@ -9,12 +9,12 @@ use parking_lot::Mutex;
 
 use crate::chain::Chain;
 use crate::cli::common::connect::{CommandMirror, repository_failure};
+use crate::cli::common::daemons::SerinStates;
 use crate::cli::common::selection::Selection;
 use crate::cli::common::signals::StopSignals;
 use crate::cli::common::user_git::{read_git, user_git};
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::cli::output::print_result;
-use crate::cli::status::serin::SerinStates;
 use crate::cli::status::status_branch::{StatusBranchReader, StatusRepository, fetch_with_git};
 use crate::cli::status::watch::{FETCH_INTERVAL, WatchedCluster, repeated};
 use crate::clock::SystemClock;

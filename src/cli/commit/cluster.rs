@@ -3,9 +3,9 @@
 //! Each cluster notes on its status branch which directories it decides about. A commit anywhere
 //! else has no effect on its rollouts.
 
-use crate::cli::commit::clone::{CloneDepth, UserClone, not_ready};
-use crate::cli::commit::status_branches::{ClusterRecords, named_branch, status_patterns};
+use crate::cli::common::clone::{CloneDepth, UserClone, not_ready};
 use crate::cli::common::source::is_same_repository;
+use crate::cli::common::status_branches::{ClusterRecords, named_branch, status_patterns};
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::cli::output::print_note;
 use crate::cli::status::{AgentInCluster, live_agent, status_on_branch};

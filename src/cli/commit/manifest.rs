@@ -10,7 +10,7 @@ use crate::api::preset::{self, Preset};
 use crate::api::version::content::VersionContent;
 use crate::api::workload::{WORKLOAD, deployment_of, has_workload_ref, with_template_of};
 use crate::cli::commit::PlannedCommit;
-use crate::cli::commit::clone::{FileContents, UserClone, not_ready};
+use crate::cli::common::clone::{FileContents, UserClone, not_ready};
 use crate::cli::common::connect::repository_failure;
 use crate::cli::common::overlay::{with_build_hint, write_failure};
 use crate::cli::common::selection::Selection;

@@ -3,11 +3,9 @@
 //! `serin promote`, `abort`, `resume` and `retry` make the commit that a person could make by hand.
 //! Each of them is a function from `AgentInGit` to `PlannedCommit`.
 
-mod clone;
 mod cluster;
 mod manifest;
 mod request;
-pub(crate) mod status_branches;
 #[cfg(test)]
 pub(super) mod tests;
 
@@ -22,9 +20,9 @@ use crate::api::prompt_pack::is_same_version;
 use crate::api::version::OnEdit;
 use crate::api::version::content::VersionContent;
 use crate::api::{AgentRuntime, Step};
-use crate::cli::commit::clone::PushOutcome;
 use crate::cli::commit::manifest::AgentManifest;
 use crate::cli::commit::request::HostOfClone;
+use crate::cli::common::clone::{CloneDepth, FileContents, PushOutcome, UserClone, not_ready};
 use crate::cli::common::connect::repository_failure;
 use crate::cli::common::followed::{Reach, with_followed};
 use crate::cli::common::paint::Paint;
@@ -49,7 +47,6 @@ use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::{ClusterManifest, EditStage, PhaseName};
 use crate::settings::{Environment, GivenSettings, setting_flags};
 
-pub(crate) use clone::{CloneDepth, FileContents, UserClone, not_ready};
 pub(crate) use cluster::{DecidingCluster, DuringFreeze, find_live_agent};
 
 pub(crate) const HELP: &str = "\

@@ -4,8 +4,8 @@ use std::io::Write as _;
 use std::process::Stdio;
 use std::sync::Arc;
 
-use crate::cli::commit::clone::UserClone;
 use crate::cli::commit::cluster::DecidingCluster;
+use crate::cli::common::clone::UserClone;
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::decision::request::request_text;
 use crate::git::{Access, RepoAddress};

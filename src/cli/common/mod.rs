@@ -1,6 +1,8 @@
 //! What several commands need.
 
+pub(super) mod clone;
 pub(super) mod connect;
+pub(super) mod daemons;
 pub mod exit;
 pub(super) mod followed;
 pub(super) mod live_objects;
@@ -13,4 +15,5 @@ pub(super) mod rollout_row;
 pub(super) mod selection;
 pub(super) mod signals;
 pub(super) mod source;
+pub(super) mod status_branches;
 pub(super) mod user_git;

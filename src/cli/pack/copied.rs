@@ -11,7 +11,7 @@ use crate::cli::common::published_packs::{ChangedPack, PublishedPacks};
 use crate::cli::exit::Failure;
 use crate::cli::pack::content::{self, PACK_FILE, PackFiles};
 use crate::cli::pack::manifests::{ClonedManifests, data, not_found, usage};
-use crate::cli::pack::plan::PublishRequest;
+use crate::cli::pack::request::PublishRequest;
 use crate::decision::publish_pack::{self, set_pack_version};
 use crate::ids::AgentKey;
 use crate::object::{Kind, Object, ObjectKey};

@@ -5,19 +5,20 @@ mod copied;
 mod manifests;
 mod plan;
 mod refusal;
+mod request;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use crate::cli::commit::{
-    CloneDepth, CommitFlags, DecidingCluster, DuringFreeze, ManualCommit, find_live_agent, not_ready, print_diff,
-};
+use crate::cli::commit::{CommitFlags, DecidingCluster, DuringFreeze, ManualCommit, find_live_agent, print_diff};
+use crate::cli::common::clone::{CloneDepth, not_ready};
 use crate::cli::common::connect::repository_failure;
 use crate::cli::common::followed::{Reach, with_followed};
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::cli::output::print_note;
 use crate::cli::pack::content::PACK_FILE;
-use crate::cli::pack::plan::{PlannedVersion, PublishRequest, plan};
+use crate::cli::pack::plan::{PlannedVersion, plan};
+use crate::cli::pack::request::PublishRequest;
 use crate::decision::publish_message;
 use crate::decision::publish_pack::EditChoice;
 use crate::git::checkout::Checkout;

@@ -1,7 +1,7 @@
 //! Plans the commit of `serin pack publish`.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 
 use crate::api::names::ON_EDIT_ANNOTATION;
@@ -12,9 +12,9 @@ use crate::cli::exit::{ExitStatus, Failure};
 use crate::cli::pack::content::{self, PACK_FILE};
 use crate::cli::pack::copied::{CopiedVersion, DirectoryFiles};
 use crate::cli::pack::manifests::{ClonedManifests, data, not_found, usage};
+use crate::cli::pack::request::PublishRequest;
 use crate::decision::publish_pack::{
-    AgentChoice, BadAgent, ChosenAgents, EditChoice, ManifestFiles, NewPackVersion, new_version, other_change,
-    set_pack_version,
+    AgentChoice, BadAgent, ChosenAgents, ManifestFiles, NewPackVersion, new_version, other_change, set_pack_version,
 };
 use crate::encoding::Encoding;
 use crate::git::checkout::Checkout;
@@ -26,19 +26,6 @@ use crate::object::{Object, ObjectKey};
 use crate::policy::check_policies;
 use crate::reconcile::sources::Source;
 use crate::settings::SourceOptions;
-
-/// What the user asks for.
-#[derive(Clone, Debug, Default)]
-pub(super) struct PublishRequest {
-    /// The directory with the files of the pack, or with manifests that have changed.
-    pub(super) directory: PathBuf,
-    pub(super) pack: Option<String>,
-    pub(super) namespace: Option<String>,
-    pub(super) version: Option<String>,
-    /// The names of the agents. Empty: all that use the pack.
-    pub(super) agents: Vec<String>,
-    pub(super) edits: EditChoice,
-}
 
 /// The commit of a new version.
 #[derive(Debug)]

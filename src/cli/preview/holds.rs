@@ -6,8 +6,8 @@ use jiff::Timestamp;
 
 use crate::api::AgentRuntime;
 use crate::api::duration::after;
-use crate::cli::preview::input::KnownAgents;
 use crate::cli::preview::manifests::PreviewedManifests;
+use crate::cli::preview::source::KnownAgents;
 use crate::ids::AgentKey;
 use crate::object::ObjectKey;
 use crate::report::RolloutOutcome;

@@ -12,7 +12,7 @@ use crate::apply::{owned_fields, tracked_by};
 use crate::cli::common::connect::{connection, with_cluster_timeout};
 use crate::cli::common::live_objects::LiveObjects;
 use crate::cli::exit::Failure;
-use crate::cli::preview::input::{KnownAgents, PreviewedSource};
+use crate::cli::preview::source::{KnownAgents, PreviewedSource};
 use crate::clock::{Clock, SystemClock};
 use crate::cluster::api_server::{ApiServer, ApiServerOptions};
 use crate::decision::possible_outcomes;

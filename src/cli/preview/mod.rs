@@ -11,6 +11,7 @@ mod metric;
 mod problems;
 mod report;
 mod simulate;
+mod source;
 #[cfg(test)]
 mod tests;
 mod watch;

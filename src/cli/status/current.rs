@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use crate::cli::common::connect::{cluster_failure, connection, repository_failure, with_cluster_timeout};
+use crate::cli::common::daemons::SerinStates;
 use crate::cli::common::selection::Selection;
 use crate::cli::exit::{ExitStatus, Failure};
-use crate::cli::status::serin::SerinStates;
 use crate::cli::status::status_branch::StatusBranchReader;
 use crate::clock::{Clock, SystemClock};
 use crate::cluster::ClusterReader as _;
@@ -13,7 +13,6 @@ use crate::cluster::api_server::{ApiServer, ApiServerOptions};
 use crate::ids::{AgentKey, CommitSha};
 use crate::object::ObjectKey;
 use crate::report::SourceStatus;
-use crate::report::applied::SourceRecord;
 use crate::report::status::AgentStatus;
 use crate::report::view::AgentView;
 use crate::settings::{Environment, GivenSettings};
@@ -46,20 +45,6 @@ pub(crate) async fn live_agent(
         Ok(AgentInCluster { status, source: serin.source_of(&live).cloned() })
     })
     .await
-}
-
-/// The sources in the cluster that follow a repository. Empty if it cannot be read.
-pub(crate) async fn sources_in_cluster(
-    repository: &str,
-    given: &GivenSettings,
-    environment: &Environment,
-) -> Vec<SourceRecord> {
-    let read = with_cluster_timeout(async {
-        let (connection, options) = (connection(given, environment), ApiServerOptions::watching(Vec::new()));
-        let server = ApiServer::connect(&connection, options).await.map_err(Failure::unavailable)?;
-        Ok(SerinStates::read(&server, &Selection::parse(None, None)?).await.records_of(repository))
-    });
-    read.await.unwrap_or_default()
 }
 
 /// The status branch, as a clone knows it.

@@ -6,7 +6,6 @@ mod cluster;
 mod current;
 mod list;
 mod page;
-pub(super) mod serin;
 #[cfg(test)]
 mod serin_tests;
 pub(super) mod status_branch;
@@ -36,9 +35,7 @@ use crate::text::render_columns;
 
 pub use crate::released::report::{AgentView, agent_views};
 pub use crate::report::{AgentPods, DecisionView, NextEvent, PodCounts, StepState, StepView, UnreadyPod};
-pub(crate) use current::{
-    AgentInCluster, BranchStatuses, live_agent, sources_in_cluster, status_on_branch, statuses_on_branch,
-};
+pub(crate) use current::{AgentInCluster, BranchStatuses, live_agent, status_on_branch, statuses_on_branch};
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:

@@ -1,7 +1,7 @@
 use serde_json::json;
 
-use super::serin::SerinStates;
 use super::*;
+use crate::cli::common::daemons::SerinStates;
 use crate::object::Object;
 
 const SOURCES: &str = "\

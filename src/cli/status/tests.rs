@@ -3,6 +3,7 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use serde_json::json;
 
+use crate::cli::common::daemons::SerinStates;
 use super::*;
 use crate::api::names;
 use crate::cluster::ClusterError;
@@ -180,7 +181,7 @@ async fn a_missing_right_to_read_rollouts_is_an_error() {
         let (kind, namespace, why) = (Kind::AGENT_ROLLOUT, String::new(), "no role".to_owned());
         ClusterFault::FailBefore(ClusterError::Forbidden { verb: "list", kind, namespace, why })
     }));
-    let (all, serin) = (Selection::parse(None, None).unwrap(), serin::SerinStates::default());
+    let (all, serin) = (Selection::parse(None, None).unwrap(), SerinStates::default());
     let failure = LiveAgents::list(&cluster, &all, &serin).await.err().unwrap();
     assert!(failure.text().starts_with("not allowed to list AgentRollout"), "{}", failure.text());
 }

@@ -14,13 +14,13 @@ use crate::api::names;
 use crate::cli::common::connect::{
     CLUSTER_TIMEOUT, cluster_failure, cluster_timed_out, connection, with_cluster_timeout,
 };
+use crate::cli::common::daemons::SerinStates;
 use crate::cli::common::selection::Selection;
 use crate::cli::common::signals::StopSignals;
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::cli::output::{CLEAR, StdoutReader, print_more, print_note};
 use crate::cli::status::cluster::LiveAgents;
 use crate::cli::status::page::render_line;
-use crate::cli::status::serin::SerinStates;
 use crate::cli::status::status_branch::StatusBranchReader;
 use crate::cli::status::{Shown, StatusArgs, StatusFormat, render, render_data};
 use crate::clock::{Clock, SystemClock};

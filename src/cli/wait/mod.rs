@@ -11,10 +11,10 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::cli::commit::status_branches::{named_branch, status_patterns};
-use crate::cli::commit::{CloneDepth, UserClone};
+use crate::cli::common::clone::{CloneDepth, UserClone};
 use crate::cli::common::followed::{Reach, with_followed};
 use crate::cli::common::selection::Selection;
+use crate::cli::common::status_branches::{named_branch, status_patterns};
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::cli::output::{print_note, print_result};
 use crate::git::checkout::MAIN_BRANCH;

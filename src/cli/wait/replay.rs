@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use super::changes::ManifestReader;
-use crate::cli::commit::UserClone;
+use crate::cli::common::clone::UserClone;
 use crate::cli::common::connect::repository_failure;
 use crate::cli::exit::Failure;
 use crate::git::RepositoryError;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::cli::commit::clone::{CloneDepth, UserClone};
+use crate::cli::common::clone::{CloneDepth, UserClone};
 use crate::cli::common::user_git::read_git;
 use crate::clock::{Clock as _, SystemClock};
 use crate::ids::{BranchName, TreePath};

@@ -74,7 +74,7 @@ impl SerinStates {
 
     /// What the ConfigMap and the Lease of one Serin say.
     #[cfg(test)]
-    pub(super) fn of(config: &Object, lease: &Object, now: Timestamp) -> Self {
+    pub(crate) fn of(config: &Object, lease: &Object, now: Timestamp) -> Self {
         Self { found: SerinState::new(config, Some(lease), now).into_iter().collect(), ..Self::default() }
     }
 
@@ -92,7 +92,7 @@ impl SerinStates {
     }
 
     /// The source that an agent in the cluster comes from.
-    pub(super) fn source_of(&self, agent: &Object) -> Option<&SourceStatus> {
+    pub(crate) fn source_of(&self, agent: &Object) -> Option<&SourceStatus> {
         let name = agent.label(SOURCE_LABEL)?;
         let states = self.found.iter().filter(|state| state.sources.watches(agent.namespace()));
         states.flat_map(|state| &state.sources.sources).find(|source| source.name.as_str() == name)
@@ -104,7 +104,7 @@ impl SerinStates {
     }
 
     /// The records of the sources that follow a repository.
-    pub(super) fn records_of(&self, repository: &str) -> Vec<SourceRecord> {
+    pub(crate) fn records_of(&self, repository: &str) -> Vec<SourceRecord> {
         let sources =
             self.found.iter().flat_map(|state| state.sources.sources.iter().map(move |source| (state, source)));
         let mut following: Vec<_> =
@@ -117,12 +117,12 @@ impl SerinStates {
     }
 
     /// The agents in git that are not in the cluster.
-    pub(super) fn missing_agents(&self, live: &[AgentKey]) -> Vec<AgentStatus> {
+    pub(crate) fn missing_agents(&self, live: &[AgentKey]) -> Vec<AgentStatus> {
         missing_agents(self.sources(), |agent| live.contains(agent))
     }
 
     /// Why Serin cannot apply or reconcile an agent.
-    pub(super) fn problem_of(&self, agent: &AgentKey) -> Option<&str> {
+    pub(crate) fn problem_of(&self, agent: &AgentKey) -> Option<&str> {
         problem_of(self.sources(), agent)
     }
 

@@ -32,7 +32,7 @@ struct Upstream {
 
 /// What happened to a commit.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum PushOutcome {
+pub(crate) enum PushOutcome {
     /// It is on the branch that Serin follows.
     Pushed,
     /// The user pushes it.
@@ -45,8 +45,8 @@ pub(super) enum PushOutcome {
 pub(crate) type FileContents = BTreeMap<TreePath, Vec<u8>>;
 
 /// A commit that is not pushed yet.
-pub(super) struct UnpushedCommit {
-    pub(super) commit: CommitSha,
+pub(crate) struct UnpushedCommit {
+    pub(crate) commit: CommitSha,
     base: CommitSha,
     /// The files as they were before, which may have had uncommitted changes. `None`: a new file.
     before: BTreeMap<TreePath, Option<Vec<u8>>>,
@@ -101,13 +101,13 @@ impl UserClone {
     }
 
     /// Fetches the history that a shallow clone lacks. Returns whether it has got any.
-    pub(super) fn deepen(&self) -> bool {
+    pub(crate) fn deepen(&self) -> bool {
         let fetch =
             |branch: &BranchName| self.read(&["fetch", "--quiet", "--unshallow", "--", self.remote(), branch.as_str()]);
         self.is_shallow() && self.config_branch().is_some_and(|branch| fetch(branch).is_ok())
     }
 
-    pub(super) fn is_shallow(&self) -> bool {
+    pub(crate) fn is_shallow(&self) -> bool {
         self.read(&["rev-parse", "--is-shallow-repository"]).is_ok_and(|answer| answer == "true")
     }
 
@@ -120,11 +120,11 @@ impl UserClone {
     }
 
     /// The branch that Serin follows. `None`: the user pushes the commit.
-    pub(super) fn config_branch(&self) -> Option<&BranchName> {
+    pub(crate) fn config_branch(&self) -> Option<&BranchName> {
         self.upstream.as_ref().map(|upstream| &upstream.branch)
     }
 
-    pub(super) fn remote(&self) -> &str {
+    pub(crate) fn remote(&self) -> &str {
         self.upstream.as_ref().map_or("origin", |upstream| &upstream.remote)
     }
 
@@ -133,7 +133,7 @@ impl UserClone {
         self.read(&["remote", "get-url", self.remote()]).unwrap_or_default()
     }
 
-    pub(super) fn git(&self, arguments: &[&str]) -> Command {
+    pub(crate) fn git(&self, arguments: &[&str]) -> Command {
         user_git(&self.root, arguments)
     }
 
@@ -151,7 +151,7 @@ impl UserClone {
 
     /// The commit to build on: the newest one that Serin can see, or the one that is checked out if
     /// the user pushes. Fails if the clone is not ready for a commit.
-    pub(super) fn tip(&self) -> Result<CommitSha, Failure> {
+    pub(crate) fn tip(&self) -> Result<CommitSha, Failure> {
         let checked_out = self.branch()?;
         if self.read(&["rev-parse", "--quiet", "--verify", "MERGE_HEAD"]).is_ok() {
             return Err(not_ready("a merge is in progress".to_owned()).hint("commit it, or run git merge --abort"));
@@ -192,20 +192,20 @@ impl UserClone {
     }
 
     /// The last commit up to `tip` that has changed a file. `None`: the clone does not have it.
-    pub(super) fn last_change(&self, tip: &CommitSha, path: &TreePath) -> Option<String> {
+    pub(crate) fn last_change(&self, tip: &CommitSha, path: &TreePath) -> Option<String> {
         let shown = self.read(&["log", "-1", "--format=%h (%s)", tip.as_str(), "--", &literal(path)]);
         shown.ok().filter(|commit| !commit.is_empty() && !self.is_temporary())
     }
 
     /// Whether a commit has the signature of an ssh key.
-    pub(super) fn is_signed(&self, commit: &CommitSha) -> bool {
+    pub(crate) fn is_signed(&self, commit: &CommitSha) -> bool {
         let commit = self.read(&["cat-file", "commit", commit.as_str()]).unwrap_or_default();
         let header = commit.split("\n\n").next().unwrap_or_default();
         header.contains("\ngpgsig -----BEGIN SSH SIGNATURE-----")
     }
 
     /// Whether a file is the same in two commits.
-    pub(super) fn is_same(&self, path: &TreePath, a: &CommitSha, b: &CommitSha) -> bool {
+    pub(crate) fn is_same(&self, path: &TreePath, a: &CommitSha, b: &CommitSha) -> bool {
         self.read(&["diff", "--quiet", a.as_str(), b.as_str(), "--", &literal(path)]).is_ok()
     }
 
@@ -219,7 +219,7 @@ impl UserClone {
 
     /// Commits files on top of `base`, the commit of [`Self::tip`], and nothing else. `contents`
     /// returns their new contents when `base` is checked out.
-    pub(super) fn commit(
+    pub(crate) fn commit(
         &self,
         base: &CommitSha,
         contents: impl Fn() -> Result<FileContents, Failure>,
@@ -280,7 +280,7 @@ impl UserClone {
 
     /// A file that the commit has although it was not planned. A hook may add all files that the
     /// user has changed.
-    pub(super) fn added_file(&self, new: &UnpushedCommit) -> Result<Option<String>, Failure> {
+    pub(crate) fn added_file(&self, new: &UnpushedCommit) -> Result<Option<String>, Failure> {
         let changed = self.read(&["diff", "--name-only", "-z", new.base.as_str(), new.commit.as_str()])?;
         let is_planned = |path: &str| new.before.contains_key(&TreePath::new(path));
         Ok(changed.split_terminator('\0').find(|path| !is_planned(path)).map(str::to_owned))
@@ -288,7 +288,7 @@ impl UserClone {
 
     /// Undoes a commit. Its files are as they were before. Fails if the user has changed the clone
     /// in the meantime.
-    pub(super) fn undo(&self, new: &UnpushedCommit) -> Result<(), Failure> {
+    pub(crate) fn undo(&self, new: &UnpushedCommit) -> Result<(), Failure> {
         let UnpushedCommit { commit, base, before, .. } = new;
         let mut changes = self.git(&["diff", "--quiet", commit.as_str(), "--"]);
         // Git refuses the update if another commit is checked out now.
@@ -339,7 +339,7 @@ impl UserClone {
     }
 
     /// Pushes a commit to the branch of a pull request, and undoes it here.
-    pub(super) fn push_for_review(&self, new: &UnpushedCommit, branch: &BranchName) -> Result<(), Failure> {
+    pub(crate) fn push_for_review(&self, new: &UnpushedCommit, branch: &BranchName) -> Result<(), Failure> {
         let refs = format!("+{}:refs/heads/{branch}", new.commit);
         let pushed = run_git(&mut self.git(&["push", "--quiet", self.remote(), &refs]));
         self.undo(new)?;
@@ -347,7 +347,7 @@ impl UserClone {
     }
 
     /// Pushes a commit, or undoes it.
-    pub(super) fn push(&self, new: &UnpushedCommit) -> Result<PushOutcome, Failure> {
+    pub(crate) fn push(&self, new: &UnpushedCommit) -> Result<PushOutcome, Failure> {
         let Some(upstream) = &self.upstream else { return Ok(PushOutcome::NotPushed) };
         let refs = format!("{}:refs/heads/{}", new.commit, upstream.branch);
         let Err(why) = run_git(&mut self.git(&["push", "--quiet", &upstream.remote, &refs])) else {
