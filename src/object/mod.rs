@@ -3,6 +3,7 @@
 //! An object stays JSON from its manifest to the API server, so fields that Serin does not know are
 //! not lost. The types in [`crate::api`] are only for reading.
 
+mod image;
 mod write;
 
 use std::borrow::Cow;
@@ -16,6 +17,7 @@ use sha2::{Digest as _, Sha256};
 use crate::ids::{AgentKey, Uid};
 use crate::text::hex;
 
+pub(crate) use image::ImageRef;
 pub use write::{Apply, EventRecord, EventType, Expect, FieldManager, MergePatch, Part, merge_patch_between};
 
 /// Group, version and kind, as in the fields `apiVersion` and `kind`.

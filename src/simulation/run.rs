@@ -22,7 +22,7 @@ use crate::ids::{AgentKey, MetricValue, TreePath, Weight};
 use crate::manifest::load::load_file;
 use crate::manifest::rules::Rules;
 use crate::manifest::{Desired, assemble, is_manifest};
-use crate::object::{Kind, Object, ObjectKey};
+use crate::object::{ImageRef, Kind, Object, ObjectKey};
 use crate::rollout::input::measurement::{MeasuredValue, MeasurementRequest};
 use crate::rollout::state::side_records::SideRecord;
 use crate::settings::SourceOptions;
@@ -385,7 +385,7 @@ impl Run {
 
 /// Whether the pods of a template have this version of the PromptPack, or this image.
 fn runs(template: &Value, version: &str) -> bool {
-    let is_it = |image: &str| image == version || image.rsplit('/').next() == Some(version);
+    let is_it = |image: &str| image == version || ImageRef::parse(image).short == version;
     pack_version(template) == Some(version) || images(template).any(is_it)
 }
 

@@ -16,7 +16,7 @@ use crate::cluster::simulated::SimulatedCluster;
 use crate::encoding::decode_lossy;
 use crate::git::simulated::{LoggedCommit, SimulatedRepository};
 use crate::ids::{AgentKey, CommitSha, TreePath, Weight};
-use crate::object::{Kind, ObjectKey};
+use crate::object::{ImageRef, Kind, ObjectKey};
 use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::{ROUTERS, RoutedAgent, RouterKind, SeenRoutes, hides_candidate};
 use crate::simulation::Simulation;
@@ -160,7 +160,7 @@ impl Timeline {
                 && let Some(version) = live.at("/spec/template").and_then(pack_version)
             {
                 let image = live.at("/spec/template").and_then(own_image).filter(|_| has_pods_in_version);
-                let image = image.map(|image| format!(" ({})", image.rsplit('/').next().unwrap_or_default()));
+                let image = image.map(|image| format!(" ({})", ImageRef::parse(image).short));
                 self.versions.insert(digest.to_owned(), format!("{version}{}", image.unwrap_or_default()));
             }
             let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
@@ -199,12 +199,9 @@ pub(super) fn routed_weight(cluster: &SimulatedCluster, agent: &AgentKey) -> Opt
 /// The pack version in a pod template. With a `workloadRef`, the tag of its image.
 pub(crate) fn pack_version(template: &Value) -> Option<&str> {
     if template["metadata"]["labels"][WORKLOAD_LABEL].is_string() {
-        return template.pointer(&main_container(template))?["image"]
-            .as_str()?
-            .split('@')
-            .next()?
-            .rsplit([':', '/'])
-            .next();
+        let ImageRef { name, tag, .. } =
+            ImageRef::parse(template.pointer(&main_container(template))?["image"].as_str()?);
+        return Some(if tag.is_empty() { name } else { tag });
     }
     let containers = template["spec"]["containers"].as_array()?;
     let mut variables = containers.iter().filter_map(|container| container["env"].as_array()).flatten();

@@ -7,7 +7,7 @@ use serde_json::Value;
 use super::content::{ContentChange, without_hash};
 use super::fields::FieldKind;
 use super::{PACK, Version, VersionField, WORKLOAD_IMAGE};
-use crate::object::ObjectKey;
+use crate::object::{ImageRef, ObjectKey};
 use crate::text::{counted, one_line, shorten};
 
 /// How many digits of the digest of an image are shown, as by `docker images`.
@@ -159,9 +159,10 @@ fn list(items: &[impl AsRef<str>]) -> String {
     }
 }
 
-/// The name of an image.
+/// An image, as titles show it.
 struct Image {
     repository: String,
+    name: String,
     /// The tag with its `:` and the start of the digest with its `@`, as far as they are set.
     ending: String,
 }
@@ -169,12 +170,10 @@ struct Image {
 impl Image {
     fn of(value: &Value) -> Self {
         let text = one_line(value.as_str().unwrap_or_default());
-        let (name, digest) = text.split_once('@').unwrap_or((&text, ""));
-        // A registry can have a port.
-        let tag = name.rfind(':').filter(|at| !name[*at..].contains('/')).unwrap_or(name.len());
+        let ImageRef { repository, name, tag, digest, .. } = ImageRef::parse(&text);
         let digits: String = digest.rsplit(':').take(1).flat_map(str::chars).take(DIGEST_DIGITS).collect();
-        let at = if digits.is_empty() { "" } else { "@" };
-        Self { repository: name[..tag].to_owned(), ending: format!("{}{at}{digits}", &name[tag..]) }
+        let ending = [[":", tag], ["@", &digits]].into_iter().filter(|[_, part]| !part.is_empty()).flatten().collect();
+        Self { repository: repository.to_owned(), name: name.to_owned(), ending }
     }
 
     fn full(&self) -> String {
@@ -183,7 +182,7 @@ impl Image {
 
     /// Without registry and path.
     fn short(&self) -> String {
-        shorten(&format!("{}{}", self.repository.rsplit('/').next().unwrap_or_default(), self.ending), MAX_NAME)
+        shorten(&format!("{}{}", self.name, self.ending), MAX_NAME)
     }
 
     fn version(&self) -> String {

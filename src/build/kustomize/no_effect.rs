@@ -5,13 +5,13 @@ use serde_json::{Value, json};
 
 use super::kustomization::FILE_NAMES;
 use super::origins::{Spot, text};
-use super::own_files::{image_parts, with_entry};
+use super::own_files::with_entry;
 use crate::api::references::{Reference, ReferenceField, images, references};
 use crate::build::Overlay;
 use crate::build::output::Build;
 use crate::ids::TreePath;
 use crate::manifest::{CheckRule, Diagnostic, Position};
-use crate::object::{Kind, Object, ObjectKey};
+use crate::object::{ImageRef, Kind, Object, ObjectKey};
 
 /// The lists whose entries can have a `target`.
 const TARGETED: [&str; 2] = ["patches", "patchesJson6902"];
@@ -97,7 +97,8 @@ impl Build {
         let mut found = Vec::new();
         for (_, agent) in self.objects().filter(|(_, object)| object.is_of(&Kind::AGENT_RUNTIME)) {
             for (path, image) in images(&agent).map(|it| (it.path, it.text)) {
-                let mut named: Vec<_> = entries.iter().filter(|(_, it)| it["name"] == image_parts(image)[0]).collect();
+                let mut named: Vec<_> =
+                    entries.iter().filter(|(_, it)| it["name"] == ImageRef::parse(image).repository).collect();
                 // The entries of the overlay take precedence over those of its bases.
                 if named.iter().any(|(spot, _)| spot.file == own) {
                     named.retain(|(spot, _)| spot.file == own);
@@ -155,8 +156,9 @@ impl Build {
     /// Whether any field of any kind may be this image, because `configurations` can add fields.
     fn has_image(&self, name: &str) -> bool {
         let is_it = |line: &str| {
-            line.split_once(": ")
-                .is_some_and(|(key, it)| !key.ends_with("name") && image_parts(it.trim_matches(['"', '\'']))[0] == name)
+            line.split_once(": ").is_some_and(|(key, it)| {
+                !key.ends_with("name") && ImageRef::parse(it.trim_matches(['"', '\''])).repository == name
+            })
         };
         self.texts().any(|(_, text)| String::from_utf8_lossy(text).lines().any(is_it))
     }

@@ -8,7 +8,7 @@ use super::origins::{INLINE, ObjectOrigin, Spot, below, text, with_parents};
 use crate::build::inputs::{BuildInputs, is_below};
 use crate::decision::edit::{Blocked, edit_document};
 use crate::ids::TreePath;
-use crate::object::Kind;
+use crate::object::{ImageRef, Kind};
 
 /// New values by JSON pointer. Null removes a field.
 pub(in crate::build) type FieldChanges = BTreeMap<String, Value>;
@@ -126,7 +126,7 @@ impl<'a> Setter<'a> {
             }),
             Self::JsonPatch(spot) => inputs.edit(spot, |patch| write_operation(patch, pointer, new)),
             Self::Image(spot) => inputs.edit(spot, |entry| {
-                let [name, tag, digest] = image_parts(text(new));
+                let ImageRef { repository: name, tag, digest, .. } = ImageRef::parse(text(new));
                 // Renovate writes the digest into `newTag`.
                 let is_in_tag = text(&entry["newTag"]).contains('@') && !tag.is_empty();
                 let (tag, digest) = if is_in_tag { (&text(new)[name.len() + 1..], "") } else { (tag, digest) };
@@ -174,7 +174,7 @@ fn write_operation(patch: &mut Value, pointer: &str, new: &Value) {
 pub(in crate::build) fn image_entry(inputs: &BuildInputs, image: &str) -> Option<Spot> {
     let file = inputs.entry_file();
     let has_made = |entry: &Value| {
-        entry.get("newName").unwrap_or(&entry["name"]) == image_parts(image)[0]
+        entry.get("newName").unwrap_or(&entry["name"]) == ImageRef::parse(image).repository
             && entry.get("newTag").or(entry.get("digest")).is_some()
             && with_entry(image, entry) == image
     };
@@ -184,18 +184,11 @@ pub(in crate::build) fn image_entry(inputs: &BuildInputs, image: &str) -> Option
 
 /// The result of applying an entry of `images` to an image.
 pub(in crate::build) fn with_entry(image: &str, entry: &Value) -> String {
-    let [name, old_tag, old_digest] = image_parts(image);
+    let ImageRef { repository: name, tag: old_tag, digest: old_digest, .. } = ImageRef::parse(image);
     let (tag, digest) = match (text(&entry["newTag"]), text(&entry["digest"])) {
         ("", "") => (old_tag, old_digest),
         new => new,
     };
     let part = |sign: &str, part: &str| if part.is_empty() { String::new() } else { format!("{sign}{part}") };
     format!("{}{}{}", entry["newName"].as_str().unwrap_or(name), part(":", tag), part("@", digest))
-}
-
-/// The name, the tag and the digest of an image. A missing part is empty.
-pub(in crate::build) fn image_parts(image: &str) -> [&str; 3] {
-    let (image, digest) = image.split_once('@').unwrap_or((image, ""));
-    let (name, tag) = image.rsplit_once(':').filter(|(_, tag)| !tag.contains('/')).unwrap_or((image, ""));
-    [name, tag, digest]
 }

@@ -6,7 +6,7 @@ use super::report::DoctorCheck;
 use crate::api::Standalone;
 use crate::api::workload::has_workload_ref;
 use crate::apply::omitted_fields;
-use crate::object::Object;
+use crate::object::{ImageRef, Object};
 use crate::settings::ImageSettings;
 use crate::workload::{DEFAULT_FACADE_IMAGE, DEFAULT_FRAMEWORK, DEFAULT_RUNTIME_IMAGE};
 
@@ -19,7 +19,7 @@ pub(super) fn check(images: &ImageSettings, agents: &[Arc<Object>]) -> Option<Do
     let facade = images.facade.as_deref().unwrap_or(DEFAULT_FACADE_IMAGE);
     let runtime = Some(DEFAULT_RUNTIME_IMAGE).filter(|_| !images.frameworks.contains_key(DEFAULT_FRAMEWORK));
     let all = [facade].into_iter().chain(runtime).chain(images.frameworks.values().map(String::as_str));
-    let moving: Vec<&str> = all.filter(|image| !has_version(image)).collect();
+    let moving: Vec<&str> = all.filter(|image| ImageRef::parse(image).is_latest()).collect();
     if moving.is_empty() {
         return None;
     }
@@ -35,12 +35,6 @@ fn is_own_container(agent: &Object) -> bool {
     Standalone::of(agent).is_some()
         || has_workload_ref(agent)
         || omitted_fields(agent).any(|path| path == "spec.framework.standalone")
-}
-
-fn has_version(image: &str) -> bool {
-    // A colon before the last slash belongs to the port of the registry.
-    let name = image.rsplit('/').next().unwrap_or_default();
-    name.contains([':', '@']) && !name.ends_with(":latest")
 }
 
 #[cfg(test)]

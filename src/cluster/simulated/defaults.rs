@@ -4,7 +4,7 @@
 use serde_json::{Map, Value, json};
 
 use super::field_rules::FieldRule;
-use crate::object::{Kind, Object};
+use crate::object::{ImageRef, Kind, Object};
 
 /// The object with the defaults that the API server adds.
 pub fn with_defaults(mut object: Object) -> Object {
@@ -95,8 +95,7 @@ fn container(container: &mut Map<String, Value>) {
     put(container, "terminationMessagePath", "/dev/termination-log");
     put(container, "terminationMessagePolicy", "File");
     let image = container.get("image").and_then(Value::as_str).unwrap_or_default();
-    let name = image.rsplit('/').next().unwrap_or_default();
-    let is_moving = name.ends_with(":latest") || !name.contains([':', '@']);
+    let is_moving = ImageRef::parse(image).is_latest();
     put(container, "imagePullPolicy", if is_moving { "Always" } else { "IfNotPresent" });
     child(container, "resources");
     for port in maps_in(container, "ports") {

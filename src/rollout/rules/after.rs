@@ -7,6 +7,7 @@
 use crate::api::duration::{after, elapsed, render_duration};
 use crate::api::prompt_pack::canonical_version;
 use crate::ids::Digest;
+use crate::object::ImageRef;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::version::AgentVersion;
 use crate::rollout::input::world::EarlierStage;
@@ -18,7 +19,7 @@ impl Release {
     fn of(agent: &AgentContext<'_>, version: &AgentVersion) -> Self {
         let number = canonical_version(version.pack_version.as_deref().unwrap_or_default());
         let whole = version.written.clone().or_pods_in(agent.world.agent.spec());
-        let images = whole.images().map(|image| image.rsplit('/').next().unwrap_or(image).to_owned());
+        let images = whole.images().map(|image| ImageRef::parse(image).short.to_owned());
         let files = version.written.pack_content().map(|content| content.digest.clone());
         let pack = match version.pack {
             Ok(None) => "the Deployment".to_owned(),
