@@ -9,7 +9,7 @@ use super::agent_runtime::{ISTIO_VOLUMES, NO_NODE_FILES, SpecReader};
 use super::names::{AGENT_LABEL, WORKLOAD_LABEL};
 use super::version::content::VersionContent;
 use crate::ids::AgentKey;
-use crate::object::{Kind, Object, ObjectKey, non_null};
+use crate::object::{Kind, LabelSelector, Object, ObjectKey, non_null};
 
 /// The field of the spec that Serin fills.
 pub(crate) const WORKLOAD: &str = "workload";
@@ -137,8 +137,8 @@ impl<'a> Workload<'a> {
 
     /// Whether its Service selects its pods.
     pub(crate) fn is_selected(self) -> bool {
-        let selector = self.part(&Kind::SERVICE).and_then(|service| service["spec"]["selector"].as_object());
-        selector.into_iter().flatten().all(|(name, value)| self.0["template"]["metadata"]["labels"][name] == *value)
+        let selector = self.part(&Kind::SERVICE).and_then(|it| LabelSelector::of_labels(&it["spec"]["selector"]));
+        selector.is_none_or(|selector| selector.selects_pods_of(&self.0["template"]))
     }
 
     /// The port of the pods behind [`Self::port`].

@@ -4,6 +4,7 @@
 //! not lost. The types in [`crate::api`] are only for reading.
 
 mod image;
+mod selector;
 mod write;
 
 use std::borrow::Cow;
@@ -18,6 +19,7 @@ use crate::ids::{AgentKey, Uid};
 use crate::text::hex;
 
 pub(crate) use image::ImageRef;
+pub(crate) use selector::{LabelOperator, LabelSelector, SelectorRequirement};
 pub use write::{Apply, EventRecord, EventType, Expect, FieldManager, MergePatch, Part, merge_patch_between};
 
 /// Group, version and kind, as in the fields `apiVersion` and `kind`.

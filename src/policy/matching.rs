@@ -7,7 +7,7 @@ use crate::spelling::nearest;
 
 use super::Request;
 use super::resource::{has_one_version, is_plural_certain, resource};
-use super::spec::{LabelOperator, LabelSelector, MatchResources, ResourceRule, SelectorRequirement};
+use super::spec::{MatchResources, ResourceRule};
 
 /// The label that every Namespace has: its name.
 const NAMESPACE_NAME: &str = "kubernetes.io/metadata.name";
@@ -123,24 +123,4 @@ impl MatchResources {
 /// The operation of a request, as in rules and expressions.
 pub(super) fn operation(request: &Request<'_>) -> &'static str {
     if request.old.is_some() { "UPDATE" } else { "CREATE" }
-}
-
-impl LabelSelector {
-    /// Whether labels match. `label` returns `None` if it does not know whether there is one.
-    pub(super) fn matches(&self, label: impl Fn(&str) -> Option<Option<String>>) -> Option<bool> {
-        let of_labels = self.match_labels.iter().map(|(key, value)| Some(label(key)?.as_deref() == Some(value)));
-        let of_expressions = self.match_expressions.iter().map(|requirement| {
-            let SelectorRequirement { key, operator, values } = requirement;
-            let value = label(key)?;
-            let is_listed = value.as_ref().is_some_and(|value| values.contains(value));
-            Some(match operator {
-                LabelOperator::In => is_listed,
-                LabelOperator::NotIn => !is_listed,
-                LabelOperator::Exists => value.is_some(),
-                LabelOperator::DoesNotExist => value.is_none(),
-            })
-        });
-        let results: Vec<Option<bool>> = of_labels.chain(of_expressions).collect();
-        if results.contains(&Some(false)) { Some(false) } else { (!results.contains(&None)).then_some(true) }
-    }
 }

@@ -1,13 +1,11 @@
 //! The fields of ValidatingAdmissionPolicies and their bindings.
 
-use std::collections::BTreeMap;
-
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer};
 
 use crate::ids::TreePath;
 use crate::manifest::Position;
-use crate::object::Object;
+use crate::object::{LabelSelector, Object};
 
 use super::expression::{Expression, Value, Variable};
 
@@ -134,33 +132,6 @@ pub(super) struct ResourceRule {
     pub(super) resource_names: Vec<String>,
     #[serde(default)]
     pub(super) scope: String,
-}
-
-/// A label selector. Empty: it selects everything.
-#[derive(Clone, Debug, Default, PartialEq, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
-pub(super) struct LabelSelector {
-    pub(super) match_labels: BTreeMap<String, String>,
-    pub(super) match_expressions: Vec<SelectorRequirement>,
-}
-
-/// An entry of `matchExpressions`.
-#[derive(Clone, Debug, PartialEq, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub(super) struct SelectorRequirement {
-    pub(super) key: String,
-    pub(super) operator: LabelOperator,
-    #[serde(default)]
-    pub(super) values: Vec<String>,
-}
-
-/// The operator of a [`SelectorRequirement`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
-pub(super) enum LabelOperator {
-    In,
-    NotIn,
-    Exists,
-    DoesNotExist,
 }
 
 /// `spec` of a ValidatingAdmissionPolicy, as it is written.

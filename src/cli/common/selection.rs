@@ -1,10 +1,9 @@
 //! Which agents a command is about.
 
-use std::collections::BTreeMap;
-
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::ids::AgentKey;
 use crate::manifest::{check_label_value, check_qualified_name};
+use crate::object::{LabelOperator, LabelSelector, SelectorRequirement};
 use crate::report::status::AgentStatus;
 use crate::spelling::nearest;
 
@@ -15,63 +14,42 @@ pub(crate) struct Selection {
     /// `None`: all agents.
     pub(crate) name: Option<String>,
     /// The labels of the agents.
-    labels: Vec<LabelRequirement>,
+    labels: LabelSelector,
 }
 
-/// One part of a label selector.
-#[derive(Clone, Debug, PartialEq, Eq)]
-enum LabelRequirement {
-    Equal(String, String),
-    NotEqual(String, String),
-    Exists(String),
-    Absent(String),
-}
-
-impl LabelRequirement {
-    fn parse(text: &str) -> Option<Self> {
-        let key = |text: &str| Some(text.trim().to_owned()).filter(|key| check_qualified_name(key).is_ok());
-        let value = |text: &str| Some(text.trim().to_owned()).filter(|value| check_label_value(value).is_ok());
-        if let Some((name, expected)) = text.split_once("!=") {
-            return Some(Self::NotEqual(key(name)?, value(expected)?));
-        }
-        if let Some((name, expected)) = text.split_once("==").or_else(|| text.split_once('=')) {
-            return Some(Self::Equal(key(name)?, value(expected)?));
-        }
-        match text.trim().strip_prefix('!') {
-            Some(name) => Some(Self::Absent(key(name)?)),
-            None => Some(Self::Exists(key(text)?)),
-        }
-    }
-
-    fn matches(&self, labels: &BTreeMap<String, String>) -> bool {
-        match self {
-            Self::Equal(name, value) => labels.get(name) == Some(value),
-            Self::NotEqual(name, value) => labels.get(name) != Some(value),
-            Self::Exists(name) => labels.contains_key(name),
-            Self::Absent(name) => !labels.contains_key(name),
-        }
-    }
+/// Parses one part of `--selector`.
+fn parse_requirement(text: &str) -> Option<SelectorRequirement> {
+    let comparisons = [("!=", LabelOperator::NotIn), ("==", LabelOperator::In), ("=", LabelOperator::In)];
+    let comparison = comparisons.into_iter().find_map(|(sign, operator)| Some((text.split_once(sign)?, operator)));
+    let (key, operator, values) = match (comparison, text.trim().strip_prefix('!')) {
+        (Some(((key, value), operator)), _) => (key, operator, vec![value.trim().to_owned()]),
+        (None, Some(key)) => (key, LabelOperator::DoesNotExist, Vec::new()),
+        (None, None) => (text, LabelOperator::Exists, Vec::new()),
+    };
+    let is_valid = check_qualified_name(key.trim()).is_ok() && values.iter().all(|it| check_label_value(it).is_ok());
+    is_valid.then(|| SelectorRequirement { key: key.trim().to_owned(), operator, values })
 }
 
 impl Selection {
     /// Reads `--selector`, such as `team=shop,tier!=test`.
     pub(crate) fn with_labels(self, selector: &str) -> Result<Self, Failure> {
         let labels = selector.split(',').map(|part| {
-            LabelRequirement::parse(part).ok_or_else(|| {
+            parse_requirement(part).ok_or_else(|| {
                 let message = format!(
                     "invalid label selector {part:?}: must be KEY=VALUE, KEY!=VALUE, KEY or !KEY, separated by commas"
                 );
                 Failure::message(ExitStatus::Usage, message)
             })
         });
-        Ok(Self { labels: labels.collect::<Result<_, _>>()?, ..self })
+        let match_expressions = labels.collect::<Result<_, _>>()?;
+        Ok(Self { labels: LabelSelector { match_expressions, ..LabelSelector::default() }, ..self })
     }
 
     /// Reads `NAME` or `NAMESPACE/NAME`, and `--namespace`.
     pub(crate) fn parse(agent: Option<&str>, namespace: Option<&str>) -> Result<Self, Failure> {
         let usage = |message: String| Err(Failure::message(ExitStatus::Usage, message));
         let namespace = namespace.map(str::to_owned);
-        let Some(agent) = agent else { return Ok(Self { namespace, name: None, labels: Vec::new() }) };
+        let Some(agent) = agent else { return Ok(Self { namespace, name: None, labels: LabelSelector::default() }) };
         let (inner, name) = match agent.split_once('/') {
             Some((inner, name)) => (Some(inner), name),
             None => (None, agent),
@@ -85,13 +63,13 @@ impl Selection {
             }
             (inner, outer) => {
                 let namespace = inner.map(str::to_owned).or(outer);
-                Ok(Self { namespace, name: Some(name.to_owned()), labels: Vec::new() })
+                Ok(Self { namespace, name: Some(name.to_owned()), labels: LabelSelector::default() })
             }
         }
     }
 
     pub(crate) fn has_labels_of(&self, agent: &AgentStatus) -> bool {
-        self.labels.iter().all(|label| label.matches(&agent.labels))
+        self.labels.matches(|key| Some(agent.labels.get(key).cloned())) == Some(true)
     }
 
     pub(crate) fn has_namespace_of(&self, agent: &AgentKey) -> bool {
@@ -128,14 +106,18 @@ impl Selection {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+
     use super::*;
 
     #[test]
     fn a_label_selector_has_the_syntax_of_kubectl() {
-        let labels = BTreeMap::from([("team", "shop"), ("tier", "")].map(|(name, value)| (name.into(), value.into())));
+        let labels =
+            BTreeMap::from([("team", "shop"), ("tier", "")].map(|(name, value)| (name.to_owned(), value.to_owned())));
         let selects = |text: &str| {
             let selection = Selection::parse(None, None).unwrap().with_labels(text);
-            let matches = |selection: Selection| selection.labels.iter().all(|label| label.matches(&labels));
+            let matches =
+                |selection: Selection| selection.labels.matches(|key| Some(labels.get(key).cloned())).unwrap();
             selection.map(matches).map_err(|failure| failure.text().to_owned())
         };
         for text in ["team=shop", "team==shop,tier", "tier=", "team != bank", "!owner"] {

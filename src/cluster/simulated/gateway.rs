@@ -13,7 +13,7 @@ use super::controllers;
 use super::store::ClusterState;
 use crate::api::gateway::items;
 use crate::api::names::TRACK_SERVICE_LABEL;
-use crate::object::{Kind, Object, ObjectKey, Part};
+use crate::object::{Kind, LabelSelector, Object, ObjectKey, Part};
 
 const MANAGER: &str = "gateway-controller";
 
@@ -67,9 +67,9 @@ fn all<'a>(state: &'a ClusterState, kind: &Kind) -> impl Iterator<Item = &'a Arc
 }
 
 fn selects(service: &Object, deployment: &Object) -> bool {
-    let mut selector = service.spec()["selector"].as_object().into_iter().flatten();
-    let labels = &deployment.spec()["template"]["metadata"]["labels"];
-    deployment.namespace() == service.namespace() && selector.all(|(name, value)| labels[name] == *value)
+    let selector = LabelSelector::of_labels(&service.spec()["selector"]);
+    deployment.namespace() == service.namespace()
+        && selector.is_some_and(|it| it.selects_pods_of(&deployment.spec()["template"]))
 }
 
 /// The pods that a Service selects.

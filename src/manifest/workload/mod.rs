@@ -8,7 +8,7 @@ use crate::api::names::candidate_deployment;
 use crate::api::preset;
 use crate::api::version::annotate_pods;
 use crate::api::workload::{WORKLOAD, Workload, scales_deployment};
-use crate::object::{Kind, Object, non_null};
+use crate::object::{Kind, LabelSelector, Object, non_null};
 use crate::text::some_of;
 
 /// Why an agent cannot get its Deployment.
@@ -25,8 +25,7 @@ fn error<T>(field: &'static str, message: String, hint: &str) -> Result<T, Workl
 
 /// Whether the pods of a Deployment have all these labels.
 fn selects(labels: &Value, deployment: &Object) -> bool {
-    let of_pods = &deployment.spec()["template"]["metadata"]["labels"];
-    labels.as_object().is_some_and(|all| !all.is_empty() && all.iter().all(|(name, value)| of_pods[name] == *value))
+    LabelSelector::of_labels(labels).is_some_and(|it| it.selects_pods_of(&deployment.spec()["template"]))
 }
 
 /// The Services among `objects` that select the pods of a Deployment.
