@@ -41,10 +41,10 @@ pub(crate) fn deployment_of(agent: &Object) -> Option<ObjectKey> {
     has_workload_ref(agent).then(|| ObjectKey::new(Kind::DEPLOYMENT, agent.namespace(), agent.name()))
 }
 
-/// Whether `autoscaler` scales the Deployment with this name.
-pub(crate) fn scales_deployment(autoscaler: &Object, name: &str) -> bool {
+/// The name of the Deployment that `autoscaler` scales.
+pub(crate) fn scaled_deployment(autoscaler: &Object) -> Option<&str> {
     let target = &autoscaler.spec()["scaleTargetRef"];
-    target["kind"] == "Deployment" && target["name"] == name
+    target["name"].as_str().filter(|_| target["kind"] == "Deployment")
 }
 
 /// The number of pods that the spec of any agent asks for.

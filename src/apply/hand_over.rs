@@ -5,7 +5,7 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 
 use crate::api::names::{HANDED_OVER_ANNOTATION, MANAGED_BY_LABEL, WORKLOAD_LABEL};
-use crate::api::workload::{Workload, has_workload_ref, scales_deployment, workload_objects};
+use crate::api::workload::{Workload, has_workload_ref, scaled_deployment, workload_objects};
 use crate::apply::managed_fields::take_entries;
 use crate::apply::ownership::SourceViews;
 use crate::apply::tracked_by;
@@ -85,7 +85,7 @@ pub(crate) fn why_not_handed_over(
     live.objects.iter().find_map(|live| {
         let (key, owner) = (live.key(), live.label(WORKLOAD_LABEL));
         let Some(written) = find(live) else {
-            let competes = scales_deployment(live, manifest.name());
+            let competes = scaled_deployment(live) == Some(manifest.name());
             return competes.then(|| format!("{key} scales the Deployment too; add it to git, or delete it"));
         };
         if let Some(why) = why_applied_by_other(live, written) {

@@ -99,4 +99,4 @@ pub use crate::api::version::OnEdit;
 pub use crate::released::manifest::{Rules, changed_in_use, load_file};
 pub use schema::Schemas;
 pub use source_text::{Position, Snippet};
-pub(crate) use workload::{find_parts, services_of};
+pub(crate) use workload::{DeploymentLinks, find_parts};

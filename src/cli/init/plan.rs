@@ -11,7 +11,7 @@ use crate::api::names::HANDED_OVER_ANNOTATION;
 use crate::api::workload::{WORKLOAD_KINDS, account_of};
 use crate::ids::Weight;
 use crate::manifest::rules::Rules;
-use crate::manifest::{find_parts, kind_name, services_of};
+use crate::manifest::{DeploymentLinks, find_parts, kind_name};
 use crate::object::{Kind, Object, ObjectKey};
 use crate::settings::yaml_string;
 
@@ -53,7 +53,8 @@ impl Setup {
         let FoundDeployment { packaging, directory, deployment, objects, .. } = *found;
         let (name, namespace) = (deployment.name(), deployment.namespace());
         let beside = Vec::from_iter(objects.iter().copied().filter(|it| it.namespace() == namespace));
-        let services = services_of(deployment, &beside);
+        let beside = DeploymentLinks::among(&beside);
+        let services = Vec::from_iter(beside.linked_to(name, Kind::SERVICE));
         let service = services.iter().find(|it| it.name() == name).or(services.first()).map(|it| it.name());
         let mut agent = Object::bare(&ObjectKey::agent(&deployment.agent_key()));
         agent.set(&["spec", "workloadRef", "service"], service);

@@ -1,7 +1,6 @@
 //! Joins the agents with a `workloadRef` and their objects, in an [`Assembly`].
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ptr;
 use std::sync::Arc;
 
 use imbl::OrdMap;
@@ -13,7 +12,7 @@ use crate::ids::TreePath;
 use crate::manifest::diagnostic::{CheckRule, Diagnostic};
 use crate::manifest::file::{LoadedFile, Manifest, WorkloadRole};
 use crate::manifest::references::about_field;
-use crate::manifest::workload::{WorkloadError, complete, find_parts, has_same_links};
+use crate::manifest::workload::{DeploymentLinks, WorkloadError, complete, find_parts, has_same_links};
 use crate::object::{Kind, Object, ObjectKey};
 
 /// The results of the joins.
@@ -57,11 +56,13 @@ impl Assembly {
             }
         }
         agents.retain(|key| matches!(self.find(key)[..], [(_, it)] if it.role == WorkloadRole::Agent));
-        let mut by_namespace = BTreeMap::new();
-        for key in &agents {
-            let beside = by_namespace.entry(&key.namespace).or_insert_with(|| self.parts_in(&key.namespace));
-            let errors = self.join(key, beside);
-            self.workloads.agents.insert(key.clone(), errors);
+        for agents in Vec::from_iter(&agents).chunk_by(|a, b| a.namespace == b.namespace) {
+            let parts = self.parts_in(&agents[0].namespace);
+            let links = DeploymentLinks::among(&Vec::from_iter(parts.values().map(|part| &*part.object)));
+            for &key in agents {
+                let errors = self.join(key, &parts, &links);
+                self.workloads.agents.insert(key.clone(), errors);
+            }
         }
         changed.extend(agents);
     }
@@ -82,13 +83,13 @@ impl Assembly {
         agents.into_iter().chain(beside).cloned().collect()
     }
 
-    fn parts_in(&self, namespace: &str) -> Vec<PartManifest> {
+    fn parts_in(&self, namespace: &str) -> BTreeMap<ObjectKey, PartManifest> {
         let kinds = WORKLOAD_KINDS;
         let keys = kinds.iter().flat_map(|kind| {
             let following = self.places.range((ObjectKey::new(kind.clone(), namespace, ""), TreePath::new(""))..);
             following.map(|(key, _)| key).take_while(move |key| key.kind == *kind && key.namespace == namespace)
         });
-        keys.filter_map(|key| self.part(key)).collect()
+        keys.filter_map(|key| Some((key.clone(), self.part(key)?))).collect()
     }
 
     fn part(&self, key: &ObjectKey) -> Option<PartManifest> {
@@ -100,12 +101,16 @@ impl Assembly {
     }
 
     /// Returns why the agent is invalid.
-    fn join(&mut self, key: &ObjectKey, beside: &[PartManifest]) -> Vec<Diagnostic> {
+    fn join(
+        &mut self,
+        key: &ObjectKey,
+        parts: &BTreeMap<ObjectKey, PartManifest>,
+        links: &DeploymentLinks<'_>,
+    ) -> Vec<Diagnostic> {
         let Some(manifest) = self.desired.objects.get(key).cloned() else { return Vec::new() };
-        let (agent, objects) = (manifest.object(), Vec::from_iter(beside.iter().map(|part| &*part.object)));
-        let (found, mut errors) = (find_parts(&agent, &objects), Vec::new());
-        let is_found = |part: &&PartManifest| found.iter().flatten().any(|it| ptr::eq(*it, &*part.object));
-        for PartManifest { object, file, line, errors: of_part } in beside.iter().filter(is_found) {
+        let agent = manifest.object();
+        let (found, mut errors) = (find_parts(&agent, links), Vec::new());
+        for PartManifest { object, file, line, errors: of_part } in found.iter().flatten().map(|it| &parts[&it.key()]) {
             let about_agent =
                 |it: &Diagnostic| Diagnostic { file: file.path.clone(), object: Some(key.clone()), ..it.clone() };
             errors.extend(of_part.iter().map(about_agent));

@@ -1,15 +1,16 @@
 //! Gives an agent with a `workloadRef` its Deployment, and the objects that select or scale it.
 
+mod links;
 pub(super) mod rules;
-
-use serde_json::Value;
 
 use crate::api::names::candidate_deployment;
 use crate::api::preset;
 use crate::api::version::annotate_pods;
-use crate::api::workload::{WORKLOAD, Workload, scales_deployment};
-use crate::object::{Kind, LabelSelector, Object, non_null};
+use crate::api::workload::{WORKLOAD, Workload};
+use crate::object::{Kind, Object, non_null};
 use crate::text::some_of;
+
+pub(crate) use links::DeploymentLinks;
 
 /// Why an agent cannot get its Deployment.
 pub(crate) struct WorkloadError {
@@ -23,26 +24,16 @@ fn error<T>(field: &'static str, message: String, hint: &str) -> Result<T, Workl
     Err(WorkloadError { field, message, hint: hint.to_owned() })
 }
 
-/// Whether the pods of a Deployment have all these labels.
-fn selects(labels: &Value, deployment: &Object) -> bool {
-    LabelSelector::of_labels(labels).is_some_and(|it| it.selects_pods_of(&deployment.spec()["template"]))
-}
-
-/// The Services among `objects` that select the pods of a Deployment.
-pub(crate) fn services_of<'a>(deployment: &Object, objects: &[&'a Object]) -> Vec<&'a Object> {
-    let is_own = |it: &&Object| it.is_of(&Kind::SERVICE) && selects(&it.spec()["selector"], deployment);
-    objects.iter().copied().filter(is_own).collect()
-}
-
 /// The objects of `agent` among those `beside` it in its namespace. The Deployment is first, and
 /// the Service second.
-pub(crate) fn find_parts<'a>(agent: &Object, beside: &[&'a Object]) -> Result<Vec<&'a Object>, WorkloadError> {
+pub(crate) fn find_parts<'a>(agent: &Object, beside: &DeploymentLinks<'a>) -> Result<Vec<&'a Object>, WorkloadError> {
     let name = agent.name();
-    let Some(deployment) = beside.iter().copied().find(|it| it.is_of(&Kind::DEPLOYMENT) && it.name() == name) else {
+    let Some(deployment) = beside.deployment(name) else {
         let message = format!("no valid Deployment {name:?} found in namespace {:?}", agent.namespace());
         return error("spec.workloadRef.name", message, "it must be in the same source and namespace as the agent");
     };
-    let (services, named) = (services_of(deployment, beside), agent.text("/spec/workloadRef/service"));
+    let (services, named) =
+        (Vec::from_iter(beside.linked_to(name, Kind::SERVICE)), agent.text("/spec/workloadRef/service"));
     let service = match (services.iter().find(|it| it.name() == named.unwrap_or(name)), named, &services[..]) {
         (Some(service), ..) | (None, None, [service]) => *service,
         (None, None, [_, _, ..]) => {
@@ -55,25 +46,19 @@ pub(crate) fn find_parts<'a>(agent: &Object, beside: &[&'a Object]) -> Result<Ve
             return error("spec.workloadRef.service", message, "add the Service to the same source");
         }
     };
-    let deployments = beside.iter().filter(|it| it.is_of(&Kind::DEPLOYMENT));
-    if let Some(other) = deployments.clone().find(|it| it.name() != name && selects(&service.spec()["selector"], it)) {
-        let message = format!("Service {:?} also selects the pods of Deployment {:?}", service.name(), other.name());
+    if let Some(other) = beside.other_target(service, name) {
+        let message = format!("Service {:?} also selects the pods of Deployment {other:?}", service.name());
         return error("spec.workloadRef.service", message, "give each Deployment a label and a Service of its own");
     }
     let candidate = candidate_deployment(name);
-    if deployments.clone().any(|it| it.name() == candidate) {
+    if beside.deployment(&candidate).is_some() {
         let message = format!("Deployment \"{candidate}\" has the name of the candidate");
         return error("spec.workloadRef.name", message, "rename it");
     }
-    let autoscaler = beside.iter().copied().find(|it| scales_deployment(it, name));
+    let autoscaler = beside.linked_to(name, Kind::HORIZONTAL_POD_AUTOSCALER).next();
     // A budget that several Deployments share stays with the sync.
-    let protects = |it: &&Object| {
-        let labels = &it.spec()["selector"]["matchLabels"];
-        it.is_of(&Kind::POD_DISRUPTION_BUDGET)
-            && selects(labels, deployment)
-            && !deployments.clone().any(|other| other.name() != name && selects(labels, other))
-    };
-    let budgets = beside.iter().copied().filter(protects);
+    let budgets =
+        beside.linked_to(name, Kind::POD_DISRUPTION_BUDGET).filter(|it| beside.other_target(it, name).is_none());
     Ok([deployment, service].into_iter().chain(autoscaler).chain(budgets).collect())
 }
 
