@@ -15,10 +15,12 @@
 //! | `program` | runs the program on a copy of them, with limits |
 //! | `output`, `builder` | the built files, and the builds that are kept |
 //! | `history` | the built files of earlier commits |
+//! | `tree`, `file_walk` | the manifests of any source, built or not; the history of one file |
 //! | `overlay` | a build that can be edited |
 //! | `kustomize`, `helm` | what is particular to each program |
 
 mod builder;
+mod file_walk;
 mod helm;
 mod history;
 mod inputs;
@@ -26,11 +28,14 @@ mod kustomize;
 mod output;
 mod overlay;
 mod program;
+mod tree;
 
 pub(crate) use builder::blocking;
+pub(crate) use file_walk::FileWalk;
 pub(crate) use helm::CHART_FILE;
 pub(crate) use history::{BuiltCommits, BuiltVersion};
 pub(crate) use inputs::resolve;
 pub(crate) use kustomize::kustomization::FILE_NAMES as KUSTOMIZATION_FILES;
 pub(crate) use kustomize::no_effect::StaleReference;
 pub(crate) use overlay::{Overlay, WriteFailure};
+pub(crate) use tree::ManifestTree;

@@ -1,13 +1,13 @@
 //! Reads earlier versions of an agent's manifest. Several commits can arrive in one fetch, and the
 //! engine sees only the last one.
 
-use std::slice::from_ref;
 use std::sync::Arc;
 
 use crate::api::Version;
 use crate::api::candidate::spec_has;
 use crate::api::version::content::VersionContent;
 use crate::api::workload::{deployment_of, with_pods_of, workload_objects};
+use crate::build::FileWalk;
 use crate::decision::edit::find_object;
 use crate::encoding::decode;
 use crate::git::{LastChange, RepositoryError};
@@ -17,13 +17,6 @@ use crate::object::{Object, ObjectKey};
 use crate::reconcile::sources::{LoadedCommit, Source};
 use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::{CandidateRemoval, ClusterManifest};
-
-/// How many changes of a file are searched for the removal of a candidate.
-const MAX_CHANGES: usize = if cfg!(test) { 50 } else { 1_000 };
-
-/// How many of the last changes of a file are searched for a candidate that a trigger would set.
-/// The state remembers all that the engine has seen.
-const RECENT_CHANGES: usize = 20;
 
 const CANDIDATE: &str = "/spec/rollout/candidate";
 
@@ -61,8 +54,7 @@ pub(crate) async fn removal_since(
             None => Ok(Removal::None),
         };
     }
-    let mut history = ManifestHistory::new(source, agent, &loaded.commit);
-    (history.since, history.left) = (Some(since), MAX_CHANGES);
+    let mut history = ManifestHistory::new(source, agent, &loaded.commit, |walk| walk.since(since));
     while let Some(ManifestVersion { commit, manifest }) = history.next().await? {
         // A deleted or invalid manifest says nothing about the candidate.
         if let Some(manifest) = manifest.filter(|manifest| !has_candidate(manifest)) {
@@ -70,7 +62,7 @@ pub(crate) async fn removal_since(
             return Ok(Removal::Found(CandidateRemoval { commit, is_reverted_promotion }));
         }
     }
-    Ok(history.gap.map_or(Removal::None, Removal::Unknown))
+    Ok(history.walk.gap().or(history.gap).map_or(Removal::None, Removal::Unknown))
 }
 
 /// Like [`removal_since`] for an edit of content only: finds a commit in which one of its objects
@@ -83,8 +75,8 @@ async fn removal_of_content(
     [proven, edit]: [&Version; 2],
 ) -> Result<Removal, RepositoryError> {
     for change in edit.content_changes(proven, &agent.namespace) {
-        let mut history = ManifestHistory::of_object(source, change.before.key(), &loaded.commit);
-        (history.since, history.left) = (Some(since), MAX_CHANGES);
+        let mut history =
+            ManifestHistory::of_object(source, change.before.key(), &loaded.commit, |walk| walk.since(since));
         while let Some(ManifestVersion { commit, manifest }) = history.next().await? {
             if manifest.is_some_and(|manifest| change.before.is_in(&manifest)) {
                 return Ok(Removal::Found(CandidateRemoval { commit, is_reverted_promotion: false }));
@@ -130,27 +122,28 @@ async fn last_change_of(
     key: ObjectKey,
     tip: &CommitSha,
 ) -> Result<Option<LastChange>, RepositoryError> {
-    let mut history = ManifestHistory::of_object(source, key, tip);
+    let mut history = ManifestHistory::of_object(source, key, tip, FileWalk::recent);
     let Some(mut newest) = history.next_in_file().await? else { return Ok(None) };
-    let mut parent = history.from.clone();
+    let mut parent = history.walk.from.clone();
     // A built file has no other objects, and each older version takes a build.
     while !source.tree.is_built()
         && newest.manifest.is_some()
         && history.peek_in_file().await? == newest.manifest
         && let Some(before) = history.next_in_file().await?
     {
-        (newest, parent) = (before, history.from.clone());
+        (newest, parent) = (before, history.walk.from.clone());
     }
     Ok(Some(LastChange { commit: newest.commit, parent }))
 }
 
-/// The last valid versions of an agent's manifest, up to the commit `tip`.
+/// The last valid versions of an agent's manifest, up to the commit `tip`. The state remembers the
+/// older ones that the engine has seen.
 pub(crate) async fn recent_manifests(
     source: &Source,
     agent: &AgentKey,
     tip: &CommitSha,
 ) -> Result<Vec<Object>, RepositoryError> {
-    let (mut history, mut found) = (ManifestHistory::new(source, agent, tip), Vec::new());
+    let (mut history, mut found) = (ManifestHistory::new(source, agent, tip, FileWalk::recent), Vec::new());
     while let Some(version) = history.next().await? {
         found.extend(version.manifest);
     }
@@ -165,8 +158,7 @@ pub(crate) async fn restore_proven_pods(
     tip: &CommitSha,
     state: &mut RolloutState,
 ) -> Result<bool, RepositoryError> {
-    let mut history = ManifestHistory::new(source, agent, tip);
-    history.left = MAX_CHANGES;
+    let mut history = ManifestHistory::new(source, agent, tip, |walk| walk);
     while state.lacks_proven_pods() {
         let Some(version) = history.next().await? else { return Ok(false) };
         version.manifest.iter().for_each(|manifest| state.restore_proven_pods(manifest));
@@ -180,16 +172,9 @@ struct ManifestHistory<'a> {
     key: ObjectKey,
     /// The agent whose Deployment is `key`. Each version is then this agent with earlier pods.
     agent: Option<Arc<Object>>,
-    /// The file that is being searched.
-    file: Option<TreePath>,
-    /// The next version is the one in this commit.
-    from: Option<CommitSha>,
-    /// The child of `from`, if `file` has the manifest there. That commit may have moved it.
+    walk: FileWalk<'a>,
+    /// The commit of the last version, if it had the manifest. That commit may have moved it.
     child: Option<CommitSha>,
-    /// The search ends at this commit.
-    since: Option<&'a CommitSha>,
-    /// How many changes may still be read.
-    left: usize,
     /// Why some versions were not read.
     gap: Option<String>,
 }
@@ -203,42 +188,46 @@ struct ManifestVersion {
 }
 
 impl<'a> ManifestHistory<'a> {
-    fn new(source: &'a Source, agent: &AgentKey, tip: &CommitSha) -> Self {
+    /// `bound` says how far the walk goes.
+    fn new(
+        source: &'a Source,
+        agent: &AgentKey,
+        tip: &CommitSha,
+        bound: impl Fn(FileWalk<'a>) -> FileWalk<'a>,
+    ) -> Self {
         let manifest = source.loaded().and_then(|loaded| loaded.manifest(agent));
         match manifest.as_deref().and_then(deployment_of) {
-            Some(deployment) => Self { agent: manifest, ..Self::of_object(source, deployment, tip) },
-            None => Self::of_object(source, ObjectKey::agent(agent), tip),
+            Some(deployment) => Self { agent: manifest, ..Self::of_object(source, deployment, tip, bound) },
+            None => Self::of_object(source, ObjectKey::agent(agent), tip, bound),
         }
     }
 
-    fn of_object(source: &'a Source, key: ObjectKey, tip: &CommitSha) -> Self {
+    fn of_object(
+        source: &'a Source,
+        key: ObjectKey,
+        tip: &CommitSha,
+        bound: impl Fn(FileWalk<'a>) -> FileWalk<'a>,
+    ) -> Self {
         let file = source.loaded().and_then(|loaded| Some(loaded.desired.objects.get(&key)?.file.clone()));
-        Self {
-            source,
-            key,
-            agent: None,
-            file,
-            from: Some(tip.clone()),
-            child: None,
-            since: None,
-            left: RECENT_CHANGES,
-            gap: None,
-        }
+        let mut walk = bound(FileWalk::new(&source.tree, file.as_ref().unwrap_or(&source.options.root), tip));
+        // An object that the loaded commit lacks has no history.
+        walk.from.take_if(|_| file.is_none());
+        Self { source, key, agent: None, walk, child: None, gap: None }
     }
 
     /// The next older version. If a person has moved the manifest, the search continues in its
     /// earlier file.
     async fn next(&mut self) -> Result<Option<ManifestVersion>, RepositoryError> {
-        let (from, child) = (self.from.clone(), self.child.take());
+        let (from, child) = (self.walk.from.clone(), self.child.take());
         let version = self.next_in_file().await?;
         if version.as_ref().is_none_or(|version| version.manifest.is_none())
-            && let (Some(from), Some(child), Some(file)) = (from, child, &self.file)
-            && !self.is_past_end(&from).await?
+            && let (Some(from), Some(child)) = (from, child)
+            && !self.walk.is_past_end(&from).await?
         {
-            match earlier_file(self.source, &self.key, &from, &child, file).await {
+            match earlier_file(self.source, &self.key, &from, &child, &self.walk.file).await {
                 Ok(None) => {}
-                Ok(earlier) => {
-                    (self.file, self.from) = (earlier, Some(from));
+                Ok(Some(earlier)) => {
+                    (self.walk.file, self.walk.from) = (earlier, Some(from));
                     return self.next_in_file().await;
                 }
                 Err(error @ RepositoryError::TooLarge { .. }) => self.gap = Some(error.to_string()),
@@ -248,56 +237,41 @@ impl<'a> ManifestHistory<'a> {
         Ok(version)
     }
 
-    /// The manifest of [`Self::next_in_file`], without the search for its commit, which can be a
-    /// thousand commits away.
+    /// The manifest of [`Self::next_in_file`], without the search for its commit.
     async fn peek_in_file(&self) -> Result<Option<Object>, RepositoryError> {
-        let (Some(file), Some(from)) = (&self.file, &self.from) else { return Ok(None) };
-        let Some(blob) = self.source.tree.blob_at(from, file).await? else { return Ok(None) };
-        read_manifest(self.source, &self.key, file, &blob).await
+        Ok(self.walk.peek().await?.and_then(|text| find_manifest(self.source, &self.key, &self.walk.file, &text)))
     }
 
     /// The next older version of the same file.
     async fn next_in_file(&mut self) -> Result<Option<ManifestVersion>, RepositoryError> {
-        let (Some(file), Some(from)) = (self.file.clone(), self.from.take()) else { return Ok(None) };
-        let Some(change) = self.last_change(from, &file).await? else { return Ok(None) };
-        if self.left == 0 {
-            self.gap = Some(format!("{file} has changed more than {MAX_CHANGES} times since"));
-            return Ok(None);
-        }
-        let text = match self.source.tree.blob_at(&change.commit, &file).await? {
-            Some(blob) => Some(read_file(self.source, &blob).await?),
+        let Some(commit) = self.next_change().await? else { return Ok(None) };
+        let (tree, file) = (&self.source.tree, &self.walk.file);
+        let text = match tree.blob_at(&commit, file).await? {
+            Some(blob) => Some(tree.read_file(&blob).await?),
             None => None,
         };
         if text == Some(None) {
-            self.gap = Some(format!("{file} is too large in commit {}", change.commit.short()));
+            self.gap = Some(format!("{file} is too large in commit {}", commit.short()));
         }
-        let manifest = text.flatten().and_then(|text| find_manifest(self.source, &self.key, &file, &text));
+        let manifest = text.flatten().and_then(|text| find_manifest(self.source, &self.key, file, &text));
         let manifest = match &self.agent {
             Some(agent) => manifest.map(|deployment| with_pods_of(agent, &deployment)),
             None => manifest,
         };
-        self.child = manifest.is_some().then(|| change.commit.clone());
-        (self.from, self.left) = (change.parent, self.left - 1);
-        Ok(Some(ManifestVersion { commit: change.commit, manifest }))
+        self.child = manifest.is_some().then(|| commit.clone());
+        Ok(Some(ManifestVersion { commit, manifest }))
     }
 
-    /// The last change of `file` that may concern the object.
-    async fn last_change(&self, mut from: CommitSha, file: &TreePath) -> Result<Option<LastChange>, RepositoryError> {
-        let Source { tree, own_commits, .. } = self.source;
-        let Some(since) = self.since else { return tree.last_change(&from, file, None).await };
-        while !self.is_past_end(&from).await? {
-            let Some(change) = tree.last_change(&from, file, Some(since)).await? else { break };
-            match self.key.as_agent().and_then(|agent| own_commits.skip(&change.commit, &agent)) {
-                Some(earlier) => from = earlier,
-                None => return Ok((!self.is_past_end(&change.commit).await?).then_some(change)),
+    /// The next change of the file that may concern the object.
+    async fn next_change(&mut self) -> Result<Option<CommitSha>, RepositoryError> {
+        let agent = self.walk.since.and(self.key.as_agent());
+        while let Some(LastChange { commit, .. }) = self.walk.step().await? {
+            match agent.as_ref().and_then(|agent| self.source.own_commits.skip(&commit, agent)) {
+                Some(earlier) => self.walk.skip_to(earlier),
+                None => return Ok(Some(commit)),
             }
         }
         Ok(None)
-    }
-
-    async fn is_past_end(&self, commit: &CommitSha) -> Result<bool, RepositoryError> {
-        let Some(since) = self.since else { return Ok(false) };
-        self.source.repository.contains(since, commit).await
     }
 }
 
@@ -339,13 +313,7 @@ pub(crate) async fn read_manifest(
     file: &TreePath,
     blob: &BlobId,
 ) -> Result<Option<Object>, RepositoryError> {
-    Ok(read_file(source, blob).await?.and_then(|text| find_manifest(source, key, file, &text)))
-}
-
-/// `None` if the file is larger than a manifest may be.
-pub(super) async fn read_file(source: &Source, blob: &BlobId) -> Result<Option<Arc<[u8]>>, RepositoryError> {
-    let limit = u64::try_from(source.options.rules.max_file_bytes).unwrap_or(u64::MAX);
-    Ok(source.tree.read(from_ref(blob), limit).await?.into_iter().flatten().next())
+    Ok(source.tree.read_file(blob).await?.and_then(|text| find_manifest(source, key, file, &text)))
 }
 
 /// Parses the documents with the name of the object first. The file may have thousands of others.

@@ -21,7 +21,6 @@ pub(crate) mod request_book;
 mod status;
 pub(crate) mod status_files;
 pub(crate) mod sync_state;
-mod tree;
 pub(crate) mod unapplied;
 
 use std::path::Path;
@@ -36,9 +35,9 @@ use own_commits::OwnCommits;
 use parking_lot::Mutex;
 use remote::RemoteState;
 use tokio::sync::watch;
-use tree::ManifestTree;
 
 use crate::apply::{SkippedObject, SyncPlan};
+use crate::build::ManifestTree;
 use crate::decision::Decision;
 use crate::git::{RepoAddress, Repository, RepositoryError};
 use crate::ids::{AgentKey, ClusterName, CommitSha};
@@ -90,7 +89,7 @@ impl Source {
     /// A source that was not fetched yet.
     pub(crate) fn new(options: SourceOptions, repository: Arc<dyn Repository>, schemas: Arc<Schemas>) -> Self {
         Self {
-            tree: ManifestTree::new(Arc::clone(&repository), &options),
+            tree: ManifestTree::new(Arc::clone(&repository), &options.root, &options.rules),
             overlay_views: OverlayViews::default(),
             other_branches: OtherBranches::default(),
             options,

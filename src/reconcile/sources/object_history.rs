@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use crate::build::FileWalk;
 use crate::decision::lost_objects::{LostObject, NeededObject};
 use crate::encoding::decode_lossy;
 use crate::git::{LastChange, RepositoryError};
@@ -10,11 +11,6 @@ use crate::ids::{BlobId, CommitSha, TreePath};
 use crate::manifest::assemble;
 use crate::manifest::load::load_file;
 use crate::reconcile::sources::{LoadedCommit, Source};
-use crate::settings::SourceOptions;
-
-/// How many changes of the agent's file are searched for a deleted object. Usually the commit
-/// before the last change has it.
-const MAX_CHANGES: usize = 20;
 
 impl Source {
     /// The objects of `needed` that `loaded` lacks. `file` has the agent that names it.
@@ -24,10 +20,12 @@ impl Source {
         file: &TreePath,
         needed: &NeededObject,
     ) -> Result<Vec<LostObject>, RepositoryError> {
-        let mut next = needed.is_missing(&loaded.desired).then(|| loaded.commit.clone());
-        for _ in 0..MAX_CHANGES {
-            let Some(from) = next else { break };
-            let Some(LastChange { commit, parent }) = self.last_change_of(&from, file).await? else { break };
+        if !needed.is_missing(&loaded.desired) {
+            return Ok(Vec::new());
+        }
+        // Usually the commit before the last change of the agent has the object.
+        let mut walk = FileWalk::new(&self.tree, file, &loaded.commit).recent().deepening();
+        while let Some(LastChange { commit, parent }) = walk.step().await? {
             for commit in [commit].iter().chain(&parent) {
                 let files = self.files_with(needed, loaded, commit).await?;
                 let load =
@@ -37,18 +35,8 @@ impl Source {
                     return Ok(lost);
                 }
             }
-            next = parent;
         }
         Ok(Vec::new())
-    }
-
-    /// A new mirror is shallow, and only the search for all versions of a file fetches its history.
-    async fn last_change_of(&self, from: &CommitSha, file: &TreePath) -> Result<Option<LastChange>, RepositoryError> {
-        if let Some(change) = self.tree.last_change(from, file, None).await? {
-            return Ok(Some(change));
-        }
-        self.tree.earlier_versions(from, std::slice::from_ref(file)).await?;
-        self.tree.last_change(from, file, None).await
     }
 
     /// The files of an earlier commit that differ from `loaded`, and may have a part of `needed`.
@@ -76,28 +64,31 @@ impl Source {
 mod tests {
     use std::process::Command;
 
+    use tempfile::TempDir;
+
     use super::*;
     use crate::api::PromptPackRef;
     use crate::git::mirror::{Mirror, MirrorSettings};
     use crate::git::{Access, NetworkLimits, RepoAddress, Repository as _, Revision};
     use crate::ids::BranchName;
+    use crate::settings::SourceOptions;
     use crate::simulation::SCHEMAS;
 
-    #[tokio::test]
-    async fn a_new_mirror_finds_the_pack_that_was_replaced() {
-        let dir = tempfile::tempdir().unwrap();
+    /// A shallow mirror of two commits. Each has one version of a pack, in one of `files`.
+    async fn new_mirror(dir: &TempDir, files: [&str; 2]) -> (Source, CommitSha) {
         let git = |arguments: &[&str]| {
             let who = ["-c", "user.name=Ann", "-c", "user.email=ann@example.com", "-c", "commit.gpgsign=false"];
-            assert!(Command::new("git").current_dir(&dir).args(who).args(arguments).status().unwrap().success());
+            assert!(Command::new("git").current_dir(dir).args(who).args(arguments).status().unwrap().success());
         };
         git(&["init", "--quiet", "--initial-branch=main"]);
-        for version in ["1.0.0", "2.0.0"] {
+        for (version, file) in ["1.0.0", "2.0.0"].into_iter().zip(files) {
+            git(&["read-tree", "--empty"]);
             let pack = format!(
                 "apiVersion: omnia.altairalabs.ai/v1alpha1\nkind: PromptPack\nmetadata: {{name: p-{version}}}\n\
                  spec: {{packName: p, version: {version}, source: {{type: configmap, configMapRef: {{name: c}}}}}}\n"
             );
-            std::fs::write(dir.path().join("all.yaml"), pack).unwrap();
-            git(&["add", "all.yaml"]);
+            std::fs::write(dir.path().join(file), pack).unwrap();
+            git(&["add", file]);
             git(&["commit", "--quiet", "-m", version]);
         }
         let mirror = Mirror::open(MirrorSettings {
@@ -109,7 +100,22 @@ mod tests {
         });
         let mirror = Arc::new(mirror.unwrap());
         let tip = mirror.fetch().await.unwrap();
-        let source = Source::new(SourceOptions::unrestricted("main", ""), mirror, Arc::clone(&SCHEMAS));
+        (Source::new(SourceOptions::unrestricted("main", ""), mirror, Arc::clone(&SCHEMAS)), tip)
+    }
+
+    #[tokio::test]
+    async fn a_new_mirror_finds_the_last_version_of_a_deleted_file() {
+        let dir = TempDir::new().unwrap();
+        let (source, tip) = new_mirror(&dir, ["old.yaml", "new.yaml"]).await;
+        let mut walk = FileWalk::new(&source.tree, &TreePath::new("old.yaml"), &tip).deepening();
+        assert_eq!(walk.step().await.unwrap().map(|change| change.commit), Some(tip));
+        assert!(decode_lossy(&walk.peek().await.unwrap().unwrap()).contains("1.0.0"));
+    }
+
+    #[tokio::test]
+    async fn a_new_mirror_finds_the_pack_that_was_replaced() {
+        let dir = TempDir::new().unwrap();
+        let (source, tip) = new_mirror(&dir, ["all.yaml"; 2]).await;
         let loaded = source.load(&tip).await.unwrap();
         let reference = PromptPackRef { name: "p".to_owned(), version: Some("1.0.0".to_owned()), track: None };
         let pack = NeededObject::Pack { namespace: "default".to_owned(), reference };

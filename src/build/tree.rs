@@ -1,13 +1,14 @@
 //! The manifests of a source in any commit: the files in git, or those that a build makes of them.
 
 use std::collections::BTreeMap;
+use std::slice::from_ref;
 use std::sync::Arc;
 
 use crate::build::{BuiltCommits, BuiltVersion, Overlay};
 use crate::git::{FileVersions, IgnoreFiles, LastChange, Repository, RepositoryError, Snapshot};
 use crate::ids::{BlobId, CommitSha, TreePath};
 use crate::manifest::MANIFEST_EXTENSIONS;
-use crate::settings::SourceOptions;
+use crate::manifest::rules::Rules;
 
 /// The files that are read: manifests, and `.serinignore`.
 const READ_ENDINGS: &[&str] =
@@ -15,18 +16,19 @@ const READ_ENDINGS: &[&str] =
 
 /// Its methods are those of a [`Repository`].
 pub(crate) struct ManifestTree {
-    pub(super) repository: Arc<dyn Repository>,
+    pub(crate) repository: Arc<dyn Repository>,
     root: TreePath,
+    max_file_bytes: u64,
     built: Option<BuiltCommits>,
 }
 
 impl ManifestTree {
-    pub(super) fn new(repository: Arc<dyn Repository>, options: &SourceOptions) -> Self {
-        let built = BuiltCommits::of(&repository, &options.root, &options.rules);
-        Self { repository, root: options.root.clone(), built }
+    pub(crate) fn new(repository: Arc<dyn Repository>, root: &TreePath, rules: &Rules) -> Self {
+        let built = BuiltCommits::of(&repository, root, rules);
+        Self { repository, root: root.clone(), built, max_file_bytes: rules.max_file_bytes as u64 }
     }
 
-    pub(super) fn is_built(&self) -> bool {
+    pub(crate) fn is_built(&self) -> bool {
         self.built.is_some()
     }
 
@@ -42,7 +44,7 @@ impl ManifestTree {
     }
 
     /// Takes over the builds of another source.
-    pub(super) fn reuse(&self, other: &Self) {
+    pub(crate) fn reuse(&self, other: &Self) {
         self.built.iter().zip(&other.built).for_each(|(own, other)| own.reuse(other));
     }
 
@@ -61,7 +63,7 @@ impl ManifestTree {
     }
 
     /// The files that are loaded: not those that a `.serinignore` names.
-    pub(super) async fn list(&self, commit: &CommitSha) -> Result<Snapshot, RepositoryError> {
+    pub(crate) async fn list(&self, commit: &CommitSha) -> Result<Snapshot, RepositoryError> {
         if self.built.is_some() {
             return self.snapshot(commit).await;
         }
@@ -72,6 +74,11 @@ impl ManifestTree {
     pub(crate) async fn read(&self, blobs: &[BlobId], limit: u64) -> Result<Vec<Option<Arc<[u8]>>>, RepositoryError> {
         let Some(built) = &self.built else { return self.repository.read(blobs, limit).await };
         blobs.iter().map(|blob| Ok(Some(built.read(blob)?).filter(|text| text.len() as u64 <= limit))).collect()
+    }
+
+    /// `None` if the file is larger than a manifest may be.
+    pub(crate) async fn read_file(&self, blob: &BlobId) -> Result<Option<Arc<[u8]>>, RepositoryError> {
+        Ok(self.read(from_ref(blob), self.max_file_bytes).await?.pop().flatten())
     }
 
     pub(crate) async fn blob_at(&self, commit: &CommitSha, path: &TreePath) -> Result<Option<BlobId>, RepositoryError> {
@@ -95,7 +102,7 @@ impl ManifestTree {
     }
 
     /// With `since`, as [`Repository::last_change_since`].
-    pub(super) async fn last_change(
+    pub(crate) async fn last_change(
         &self,
         commit: &CommitSha,
         path: &TreePath,
