@@ -102,7 +102,7 @@
 //! | When does stable take the traffic in a rollback? | `rollout/rules/rollback.rs` |
 //! | How is an edit of the spec rolled out and reverted? | `rollout/rules/on_edit.rs` |
 //! | What does `preset: safe` mean? | `api/preset.rs` |
-//! | What does a `workloadRef` add to an agent? | `api/workload.rs` |
+//! | What does a `workloadRef` add to an agent? | `api/workload/deployment.rs` |
 //! | How does stable keep its content, and how is that reverted? | `api/version/content.rs` and `reconcile/sync/copies.rs`; `decision/content.rs` |
 //! | Where does Serin continue after a crash? | `rollout/state` |
 //! | How does a decision become a commit, and where is it pushed? | `decision`, then `reconcile/decisions` |

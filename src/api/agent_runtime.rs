@@ -8,7 +8,8 @@ use serde_json::Value;
 
 use crate::api::duration::{parse_duration, render_duration};
 use crate::api::names::CANARY;
-use crate::api::workload::{has_workload_ref, replicas_in};
+use crate::api::workload::pod_template::{ISTIO_VOLUMES, NO_NODE_FILES};
+use crate::api::workload::workload_kind;
 use crate::api::{After, Autoscaling, Candidate, GatewaySpec, HeaderRouting, IstioRouting, preset};
 use crate::ids::Weight;
 use crate::object::{Object, non_null};
@@ -320,7 +321,8 @@ impl AgentRuntime {
     pub(crate) fn read_with_hints(object: &Object) -> Result<Self, InvalidFields> {
         let mut reader = SpecReader::default();
         let spec = object.at("/spec").unwrap_or(&Value::Null);
-        let replicas = replicas_in(spec).map(|value| {
+        let kind = workload_kind(object);
+        let replicas = kind.replicas(spec).map(|value| {
             let replicas = value.as_u64().and_then(|n| i32::try_from(n).ok()).map(i32::unsigned_abs);
             replicas.unwrap_or_else(|| {
                 reader.error("spec.runtime.replicas", "must be an integer that is not negative");
@@ -328,9 +330,9 @@ impl AgentRuntime {
             })
         });
         let view = Self {
-            prompt_pack_ref: match has_workload_ref(object) {
-                true => PromptPackRef { name: String::new(), version: None, track: None },
-                false => reader.pack_ref("spec.promptPackRef", &spec["promptPackRef"]),
+            prompt_pack_ref: match kind.has_pack() {
+                true => reader.pack_ref("spec.promptPackRef", &spec["promptPackRef"]),
+                false => PromptPackRef { name: String::new(), version: None, track: None },
             },
             providers: reader.provider_refs("spec.providers", non_null(spec, "/providers")),
             tool_registry_ref: reader.registry_ref("spec.toolRegistryRef", non_null(spec, "/toolRegistryRef")),
@@ -341,8 +343,7 @@ impl AgentRuntime {
         reader.check_trigger(&view);
         reader.check_volumes(spec);
         reader.check_lists(spec);
-        reader.check_standalone(spec);
-        reader.check_workload(spec);
+        kind.check(spec, &mut reader);
         reader.finish(view)
     }
 
@@ -359,7 +360,7 @@ pub(super) fn text(value: &Value, pointer: &str) -> Option<String> {
 
 /// Reads fields, and collects the errors in them.
 #[derive(Default)]
-pub(super) struct SpecReader {
+pub(crate) struct SpecReader {
     pub(super) errors: Vec<FieldError>,
     hints: BTreeMap<String, String>,
 }
@@ -374,12 +375,6 @@ pub(crate) struct InvalidFields {
 /// The maximum length of a list in the spec. Each reconcile compares the items of some lists with
 /// each other.
 const MAX_ITEMS: usize = 250;
-
-/// The annotations with which Istio adds volumes to a pod.
-pub(super) const ISTIO_VOLUMES: [&str; 2] = ["sidecar.istio.io/userVolume", "sidecar.istio.io/userVolumeMount"];
-
-pub(super) const NO_NODE_FILES: &str =
-    "agents must not mount files of the node; use `emptyDir` or `persistentVolumeClaim`";
 
 /// The path of the first list with more than [`MAX_ITEMS`] items.
 fn long_list(value: &Value) -> Option<String> {

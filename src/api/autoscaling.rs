@@ -2,8 +2,7 @@
 
 use serde_json::Value;
 
-use crate::api::workload::Workload;
-use crate::object::{Kind, non_null};
+use crate::api::workload::kind_in;
 
 /// The default of `maxReplicas`, as in the Omnia operator. The CRD of Serin has its own.
 const DEFAULT_MAX_REPLICAS: u32 = 10;
@@ -31,10 +30,7 @@ pub enum AutoscalerKind {
 impl Autoscaling {
     /// Reads the `spec` of an AgentRuntime. `None`: the agent is not autoscaled.
     pub fn read(spec: &Value) -> Option<Self> {
-        let autoscaling = match Workload::in_spec(spec) {
-            Some(workload) => &workload.part(&Kind::HORIZONTAL_POD_AUTOSCALER)?["spec"],
-            None => non_null(spec, "/runtime/autoscaling").filter(|value| value["enabled"] == true)?,
-        };
+        let autoscaling = kind_in(spec).autoscaling(spec)?;
         let replicas = |field| autoscaling[field].as_u64().and_then(|replicas| u32::try_from(replicas).ok());
         let (kind, lowest) = match autoscaling["type"].as_str() {
             Some("keda") => (AutoscalerKind::Keda, 0),

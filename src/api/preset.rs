@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use crate::api::Autoscaling;
 use crate::api::names::{ON_EDIT_ANNOTATION, ON_EDIT_ROLLOUT_ALL};
-use crate::api::workload::{Workload, has_workload_ref, replicas_in};
+use crate::api::workload::{PodSource, kind_in, pod_source};
 use crate::object::{Kind, Object, non_null};
 
 /// Long enough for a registry or a dependency that fails for a moment.
@@ -107,7 +107,8 @@ pub(crate) fn rollout_of(spec: &Value) -> Option<Cow<'_, Value>> {
 pub(crate) fn default_steps(spec: &Value) -> Value {
     let routing = &spec["rollout"]["trafficRouting"];
     let has_routes = routing["mode"] == "mesh" || !routing["gateway"].is_null() || !routing["istio"].is_null();
-    let has_one_pod = replicas_in(spec).and_then(Value::as_u64).unwrap_or(1) <= 1 && Autoscaling::read(spec).is_none();
+    let has_one_pod =
+        kind_in(spec).replicas(spec).and_then(Value::as_u64).unwrap_or(1) <= 1 && Autoscaling::read(spec).is_none();
     // A quarter of one pod is no pod, so that step would test nothing.
     let weights: &[u8] = if has_one_pod && !has_routes { &[50] } else { &[25, 50] };
     let steps = weights.iter().flat_map(|weight| [json!({"setWeight": weight}), json!({"pause": {"duration": "5m"}})]);
@@ -126,7 +127,7 @@ pub(crate) fn unset(agent: &mut Object) {
 pub(crate) fn resolve(agent: &mut Object) {
     let Some(preset) = Preset::in_spec(agent.spec()) else { return };
     // The steps depend on the number of pods, so they wait for the Deployment.
-    let lacks_pods = has_workload_ref(agent) && Workload::in_spec(agent.spec()).is_none();
+    let lacks_pods = matches!(pod_source(agent), PodSource::Template(None));
     match rollout_of(agent.spec()).map(Cow::into_owned) {
         Some(_) if lacks_pods => {}
         Some(rollout) => agent.set(&["spec", "rollout"], rollout),

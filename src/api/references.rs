@@ -8,7 +8,8 @@ use std::sync::LazyLock;
 
 use serde_json::Value;
 
-use crate::api::workload::{CONTAINER_LISTS, WORKLOAD, Workload};
+use crate::api::workload::pod_template::CONTAINER_LISTS;
+use crate::api::workload::{WORKLOAD, pod_source};
 use crate::object::{Kind, Object, ObjectKey};
 
 /// The fields of an AgentRuntime with an image, as kustomize writes paths.
@@ -173,7 +174,7 @@ pub(crate) fn references(object: &Object, namespace: &str) -> Vec<Reference> {
             field,
         })
     };
-    let of_workload = OF_WORKLOAD.iter().filter(|_| Workload::in_spec(object.spec()).is_some());
+    let of_workload = OF_WORKLOAD.iter().filter(|_| pod_source(object).template().is_some());
     FIELDS.iter().chain(of_workload).filter(|field| object.is_of(&field.owner)).flat_map(of_field).collect()
 }
 

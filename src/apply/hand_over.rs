@@ -5,7 +5,8 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 
 use crate::api::names::{HANDED_OVER_ANNOTATION, MANAGED_BY_LABEL, WORKLOAD_LABEL};
-use crate::api::workload::{Workload, has_workload_ref, scaled_deployment, workload_objects};
+use crate::api::workload::deployment::scaled_deployment;
+use crate::api::workload::{Workload, deployment_of, pod_source, workload_objects};
 use crate::apply::managed_fields::take_entries;
 use crate::apply::ownership::SourceViews;
 use crate::apply::tracked_by;
@@ -61,7 +62,7 @@ pub(crate) fn why_not_handed_over(
     desired: &Desired,
     (source, sources): (&SourceName, &SourceViews<'_>),
 ) -> Option<String> {
-    if live.agent.is_some_and(|live| has_workload_ref(live) != has_workload_ref(manifest)) {
+    if live.agent.is_some_and(|live| deployment_of(live) != deployment_of(manifest)) {
         return Some(
             "an agent cannot get or lose `workloadRef`, because selectors cannot change; remove the agent first"
                 .to_owned(),
@@ -105,7 +106,7 @@ pub(crate) fn why_not_handed_over(
 /// The Service changes at once, while stable keeps its pods until the promotion. So an edit of both
 /// must leave a Service that serves the pods of stable.
 fn why_stable_is_cut_off(agents: [&Object; 3]) -> Option<String> {
-    let [Some(live), Some(next), Some(in_git)] = agents.map(|agent| Workload::in_spec(agent.spec())) else {
+    let [Some(live), Some(next), Some(in_git)] = agents.map(|agent| pod_source(agent).template()) else {
         return None;
     };
     let selector = |it: Workload<'_>| it.part(&Kind::DEPLOYMENT).map(|it| it["spec"]["selector"].clone());

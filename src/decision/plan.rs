@@ -8,7 +8,8 @@ use serde_json::{Value, json};
 use crate::api::Version;
 use crate::api::names::{PROMOTE_ANNOTATION, RESUME_ANNOTATION};
 use crate::api::version::{Edit, OnEdit};
-use crate::api::workload::{as_agent, has_workload_ref, with_template_of};
+use crate::api::workload::deployment::{as_agent, with_template_of};
+use crate::api::workload::workload_kind;
 use crate::ids::{AgentKey, TreePath};
 use crate::object::{Kind, Object, ObjectKey};
 
@@ -103,7 +104,7 @@ pub(crate) fn any_decision(written: &Object, agent: &Object) -> Option<Object> {
         changed.set(&["spec", "rollout", "candidate", "promptPackRef"], other_pack.clone());
     }
     let on_edit = OnEdit::of(agent);
-    if on_edit != OnEdit::Apply && !has_workload_ref(written) {
+    if on_edit != OnEdit::Apply && workload_kind(written).has_pack() {
         changed.merge(&json!({"spec": {"promptPackRef": other_pack}}));
     }
     if let Some(image) = written.text("/spec/framework/image").filter(|_| on_edit == OnEdit::RolloutAll) {

@@ -6,11 +6,12 @@ use super::diagnostic::{CheckRule, Diagnostic};
 use super::names::{self, MAX_LABEL};
 use super::node::{Node, quote};
 use super::{keda, rollout, standalone, workload};
+use crate::api::AgentRuntime;
 use crate::api::names::candidate_deployment;
 use crate::api::preset::{self, Preset};
 use crate::api::prompt_pack::parse_version;
 use crate::api::version::{OnEdit, has_steps};
-use crate::api::{AgentRuntime, Standalone};
+use crate::api::workload::pod_source;
 use crate::object::Object;
 
 const STEPS: &str = "spec.rollout.steps";
@@ -23,9 +24,9 @@ pub(super) fn check(object: &Object, root: &Node) -> Vec<Diagnostic> {
     found.extend(of_workload.iter().cloned());
     let object = &*preset::resolved(Arc::new(object.clone()));
     found.extend(check_on_edit(object, root));
-    check_facades(root, &mut found);
+    check_facades(object, root, &mut found);
     check_references(object, root, &mut found);
-    if let Some(standalone) = Standalone::of(object) {
+    if let Some(standalone) = pod_source(object).container() {
         found.extend(standalone::check(object, standalone, root));
     } else if object.at("/spec/externalAuth/clientKeys").is_some_and(|keys| !keys.is_null()) {
         let message = format!("the pods of this agent can read all Secrets in namespace {:?}", object.namespace());
@@ -93,12 +94,12 @@ fn check_name(object: &Object, root: &Node) -> Option<Diagnostic> {
 }
 
 /// The rules that the CRD has in CEL.
-fn check_facades(root: &Node, found: &mut Vec<Diagnostic>) {
+fn check_facades(agent: &Object, root: &Node, found: &mut Vec<Diagnostic>) {
     let Some(spec) = root.get("spec") else { return };
     let mut error = |rule, field: &str, message: String| found.push(root.diagnostic(rule, field, message));
     let mode = spec.text("mode").unwrap_or("agent");
     let is_function = mode == "function";
-    let is_standalone = spec.get("framework").is_some_and(|framework| framework.is_set("standalone"));
+    let is_standalone = pod_source(agent).container().is_some();
     for key in ["inputSchema", "outputSchema", "outputFormat"] {
         let field = format!("spec.{key}");
         if !is_function && spec.get(key).is_some() {

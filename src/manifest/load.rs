@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::api::names::IGNORE_ANNOTATION;
-use crate::api::workload::{WORKLOAD_KINDS, has_workload_ref};
+use crate::api::workload::{WORKLOAD_KINDS, deployment_of};
 use crate::encoding::{InvalidEncoding, decode, decode_lossy};
 use crate::ids::TreePath;
 use crate::object::{Kind, Object, ObjectKey};
@@ -253,7 +253,7 @@ impl<'a> Loader<'a> {
         if let Some(key) = key {
             let name_at = root.locate("metadata.name");
             let object = object.filter(|_| is_valid || may_be_part).map(|it| self.rules.translate(it));
-            let is_agent = key.kind == Kind::AGENT_RUNTIME && object.as_ref().is_some_and(has_workload_ref);
+            let is_agent = key.kind == Kind::AGENT_RUNTIME && object.as_ref().and_then(deployment_of).is_some();
             let errors = object.as_ref().filter(|_| may_be_part).map(|it| check_part(it, root, self.rules));
             let manifest = object.map(|object| Arc::new(Manifest::new(object, self.file.path.clone(), root.at.line)));
             let role = match manifest.clone().zip(errors) {

@@ -5,8 +5,8 @@ use serde_json::Value;
 
 use crate::api::duration::parse_duration;
 use crate::api::names::{MOCK_PROVIDER_ANNOTATION, facade_account};
-use crate::api::workload::has_workload_ref;
-use crate::api::{AgentRuntime, AutoscalerKind, Standalone};
+use crate::api::workload::workload_kind;
+use crate::api::{AgentRuntime, AutoscalerKind};
 use crate::ids::TreePath;
 use crate::object::{Kind, Object, ObjectKey, non_null};
 
@@ -34,7 +34,7 @@ pub(crate) fn check_images(
         let Ok(agent) = AgentRuntime::read(&object) else { continue };
         let mut check = Check { key, manifest, object: &object, agent: &agent, found: &mut found };
         check.other_namespaces(desired);
-        if Standalone::of(&object).is_none() && !has_workload_ref(&object) {
+        if workload_kind(&object).runs_omnia() {
             check.sign_in();
             check.model();
             check.first_registry();
@@ -49,7 +49,7 @@ pub(crate) fn check_images(
 
 /// Whether the agent has a facade of Omnia that exports no `omnia_agent_*` series.
 pub(super) fn lacks_agent_metrics(agent: &Object) -> bool {
-    !has_facade(agent, "websocket") && !has_facade(agent, "custom") && !has_workload_ref(agent)
+    !has_facade(agent, "websocket") && !has_facade(agent, "custom") && workload_kind(agent).runs_omnia()
 }
 
 /// Whether the agent has a facade of this type.
@@ -150,7 +150,7 @@ impl Check<'_> {
                 continue;
             }
             let other = &provider.namespace;
-            if Standalone::of(self.object).is_none() {
+            if workload_kind(self.object).runs_omnia() {
                 let account = self.object.text("/spec/podOverrides/serviceAccountName");
                 let account = account.map_or_else(|| facade_account(name), str::to_owned);
                 let message =

@@ -10,8 +10,8 @@ use crate::api::duration::{parse_duration, render_duration};
 use crate::api::placeholders::fill_with_any;
 use crate::api::promql::selectors;
 use crate::api::rollout_analysis::check_background;
-use crate::api::workload::has_workload_ref;
-use crate::api::{AgentRuntime, AnalysisStep, Metric, Pause, Rollout, RolloutAnalysis, Standalone, Step};
+use crate::api::workload::workload_kind;
+use crate::api::{AgentRuntime, AnalysisStep, Metric, Pause, Rollout, RolloutAnalysis, Step};
 use crate::object::{Kind, Object, ObjectKey};
 
 use super::analysis_template::metrics_of_step;
@@ -105,7 +105,7 @@ fn measures_only_standalone(desired: &Desired, template: &ObjectKey) -> bool {
     let kind = Kind::AGENT_RUNTIME;
     let beside = of_kind(desired, &kind).filter(|(key, _)| key.namespace == template.namespace);
     let mut agents = beside.map(|(_, manifest)| manifest.object()).filter(uses_template).peekable();
-    agents.peek().is_some() && agents.all(|agent| Standalone::of(&agent).is_some() || has_workload_ref(&agent))
+    agents.peek().is_some() && agents.all(|agent| !workload_kind(&agent).runs_omnia())
 }
 
 /// The queries that select a label which their series does not have: the index of the metric, the

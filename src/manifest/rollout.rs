@@ -5,7 +5,7 @@
 use crate::api::candidate::equals_spec;
 use crate::api::names::is_service_of;
 use crate::api::preset::default_steps;
-use crate::api::workload::has_workload_ref;
+use crate::api::workload::workload_kind;
 use crate::api::{AgentRuntime, AnalysisStep, HeaderRouting, Pause, Rollout, Step, TrafficMode, TrafficRouting};
 use crate::ids::{AgentKey, Weight};
 use crate::object::Object;
@@ -39,12 +39,12 @@ pub(super) fn check(agent: &AgentRuntime, object: &Object, root: &Node) -> Vec<D
         check.steps(rollout);
     }
     if let Some(routing) = &rollout.traffic_routing {
-        // One document does not tell which Service a `workloadRef` finds.
-        let service =
-            if has_workload_ref(object) { object.text("/spec/workloadRef/service") } else { Some(object.name()) };
+        let service = workload_kind(object).service_name(object);
         check.istio(routing, service.map(|name| AgentKey::new(object.namespace(), name)).as_ref());
     }
-    if let Some(rollout) = split_by_fixed_pods(agent).filter(|_| has_own_steps && !has_workload_ref(object)) {
+    if let Some(rollout) =
+        split_by_fixed_pods(agent).filter(|_| has_own_steps && !workload_kind(object).adopts_objects())
+    {
         check.pods(rollout, agent.total_replicas().max(1), "`spec.runtime.replicas`");
     }
     check.found
@@ -54,7 +54,9 @@ pub(super) fn check(agent: &AgentRuntime, object: &Object, root: &Node) -> Vec<D
 pub(super) fn check_with_deployment(agent: &AgentRuntime, object: &Object, about: About<'_>) -> Vec<Diagnostic> {
     let mut check = Check { about, found: Vec::new() };
     let has_own_steps = || object.spec()["rollout"]["steps"] != default_steps(object.spec());
-    if let Some(rollout) = split_by_fixed_pods(agent).filter(|_| has_workload_ref(object) && has_own_steps()) {
+    if let Some(rollout) =
+        split_by_fixed_pods(agent).filter(|_| workload_kind(object).adopts_objects() && has_own_steps())
+    {
         check.pods(rollout, agent.total_replicas().max(1), "`replicas` of the Deployment");
     }
     check.found

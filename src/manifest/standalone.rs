@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::api::Standalone;
+use crate::api::workload::Standalone;
 use crate::object::Object;
 
 use super::diagnostic::{CheckRule, Diagnostic};

@@ -3,8 +3,8 @@
 use serde_json::Value;
 
 use super::json::{list, non_null, text};
-use crate::api::Standalone;
 use crate::api::facade::{facade_type, primary_facade};
+use crate::api::workload::workload_kind;
 use crate::object::Object;
 
 /// Default port of the primary facade.
@@ -55,7 +55,7 @@ impl<'a> Facades<'a> {
             websocket: of_type("websocket"),
             a2a: of_type("a2a"),
             mcp: of_type("mcp"),
-            is_standalone: Standalone::of(agent).is_some(),
+            is_standalone: !workload_kind(agent).runs_omnia(),
         })
     }
 

@@ -12,7 +12,8 @@ use crate::api::names::{
     MANAGED_BY_LABEL, PORT_ANNOTATION, STANDALONE_LABEL, TRACK_LABEL, VERSION_ANNOTATION, WORKLOAD_LABEL,
     candidate_deployment,
 };
-use crate::api::workload::{Workload, account_of, workload_objects};
+use crate::api::workload::pod_template::account_of;
+use crate::api::workload::{Workload, pod_source, workload_objects};
 use crate::ids::Digest;
 use crate::object::{CONTROLLER_ANNOTATION, Kind, Object, ObjectKey};
 
@@ -74,7 +75,7 @@ pub(crate) fn render_workload(
 /// Adds what Serin needs to find the pods of a Deployment, and to call them.
 pub(crate) fn label_pods(agent: &Object, deployment: &mut Object, side: AgentSide) {
     let labels = [(WORKLOAD_LABEL, agent.name()), (TRACK_LABEL, side.label()), MANAGED_BY_LABEL, STANDALONE_LABEL];
-    let port = Workload::in_spec(agent.spec()).and_then(Workload::target_port).map(|port| port.to_string());
+    let port = pod_source(agent).template().and_then(Workload::target_port).map(|port| port.to_string());
     let metadata = json!({"labels": Value::from_iter(labels), "annotations": {PORT_ANNOTATION: port}});
     deployment.merge(&json!({"spec": {"template": {"metadata": metadata}}}));
     deployment.set(&["metadata", "labels", STANDALONE_LABEL.0], STANDALONE_LABEL.1);
@@ -93,7 +94,7 @@ pub(super) fn render_inner_service(agent: &Object) -> Option<Object> {
 
 /// The label selector for the pods of both versions, as an autoscaler reads it.
 pub(crate) fn workload_selector(agent: &Object) -> Option<String> {
-    let deployment = Workload::in_spec(agent.spec())?.part(&Kind::DEPLOYMENT)?;
+    let deployment = pod_source(agent).template()?.part(&Kind::DEPLOYMENT)?;
     let labels = deployment["spec"]["selector"]["matchLabels"].as_object()?.iter();
     Some(Vec::from_iter(labels.map(|(name, value)| format!("{name}={}", value.as_str().unwrap_or_default()))).join(","))
 }

@@ -10,7 +10,8 @@ use super::json::{list, map, non_null, object, text};
 use super::startup_hash::startup_hash;
 use super::volumes::Volumes;
 use super::{AgentSide, Facades, Inputs, RenderError, WorkloadSettings, config_hash, standalone};
-use crate::api::{Autoscaling, Standalone, names};
+use crate::api::workload::{pod_source, workload_kind};
+use crate::api::{Autoscaling, names};
 use crate::object::Object;
 
 /// User and group of the images. Set explicitly for admission checks and for the ownership of
@@ -54,7 +55,7 @@ pub(super) fn pod_labels(inputs: &Inputs<'_>) -> Map<String, Value> {
     labels.extend(map(inputs.spec(), "/podOverrides/labels").cloned().unwrap_or_default());
     let mode = text(inputs.spec(), "/mode").unwrap_or("agent");
     labels.insert("omnia.altairalabs.ai/mode".into(), mode.into());
-    if Standalone::of(inputs.agent).is_some() {
+    if !workload_kind(inputs.agent).runs_omnia() {
         labels.insert(names::STANDALONE_LABEL.0.into(), names::STANDALONE_LABEL.1.into());
     }
     labels.extend(selector_labels(inputs.agent.name(), inputs.side));
@@ -86,7 +87,7 @@ pub(super) fn account(agent: &Object, named: Option<&str>, settings: &WorkloadSe
 pub(super) fn render_template(inputs: &Inputs<'_>, labels: Map<String, Value>) -> Result<Value, RenderError> {
     let spec = inputs.spec();
     let facades = Facades::of(inputs.agent).ok_or(RenderError::NoFacade)?;
-    let own_container = Standalone::of(inputs.agent);
+    let own_container = pod_source(inputs.agent).container();
     let (containers, volumes, annotations) = match &own_container {
         Some(own) => {
             let volumes = Volumes::of_standalone(inputs);
@@ -176,7 +177,7 @@ fn topology_spread(inputs: &Inputs<'_>) -> Option<Value> {
         Some(autoscaling) => autoscaling.max_replicas.into(),
         None => non_null(spec, "/runtime/replicas").and_then(Value::as_u64).unwrap_or(1),
     };
-    let is_spread = most > 1 || Standalone::of(inputs.agent).is_some();
+    let is_spread = most > 1 || !workload_kind(inputs.agent).runs_omnia();
     (is_spread && non_null(spec, "/runtime/affinity").is_none()).then(|| {
         json!([{
             "maxSkew": 1,

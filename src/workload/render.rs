@@ -7,7 +7,8 @@ use super::tools::render_tools_config;
 use super::{
     AgentSide, Inputs, RenderError, render_access, render_candidate_config, render_deployment, render_service,
 };
-use crate::api::{Standalone, ToolRegistryRef, names};
+use crate::api::workload::workload_kind;
+use crate::api::{ToolRegistryRef, names};
 use crate::ids::AgentKey;
 use crate::object::{Kind, Object, ObjectKey};
 
@@ -19,13 +20,15 @@ use crate::object::{Kind, Object, ObjectKey};
 pub fn render(inputs: &Inputs<'_>) -> Result<Vec<Object>, RenderError> {
     check_registry(inputs)?;
     let deployment = render_deployment(inputs)?;
-    let mut objects = Vec::new();
-    match (inputs.side, Standalone::of(inputs.agent)) {
-        (AgentSide::Stable, None) => objects.extend(render_access(inputs.agent, inputs.credentials, inputs.settings)?),
-        (AgentSide::Candidate, None) => objects.push(render_candidate_config(inputs)?),
+    let (mut objects, runs_omnia) = (Vec::new(), workload_kind(inputs.agent).runs_omnia());
+    match inputs.side {
+        AgentSide::Stable if runs_omnia => {
+            objects.extend(render_access(inputs.agent, inputs.credentials, inputs.settings)?)
+        }
+        AgentSide::Candidate if runs_omnia => objects.push(render_candidate_config(inputs)?),
         // The account has no rights. It is the identity of the pods in a mesh or a cloud.
-        (AgentSide::Stable, Some(_)) => objects.push(render_account(inputs.agent)?),
-        (AgentSide::Candidate, Some(_)) => {}
+        AgentSide::Stable => objects.push(render_account(inputs.agent)?),
+        AgentSide::Candidate => {}
     }
     objects.extend(render_tools_config(inputs)?);
     if inputs.side == AgentSide::Stable {

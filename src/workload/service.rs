@@ -7,7 +7,7 @@ use super::pod::agent_labels;
 use super::render::owned;
 use super::{AgentSide, Facades, RenderError};
 use crate::api::names::{TRACK_LABEL, TRACK_SERVICE_LABEL};
-use crate::api::workload::Workload;
+use crate::api::workload::{Workload, pod_source};
 use crate::object::{Kind, Object};
 
 /// The Service, which selects the pods of both sides. `waypoint` is the waypoint of the ambient
@@ -41,7 +41,7 @@ pub(crate) fn render_track_service(agent: &Object, name: &str, side: AgentSide) 
 
 /// The port of the Service that users call.
 pub(crate) fn service_port(agent: &Object) -> Option<u16> {
-    Workload::in_spec(agent.spec()).map_or_else(|| Some(Facades::of(agent)?.port()), Workload::port)
+    pod_source(agent).template().map_or_else(|| Some(Facades::of(agent)?.port()), Workload::port)
 }
 
 fn ports(facades: &Facades<'_>) -> Vec<Value> {

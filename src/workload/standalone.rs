@@ -12,8 +12,8 @@ use super::json::{list, object};
 use super::pod::PORTS_OUTSIDE_MESH;
 use super::volumes::{PACK_MOUNT, TOOLS_FILE, TOOLS_MOUNT, Volumes};
 use super::{Facades, Inputs, RenderError, ResolvedProvider, credential_secret, secret_key};
-use crate::api::Standalone;
 use crate::api::names::{METRICS_PATH_ANNOTATION, METRICS_PORT_ANNOTATION};
+use crate::api::workload::Standalone;
 use crate::object::Object;
 
 /// How long a probe waits for its answer. The default of one second is too short for a busy server

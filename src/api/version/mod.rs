@@ -19,10 +19,10 @@ use crate::api::agent_runtime::SpecReader;
 use crate::api::facade::{facade_type, primary_facade};
 use crate::api::prompt_pack::canonical_version;
 use crate::api::version::content::VersionContent;
-use crate::api::workload::{WORKLOAD, Workload};
+use crate::api::workload::{PodSource, WORKLOAD, kind_in};
 use crate::api::{DEFAULT_ROLE, PackTrack, PromptPackRef, ProviderRef, ToolRegistryRef};
 use crate::ids::Digest;
-use crate::object::{Object, non_null, short_hash};
+use crate::object::{Object, short_hash};
 
 pub use edit::OnEdit;
 pub(crate) use edit::{Edit, SkippedEdit, annotate_pods, has_steps, skipped_edit};
@@ -68,10 +68,10 @@ impl Version {
     /// All fields in a spec.
     pub(crate) fn whole_of(spec: &Value) -> Self {
         let mut pods = read_fields(spec, |field| field.in_candidate().is_none());
-        let layout = match non_null(spec, "/framework/standalone") {
-            Some(_) => "standalone",
-            None if Workload::in_spec(spec).is_some() => WORKLOAD,
-            None => primary_facade(spec).map_or("", |i| facade_type(&spec["facades"][i])),
+        let layout = match kind_in(spec).pods(spec) {
+            PodSource::Omnia => primary_facade(spec).map_or("", |i| facade_type(&spec["facades"][i])),
+            PodSource::Container(_) => "standalone",
+            PodSource::Template(workload) => workload.map_or("", |_| WORKLOAD),
         };
         pods.insert(LAYOUT.to_owned(), layout.into());
         Self { pods: Pods::Fields(pods), ..Self::references_of(spec) }

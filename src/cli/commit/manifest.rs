@@ -8,7 +8,8 @@ use serde_json::json;
 use crate::api::Version;
 use crate::api::preset::{self, Preset};
 use crate::api::version::content::VersionContent;
-use crate::api::workload::{WORKLOAD, deployment_of, has_workload_ref, with_template_of};
+use crate::api::workload::deployment::with_template_of;
+use crate::api::workload::{WORKLOAD, deployment_of, workload_kind};
 use crate::cli::commit::PlannedCommit;
 use crate::cli::common::clone::{FileContents, UserClone, not_ready};
 use crate::cli::common::connect::repository_failure;
@@ -301,7 +302,7 @@ impl AgentManifest {
 
     /// The earlier versions of the agent, newest first, up to the first one with a candidate.
     pub(super) async fn earlier_versions(&self) -> Result<Vec<Object>, Failure> {
-        if VersionContent::of(&self.as_loaded()).is_some() || has_workload_ref(&self.object) {
+        if VersionContent::of(&self.as_loaded()).is_some() || workload_kind(&self.object).adopts_objects() {
             return self.earlier_versions_with_content().await.map_err(repository_failure);
         }
         let paths = [self.path.clone()];

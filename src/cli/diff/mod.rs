@@ -20,7 +20,7 @@ use std::sync::Arc;
 use clap::ValueEnum;
 
 use crate::api::version::{OnEdit, skipped_edit};
-use crate::api::workload::has_workload_ref;
+use crate::api::workload::workload_kind;
 use crate::apply::packs_in_use::refuse_pack_edits;
 use crate::apply::plan::KeptFields as _;
 use crate::apply::tracked_by;
@@ -197,7 +197,8 @@ async fn add_outlooks(
     let after = ClusterAfterSync::new(cluster, &live.objects, &input.loaded, &input.source.options.name);
     for entry in entries.iter_mut().filter(|entry| entry.object.kind == Kind::AGENT_RUNTIME) {
         if entry.action == SyncAction::Prune {
-            let has_deployment = live.objects.iter().any(|it| it.is_named_by(&entry.object) && has_workload_ref(it));
+            let has_deployment =
+                live.objects.iter().any(|it| it.is_named_by(&entry.object) && workload_kind(it).adopts_objects());
             let outlook = if has_deployment {
                 "ends the candidate, and leaves the Deployment with its last good version"
             } else {

@@ -3,8 +3,7 @@
 use std::sync::Arc;
 
 use super::report::DoctorCheck;
-use crate::api::Standalone;
-use crate::api::workload::has_workload_ref;
+use crate::api::workload::workload_kind;
 use crate::apply::omitted_fields;
 use crate::object::{ImageRef, Object};
 use crate::settings::ImageSettings;
@@ -32,9 +31,7 @@ pub(super) fn check(images: &ImageSettings, agents: &[Arc<Object>]) -> Option<Do
 }
 
 fn is_own_container(agent: &Object) -> bool {
-    Standalone::of(agent).is_some()
-        || has_workload_ref(agent)
-        || omitted_fields(agent).any(|path| path == "spec.framework.standalone")
+    !workload_kind(agent).runs_omnia() || omitted_fields(agent).any(|path| path == "spec.framework.standalone")
 }
 
 #[cfg(test)]

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::api::Standalone;
 use crate::api::prompt_pack::{PromptPack, parse_version};
+use crate::api::workload::workload_kind;
 use crate::cli::common::connect::repository_failure;
 use crate::cli::common::published_packs::{ChangedPack, PublishedPacks};
 use crate::cli::exit::Failure;
@@ -87,7 +87,7 @@ impl ClonedManifests<'_> {
         notes: &mut Vec<String>,
     ) -> Result<DirectoryFiles, Failure> {
         let users = publish_pack::users(self.desired, pack);
-        let is_standalone = !users.is_empty() && users.iter().all(|it| Standalone::of(it).is_some());
+        let is_standalone = !users.is_empty() && users.iter().all(|it| !workload_kind(it).runs_omnia());
         let published: BTreeSet<String> = data(config_map).map(|(file, _)| file.to_owned()).collect();
         if directory.join(PACK_FILE).is_file() && !is_standalone {
             let content = content::read(directory, published.iter().map(String::as_str).chain([PACK_FILE]))?;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use futures::future::try_join_all;
 
 use crate::api::names::TRACK_LABEL;
-use crate::api::workload::label_of_pods;
+use crate::api::workload::workload_kind;
 use crate::chain::Chain;
 use crate::cli::common::connect::{cluster_failure, connection, with_cluster_timeout};
 use crate::cli::common::daemons::SerinStates;
@@ -54,7 +54,8 @@ impl LiveAgents {
             if let Shown::Agent(view) = &mut agents.shown
                 && let (Some(counts), AgentKey { namespace, name }) = (&mut view.pods, &view.status.agent)
                 && let Ok(Some(live)) = server.get(&ObjectKey::agent(&view.status.agent)).await
-                && let Ok(pods) = server.list_labelled(&Kind::POD, Some(namespace), (label_of_pods(&live), name)).await
+                && let Ok(pods) =
+                    server.list_labelled(&Kind::POD, Some(namespace), (workload_kind(&live).pod_label(), name)).await
             {
                 count_connections(&server, &pods, counts).await;
                 agents.restarts = restarted_pods(&pods, SystemClock.now());
@@ -112,7 +113,9 @@ impl LiveAgents {
         let mut view = AgentView::of_cluster(agent, &objects, now);
         view.add_failure(serin.problem_of(selected));
         if view.pods.is_some_and(|pods| pods.total().ready < pods.total().wanted) {
-            match cluster.list_labelled(&Kind::POD, Some(agent.namespace()), (label_of_pods(agent), agent.name())).await
+            match cluster
+                .list_labelled(&Kind::POD, Some(agent.namespace()), (workload_kind(agent).pod_label(), agent.name()))
+                .await
             {
                 Ok(pods) => view.add_pods(agent, &pods),
                 Err(error) => warnings.push(Chain(&error).to_string()),

@@ -6,7 +6,7 @@ pub(super) mod rules;
 use crate::api::names::candidate_deployment;
 use crate::api::preset;
 use crate::api::version::annotate_pods;
-use crate::api::workload::{WORKLOAD, Workload};
+use crate::api::workload::{WORKLOAD, Workload, pod_source};
 use crate::object::{Kind, Object, non_null};
 use crate::text::some_of;
 
@@ -79,7 +79,7 @@ pub(super) fn complete(agent: &Object, parts: &[&Object]) -> Result<Object, Work
         return error("spec.workloadRef.port", message, "use the name or the number of one of its ports");
     };
     completed.set(&["spec", WORKLOAD], Workload::value(parts[0], &parts[1..], &port["port"]));
-    if Workload::in_spec(completed.spec()).and_then(Workload::target_port).is_none() {
+    if pod_source(&completed).template().and_then(Workload::target_port).is_none() {
         let message = format!("no container has the port {} of Service {:?}", port["targetPort"], service.name());
         return error("spec.workloadRef.port", message, "correct `targetPort` of the Service");
     }

@@ -1,7 +1,8 @@
 //! The checks of one document that belongs to a `workloadRef`, or may belong to one.
 
 use crate::api::names::MANAGED_BY_LABEL;
-use crate::api::workload::{WORKLOAD, account_of, has_workload_ref, rights_on_node};
+use crate::api::workload::pod_template::{account_of, rights_on_node};
+use crate::api::workload::{WORKLOAD, workload_kind};
 use crate::manifest::diagnostic::{CheckRule, Diagnostic};
 use crate::manifest::node::{Node, quote};
 use crate::manifest::rules::Rules;
@@ -14,7 +15,7 @@ pub(in crate::manifest) fn check_agent(agent: &Object, root: &Node) -> Vec<Diagn
     if spec.contains_key(WORKLOAD) {
         found.push(invalid("spec.workload", "only Serin sets this field").hint("remove it"));
     }
-    if !has_workload_ref(agent) {
+    if workload_kind(agent).has_pack() {
         let missing = ["facades", "promptPackRef"].into_iter().filter(|field| !spec.contains_key(*field));
         let error =
             |field| root.diagnostic(CheckRule::MissingField, &format!("spec.{field}"), "this field is required");

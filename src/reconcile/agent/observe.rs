@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::api::prompt_pack::PACK_NAME;
-use crate::api::workload::{AGENT_OF_PART, has_workload_ref, service_key, workload_keys};
+use crate::api::workload::deployment::AGENT_OF_PART;
+use crate::api::workload::{service_key, workload_kind};
 use crate::api::{names, preset};
 use crate::cluster::{ClusterError, ClusterReader};
 use crate::ids::AgentKey;
@@ -12,7 +13,7 @@ use crate::object::{Kind, Object, ObjectKey};
 use crate::reconcile::agent::origin::{Origin, note_unapplied_reference};
 use crate::reconcile::agent::refused_writes::WriteKind;
 use crate::reconcile::agent::routers::UsedRouters;
-use crate::reconcile::memory::reference_index::{AgentReferences, Referent};
+use crate::reconcile::memory::reference_index::{AgentReferences, Referent, workload_keys};
 use crate::reconcile::sources::Source;
 use crate::reconcile::{Controller, PassError, Task, get_if_served, list_if_readable};
 use crate::rollout::input::world::{AnalysisInputs, ForPeople, Gates, References, RouterInputs, ServerLimits, World};
@@ -291,7 +292,7 @@ pub(crate) async fn own_objects(cluster: &dyn ClusterReader, live: &Object) -> R
     let mut own = Vec::new();
     let from_git = workload_keys(live);
     let mut keys = Vec::from_iter(own_keys(&agent).chain([namesake, ObjectKey::agent_rollout(&agent)]));
-    if has_workload_ref(live) {
+    if workload_kind(live).adopts_objects() {
         let unused = workload::version_keys(&agent, AgentSide::Stable);
         keys.retain(|key| !unused.contains(key));
         let of_routers = ROUTERS.iter().flat_map(|router| router.own_keys(&service_key(live)));

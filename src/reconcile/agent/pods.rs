@@ -5,7 +5,7 @@ use std::sync::Arc;
 use jiff::{SignedDuration, Timestamp};
 
 use crate::api::duration::after;
-use crate::api::workload::{agent_of_pod, label_of_pods};
+use crate::api::workload::{agent_of_pod, workload_kind};
 use crate::cluster::{ClusterError, ClusterReader};
 use crate::ids::AgentKey;
 use crate::object::{Kind, Object};
@@ -22,7 +22,7 @@ const POLL_INTERVAL: SignedDuration = SignedDuration::from_secs(10);
 
 /// The pods of an agent. Without a working watch, they come from the cache of the API server.
 pub(super) async fn pods_of(cluster: &dyn ClusterReader, agent: &Object) -> Result<Vec<Arc<Object>>, ClusterError> {
-    let (namespace, label) = (agent.namespace(), (label_of_pods(agent), agent.name()));
+    let (namespace, label) = (agent.namespace(), (workload_kind(agent).pod_label(), agent.name()));
     let mut pods = if cluster.is_current(&Kind::POD, namespace) {
         cluster.list_labelled(&Kind::POD, Some(namespace), label).await?
     } else {

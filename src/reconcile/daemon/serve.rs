@@ -11,7 +11,7 @@ use url::Url;
 
 use crate::api::names;
 use crate::api::prompt_pack::{PACK_CONTENT, PACK_NAME, PACKS_OF_AGENT};
-use crate::api::workload::{AGENT_OF_PART, SCALED_NAME};
+use crate::api::workload::deployment::{AGENT_OF_PART, SCALED_NAME};
 use crate::clock::Clock;
 use crate::cluster::Cluster;
 use crate::cluster::api_server::{ApiServer, ApiServerOptions, ConnectError, Connection, RequestObserver, WatchedKind};

@@ -12,7 +12,7 @@ use serde_json::Value;
 
 use crate::api::prompt_pack::PACKS_OF_AGENT;
 use crate::api::version::content::{ContentItem, VersionContent};
-use crate::api::workload::workload_keys;
+use crate::api::workload::{workload_kind, workload_objects};
 use crate::ids::AgentKey;
 use crate::object::{Kind, Object, ObjectKey};
 use crate::rollout::ROUTERS;
@@ -184,6 +184,15 @@ impl AgentReferences {
         let objects = objects.chain(&self.peers).chain(&self.routes).chain(&self.copies).chain(&self.workload);
         packs.chain(objects.cloned().map(Referent::Object)).collect()
     }
+}
+
+/// The keys of [`workload_objects`]. While the agent is being deleted, also the keys of the
+/// ConfigMaps that its pods read.
+pub(crate) fn workload_keys(agent: &Object) -> Vec<ObjectKey> {
+    let content =
+        if workload_kind(agent).adopts_objects() && agent.is_terminating() { VersionContent::of(agent) } else { None };
+    let config_maps = content.unwrap_or_default().items.into_iter().map(|item| item.key());
+    workload_objects(agent).iter().map(Object::key).chain(config_maps).collect()
 }
 
 #[cfg(test)]

@@ -1,6 +1,7 @@
 //! Reads what decides whether an agent gets the objects of its `workloadRef`.
 
-use crate::api::workload::{SCALED_NAME, has_workload_ref, workload_objects};
+use crate::api::workload::deployment::SCALED_NAME;
+use crate::api::workload::{deployment_of, workload_objects};
 use crate::apply::hand_over::{LiveWorkload, why_not_handed_over};
 use crate::object::{Apply, Expect, FieldManager, Kind, Object, Part};
 use crate::reconcile::leader::Leading;
@@ -20,7 +21,7 @@ impl Controller {
         has_changed: bool,
     ) -> Result<Option<String>, PassError> {
         let (wanted, mut objects) = (workload_objects(manifest), Vec::new());
-        if wanted.is_empty() && !live.is_some_and(has_workload_ref) {
+        if wanted.is_empty() && live.and_then(deployment_of).is_none() {
             return Ok(None);
         }
         for key in wanted.iter().map(Object::key) {

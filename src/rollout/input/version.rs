@@ -9,7 +9,7 @@ use std::sync::Arc;
 use serde_json::Value;
 
 use crate::api::version::content::{ContentItem, VersionContent};
-use crate::api::workload::has_workload_ref;
+use crate::api::workload::workload_kind;
 use crate::api::{DEFAULT_ROLE, PackTrack, PromptPackRef, ProviderRef, Reason, ToolRegistryRef, Version, prompt_pack};
 use crate::ids::Digest;
 use crate::object::{Kind, Object, ObjectKey};
@@ -102,7 +102,7 @@ impl AgentVersion {
         };
         let found = pack.as_ref().ok().and_then(|pack| pack.text("/spec/version"));
         let image = || written.clone().or_pods_in(world.agent.spec()).workload_image();
-        let has_pack = !has_workload_ref(&world.agent);
+        let has_pack = workload_kind(&world.agent).has_pack();
         let pack_version = if has_pack { found.or(pack_ref.version.as_deref()).map(str::to_owned) } else { image() };
         let pack = match pack {
             _ if !has_pack => Ok(None),

@@ -5,7 +5,8 @@ use std::fmt;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use crate::api::{ConditionType, Reason, Standalone};
+use crate::api::workload::workload_kind;
+use crate::api::{ConditionType, Reason};
 use crate::object::Object;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::git::{AgentOrigin, EditStage, GitView, ManifestStatus};
@@ -195,7 +196,7 @@ fn had_ready_pods(agent: &Object) -> bool {
 fn found_providers(agent: &AgentContext<'_>) -> String {
     let mut namespaces = agent.spec.providers.iter().filter_map(|reference| reference.namespace.as_deref());
     let other = namespaces.find(|namespace| *namespace != agent.key.namespace);
-    match other.filter(|_| Standalone::of(&agent.world.agent).is_none()) {
+    match other.filter(|_| workload_kind(&agent.world.agent).runs_omnia()) {
         Some(other) => {
             format!("all Providers found; the pods need a Role in namespace {other} to get theirs and its Secret")
         }

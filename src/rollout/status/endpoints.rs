@@ -4,7 +4,7 @@
 use serde_json::{Map, Value, json};
 
 use crate::api::names::service_host;
-use crate::api::workload::{Workload, service_name};
+use crate::api::workload::{Workload, pod_source, service_name};
 use crate::object::Kind;
 use crate::rollout::input::context::AgentContext;
 use crate::workload::{A2aAddress, A2aClient, Facades, ManagementPorts, a2a_clients, peer_url};
@@ -22,7 +22,7 @@ pub(crate) fn render(agent: &AgentContext<'_>) -> Map<String, Value> {
     let service = agent.world.live(&Kind::SERVICE, name).filter(|s| s.is_controlled_by(&agent.uid));
     let Some(service) = service else { return fields };
     let host = service_host(&service.agent_key());
-    let of_workload = Workload::in_spec(live.spec()).and_then(Workload::port).map(i64::from);
+    let of_workload = pod_source(live).template().and_then(Workload::port).map(i64::from);
     if let Some(port) = of_workload.or(service.integer("/spec/ports/0/port")) {
         fields.insert("serviceEndpoint".into(), format!("{host}:{port}").into());
     }

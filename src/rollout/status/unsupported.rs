@@ -2,7 +2,8 @@
 
 use serde_json::Value;
 
-use crate::api::{Standalone, names};
+use crate::api::names;
+use crate::api::workload::{Standalone, pod_source};
 use crate::rollout::input::world::World;
 use crate::workload::service_group;
 
@@ -21,7 +22,7 @@ pub(super) fn unsupported_fields(world: &World) -> Vec<String> {
         Some(Err(why)) => Some(format!("spec.evals: no eval worker can run, because {why}")),
         Some(Ok(_)) | None => None,
     };
-    let unused = Standalone::of(agent).into_iter().flat_map(Standalone::unused_fields);
+    let unused = pod_source(agent).container().into_iter().flat_map(Standalone::unused_fields);
     let unused = unused.map(|field| format!("spec.{field}: a standalone container has to do this itself"));
     exposed.chain(overrides.map(|_| worker())).chain(missing_worker).chain(unused).collect()
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 
 use crate::api::names::{AGENT_LABEL, APPLIED_ANNOTATION, MANAGED_BY_LABEL, WORKLOAD_LABEL};
-use crate::api::workload::{has_workload_ref, workload_objects};
+use crate::api::workload::{workload_kind, workload_objects};
 use crate::apply::hand_over::take_over;
 use crate::apply::{take_ownership, tracked_by};
 use crate::object::{CONTROLLER_ANNOTATION, FieldManager, Kind, MergePatch, Object, Part};
@@ -49,7 +49,9 @@ fn is_orphan_of(agent: &Object, object: &Object) -> bool {
         return false;
     }
     // The objects of a `workloadRef` outlive their agent, so they never get an owner.
-    if object.annotation(CONTROLLER_ANNOTATION).is_some() || has_workload_ref(agent) && object.name() == agent.name() {
+    if object.annotation(CONTROLLER_ANNOTATION).is_some()
+        || workload_kind(agent).adopts_objects() && object.name() == agent.name()
+    {
         return false;
     }
     let is_ours = match object.label(WORKLOAD_LABEL).or(object.label(AGENT_LABEL)) {

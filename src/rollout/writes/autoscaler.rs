@@ -20,7 +20,7 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use crate::api::duration::after;
-use crate::api::workload::has_workload_ref;
+use crate::api::workload::workload_kind;
 use crate::api::{AutoscalerKind, ConditionType, Reason};
 use crate::object::{Kind, MergePatch, Object, Part};
 use crate::rollout::input::context::AgentContext;
@@ -61,7 +61,7 @@ pub(crate) struct ScalingObjects<'a> {
 /// Decides which of these objects the agent needs.
 pub(crate) fn objects<'a>(agent: &AgentContext<'a>) -> ScalingObjects<'a> {
     let (live, autoscaling) = (&agent.world.agent, agent.spec.autoscaling.as_ref());
-    if has_workload_ref(live) {
+    if workload_kind(live).adopts_objects() {
         return objects_from_git(agent);
     }
     let autoscaler = autoscaling.and_then(|autoscaling| render_autoscaler(live, autoscaling).ok());

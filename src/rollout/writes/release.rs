@@ -11,7 +11,7 @@ use serde_json::json;
 
 use crate::api::names::{APPLIED_ANNOTATION, candidate_deployment};
 use crate::api::version::content::{ContentItem, VersionContent};
-use crate::api::workload::{WORKLOAD_KINDS, has_workload_ref, workload_objects};
+use crate::api::workload::{WORKLOAD_KINDS, workload_kind, workload_objects};
 use crate::api::{AgentRuntime, Autoscaling};
 use crate::apply::add_hash;
 use crate::apply::hand_over::give_back;
@@ -26,7 +26,7 @@ use crate::workload::of_deployment::{label_pods, marked_objects};
 
 /// Plans the next step. Returns what the deletion waits for. `None`: all objects are given back.
 pub(super) fn plan(world: &World, plan: &mut Plan) -> Option<String> {
-    let (agent, uid) = (Some(&world.agent).filter(|it| has_workload_ref(it))?, world.agent.uid()?);
+    let (agent, uid) = (Some(&world.agent).filter(|it| workload_kind(it).adopts_objects())?, world.agent.uid()?);
     let own = |object: &Object| world.live_at(&object.key()).filter(|live| live.is_controlled_by(&uid));
     let refused = |object: &Object| world.server.refused_applies.get(&object.key());
     let may_write = |object: &Object| refused(object).is_none_or(|refused| refused.is_due);

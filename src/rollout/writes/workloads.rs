@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Map, Value, json};
 
-use crate::api::workload::has_workload_ref;
+use crate::api::workload::workload_kind;
 use crate::api::{ConditionType, Reason, names};
 use crate::apply::{Difference, add_hash, difference, owned_fields};
 use crate::ids::Uid;
@@ -153,7 +153,7 @@ impl Workloads<'_> {
                 let services = objects.iter_mut().filter(|it| it.is_of(&Kind::SERVICE));
                 let hides = isolation::must_hide(self.agent, rollout);
                 // The pods of a Deployment that Serin has just taken over have no track yet.
-                let have_track = state.stable.is_some() || !has_workload_ref(&self.agent.world.agent);
+                let have_track = state.stable.is_some() || !workload_kind(&self.agent.world.agent).adopts_objects();
                 if have_track && bypasses_service(&self.agent.world.agent, state) {
                     services.for_each(isolation::hide_candidate_beside_gateway);
                 } else if hides {

@@ -2,8 +2,8 @@
 
 use serde_json::Value;
 
-use super::agent_runtime::{SpecReader, text};
-use crate::object::{Object, non_null};
+use super::{PodSource, WorkloadKind};
+use crate::api::agent_runtime::{SpecReader, text};
 
 /// The fields of the spec that only Omnia's facade and runtime implement.
 const FIELDS_OF_OMNIA: [&str; 6] = ["externalAuth", "context", "memory", "evals", "duplex", "media"];
@@ -31,22 +31,6 @@ impl<'a> Standalone<'a> {
         format!("{}{}_", Self::PROVIDER_VARIABLES, name.to_ascii_uppercase().replace('-', "_"))
     }
 
-    /// `None`: the agent runs a facade of Omnia, or a replacement for it.
-    pub(crate) fn of(agent: &'a Object) -> Option<Self> {
-        let spec = agent.at("/spec")?;
-        let standalone = non_null(spec, "/framework/standalone")?;
-        let list = |field: &str| standalone[field].as_array().map(Vec::as_slice).unwrap_or_default();
-        Some(Self {
-            image: spec["framework"]["image"].as_str().unwrap_or_default(),
-            health_path: standalone["healthPath"].as_str().unwrap_or("/"),
-            command: list("command"),
-            args: list("args"),
-            metrics_port: standalone["metricsPort"].as_u64().and_then(|port| port.try_into().ok()),
-            metrics_path: standalone["metricsPath"].as_str(),
-            spec,
-        })
-    }
-
     /// The port and the path of the metrics, if the container has any. `port` is that of the
     /// facade.
     pub(crate) fn metrics(&self, port: u16) -> Option<(u16, &'a str)> {
@@ -60,22 +44,39 @@ impl<'a> Standalone<'a> {
     }
 }
 
-impl SpecReader {
-    /// Checks what a standalone agent needs from the rest of its spec.
-    pub(super) fn check_standalone(&mut self, spec: &Value) {
-        if non_null(spec, "/framework/standalone").is_none() {
-            return;
-        }
+pub(super) struct StandaloneContainer;
+
+impl WorkloadKind for StandaloneContainer {
+    fn is_selected_by(&self, spec: &Value) -> bool {
+        !spec["framework"]["standalone"].is_null()
+    }
+
+    fn pods<'a>(&self, spec: &'a Value) -> PodSource<'a> {
+        let standalone = &spec["framework"]["standalone"];
+        let list = |field: &str| standalone[field].as_array().map(Vec::as_slice).unwrap_or_default();
+        PodSource::Container(Standalone {
+            image: spec["framework"]["image"].as_str().unwrap_or_default(),
+            health_path: standalone["healthPath"].as_str().unwrap_or("/"),
+            command: list("command"),
+            args: list("args"),
+            metrics_port: standalone["metricsPort"].as_u64().and_then(|port| port.try_into().ok()),
+            metrics_path: standalone["metricsPath"].as_str(),
+            spec,
+        })
+    }
+
+    fn check(&self, spec: &Value, reader: &mut SpecReader) {
         let must_be_custom = "must be \"custom\" for an agent with `spec.framework.standalone`";
         if spec["framework"]["type"] != "custom" {
-            self.error("spec.framework.type", must_be_custom);
+            reader.error("spec.framework.type", must_be_custom);
         }
         if text(spec, "/framework/image").is_none() {
-            self.error("spec.framework.image", "this field is required for an agent with `spec.framework.standalone`");
+            reader
+                .error("spec.framework.image", "this field is required for an agent with `spec.framework.standalone`");
         }
         let facades = spec["facades"].as_array().into_iter().flatten().enumerate();
         for (i, _) in facades.filter(|(_, facade)| facade["type"] != "custom") {
-            self.error(format!("spec.facades[{i}].type"), must_be_custom);
+            reader.error(format!("spec.facades[{i}].type"), must_be_custom);
         }
     }
 }

@@ -1,0 +1,176 @@
+//! `spec.workloadRef`: an agent whose pods are those of a Deployment in git.
+//!
+//! Serin copies the Deployment and the objects around it into `spec.workload` of the agent. So the
+//! engine finds the versions in the spec as for any agent, also while git cannot be read.
+
+use serde_json::{Value, json};
+
+use super::pod_template::{containers, main_container, rights_on_node};
+use super::{PodSource, WorkloadKind};
+use crate::api::agent_runtime::SpecReader;
+use crate::api::names::WORKLOAD_LABEL;
+use crate::object::{Kind, LabelSelector, Object, ObjectKey, non_null};
+
+/// The field of the spec that Serin fills.
+pub(crate) const WORKLOAD: &str = "workload";
+
+/// The kinds of the objects that a `workloadRef` brings with it.
+pub(crate) const WORKLOAD_KINDS: [Kind; 4] =
+    [Kind::DEPLOYMENT, Kind::SERVICE, Kind::HORIZONTAL_POD_AUTOSCALER, Kind::POD_DISRUPTION_BUDGET];
+
+/// The JSON pointer to [`WORKLOAD_LABEL`], which names the agent of an object. Watches index it.
+pub(crate) const AGENT_OF_PART: &str = "/metadata/labels/serin.dev~1agent";
+
+/// The JSON pointer to the name of the object that an autoscaler scales. Watches index it.
+pub(crate) const SCALED_NAME: &str = "/spec/scaleTargetRef/name";
+
+pub(super) struct AdoptedDeployment;
+
+impl WorkloadKind for AdoptedDeployment {
+    fn is_selected_by(&self, spec: &Value) -> bool {
+        !spec["workloadRef"].is_null()
+    }
+
+    fn pods<'a>(&self, spec: &'a Value) -> PodSource<'a> {
+        PodSource::Template(Workload::in_spec(spec))
+    }
+
+    fn has_pack(&self) -> bool {
+        false
+    }
+
+    fn adopts_objects(&self) -> bool {
+        true
+    }
+
+    fn pod_label(&self) -> &'static str {
+        WORKLOAD_LABEL
+    }
+
+    fn replicas<'a>(&self, spec: &'a Value) -> Option<&'a Value> {
+        non_null(Workload::in_spec(spec)?.part(&Kind::DEPLOYMENT)?, "/spec/replicas")
+    }
+
+    fn autoscaling<'a>(&self, spec: &'a Value) -> Option<&'a Value> {
+        Workload::in_spec(spec)?.part(&Kind::HORIZONTAL_POD_AUTOSCALER)?.get("spec")
+    }
+
+    fn service_name<'a>(&self, agent: &'a Object) -> Option<&'a str> {
+        let found = Workload::in_spec(agent.spec()).and_then(|workload| workload.part(&Kind::SERVICE));
+        found.map_or(agent.text("/spec/workloadRef/service"), |service| service["metadata"]["name"].as_str())
+    }
+
+    /// Refuses pods with privileges on their node, whoever has written the spec.
+    fn check(&self, spec: &Value, reader: &mut SpecReader) {
+        for (path, why) in rights_on_node(&spec[WORKLOAD]["template"]) {
+            reader.error(format!("spec.{WORKLOAD}.template.{path}"), why);
+        }
+    }
+}
+
+/// The name of the Deployment that `autoscaler` scales.
+pub(crate) fn scaled_deployment(autoscaler: &Object) -> Option<&str> {
+    let target = &autoscaler.spec()["scaleTargetRef"];
+    target["name"].as_str().filter(|_| target["kind"] == "Deployment")
+}
+
+/// A read-only view of `spec.workload`.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Workload<'a>(&'a Value);
+
+impl<'a> Workload<'a> {
+    fn in_spec(spec: &'a Value) -> Option<Self> {
+        spec.get(WORKLOAD).filter(|workload| workload.is_object()).map(Self)
+    }
+
+    /// The value of `spec.workload`. `port` is the one of the Service that users call.
+    pub(crate) fn value(deployment: &Object, others: &[&Object], port: &Value) -> Value {
+        let mut agent = as_agent(deployment);
+        let mut rest = deployment.clone();
+        rest.merge(&json!({"spec": {"template": null}}));
+        let objects = [&rest].into_iter().chain(others.iter().copied()).map(|it| it.clone().into_value());
+        agent.set(&["spec", WORKLOAD, "objects"], Value::from_iter(objects));
+        agent.set(&["spec", WORKLOAD, "port"], port.clone());
+        agent.remove_nulls();
+        agent.spec()[WORKLOAD].clone()
+    }
+
+    /// The image of the [`main_container`].
+    pub(crate) fn image(self) -> Option<&'a str> {
+        self.0["image"].as_str()
+    }
+
+    /// The template of the pods, as the Deployment in git has it.
+    pub(crate) fn template(self) -> Value {
+        let mut template = self.0["template"].clone();
+        if let Some(Value::Object(main)) = template.pointer_mut(&main_container(&self.0["template"])) {
+            main.extend(self.image().map(|image| ("image".to_owned(), image.into())));
+        }
+        template
+    }
+
+    /// The first of its objects of a kind. The Deployment lacks its template.
+    pub(crate) fn part(self, kind: &Kind) -> Option<&'a Value> {
+        self.0["objects"].as_array()?.iter().find(|object| object["kind"] == *kind.kind)
+    }
+
+    /// All its objects as git has them. A spec that is not from git cannot bring other kinds.
+    pub(crate) fn objects(self, namespace: &str) -> Vec<Object> {
+        let written = self.0["objects"].as_array().into_iter().flatten();
+        let objects = written.filter_map(|object| Object::from_value(object.clone()).ok());
+        let complete = |mut object: Object| {
+            object.set(&["metadata", "namespace"], namespace);
+            if object.is_of(&Kind::DEPLOYMENT) {
+                object.set(&["spec", "template"], self.template());
+            }
+            object
+        };
+        objects.filter(|object| WORKLOAD_KINDS.contains(&object.kind())).map(complete).collect()
+    }
+
+    /// The port of the Service that users call.
+    pub(crate) fn port(self) -> Option<u16> {
+        self.0["port"].as_u64()?.try_into().ok()
+    }
+
+    /// Whether its Service selects its pods.
+    pub(crate) fn is_selected(self) -> bool {
+        let selector = self.part(&Kind::SERVICE).and_then(|it| LabelSelector::of_labels(&it["spec"]["selector"]));
+        selector.is_none_or(|selector| selector.selects_pods_of(&self.0["template"]))
+    }
+
+    /// The port of the pods behind [`Self::port`].
+    pub(crate) fn target_port(self) -> Option<u64> {
+        let ports = self.part(&Kind::SERVICE)?["spec"]["ports"].as_array()?;
+        let port = ports.iter().find(|port| port["port"] == self.0["port"])?;
+        let Some(name) = port["targetPort"].as_str() else {
+            return port["targetPort"].as_u64().or(port["port"].as_u64());
+        };
+        let mut declared = containers(&self.0["template"]).filter_map(|(_, it)| it["ports"].as_array()).flatten();
+        declared.find(|declared| declared["name"] == name)?["containerPort"].as_u64()
+    }
+}
+
+/// `agent` with the pods of `deployment`. The image has a field of its own, so that titles show it.
+pub(crate) fn with_pods_of(agent: &Object, deployment: &Object) -> Object {
+    let (mut agent, mut template) = (agent.clone(), deployment.spec()["template"].clone());
+    let main = main_container(&template);
+    let image = template.pointer_mut(&main).and_then(|main| main.as_object_mut()?.remove("image"));
+    agent.set(&["spec", WORKLOAD, "image"], image);
+    agent.set(&["spec", WORKLOAD, "template"], template);
+    agent
+}
+
+/// An agent that has only the pods of a Deployment.
+pub(crate) fn as_agent(deployment: &Object) -> Object {
+    let mut agent = Object::bare(&ObjectKey::agent(&deployment.agent_key()));
+    agent.set(&["spec", "workloadRef", "name"], deployment.name());
+    with_pods_of(&agent, deployment)
+}
+
+/// `deployment` with the pods of `agent`.
+pub(crate) fn with_template_of(deployment: &Object, agent: &Object) -> Object {
+    let mut deployment = deployment.clone();
+    Workload::in_spec(agent.spec()).into_iter().for_each(|it| deployment.set(&["spec", "template"], it.template()));
+    deployment
+}

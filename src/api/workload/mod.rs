@@ -1,0 +1,124 @@
+//! The kinds of workload: what an agent runs as.
+//!
+//! Other code asks [`workload_kind`] or [`pod_source`], and never reads the spec to tell the kinds
+//! apart. To add a kind, implement [`WorkloadKind`] in a new file, and list it in [`KINDS`].
+
+pub(crate) mod deployment;
+mod omnia;
+pub(crate) mod pod_template;
+mod standalone;
+
+use serde_json::Value;
+
+use crate::api::agent_runtime::SpecReader;
+use crate::api::names::{AGENT_LABEL, WORKLOAD_LABEL};
+use crate::ids::AgentKey;
+use crate::object::{Kind, Object, ObjectKey, non_null};
+
+pub(crate) use deployment::{WORKLOAD, WORKLOAD_KINDS, Workload};
+pub(crate) use standalone::Standalone;
+
+/// An agent has the first kind that its spec selects.
+const KINDS: [&dyn WorkloadKind; 3] =
+    [&deployment::AdoptedDeployment, &standalone::StandaloneContainer, &omnia::OmniaImages];
+
+/// What differs between the kinds. The defaults fit an agent whose objects Serin generates.
+pub(crate) trait WorkloadKind {
+    fn is_selected_by(&self, spec: &Value) -> bool;
+
+    fn pods<'a>(&self, spec: &'a Value) -> PodSource<'a>;
+
+    /// Whether the pods run Omnia's facade and runtime, which read the Kubernetes API.
+    fn runs_omnia(&self) -> bool {
+        false
+    }
+
+    /// Whether a version has a PromptPack. Otherwise it is named after its image.
+    fn has_pack(&self) -> bool {
+        true
+    }
+
+    /// Whether Serin adopts a Deployment in git and the objects around it, and releases them when
+    /// the agent is deleted.
+    fn adopts_objects(&self) -> bool {
+        false
+    }
+
+    /// The label whose value on the pods of an agent is its name.
+    fn pod_label(&self) -> &'static str {
+        AGENT_LABEL
+    }
+
+    fn replicas<'a>(&self, spec: &'a Value) -> Option<&'a Value> {
+        non_null(spec, "/runtime/replicas")
+    }
+
+    /// The object with `minReplicas` and `maxReplicas`. `None`: the agent is not autoscaled.
+    fn autoscaling<'a>(&self, spec: &'a Value) -> Option<&'a Value> {
+        non_null(spec, "/runtime/autoscaling").filter(|value| value["enabled"] == true)
+    }
+
+    /// The Service that users call. `None`: the manifest of the agent alone does not tell.
+    fn service_name<'a>(&self, agent: &'a Object) -> Option<&'a str> {
+        Some(agent.name())
+    }
+
+    /// Reports the fields that are invalid for this kind.
+    fn check(&self, _spec: &Value, _reader: &mut SpecReader) {}
+}
+
+/// What the pods of an agent are rendered from.
+#[derive(Clone, Copy)]
+pub(crate) enum PodSource<'a> {
+    Omnia,
+    Container(Standalone<'a>),
+    /// The user's Deployment. `None`: it is not joined with the agent yet.
+    Template(Option<Workload<'a>>),
+}
+
+impl<'a> PodSource<'a> {
+    pub(crate) fn container(self) -> Option<Standalone<'a>> {
+        if let Self::Container(container) = self { Some(container) } else { None }
+    }
+
+    pub(crate) fn template(self) -> Option<Workload<'a>> {
+        if let Self::Template(workload) = self { workload } else { None }
+    }
+}
+
+pub(crate) fn kind_in(spec: &Value) -> &'static dyn WorkloadKind {
+    KINDS.into_iter().find(|kind| kind.is_selected_by(spec)).expect("any spec selects the last kind")
+}
+
+pub(crate) fn workload_kind(agent: &Object) -> &'static dyn WorkloadKind {
+    kind_in(agent.spec())
+}
+
+pub(crate) fn pod_source(agent: &Object) -> PodSource<'_> {
+    workload_kind(agent).pods(agent.spec())
+}
+
+/// The key of the Deployment that an agent adopts. Both have the same name.
+pub(crate) fn deployment_of(agent: &Object) -> Option<ObjectKey> {
+    workload_kind(agent).adopts_objects().then(|| ObjectKey::new(Kind::DEPLOYMENT, agent.namespace(), agent.name()))
+}
+
+/// The objects that an agent adopts, as git has them.
+pub(crate) fn workload_objects(agent: &Object) -> Vec<Object> {
+    let adopted = pod_source(agent).template().filter(|_| workload_kind(agent).adopts_objects());
+    adopted.map(|workload| workload.objects(agent.namespace())).unwrap_or_default()
+}
+
+pub(crate) fn service_name(agent: &Object) -> &str {
+    workload_kind(agent).service_name(agent).unwrap_or(agent.name())
+}
+
+/// The namespace and name of the Service of an agent. Routes refer to the agent by them.
+pub(crate) fn service_key(agent: &Object) -> AgentKey {
+    AgentKey::new(agent.namespace(), service_name(agent))
+}
+
+/// The name of the agent of a pod. Charts use [`AGENT_LABEL`] for the name of their release.
+pub(crate) fn agent_of_pod(pod: &Object) -> Option<&str> {
+    pod.label(WORKLOAD_LABEL).or_else(|| pod.label(AGENT_LABEL))
+}
