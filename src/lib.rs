@@ -73,7 +73,7 @@
 //! | [`apply`] | compares manifests with live objects |
 //! | [`workload`] | renders the Deployment, the Service and the other objects of an agent |
 //! | [`decision`] | edits the manifest for a promotion, a rollback or a new candidate, and writes the commit message |
-//! | [`build`] | builds an overlay of kustomize or a Helm chart, and writes edits back to it |
+//! | `render` | renders a kustomize overlay or a Helm chart, and writes edits back to it |
 //! | [`rollout`] | the engine: decides what happens next in a rollout |
 //! | [`git_host`], [`notification`] | pull requests and commit statuses; messages to chats and webhooks |
 //! | [`report`], [`status_branch`] | what people read about agents, and its files in git |
@@ -158,7 +158,7 @@ pub mod manifest;
 pub mod apply;
 pub mod workload;
 pub mod decision;
-pub mod build;
+mod render;
 pub mod rollout;
 pub mod git_host;
 pub mod notification;
@@ -178,7 +178,10 @@ pub mod cli;
 
 mod released;
 
-/// The released name of [`build`].
+/// A released name of `render`. It has no public items.
+pub mod build {}
+
+/// A released name of `render`. It has no public items.
 pub mod kustomize {}
 
 // Unit tests include files of the integration tests, which use this name.

@@ -18,7 +18,6 @@ use futures::{FutureExt, StreamExt};
 use jiff::{SignedDuration, Timestamp};
 
 use crate::api::{AgentRuntime, Step};
-use crate::build::{BuiltCommits, Overlay};
 use crate::clock::{Clock, SimulatedClock};
 use crate::cluster::simulated::SimulatedCluster;
 use crate::cluster::{Cluster, ClusterReader as _};
@@ -39,6 +38,7 @@ use crate::reconcile::queue::{Priority, WorkQueue};
 use crate::reconcile::sources::Source;
 use crate::reconcile::sources::host::SourceHost;
 use crate::reconcile::{Controller, ControllerOptions, PassError, Task};
+use crate::render::{BuiltCommits, Overlay};
 use crate::rollout::Phase;
 use crate::rollout::state::recorded::RolloutState;
 use crate::settings::SourceOptions;

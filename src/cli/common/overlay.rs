@@ -7,7 +7,6 @@ use futures::FutureExt as _;
 
 use crate::api::version::content::VersionContent;
 use crate::api::workload::deployment_of;
-use crate::build::{StaleReference, WriteFailure};
 use crate::cli::common::connect::repository_failure;
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::git::Repository as _;
@@ -15,6 +14,7 @@ use crate::git::checkout::Checkout;
 use crate::manifest::{CheckRule, Diagnostic, FileFields, add_positions, unresolved};
 use crate::object::ObjectKey;
 use crate::reconcile::sources::{LoadedCommit, Source};
+use crate::render::{StaleReference, WriteFailure};
 use crate::rollout::rules::on_edit::rolls_out_edits;
 use crate::settings::SourceOptions;
 use crate::simulation::SCHEMAS;

@@ -5,9 +5,9 @@ use std::sync::LazyLock;
 
 use regex::bytes::Regex;
 
-use crate::build::{CHART_FILE, KUSTOMIZATION_FILES};
 use crate::ids::TreePath;
 use crate::manifest::is_manifest;
+use crate::render::{CHART_FILE, KUSTOMIZATION_FILES};
 
 /// The directory of the source, beside a chart or a kustomization.
 pub(super) const OWN_DIRECTORY: &str = "serin";

@@ -13,7 +13,6 @@ use layout::{Packaging, below, from_own_directory};
 use plan::{FoundDeployment, Setup, VALUES_FILE};
 use serde_json::{Value, json};
 
-use crate::build::CHART_FILE;
 use crate::cli::check::{self, CheckArgs, CheckFormat, FailOn};
 use crate::cli::common::connect::repository_failure;
 use crate::cli::common::overlay::load_checkout;
@@ -26,6 +25,7 @@ use crate::ids::TreePath;
 use crate::manifest::load::load_file;
 use crate::manifest::{CheckRule, DEFAULT_MAX_FILE_BYTES, Desired, KindRule, Schemas, assemble, kind_name};
 use crate::object::{Kind, Object};
+use crate::render::CHART_FILE;
 use crate::settings::resolve::load;
 use crate::settings::{Environment, GivenSettings, SettingsUse, SourceOptions};
 

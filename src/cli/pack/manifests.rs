@@ -4,12 +4,12 @@ use std::path::Path;
 use std::sync::Arc;
 
 use crate::api::prompt_pack::PromptPack;
-use crate::build::Overlay;
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::ids::TreePath;
 use crate::manifest::Desired;
 use crate::object::{Kind, Object, ObjectKey};
 use crate::policy::Policies;
+use crate::render::Overlay;
 use crate::settings::SourceOptions;
 
 /// The manifests in the clone of the user.

@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::api::prompt_pack::{PACK_NAME, PromptPack, resolve_pack};
 use crate::apply::{is_same_version, tracked_by};
-use crate::build::{Overlay, WriteFailure, blocking};
 use crate::decision::content::ContentEdit;
 use crate::decision::edit::find_object;
 use crate::decision::lost_objects::{LostObject, NeededObject, edits_of_overlay};
@@ -16,6 +15,7 @@ use crate::reconcile::sources::manifest_history::recent_manifests;
 use crate::reconcile::sources::{LoadedCommit, Source};
 use crate::reconcile::sync::live_reader::live_object;
 use crate::reconcile::{Controller, PassError};
+use crate::render::{Overlay, WriteFailure, blocking};
 
 /// The new contents of files.
 pub(super) type FileEdits = BTreeMap<TreePath, Vec<u8>>;

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::build::ManifestTree;
 use crate::git::RepositoryError;
 use crate::ids::{BlobId, TreePath};
 use crate::manifest::rules::Rules;
 use crate::manifest::{LoadedFile, Schemas, SourceUsage};
+use crate::render::ManifestTree;
 
 /// Reads and parses files.
 pub(super) struct FileLoader<'a> {

@@ -7,7 +7,6 @@ use imbl::OrdMap;
 use imbl::ordmap::DiffItem;
 use parking_lot::Mutex;
 
-use crate::build::{ManifestTree, Overlay};
 use crate::git::{Repository, RepositoryError, SkippedEntry, Snapshot};
 use crate::ids::{BlobId, CommitSha, TreePath};
 use crate::manifest::rules::Rules;
@@ -17,6 +16,7 @@ use crate::policy::{MAX_POLICY_BYTES, Policies, PolicyFile};
 use crate::reconcile::sources::LoadedCommit;
 use crate::reconcile::sources::file_loader::{Copies, FileLoader};
 use crate::reconcile::sources::history::HistoryReader;
+use crate::render::{ManifestTree, Overlay};
 use crate::rollout::input::freeze::{FREEZE_FILE, Freeze, WRONG_FREEZE_FILES};
 use crate::settings::SourceOptions;
 

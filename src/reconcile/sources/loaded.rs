@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use crate::api::version::content::ContentItem;
-use crate::build::Overlay;
 use crate::git::Snapshot;
 use crate::ids::{AgentKey, CommitSha, TreePath};
 use crate::manifest::{Desired, Diagnostic};
 use crate::object::{Object, ObjectKey};
 use crate::policy::Policies;
+use crate::render::Overlay;
 use crate::rollout::input::freeze::Freeze;
 
 /// The manifests of one commit.

@@ -8,7 +8,6 @@ use crate::api::candidate::spec_has;
 use crate::api::version::content::VersionContent;
 use crate::api::workload::deployment::with_pods_of;
 use crate::api::workload::{deployment_of, workload_objects};
-use crate::build::FileWalk;
 use crate::decision::edit::find_object;
 use crate::encoding::decode;
 use crate::git::{LastChange, RepositoryError};
@@ -16,6 +15,7 @@ use crate::ids::{AgentKey, BlobId, CommitSha, TreePath};
 use crate::manifest::documents;
 use crate::object::{Object, ObjectKey};
 use crate::reconcile::sources::{LoadedCommit, Source};
+use crate::render::FileWalk;
 use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::{CandidateRemoval, ClusterManifest};
 

@@ -37,7 +37,6 @@ use remote::RemoteState;
 use tokio::sync::watch;
 
 use crate::apply::{SkippedObject, SyncPlan};
-use crate::build::ManifestTree;
 use crate::decision::Decision;
 use crate::git::{RepoAddress, Repository, RepositoryError};
 use crate::ids::{AgentKey, ClusterName, CommitSha};
@@ -47,6 +46,7 @@ use crate::reconcile::sources::outbox::Outbox;
 use crate::reconcile::sources::status_files::OtherBranches;
 use crate::reconcile::sources::sync_state::SyncState;
 use crate::reconcile::sources::unapplied::UnappliedObjects;
+use crate::render::ManifestTree;
 use crate::report::DecidedDirectory;
 use crate::rollout::DecisionProgress;
 use crate::rollout::input::freeze::Freeze;

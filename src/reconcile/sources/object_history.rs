@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::build::FileWalk;
 use crate::decision::lost_objects::{LostObject, NeededObject};
 use crate::encoding::decode_lossy;
 use crate::git::{LastChange, RepositoryError};
@@ -11,6 +10,7 @@ use crate::ids::{BlobId, CommitSha, TreePath};
 use crate::manifest::assemble;
 use crate::manifest::load::load_file;
 use crate::reconcile::sources::{LoadedCommit, Source};
+use crate::render::FileWalk;
 
 impl Source {
     /// The objects of `needed` that `loaded` lacks. `file` has the agent that names it.

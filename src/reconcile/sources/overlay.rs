@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use parking_lot::Mutex;
 
 use crate::api::Version;
-use crate::build::{WriteFailure, blocking};
 use crate::ids::{AgentKey, BlobId};
 use crate::object::ObjectKey;
 use crate::reconcile::sources::{LoadedCommit, Source};
+use crate::render::{WriteFailure, blocking};
 use crate::rollout::input::world::World;
 use crate::rollout::{MovedBase, OverlayView};
 

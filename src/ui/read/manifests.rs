@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::sync::{Arc, LazyLock};
 
-use crate::build::{ManifestTree, blocking};
 use crate::encoding::decode_lossy;
 use crate::git::{Repository, RepositoryError};
 use crate::ids::{BlobId, CommitSha, TreePath};
@@ -11,6 +10,7 @@ use crate::manifest::load::load_file;
 use crate::manifest::rules::Rules;
 use crate::manifest::{Schemas, is_manifest};
 use crate::object::{Kind, Object};
+use crate::render::{ManifestTree, blocking};
 use crate::report::RolloutStart;
 use crate::report::applied::SourceRecord;
 use crate::report::change::{missing_content, pack_contents, referenced_names};

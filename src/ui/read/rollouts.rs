@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use futures::future::join_all;
 
-use crate::build::blocking;
 use crate::chain::Chain;
 use crate::git::RepositoryError;
 use crate::ids::{AgentKey, RolloutId, SourceName, TreePath};
 use crate::object::Object;
+use crate::render::blocking;
 use crate::report::change::VersionChange;
 use crate::report::{RolloutHistory, RolloutStart};
 use crate::status_branch::history_path;

@@ -157,7 +157,7 @@ fn each_kind_of_impurity_is_found() {
         "std::env::var(\"A\")",
         "let now = Timestamp::now();",
         "tempfile::tempdir()",
-        "use crate::build::Builder;",
+        "use crate::render::Builder;",
         "use super::super::git::checkout::Checkout;",
         "crate::http::client()",
         "async fn a() {}",

@@ -15,13 +15,13 @@ use crate::api::prompt_pack::PromptPack;
 use crate::api::references::read_by_pods;
 use crate::api::workload::deployment::as_agent;
 use crate::api::workload::deployment_of;
-use crate::build::inputs::{BuildInputs, directory_of, join, relative};
-use crate::build::output::{Build, BuiltFile, objects};
-use crate::build::{Overlay, WriteFailure};
 use crate::decision::any_decision;
 use crate::decision::edit::Blocked;
 use crate::ids::TreePath;
 use crate::object::{Kind, Object};
+use crate::render::inputs::{BuildInputs, directory_of, join, relative};
+use crate::render::output::{Build, BuiltFile, objects};
+use crate::render::{Overlay, WriteFailure};
 
 const ANNOTATIONS: &str = "/metadata/annotations";
 
@@ -42,7 +42,10 @@ struct Approach {
 
 impl Overlay {
     /// Writes the new contents of built files. Any other file becomes a resource of the overlay.
-    pub(in crate::build) fn write_to_overlay(&self, edits: &BTreeMap<TreePath, Vec<u8>>) -> Result<Self, WriteFailure> {
+    pub(in crate::render) fn write_to_overlay(
+        &self,
+        edits: &BTreeMap<TreePath, Vec<u8>>,
+    ) -> Result<Self, WriteFailure> {
         let (regenerated, edits) = self.with_generated_content(edits)?;
         let (restored, edits) = regenerated.with_restored(&edits)?;
         edits.iter().try_fold(restored, |overlay, (path, text)| match overlay.build.object(path) {
@@ -51,7 +54,7 @@ impl Overlay {
         })
     }
 
-    pub(in crate::build) fn change(&self, path: &TreePath, old: &Object, new: &Object) -> Result<Self, WriteFailure> {
+    pub(in crate::render) fn change(&self, path: &TreePath, old: &Object, new: &Object) -> Result<Self, WriteFailure> {
         let (mut failure, mut tried) = (None, Vec::new());
         for (edits_own_files, uses_declared_names) in [(true, true), (true, false), (false, true), (false, false)] {
             let result = match self.edited(path, old, new, Approach { edits_own_files, uses_declared_names }) {
@@ -162,7 +165,7 @@ impl Overlay {
 
     /// Builds `inputs`, and checks that only the `changed` files change, and that `added` are new.
     /// Other objects may follow a generated one among them to its new name.
-    pub(in crate::build) fn rebuilt(
+    pub(in crate::render) fn rebuilt(
         &self,
         inputs: BuildInputs,
         changed: &[&TreePath],
@@ -195,7 +198,7 @@ impl Overlay {
     }
 
     /// Adds a file with new objects to the resources of the overlay.
-    pub(in crate::build) fn add(&self, name: &str, text: &[u8]) -> Result<Self, WriteFailure> {
+    pub(in crate::render) fn add(&self, name: &str, text: &[u8]) -> Result<Self, WriteFailure> {
         let mut inputs = self.build.inputs.clone();
         let path = join(&inputs.root, name);
         match inputs.files.insert(path.clone(), text.into()) {
@@ -207,7 +210,7 @@ impl Overlay {
     }
 
     /// Builds `inputs`, which add objects. A new PromptPack must find a new ConfigMap.
-    pub(in crate::build) fn with_new_objects(&self, inputs: BuildInputs, added: usize) -> Result<Self, WriteFailure> {
+    pub(in crate::render) fn with_new_objects(&self, inputs: BuildInputs, added: usize) -> Result<Self, WriteFailure> {
         let after = self.rebuilt(inputs, &[], added)?;
         let new = after.build.files.keys().filter(|path| !self.build.files.contains_key(*path));
         let new: Vec<Object> = new.filter_map(|path| after.build.object(path)).collect();
@@ -219,12 +222,12 @@ impl Overlay {
         }
     }
 
-    pub(in crate::build) fn patches_of(&self, origin: &ObjectOrigin) -> Vec<HidingPatch> {
+    pub(in crate::render) fn patches_of(&self, origin: &ObjectOrigin) -> Vec<HidingPatch> {
         hiding::patches_of(self.build.hiding_patches(), &self.build.inputs, origin)
     }
 
     /// The build without the patches of Serin.
-    pub(in crate::build) fn bare(&self) -> Result<&Arc<Build>, WriteFailure> {
+    pub(in crate::render) fn bare(&self) -> Result<&Arc<Build>, WriteFailure> {
         if let Some(bare) = self.build.bare.get() {
             return Ok(bare);
         }
@@ -235,7 +238,7 @@ impl Overlay {
     }
 
     /// An object as it is without the patches of Serin. One build serves all objects.
-    pub(in crate::build) fn without_patches(&self, path: &TreePath) -> Result<Option<Value>, WriteFailure> {
+    pub(in crate::render) fn without_patches(&self, path: &TreePath) -> Result<Option<Value>, WriteFailure> {
         let build = if self.build.hiding_patches().is_empty() { &self.build } else { self.bare()? };
         Ok(build.namesake(path).and_then(|path| build.object(path)).as_ref().map(comparable))
     }
@@ -329,7 +332,7 @@ impl Overlay {
     }
 
     /// See [`Self::check_writable`].
-    pub(in crate::build) fn check_overlay_is_writable(
+    pub(in crate::render) fn check_overlay_is_writable(
         &self,
         path: &TreePath,
         agent: &Object,
@@ -350,13 +353,13 @@ impl Overlay {
 
 impl BuildInputs {
     /// Adds a file to `resources` of a kustomization.
-    pub(in crate::build) fn add_resource(&mut self, kustomization: &TreePath, file: &TreePath) -> Result<(), Blocked> {
+    pub(in crate::render) fn add_resource(&mut self, kustomization: &TreePath, file: &TreePath) -> Result<(), Blocked> {
         let entry = relative(file, &directory_of(kustomization)).unwrap_or(file.as_str());
         self.append(&Spot::new(kustomization, 0, "/resources"), entry.into())
     }
 
     /// Adds an item to a list, which may be missing.
-    pub(in crate::build) fn append(&mut self, list: &Spot, item: Value) -> Result<(), Blocked> {
+    pub(in crate::render) fn append(&mut self, list: &Spot, item: Value) -> Result<(), Blocked> {
         self.edit(list, |list| *list = list.as_array().cloned().into_iter().flatten().chain([item]).collect())
     }
 }
@@ -367,7 +370,7 @@ fn overlaps(field: &str, others: &FieldChanges) -> bool {
 }
 
 /// An object without nulls and without [`TRANSFORMATIONS`], and with a map of annotations.
-pub(in crate::build) fn comparable(object: &Object) -> Value {
+pub(in crate::render) fn comparable(object: &Object) -> Value {
     let mut object = object.clone();
     object.remove_nulls();
     object.remove_annotation(TRANSFORMATIONS);
@@ -379,6 +382,6 @@ pub(in crate::build) fn comparable(object: &Object) -> Value {
 }
 
 /// A pointer as a field for people.
-pub(in crate::build) fn dotted(pointer: &str) -> String {
+pub(in crate::render) fn dotted(pointer: &str) -> String {
     pointer.trim_start_matches('/').replace('/', ".").replace("~1", "/")
 }

@@ -17,16 +17,16 @@ use crate::api::PromptPackRef;
 use crate::api::prompt_pack::{PromptPack, resolve_pack};
 use crate::api::references::read_by_pods;
 use crate::api::version::content::digest_of;
-use crate::build::inputs::is_below;
-use crate::build::output::{Build, objects, path_of};
-use crate::build::{Overlay, WriteFailure};
 use crate::decision::edit::render_object;
 use crate::ids::TreePath;
 use crate::object::{Kind, Object};
+use crate::render::inputs::is_below;
+use crate::render::output::{Build, objects, path_of};
+use crate::render::{Overlay, WriteFailure};
 
 impl Build {
     /// The built file `path`, or else the one that its generator makes in this build.
-    pub(in crate::build) fn namesake(&self, path: &TreePath) -> Option<&TreePath> {
+    pub(in crate::render) fn namesake(&self, path: &TreePath) -> Option<&TreePath> {
         let without_hash = |path: &TreePath| {
             let (rest, hash) = path.as_str().strip_suffix(".yaml")?.rsplit_once('-')?;
             (hash.len() == HASH_CHARS).then(|| rest.to_owned())
@@ -42,7 +42,7 @@ impl Build {
 
 impl Build {
     /// The built file with the ConfigMap of the pack in the spec of an agent.
-    pub(in crate::build) fn pack_content_of(&self, agent: &Object) -> Option<&TreePath> {
+    pub(in crate::render) fn pack_content_of(&self, agent: &Object) -> Option<&TreePath> {
         let reference = PromptPackRef::read(agent.at("/spec/promptPackRef")?)?;
         let files = self.files.keys().filter(|path| path.as_str().contains("/PromptPack."));
         let packs: Vec<Arc<Object>> = files.filter_map(|path| self.object(path)).map(Arc::new).collect();
@@ -53,7 +53,7 @@ impl Build {
 impl Overlay {
     /// Lets generators make the content that `edits` give to their objects. Returns the other edits
     /// too.
-    pub(in crate::build) fn with_generated_content(
+    pub(in crate::render) fn with_generated_content(
         &self,
         edits: &BTreeMap<TreePath, Vec<u8>>,
     ) -> Result<(Self, BTreeMap<TreePath, Vec<u8>>), WriteFailure> {
@@ -101,7 +101,7 @@ impl Overlay {
 
     /// Brings back the built files among `edits` that this build lacks, and the generated objects
     /// that they name and that a patch of Serin hides. Returns the other edits too.
-    pub(in crate::build) fn with_restored(
+    pub(in crate::render) fn with_restored(
         &self,
         edits: &BTreeMap<TreePath, Vec<u8>>,
     ) -> Result<(Self, BTreeMap<TreePath, Vec<u8>>), WriteFailure> {

@@ -4,8 +4,6 @@ use std::sync::Arc;
 use futures::FutureExt as _;
 use serde_json::{Value, json};
 
-use crate::build::inputs::BuildInputs;
-use crate::build::{BuiltCommits, Overlay};
 use crate::decision::edit::render_object;
 use crate::git::simulated::SimulatedRepository;
 use crate::git::{Repository as _, Revision};
@@ -13,6 +11,8 @@ use crate::ids::{AgentKey, BranchName, CommitSha, TreePath};
 use crate::manifest::rules::Rules;
 use crate::manifest::{Diagnostic, Position, Recipe};
 use crate::object::ObjectKey;
+use crate::render::inputs::BuildInputs;
+use crate::render::{BuiltCommits, Overlay};
 
 const OWN: &str = "prod/kustomization.yaml";
 const REFERENCES: &str = include_str!("../../../examples/kustomize/base/references.yaml");

@@ -9,9 +9,9 @@ use serde_json::{Value, json};
 
 use super::origins::{ObjectOrigin, Spot, below, text};
 use super::own_files::{FieldChanges, put, slot};
-use crate::build::inputs::BuildInputs;
 use crate::decision::edit::{Blocked, render_object};
 use crate::object::{Kind, Object};
+use crate::render::inputs::BuildInputs;
 
 const HEADER: &str = "# Serin removes this patch when the base no longer has these values:\n";
 
@@ -21,22 +21,22 @@ const PARTS: [&str; 3] = ["/spec/rollout/candidate", "/spec", ""];
 
 /// A patch of Serin in the kustomization of the source.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(in crate::build) struct HidingPatch {
+pub(in crate::render) struct HidingPatch {
     /// Its index in `patches`.
     index: usize,
     /// The values without it. Null: there is none.
-    pub(in crate::build) hidden: FieldChanges,
+    pub(in crate::render) hidden: FieldChanges,
 }
 
 impl HidingPatch {
     /// Whether it hides the version in the spec, or the content of a generated object.
-    pub(in crate::build) fn is_of_version(&self) -> bool {
+    pub(in crate::render) fn is_of_version(&self) -> bool {
         self.hidden.keys().all(|field| below(field, PARTS[0]).or(below(field, "/metadata")).is_none())
     }
 }
 
 /// All patches of Serin.
-pub(in crate::build) fn all_patches(inputs: &BuildInputs) -> Vec<HidingPatch> {
+pub(in crate::render) fn all_patches(inputs: &BuildInputs) -> Vec<HidingPatch> {
     let entries = Spot::new(&inputs.entry_file(), 0, "/patches").read(inputs);
     let entries = entries.as_array().into_iter().flatten().enumerate();
     let read = |(index, entry): (usize, &Value)| {
@@ -49,7 +49,7 @@ pub(in crate::build) fn all_patches(inputs: &BuildInputs) -> Vec<HidingPatch> {
 }
 
 /// Those of `all` patches that are for one object.
-pub(in crate::build) fn patches_of(
+pub(in crate::render) fn patches_of(
     all: &[HidingPatch],
     inputs: &BuildInputs,
     origin: &ObjectOrigin,
@@ -62,7 +62,11 @@ pub(in crate::build) fn patches_of(
 
 /// Puts `new` patches in the place of the `old` ones, so that a commit changes only its own lines.
 /// They come after the patches that users wrote, because the last patch takes precedence.
-pub(in crate::build) fn replace(inputs: &mut BuildInputs, old: &[HidingPatch], new: Vec<Value>) -> Result<(), Blocked> {
+pub(in crate::render) fn replace(
+    inputs: &mut BuildInputs,
+    old: &[HidingPatch],
+    new: Vec<Value>,
+) -> Result<(), Blocked> {
     inputs.edit(&Spot::new(&inputs.entry_file(), 0, ""), |kustomization| {
         let mut entries = kustomization["patches"].as_array().cloned().unwrap_or_default();
         let last_of_people = entries.iter().rposition(|entry| !text(&entry["patch"]).starts_with(HEADER));
@@ -84,7 +88,7 @@ pub(in crate::build) fn replace(inputs: &mut BuildInputs, old: &[HidingPatch], n
 
 /// The entries of `patches` that apply `changes` to `object`. `base` is the object without these
 /// patches.
-pub(in crate::build) fn entries(
+pub(in crate::render) fn entries(
     object: &Object,
     origin: &ObjectOrigin,
     base: &Value,

@@ -4,15 +4,15 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::{CHART_FILE, Chart};
-use crate::build::inputs::{Walk, WalkEnd, directory_of, is_below, join, resolve};
 use crate::git::{IgnoreFiles, RepositoryError};
 use crate::ids::TreePath;
 use crate::manifest::{ChartSettings, Diagnostic, Position};
+use crate::render::inputs::{Walk, WalkEnd, directory_of, is_below, join, resolve};
 use crate::text::some_of;
 
 impl Walk<'_> {
     /// Reads the chart with its vendored dependencies, its values, and the manifests beside it.
-    pub(in crate::build) async fn read_chart(
+    pub(in crate::render) async fn read_chart(
         &mut self,
         settings: &ChartSettings,
         namespace: &str,

@@ -9,88 +9,88 @@ use regex::Regex;
 use serde_json::Value;
 
 use super::kustomization::{RESOURCES, is_inline};
-use crate::build::inputs::{BuildInputs, resolve};
-use crate::build::output::values;
 use crate::ids::TreePath;
 use crate::object::Object;
+use crate::render::inputs::{BuildInputs, resolve};
+use crate::render::output::values;
 
 /// The fields with patches, in the order in which they are applied.
 const PATCHES: [&str; 3] = ["patchesStrategicMerge", "patches", "patchesJson6902"];
 
 /// The length of the hash in the name of a generated object.
-pub(in crate::build) const HASH_CHARS: usize = 10;
+pub(in crate::render) const HASH_CHARS: usize = 10;
 
 /// The name under which the text of an inline patch is parsed.
-pub(in crate::build) const INLINE: &str = "inline.yaml";
+pub(in crate::render) const INLINE: &str = "inline.yaml";
 
 /// A value in a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(in crate::build) struct Spot {
-    pub(in crate::build) file: TreePath,
+pub(in crate::render) struct Spot {
+    pub(in crate::render) file: TreePath,
     /// The index of its document.
-    pub(in crate::build) document: usize,
+    pub(in crate::render) document: usize,
     /// A JSON pointer into the document.
-    pub(in crate::build) pointer: String,
+    pub(in crate::render) pointer: String,
     /// If the pointer leads to the text of a patch: the index of the document in that text.
-    pub(in crate::build) inline: Option<usize>,
+    pub(in crate::render) inline: Option<usize>,
 }
 
 /// A strategic merge patch, or the list of a JSON patch.
 #[derive(Debug)]
-pub(in crate::build) struct Patch {
-    pub(in crate::build) spot: Spot,
-    pub(in crate::build) body: Value,
+pub(in crate::render) struct Patch {
+    pub(in crate::render) spot: Spot,
+    pub(in crate::render) body: Value,
     /// Whether it may be for other objects too.
-    pub(in crate::build) is_shared: bool,
+    pub(in crate::render) is_shared: bool,
 }
 
 /// The documents that make one object.
 #[derive(Debug)]
-pub(in crate::build) struct ObjectOrigin {
+pub(in crate::render) struct ObjectOrigin {
     kind: String,
     /// Its name and namespace as declared, and after each kustomization that has it.
     ids: Vec<(String, String)>,
     /// The resource, or the entry of a generator.
-    pub(in crate::build) declared: Spot,
+    pub(in crate::render) declared: Spot,
     /// The kustomization that names the resource, or has the generator.
-    pub(in crate::build) listed_in: TreePath,
+    pub(in crate::render) listed_in: TreePath,
     /// In the order in which they are applied.
-    pub(in crate::build) patches: Vec<Arc<Patch>>,
+    pub(in crate::render) patches: Vec<Arc<Patch>>,
 }
 
 /// The origins of all objects, by their name without a hash.
 #[derive(Debug, Default)]
-pub(in crate::build) struct Origins(BTreeMap<String, Vec<ObjectOrigin>>);
+pub(in crate::render) struct Origins(BTreeMap<String, Vec<ObjectOrigin>>);
 
 impl Spot {
-    pub(in crate::build) fn new(file: &TreePath, document: usize, pointer: impl Into<String>) -> Self {
+    pub(in crate::render) fn new(file: &TreePath, document: usize, pointer: impl Into<String>) -> Self {
         Self { file: file.clone(), document, pointer: pointer.into(), inline: None }
     }
 
     /// The value. Null if there is none.
-    pub(in crate::build) fn read(&self, inputs: &BuildInputs) -> Value {
+    pub(in crate::render) fn read(&self, inputs: &BuildInputs) -> Value {
         let documents = inputs.files.get(&self.file).map(|text| values(&self.file, text)).unwrap_or_default();
         documents.get(self.document).and_then(|document| document.pointer(&self.pointer)).cloned().unwrap_or_default()
     }
 }
 
 impl ObjectOrigin {
-    pub(in crate::build) fn is_generated(&self) -> bool {
+    pub(in crate::render) fn is_generated(&self) -> bool {
         self.declared.file == self.listed_in
     }
 
     /// The name in its own document.
-    pub(in crate::build) fn declared_name(&self) -> &str {
+    pub(in crate::render) fn declared_name(&self) -> &str {
         &self.ids[0].0
     }
 
     /// Whether it has had this name in a kustomization.
-    pub(in crate::build) fn was_named(&self, name: &str) -> bool {
+    pub(in crate::render) fn was_named(&self, name: &str) -> bool {
         self.ids.iter().any(|(it, _)| it == name)
     }
 
     /// The name and the namespace that it has for the patches of the source's kustomization.
-    pub(in crate::build) fn id_in_overlay(&self) -> &(String, String) {
+    pub(in crate::render) fn id_in_overlay(&self) -> &(String, String) {
         &self.ids[self.ids.len().saturating_sub(2)]
     }
 
@@ -101,14 +101,14 @@ impl ObjectOrigin {
 
 impl Origins {
     /// Only for inputs that were built, which have no cycle.
-    pub(in crate::build) fn of(inputs: &BuildInputs) -> Self {
+    pub(in crate::render) fn of(inputs: &BuildInputs) -> Self {
         let (mut found, mut all) = (Vec::new(), Self::default());
         visit(inputs, &inputs.root, &mut found);
         found.into_iter().for_each(|origin| all.0.entry(origin.id().0.clone()).or_default().push(origin));
         all
     }
 
-    pub(in crate::build) fn find(&self, object: &Object) -> Option<&ObjectOrigin> {
+    pub(in crate::render) fn find(&self, object: &Object) -> Option<&ObjectOrigin> {
         // A kustomization gives no namespace to a cluster-scoped object.
         let is_it = |origin: &&ObjectOrigin| {
             origin.kind == object.kind().kind && [origin.id().1.as_str(), ""].contains(&object.namespace())
@@ -205,23 +205,23 @@ fn add_patch(objects: &mut [ObjectOrigin], target: &Value, spot: Spot, body: Val
 }
 
 /// A string. Empty for any other value.
-pub(in crate::build) fn text(value: &Value) -> &str {
+pub(in crate::render) fn text(value: &Value) -> &str {
     value.as_str().unwrap_or_default()
 }
 
 /// The rest of `pointer` after `parent`. `None`: it is not at or below `parent`.
-pub(in crate::build) fn below<'p>(pointer: &'p str, parent: &str) -> Option<&'p str> {
+pub(in crate::render) fn below<'p>(pointer: &'p str, parent: &str) -> Option<&'p str> {
     pointer.strip_prefix(parent).filter(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 
 /// The pointer and all its parents, the longest first.
-pub(in crate::build) fn with_parents(pointer: &str) -> impl Iterator<Item = &str> {
+pub(in crate::render) fn with_parents(pointer: &str) -> impl Iterator<Item = &str> {
     std::iter::successors(Some(pointer), |pointer| Some(pointer.rsplit_once('/')?.0))
 }
 
 impl Patch {
     /// The part of the patch that decides the field at `pointer`, as a pointer into `body`.
-    pub(in crate::build) fn part_for(&self, pointer: &str) -> Option<String> {
+    pub(in crate::render) fn part_for(&self, pointer: &str) -> Option<String> {
         if let Some(operations) = self.body.as_array() {
             let sets = |it: &Value| {
                 ["add", "replace", "remove"].contains(&text(&it["op"])) && below(pointer, text(&it["path"])).is_some()

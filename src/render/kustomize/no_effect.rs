@@ -7,11 +7,11 @@ use super::kustomization::FILE_NAMES;
 use super::origins::{Spot, text};
 use super::own_files::with_entry;
 use crate::api::references::{Reference, ReferenceField, images, references};
-use crate::build::Overlay;
-use crate::build::output::Build;
 use crate::ids::TreePath;
 use crate::manifest::{CheckRule, Diagnostic, Position};
 use crate::object::{ImageRef, Kind, Object, ObjectKey};
+use crate::render::Overlay;
+use crate::render::output::Build;
 
 /// The lists whose entries can have a `target`.
 const TARGETED: [&str; 2] = ["patches", "patchesJson6902"];
@@ -43,7 +43,7 @@ impl Overlay {
             let Some(entries) = own.get_mut(list).and_then(Value::as_array_mut) else { continue };
             for (i, entry) in std::mem::take(entries).into_iter().enumerate() {
                 let in_file =
-                    crate::build::resolve(&inputs.root, text(&entry["path"])).and_then(|it| inputs.files.get(&it));
+                    crate::render::resolve(&inputs.root, text(&entry["path"])).and_then(|it| inputs.files.get(&it));
                 let patch = in_file.map_or(text(&entry["patch"]).into(), |it| String::from_utf8_lossy(it));
                 // Skip patches with `$patch`. They can delete an object, and its mark with it.
                 if entry["target"].is_object() && !patch.contains("$patch") {

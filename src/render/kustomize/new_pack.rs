@@ -5,12 +5,12 @@ use std::collections::BTreeSet;
 use serde_json::{Value, json};
 
 use super::origins::{ObjectOrigin, Spot, text};
-use crate::build::inputs::{BuildInputs, directory_of, join, relative};
-use crate::build::{Overlay, WriteFailure};
 use crate::decision::edit::Blocked;
 use crate::decision::publish_pack::{NewPackVersion, add_copy};
 use crate::ids::{AgentKey, TreePath};
 use crate::object::{Object, ObjectKey};
+use crate::render::inputs::{BuildInputs, directory_of, join, relative};
+use crate::render::{Overlay, WriteFailure};
 
 impl Overlay {
     /// As [`NewPackVersion::edit`], for a version that lacks the files in `removed`. The agents in

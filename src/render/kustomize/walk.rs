@@ -4,13 +4,13 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::kustomization::{FILE_NAMES, NamedPath, named_paths};
-use crate::build::inputs::{Walk, WalkEnd, directory_of, is_below, join};
 use crate::git::RepositoryError;
 use crate::ids::TreePath;
 use crate::manifest::{Diagnostic, Position};
+use crate::render::inputs::{Walk, WalkEnd, directory_of, is_below, join};
 
 impl Walk<'_> {
-    pub(in crate::build) async fn read_overlay(&mut self) -> Result<(), WalkEnd> {
+    pub(in crate::render) async fn read_overlay(&mut self) -> Result<(), WalkEnd> {
         let mut next = self.kustomizations_in(&self.inputs.root);
         if next.is_empty() {
             let error = Diagnostic::of_file(&self.inputs.entry_file(), Position::START, "file not found");
@@ -71,6 +71,6 @@ impl Walk<'_> {
     }
 }
 
-pub(in crate::build) fn kustomizations(directory: &TreePath) -> impl Iterator<Item = TreePath> {
+pub(in crate::render) fn kustomizations(directory: &TreePath) -> impl Iterator<Item = TreePath> {
     FILE_NAMES.into_iter().map(|name| join(directory, name))
 }

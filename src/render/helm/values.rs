@@ -13,15 +13,15 @@ use serde_json::{Map, Value};
 
 use super::Chart;
 use crate::api::names::{PROMOTION_ANNOTATION, ROLLBACK_ANNOTATION};
-use crate::build::inputs::{BuildInputs, relative};
-use crate::build::kustomize::origins::Spot;
-use crate::build::kustomize::own_files::{Lists, changes, put};
-use crate::build::kustomize::write_back::{comparable, dotted};
-use crate::build::output::{Build, objects};
-use crate::build::{BuiltVersion, Overlay, WriteFailure};
 use crate::decision::edit::Blocked;
 use crate::ids::TreePath;
 use crate::object::{Kind, Object, ObjectKey};
+use crate::render::inputs::{BuildInputs, relative};
+use crate::render::kustomize::origins::Spot;
+use crate::render::kustomize::own_files::{Lists, changes, put};
+use crate::render::kustomize::write_back::{comparable, dotted};
+use crate::render::output::{Build, objects};
+use crate::render::{BuiltVersion, Overlay, WriteFailure};
 
 /// The maximum number of changed keys that a rollback looks at. Each takes a rendering.
 const MAX_KEYS: usize = 40;
@@ -50,7 +50,7 @@ struct Restoring<'a> {
 }
 
 impl Overlay {
-    pub(in crate::build) fn write_to_chart(
+    pub(in crate::render) fn write_to_chart(
         &self,
         chart: &Chart,
         edits: &BTreeMap<TreePath, Vec<u8>>,
@@ -87,7 +87,7 @@ impl Overlay {
         restoring.prove(&wanted, &[&earlier.build]).ok()?.err()
     }
 
-    pub(in crate::build) fn cannot_edit_rendered(&self, object: &Object) -> WriteFailure {
+    pub(in crate::render) fn cannot_edit_rendered(&self, object: &Object) -> WriteFailure {
         let (kind, name) = (object.kind().kind, object.name());
         self.blocked(format!(
             "the chart renders {kind} {name:?}, so Serin cannot edit it; move it to a manifest beside the chart"

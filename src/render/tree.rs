@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::slice::from_ref;
 use std::sync::Arc;
 
-use crate::build::{BuiltCommits, BuiltVersion, Overlay};
 use crate::git::{FileVersions, IgnoreFiles, LastChange, Repository, RepositoryError, Snapshot};
 use crate::ids::{BlobId, CommitSha, TreePath};
 use crate::manifest::MANIFEST_EXTENSIONS;
 use crate::manifest::rules::Rules;
+use crate::render::{BuiltCommits, BuiltVersion, Overlay};
 
 /// The files that are read: manifests, and `.serinignore`.
 const READ_ENDINGS: &[&str] =

@@ -7,11 +7,11 @@ use serde_json::Value;
 use super::kustomization::key_and_path;
 use super::origins::{ObjectOrigin, Spot, text};
 use super::own_files::image_entry;
-use crate::build::inputs::{BuildInputs, directory_of, resolve};
-use crate::build::output::Build;
 use crate::decision::edit::read_documents;
 use crate::ids::TreePath;
 use crate::manifest::{Desired, Diagnostic, Position, is_manifest, pointer_of};
+use crate::render::inputs::{BuildInputs, directory_of, resolve};
+use crate::render::output::Build;
 
 impl Build {
     /// Moves a diagnostic about a built file to the document that sets its field. Any other stays.
@@ -76,7 +76,7 @@ impl Build {
     }
 
     /// The files of a generator, by their key in the ConfigMap.
-    pub(in crate::build) fn files_of_generator(&self, origin: &ObjectOrigin) -> BTreeMap<String, TreePath> {
+    pub(in crate::render) fn files_of_generator(&self, origin: &ObjectOrigin) -> BTreeMap<String, TreePath> {
         let entry = if origin.is_generated() { origin.declared.read(&self.inputs) } else { Value::Null };
         let files = entry["files"].as_array().into_iter().flatten().map(|file| key_and_path(text(file)));
         let directory = directory_of(&origin.listed_in);
@@ -89,7 +89,7 @@ impl Build {
     }
 
     /// The position of the part of a value, or of its closest parent.
-    pub(in crate::build) fn position(&self, spot: &Spot, part: &str) -> Option<Position> {
+    pub(in crate::render) fn position(&self, spot: &Spot, part: &str) -> Option<Position> {
         let contents = self.inputs.files.get(&spot.file).or_else(|| self.text(&spot.file))?;
         let documents = read_documents(&spot.file, contents).ok()?;
         let part = if spot.inline.is_some() { "" } else { part };
@@ -107,7 +107,7 @@ impl Build {
 }
 
 /// The diagnostic for a build that has failed. For invalid YAML, `kustomize` has no exact line.
-pub(in crate::build) fn failure_of(inputs: &BuildInputs, why: &str) -> Diagnostic {
+pub(in crate::render) fn failure_of(inputs: &BuildInputs, why: &str) -> Diagnostic {
     let is_named =
         |path: &TreePath| is_manifest(path) && path.as_str().rsplit('/').next().is_some_and(|it| why.contains(it));
     let mut named = inputs.files.iter().filter(|(path, _)| is_named(path));

@@ -5,10 +5,10 @@
 
 use serde_json::Value;
 
-use crate::build::inputs::{directory_of, is_below, resolve};
 use crate::decision::edit::read_documents;
 use crate::ids::TreePath;
 use crate::manifest::{Diagnostic, Position};
+use crate::render::inputs::{directory_of, is_below, resolve};
 use crate::spelling::did_you_mean;
 
 /// The names that a kustomization can have.
@@ -35,7 +35,7 @@ const WITHOUT_PATHS: [&str; 16] = [
 ];
 
 /// The lists of files and of directories with a kustomization.
-pub(in crate::build) const RESOURCES: [&str; 3] = ["resources", "bases", "components"];
+pub(in crate::render) const RESOURCES: [&str; 3] = ["resources", "bases", "components"];
 
 const FILE_LISTS: [&str; 3] = ["crds", "configurations", "patchesStrategicMerge"];
 
@@ -55,17 +55,17 @@ const OBJECTS: [(&str, &[&str]); 6] = [
 
 /// A path in a kustomization.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(in crate::build) struct NamedPath {
+pub(in crate::render) struct NamedPath {
     /// From the root of the repository.
-    pub(in crate::build) path: TreePath,
-    pub(in crate::build) may_be_directory: bool,
+    pub(in crate::render) path: TreePath,
+    pub(in crate::render) may_be_directory: bool,
     /// The error if it does not exist.
-    pub(in crate::build) missing: Diagnostic,
+    pub(in crate::render) missing: Diagnostic,
 }
 
 impl NamedPath {
     /// The error if it is a file that `kustomize` does not read.
-    pub(in crate::build) fn check_file(&self) -> Result<(), Box<Diagnostic>> {
+    pub(in crate::render) fn check_file(&self) -> Result<(), Box<Diagnostic>> {
         if is_below(&self.path, &directory_of(&self.missing.file)) {
             return Ok(());
         }
@@ -76,7 +76,7 @@ impl NamedPath {
 }
 
 /// The paths in the kustomization `file`.
-pub(in crate::build) fn named_paths(file: &TreePath, contents: &[u8]) -> Result<Vec<NamedPath>, Box<Diagnostic>> {
+pub(in crate::render) fn named_paths(file: &TreePath, contents: &[u8]) -> Result<Vec<NamedPath>, Box<Diagnostic>> {
     let documents = read_documents(file, contents)?;
     let [root] = &documents[..] else {
         return Err(Diagnostic::of_file(file, Position::START, "a kustomization must be one document").into());
@@ -150,12 +150,12 @@ fn items<'v>(field: &str, value: &'v Value) -> impl Iterator<Item = (String, &'v
 }
 
 /// Whether an entry of `patchesStrategicMerge` is the patch itself, and not the name of a file.
-pub(in crate::build) fn is_inline(entry: &Value) -> bool {
+pub(in crate::render) fn is_inline(entry: &Value) -> bool {
     entry.as_str().is_some_and(|text| text.contains('\n') || text.starts_with('{'))
 }
 
 /// The key and the path of an entry in `files` of a generator: `key=path`, or only the path.
-pub(in crate::build) fn key_and_path(entry: &str) -> (&str, &str) {
+pub(in crate::render) fn key_and_path(entry: &str) -> (&str, &str) {
     entry.split_once('=').unwrap_or_else(|| (entry.rsplit('/').next().unwrap_or(entry), entry))
 }
 

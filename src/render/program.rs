@@ -1,9 +1,8 @@
 //! Runs the program of a build on a copy of the inputs.
 
-use std::fs;
-use std::io;
 use std::path::Path;
 use std::time::Duration;
+use std::{fs, io};
 
 use super::inputs::BuildInputs;
 use crate::git::{ChildFailure, run_limited};

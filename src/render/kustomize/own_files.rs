@@ -5,17 +5,17 @@ use std::collections::BTreeMap;
 use serde_json::{Map, Value, json};
 
 use super::origins::{INLINE, ObjectOrigin, Spot, below, text, with_parents};
-use crate::build::inputs::{BuildInputs, is_below};
 use crate::decision::edit::{Blocked, edit_document};
 use crate::ids::TreePath;
 use crate::object::{ImageRef, Kind};
+use crate::render::inputs::{BuildInputs, is_below};
 
 /// New values by JSON pointer. Null removes a field.
-pub(in crate::build) type FieldChanges = BTreeMap<String, Value>;
+pub(in crate::render) type FieldChanges = BTreeMap<String, Value>;
 
 /// How far [`changes`] looks into lists.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(in crate::build) enum Lists {
+pub(in crate::render) enum Lists {
     /// As a strategic merge patch of a custom resource does.
     Whole,
     /// Into the items of lists with the same length.
@@ -23,7 +23,7 @@ pub(in crate::build) enum Lists {
 }
 
 /// The fields in which two values differ. Both are at `pointer`, and have no nulls.
-pub(in crate::build) fn changes(pointer: &str, old: &Value, new: &Value, lists: Lists) -> FieldChanges {
+pub(in crate::render) fn changes(pointer: &str, old: &Value, new: &Value, lists: Lists) -> FieldChanges {
     match (old, new) {
         _ if old == new => FieldChanges::new(),
         (Value::Object(a), Value::Object(b)) => {
@@ -40,7 +40,7 @@ pub(in crate::build) fn changes(pointer: &str, old: &Value, new: &Value, lists: 
 }
 
 /// The place of a field. Adds it and its parents if they are missing.
-pub(in crate::build) fn slot<'v>(value: &'v mut Value, pointer: &str) -> &'v mut Value {
+pub(in crate::render) fn slot<'v>(value: &'v mut Value, pointer: &str) -> &'v mut Value {
     pointer.split('/').skip(1).map(unescape).fold(value, |parent, key| {
         let index = key.parse::<usize>().ok().filter(|index| parent.get(index).is_some());
         if index.is_none() && !parent.is_object() {
@@ -51,7 +51,7 @@ pub(in crate::build) fn slot<'v>(value: &'v mut Value, pointer: &str) -> &'v mut
 }
 
 /// Sets a field, or removes it for null.
-pub(in crate::build) fn put(value: &mut Value, pointer: &str, new: &Value) {
+pub(in crate::render) fn put(value: &mut Value, pointer: &str, new: &Value) {
     match pointer.rsplit_once('/').filter(|_| new.is_null()) {
         Some((parent, key)) => {
             value.pointer_mut(parent).and_then(Value::as_object_mut).map(|map| map.remove(&unescape(key)));
@@ -66,7 +66,7 @@ fn unescape(key: &str) -> String {
 
 impl BuildInputs {
     /// Changes a value in a file. Its comments and all other lines stay.
-    pub(in crate::build) fn edit(&mut self, spot: &Spot, change: impl FnOnce(&mut Value)) -> Result<(), Blocked> {
+    pub(in crate::render) fn edit(&mut self, spot: &Spot, change: impl FnOnce(&mut Value)) -> Result<(), Blocked> {
         let contents = self.files.get(&spot.file).cloned().unwrap_or_default();
         let edited = match spot.inline {
             None => edit_document(&spot.file, &contents, spot.document, |it| change(slot(it, &spot.pointer)))?,
@@ -83,7 +83,7 @@ impl BuildInputs {
 }
 
 /// What decides the value of a field.
-pub(in crate::build) enum Setter<'a> {
+pub(in crate::render) enum Setter<'a> {
     Resource(&'a Spot),
     StrategicPatch(&'a Spot),
     JsonPatch(&'a Spot),
@@ -94,7 +94,7 @@ pub(in crate::build) enum Setter<'a> {
 impl<'a> Setter<'a> {
     /// Finds the setter of a field with the value `old`. `None`: other environments or other
     /// objects share it.
-    pub(in crate::build) fn find(
+    pub(in crate::render) fn find(
         inputs: &BuildInputs,
         origin: &'a ObjectOrigin,
         pointer: &str,
@@ -113,7 +113,7 @@ impl<'a> Setter<'a> {
         }
     }
 
-    pub(in crate::build) fn write(&self, inputs: &mut BuildInputs, pointer: &str, new: &Value) -> Result<(), Blocked> {
+    pub(in crate::render) fn write(&self, inputs: &mut BuildInputs, pointer: &str, new: &Value) -> Result<(), Blocked> {
         match self {
             Self::Resource(spot) => inputs.edit(spot, |object| {
                 put(object, pointer, new);
@@ -171,7 +171,7 @@ fn write_operation(patch: &mut Value, pointer: &str, new: &Value) {
 }
 
 /// The entry of `images` that has made an image.
-pub(in crate::build) fn image_entry(inputs: &BuildInputs, image: &str) -> Option<Spot> {
+pub(in crate::render) fn image_entry(inputs: &BuildInputs, image: &str) -> Option<Spot> {
     let file = inputs.entry_file();
     let has_made = |entry: &Value| {
         entry.get("newName").unwrap_or(&entry["name"]) == ImageRef::parse(image).repository
@@ -183,7 +183,7 @@ pub(in crate::build) fn image_entry(inputs: &BuildInputs, image: &str) -> Option
 }
 
 /// The result of applying an entry of `images` to an image.
-pub(in crate::build) fn with_entry(image: &str, entry: &Value) -> String {
+pub(in crate::render) fn with_entry(image: &str, entry: &Value) -> String {
     let ImageRef { repository: name, tag: old_tag, digest: old_digest, .. } = ImageRef::parse(image);
     let (tag, digest) = match (text(&entry["newTag"]), text(&entry["digest"])) {
         ("", "") => (old_tag, old_digest),

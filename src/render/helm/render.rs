@@ -6,12 +6,13 @@ use std::sync::LazyLock;
 use regex::Regex;
 
 use super::Chart;
-use crate::build::inputs::{BuildInputs, join};
-use crate::build::output::{objects, values};
-use crate::build::program::{self, COPY, Program, ProgramFailure};
 use crate::ids::TreePath;
 use crate::manifest::{Diagnostic, Position, kind_name};
 use crate::object::Object;
+use crate::render::inputs::{BuildInputs, join};
+use crate::render::output::{objects, values};
+use crate::render::program;
+use crate::render::program::{COPY, Program, ProgramFailure};
 
 const HOOK_ANNOTATION: &str = "helm.sh/hook";
 
@@ -27,7 +28,7 @@ static PLACE: LazyLock<Regex> = LazyLock::new(|| {
 impl Chart {
     /// The documents that Serin applies, or why there are none. The outer error says why Helm
     /// cannot run now.
-    pub(in crate::build) fn render(&self, inputs: &BuildInputs) -> Result<Result<Vec<String>, Diagnostic>, String> {
+    pub(in crate::render) fn render(&self, inputs: &BuildInputs) -> Result<Result<Vec<String>, Diagnostic>, String> {
         let program = self.program(inputs);
         let [first, second] =
             match program::run(&program, inputs).and_then(|it| Ok([it, program::run(&program, inputs)?])) {
