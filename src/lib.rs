@@ -110,7 +110,7 @@
 //! | What does `serin status` show, and where does it come from? | `rollout/status`, then `report/view.rs` |
 //! | How does `serin preview` know the future? | `cli/preview/simulate.rs` runs the controller in a [`simulation`] |
 //! | How do I add a router? | `rollout/routing/mod.rs` |
-//! | How do I add a metric provider or a conversation protocol? | `api/metric_providers/mod.rs`; `measure/conversation/protocols/mod.rs` |
+//! | How do I add a metric provider or a conversation protocol? | `api/analysis/metric_providers/mod.rs`; `measure/conversation/protocols/mod.rs` |
 //! | How do I add a git host? | `git_host/mod.rs` |
 //! | How do I add a setting of a source? | `settings/list.rs`, then `AddedSettings` in `manifest/rules.rs` |
 //! | How do I add a field that Omnia's CRD lacks? | `apply/added_fields.rs` |

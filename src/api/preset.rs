@@ -9,8 +9,8 @@ use std::sync::Arc;
 use jiff::SignedDuration;
 use serde_json::{Value, json};
 
-use crate::api::Autoscaling;
 use crate::api::names::{ON_EDIT_ANNOTATION, ON_EDIT_ROLLOUT_ALL};
+use crate::api::workload::autoscaling::Autoscaling;
 use crate::api::workload::{PodSource, kind_in, pod_source};
 use crate::object::{Kind, Object, non_null};
 

@@ -36,7 +36,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::api::PackTrack;
-use crate::api::several_series::SeveralSeries;
+use crate::api::analysis::several_series::SeveralSeries;
 use crate::ids::{AgentKey, MetricValue, RolloutId};
 use crate::object::Object;
 

@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::api::metric_providers::{MetricProvider, PROVIDERS, prometheus};
-use crate::api::placeholders::{BuiltInArguments, argument_names, check_filled, fill, fill_with_any};
-use crate::api::promql::{returns_range, selectors};
-use crate::api::provider_text::{ProviderText, is_header_name, parse_url};
-use crate::api::verdict::comparison::VERSION_ARGUMENTS;
+use crate::api::analysis::metric_providers::{MetricProvider, PROVIDERS, prometheus};
+use crate::api::analysis::placeholders::{BuiltInArguments, argument_names, check_filled, fill, fill_with_any};
+use crate::api::analysis::promql::{returns_range, selectors};
+use crate::api::analysis::provider_text::{ProviderText, is_header_name, parse_url};
+use crate::api::analysis::verdict::comparison::VERSION_ARGUMENTS;
 use crate::api::{AnalysisStep, Metric, RolloutAnalysis};
 use crate::ids::AgentKey;
 use crate::object::{Object, ObjectKey};

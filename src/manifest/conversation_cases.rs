@@ -3,8 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::api::conversation::support::{NO_TOKENS, unproven_tool_calls, unsupported};
-use crate::api::conversation::{JudgeModel, Pricing, TestCase, TestSource, TestsError, read_file, read_inline};
+use crate::api::analysis::conversation::support::{NO_TOKENS, unproven_tool_calls, unsupported};
+use crate::api::analysis::conversation::{
+    JudgeModel, Pricing, TestCase, TestSource, TestsError, read_file, read_inline,
+};
 use crate::api::{AgentRuntime, ConversationQuery, Metric, Rollout, RolloutAnalysis};
 use crate::ids::TreePath;
 use crate::object::{Kind, Object, ObjectKey};

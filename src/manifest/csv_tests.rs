@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use super::diagnostic::{CheckRule, Diagnostic};
 use super::node::{Content, Node, quote};
 use super::source_text::Position;
-use crate::api::conversation::MAX_ALL_TURNS;
+use crate::api::analysis::conversation::MAX_ALL_TURNS;
 use crate::spelling::{did_you_mean, nearest};
 
 /// What separates cells. Spreadsheets use a semicolon in countries with a decimal comma.

@@ -1,7 +1,7 @@
 //! Finds triggers of KEDA that cannot scale an agent.
 
-use crate::api::promql::{SeriesSelector, selectors};
-use crate::api::provider_text::parse_url;
+use crate::api::analysis::promql::{SeriesSelector, selectors};
+use crate::api::analysis::provider_text::parse_url;
 use crate::api::{AgentRuntime, AutoscalerKind};
 
 use super::diagnostic::{CheckRule, Diagnostic};

@@ -4,7 +4,8 @@ use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor}
 use serde_json::{Map, Number, Value};
 use serde_saphyr::{Location, Spanned};
 
-use crate::api::agent_runtime::{FieldError, InvalidFields};
+use crate::api::agent_runtime::FieldError;
+use crate::api::reader::InvalidFields;
 
 use super::diagnostic::{CheckRule, Diagnostic};
 use super::source_text::Position;

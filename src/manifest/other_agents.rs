@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::api::analysis::promql::{SeriesSelector, selectors};
+use crate::api::analysis::provider_text::parse_url;
 use crate::api::names::{CANARY, candidate_deployment};
-use crate::api::promql::{SeriesSelector, selectors};
-use crate::api::provider_text::parse_url;
 use crate::api::{Metric, MetricQuery};
 use crate::object::ObjectKey;
 

@@ -6,9 +6,9 @@ use std::sync::Arc;
 
 use jiff::SignedDuration;
 
+use crate::api::analysis::placeholders::fill_with_any;
+use crate::api::analysis::promql::selectors;
 use crate::api::duration::{parse_duration, render_duration};
-use crate::api::placeholders::fill_with_any;
-use crate::api::promql::selectors;
 use crate::api::rollout_analysis::check_background;
 use crate::api::workload::workload_kind;
 use crate::api::{AgentRuntime, AnalysisStep, Metric, Pause, Rollout, RolloutAnalysis, Step};

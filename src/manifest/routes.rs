@@ -1,7 +1,7 @@
 //! Compares an agent with the HTTPRoute that it names.
 
 use crate::api::AgentRuntime;
-use crate::api::gateway::{CONFIRM_COPIES, SplitForm, escapes_policies};
+use crate::api::routing::gateway::{CONFIRM_COPIES, SplitForm, escapes_policies};
 use crate::api::workload::service_key;
 use crate::object::{Kind, ObjectKey};
 

@@ -11,7 +11,7 @@ use super::node::{Content, Node};
 use super::parse::parse_yaml_1_2;
 use super::source_text::Position;
 use super::{csv_tests, unquoted};
-use crate::api::conversation::{MAX_ALL_BYTES, included_files};
+use crate::api::analysis::conversation::{MAX_ALL_BYTES, included_files};
 use crate::ids::TreePath;
 use crate::object::Object;
 

@@ -8,7 +8,7 @@ use reqwest::header::{AUTHORIZATION, HeaderMap, HeaderName, HeaderValue};
 use rustls::ClientConfig;
 use serde_json::Value;
 
-use crate::api::provider_text::parse_url;
+use crate::api::analysis::provider_text::parse_url;
 use crate::object::Object;
 use crate::tls;
 

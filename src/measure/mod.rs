@@ -2,7 +2,7 @@
 //!
 //! | File | Contents |
 //! |---|---|
-//! | `prometheus`, `web`, `arena_eval`, `conversation` | the kinds of queries; `api/metric_providers` says how to add a provider |
+//! | `prometheus`, `web`, `arena_eval`, `conversation` | the kinds of queries; `api/analysis/metric_providers` says how to add a provider |
 //! | `access` | what a measurement gets from the cluster |
 //! | `oidc` | the signing keys of an OIDC issuer |
 //! | `connections` | the open connections of pods |

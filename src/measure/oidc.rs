@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::client::{HttpClient, HttpResponse};
-use crate::api::provider_text::parse_url;
+use crate::api::analysis::provider_text::parse_url;
 
 /// How long each of the two requests may take. A pass over an agent waits for them.
 const TIMEOUT: Duration = Duration::from_secs(5);

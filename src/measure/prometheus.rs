@@ -8,9 +8,9 @@ use serde_json::Value;
 use super::client::{HttpClient, HttpResponse};
 use super::no_value::NoValue;
 use super::{Credentials, NO_FINISHED_REQUEST, Observation, parse_value};
-use crate::api::provider_text::parse_url;
-use crate::api::several_series::SeveralSeries;
-use crate::api::verdict::Samples;
+use crate::api::analysis::provider_text::parse_url;
+use crate::api::analysis::several_series::SeveralSeries;
+use crate::api::analysis::verdict::Samples;
 use crate::ids::MetricValue;
 use crate::rollout::input::measurement::{MeasuredDetails, MeasuredValue};
 

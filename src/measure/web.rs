@@ -6,8 +6,9 @@ use reqwest::header::{CONTENT_LENGTH, HeaderMap, HeaderName, HeaderValue};
 use super::client::HttpClient;
 use super::no_value::NoValue;
 use super::{Credentials, parse_value};
-use crate::api::provider_text::parse_url;
-use crate::api::{WebMethod, WebQuery, json_path};
+use crate::api::analysis::json_path;
+use crate::api::analysis::provider_text::parse_url;
+use crate::api::{WebMethod, WebQuery};
 use crate::rollout::MeasuredValue;
 
 /// Sends the request, and reads the number in the response.

@@ -7,6 +7,7 @@
 
 #[macro_use]
 mod convert;
+mod api;
 pub(crate) mod apply;
 pub(crate) mod cli;
 pub(crate) mod controller;

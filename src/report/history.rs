@@ -5,8 +5,8 @@ use std::fmt;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use crate::api::analysis::several_series::SeveralSeries;
 use crate::api::duration::render_duration;
-use crate::api::several_series::SeveralSeries;
 use crate::decision::{AnalysisPlace, RollbackReason};
 use crate::ids::{AgentKey, CommitSha, RolloutId, Weight};
 use crate::report::{FormatVersion, RolloutStart, StepState, StepView};

@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use super::json::{list, non_null, text};
-use crate::api::facade::{facade_type, primary_facade};
+use crate::api::workload::facade::{facade_type, primary_facade};
 use crate::api::workload::workload_kind;
 use crate::object::Object;
 

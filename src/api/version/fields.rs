@@ -2,7 +2,7 @@
 
 use serde_json::{Map, Value};
 
-use crate::api::facade::primary_facade;
+use crate::api::workload::facade::primary_facade;
 
 /// A field of a version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -15,12 +15,12 @@ mod with_content;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::{Map, Value, json};
 
-use crate::api::agent_runtime::SpecReader;
-use crate::api::facade::{facade_type, primary_facade};
-use crate::api::prompt_pack::canonical_version;
+use crate::api::reader::SpecReader;
+use crate::api::references::of_version::{DEFAULT_ROLE, PackTrack, PromptPackRef, ProviderRef, ToolRegistryRef};
+use crate::api::references::prompt_pack::canonical_version;
 use crate::api::version::content::VersionContent;
+use crate::api::workload::facade::{facade_type, primary_facade};
 use crate::api::workload::{PodSource, WORKLOAD, kind_in};
-use crate::api::{DEFAULT_ROLE, PackTrack, PromptPackRef, ProviderRef, ToolRegistryRef};
 use crate::ids::Digest;
 use crate::object::{Object, short_hash};
 

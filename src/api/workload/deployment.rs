@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 
 use super::pod_template::{containers, main_container, rights_on_node};
 use super::{PodSource, WorkloadKind};
-use crate::api::agent_runtime::SpecReader;
 use crate::api::names::WORKLOAD_LABEL;
+use crate::api::reader::SpecReader;
 use crate::object::{Kind, LabelSelector, Object, ObjectKey, non_null};
 
 /// The field of the spec that Serin fills.

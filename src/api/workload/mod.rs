@@ -3,6 +3,8 @@
 //! Other code asks [`workload_kind`] or [`pod_source`], and never reads the spec to tell the kinds
 //! apart. To add a kind, implement [`WorkloadKind`] in a new file, and list it in [`KINDS`].
 
+pub mod autoscaling;
+pub(crate) mod facade;
 pub(crate) mod deployment;
 mod omnia;
 pub(crate) mod pod_template;
@@ -10,8 +12,8 @@ mod standalone;
 
 use serde_json::Value;
 
-use crate::api::agent_runtime::SpecReader;
 use crate::api::names::{AGENT_LABEL, WORKLOAD_LABEL};
+use crate::api::reader::SpecReader;
 use crate::ids::AgentKey;
 use crate::object::{Kind, Object, ObjectKey, non_null};
 

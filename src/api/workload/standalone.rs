@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use super::{PodSource, WorkloadKind};
-use crate::api::agent_runtime::{SpecReader, text};
+use crate::api::reader::{SpecReader, text};
 
 /// The fields of the spec that only Omnia's facade and runtime implement.
 const FIELDS_OF_OMNIA: [&str; 6] = ["externalAuth", "context", "memory", "evals", "duplex", "media"];

@@ -8,8 +8,8 @@ use futures::{StreamExt as _, stream};
 
 use super::report::DoctorCheck;
 use crate::api::ConversationQuery;
-use crate::api::conversation::Pricing;
-use crate::api::placeholders::BuiltInArguments;
+use crate::api::analysis::conversation::Pricing;
+use crate::api::analysis::placeholders::BuiltInArguments;
 use crate::chain::Chain;
 use crate::cluster::ClusterReader;
 use crate::measure::{FinishedConversations, HttpMetricSource, MeasurementAccess as _, MetadataServices, conversation};

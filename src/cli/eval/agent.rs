@@ -6,8 +6,8 @@ use url::Position;
 
 use super::invalid;
 use super::template::MetricTests;
-use crate::api::conversation::ChatProtocol;
-use crate::api::provider_text::parse_url;
+use crate::api::analysis::conversation::ChatProtocol;
+use crate::api::analysis::provider_text::parse_url;
 use crate::cli::exit::Failure;
 use crate::measure::Credentials;
 use crate::measure::conversation::{AgentEndpoint, EndpointSettings};

@@ -12,7 +12,7 @@ use clap::ValueEnum;
 use futures::{StreamExt as _, stream};
 use indicatif::{ProgressBar, ProgressStyle};
 
-use crate::api::conversation::JudgeModel;
+use crate::api::analysis::conversation::JudgeModel;
 use crate::cli::common::paint::Paint;
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::cli::output::{print_note, print_result, to_json};

@@ -7,8 +7,8 @@ use quick_junit::{NonSuccessKind, Report, TestCaseStatus, TestSuite};
 use serde::Serialize;
 
 use crate::api::Metric;
-use crate::api::conversation::TestCase;
-use crate::api::verdict::rounded;
+use crate::api::analysis::conversation::TestCase;
+use crate::api::analysis::verdict::rounded;
 use crate::cli::common::paint::Paint;
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::ids::MetricValue;

@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::{EvalArgs, invalid};
-use crate::api::conversation::{JudgeApi, JudgeModel, Pricing, TestCase};
-use crate::api::placeholders::BuiltInArguments;
+use crate::api::analysis::conversation::{JudgeApi, JudgeModel, Pricing, TestCase};
+use crate::api::analysis::placeholders::BuiltInArguments;
 use crate::api::rollout_analysis::ArgumentError;
 use crate::api::{ConversationQuery, Metric, RolloutAnalysis};
 use crate::cli::common::manifest_files::manifests_below;

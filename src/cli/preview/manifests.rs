@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use futures::FutureExt as _;
 
-use crate::api::placeholders::BuiltInArguments;
+use crate::api::analysis::placeholders::BuiltInArguments;
 use crate::api::prompt_pack::PromptPack;
 use crate::api::version::content::{VersionContent, references_to_content};
 use crate::apply::{CONFIRM_PRUNE, SyncPlan, stop_large_prune};

@@ -3,8 +3,8 @@
 use jiff::SignedDuration;
 use serde::Serialize;
 
+use crate::api::analysis::verdict::{OnUndecided, rounded};
 use crate::api::duration::render_duration;
-use crate::api::verdict::{OnUndecided, rounded};
 use crate::api::{Metric, VerdictRule};
 use crate::ids::MetricValue;
 use crate::text::{counted, one_line};

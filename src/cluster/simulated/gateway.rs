@@ -11,8 +11,8 @@ use serde_json::{Value, json};
 
 use super::controllers;
 use super::store::ClusterState;
-use crate::api::gateway::items;
 use crate::api::names::TRACK_SERVICE_LABEL;
+use crate::api::routing::gateway::items;
 use crate::object::{Kind, LabelSelector, Object, ObjectKey, Part};
 
 const MANAGER: &str = "gateway-controller";

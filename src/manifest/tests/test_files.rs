@@ -1,6 +1,6 @@
 //! Test conversations in CSV and JSON Lines, and in files that name each other.
 
-use crate::api::conversation::TestCase;
+use crate::api::analysis::conversation::TestCase;
 use crate::api::{ConversationQuery, RolloutAnalysis};
 use crate::manifest::read_cases;
 use crate::object::{Kind, Object, ObjectKey};

@@ -7,10 +7,10 @@ use parking_lot::Mutex;
 use sha2::{Digest as _, Sha256};
 
 use super::{CaseRunner, FailedAnswers, UnfinishedCases};
-use crate::api::conversation::TestCase;
-use crate::api::conversation::support::NO_TOKENS;
-use crate::api::verdict::Samples;
-use crate::api::verdict::comparison::PairCounts;
+use crate::api::analysis::conversation::TestCase;
+use crate::api::analysis::conversation::support::NO_TOKENS;
+use crate::api::analysis::verdict::Samples;
+use crate::api::analysis::verdict::comparison::PairCounts;
 use crate::manifest::read_cases;
 use crate::measure::{Observation, Places};
 use crate::object::short_hash;

@@ -10,7 +10,7 @@ use reqwest::StatusCode;
 use serde_json::{Value, json};
 
 use super::judge_reply::{error_codes, is_filtered, judgement};
-use crate::api::conversation::{Answer, JudgeApi, JudgeModel, Judgement, TestTurn};
+use crate::api::analysis::conversation::{Answer, JudgeApi, JudgeModel, Judgement, TestTurn};
 use crate::measure::client::HttpResponse;
 use crate::measure::{Credentials, HttpMetricSource};
 

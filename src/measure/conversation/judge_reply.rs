@@ -5,7 +5,7 @@
 use serde_json::{Deserializer, Value};
 
 use super::protocols::openai::{content, joined};
-use crate::api::conversation::{Answer, Judgement};
+use crate::api::analysis::conversation::{Answer, Judgement};
 
 const NO_RETRY: &str = "a retry will not help, so change the case or the judge";
 

@@ -25,7 +25,7 @@ use reqwest::Url;
 use super::access::pod_address;
 use super::credentials::field;
 use super::{Credentials, HttpMetricSource, MeasurementAccess, Observation};
-use crate::api::conversation::JudgeModel;
+use crate::api::analysis::conversation::JudgeModel;
 use crate::api::names::PORT_ANNOTATION;
 use crate::object::Object;
 use crate::rollout::input::measurement::{ConversationRequest, MeasurementTarget};

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use parking_lot::Mutex;
 
 use super::{FailedAnswers, Judge, Respondent};
-use crate::api::conversation::{Answer, Grade, TestCase};
+use crate::api::analysis::conversation::{Answer, Grade, TestCase};
 use crate::rollout::input::measurement::ConversationRequest;
 use crate::rollout::state::cases::{FailedCase, QuotedAnswers, StableResult};
 use crate::text::{one_line, shorten, without_controls};

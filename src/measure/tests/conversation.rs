@@ -13,7 +13,7 @@ use tokio::sync::Barrier;
 use tokio_tungstenite::tungstenite::Message;
 
 use super::{Reply, TestServer, json_response, source};
-use crate::api::conversation::ChatProtocol;
+use crate::api::analysis::conversation::ChatProtocol;
 use crate::api::{MetricQuery, RolloutAnalysis};
 use crate::ids::{AgentKey, RolloutId};
 use crate::measure::{

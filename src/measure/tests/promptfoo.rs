@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::conversation::body;
 use super::{Reply, TestServer, json_response, source};
 use crate::api::ConversationQuery;
-use crate::api::conversation::{ChatProtocol, JudgeModel, TestSource};
+use crate::api::analysis::conversation::{ChatProtocol, JudgeModel, TestSource};
 use crate::manifest::read_cases;
 use crate::measure::Credentials;
 use crate::measure::conversation::{AgentEndpoint, CaseRunner, Comparison, EndpointSettings, Judge, UnfinishedCases};

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::conversation::{Agent, body};
 use super::{Reply, TestServer, json_response, response};
-use crate::api::conversation::Pricing;
+use crate::api::analysis::conversation::Pricing;
 use crate::object::{Kind, Object, ObjectKey};
 
 fn ok(body: Value) -> Reply {

@@ -1,7 +1,7 @@
 //! Gateway API. Several tests are about bugs of Flagger and of the plugin of Argo Rollouts.
 
 use super::*;
-use crate::api::gateway::items;
+use crate::api::routing::gateway::items;
 use crate::cluster::Cluster as _;
 use crate::object::MergePatch;
 use crate::report::view::AgentView;

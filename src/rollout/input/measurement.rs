@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 
-use crate::api::conversation::{ChatProtocol, Pricing};
-use crate::api::verdict::Samples;
-use crate::api::verdict::comparison::PairCounts;
+use crate::api::analysis::conversation::{ChatProtocol, Pricing};
+use crate::api::analysis::verdict::Samples;
+use crate::api::analysis::verdict::comparison::PairCounts;
 use crate::api::{ConversationQuery, MetricQuery};
 use crate::decision::AnalysisPlace;
 use crate::ids::{AgentKey, MetricValue, RolloutId};

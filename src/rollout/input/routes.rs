@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::api::names::{BESIDE_GATEWAY_ANNOTATION, TRACK_LABEL};
-use crate::api::split::AddedRules;
+use crate::api::routing::split::AddedRules;
 use crate::api::workload::service_name;
 use crate::ids::Weight;
 use crate::object::{Kind, Object, ObjectKey};

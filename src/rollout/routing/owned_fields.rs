@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use crate::api::split::{AddedRules, Split};
+use crate::api::routing::split::{AddedRules, Split};
 use crate::api::{AgentRuntime, HeaderRouting};
 use crate::apply::plan::KeptFields;
 use crate::ids::{AgentKey, RolloutId, Weight};

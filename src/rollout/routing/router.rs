@@ -5,7 +5,7 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use serde_json::Value;
 
-use crate::api::split::Split;
+use crate::api::routing::split::Split;
 use crate::api::{AgentRuntime, HeaderRouting};
 use crate::ids::{AgentKey, RolloutId};
 use crate::object::{Kind, Object, ObjectKey};

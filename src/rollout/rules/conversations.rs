@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::api::conversation::Pricing;
-use crate::api::placeholders::BuiltInArguments;
+use crate::api::analysis::conversation::Pricing;
+use crate::api::analysis::placeholders::BuiltInArguments;
 use crate::api::{AgentRuntime, ConversationQuery, Evidence, Metric, Rollout, RolloutAnalysis};
 use crate::object::{Object, ObjectKey};
 use crate::rollout::input::context::AgentContext;

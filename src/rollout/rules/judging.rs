@@ -2,8 +2,8 @@
 
 use jiff::Timestamp;
 
-use crate::api::verdict::Samples;
-use crate::api::verdict::comparison::ComparedSamples;
+use crate::api::analysis::verdict::Samples;
+use crate::api::analysis::verdict::comparison::ComparedSamples;
 use crate::api::{Evidence, Metric, Standing, SuccessCondition, VerdictRule};
 use crate::ids::MetricValue;
 use crate::rollout::input::measurement::{MeasuredDetails, MeasuredValue, Measurement};

@@ -6,9 +6,9 @@
 
 use jiff::{SignedDuration, Timestamp};
 
+use crate::api::analysis::placeholders::BuiltInArguments;
 use crate::api::duration::after;
 use crate::api::names::CREDENTIALS_ANNOTATION;
-use crate::api::placeholders::BuiltInArguments;
 use crate::api::{AnalysisStep, FieldError, Metric, MetricQuery, RolloutAnalysis};
 use crate::ids::{AgentKey, RolloutId};
 use crate::object::Object;

@@ -4,7 +4,7 @@
 //! Proxies need some seconds to follow a change. Until then, they send traffic to all pods that had
 //! some before.
 
-use crate::api::split::{AddedRules, Split};
+use crate::api::routing::split::{AddedRules, Split};
 use crate::apply::omitted_fields;
 use crate::ids::Weight;
 use crate::object::Kind;

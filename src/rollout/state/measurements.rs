@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use crate::api::Evidence;
+use crate::api::analysis::verdict::comparison::STABLE_SUFFIX;
 use crate::api::names::CREDENTIALS_ANNOTATION;
-use crate::api::verdict::comparison::STABLE_SUFFIX;
 use crate::decision::{AnalysisPlace, MetricSummary};
 use crate::ids::{MetricValue, Uid};
 use crate::object::{Object, short_hash};

@@ -3,7 +3,7 @@
 //! Each such finding has a [`MetricRecord`] of its own, whose name begins with that of the metric.
 //! So the state, the history, commits and the page show it as they show a metric.
 
-use crate::api::verdict::comparison::{PairCounts, STABLE_SUFFIX};
+use crate::api::analysis::verdict::comparison::{PairCounts, STABLE_SUFFIX};
 use crate::ids::MetricValue;
 use crate::rollout::state::measurements::MetricRecord;
 

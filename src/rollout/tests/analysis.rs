@@ -1,7 +1,7 @@
 //! `analysis` steps.
 
 use super::*;
-use crate::api::several_series::SeveralSeries;
+use crate::api::analysis::several_series::SeveralSeries;
 use crate::decision::{RollbackReason, commit_message};
 use crate::ids::{ClusterName, MetricValue};
 use crate::report::status::AgentStatus;

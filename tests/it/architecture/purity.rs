@@ -101,7 +101,7 @@ const IMPURE: &str = r"::now\b|\basync\b|\bstatic mut\b|\b(thread_local|e?print(
 /// Libraries that only these directories may use, so that they are easy to replace.
 const RESERVED: &[(&str, &[&str])] = &[
     ("askama", &["ui"]),
-    ("boon", &["api/conversation/json"]),
+    ("boon", &["api/analysis/conversation/json"]),
     ("cel", &["policy"]),
     ("git2", &["git"]),
     ("kube", &["cluster/api_server"]),
@@ -110,7 +110,7 @@ const RESERVED: &[(&str, &[&str])] = &[
     ("prometheus_client", &["telemetry"]),
     ("clap", &["cli", "released/cli", "settings"]),
     ("reqwest", &["git_host", "http", "measure", "notification"]),
-    ("jsonpath_rust", &["api/json_path"]),
+    ("jsonpath_rust", &["api/analysis/json_path"]),
     ("yaml_edit", &["decision", "manifest"]),
 ];
 

@@ -9,8 +9,8 @@ use serde_json::{Value, json};
 use uuid::Uuid;
 
 use super::ChatSession;
-use crate::api::conversation::protocol::A2aVersion;
-use crate::api::conversation::{Answer, TestTurn};
+use crate::api::analysis::conversation::protocol::A2aVersion;
+use crate::api::analysis::conversation::{Answer, TestTurn};
 use crate::measure::conversation::endpoint::Line;
 use crate::measure::conversation::response::AgentResponse;
 use crate::object::short_hash;

@@ -10,9 +10,9 @@ use serde_json::{Value, json};
 use uuid::Uuid;
 
 use super::ChatSession;
-use crate::api::conversation::http_api::{HttpApi, HttpTemplate, TurnValues};
-use crate::api::conversation::{Answer, TestTurn, TokenCounts, ToolCall};
-use crate::api::json_path;
+use crate::api::analysis::conversation::http_api::{HttpApi, HttpTemplate, TurnValues};
+use crate::api::analysis::conversation::{Answer, TestTurn, TokenCounts, ToolCall};
+use crate::api::analysis::json_path;
 use crate::measure::conversation::endpoint::{Line, within_limit};
 use crate::measure::conversation::response::{AgentResponse, EventData};
 use crate::object::short_hash;

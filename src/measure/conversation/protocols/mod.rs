@@ -4,7 +4,7 @@
 //!
 //! 1. Add a file here that implements [`ChatSession`], and a line to [`open`]. Send each request
 //!    through the [`Line`], which adds the credential and marks the request as a test.
-//! 2. In `api/conversation/protocol.rs`, add a variant with its settings, and its name and reader.
+//! 2. In `api/analysis/conversation/protocol.rs`, add a variant, its name and its reader.
 //! 3. In `rolloutanalyses.yaml`, add the name to `protocol`. Add a block of settings beside that
 //!    field, marked as `apply/added_fields.rs` describes.
 
@@ -17,7 +17,7 @@ mod websocket;
 use async_trait::async_trait;
 
 use super::endpoint::Line;
-use crate::api::conversation::{Answer, ChatProtocol, TestTurn};
+use crate::api::analysis::conversation::{Answer, ChatProtocol, TestTurn};
 
 /// One conversation with an agent.
 #[async_trait]

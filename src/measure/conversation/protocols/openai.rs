@@ -4,7 +4,7 @@ use async_trait::async_trait;
 use serde_json::{Value, json};
 
 use super::ChatSession;
-use crate::api::conversation::{Answer, TestTurn, TokenCounts};
+use crate::api::analysis::conversation::{Answer, TestTurn, TokenCounts};
 use crate::measure::conversation::endpoint::{Line, within_limit};
 use crate::measure::conversation::response::{AgentResponse, EventStream};
 

@@ -11,7 +11,7 @@ use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
 
 use super::ChatSession;
 use super::openai::joined;
-use crate::api::conversation::{Answer, TestTurn};
+use crate::api::analysis::conversation::{Answer, TestTurn};
 use crate::measure::client::cause;
 use crate::measure::conversation::endpoint::{Line, refusal, within_limit};
 use crate::text::shorten;

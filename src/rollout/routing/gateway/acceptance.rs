@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::api::gateway::{has_other_backends, items};
+use crate::api::routing::gateway::{has_other_backends, items};
 use crate::ids::AgentKey;
 use crate::object::Object;
 use crate::text::shorten;

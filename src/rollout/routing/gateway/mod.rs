@@ -13,9 +13,9 @@ use std::sync::Arc;
 use acceptance::{ObjectionKind, is_followed, objections};
 use serde_json::{Value, json};
 
-use crate::api::gateway::{FIELD, SplitForm, TIMEOUT, added_rules, set_header};
 use crate::api::names::{self, TRACK_SERVICE_LABEL};
-use crate::api::split::{Split, VARIANT_HEADER};
+use crate::api::routing::gateway::{FIELD, SplitForm, TIMEOUT, added_rules, set_header};
+use crate::api::routing::split::{Split, VARIANT_HEADER};
 use crate::api::workload::{service_key, service_name};
 use crate::api::{AgentRuntime, GatewayRouting, GatewaySpec};
 use crate::ids::{AgentKey, Weight};

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::api::istio::{HOSTS, added_rules, not_the_service};
 use crate::api::names::{TRACK_LABEL, is_service_of, routes};
-use crate::api::split::{Split, VARIANT_HEADER};
+use crate::api::routing::split::{Split, VARIANT_HEADER};
 use crate::api::workload::{service_key, service_name};
 use crate::api::{AgentRuntime, IstioRouting, MeshRouting, TrafficMode};
 use crate::ids::Weight;

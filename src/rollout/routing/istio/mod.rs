@@ -12,7 +12,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use crate::api::duration::after;
 use crate::api::istio::{HOSTS, added_rules};
-use crate::api::split::Split;
+use crate::api::routing::split::Split;
 use crate::api::workload::service_key;
 use crate::api::{AgentRuntime, HeaderRouting, IstioRouting, Rollout, TrafficMode, names};
 use crate::ids::AgentKey;

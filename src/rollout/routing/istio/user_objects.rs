@@ -6,7 +6,7 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 
 use crate::api::istio::{added_rules, is_rule_of, sticky_load_balancer};
-use crate::api::split::Split;
+use crate::api::routing::split::Split;
 use crate::api::workload::service_key;
 use crate::api::{AgentRuntime, IstioRouting};
 use crate::ids::{AgentKey, Weight};

@@ -9,9 +9,9 @@
 
 use jiff::{SignedDuration, Timestamp};
 
+use crate::api::analysis::several_series::SeveralSeries;
 use crate::api::duration::after;
 use crate::api::names::resume_value;
-use crate::api::several_series::SeveralSeries;
 use crate::api::{AnalysisStep, Metric, Standing};
 use crate::decision::{AnalysisPlace, MetricSummary, RollbackReason};
 use crate::object::Object;

@@ -4,7 +4,7 @@
 //! To add a kind:
 //!
 //! 1. [`Step`] is released, so give it a successor with the new variant (see `released`). Parse the
-//!    step in `api/agent_runtime.rs`, and add it to the CRD.
+//!    step in `api/agent/agent_runtime.rs`, and add it to the CRD.
 //! 2. Add a file here. The compiler finds each `match` that has to consider the new kind.
 //! 3. Add what the step reads to the `World`, which `reconcile/agent/observe.rs` fills. A step that
 //!    acts outside of the cluster returns a `MeasurementRequest`, which may be carried out twice.

@@ -1,0 +1,13 @@
+//! RolloutAnalysis. `metric_providers` says what is measured, `conversation` what a test
+//! conversation checks, and `verdict` when samples decide.
+
+pub(crate) mod conversation;
+pub(crate) mod json_path;
+pub(crate) mod metric_providers;
+pub(crate) mod placeholders;
+pub(crate) mod promql;
+pub(crate) mod provider_text;
+pub mod rollout_analysis;
+pub(crate) mod several_series;
+pub mod success_condition;
+pub(crate) mod verdict;
