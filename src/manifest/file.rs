@@ -4,13 +4,14 @@ use std::sync::Arc;
 
 use imbl::OrdSet;
 
+use super::syntax::diagnostic::CheckRule;
 use crate::git::SkippedEntry;
 use crate::ids::TreePath;
 use crate::object::{Object, ObjectKey};
 use crate::packed::PackedObject;
 
-use super::diagnostic::{Diagnostic, DiagnosticSeverity};
-use super::source_text::{Position, Snippet};
+use super::syntax::diagnostic::{Diagnostic, DiagnosticSeverity};
+use super::syntax::source_text::{Position, Snippet};
 
 /// An object in git that may be applied.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -204,4 +205,17 @@ pub fn is_manifest(path: &TreePath) -> bool {
         && !name.starts_with('.')
         && path.as_str() != POLICY_FILE
         && !parts.any(|directory| directory.starts_with(".git"))
+}
+
+/// A diagnostic about a field of an object whose manifest is valid. `add_positions` finds the
+/// line of the field.
+pub(super) fn about_field(
+    key: &ObjectKey,
+    manifest: &Manifest,
+    rule: CheckRule,
+    field: &str,
+    message: String,
+) -> Diagnostic {
+    let diagnostic = Diagnostic::new(Position { line: manifest.line, column: 1 }, rule, field, message);
+    Diagnostic { file: manifest.file.clone(), object: Some(key.clone()), ..diagnostic }
 }

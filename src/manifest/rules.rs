@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde_json::Value;
 
-use super::Recipe;
+use super::recipe::Recipe;
 use crate::api::names::{CONTENT_ANNOTATION, EDIT_ANNOTATION, facade_account};
 use crate::api::preset::{self, Preset};
 use crate::api::version::{OnEdit, annotate_pods};

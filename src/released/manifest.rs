@@ -1,8 +1,9 @@
 //! The rules of a source without `preset` and `helm`, and the functions that name them.
 
 use crate::ids::TreePath;
+use crate::manifest::checks::references;
 use crate::manifest::{
-    BuildTool, Diagnostic, KindRule, LoadedFile, Manifest, Namespaces, OnEdit, Recipe, Schemas, load, references, rules,
+    BuildTool, Diagnostic, KindRule, LoadedFile, Manifest, Namespaces, OnEdit, Recipe, Schemas, load, rules,
 };
 use crate::object::{Kind, Object, ObjectKey};
 

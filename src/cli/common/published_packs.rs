@@ -7,7 +7,7 @@ use std::sync::Arc;
 use crate::apply::{PackInUse, PacksInUse, is_same_version};
 use crate::git::{Repository, RepositoryError};
 use crate::ids::CommitSha;
-use crate::manifest::references::changed_in_use;
+use crate::manifest::checks::references::changed_in_use;
 use crate::manifest::{Desired, Diagnostic, Schemas};
 use crate::object::{Kind, Object, ObjectKey};
 use crate::reconcile::sources::{LoadedCommit, Source};

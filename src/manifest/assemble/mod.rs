@@ -3,6 +3,7 @@
 //! [`Assembly::update`] moves from one commit to the next. Unchanged objects are shared between the
 //! two, so that a push with one change does not validate and compare everything again.
 
+pub(crate) mod content;
 mod workloads;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,13 +15,14 @@ use imbl::{OrdMap, OrdSet};
 
 use workloads::JoinedWorkloads;
 
-use super::content::ContentUsers;
-use super::diagnostic::{CheckRule, Diagnostic};
 use super::file::{FileHistory, LoadedFile, Manifest, NamedObject};
-use super::limits::SourceUsage;
+use super::load::limits::SourceUsage;
+use super::load::unbuilt::why_unbuilt;
+use super::syntax::diagnostic::{CheckRule, Diagnostic};
 use crate::api::names::{candidate_deployment, candidate_of};
 use crate::ids::TreePath;
 use crate::object::{Kind, ObjectKey};
+use content::ContentUsers;
 
 /// The desired state of one commit.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -44,6 +46,11 @@ pub struct Desired {
 }
 
 impl Desired {
+    /// Why an object is not created, although it has a valid manifest. `None`: it is.
+    pub(crate) fn why_unbuilt(&self, key: &ObjectKey) -> Option<String> {
+        why_unbuilt(key, &self.objects.get(key)?.file, &self.unbuilt)
+    }
+
     /// Whether live objects without a manifest may be deleted.
     pub fn allows_pruning(&self) -> bool {
         self.unreadable.is_empty()

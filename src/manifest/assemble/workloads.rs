@@ -9,9 +9,8 @@ use super::{Assembly, Desired};
 use crate::api::names::APPLIED_BY_ANNOTATION;
 use crate::api::workload::WORKLOAD_KINDS;
 use crate::ids::TreePath;
-use crate::manifest::diagnostic::{CheckRule, Diagnostic};
-use crate::manifest::file::{LoadedFile, Manifest, WorkloadRole};
-use crate::manifest::references::about_field;
+use crate::manifest::file::{LoadedFile, Manifest, WorkloadRole, about_field};
+use crate::manifest::syntax::diagnostic::{CheckRule, Diagnostic};
 use crate::manifest::workload::{DeploymentLinks, WorkloadError, complete, find_parts, has_same_links};
 use crate::object::{Kind, Object, ObjectKey};
 

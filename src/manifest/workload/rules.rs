@@ -3,9 +3,9 @@
 use crate::api::names::MANAGED_BY_LABEL;
 use crate::api::workload::pod_template::{account_of, rights_on_node};
 use crate::api::workload::{WORKLOAD, workload_kind};
-use crate::manifest::diagnostic::{CheckRule, Diagnostic};
-use crate::manifest::node::{Node, quote};
 use crate::manifest::rules::Rules;
+use crate::manifest::syntax::diagnostic::{CheckRule, Diagnostic};
+use crate::manifest::syntax::node::{Node, quote};
 use crate::object::{Kind, Object, non_null};
 
 /// Checks which fields the spec of an agent needs, and which it must not have.

@@ -1,0 +1,156 @@
+//! Checks test conversations against the ConfigMaps, the judges and the agents that they need.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use crate::api::analysis::conversation::support::NO_TOKENS;
+use crate::api::analysis::conversation::{JudgeModel, Pricing, TestCase, TestSource};
+use crate::api::{AgentRuntime, ConversationQuery, Metric, Rollout, RolloutAnalysis};
+use crate::ids::TreePath;
+use crate::manifest::test_files::cases::{JUDGE_HINT, NO_JUDGE, lacks_judge, read_cases, read_config_map};
+use crate::object::{Kind, Object, ObjectKey};
+use crate::spelling::did_you_mean;
+
+use super::embedded_file::place_in_config_map;
+use super::references::{ELSEWHERE, FileFields, add_positions, ignores, names_beside, not_found, of_kind};
+use crate::manifest::assemble::Desired;
+use crate::manifest::file::about_field;
+use crate::manifest::kinds::analysis_template::metrics_of_step;
+use crate::manifest::syntax::diagnostic::{CheckRule, Diagnostic, MAX_DIAGNOSTICS};
+use crate::manifest::test_files::file_text;
+
+/// Checks the ConfigMaps and the judges that templates name, if the manifests have them.
+pub(crate) fn check_references(
+    desired: &Desired,
+    is_checked: impl Fn(&ObjectKey) -> bool,
+    mut read: impl FnMut(&TreePath) -> Option<Vec<u8>>,
+) -> Vec<Diagnostic> {
+    let (mut of_templates, mut of_files) = (Vec::new(), Vec::new());
+    for (key, manifest) in of_kind(desired, &Kind::ROLLOUT_ANALYSIS) {
+        for UsedQuery { index, query, agents } in queries_of(desired, key, &manifest.object()) {
+            let providers =
+                agents.iter().flat_map(|agent| Pricing::provider_of(agent).into_iter().chain([agent.key()]));
+            if !is_checked(key) && !query.references(&key.namespace).chain(providers).any(|other| is_checked(&other)) {
+                continue;
+            }
+            let mut report = |rule, field: &str, message: String, hint: Option<&str>| {
+                let field = format!("spec.metrics[{index}].provider.conversation{field}");
+                let hint = hint.map(str::to_owned);
+                of_templates.push(Diagnostic { hint, ..about_field(key, manifest, rule, &field, message) });
+            };
+            if let Some(wanted) = query.config_map(&key.namespace) {
+                of_files.extend(check_config_map(desired, &query, &wanted, &mut report, &mut read));
+            }
+            for why in lacks_prices(desired, &query, &key.namespace, &agents) {
+                report(CheckRule::InvalidField, "", why, None);
+            }
+            for wanted in query.references(&key.namespace) {
+                let is_judge = wanted.kind == Kind::PROVIDER;
+                let field = if is_judge { ".judge.providerRef.name" } else { ".testsFrom.configMap" };
+                let (beside, name) = (names_beside(desired, &wanted), wanted.name.as_str());
+                if !beside.is_empty() && !beside.contains(&name) {
+                    let (message, hint) = (not_found(&wanted), did_you_mean(name, beside));
+                    report(CheckRule::UnresolvedReference, field, message, Some(hint.as_deref().unwrap_or(ELSEWHERE)));
+                }
+                let judge = desired.objects.get(&wanted).filter(|_| is_judge);
+                if let Some(Err(why)) = judge.map(|judge| JudgeModel::read(&judge.object())) {
+                    report(CheckRule::InvalidField, field, why, None);
+                }
+            }
+        }
+    }
+    of_templates.retain(|warning| !ignores(desired, warning));
+    add_positions(&mut of_templates, read);
+    of_templates.append(&mut of_files);
+    of_templates.sort();
+    of_templates.dedup();
+    of_templates
+}
+
+/// Returns the problems in the ConfigMap `key`, and passes problems of the template to `report`.
+fn check_config_map(
+    desired: &Desired,
+    query: &ConversationQuery,
+    key: &ObjectKey,
+    mut report: impl FnMut(CheckRule, &str, String, Option<&str>),
+    mut read: impl FnMut(&TreePath) -> Option<Vec<u8>>,
+) -> Vec<Diagnostic> {
+    let (Some(manifest), TestSource::ConfigMap { key: file, .. }) = (desired.objects.get(key), &query.tests) else {
+        return Vec::new();
+    };
+    let config_map = manifest.object();
+    if file_text(&config_map, file).is_none() {
+        let keys = config_map.at("/data").and_then(|data| data.as_object()).into_iter().flat_map(|data| data.keys());
+        let (message, hint) = (format!("{key} has no key {file:?}"), did_you_mean(file, keys.map(String::as_str)));
+        let is_binary = config_map.at("/binaryData").is_some_and(|data| data.get(file).is_some());
+        let hint = is_binary.then_some("it is in binaryData; save the file as UTF-8").or(hint.as_deref());
+        report(CheckRule::InvalidField, ".testsFrom.key", message, hint);
+        return Vec::new();
+    }
+    let found = match read_config_map(query, &config_map, file) {
+        Ok((cases, _)) if lacks_judge(query, &cases) => {
+            report(CheckRule::MissingField, "", NO_JUDGE.to_owned(), Some(JUDGE_HINT));
+            return Vec::new();
+        }
+        Ok((_, found)) if found.is_empty() => return found,
+        Ok((_, found)) | Err(found) => found,
+    };
+    let contents = read(&manifest.file);
+    let fields = contents.as_deref().and_then(|contents| FileFields::read(&manifest.file, contents));
+    let place = |found: Diagnostic| {
+        let file = found.file.as_str().to_owned();
+        place_in_config_map(vec![found], manifest, (&file, file_text(&config_map, &file)), fields.as_ref())
+    };
+    found.into_iter().flat_map(place).collect()
+}
+
+/// Why `cost` cannot be graded for some of these agents. A Provider that git lacks may have prices.
+fn lacks_prices(desired: &Desired, query: &ConversationQuery, namespace: &str, agents: &[Arc<Object>]) -> Vec<String> {
+    let object = |key: &ObjectKey| desired.objects.get(key).map(|manifest| manifest.object());
+    let check = |agent: &Object| {
+        query.protocol_of(agent).map_or(true, |protocol| protocol.shows_tokens()).then_some(()).ok_or(NO_TOKENS)?;
+        object(&Pricing::provider_of(agent)?).map_or(Ok(()), |provider| Pricing::read(&provider).map(drop))
+    };
+    let problem =
+        |agent: &Arc<Object>| check(agent).err().map(|why: String| format!("agent {:?}: {why}", agent.name()));
+    let problems = Vec::from_iter(agents.iter().filter_map(problem).take(MAX_DIAGNOSTICS));
+    let needs_prices = || {
+        let cases = read_cases(query, query.config_map(namespace).and_then(|key| object(&key)).as_deref());
+        cases.is_ok_and(|cases| cases.iter().any(TestCase::needs_prices))
+    };
+    if !problems.is_empty() && needs_prices() { problems } else { Vec::new() }
+}
+
+/// The conversations of a metric, with one set of arguments.
+struct UsedQuery {
+    /// The index of the metric.
+    index: usize,
+    query: ConversationQuery,
+    /// The agents that have these arguments.
+    agents: Vec<Arc<Object>>,
+}
+
+/// The conversations of a template: with its own arguments, and with those of each agent that uses
+/// it.
+fn queries_of(desired: &Desired, key: &ObjectKey, template: &Object) -> Vec<UsedQuery> {
+    let template = Some(template).filter(|template| ConversationQuery::is_in(template));
+    let Some(template) = template.and_then(|template| RolloutAnalysis::read(template).ok()) else { return Vec::new() };
+    let mut found: Vec<UsedQuery> = Vec::new();
+    let mut add = |metrics: Vec<Metric>, agent: Option<&Arc<Object>>| {
+        for (index, query) in metrics.iter().enumerate().filter_map(|(i, it)| Some((i, it.query.conversation()?))) {
+            match found.iter_mut().find(|known| known.index == index && known.query == *query) {
+                Some(known) => known.agents.extend(agent.cloned()),
+                None => found.push(UsedQuery { index, query: query.clone(), agents: Vec::from_iter(agent.cloned()) }),
+            }
+        }
+    };
+    add(template.resolve(&BTreeMap::new()).unwrap_or_default(), None);
+    for (agent, manifest) in of_kind(desired, &Kind::AGENT_RUNTIME).filter(|(it, _)| it.namespace == key.namespace) {
+        let object = manifest.object();
+        let rollout = AgentRuntime::read(&object).ok().and_then(|agent| agent.rollout);
+        for (_, step) in rollout.iter().flat_map(Rollout::analyses).filter(|(_, step)| step.template == key.name) {
+            add(metrics_of_step(&template, step, agent).unwrap_or_default(), Some(&object));
+        }
+    }
+    found
+}

@@ -1,0 +1,13 @@
+//! Checks that need several manifests, or those of an earlier commit.
+
+pub(crate) mod changes;
+pub(crate) mod conversation_cases;
+pub(crate) mod embedded_file;
+pub(crate) mod never_resolved;
+pub(crate) mod omnia_images;
+pub(crate) mod other_agents;
+pub(crate) mod pack;
+pub(crate) mod queries;
+pub(crate) mod references;
+pub(crate) mod routes;
+pub(crate) mod stages;

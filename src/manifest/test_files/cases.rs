@@ -1,0 +1,97 @@
+//! Reads the cases of a metric, from its template or from the files of a ConfigMap.
+
+use std::collections::BTreeSet;
+
+use crate::api::ConversationQuery;
+use crate::api::analysis::conversation::support::{unproven_tool_calls, unsupported};
+use crate::api::analysis::conversation::{TestCase, TestSource, TestsError, read_file, read_inline};
+use crate::ids::TreePath;
+use crate::manifest::syntax::diagnostic::{CheckRule, Diagnostic, MAX_DIAGNOSTICS};
+use crate::manifest::syntax::node::Node;
+use crate::manifest::test_files;
+use crate::object::Object;
+
+pub(crate) const NO_JUDGE: &str = "`llm-rubric` needs a judge";
+
+pub(crate) const JUDGE_HINT: &str = "add `judge: {providerRef: {name: NAME}}` with a Provider in this namespace";
+
+/// The cases of a metric. `config_map` is the one that it names.
+///
+/// # Errors
+/// The first problem, for a status.
+pub(crate) fn read_cases(query: &ConversationQuery, config_map: Option<&Object>) -> Result<Vec<TestCase>, String> {
+    let cases = match (&query.tests, config_map) {
+        (TestSource::Inline(tests), _) => supported(query, read_inline("tests", tests))
+            .map_err(|errors| format!("invalid {}: {}", errors[0].path, errors[0].why))?,
+        (TestSource::ConfigMap { name, .. }, None) => return Err(format!("ConfigMap {name:?} not found")),
+        (TestSource::ConfigMap { name, key }, Some(config_map)) => {
+            let invalid = |found: Vec<Diagnostic>| format!("invalid tests in ConfigMap {name:?}: {}", found[0]);
+            read_config_map(query, config_map, key).map_err(invalid)?.0
+        }
+    };
+    if lacks_judge(query, &cases) { Err(format!("{NO_JUDGE}; {JUDGE_HINT}")) } else { Ok(cases) }
+}
+
+/// Refuses the cases that the protocol of `query` cannot grade.
+fn supported(
+    query: &ConversationQuery,
+    cases: Result<Vec<TestCase>, Vec<TestsError>>,
+) -> Result<Vec<TestCase>, Vec<TestsError>> {
+    let cases = cases?;
+    let mut errors = unsupported(&cases, query.protocol.as_ref());
+    errors.truncate(MAX_DIAGNOSTICS);
+    if errors.is_empty() { Ok(cases) } else { Err(errors) }
+}
+
+pub(crate) fn lacks_judge(query: &ConversationQuery, cases: &[TestCase]) -> bool {
+    query.judge.is_none() && cases.iter().any(TestCase::needs_judge)
+}
+
+/// Reads the cases in the file `key`, and the warnings about them. Each diagnostic has the key of
+/// its file, and its position in that file.
+pub(crate) fn read_config_map(
+    query: &ConversationQuery,
+    config_map: &Object,
+    key: &str,
+) -> Result<(Vec<TestCase>, Vec<Diagnostic>), Vec<Diagnostic>> {
+    let nodes = test_files::read(config_map, key)?;
+    let files = nodes.iter().map(|(key, node)| (key.clone(), node.clone().into_value())).collect();
+    let located = |rule, error: TestsError| Diagnostic {
+        file: TreePath::new(&error.file),
+        ..diagnostic(&nodes[&error.file], rule, error)
+    };
+    match supported(query, read_file(key, &files)) {
+        Ok(cases) => {
+            let found = warnings(&cases).map(|warning| located(CheckRule::Suspicious, warning)).collect();
+            Ok((cases, found))
+        }
+        Err(errors) => Err(errors.into_iter().map(|error| located(CheckRule::InvalidField, error)).collect()),
+    }
+}
+
+/// One test can make many cases.
+fn warnings(cases: &[TestCase]) -> impl Iterator<Item = TestsError> + use<> {
+    cases
+        .iter()
+        .filter_map(TestCase::warning)
+        .chain(unproven_tool_calls(cases))
+        .collect::<BTreeSet<_>>()
+        .into_iter()
+        .take(MAX_DIAGNOSTICS)
+}
+
+fn diagnostic(root: &Node, rule: CheckRule, TestsError { path, why, hint, .. }: TestsError) -> Diagnostic {
+    Diagnostic { hint, ..root.diagnostic(rule, &path, why) }
+}
+
+/// Checks the tests in a template. `path` is that of `query` in the document `root`.
+pub(crate) fn check_inline(query: &ConversationQuery, path: &str, root: &Node) -> Vec<Diagnostic> {
+    let TestSource::Inline(tests) = &query.tests else { return Vec::new() };
+    match supported(query, read_inline(&format!("{path}.tests"), tests)) {
+        Ok(cases) if lacks_judge(query, &cases) => {
+            vec![root.diagnostic(CheckRule::MissingField, path, NO_JUDGE).hint(JUDGE_HINT)]
+        }
+        Ok(cases) => warnings(&cases).map(|warning| diagnostic(root, CheckRule::Suspicious, warning)).collect(),
+        Err(errors) => errors.into_iter().map(|error| diagnostic(root, CheckRule::InvalidField, error)).collect(),
+    }
+}
