@@ -33,7 +33,9 @@ pub mod packed;
 mod released {
     #[macro_use]
     mod convert;
+    mod api;
     pub(crate) mod apply;
+    pub(crate) mod decision;
     pub(crate) mod manifest;
     pub(crate) mod rollout;
     pub(crate) mod routing;

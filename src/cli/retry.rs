@@ -88,7 +88,7 @@ fn retry(agent: &AgentInGit) -> RemovedCandidate {
         return RemovedCandidate::Promoted;
     }
     let with_content = removed_version(agent).map(|it| by_hand::retry_version(key, manifest, &it.from, &it.to));
-    match with_content.or_else(|| by_hand::retry_edit_with(key, manifest, earlier, agent.on_edit())) {
+    match with_content.or_else(|| by_hand::redo_edit(key, manifest, earlier, agent.on_edit())) {
         Some(edit) => RemovedCandidate::RolledBack(edit),
         None => by_hand::retry(key, manifest, earlier),
     }

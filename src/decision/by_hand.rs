@@ -16,6 +16,8 @@ use crate::object::Object;
 
 use super::{Decision, Outcome, PlannedObject, RollbackReason, candidate, plan_object};
 
+pub use crate::released::decision::retry_edit;
+
 /// An edit, and what its commit message says about it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ManualEdit {
@@ -130,17 +132,7 @@ pub(crate) fn abort_content(key: &AgentKey, agent: &Object, candidate: String) -
 
 /// Undoes the last change of the versions in the spec, as a revert of a rollback would. `earlier`
 /// has the previous versions of `agent`, newest first.
-pub fn retry_edit(key: &AgentKey, agent: &Object, earlier: &[Object]) -> Option<ManualEdit> {
-    retry_edit_with(key, agent, earlier, OnEdit::of(agent))
-}
-
-/// [`retry_edit`] for an agent whose `on_edit` can be a setting of its source.
-pub(crate) fn retry_edit_with(
-    key: &AgentKey,
-    agent: &Object,
-    earlier: &[Object],
-    on_edit: OnEdit,
-) -> Option<ManualEdit> {
+pub(crate) fn redo_edit(key: &AgentKey, agent: &Object, earlier: &[Object], on_edit: OnEdit) -> Option<ManualEdit> {
     let (namespace, current) = (&key.namespace, Version::as_rolled_out(agent.spec(), on_edit));
     let mut earlier = earlier.iter().map(|earlier| Version::whole_of(earlier.spec()));
     let removed = earlier.find(|earlier| !earlier.is_same(&current, namespace))?;

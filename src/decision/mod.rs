@@ -40,13 +40,14 @@ use crate::api::analysis::several_series::SeveralSeries;
 use crate::ids::{AgentKey, MetricValue, RolloutId};
 use crate::object::Object;
 
+pub use crate::released::decision::{OVERRIDES, set_version_fields};
 pub use annotate::annotate;
 pub use candidate::equals_without_defaults;
 pub use edit::Blocked;
 pub use message::{commit_message, publish_message};
 pub use plan::{Planned, PlannedObject, plan, plan_object};
 pub(crate) use plan::{any_decision, edited_agent};
-pub use promote::{OVERRIDES, possible_outcomes, set_version_fields, steps_and_routing, version_fields};
+pub use promote::{possible_outcomes, steps_and_routing, version_fields};
 pub use roll_back::RollbackReason;
 pub(crate) use trigger::{needs_history, with_history};
 

@@ -9,13 +9,6 @@ use crate::api::version::{PACK, PROVIDERS, REGISTRY, VersionField};
 use crate::ids::AgentKey;
 use crate::object::{Kind, Object};
 
-/// The fields of a candidate, and the fields of the spec that they override.
-pub const OVERRIDES: [(&str, &str); 3] = [names(PACK), names(PROVIDERS), names(REGISTRY)];
-
-const fn names(field: &VersionField) -> (&'static str, &'static str) {
-    (field.in_candidate().expect("a reference"), field.path)
-}
-
 pub(super) struct Promote;
 
 impl DecisionKind for Promote {
@@ -94,11 +87,6 @@ fn overrides(candidate: &Value, spec: &Value, namespace: &str) -> Vec<(&'static 
 /// The fields of a spec that a candidate can override.
 pub fn version_fields(spec: &Value) -> Value {
     Version::references_of(spec).to_value()
-}
-
-/// Gives the spec of `agent` the fields that [`version_fields`] has read from another spec.
-pub fn set_version_fields(agent: &mut Object, fields: &Value) {
-    Version::read(fields).write(agent, [PACK, PROVIDERS, REGISTRY]);
 }
 
 /// `steps` and `trafficRouting` of a spec's `rollout`, and the `preset` that may have set them.

@@ -129,14 +129,6 @@ pub struct GitHubApp {
 }
 
 impl HostSettings {
-    /// The settings for a repository. Without a `url`, the host is the server of `repo`.
-    ///
-    /// # Errors
-    /// If the address does not name a repository on a host.
-    pub fn new(kind: HostKind, repo: &RepoAddress, url: Option<Url>, access: Access) -> Result<Self, String> {
-        HOSTS.iter().find(|host| host.kind == kind).expect("each kind has a program").settings(repo, url, access)
-    }
-
     /// The program that the host runs.
     pub(crate) fn program(&self) -> &'static HostProgram {
         HOSTS.iter().rfind(|host| host.kind == self.kind && (host.recognizes)(self)).expect("each kind has a program")

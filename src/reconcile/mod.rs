@@ -1,6 +1,6 @@
 //! The controller: it reads the cluster and git, asks the pure modules what to do, and does it.
 //!
-//! [`Controller::run`] runs one pass for a [`Task`], and returns the tasks that follow from it.
+//! The [`Controller`] runs one pass for a [`Task`], and returns the tasks that follow from it.
 //! Each part uses only those above it:
 //!
 //! | Part | Task | What it does |
@@ -249,7 +249,7 @@ pub struct Controller {
 
     // Each of these fields has its own locks, and holds a lock for one call at most.
     pub(crate) sources: Sources,
-    agents: AgentMemory,
+    pub(crate) agents: AgentMemory,
     reference_index: ReferenceIndex,
     copies: CopyUsers,
     status: StatusMemory,
@@ -287,20 +287,7 @@ impl Controller {
         }
     }
 
-    /// Runs one pass. `leading` proves that this process may write.
-    ///
-    /// # Errors
-    /// If a read or write fails, or if this process does not lead any more. A pass can be
-    /// interrupted at any point, and the next one continues.
-    pub async fn run(&self, leading: &Leading, task: &Task) -> Result<NextTasks, PassError> {
-        let mut next = self.run_and_plan(leading, task).await?;
-        if let Task::Agent(agent) = task {
-            next.later.extend(self.agents.upcoming.remove(agent).map(|due| (task.clone(), due)));
-        }
-        Ok(next)
-    }
-
-    /// Like [`Self::run`], but no pass is queued only to ask for measurements. The caller has to
+    /// Runs one pass, which can be interrupted at any point. For measurements, the caller has to
     /// call [`Self::start_due_measurements`] at the time of the [`Self::next_measurement`].
     pub(crate) async fn run_and_plan(&self, leading: &Leading, task: &Task) -> Result<NextTasks, PassError> {
         let source = task.source().and_then(|name| self.sources.get(name));

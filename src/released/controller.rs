@@ -1,4 +1,4 @@
-//! The functions of the controller, the daemon and the simulation that take released settings.
+//! The functions of the controller, the daemon and the simulation that only programs call.
 
 use std::sync::{Arc, OnceLock};
 
@@ -7,9 +7,10 @@ use jiff::Timestamp;
 use crate::clock::Clock;
 use crate::cluster::Cluster;
 use crate::measure::MetricSource;
+use crate::reconcile::leader::Leading;
 use crate::reconcile::serve::{self, DaemonProcess, ServeError};
 use crate::reconcile::source::{Source, SourceOptions};
-use crate::reconcile::{Controller, ControllerOptions};
+use crate::reconcile::{Controller, ControllerOptions, NextTasks, PassError, Task};
 use crate::settings::{self, Settings};
 use crate::simulation::Simulation;
 use crate::telemetry::Metrics;
@@ -34,6 +35,19 @@ impl Controller {
         sources.sort_by_key(|source| source.options.name.clone());
         controller.released = ReleasedSources(sources.into());
         controller
+    }
+
+    /// Runs one pass. `leading` proves that this process may write.
+    ///
+    /// # Errors
+    /// If a read or write fails, or if this process does not lead any more. A pass can be
+    /// interrupted at any point, and the next one continues.
+    pub async fn run(&self, leading: &Leading, task: &Task) -> Result<NextTasks, PassError> {
+        let mut next = self.run_and_plan(leading, task).await?;
+        if let Task::Agent(agent) = task {
+            next.later.extend(self.agents.upcoming.remove(agent).map(|due| (task.clone(), due)));
+        }
+        Ok(next)
     }
 
     /// All sources, sorted by name.

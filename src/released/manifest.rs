@@ -3,7 +3,7 @@
 use crate::ids::TreePath;
 use crate::manifest::checks::references;
 use crate::manifest::{
-    BuildTool, Diagnostic, KindRule, LoadedFile, Manifest, Namespaces, OnEdit, Recipe, Schemas, load, rules,
+    BuildTool, Desired, Diagnostic, KindRule, LoadedFile, Manifest, Namespaces, OnEdit, Recipe, Schemas, load, rules,
 };
 use crate::object::{Kind, Object, ObjectKey};
 
@@ -90,4 +90,11 @@ pub fn load_file(path: &TreePath, bytes: &[u8], rules: &Rules, schemas: &Schemas
 /// The error for a change of the PromptPack `version`, which agents use. `command` makes a new one.
 pub fn changed_in_use(key: &ObjectKey, manifest: &Manifest, version: &str, command: &str) -> Diagnostic {
     references::changed_in_use(key, manifest, version, Some(command))
+}
+
+impl Desired {
+    /// Whether there are no errors. There may be warnings.
+    pub fn is_clean(&self) -> bool {
+        !self.diagnostics.iter().any(Diagnostic::is_error)
+    }
 }

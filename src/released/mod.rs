@@ -11,6 +11,8 @@ mod api;
 pub(crate) mod apply;
 pub(crate) mod cli;
 pub(crate) mod controller;
+pub(crate) mod decision;
+mod git_host;
 pub(crate) mod manifest;
 pub(crate) mod report;
 pub(crate) mod rollout;

@@ -47,18 +47,14 @@ impl Overlay {
         self.build.inputs.chart.is_some()
     }
 
-    /// Whether [`Self::write_with`] needs the earlier builds for these edits.
+    /// Whether [`Self::write`] needs the earlier builds for these edits.
     pub(crate) fn needs_history(&self, edits: &BTreeMap<TreePath, Vec<u8>>) -> bool {
         self.build.inputs.chart.as_ref().is_some_and(|chart| edits.keys().any(|path| !chart.is_plain(path)))
     }
 
     /// Writes the new contents of manifests into the files in git.
-    pub(crate) fn write(&self, edits: &BTreeMap<TreePath, Vec<u8>>) -> Result<Self, WriteFailure> {
-        self.write_with(edits, &[])
-    }
-
-    /// Like [`Self::write`]. A chart gets values back that it had in the `recent` builds.
-    pub(crate) fn write_with(
+    /// A chart gets values back that it had in the `recent` builds.
+    pub(crate) fn write(
         &self,
         edits: &BTreeMap<TreePath, Vec<u8>>,
         recent: &[BuiltVersion],

@@ -118,18 +118,9 @@ impl RolloutAnalysis {
         reader.finish(Self { arguments, metrics: read })
     }
 
-    /// The metrics with the arguments of a step in the place of `{{args.<name>}}`. The built-in
-    /// arguments have no values.
-    ///
-    /// # Errors
-    /// The name of an argument that has no value or that the template does not use, or a
-    /// placeholder that is not replaced.
-    pub fn resolve(&self, of_step: &BTreeMap<String, String>) -> Result<Vec<Metric>, String> {
-        self.resolve_with(of_step, BuiltInArguments::default()).map_err(|error| error.to_string())
-    }
-
-    /// Like [`Self::resolve`]. The step overrides the template, and both override `built_in`.
-    pub(crate) fn resolve_with(
+    /// The metrics with their arguments in the place of `{{args.<name>}}`.
+    /// The step overrides the template, and both override `built_in`.
+    pub(crate) fn resolved_metrics(
         &self,
         of_step: &BTreeMap<String, String>,
         built_in: BuiltInArguments<'_>,
@@ -284,7 +275,8 @@ mod tests {
         let of_step = of_step.iter().filter_map(|text| text.split_once('='));
         let of_step = of_step.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
         let agent = AgentKey::new("shop", "bot");
-        let metrics = template(arguments, query).resolve_with(&of_step, BuiltInArguments::with_any_versions(&agent));
+        let metrics =
+            template(arguments, query).resolved_metrics(&of_step, BuiltInArguments::with_any_versions(&agent));
         let metrics = metrics.map_err(|error| error.to_string())?;
         let MetricQuery::Prometheus { query, .. } = &metrics[0].query else { panic!("{metrics:?}") };
         Ok(query.clone())

@@ -164,7 +164,7 @@ impl AgentManifest {
         edits.extend(edits_of_overlay(to_overlay, self.default_namespace()).map_err(|it| not_ready(it.to_string()))?);
         let recent =
             self.source.tree.history_for(overlay, &edits, &self.loaded.commit).await.map_err(repository_failure)?;
-        Ok(Some(overlay.write_with(&edits, &recent).map_err(|failure| write_failure(&failure))?.edits_since(overlay)))
+        Ok(Some(overlay.write(&edits, &recent).map_err(|failure| write_failure(&failure))?.edits_since(overlay)))
     }
 
     /// Reads these files from the commit. Missing files are left out.

@@ -59,7 +59,7 @@ pub(super) fn find(args: &EvalArgs, here: &Path) -> Result<FoundTests, Failure> 
     let mut arguments: BTreeMap<String, String> =
         pairs.collect::<Option<_>>().ok_or_else(|| invalid("--arg", "must be NAME=VALUE"))?;
     let agent = AgentKey::new(&key.namespace, arguments.remove("agent").unwrap_or_else(|| "agent".to_owned()));
-    let metrics = template.resolve_with(&arguments, BuiltInArguments::with_any_versions(&agent));
+    let metrics = template.resolved_metrics(&arguments, BuiltInArguments::with_any_versions(&agent));
     let metrics = metrics.map_err(|error| match error {
         ArgumentError::Missing(name) => usage(format!("missing argument {name:?}; set it with --arg")),
         other => usage(other.to_string()),

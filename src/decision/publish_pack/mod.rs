@@ -54,14 +54,6 @@ pub struct ManifestFiles<'a> {
 }
 
 impl NewPackVersion {
-    /// Edits the manifests.
-    ///
-    /// # Errors
-    /// If a file cannot be edited safely.
-    pub fn edit(&self, files: &mut ManifestFiles<'_>) -> Result<(), Blocked> {
-        self.edit_without(&BTreeSet::new(), &BTreeSet::new(), files)
-    }
-
     /// Gives a ConfigMap the files of the new version, which lacks those in `removed`.
     pub(crate) fn set_files(&self, config_map: &mut Object, removed: &BTreeSet<String>) {
         self.content.iter().for_each(|(file, text)| config_map.set(&["data", file], text.as_str()));
@@ -70,7 +62,7 @@ impl NewPackVersion {
         }
     }
 
-    /// As [`Self::edit`], for a version that lacks the files in `removed`. The agents in `as_edit`
+    /// Edits the manifests for a version that lacks the files in `removed`. The agents in `as_edit`
     /// get it in their spec.
     pub(crate) fn edit_without(
         &self,

@@ -81,11 +81,6 @@ impl Desired {
         }
         (changed, removed)
     }
-
-    /// Whether there are no errors. There may be warnings.
-    pub fn is_clean(&self) -> bool {
-        !self.diagnostics.iter().any(Diagnostic::is_error)
-    }
 }
 
 /// The desired state of a commit with these files, in any order.

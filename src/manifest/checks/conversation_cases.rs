@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use crate::api::analysis::conversation::support::NO_TOKENS;
 use crate::api::analysis::conversation::{JudgeModel, Pricing, TestCase, TestSource};
+use crate::api::analysis::placeholders::BuiltInArguments;
 use crate::api::{AgentRuntime, ConversationQuery, Metric, Rollout, RolloutAnalysis};
 use crate::ids::TreePath;
 use crate::manifest::test_files::cases::{JUDGE_HINT, NO_JUDGE, lacks_judge, read_cases, read_config_map};
@@ -144,7 +145,7 @@ fn queries_of(desired: &Desired, key: &ObjectKey, template: &Object) -> Vec<Used
             }
         }
     };
-    add(template.resolve(&BTreeMap::new()).unwrap_or_default(), None);
+    add(template.resolved_metrics(&BTreeMap::new(), BuiltInArguments::default()).unwrap_or_default(), None);
     for (agent, manifest) in of_kind(desired, &Kind::AGENT_RUNTIME).filter(|(it, _)| it.namespace == key.namespace) {
         let object = manifest.object();
         let rollout = AgentRuntime::read(&object).ok().and_then(|agent| agent.rollout);

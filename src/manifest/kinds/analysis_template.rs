@@ -50,7 +50,7 @@ pub(crate) fn metrics_of_step(
 ) -> Result<Vec<Metric>, String> {
     let agent = AgentKey::new(&agent.namespace, &agent.name);
     template
-        .resolve_with(&step.arguments, BuiltInArguments::with_any_versions(&agent))
+        .resolved_metrics(&step.arguments, BuiltInArguments::with_any_versions(&agent))
         .map_err(|error| error.to_string())
 }
 

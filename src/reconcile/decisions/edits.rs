@@ -56,7 +56,7 @@ impl<'a> EditedFiles<'a> {
             return Ok(Ok(edits));
         };
         let recent = self.source.tree.history_for(overlay, &edits, &self.loaded.commit).await?;
-        self.edit_overlay(move |overlay| overlay.write_with(&edits, &recent)).await
+        self.edit_overlay(move |overlay| overlay.write(&edits, &recent)).await
     }
 
     /// Like `write`, but removes the patches that hide earlier values of the agent in `file`.

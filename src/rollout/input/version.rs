@@ -28,7 +28,7 @@ pub(crate) struct AgentVersion {
     pub(crate) pack_ref: PromptPackRef,
     /// The version as the pack writes it, or as pinned if there is no such pack. With a
     /// `workloadRef`, the image.
-    pub(crate) pack_version: Option<String>,
+    pub(crate) release: Option<String>,
     /// `None` with a `workloadRef`.
     pub(crate) pack: Result<Option<Arc<Object>>, UnresolvedReference>,
     pub(crate) providers: Result<Vec<NamedProvider>, UnresolvedReference>,
@@ -78,7 +78,7 @@ impl AgentVersion {
     /// What the state records about this version as a candidate.
     pub(crate) fn to_candidate(&self) -> CandidateVersion {
         let PromptPackRef { name, version, track } = &self.pack_ref;
-        let image = self.pack_version.as_deref().filter(|_| name.is_empty());
+        let image = self.release.as_deref().filter(|_| name.is_empty());
         let label = image.or(version.as_deref()).or(track.map(PackTrack::as_str)).unwrap_or(name);
         let difference = self.difference.as_ref().filter(|what| *what != label);
         CandidateVersion {
@@ -103,7 +103,7 @@ impl AgentVersion {
         let found = pack.as_ref().ok().and_then(|pack| pack.text("/spec/version"));
         let image = || written.clone().or_pods_in(world.agent.spec()).workload_image();
         let has_pack = workload_kind(&world.agent).has_pack();
-        let pack_version = if has_pack { found.or(pack_ref.version.as_deref()).map(str::to_owned) } else { image() };
+        let release = if has_pack { found.or(pack_ref.version.as_deref()).map(str::to_owned) } else { image() };
         let pack = match pack {
             _ if !has_pack => Ok(None),
             Ok(pack) => usable_pack(pack).map(Some),
@@ -116,11 +116,11 @@ impl AgentVersion {
             Ok((reference.name, provider))
         });
         Self {
-            digest: written.clone().pinned_to(pack_version.as_deref()).digest(namespace),
+            digest: written.clone().pinned_to(release.as_deref()).digest(namespace),
             title: String::new(),
             difference: None,
             pack_ref,
-            pack_version,
+            release,
             pack,
             providers: providers.collect(),
             registry: registry_ref.clone().map_or(Ok(None), |ToolRegistryRef { name, namespace }| {
@@ -133,7 +133,7 @@ impl AgentVersion {
     }
 
     fn pinned(&self) -> Version {
-        self.written.clone().pinned_to(self.pack_version.as_deref())
+        self.written.clone().pinned_to(self.release.as_deref())
     }
 
     /// Its name for people, such as `support-pack 2.0.0` or `image bot:1.4 (was 1.3)`.

@@ -17,7 +17,7 @@ use crate::rollout::state::releases::{PastRelease, Release, ReleaseRun};
 
 impl Release {
     fn of(agent: &AgentContext<'_>, version: &AgentVersion) -> Self {
-        let number = canonical_version(version.pack_version.as_deref().unwrap_or_default());
+        let number = canonical_version(version.release.as_deref().unwrap_or_default());
         let whole = version.written.clone().or_pods_in(agent.world.agent.spec());
         let images = whole.images().map(|image| ImageRef::parse(image).short.to_owned());
         let files = version.written.pack_content().map(|content| content.digest.clone());

@@ -91,7 +91,7 @@ pub(crate) fn queries_of(
     let rollout = AgentRuntime::read(agent).ok().and_then(|agent| agent.rollout);
     let metrics = rollout.iter().flat_map(Rollout::analyses).filter_map(|(_, step)| {
         let template = template(&step.template).filter(|template| ConversationQuery::is_in(template))?;
-        RolloutAnalysis::read(&template).ok()?.resolve_with(&step.arguments, built_in).ok()
+        RolloutAnalysis::read(&template).ok()?.resolved_metrics(&step.arguments, built_in).ok()
     });
     metrics.flatten().filter_map(|metric| metric.query.conversation().cloned()).collect()
 }

@@ -280,7 +280,7 @@ pub(super) fn find_template<'a>(agent: &'a AgentContext<'_>, step: &AnalysisStep
         format!("invalid RolloutAnalysis {name:?}: {errors}")
     })?;
     let built_in = built_in_arguments(&agent.key, &agent.stable, agent.candidate.as_ref());
-    let metrics = analysis.resolve_with(&step.arguments, built_in);
+    let metrics = analysis.resolved_metrics(&step.arguments, built_in);
     let metrics = metrics.map_err(|why| format!("invalid arguments for RolloutAnalysis {name:?}: {why}"))?;
     let mut version = TemplateVersion::of(template);
     for (metric, query) in metrics.iter().filter_map(|metric| Some((metric, metric.query.conversation()?))) {
@@ -299,8 +299,8 @@ pub(super) fn built_in_arguments<'a>(
 ) -> BuiltInArguments<'a> {
     BuiltInArguments {
         agent: Some(agent),
-        candidate_version: candidate.and_then(|candidate| candidate.pack_version.as_deref()),
-        stable_version: stable.pack_version.as_deref(),
+        candidate_version: candidate.and_then(|candidate| candidate.release.as_deref()),
+        stable_version: stable.release.as_deref(),
     }
 }
 

@@ -56,7 +56,7 @@ fn is_decided_elsewhere(agent: &AgentContext<'_>) -> bool {
 
 /// Records the version of stable once all its pods are available.
 pub(crate) fn record_stable(agent: &AgentContext<'_>, state: &mut RolloutState) {
-    let AgentVersion { digest, pack_version, .. } = &agent.stable;
+    let AgentVersion { digest, release, .. } = &agent.stable;
     // During a rollout, stable has only a part of the pods. Without one, it needs all of them: the
     // state of a rollout may have been lost.
     let needed = if state.active.is_some() { 1 } else { agent.total_replicas() };
@@ -67,7 +67,7 @@ pub(crate) fn record_stable(agent: &AgentContext<'_>, state: &mut RolloutState) 
         return;
     }
     if state.stable.as_ref().is_none_or(|stable| stable.digest != *digest) {
-        state.stable = Some(StableVersion { digest: digest.clone(), version: pack_version.clone() });
+        state.stable = Some(StableVersion { digest: digest.clone(), version: release.clone() });
     }
     on_edit::prove_spec(agent, state);
     after::record_release(agent, state);

@@ -67,7 +67,7 @@ pub(crate) fn update_used_versions(agent: &AgentContext<'_>, state: &mut Rollout
     };
     let written = pack_refs(manifest).into_iter().map(|it| (it.name, it.version));
     // The version that a candidate with a track selects.
-    let selected = agent.candidate.iter().map(|it| (it.pack_ref.name.clone(), it.pack_version.clone()));
+    let selected = agent.candidate.iter().map(|it| (it.pack_ref.name.clone(), it.release.clone()));
     for (pack, version) in written.chain(selected) {
         version.iter().for_each(|version| state.note_used(&pack, version));
     }
@@ -117,7 +117,7 @@ fn wait_reason(
         Ok(found) => found,
         Err(error) => return no_version(&error),
     };
-    let current = agent.stable.pack_version.as_deref().unwrap_or_default();
+    let current = agent.stable.release.as_deref().unwrap_or_default();
     if let Err(error) = parse_version(current) {
         return no_version(&error);
     }
