@@ -65,7 +65,7 @@
 //! | [`ids`], [`chain`], [`clock`] | names and units, printed errors, the time |
 //! | [`encoding`], [`characters`] | UTF-8 and UTF-16 files, invisible and look-alike characters |
 //! | [`spelling`], [`text`] | "did you mean" for misspelt names, texts for people |
-//! | [`object`], [`packed`] | Kubernetes objects as plain data |
+//! | [`object`], [`packed`] | Kubernetes objects, label selectors and image references as plain data |
 //! | [`tls`], [`http`] | verifies the certificates of servers; what HTTP clients share |
 //! | [`git`] | repositories: fetch, read, commit, push |
 //! | [`api`] | the custom resources as typed values |
@@ -87,7 +87,8 @@
 //! | [`cli`] | the commands |
 //!
 //! `released` has the public items of earlier releases whose successors have grown or moved. Other
-//! modules only re-export them.
+//! modules only re-export them. A successor is private and has the same name, and `released` needs
+//! no change when a source, the state or the command line grows.
 //!
 //! # Where to look
 //!
@@ -112,7 +113,10 @@
 //! | How do I add a router? | `rollout/routing/mod.rs` |
 //! | How do I add a metric provider or a conversation protocol? | `api/analysis/metric_providers/mod.rs`; `measure/conversation/protocols/mod.rs` |
 //! | How do I add a git host? | `git_host/mod.rs` |
-//! | How do I add a setting of a source? | `settings/list.rs`, then `AddedSettings` in `manifest/rules.rs` |
+//! | How do I add a kind of workload? | `api/workload/mod.rs` |
+//! | How do I add a setting of a source? | one field of `SourceOptions` (`settings/options.rs`) or of its `Rules`. `settings/list.rs` declares its flag, and `settings/source.rs` parses it |
+//! | How do I add a field to the state? | one field of `RolloutState` (`rollout/state/recorded.rs`), and of the AgentRollout CRD |
+//! | How do I add a command? | one variant of `Command` (`cli/command.rs`) |
 //! | How do I add a field that Omnia's CRD lacks? | `apply/added_fields.rs` |
 //!
 //! # Rules

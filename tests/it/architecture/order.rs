@@ -1,4 +1,4 @@
-//! Each module uses only those before it: in the crate, in `rollout` and in `reconcile`.
+//! Each module uses only those before it: in the crate, and in its large modules.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -7,6 +7,49 @@ use regex::Regex;
 
 use super::source::{Source, UsedPath, product};
 use super::{assert_none, entries, root};
+
+const API: &[&str] = &[
+    "names",
+    "duration",
+    "crds",
+    "condition",
+    "reader",
+    "workload",
+    "routing",
+    "references",
+    "preset",
+    "version",
+    "agent",
+    "analysis",
+];
+
+const MANIFEST: &[&str] =
+    &["recipe", "rules", "syntax", "schema", "test_files", "workload", "kinds", "file", "load", "assemble", "checks"];
+
+const CLI: &[&str] = &[
+    "common",
+    "check",
+    "status",
+    "commit",
+    "run",
+    "abort",
+    "completion",
+    "crds",
+    "demo",
+    "diff",
+    "doctor",
+    "eval",
+    "init",
+    "pack",
+    "preview",
+    "promote",
+    "resume",
+    "retry",
+    "test",
+    "ui",
+    "wait",
+    "command",
+];
 
 const ROLLOUT: &[&str] = &["state", "plan", "fact", "input", "routing", "rules", "writes", "status", "engine"];
 
@@ -104,6 +147,13 @@ fn a_module_uses_only_modules_above_it_in_lib_rs() {
     let declaration = Regex::new(r"(?m)^(?:pub\S* )?mod (\w+);").expect("a pattern");
     let parts = declaration.captures_iter(&library).map(|found| found.extract::<1>().1[0]).collect();
     Order { directory: "", parts }.check(&[]);
+}
+
+#[test]
+fn the_api_the_manifests_and_the_commands_have_no_import_cycles() {
+    Order { directory: "api/", parts: API.to_vec() }.check(&[]);
+    Order { directory: "manifest/", parts: MANIFEST.to_vec() }.check(&[]);
+    Order { directory: "cli/", parts: CLI.to_vec() }.check(&["exit", "output"]);
 }
 
 #[test]
