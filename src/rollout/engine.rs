@@ -21,7 +21,7 @@ use crate::rollout::status::report::{self, RolloutReport};
 use crate::rollout::status::waits_for::WaitsFor;
 use crate::rollout::writes::omnia_operator::{self, Handover};
 use crate::rollout::writes::record::{adds_only_measurements, commit_or_patch, plan_record, plan_status};
-use crate::rollout::writes::{adoption, autoscaler, user_objects, workloads};
+use crate::rollout::writes::{adoption, autoscaler, release, user_objects, workloads};
 
 /// What to do about one agent.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -54,7 +54,7 @@ pub(crate) struct Evaluation {
 /// Decides what to do about one agent.
 pub(crate) fn evaluate(world: &World, now: Timestamp) -> Evaluation {
     if world.agent.is_terminating() {
-        return being_deleted(world);
+        return being_deleted(world, now);
     }
     if let Some(evaluation) = beside_operator(world, now) {
         return evaluation;
@@ -117,15 +117,16 @@ fn beside_operator(world: &World, now: Timestamp) -> Option<Evaluation> {
 
 /// Kubernetes deletes the objects that the agent owns. Serin undoes its changes to objects of the
 /// user.
-fn being_deleted(world: &World) -> Evaluation {
+fn being_deleted(world: &World, now: Timestamp) -> Evaluation {
     let mut plan = Plan::default();
-    let refused = user_objects::plan_deletion(world, &mut plan);
+    let refused = user_objects::plan_deletion(world, now, &mut plan);
     if plan.is_empty() {
         omnia_operator::plan_deletion(world, &mut plan);
     }
     let message = refused.map_or("being deleted".to_owned(), |why| format!("being deleted: {why}"));
+    let wake_at = release::routes_effective_at(world, now);
     // If git still has the agent, its successor takes the proven version from the status branch.
-    Evaluation { plan, report: report_at_rest(world, message), ..Evaluation::default() }
+    Evaluation { plan, report: report_at_rest(world, message), wake_at, ..Evaluation::default() }
 }
 
 /// With an invalid spec, only the status changes: it shows the errors.

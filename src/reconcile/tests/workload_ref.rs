@@ -413,3 +413,16 @@ fn a_version_is_not_named_after_a_sidecar() {
     assert!(message.contains("image bad:2 (was bot:1)"), "{message}");
     assert_eq!(test.in_git(DEPLOYMENT), with_sidecar("bot:1"));
 }
+
+#[test]
+fn the_candidate_of_a_deleted_agent_keeps_its_pods_until_the_gateway_has_followed() {
+    let mut test = routed("{gateway: {parentRefs: [{name: public}]}}");
+    test.push_files(&[(DEPLOYMENT, deployment("bot:2"))]);
+    test.remove(&[AGENT]);
+    test.fetch();
+    test.run_for(9);
+    assert!(!test.live(Kind::HTTP_ROUTE, "agent-rollout").unwrap().spec().to_string().contains("front-canary"));
+    assert_eq!(test.both(), ["4 bot:1 brief", "2 bot:2 brief"]);
+    test.run_for(30);
+    assert_eq!((test.both(), test.live_agent()), (["4 bot:1 brief", "none"].map(str::to_owned), None));
+}

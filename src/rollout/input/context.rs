@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use crate::api::duration::{after, parse_duration};
 use crate::api::preset::{Preset, Safeguards};
-use crate::api::workload::service_key;
+use crate::api::workload::{service_key, workload_kind};
 use crate::api::{AgentRuntime, AutoscalerKind, Autoscaling, FieldError, Rollout, Step, Version, names};
 use crate::ids::{AgentKey, Uid, Weight};
 use crate::object::{Kind, Object, ObjectKey};
@@ -285,6 +285,12 @@ impl<'a> AgentContext<'a> {
     /// Whether all pods of stable run the version in the spec.
     pub(crate) fn is_stable_complete(&self) -> bool {
         self.stable_deployment.as_ref().is_some_and(|deployment| deployment.is_complete(&self.stable.digest))
+    }
+
+    /// Whether all pods of stable have the track label. Those of an adopted Deployment get it with
+    /// their first rolling update.
+    pub(crate) fn has_labelled_pods(&self, state: &RolloutState) -> bool {
+        state.stable.is_some() || !workload_kind(&self.world.agent).adopts_objects()
     }
 
     /// Whether stable may have pods of another version than that in the spec.

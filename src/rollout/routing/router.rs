@@ -144,7 +144,7 @@ pub(crate) trait Router: Sync {
     /// a sync does not undo a step.
     fn keep_owned_fields(&self, _agent: RoutedAgent<'_>, _manifest: &mut Object, _live: &Object) {}
 
-    /// The objects of the user without its changes, for an agent that is being deleted.
+    /// Its objects and those of the user without a split, for an agent that is being deleted.
     fn release(&self, _world: &World, _agent: RoutedAgent<'_>) -> Vec<Object> {
         Vec::new()
     }

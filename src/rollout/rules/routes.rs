@@ -47,7 +47,9 @@ pub(crate) fn split(agent: &AgentContext<'_>, rollout: Option<&ActiveRollout>) -
 fn weight(agent: &AgentContext<'_>, rollout: Option<&ActiveRollout>) -> Option<Weight> {
     let Some(rollout) = rollout else {
         let has_routes = agent.routing.as_ref().is_ok_and(|mode| mode.has_routes());
-        return has_routes.then_some(Weight::ZERO);
+        // A new route to the subset of stable would reach no pod without the label.
+        let reaches_pods = agent.routes.is_some() || agent.has_labelled_pods(&agent.state);
+        return (has_routes && reaches_pods).then_some(Weight::ZERO);
     };
     if !rollout.routing.has_routes() {
         return None;

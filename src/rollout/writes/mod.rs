@@ -15,7 +15,7 @@ pub(crate) mod autoscaler;
 mod earlier_template;
 pub(crate) mod omnia_operator;
 pub(crate) mod record;
-mod release;
+pub(crate) mod release;
 mod rendering;
 pub(crate) mod user_objects;
 pub(crate) mod workloads;

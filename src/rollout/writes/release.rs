@@ -1,14 +1,16 @@
 //! Gives the objects of a `workloadRef` back before their agent is deleted, without a gap in
 //! service.
 //!
-//! 1. Stable gets all pods, and then the candidate loses its pods.
+//! 1. Stable gets all traffic and all pods, and then the candidate loses its pods.
 //! 2. If git still has the agent, that is all: its successor takes the objects over.
 //! 3. The pods read the ConfigMaps from git instead of copies, once these have the proven content.
 //! 4. The Service and the autoscaler become what git says.
 //! 5. All objects lose the marks of the agent.
 
+use jiff::Timestamp;
 use serde_json::json;
 
+use crate::api::duration::after;
 use crate::api::names::{APPLIED_ANNOTATION, candidate_deployment};
 use crate::api::version::content::{ContentItem, VersionContent};
 use crate::api::workload::{WORKLOAD_KINDS, workload_kind, workload_objects};
@@ -16,16 +18,18 @@ use crate::api::{AgentRuntime, Autoscaling};
 use crate::apply::add_hash;
 use crate::apply::hand_over::give_back;
 use crate::object::{Kind, MergePatch, Object, Part};
+use crate::rollout::input::context::PROPAGATION_TIME;
 use crate::rollout::input::deployment::own_deployments;
 use crate::rollout::input::git::{AgentOrigin, GitView};
 use crate::rollout::input::world::World;
 use crate::rollout::plan::{Plan, Stage, Write};
+use crate::rollout::state::ObservedRoutes;
 use crate::rollout::writes::workloads::apply;
 use crate::workload::AgentSide;
 use crate::workload::of_deployment::{label_pods, marked_objects};
 
 /// Plans the next step. Returns what the deletion waits for. `None`: all objects are given back.
-pub(super) fn plan(world: &World, plan: &mut Plan) -> Option<String> {
+pub(super) fn plan(world: &World, now: Timestamp, plan: &mut Plan) -> Option<String> {
     let (agent, uid) = (Some(&world.agent).filter(|it| workload_kind(it).adopts_objects())?, world.agent.uid()?);
     let own = |object: &Object| world.live_at(&object.key()).filter(|live| live.is_controlled_by(&uid));
     let refused = |object: &Object| world.server.refused_applies.get(&object.key());
@@ -35,7 +39,7 @@ pub(super) fn plan(world: &World, plan: &mut Plan) -> Option<String> {
     let scaled = Autoscaling::read(agent.spec()).and_then(|_| world.agent_rollout()?.integer("/spec/replicas"));
     let in_git = AgentRuntime::read(agent).ok()?.total_replicas();
     let replicas = scaled.unwrap_or(in_git.into()).max(i64::from(in_git.min(1)));
-    if let Some(why) = end_candidate(world, replicas, plan) {
+    if let Some(why) = awaits_proxies(world, now, plan).or_else(|| end_candidate(world, replicas, plan)) {
         return Some(why.to_owned());
     }
     if matches!(&world.origin, AgentOrigin::Git(GitView { manifest: Some(_), .. })) {
@@ -82,6 +86,28 @@ pub(super) fn plan(world: &World, plan: &mut Plan) -> Option<String> {
         plan.add(Stage::CleanUp, Write::Patch(Box::new(MergePatch::of(live, Part::Main, give_back(&written))?)));
     }
     Some(waits_for(&written))
+}
+
+/// The revision of routes that have no split any more, because their agent is being deleted.
+const RELEASED: &str = "released";
+
+/// When all proxies follow the released routes. `None`: they do, or the time is not recorded yet.
+pub(crate) fn routes_effective_at(world: &World, now: Timestamp) -> Option<Timestamp> {
+    let since = world.recorded_state().routes.filter(|routes| routes.revision == RELEASED)?.since;
+    Some(after(since, PROPAGATION_TIME)).filter(|at| *at > now)
+}
+
+/// Records when the routes were released. The candidate keeps its pods until the proxies follow.
+fn awaits_proxies(world: &World, now: Timestamp, plan: &mut Plan) -> Option<&'static str> {
+    let (state, live) = (world.recorded_state(), world.agent_rollout()?);
+    let is_new = state.active.and(state.routes)?.revision != RELEASED;
+    if is_new && !world.server.refused_applies.contains_key(&live.key()) {
+        let patch = json!({"status": {"routes": ObservedRoutes { revision: RELEASED.to_owned(), since: now }}});
+        plan.add(Stage::Record, Write::Patch(Box::new(MergePatch::of(live, Part::Status, patch)?)));
+    } else {
+        routes_effective_at(world, now)?;
+    }
+    Some("waiting for the proxies to follow the routes")
 }
 
 /// Moves all `replicas` to stable. Returns what that waits for.

@@ -3,6 +3,7 @@
 //! While they are changed, the agent has a finalizer. If somebody deletes it, all traffic goes back
 //! to stable first.
 
+use jiff::Timestamp;
 use serde_json::json;
 
 use crate::api::AgentRuntime;
@@ -28,7 +29,7 @@ pub(crate) fn plan(
 }
 
 /// Plans the last writes for an agent that is being deleted. Returns what holds the deletion.
-pub(crate) fn plan_deletion(world: &World, plan: &mut Plan) -> Option<String> {
+pub(crate) fn plan_deletion(world: &World, now: Timestamp, plan: &mut Plan) -> Option<String> {
     if !has_finalizer(&world.agent) {
         return None;
     }
@@ -39,7 +40,7 @@ pub(crate) fn plan_deletion(world: &World, plan: &mut Plan) -> Option<String> {
     if refused.is_some() || !plan.is_empty() {
         return refused;
     }
-    let waits_for = release::plan(world, plan);
+    let waits_for = release::plan(world, now, plan);
     if waits_for.is_none() {
         plan_finalizer(&world.agent, false, plan);
     }
@@ -50,7 +51,7 @@ fn plan_patches(world: &World, edited: Vec<(Stage, Object)>, plan: &mut Plan) ->
     let mut problem = None;
     for (stage, desired) in edited {
         let key = desired.key();
-        let live = world.routers.user_objects.iter().find(|live| live.is_named_by(&key));
+        let live = world.objects().find(|live| live.is_named_by(&key));
         let Some(live) = live.filter(|live| live.spec() != desired.spec()) else { continue };
         let (refused, patch) =
             (world.server.refused_applies.get(&key), merge_patch_between(live.spec(), desired.spec()));

@@ -152,9 +152,7 @@ impl Workloads<'_> {
                 }
                 let services = objects.iter_mut().filter(|it| it.is_of(&Kind::SERVICE));
                 let hides = isolation::must_hide(self.agent, rollout);
-                // The pods of a Deployment that Serin has just taken over have no track yet.
-                let have_track = state.stable.is_some() || !workload_kind(&self.agent.world.agent).adopts_objects();
-                if have_track && bypasses_service(&self.agent.world.agent, state) {
+                if self.agent.has_labelled_pods(state) && bypasses_service(&self.agent.world.agent, state) {
                     services.for_each(isolation::hide_candidate_beside_gateway);
                 } else if hides {
                     services.for_each(isolation::hide_candidate);

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use jiff::SignedDuration;
 use serde_json::{Value, json};
-use serin::cluster::simulated::{ClusterFault, PodBehaviour, SimulatedCluster};
+use serin::cluster::simulated::{ClusterFault, PodBehaviour, PodView, SimulatedCluster};
 use serin::ids::{MetricValue, TreePath, Uid};
 use serin::manifest::{KindRule, Rules};
 use serin::object::{Kind, Object, ObjectKey};
@@ -49,6 +49,8 @@ const BUDGET: &str = "{apiVersion: policy/v1, kind: PodDisruptionBudget, metadat
 
 const AUTOSCALER: &str = "{apiVersion: autoscaling/v2, kind: HorizontalPodAutoscaler, metadata: {name: load, namespace: prod}, \
     spec: {minReplicas: 1, maxReplicas: 9, scaleTargetRef: {apiVersion: apps/v1, kind: Deployment, name: bot}}}";
+
+const ROUTINGS: [&str; 3] = ["{}", "{mode: mesh}", "{gateway: {parentRefs: [{name: public}]}}"];
 
 /// The image and the prompt.
 type Values = [String; 2];
@@ -93,6 +95,15 @@ fn adoption_and_release_survive_a_crash_after_each_write() {
     }
 }
 
+#[test]
+fn routes_send_traffic_only_to_pods_during_adoption_and_release() {
+    for routing in ROUTINGS {
+        let mut run =
+            Run::new(Setup { replicas: 2, is_autoscaled: false, routing, startup: SignedDuration::from_secs(5) });
+        assert_eq!(run.adopt_and_release_during_a_rollout(), Ok(()), "{routing}");
+    }
+}
+
 #[derive(Clone, Copy, Debug)]
 struct Setup {
     replicas: u64,
@@ -104,7 +115,7 @@ struct Setup {
 
 impl Setup {
     fn random(random: &mut SeededRandom) -> Self {
-        let routing = ["{}", "{}", "{gateway: {parentRefs: [{name: public}]}}"][pick(random, 3)];
+        let routing = ROUTINGS[pick(random, 3)];
         Self {
             replicas: 1 + random.below(4),
             is_autoscaled: random.is_in_percent(50),
@@ -138,6 +149,19 @@ fn read_by(cluster: &SimulatedCluster, deployment: &ObjectKey) -> Result<Option<
     Ok(Some([field("image"), prompt.text("/data/PROMPT").unwrap()].map(str::to_owned)))
 }
 
+/// The Services that receive traffic, each with its Istio subset or null.
+fn destinations(cluster: &SimulatedCluster) -> Vec<(Value, Value)> {
+    let weighted = |kind, list| {
+        let route = cluster.live(&ObjectKey::new(kind, "prod", "bot-rollout"));
+        route.and_then(|route| route.at(list)?.as_array().cloned()).into_iter().flatten().filter(|it| it["weight"] != 0)
+    };
+    let of_gateway =
+        weighted(Kind::HTTP_ROUTE, "/spec/rules/0/backendRefs").map(|it| (it["name"].clone(), Value::Null));
+    let of_mesh = weighted(Kind::VIRTUAL_SERVICE, "/spec/http/0/route")
+        .map(|it| (it["destination"]["host"].clone(), it["destination"]["subset"].clone()));
+    of_gateway.chain(of_mesh).chain([(json!("front"), Value::Null)]).collect()
+}
+
 fn is_good(values: &Values) -> bool {
     values.iter().all(|value| value.starts_with("good"))
 }
@@ -169,6 +193,7 @@ impl Run {
             true => PodBehaviour::NeverReady,
             false => PodBehaviour::ReadyAfter(setup.startup),
         }));
+        simulation.set_mesh("prod", setup.routing.contains("mesh"));
         let cluster = Arc::clone(&simulation.cluster);
         simulation.metrics.set_script(Box::new(move |request| {
             let values = read_by(&cluster, &candidate_deployment(NAME))?.ok_or("there is no candidate")?;
@@ -232,7 +257,7 @@ impl Run {
         self.run_for(SignedDuration::from_mins(1))?;
         self.check_adopted()?;
         self.push("edit", [0, 1].map(|index| self.setup.file(index, "good-2")));
-        self.run_for(SignedDuration::from_secs(10))?;
+        self.run_for(SignedDuration::from_secs(30))?;
         ensure(self.cluster().live(&candidate_deployment(NAME)).is_some(), || "no rollout has started".to_owned())?;
         self.set_agent_in_git(false)?;
         self.run_for(SignedDuration::from_mins(2))?;
@@ -323,7 +348,7 @@ impl Search for Run {
         &mut self.trial
     }
 
-    /// No object of the team is replaced, its Service has an endpoint, and stable is a good version.
+    /// No object of the team is replaced, all traffic reaches a pod, and stable is a good version.
     fn check(&mut self) -> Result<(), String> {
         let writes = self.cluster().write_log().split_off(self.logged_writes);
         self.logged_writes += writes.len();
@@ -336,11 +361,17 @@ impl Search for Run {
             let uid = cluster.live(&original.key()).and_then(|live| live.uid());
             ensure(uid == original.uid(), || format!("{} was deleted", original.key()))?;
         }
-        let service = cluster.live(&ObjectKey::new(Kind::SERVICE, "prod", "front")).unwrap();
-        let (track, pods) = (service.at("/spec/selector").unwrap()[TRACK].as_str(), cluster.pods());
-        let has_endpoint =
-            pods.iter().any(|pod| pod.is_available && (track.is_none() || pod.track.as_deref() == track));
-        ensure(has_endpoint, || format!("the Service selects the track {track:?}, and none of {pods:?}"))?;
+        let pods = cluster.pods();
+        for (service, subset) in destinations(cluster) {
+            let key = ObjectKey::new(Kind::SERVICE, "prod", service.as_str().unwrap());
+            let live = cluster.live(&key).ok_or_else(|| format!("a route sends traffic to the deleted {key}"))?;
+            let tracks = [&live.at("/spec/selector").unwrap()[TRACK], &subset].map(Value::as_str);
+            let is_endpoint =
+                |pod: &PodView| tracks.iter().all(|track| track.is_none() || pod.track.as_deref() == *track);
+            ensure(pods.iter().any(|pod| pod.is_available && is_endpoint(pod)), || {
+                format!("traffic goes to the track {tracks:?} of {key}, which has none of {pods:?}")
+            })?;
+        }
         read_by(cluster, &candidate_deployment(NAME))?;
         let stable = self.stable()?;
         ensure(is_good(&stable), || format!("stable has {stable:?}"))

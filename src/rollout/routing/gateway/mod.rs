@@ -216,15 +216,10 @@ impl Router for GatewayApi {
     }
 
     fn release(&self, world: &World, agent: RoutedAgent<'_>) -> Vec<Object> {
-        let routing = in_use(agent.state, agent.spec).filter(|routing| routing.http_route.is_some());
-        let released = routing.and_then(|routing| {
+        let (service, form) = (service_key(agent.object), SplitForm::of_agent(agent.object));
+        let released = in_use(agent.state, agent.spec).and_then(|routing| {
             let mut route = Object::clone(find(agent.object, &routing, world.objects())?);
-            routing.set_split(
-                &service_key(agent.object),
-                &mut route,
-                &Split::default(),
-                SplitForm::of_agent(agent.object),
-            );
+            routing.set_split(&service, &mut route, &Split::default(), form);
             Some(route)
         });
         released.into_iter().collect()

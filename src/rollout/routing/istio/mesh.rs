@@ -130,14 +130,32 @@ fn is_in_cluster(host: &str) -> bool {
     host.starts_with('*') || labels.clone().count() < 3 || labels.any(|label| label == "svc")
 }
 
+const ROUTE: &str = "rollout";
+const ROUTE_OF_PORT_80: &str = "rollout-port-80";
+
+/// The objects that Serin creates, as the mode `external` would name them.
+fn own_routing(agent: &Object, spec: &AgentRuntime) -> IstioRouting {
+    let MeshRouting { stable_subset, candidate_subset, .. } = mesh_routing(spec).cloned().unwrap_or_default();
+    let (name, routes) = (routes(agent.name()), [ROUTE_OF_PORT_80, ROUTE].map(str::to_owned).into());
+    IstioRouting { virtual_service: name.clone(), routes, destination_rule: name, stable_subset, candidate_subset }
+}
+
+/// Serin's VirtualService with all traffic on stable.
+pub(super) fn released(world: &World, spec: Option<&AgentRuntime>) -> Option<Object> {
+    let live = world.live(&Kind::VIRTUAL_SERVICE, &routes(world.agent.name()));
+    let mut object = Object::clone(live.filter(|live| live_routes(&world.agent, live).is_some())?);
+    own_routing(&world.agent, spec?).set_split(&service_key(&world.agent), &mut object, &Split::default());
+    Some(object)
+}
+
 /// The DestinationRule and the VirtualService for a split, in the order in which to apply them.
 /// Without a split, all pods get the same share.
 pub(crate) fn render(agent: &AgentContext<'_>, split: Option<&Split>) -> Option<[Object; 2]> {
     let world = agent.world;
     let (name, host) = (routes(&agent.key.name), &agent.service.name);
     let key = |kind| ObjectKey::new(kind, &agent.key.namespace, &name);
-    let default = MeshRouting::default();
-    let MeshRouting { stable_subset, candidate_subset, .. } = mesh_routing(&agent.spec).unwrap_or(&default);
+    let routing = own_routing(&world.agent, &agent.spec);
+    let IstioRouting { stable_subset, candidate_subset, .. } = &routing;
 
     let destination = |subset: &str, weight: u32, variant: AgentSide| {
         let variant = variant.omnia_variant();
@@ -155,7 +173,7 @@ pub(crate) fn render(agent: &AgentContext<'_>, split: Option<&Split>) -> Option<
         None => json!([{"destination": {"host": host}}]),
     };
     let hosts = hosts(world, &agent.spec);
-    let mut http = vec![json!({"name": "rollout", "route": route})];
+    let mut http = vec![json!({"name": ROUTE, "route": route})];
     if let Some(port) = service_port(&world.agent).filter(|_| !hosts.iter().all(|it| is_service_of(&agent.service, it)))
     {
         // A host that Istio does not know is served on port 80, which the Service does not have.
@@ -163,15 +181,8 @@ pub(crate) fn render(agent: &AgentContext<'_>, split: Option<&Split>) -> Option<
         for destination in route.as_array_mut().into_iter().flatten() {
             destination["destination"]["port"] = json!({"number": port});
         }
-        http.insert(0, json!({"name": "rollout-port-80", "match": [{"port": 80}], "route": route}));
+        http.insert(0, json!({"name": ROUTE_OF_PORT_80, "match": [{"port": 80}], "route": route}));
     }
-    let routing = IstioRouting {
-        virtual_service: name.clone(),
-        routes: http.iter().filter_map(|route| route["name"].as_str()).map(str::to_owned).collect(),
-        destination_rule: name.clone(),
-        stable_subset: stable_subset.clone(),
-        candidate_subset: candidate_subset.clone(),
-    };
     let mut virtual_service = owned_by(&world.agent, &key(Kind::VIRTUAL_SERVICE))?;
     virtual_service.set(&["spec"], json!({"hosts": hosts, "http": http}));
     split.into_iter().for_each(|split| routing.set_split(&agent.service, &mut virtual_service, split));

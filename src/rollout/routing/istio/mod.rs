@@ -144,7 +144,7 @@ impl Router for Istio {
     }
 
     fn release(&self, world: &World, agent: RoutedAgent<'_>) -> Vec<Object> {
-        user_objects::released(world, agent)
+        user_objects::released(world, agent).into_iter().chain(mesh::released(world, agent.spec)).collect()
     }
 
     fn why_uncertain(&self, agent: &AgentContext<'_>, routing: &Routing) -> Option<String> {
