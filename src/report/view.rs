@@ -25,6 +25,7 @@ use crate::report::{
 use crate::rollout::state::active::ActiveRollout;
 use crate::rollout::state::background::BackgroundProgress;
 use crate::rollout::state::recorded::RolloutState;
+use crate::rollout::status::BEING_DELETED;
 use crate::rollout::status::report::RolloutReport;
 use crate::rollout::status::waits_for::WaitsFor;
 use crate::rollout::{
@@ -165,7 +166,9 @@ impl AgentView {
         view.add_deployments(stable, candidate);
         let observed = agent.integer("/status/observedGeneration").unwrap_or(0);
         if agent.is_terminating() {
-            view.add_problem(AgentHealth::Progressing, "being deleted; waiting until all traffic is back on stable");
+            let why = agent.text("/status/rollout/message").filter(|message| message.starts_with(BEING_DELETED));
+            let why = why.unwrap_or("being deleted; waiting until all traffic is back on stable");
+            view.add_problem(AgentHealth::Progressing, why);
         } else if observed < agent.generation() {
             view.add_problem(AgentHealth::Progressing, "Serin has not processed the latest change yet");
         }

@@ -17,6 +17,7 @@ use crate::rollout::rules::transition::{self, Transition};
 use crate::rollout::rules::waiting::Awaited;
 use crate::rollout::rules::{decision, pods, replicas};
 use crate::rollout::status;
+use crate::rollout::status::BEING_DELETED;
 use crate::rollout::status::report::{self, RolloutReport};
 use crate::rollout::status::waits_for::WaitsFor;
 use crate::rollout::writes::omnia_operator::{self, Handover};
@@ -123,7 +124,10 @@ fn being_deleted(world: &World, now: Timestamp) -> Evaluation {
     if plan.is_empty() {
         omnia_operator::plan_deletion(world, &mut plan);
     }
-    let message = refused.map_or("being deleted".to_owned(), |why| format!("being deleted: {why}"));
+    let message = refused.as_ref().map_or(BEING_DELETED.to_owned(), |why| format!("{BEING_DELETED}: {why}"));
+    if refused.is_some() && plan.is_empty() {
+        plan_status(world, status::render_deleted(&world.agent, &message), &mut plan);
+    }
     let wake_at = release::routes_effective_at(world, now);
     // If git still has the agent, its successor takes the proven version from the status branch.
     Evaluation { plan, report: report_at_rest(world, message), wake_at, ..Evaluation::default() }

@@ -157,16 +157,17 @@ impl Timeline {
             let key = ObjectKey::new(Kind::DEPLOYMENT, namespace, deployment);
             let live = simulation.cluster.live(&key);
             if let Some(live) = live
-                && let Some(digest) = live.annotation(VERSION_ANNOTATION)
                 && let Some(version) = live.at("/spec/template").and_then(pack_version)
             {
                 let image = live.at("/spec/template").and_then(own_image).filter(|_| has_pods_in_version);
                 let image = image.map(|image| format!(" ({})", ImageRef::parse(image).short));
+                // A released Deployment has no digest.
+                let digest = live.annotation(VERSION_ANNOTATION).unwrap_or_default();
                 self.versions.insert(digest.to_owned(), format!("{version}{}", image.unwrap_or_default()));
             }
             let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
             for pod in pods.iter().filter(|pod| pod.deployment == key && pod.is_available) {
-                let version = pod.version_digest.as_ref().and_then(|digest| self.versions.get(digest));
+                let version = self.versions.get(pod.version_digest.as_deref().unwrap_or_default());
                 *counts.entry(version.map_or("?", String::as_str)).or_default() += 1;
             }
             let counts: Vec<String> = counts.iter().map(|(version, count)| format!("{count} x {version}")).collect();

@@ -132,6 +132,19 @@ pub(crate) fn render_contested(world: &World, message: &str, now: Timestamp) -> 
     object
 }
 
+/// The start of the message of an agent whose deletion waits.
+pub(crate) const BEING_DELETED: &str = "being deleted";
+
+/// The status of an agent whose deletion waits. Its rollout has ended.
+pub(crate) fn render_deleted(agent: &Object, message: &str) -> Object {
+    let mut status = owned_fields(agent, FieldManager::Rollout, Part::Status);
+    let mut conditions = status.at("/status/conditions").and_then(Value::as_array).cloned().unwrap_or_default();
+    conditions.retain(|condition| condition["type"] != *ConditionType::RolloutActive.to_string());
+    status.set(&["status", "conditions"], conditions);
+    status.set(&["status", "rollout"], json!({"active": false, "message": message, "currentWeight": 0}));
+    status
+}
+
 /// The status that Serin has last applied to `agent`, with the `failure` of its passes. For passes
 /// that end before the engine is asked.
 pub(crate) fn with_failure(agent: &Object, failure: &str, now: Timestamp) -> Object {
