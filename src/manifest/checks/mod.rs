@@ -4,6 +4,7 @@ pub(crate) mod changes;
 pub(crate) mod conversation_cases;
 pub(crate) mod embedded_file;
 pub(crate) mod never_resolved;
+pub(crate) mod notes;
 pub(crate) mod omnia_images;
 pub(crate) mod other_agents;
 pub(crate) mod pack;

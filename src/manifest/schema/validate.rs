@@ -166,6 +166,7 @@ impl<'s> Validator<'s> {
             _ => node.type_name().to_owned(),
         };
         let field = self.path.last().map_or("", String::as_str);
+        let is_percentage = field.ends_with("Weight") || field.ends_with("Percentage");
         let hint = match (&node.content, schema.kind) {
             (Content::Number(number), Some(Type::String))
                 if matches!(field, ".duration" | ".cooldown" | ".interval") =>
@@ -179,7 +180,7 @@ impl<'s> Validator<'s> {
             (Content::String(text), Some(Type::Integer | Type::Number)) if text.trim().parse::<i64>().is_ok() => {
                 Some(format!("write {} without quotes", text.trim()))
             }
-            (Content::String(text), Some(Type::Integer)) if text.ends_with('%') => {
+            (Content::String(text), Some(Type::Integer)) if text.ends_with('%') && is_percentage => {
                 let number = text.trim_end_matches('%').trim().parse::<i64>().ok();
                 number.map(|number| format!("write {number}, without the percent sign"))
             }

@@ -453,3 +453,26 @@ fn many_files_with_nested_aliases_are_refused_together() {
     assert!(output.stdout.contains("more files were not read: the source is too large"), "{}", output.stdout);
     assert!(output.stdout.ends_with("in 201 files, 1 object\n"), "{}", output.stdout);
 }
+
+/// Checks an agent with the preset, this value of `serin.dev/on-edit`, and this `minAvailable`.
+fn check_with_preset(on_edit: &str, kept: &str) -> Output {
+    let agent = include_str!("../../scenarios/preset/agent.yaml")
+        .replace("shop}", &format!("shop, annotations: {{serin.dev/on-edit: {on_edit}}}}}"))
+        .replace("replicas: 4", &format!("replicas: 4, minAvailable: {kept}"));
+    check(tree(&[("agent.yaml", &agent)]).path(), &[])
+}
+
+#[test]
+fn an_annotation_that_weakens_the_preset_and_a_budget_that_blocks_drains_are_notes() {
+    let (good, weak) = (check_with_preset("rollout-all", "3"), check_with_preset("rollout", "4"));
+    for note in ["overrides `preset: safe`", "blocks node drains"] {
+        assert!(weak.stderr.contains(note) && !good.stderr.contains(note), "{weak:?}");
+    }
+    assert_eq!((weak.code, weak.stdout.lines().last()), (good.code, good.stdout.lines().last()));
+}
+
+#[test]
+fn no_hint_turns_a_percentage_into_a_number_of_pods() {
+    let Output { stdout, .. } = check_with_preset("rollout-all", "50%");
+    assert!(stdout.contains("expected an integer") && !stdout.contains("write 50"), "{stdout}");
+}
