@@ -18,6 +18,7 @@ use std::sync::Arc;
 
 use clap::ValueEnum;
 
+use crate::api::workload::WORKLOAD_KINDS;
 use crate::cli::check::files::CheckedFiles;
 use crate::cli::common::followed::{PATH, Reach, with_followed};
 use crate::cli::common::overlay::check_overlay;
@@ -29,10 +30,10 @@ use crate::git::working_tree::{WorkingTree, WorkingTreeError, read_file};
 use crate::ids::TreePath;
 use crate::manifest::checks::notes::agent_notes;
 use crate::manifest::{
-    Diagnostic, DiagnosticSeverity, POLICY_FILE, check_edits, check_images, check_references, propose_all_kinds,
-    restart_note,
+    Desired, Diagnostic, DiagnosticSeverity, POLICY_FILE, check_edits, check_images, check_references,
+    propose_all_kinds, restart_note,
 };
-use crate::object::ObjectKey;
+use crate::object::{Kind, ObjectKey};
 use crate::policy::{Policies, PolicyFile, check_policies};
 use crate::rollout::input::freeze::{FREEZE_FILE, Freeze, WRONG_FREEZE_FILES};
 use crate::settings::resolve::load;
@@ -192,7 +193,7 @@ fn check(tree: &WorkingTree, paths: &[PathBuf], options: &SourceOptions) -> Resu
         check_overlay(loaded, changed.into_iter().chain(others).cloned(), &mut findings);
         findings = findings.into_iter().map(|finding| loaded.locate(finding)).collect();
     }
-    findings.extend(desired.diagnostics.iter().cloned());
+    findings.extend(desired.diagnostics.iter().filter(|it| !follows_from_invalid_agent(it, desired)).cloned());
     let freeze = root.join(FREEZE_FILE);
     if paths.iter().all(|path| is_stdin(path)) {
         // The manifests may be for another repository.
@@ -205,6 +206,17 @@ fn check(tree: &WorkingTree, paths: &[PathBuf], options: &SourceOptions) -> Resu
     propose_all_kinds(&mut findings, rules);
     findings.sort();
     Ok(CheckReport { findings, files: files.count, objects, notes })
+}
+
+/// Whether the kind of an object may be refused only because the agent that adopts it is invalid.
+fn follows_from_invalid_agent(finding: &Diagnostic, desired: &Desired) -> bool {
+    let Some(key) = finding.object.as_ref().filter(|it| finding.is_kind_refused() && WORKLOAD_KINDS.contains(&it.kind))
+    else {
+        return false;
+    };
+    let mut agents =
+        desired.invalid.iter().filter(|it| it.kind == Kind::AGENT_RUNTIME && it.namespace == key.namespace);
+    agents.any(|agent| desired.invalid.contains(&ObjectKey { kind: Kind::DEPLOYMENT, ..agent.clone() }))
 }
 
 /// The policies of the settings, and those in the file of the working tree.

@@ -466,7 +466,7 @@ fn check_with_preset(on_edit: &str, kept: &str) -> Output {
 fn an_annotation_that_weakens_the_preset_and_a_budget_that_blocks_drains_are_notes() {
     let (good, weak) = (check_with_preset("rollout-all", "3"), check_with_preset("rollout", "4"));
     for note in ["overrides `preset: safe`", "blocks node drains"] {
-        assert!(weak.stderr.contains(note) && !good.stderr.contains(note), "{weak:?}");
+        assert!(weak.stderr.contains(note) && !good.stderr.contains(note), "{}", weak.stderr);
     }
     assert_eq!((weak.code, weak.stdout.lines().last()), (good.code, good.stdout.lines().last()));
 }
@@ -475,4 +475,14 @@ fn an_annotation_that_weakens_the_preset_and_a_budget_that_blocks_drains_are_not
 fn no_hint_turns_a_percentage_into_a_number_of_pods() {
     let Output { stdout, .. } = check_with_preset("rollout-all", "50%");
     assert!(stdout.contains("expected an integer") && !stdout.contains("write 50"), "{stdout}");
+}
+
+#[test]
+fn an_invalid_agent_brings_no_advice_to_allow_the_kinds_of_its_objects() {
+    let agent =
+        include_str!("../../scenarios/deployment/agent.yaml").replace("spec:", "spec:\n  runtime: {replicas: 2}");
+    let deployment = ("deployment.yaml", include_str!("../../scenarios/deployment/deployment.yaml"));
+    let Output { code, stdout, .. } = check(tree(&[("agent.yaml", &agent), deployment]).path(), &[]);
+    assert!(code == 1 && stdout.contains("spec.runtime: not allowed") && !stdout.contains("--allow-kind"), "{stdout}");
+    assert!(check(tree(&[deployment]).path(), &[]).stdout.contains("--allow-kind"));
 }
