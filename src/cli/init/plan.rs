@@ -99,7 +99,7 @@ impl Setup {
         source["serviceAccounts"] = accounts.into();
         let rbac = Vec::from_iter(more.iter().filter(|kind| !WORKLOAD_KINDS.contains(kind)).map(rule_for));
         let values = json!({
-            "image": {"repository": "registry.example.com/serin", "tag": env!("CARGO_PKG_VERSION")},
+            "image": {"repository": "registry.example.com/serin"},
             "rbac": {"rules": rbac},
             "settings": {"clusterName": "prod", "sources": [without_empty(source)]},
         });

@@ -37,16 +37,29 @@ fn a_wrong_value_is_refused() {
 #[test]
 #[ignore = "needs Helm"]
 fn the_chart_supports_kubernetes_1_29_with_a_warning() {
+    for (version, warns) in [("1.29.0", true), ("1.29.8-eks-a737599", true), ("1.30.0-gke.1", false)] {
+        assert_eq!(with_notes(["--kube-version", version]).contains("`preStop.sleep`"), warns, "{version}");
+    }
+}
+
+#[test]
+#[ignore = "needs Helm"]
+fn the_notes_warn_of_an_image_tag_of_another_version() {
+    for (tag, warns) in [("", false), (env!("CARGO_PKG_VERSION"), false), ("0.3.0", true)] {
+        assert_eq!(with_notes(["--set", &format!("image.tag={tag}")]).contains("`image.tag`"), warns, "{tag}");
+    }
+}
+
+/// Renders the chart with one more flag.
+fn with_notes([flag, value]: [&str; 2]) -> String {
     // `helm template` prints no notes, so a ConfigMap includes them.
     let (copy, values) = (copy_of_chart(), example_values());
     let notes = r#"{kind: ConfigMap, data: {notes: {{ include "serin/templates/NOTES.txt" . | quote }} }}"#;
     std::fs::write(copy.join("templates/notes.yaml"), notes).unwrap();
-    for (version, warns) in [("1.29.0", true), ("1.29.8-eks-a737599", true), ("1.30.0-gke.1", false)] {
-        let [copy, values] = [&copy, &values].map(|path| path.to_str().unwrap());
-        let output = run("helm", &["template", copy, "--values", values, "--kube-version", version]);
-        assert!(output.status.success(), "{output:?}");
-        assert_eq!(String::from_utf8(output.stdout).unwrap().contains("`preStop.sleep`"), warns, "{version}");
-    }
+    let [copy, values] = [&copy, &values].map(|path| path.to_str().unwrap());
+    let output = run("helm", &["template", copy, "--values", values, flag, value]);
+    assert!(output.status.success(), "{output:?}");
+    String::from_utf8(output.stdout).unwrap()
 }
 
 #[test]
