@@ -148,3 +148,21 @@ fn a_chart_that_cannot_be_rendered_prunes_nothing() {
     assert_eq!(test.stable_image(), "bot:1.10");
     assert!(test.live(Kind::CONFIG_MAP, "settings").is_some());
 }
+
+#[test]
+#[ignore = "needs Helm"]
+fn hints_for_a_chart_name_neither_pack_publish_nor_serinignore() {
+    let mut test = AgentTest::of_chart(AGENT, &agent("", STEPS));
+    for text in ["first", "edited"] {
+        let content =
+            format!("{{apiVersion: v1, kind: ConfigMap, metadata: {{name: content-1-0-0}}, data: {{a: {text}}}}}\n");
+        test.push_to_chart(&[("prod/content.yaml", &content)]);
+    }
+    assert!(test.message().contains("as a new version, add a PromptPack"), "{}", test.message());
+    test.push_to_chart(&[(
+        "prod/chart/templates/namespace.yaml",
+        "{apiVersion: v1, kind: Namespace, metadata: {name: a}}\n",
+    )]);
+    let found = format!("{:?}", test.main_source().loaded().unwrap().desired.diagnostics);
+    assert!(found.contains("skip") && !found.contains(".serinignore"), "{found}");
+}

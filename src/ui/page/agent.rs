@@ -34,6 +34,8 @@ pub(crate) struct AgentDetails {
     pub(crate) links: Option<RepositoryLinks>,
     /// The config branch of the agent.
     pub(crate) branch: Option<BranchName>,
+    /// Whether its source is a Helm chart, which `serin pack publish` cannot edit.
+    pub(crate) is_in_chart: bool,
     /// What could not be read.
     pub(crate) notes: Vec<String>,
     /// Why a status branch that may have the rollout has never been read.
@@ -188,7 +190,7 @@ impl<'a> AgentPage<'a> {
             is_open.then(|| ("Return to the stable version", serin("abort", &agent))),
             is_rejected.then(|| ("Try the last candidate again", serin("retry", &agent))),
             undo.map(|(action, commit)| (action, format!("git revert {}", commit.short()))),
-            (status.phase == PhaseName::Idle)
+            (status.phase == PhaseName::Idle && !self.details.is_in_chart)
                 .then(|| ("Roll out the prompts that are in DIRECTORY", serin("pack publish", "DIRECTORY"))),
         ];
         all.into_iter().flatten().collect()

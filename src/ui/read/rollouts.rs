@@ -69,6 +69,8 @@ impl PageReader {
         let of_source = || overview.links.get(&listed?.source()?).cloned();
         details.links = branch.and_then(|branch| branch.links.clone()).or_else(of_source);
         details.branch = listed.and_then(|it| overview.branches.get(&it.source()?).cloned());
+        let (source, mut records) = (listed.and_then(|it| it.source()), found.iter().flat_map(|it| &it.1.records));
+        details.is_in_chart = records.any(|(name, record)| Some(name) == source.as_ref() && record.helm.is_some());
         if let Some(branch) = branch {
             let commits = details.named_commits();
             let read = tokio::time::timeout(GIT_PATIENCE, join_all(commits.iter().map(|it| branch.commit(it)))).await;

@@ -118,7 +118,7 @@ fn check_version(pack: &Arc<Object>, config_map: &Object, uses: &[PackUse], dire
         let correct = if direct.iter().all(|it| it.includes_content) {
             "Correct this version."
         } else {
-            "A pushed version that agents use cannot change: correct it, and run `serin pack publish`."
+            "A pushed version that agents use cannot change: correct it, and publish it as a new version."
         };
         let (advice, object) = match direct {
             [] => ("Correct this version, or delete it.", "its PromptPack"),
