@@ -1,6 +1,7 @@
 //! What common events cost, by counts. A change that needs more must raise these limits on purpose.
 
 use super::background::{PAUSED, QUALITY, rollout};
+use super::workload_ref::{application, running};
 use super::*;
 
 /// The numbers of agents.
@@ -59,15 +60,21 @@ fn costs(size: usize) -> [Cost; 4] {
     [install, change, rollout, test.cost_of(|test| test.restart())]
 }
 
-#[test]
-fn an_install_and_a_restart_cost_the_same_for_each_agent_and_one_change_does_not_grow_with_them() {
-    // For each event, its limits for the whole source, and for each agent.
-    let limits: [(&str, Cost, Cost); 4] = [
-        ("install", [6, 0, 20], [6, 10, 4]),
-        ("one change", [6, 6, 13], [0; 3]),
-        ("one rollout", [34, 23, 40], [0; 3]),
-        ("restart", [6, 0, 15], [3, 0, 0]),
-    ];
+/// The same events for agents with a `workloadRef`.
+fn costs_with_deployments(size: usize) -> [Cost; 4] {
+    let mut test = running("");
+    test.run_for(60);
+    let manifest = |image, steps| move |name: &str| application(name, image, steps);
+    let install = test.cost_of(|test| test.push_agents(0..size, manifest("bot:1", THREE_WEIGHTS)));
+    let change = test.cost_of(|test| test.push_agents(0..1, manifest("bot:1", STEPS)));
+    let rollout = test.cost_of(|test| test.push_agents(1..2, manifest("bot:2", THREE_WEIGHTS)));
+    assert_eq!(test.pods_of("agent-1"), "4 bot:2 brief");
+    test.cost_of(|test| test.push_agents(0..size, manifest("bot:3", "[{setWeight: 50}, {pause: {}}]")));
+    [install, change, rollout, test.cost_of(|test| test.restart())]
+}
+
+/// `limits` has each event, with its limits for the whole source and for each agent.
+fn assert_within(costs: fn(usize) -> [Cost; 4], limits: [(&str, Cost, Cost); 4]) {
     for size in SIZES {
         for (cost, (event, once, each)) in costs(size).into_iter().zip(limits) {
             let limit: Cost = std::array::from_fn(|i| once[i] + each[i] * size);
@@ -77,6 +84,28 @@ fn an_install_and_a_restart_cost_the_same_for_each_agent_and_one_change_does_not
             );
         }
     }
+}
+
+#[test]
+fn agents_with_a_deployment_cost_the_same_however_many_share_their_namespace() {
+    let limits = [
+        ("install", [6, 0, 20], [10, 9, 5]),
+        ("one change", [5, 2, 37], [0; 3]),
+        ("one rollout", [38, 27, 80], [0; 3]),
+        ("restart", [6, 0, 20], [3, 0, 0]),
+    ];
+    assert_within(costs_with_deployments, limits);
+}
+
+#[test]
+fn an_install_and_a_restart_cost_the_same_for_each_agent_and_one_change_does_not_grow_with_them() {
+    let limits = [
+        ("install", [6, 0, 20], [6, 10, 4]),
+        ("one change", [6, 6, 13], [0; 3]),
+        ("one rollout", [34, 23, 40], [0; 3]),
+        ("restart", [6, 0, 15], [3, 0, 0]),
+    ];
+    assert_within(costs, limits);
 }
 
 #[test]

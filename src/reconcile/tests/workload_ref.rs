@@ -42,6 +42,14 @@ fn files(rollout: &str) -> [(&'static str, String); 3] {
     [(DEPLOYMENT, deployment("bot:1")), (OTHERS, format!("{SERVICE}{}", prompt("brief"))), (AGENT, referring(rollout))]
 }
 
+/// All manifests of one of many agents in a namespace.
+pub(super) fn application(name: &str, image: &str, steps: &str) -> String {
+    let all = [deployment(image), format!("{SERVICE}{}", prompt("brief")), referring(&format!("steps: {steps}"))]
+        .join("---\n");
+    let own = [("name: agent", "name"), ("name: prompt", "name"), ("app: bot", "app")];
+    own.iter().fold(all, |text, (shared, key)| text.replace(shared, &format!("{key}: {name}")))
+}
+
 /// A source without manifests. Pods of the image `bad` fail.
 fn empty(change: impl FnOnce(&mut SourceOptions)) -> AgentTest {
     let mut source = SourceOptions::unrestricted("main", "prod");
@@ -56,7 +64,7 @@ fn empty(change: impl FnOnce(&mut SourceOptions)) -> AgentTest {
     test
 }
 
-fn running(rollout: &str) -> AgentTest {
+pub(super) fn running(rollout: &str) -> AgentTest {
     let mut test = empty(|_| {});
     test.push_files(&files(rollout));
     assert_eq!(
