@@ -5,7 +5,7 @@ use serde_json::Value;
 use super::{Decision, DecisionKind, PlannedObject, candidate};
 use crate::api::Version;
 use crate::api::preset::{self, Preset};
-use crate::api::version::{PACK, PROVIDERS, REGISTRY, VersionField};
+use crate::api::version::{PACK, PROVIDERS, REGISTRY};
 use crate::ids::AgentKey;
 use crate::object::{Kind, Object};
 

@@ -26,7 +26,7 @@ pub trait MeasurementAccess: Send + Sync {
 }
 
 /// The credentials for a server, if a template names a Secret.
-pub(super) async fn credentials(
+pub(crate) async fn credentials(
     access: &dyn MeasurementAccess,
     secret: Option<&str>,
 ) -> Result<Option<Credentials>, String> {

@@ -21,7 +21,7 @@ const METRIC: &str = "omnia_agent_connections_active";
 const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Where these pods have their metrics.
-pub(super) fn addresses(pods: &[Arc<Object>]) -> Vec<String> {
+pub(crate) fn addresses(pods: &[Arc<Object>]) -> Vec<String> {
     pods.iter().filter_map(|pod| metrics_address(pod)).collect()
 }
 
@@ -43,7 +43,7 @@ fn metrics_address(pod: &Object) -> Option<String> {
 
 /// The sum for all pods. `pods` has the address of each metrics port, such as `10.0.0.7:8081`.
 /// A path may follow; the default is `/metrics`.
-pub(super) async fn count(client: &HttpClient, pods: &[String]) -> Result<MeasuredValue, String> {
+pub(crate) async fn count(client: &HttpClient, pods: &[String]) -> Result<MeasuredValue, String> {
     let counts = pods.iter().map(|pod| async move {
         let path = if pod.contains('/') { "" } else { "/metrics" };
         let url = Url::parse(&format!("http://{pod}{path}")).map_err(|error| format!("{pod}: {error}"))?;

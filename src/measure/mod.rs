@@ -10,19 +10,19 @@
 //! | `addresses` | which addresses a template may name |
 //! | `credentials` | the Secret for a server |
 
-mod access;
+pub(crate) mod access;
 mod addresses;
 mod arena_eval;
 mod client;
-mod connections;
+pub(crate) mod connections;
 pub(crate) mod conversation;
 mod credentials;
-mod no_value;
+pub(crate) mod no_value;
 mod oidc;
 mod places;
 mod prometheus;
-mod simulated;
-mod source;
+pub(crate) mod simulated;
+pub(crate) mod source;
 #[cfg(test)]
 mod tests;
 mod web;
@@ -38,6 +38,7 @@ use crate::measure::source::{MeasurementAttempt, into_attempt};
 use crate::rollout::input::measurement::{MeasuredDetails, MeasuredQuantity, MeasuredValue, MeasurementRequest};
 use crate::text::{one_line, shorten};
 
+pub use crate::released::measure::MetricSource;
 pub use access::MeasurementAccess;
 pub use addresses::MetadataServices;
 pub(crate) use connections::open_connections;
@@ -45,7 +46,6 @@ pub use conversation::{FailedAnswers, FinishedConversations};
 pub use credentials::Credentials;
 pub(crate) use places::Places;
 pub use simulated::{AnswerScript, MetricScript, SimulatedMetrics};
-pub use source::MetricSource;
 
 /// The maximum length of errors and warnings. They end up in statuses and commit messages.
 const MAX_TEXT: usize = 300;
@@ -85,7 +85,7 @@ impl From<MeasuredValue> for Observation {
 
 /// Takes measurements over HTTP.
 pub struct HttpMetricSource {
-    client: HttpClient,
+    pub(crate) client: HttpClient,
     explanations: Explanations,
     answers: FailedAnswers,
     /// The free places for test conversations, by namespace.
@@ -133,7 +133,11 @@ impl HttpMetricSource {
         arena_eval::check(&self.client, api).await.map_err(|why| shorten(&one_line(&api.mask(&why)), MAX_TEXT))
     }
 
-    async fn take(&self, request: &MeasurementRequest, access: &dyn MeasurementAccess) -> Result<Observation, NoValue> {
+    pub(crate) async fn take(
+        &self,
+        request: &MeasurementRequest,
+        access: &dyn MeasurementAccess,
+    ) -> Result<Observation, NoValue> {
         match &request.quantity {
             MeasuredQuantity::Metric { query: MetricQuery::ArenaEval { evaluation }, .. } => {
                 self.scores(evaluation, &access.session_api().await?).await
@@ -152,7 +156,11 @@ impl HttpMetricSource {
     }
 
     /// Asks the server that a query names.
-    async fn ask(&self, query: &MetricQuery, credentials: Option<&Credentials>) -> Result<Observation, NoValue> {
+    pub(crate) async fn ask(
+        &self,
+        query: &MetricQuery,
+        credentials: Option<&Credentials>,
+    ) -> Result<Observation, NoValue> {
         let observed = match query {
             MetricQuery::Prometheus { address, query } => {
                 prometheus::measure(&self.client, address, query, credentials).await.map(Observation::from)
@@ -168,7 +176,7 @@ impl HttpMetricSource {
         clean(observed, |text| mask(credentials, text))
     }
 
-    async fn scores(&self, evaluation: &str, api: &SessionApi) -> Result<Observation, NoValue> {
+    pub(crate) async fn scores(&self, evaluation: &str, api: &SessionApi) -> Result<Observation, NoValue> {
         clean(arena_eval::measure(&self.client, evaluation, api, self.explanations).await, |text| api.mask(text))
     }
 }
@@ -188,39 +196,9 @@ fn clean(observed: Result<Observation, NoValue>, mask: impl Fn(&str) -> String) 
 }
 
 #[async_trait]
-impl MetricSource for HttpMetricSource {
-    async fn observe(
-        &self,
-        request: &MeasurementRequest,
-        access: &dyn MeasurementAccess,
-    ) -> Result<Observation, String> {
-        Ok(self.take(request, access).await?)
-    }
-
+impl source::MetricSource for HttpMetricSource {
     async fn attempt(&self, request: &MeasurementRequest, access: &dyn MeasurementAccess) -> MeasurementAttempt {
         into_attempt(self.take(request, access).await)
-    }
-
-    async fn measure(
-        &self,
-        _request: &MeasurementRequest,
-        query: &MetricQuery,
-        credentials: Option<&Credentials>,
-    ) -> Result<MeasuredValue, String> {
-        Ok(self.ask(query, credentials).await?.measured)
-    }
-
-    async fn score(
-        &self,
-        _request: &MeasurementRequest,
-        evaluation: &str,
-        session_api: Result<SessionApi, String>,
-    ) -> Result<MeasuredValue, String> {
-        Ok(self.scores(evaluation, &session_api?).await?.measured)
-    }
-
-    async fn count_connections(&self, pods: &[String]) -> Result<MeasuredValue, String> {
-        connections::count(&self.client, pods).await
     }
 
     async fn signing_keys(&self, issuer: &str) -> Result<String, String> {

@@ -2,7 +2,7 @@
 
 /// A measurement without a value.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct NoValue {
+pub(crate) struct NoValue {
     /// The reason, for people.
     pub(super) why: String,
     /// Whether the server has answered that it has no data, as it does without requests.

@@ -15,7 +15,8 @@ use crate::api::analysis::verdict::comparison::PairCounts;
 use crate::ids::MetricValue;
 use crate::measure::access::credentials;
 use crate::measure::conversation::{CaseRunner, Comparison, Respondent, hold};
-use crate::measure::{Credentials, FailedAnswers, MeasurementAccess, MetricSource, Observation, Places, SessionApi};
+use crate::measure::source::MetricSource;
+use crate::measure::{FailedAnswers, MeasurementAccess, Observation, Places};
 use crate::rollout::input::measurement::{MeasuredDetails, MeasuredQuantity, MeasuredValue, MeasurementRequest};
 use crate::workload::AgentSide;
 
@@ -31,7 +32,7 @@ const NEW_SAMPLES: u32 = 20;
 /// A source whose values come from a script. The samples of a verdict have that value as their
 /// mean.
 pub struct SimulatedMetrics {
-    script: Mutex<MetricScript>,
+    pub(crate) script: Mutex<MetricScript>,
     /// If set, this script answers the test conversations, and their cases decide the value.
     answers: Mutex<Option<AnswerScript>>,
     /// Whether an error of the script stands for a server that has no data.
@@ -65,26 +66,7 @@ impl SimulatedMetrics {
         *self.answers.lock() = Some(answers);
     }
 
-    /// The script also has the share of stable. The worse version passes no case that the other
-    /// fails.
-    fn pairs(&self, request: &MeasurementRequest, share: MetricValue, total: u32) -> Result<PairCounts, String> {
-        let of_stable =
-            (self.script.lock())(&MeasurementRequest { target: request.target.of_stable(), ..request.clone() })?;
-        let passed = |share: MetricValue| (share.get().clamp(0.0, 1.0) * f64::from(total)).round() as u32;
-        let (candidate, stable) = (passed(share), passed(of_stable.value));
-        Ok(PairCounts { total, candidate, stable, only_stable: stable.saturating_sub(candidate) })
-    }
-}
-
-impl Default for SimulatedMetrics {
-    fn default() -> Self {
-        Self::new()
-    }
-}
-
-#[async_trait]
-impl MetricSource for SimulatedMetrics {
-    async fn observe(
+    pub(crate) async fn take(
         &self,
         request: &MeasurementRequest,
         access: &dyn MeasurementAccess,
@@ -121,31 +103,28 @@ impl MetricSource for SimulatedMetrics {
         Ok(Observation { measured, details: MeasuredDetails { samples, pairs, ..MeasuredDetails::default() } })
     }
 
+    /// The script also has the share of stable. The worse version passes no case that the other
+    /// fails.
+    fn pairs(&self, request: &MeasurementRequest, share: MetricValue, total: u32) -> Result<PairCounts, String> {
+        let of_stable =
+            (self.script.lock())(&MeasurementRequest { target: request.target.of_stable(), ..request.clone() })?;
+        let passed = |share: MetricValue| (share.get().clamp(0.0, 1.0) * f64::from(total)).round() as u32;
+        let (candidate, stable) = (passed(share), passed(of_stable.value));
+        Ok(PairCounts { total, candidate, stable, only_stable: stable.saturating_sub(candidate) })
+    }
+}
+
+impl Default for SimulatedMetrics {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
+#[async_trait]
+impl MetricSource for SimulatedMetrics {
     async fn attempt(&self, request: &MeasurementRequest, access: &dyn MeasurementAccess) -> MeasurementAttempt {
         let lacks_data = self.lacks_data.load(Ordering::Relaxed);
-        into_attempt(self.observe(request, access).await.map_err(|why| NoValue { why, lacks_data }))
-    }
-
-    async fn measure(
-        &self,
-        request: &MeasurementRequest,
-        _query: &MetricQuery,
-        _credentials: Option<&Credentials>,
-    ) -> Result<MeasuredValue, String> {
-        (self.script.lock())(request)
-    }
-
-    async fn score(
-        &self,
-        request: &MeasurementRequest,
-        _evaluation: &str,
-        _session_api: Result<SessionApi, String>,
-    ) -> Result<MeasuredValue, String> {
-        (self.script.lock())(request)
-    }
-
-    async fn count_connections(&self, _pods: &[String]) -> Result<MeasuredValue, String> {
-        Ok(no_connections())
+        into_attempt(self.take(request, access).await.map_err(|why| NoValue { why, lacks_data }))
     }
 
     async fn signing_keys(&self, _issuer: &str) -> Result<String, String> {
@@ -154,6 +133,6 @@ impl MetricSource for SimulatedMetrics {
 }
 
 /// Simulated pods have no clients.
-fn no_connections() -> MeasuredValue {
+pub(crate) fn no_connections() -> MeasuredValue {
     MeasuredValue { value: MetricValue::ZERO, warnings: Vec::new() }
 }

@@ -62,7 +62,7 @@ use crate::git::RepositoryError;
 use crate::git_host::{HostError, HostFault};
 use crate::ids::{AgentKey, BranchName, ClusterName, SourceName};
 use crate::manifest::Namespaces;
-use crate::measure::MetricSource;
+use crate::measure::source::MetricSource;
 use crate::notification::DeliveryError;
 use crate::object::{Kind, Object, ObjectKey};
 use crate::reconcile::memory::StatusMemory;

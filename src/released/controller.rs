@@ -31,7 +31,7 @@ impl Controller {
         metrics: Metrics,
     ) -> Self {
         let successors = sources.iter().map(|source| source.to_successor()).collect();
-        let mut controller = Self::following(options, cluster, metric_source, clock, successors, metrics);
+        let mut controller = Self::following(options, cluster, Arc::new(metric_source), clock, successors, metrics);
         sources.sort_by_key(|source| source.options.name.clone());
         controller.released = ReleasedSources(sources.into());
         controller
@@ -68,7 +68,7 @@ impl DaemonProcess {
         metrics: Metrics,
         clock: Arc<dyn Clock>,
     ) -> Result<Self, ServeError> {
-        Self::open(&settings.to_successor(), metric_source, metrics, clock).await
+        Self::open(&settings.to_successor(), Arc::new(metric_source), metrics, clock).await
     }
 }
 

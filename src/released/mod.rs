@@ -14,6 +14,7 @@ pub(crate) mod controller;
 pub(crate) mod decision;
 mod git_host;
 pub(crate) mod manifest;
+pub(crate) mod measure;
 pub(crate) mod report;
 pub(crate) mod rollout;
 pub(crate) mod routing;

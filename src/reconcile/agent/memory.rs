@@ -11,7 +11,7 @@ use super::upcoming::UpcomingMeasurements;
 use crate::clock::Clock;
 use crate::cluster::ClusterReader;
 use crate::ids::AgentKey;
-use crate::measure::MetricSource;
+use crate::measure::source::MetricSource;
 use crate::telemetry::Metrics;
 
 /// The state of [`Task::Agent`](crate::reconcile::Task::Agent).

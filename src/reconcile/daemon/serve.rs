@@ -21,7 +21,7 @@ use crate::git::mirror::{Mirror, MirrorSettings};
 use crate::git_host::allowance::Allowance;
 use crate::ids::SourceName;
 use crate::manifest::{Namespaces, Schemas};
-use crate::measure::MetricSource;
+use crate::measure::source::MetricSource;
 use crate::object::{Kind, ObjectKey};
 use crate::reconcile::agent::observe::SCALING_KINDS;
 use crate::reconcile::agent::pods::AGENT_OF_POD;

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 
 use serde_json::{Map, Value, json};
 
-use crate::api::workload::workload_kind;
 use crate::api::{ConditionType, Reason, names};
 use crate::apply::{Difference, add_hash, difference, owned_fields};
 use crate::ids::Uid;
