@@ -5,11 +5,9 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 
 use crate::api::names::{HANDED_OVER_ANNOTATION, MANAGED_BY_LABEL, WORKLOAD_LABEL};
-use crate::api::workload::deployment::scaled_deployment;
-use crate::api::workload::{Workload, deployment_of, pod_source, workload_objects};
+use crate::api::workload::{Workload, deployment_of, pod_source, scaled_deployment, workload_objects};
 use crate::apply::managed_fields::take_entries;
-use crate::apply::ownership::SourceViews;
-use crate::apply::tracked_by;
+use crate::apply::ownership::{SourceViews, tracked_by};
 use crate::ids::{SourceName, Uid};
 use crate::manifest::Desired;
 use crate::object::{CONTROLLER_ANNOTATION, FieldManager, Kind, Object};

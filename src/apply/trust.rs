@@ -2,8 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::apply::ownership::{SourceView, SourceViews};
-use crate::apply::tracked_by;
+use crate::apply::ownership::{SourceView, SourceViews, tracked_by};
 use crate::ids::SourceName;
 use crate::object::Object;
 

@@ -5,11 +5,9 @@
 
 use serde_json::{Value, json};
 
-use crate::api::Version;
 use crate::api::names::{PROMOTE_ANNOTATION, RESUME_ANNOTATION};
-use crate::api::version::{Edit, OnEdit};
-use crate::api::workload::deployment::{as_agent, with_template_of};
-use crate::api::workload::workload_kind;
+use crate::api::version::{Edit, OnEdit, Version};
+use crate::api::workload::{as_agent, with_template_of, workload_kind};
 use crate::ids::{AgentKey, TreePath};
 use crate::object::{Kind, Object, ObjectKey};
 

@@ -3,9 +3,8 @@
 use serde_json::Value;
 
 use super::{Decision, DecisionKind, PlannedObject, candidate};
-use crate::api::Version;
 use crate::api::preset::{self, Preset};
-use crate::api::version::{PACK, PROVIDERS, REGISTRY};
+use crate::api::version::{PACK, PROVIDERS, REGISTRY, Version};
 use crate::ids::AgentKey;
 use crate::object::{Kind, Object};
 

@@ -4,14 +4,13 @@ use std::sync::Arc;
 
 use imbl::OrdSet;
 
-use super::syntax::diagnostic::CheckRule;
+use super::syntax::CheckRule;
 use crate::git::SkippedEntry;
 use crate::ids::TreePath;
 use crate::object::{Object, ObjectKey};
 use crate::packed::PackedObject;
 
-use super::syntax::diagnostic::{Diagnostic, DiagnosticSeverity};
-use super::syntax::source_text::{Position, Snippet};
+use super::syntax::{Diagnostic, DiagnosticSeverity, Position, Snippet};
 
 /// An object in git that may be applied.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -12,9 +12,8 @@ use serde_json::Value;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
 
-use super::Credentials;
 use super::addresses::{FilteredDns, MetadataServices, SystemDns};
-use super::places::Places;
+use super::{Credentials, Places};
 use crate::{http, tls};
 
 /// How much of a response is read, after decompression: 1 MiB, as the RolloutAnalysis CRD says.

@@ -7,7 +7,6 @@ use async_trait::async_trait;
 use parking_lot::Mutex;
 
 use super::no_value::NoValue;
-use super::source::{MeasurementAttempt, into_attempt};
 use crate::api::MetricQuery;
 use crate::api::analysis::conversation::{Answer, TestTurn};
 use crate::api::analysis::verdict::Samples;
@@ -15,7 +14,7 @@ use crate::api::analysis::verdict::comparison::PairCounts;
 use crate::ids::MetricValue;
 use crate::measure::access::credentials;
 use crate::measure::conversation::{CaseRunner, Comparison, Respondent, hold};
-use crate::measure::source::MetricSource;
+use crate::measure::source::{MeasurementAttempt, MetricSource, into_attempt};
 use crate::measure::{FailedAnswers, MeasurementAccess, Observation, Places};
 use crate::rollout::input::measurement::{MeasuredDetails, MeasuredQuantity, MeasuredValue, MeasurementRequest};
 use crate::workload::AgentSide;

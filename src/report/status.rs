@@ -14,12 +14,11 @@ use crate::object::Object;
 use crate::report::preset::ResolvedPreset;
 use crate::report::{FormatVersion, RolloutOutcome};
 use crate::rollout::rules::on_edit::rolls_out_edits;
-use crate::rollout::state::active::ActiveRollout;
+use crate::rollout::state::active::{ActiveRollout, Phase, PhaseName};
 use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::state::{PodProgress, RolloutResult, StepProgress};
 use crate::rollout::status::report::RolloutReport;
 use crate::rollout::status::waits_for::WaitsFor;
-use crate::rollout::{Phase, PhaseName};
 
 /// The status of an agent: `<namespace>/<agent>/status.yaml` on the status branch.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

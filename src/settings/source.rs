@@ -19,8 +19,7 @@ use super::validated::{ClusterAccess, Settings, SourceSettings, WebhookSecret};
 use crate::git::{Access, Author, RepoAddress, Revision};
 use crate::git_host::HostKind;
 use crate::ids::ClusterName;
-use crate::manifest::rules::Rules;
-use crate::manifest::{DEFAULT_OWN_NAMESPACE, Namespaces};
+use crate::manifest::rules::{DEFAULT_OWN_NAMESPACE, Namespaces, Rules};
 
 const SIGNING_KEY: &str = "sources[].signingKeyFile";
 const ALLOWED_SIGNERS: &str = "sources[].allowedSignersFile";

@@ -6,14 +6,12 @@
 
 use serde_json::{Value, json};
 
-use super::render::owned_by;
-use super::{AgentSide, RenderError, WorkloadSettings};
+use super::{AgentSide, RenderError, WorkloadSettings, owned_by};
 use crate::api::names::{
     MANAGED_BY_LABEL, PORT_ANNOTATION, STANDALONE_LABEL, TRACK_LABEL, VERSION_ANNOTATION, WORKLOAD_LABEL,
     candidate_deployment,
 };
-use crate::api::workload::pod_template::account_of;
-use crate::api::workload::{Workload, pod_source, workload_objects};
+use crate::api::workload::{Workload, account_of, pod_source, workload_objects};
 use crate::ids::Digest;
 use crate::object::{CONTROLLER_ANNOTATION, Kind, Object, ObjectKey};
 

@@ -11,8 +11,7 @@ use std::sync::LazyLock;
 
 use serde_json::Value;
 
-use crate::api::workload::pod_template::CONTAINER_LISTS;
-use crate::api::workload::{WORKLOAD, pod_source};
+use crate::api::workload::{CONTAINER_LISTS, WORKLOAD, pod_source};
 use crate::object::{Kind, Object, ObjectKey};
 
 /// The fields of an AgentRuntime with an image, as kustomize writes paths.

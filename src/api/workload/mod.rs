@@ -5,9 +5,9 @@
 
 pub mod autoscaling;
 pub(crate) mod facade;
-pub(crate) mod deployment;
+mod deployment;
 mod omnia;
-pub(crate) mod pod_template;
+mod pod_template;
 mod standalone;
 
 use serde_json::Value;
@@ -17,7 +17,13 @@ use crate::api::reader::SpecReader;
 use crate::ids::AgentKey;
 use crate::object::{Kind, Object, ObjectKey, non_null};
 
-pub(crate) use deployment::{WORKLOAD, WORKLOAD_KINDS, Workload};
+pub(crate) use deployment::{
+    AGENT_OF_PART, SCALED_NAME, WORKLOAD, WORKLOAD_KINDS, Workload, as_agent, scaled_deployment, with_pods_of,
+    with_template_of,
+};
+pub(crate) use pod_template::{
+    CONTAINER_LISTS, ISTIO_VOLUMES, NO_NODE_FILES, account_of, main_container, rights_on_node,
+};
 pub(crate) use standalone::Standalone;
 
 /// An agent has the first kind that its spec selects.

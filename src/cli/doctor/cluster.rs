@@ -18,8 +18,7 @@ use crate::cluster::{ClusterError, ClusterReader as _};
 use crate::manifest::KindRule;
 use crate::object::{Kind, Object, ObjectKey};
 use crate::report::SourcesStatus;
-use crate::settings::ClusterAccess;
-use crate::settings::validated::Settings;
+use crate::settings::validated::{ClusterAccess, Settings};
 
 /// How far the clocks may be apart. Replicas share the times of pauses, so a pause may end that
 /// much too early.

@@ -7,8 +7,7 @@ use futures::future::OptionFuture;
 use futures::{StreamExt as _, stream};
 
 use super::report::DoctorCheck;
-use crate::api::ConversationQuery;
-use crate::api::analysis::conversation::Pricing;
+use crate::api::analysis::conversation::{ConversationQuery, Pricing};
 use crate::api::analysis::placeholders::BuiltInArguments;
 use crate::chain::Chain;
 use crate::cluster::ClusterReader;

@@ -6,8 +6,7 @@ use std::sync::Arc;
 use serde_json::Value;
 
 use super::report::DoctorCheck;
-use crate::api::GatewaySpec;
-use crate::api::routing::gateway::{FIELD, SplitForm, TIMEOUT, items};
+use crate::api::routing::gateway::{FIELD, GatewaySpec, SplitForm, TIMEOUT, items};
 use crate::chain::Chain;
 use crate::cluster::ClusterReader;
 use crate::object::{Kind, Object, ObjectKey};

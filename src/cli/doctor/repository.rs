@@ -19,8 +19,7 @@ use crate::manifest::Schemas;
 use crate::reconcile::sources::Source;
 use crate::reconcile::status::other_clusters::read_clusters;
 use crate::report::{DecidedDirectory, SourceStatus, rival_clusters};
-use crate::settings::WebhookSecret;
-use crate::settings::validated::{Settings, SourceSettings};
+use crate::settings::validated::{Settings, SourceSettings, WebhookSecret};
 
 const MESSAGE: &str =
     "Check that Serin can push\n\nThis commit is from `serin doctor`, and changes no file.\n\n[skip ci]\n";

@@ -10,11 +10,9 @@ use serde::Deserialize;
 
 use super::report::DoctorCheck;
 use crate::cluster::api_server::AccessRight;
-use crate::manifest::rules::Rules;
-use crate::manifest::{KindRule, Namespaces};
+use crate::manifest::rules::{KindRule, Namespaces, Rules};
 use crate::object::Kind;
-use crate::settings::ClusterAccess;
-use crate::settings::validated::{Settings, SourceSettings};
+use crate::settings::validated::{ClusterAccess, Settings, SourceSettings};
 use crate::workload::MeshUse;
 
 const RBAC: &str = include_str!("../../../deploy/kustomize/serin.yaml");

@@ -8,8 +8,7 @@ use serde_json::{Value, json};
 
 use super::layout::{OWN_DIRECTORY, Packaging, below, from_own_directory};
 use crate::api::names::HANDED_OVER_ANNOTATION;
-use crate::api::workload::WORKLOAD_KINDS;
-use crate::api::workload::pod_template::account_of;
+use crate::api::workload::{WORKLOAD_KINDS, account_of};
 use crate::ids::Weight;
 use crate::manifest::rules::Rules;
 use crate::manifest::{DeploymentLinks, find_parts, kind_name};

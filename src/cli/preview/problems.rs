@@ -16,8 +16,7 @@ use crate::manifest::{
 use crate::object::{Kind, ObjectKey};
 use crate::policy::check_policies;
 use crate::report::status::AgentStatus;
-use crate::rollout::ClusterManifest;
-use crate::rollout::rules::on_edit::rolls_out_edits;
+use crate::rollout::rules::on_edit::{ClusterManifest, rolls_out_edits};
 
 /// The errors in all files, and what policies say about the changes.
 pub(super) async fn errors(

@@ -18,7 +18,7 @@ use workloads::JoinedWorkloads;
 use super::file::{FileHistory, LoadedFile, Manifest, NamedObject};
 use super::load::limits::SourceUsage;
 use super::load::unbuilt::why_unbuilt;
-use super::syntax::diagnostic::{CheckRule, Diagnostic};
+use super::syntax::{CheckRule, Diagnostic};
 use crate::api::names::{candidate_deployment, candidate_of};
 use crate::ids::TreePath;
 use crate::object::{Kind, ObjectKey};

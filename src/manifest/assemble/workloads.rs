@@ -10,7 +10,7 @@ use crate::api::names::APPLIED_BY_ANNOTATION;
 use crate::api::workload::WORKLOAD_KINDS;
 use crate::ids::TreePath;
 use crate::manifest::file::{LoadedFile, Manifest, WorkloadRole, about_field};
-use crate::manifest::syntax::diagnostic::{CheckRule, Diagnostic};
+use crate::manifest::syntax::{CheckRule, Diagnostic};
 use crate::manifest::workload::{DeploymentLinks, WorkloadError, complete, find_parts, has_same_links};
 use crate::object::{Kind, Object, ObjectKey};
 

@@ -13,7 +13,7 @@ use crate::api::{AgentRuntime, Version};
 use crate::ids::{AgentKey, TreePath};
 use crate::manifest::assemble::Desired;
 use crate::manifest::file::about_field;
-use crate::manifest::syntax::diagnostic::{CheckRule, Diagnostic};
+use crate::manifest::syntax::{CheckRule, Diagnostic};
 use crate::object::{Kind, Object, ObjectKey};
 use crate::text::{counted, some_of};
 

@@ -17,7 +17,7 @@ use super::references::{ELSEWHERE, FileFields, add_positions, ignores, names_bes
 use crate::manifest::assemble::Desired;
 use crate::manifest::file::about_field;
 use crate::manifest::kinds::analysis_template::metrics_of_step;
-use crate::manifest::syntax::diagnostic::{CheckRule, Diagnostic, MAX_DIAGNOSTICS};
+use crate::manifest::syntax::{CheckRule, Diagnostic, MAX_DIAGNOSTICS};
 use crate::manifest::test_files::file_text;
 
 /// Checks the ConfigMaps and the judges that templates name, if the manifests have them.

@@ -2,8 +2,7 @@
 
 use super::references::FileFields;
 use crate::manifest::file::Manifest;
-use crate::manifest::syntax::diagnostic::Diagnostic;
-use crate::manifest::syntax::source_text::{Lines, Position, Snippet, lines_of};
+use crate::manifest::syntax::{Diagnostic, Lines, Position, Snippet, lines_of};
 
 /// Moves the problems of the file `key`, which has `text`, to their places in the manifest of its
 /// ConfigMap. Without `file`, they only have the line of the object.

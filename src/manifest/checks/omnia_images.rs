@@ -13,7 +13,7 @@ use crate::object::{Kind, Object, ObjectKey, non_null};
 use super::references::{add_positions, ignores, object_references};
 use crate::manifest::assemble::Desired;
 use crate::manifest::file::{Manifest, about_field};
-use crate::manifest::syntax::diagnostic::{CheckRule, Diagnostic};
+use crate::manifest::syntax::{CheckRule, Diagnostic};
 
 /// The variables from which the A2A facade takes its model.
 const A2A_KEYS: [&str; 3] = ["OPENAI_API_KEY", "ANTHROPIC_API_KEY", "GOOGLE_API_KEY"];

@@ -21,7 +21,7 @@ use crate::manifest::assemble::Desired;
 use crate::manifest::file::about_field;
 use crate::manifest::kinds::analysis_template::metrics_of_step;
 use crate::manifest::kinds::rollout::{NO_PODS, analyses_at_weight_zero};
-use crate::manifest::syntax::diagnostic::{CheckRule, Diagnostic};
+use crate::manifest::syntax::{CheckRule, Diagnostic};
 
 /// Labels that series of Omnia do not have, although others do.
 const MISSING_LABELS: [(&str, &str); 3] = [

@@ -21,11 +21,8 @@ use crate::manifest::file::Manifest;
 use crate::manifest::kinds::analysis_template::check_arguments;
 use crate::manifest::kinds::annotations;
 use crate::manifest::load::list::objects_in;
-use crate::manifest::syntax::diagnostic::{CheckRule, Diagnostic};
 use crate::manifest::syntax::documents::{documents, only_documents_at};
-use crate::manifest::syntax::node::Node;
-use crate::manifest::syntax::parse::{ParseBudget, parse_document};
-use crate::manifest::syntax::source_text::{Lines, Position, Snippet};
+use crate::manifest::syntax::{CheckRule, Diagnostic, Lines, Node, ParseBudget, Position, Snippet, parse_document};
 
 /// The versions of each pack, by namespace and `spec.packName`.
 pub(super) type PacksByName = BTreeMap<(String, String), Vec<Arc<Object>>>;

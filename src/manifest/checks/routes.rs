@@ -7,7 +7,7 @@ use crate::object::{Kind, ObjectKey};
 
 use crate::manifest::assemble::Desired;
 use crate::manifest::file::{Manifest, about_field};
-use crate::manifest::syntax::diagnostic::{CheckRule, Diagnostic};
+use crate::manifest::syntax::{CheckRule, Diagnostic};
 
 const FIELD: &str = "spec.rollout.trafficRouting.gateway.httpRoute";
 

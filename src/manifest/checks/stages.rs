@@ -10,7 +10,7 @@ use crate::text::counted;
 use super::references::{names_beside, unresolved};
 use crate::manifest::assemble::Desired;
 use crate::manifest::file::about_field;
-use crate::manifest::syntax::diagnostic::{CheckRule, Diagnostic};
+use crate::manifest::syntax::{CheckRule, Diagnostic};
 
 const FIELD: &str = "spec.rollout.after";
 

@@ -9,10 +9,8 @@ use crate::api::preset::{self, Preset};
 use crate::api::prompt_pack::parse_version;
 use crate::api::version::{OnEdit, has_steps};
 use crate::api::workload::pod_source;
-use crate::manifest::syntax::diagnostic::{CheckRule, Diagnostic};
-use crate::manifest::syntax::names;
 use crate::manifest::syntax::names::MAX_LABEL;
-use crate::manifest::syntax::node::{Node, quote};
+use crate::manifest::syntax::{CheckRule, Diagnostic, Node, names, quote};
 use crate::manifest::workload;
 use crate::object::Object;
 

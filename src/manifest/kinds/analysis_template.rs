@@ -12,8 +12,7 @@ use crate::ids::AgentKey;
 use crate::object::{Object, ObjectKey};
 use crate::spelling::did_you_mean;
 
-use crate::manifest::syntax::diagnostic::{CheckRule, Diagnostic, MAX_DIAGNOSTICS};
-use crate::manifest::syntax::node::{Content, Node, quote};
+use crate::manifest::syntax::{CheckRule, Content, Diagnostic, MAX_DIAGNOSTICS, Node, quote};
 use crate::manifest::test_files::cases;
 
 const CONDITION_HINT: &str = "write a condition such as `result[0] <= 0.05`; operators: >= <= > < == !=";

@@ -8,9 +8,7 @@ use crate::api::names::{
 };
 use crate::api::version::OnEdit;
 use crate::api::version::content::CONTENT_KINDS;
-use crate::manifest::syntax::diagnostic::{CheckRule, Diagnostic};
-use crate::manifest::syntax::names;
-use crate::manifest::syntax::node::{Content, MapEntry, Node, quote};
+use crate::manifest::syntax::{CheckRule, Content, Diagnostic, MapEntry, Node, names, quote};
 use crate::object::Kind;
 use crate::spelling::did_you_mean;
 

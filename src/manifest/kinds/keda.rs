@@ -4,8 +4,7 @@ use crate::api::analysis::promql::{SeriesSelector, selectors};
 use crate::api::analysis::provider_text::parse_url;
 use crate::api::{AgentRuntime, AutoscalerKind};
 
-use crate::manifest::syntax::diagnostic::{CheckRule, Diagnostic};
-use crate::manifest::syntax::node::Node;
+use crate::manifest::syntax::{CheckRule, Diagnostic, Node};
 
 /// The starts of the names of series that the pods of agents export.
 const SERIES_OF_PODS: [&str; 6] =

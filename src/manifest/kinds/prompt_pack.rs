@@ -4,9 +4,7 @@ use crate::api::names::PROMPT_PACK_LABEL;
 use crate::api::prompt_pack::parse_version;
 use crate::object::Object;
 
-use crate::manifest::syntax::diagnostic::{CheckRule, Diagnostic};
-use crate::manifest::syntax::names;
-use crate::manifest::syntax::node::{Node, quote};
+use crate::manifest::syntax::{CheckRule, Diagnostic, Node, names, quote};
 
 /// Checks the PromptPack `object`, whose document is `root`.
 pub(crate) fn check(object: &Object, root: &Node) -> Vec<Diagnostic> {

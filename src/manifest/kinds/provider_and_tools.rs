@@ -6,8 +6,7 @@
 use crate::api::duration::parse_duration;
 use crate::object::Kind;
 
-use crate::manifest::syntax::diagnostic::{CheckRule, Diagnostic};
-use crate::manifest::syntax::node::Node;
+use crate::manifest::syntax::{CheckRule, Diagnostic, Node};
 
 /// The kinds that [`check`] is for.
 pub(crate) static KINDS: [Kind; 2] = [Kind::PROVIDER, Kind::TOOL_REGISTRY];

@@ -11,9 +11,8 @@ use crate::ids::{AgentKey, Weight};
 use crate::object::Object;
 use crate::text::counted;
 
-use crate::manifest::syntax::diagnostic::{CheckRule, Diagnostic};
 use crate::manifest::syntax::names::{MAX_LABEL, check_label};
-use crate::manifest::syntax::node::{Node, quote};
+use crate::manifest::syntax::{CheckRule, Diagnostic, Node, quote};
 
 /// The message and the hint for an analysis without pods.
 pub(crate) const NO_PODS: (&str, &str) =

@@ -5,8 +5,7 @@ use serde_json::Value;
 use crate::api::workload::Standalone;
 use crate::object::Object;
 
-use crate::manifest::syntax::diagnostic::{CheckRule, Diagnostic};
-use crate::manifest::syntax::node::Node;
+use crate::manifest::syntax::{CheckRule, Diagnostic, Node};
 
 /// The lists with the variables of the container.
 const VARIABLE_LISTS: [(&str, &str); 3] = [

@@ -8,8 +8,7 @@ use crate::object::Kind;
 use crate::spelling::{nearest, suggestion};
 
 use crate::manifest::rules::Rules;
-use crate::manifest::syntax::diagnostic::{CheckRule, Diagnostic};
-use crate::manifest::syntax::node::{Content, Node, quote};
+use crate::manifest::syntax::{CheckRule, Content, Diagnostic, Node, quote};
 
 const IGNORE_IT: &str = "if this file is not a manifest, add it to .serinignore";
 

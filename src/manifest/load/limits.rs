@@ -9,8 +9,7 @@ use super::{is_read_alike, load_file};
 use crate::manifest::file::{FileHistory, LoadedFile};
 use crate::manifest::rules::Rules;
 use crate::manifest::schema::Schemas;
-use crate::manifest::syntax::diagnostic::Diagnostic;
-use crate::manifest::syntax::source_text::Position;
+use crate::manifest::syntax::{Diagnostic, Position};
 
 /// Twice the largest repository that Serin is measured with.
 const MAX_FILES: usize = 200_000;

@@ -9,9 +9,7 @@ use std::slice;
 use crate::spelling::{did_you_mean, nearest};
 
 use super::object_rules::unknown_kind;
-use crate::manifest::syntax::diagnostic::{CheckRule, Diagnostic};
-use crate::manifest::syntax::node::{Content, MapEntry, Node, path_part, quote};
-use crate::manifest::syntax::parse::duplicate_key;
+use crate::manifest::syntax::{CheckRule, Content, Diagnostic, MapEntry, Node, duplicate_key, path_part, quote};
 
 const FIELDS: [&str; 4] = ["apiVersion", "kind", "metadata", "items"];
 

@@ -20,13 +20,13 @@ use super::kinds::{agent, analysis_template, annotations, prompt_pack, provider_
 use super::rules::Rules;
 use super::schema::Schemas;
 use super::schema::validate::validate;
-use super::syntax::diagnostic::{CheckRule, Diagnostic, QUOTE_IT};
 use super::syntax::documents::{Document, documents, has_json_name};
 use super::syntax::look_alikes::OddWords;
-use super::syntax::node::{Content, Node};
-use super::syntax::parse::{ParseBudget, check_keys, parse_document};
 use super::syntax::secrecy::{contains_secret, may_contain_secret};
-use super::syntax::source_text::{Lines, Position, Snippet, end_of};
+use super::syntax::{
+    CheckRule, Content, Diagnostic, Lines, Node, ParseBudget, Position, QUOTE_IT, Snippet, check_keys, end_of,
+    parse_document,
+};
 use super::workload::rules::check_part;
 use list::{is_list, items_of};
 use object_rules::{Identity, identify, to_object};

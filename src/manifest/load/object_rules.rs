@@ -13,9 +13,7 @@ use crate::manifest::file::POLICY_FILE;
 use crate::manifest::rules::{KindRule, Namespaces, Rules};
 use crate::manifest::schema::Schemas;
 use crate::manifest::schema::validate::prune_nulls;
-use crate::manifest::syntax::diagnostic::{CheckRule, Diagnostic, QUOTE_IT};
-use crate::manifest::syntax::names;
-use crate::manifest::syntax::node::{Content, Node, quote};
+use crate::manifest::syntax::{CheckRule, Content, Diagnostic, Node, QUOTE_IT, names, quote};
 
 /// Each hint repeats the list of all missing kinds, so its length is limited.
 const MAX_PROPOSED_KINDS: usize = 30;

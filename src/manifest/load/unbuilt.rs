@@ -5,8 +5,7 @@
 use crate::ids::TreePath;
 use crate::object::ObjectKey;
 
-use crate::manifest::syntax::diagnostic::{CheckRule, Diagnostic};
-use crate::manifest::syntax::node::Node;
+use crate::manifest::syntax::{CheckRule, Diagnostic, Node};
 
 /// Whether a file with this name can be the one that marks such a directory.
 pub(crate) fn has_marking_name(path: &TreePath) -> bool {

@@ -9,9 +9,9 @@ use crate::api::version::FIELDS;
 use crate::spelling::{did_you_mean, nearest, suggestion};
 
 use super::{ListType, Schema, Type};
-use crate::manifest::syntax::diagnostic::{CheckRule, Diagnostic, MAX_DIAGNOSTICS, QUOTE_IT};
-use crate::manifest::syntax::node::{Content, Node, path_part, quote};
-use crate::manifest::syntax::source_text::Position;
+use crate::manifest::syntax::{
+    CheckRule, Content, Diagnostic, MAX_DIAGNOSTICS, Node, Position, QUOTE_IT, path_part, quote,
+};
 
 /// The errors in `node`, which is the field `path`. `key_at` is the position for missing fields.
 pub(crate) fn validate(node: &Node, schema: &Schema, path: &[&str], key_at: Position) -> Vec<Diagnostic> {

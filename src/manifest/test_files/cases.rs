@@ -2,12 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use crate::api::ConversationQuery;
 use crate::api::analysis::conversation::support::{unproven_tool_calls, unsupported};
-use crate::api::analysis::conversation::{TestCase, TestSource, TestsError, read_file, read_inline};
+use crate::api::analysis::conversation::{ConversationQuery, TestCase, TestSource, TestsError, read_file, read_inline};
 use crate::ids::TreePath;
-use crate::manifest::syntax::diagnostic::{CheckRule, Diagnostic, MAX_DIAGNOSTICS};
-use crate::manifest::syntax::node::Node;
+use crate::manifest::syntax::{CheckRule, Diagnostic, MAX_DIAGNOSTICS, Node};
 use crate::manifest::test_files;
 use crate::object::Object;
 

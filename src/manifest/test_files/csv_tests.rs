@@ -9,9 +9,7 @@ use regex::Regex;
 use serde_json::{Value, json};
 
 use crate::api::analysis::conversation::MAX_ALL_TURNS;
-use crate::manifest::syntax::diagnostic::{CheckRule, Diagnostic};
-use crate::manifest::syntax::node::{Content, Node, quote};
-use crate::manifest::syntax::source_text::Position;
+use crate::manifest::syntax::{CheckRule, Content, Diagnostic, Node, Position, quote};
 use crate::spelling::{did_you_mean, nearest};
 
 /// What separates cells. Spreadsheets use a semicolon in countries with a decimal comma.

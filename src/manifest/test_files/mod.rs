@@ -10,10 +10,7 @@ use std::mem;
 
 use serde_json::Value;
 
-use super::syntax::diagnostic::{CheckRule, Diagnostic};
-use super::syntax::node::{Content, Node};
-use super::syntax::parse::parse_yaml_1_2;
-use super::syntax::source_text::Position;
+use super::syntax::{CheckRule, Content, Diagnostic, Node, Position, parse_yaml_1_2};
 use crate::api::analysis::conversation::{MAX_ALL_BYTES, included_files};
 use crate::ids::TreePath;
 use crate::object::Object;

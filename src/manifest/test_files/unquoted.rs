@@ -4,10 +4,9 @@ use std::sync::LazyLock;
 
 use regex::Regex;
 
-use crate::manifest::syntax::diagnostic::{CheckRule, Diagnostic, MAX_DIAGNOSTICS, QUOTE_IT};
-use crate::manifest::syntax::node::{Content, Node, path_part};
-use crate::manifest::syntax::parse::word_at;
-use crate::manifest::syntax::source_text::{Lines, Position};
+use crate::manifest::syntax::{
+    CheckRule, Content, Diagnostic, Lines, MAX_DIAGNOSTICS, Node, Position, QUOTE_IT, path_part, word_at,
+};
 
 /// A timestamp of YAML, or a number that begins with a zero.
 static NO_STRING: LazyLock<Regex> = LazyLock::new(|| {

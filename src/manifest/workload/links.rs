@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::api::workload::deployment::scaled_deployment;
+use crate::api::workload::scaled_deployment;
 use crate::object::{Kind, LabelSelector, Object, ObjectKey};
 
 /// The Deployments by the name and the value of each label of their pods.

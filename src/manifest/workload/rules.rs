@@ -1,11 +1,9 @@
 //! The checks of one document that belongs to a `workloadRef`, or may belong to one.
 
 use crate::api::names::MANAGED_BY_LABEL;
-use crate::api::workload::pod_template::{account_of, rights_on_node};
-use crate::api::workload::{WORKLOAD, workload_kind};
+use crate::api::workload::{WORKLOAD, account_of, rights_on_node, workload_kind};
 use crate::manifest::rules::Rules;
-use crate::manifest::syntax::diagnostic::{CheckRule, Diagnostic};
-use crate::manifest::syntax::node::{Node, quote};
+use crate::manifest::syntax::{CheckRule, Diagnostic, Node, quote};
 use crate::object::{Kind, Object, non_null};
 
 /// Checks which fields the spec of an agent needs, and which it must not have.

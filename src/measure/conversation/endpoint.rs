@@ -11,8 +11,7 @@ use rustls::ClientConfig;
 use tokio::time::{Instant, timeout};
 
 use super::protocols;
-use crate::api::ConversationQuery;
-use crate::api::analysis::conversation::{Answer, ChatProtocol, Pricing, TestTurn};
+use crate::api::analysis::conversation::{Answer, ChatProtocol, ConversationQuery, Pricing, TestTurn};
 use crate::measure::Credentials;
 use crate::measure::client::cause;
 use crate::{http, tls};

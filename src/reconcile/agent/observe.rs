@@ -4,8 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::api::prompt_pack::PACK_NAME;
-use crate::api::workload::deployment::AGENT_OF_PART;
-use crate::api::workload::{service_key, workload_kind};
+use crate::api::workload::{AGENT_OF_PART, service_key, workload_kind};
 use crate::api::{names, preset};
 use crate::cluster::{ClusterError, ClusterReader};
 use crate::ids::AgentKey;

@@ -6,8 +6,7 @@
 use std::slice::from_ref;
 use std::sync::Arc;
 
-use crate::api::workload::deployment::with_pods_of;
-use crate::api::workload::deployment_of;
+use crate::api::workload::{deployment_of, with_pods_of};
 use crate::git::RepositoryError;
 use crate::ids::{AgentKey, CommitSha};
 use crate::object::{Kind, Object, ObjectKey};

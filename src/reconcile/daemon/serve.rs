@@ -11,7 +11,7 @@ use url::Url;
 
 use crate::api::names;
 use crate::api::prompt_pack::{PACK_CONTENT, PACK_NAME, PACKS_OF_AGENT};
-use crate::api::workload::deployment::{AGENT_OF_PART, SCALED_NAME};
+use crate::api::workload::{AGENT_OF_PART, SCALED_NAME};
 use crate::clock::Clock;
 use crate::cluster::Cluster;
 use crate::cluster::api_server::{ApiServer, ApiServerOptions, ConnectError, Connection, RequestObserver, WatchedKind};
@@ -33,8 +33,7 @@ use crate::reconcile::sync::live_reader::PARTLY_WATCHED;
 use crate::reconcile::telling::Recipient;
 use crate::reconcile::{Controller, ControllerOptions};
 use crate::rollout::{ROUTERS, RouterKind};
-use crate::settings::ClusterAccess;
-use crate::settings::validated::{Settings, SourceSettings};
+use crate::settings::validated::{ClusterAccess, Settings, SourceSettings};
 use crate::telemetry::{Metrics, event};
 use crate::ui::page_routes;
 use crate::ui::read::PageReader;

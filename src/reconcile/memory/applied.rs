@@ -10,10 +10,9 @@ use jiff::Timestamp;
 use parking_lot::Mutex;
 
 use crate::api::preset::Preset;
-use crate::api::version::OnEdit;
 use crate::ids::{AgentKey, SourceName};
-use crate::manifest::Recipe;
 use crate::manifest::rules::Rules;
+use crate::manifest::{OnEdit, Recipe};
 use crate::reconcile::sources::{LoadedCommit, MAX_NAMED, Source};
 use crate::reconcile::{Controller, Task};
 use crate::report::FormatVersion;

@@ -6,8 +6,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use crate::apply::ownership::{SourceView, SourceViews};
-use crate::apply::{ObjectOwner, tracked_by};
+use crate::apply::ownership::{ObjectOwner, SourceView, SourceViews, tracked_by};
 use crate::ids::{AgentKey, CommitSha, SourceName};
 use crate::manifest::rules::Rules;
 use crate::object::{Object, ObjectKey};

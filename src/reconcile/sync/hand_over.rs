@@ -1,7 +1,6 @@
 //! Reads what decides whether an agent gets the objects of its `workloadRef`.
 
-use crate::api::workload::deployment::SCALED_NAME;
-use crate::api::workload::{deployment_of, workload_objects};
+use crate::api::workload::{SCALED_NAME, deployment_of, workload_objects};
 use crate::apply::hand_over::{LiveWorkload, why_not_handed_over};
 use crate::object::{Apply, Expect, FieldManager, Kind, Object, Part};
 use crate::reconcile::leader::Leading;

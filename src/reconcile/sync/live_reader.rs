@@ -9,8 +9,7 @@ use crate::api::names::SOURCE_LABEL;
 use crate::apply::tracked_by;
 use crate::cluster::{ClusterError, ClusterReader};
 use crate::ids::SourceName;
-use crate::manifest::rules::Rules;
-use crate::manifest::{KindRule, Namespaces};
+use crate::manifest::rules::{KindRule, Namespaces, Rules};
 use crate::object::{Kind, Object, ObjectKey};
 
 /// The kinds of which Serin watches only the objects of agents. A source can contain other objects

@@ -28,8 +28,7 @@ use crate::rollout::rules::measuring::{
 use crate::rollout::rules::steps::CandidateFailure;
 use crate::rollout::rules::transition::{PhaseOutcome, Transition};
 use crate::rollout::rules::waiting::{Wait, WaitReason};
-use crate::rollout::state::Phase;
-use crate::rollout::state::active::ActiveRollout;
+use crate::rollout::state::active::{ActiveRollout, Phase};
 use crate::rollout::state::background::{BackgroundProgress, WatchedMetric, WeightPeriod};
 use crate::rollout::state::measurements::TemplateVersion;
 use crate::rollout::state::recorded::RolloutState;

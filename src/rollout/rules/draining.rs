@@ -15,8 +15,7 @@ use crate::rollout::input::context::{AgentContext, PROPAGATION_TIME};
 use crate::rollout::input::measurement::{MeasuredQuantity, MeasurementRequest, MeasurementTarget};
 use crate::rollout::input::world::World;
 use crate::rollout::rules::waiting::{Wait, WaitReason};
-use crate::rollout::state::Phase;
-use crate::rollout::state::active::ActiveRollout;
+use crate::rollout::state::active::{ActiveRollout, Phase};
 use crate::workload::AgentSide;
 
 /// How long a promotion waits by default.

@@ -16,8 +16,7 @@ use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::routes::narrowed_service;
 use crate::rollout::rules::replicas::{DeploymentTarget, DeploymentTargets};
 use crate::rollout::rules::rollback;
-use crate::rollout::state::Phase;
-use crate::rollout::state::active::ActiveRollout;
+use crate::rollout::state::active::{ActiveRollout, Phase};
 use crate::rollout::state::routing::Routing;
 use crate::workload::AgentSide;
 

@@ -14,15 +14,13 @@ use std::sync::Arc;
 
 use serde_json::Value;
 
-use crate::api::Version;
 use crate::api::names::PROMOTE_ANNOTATION;
 use crate::api::version::content::VersionContent;
-use crate::api::version::{Edit, FIELDS, OnEdit, annotate_pods};
+use crate::api::version::{Edit, FIELDS, OnEdit, Version, annotate_pods};
 use crate::object::Object;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::git::{AgentOrigin, EditStage, GitView, PendingEdit};
-use crate::rollout::state::Phase;
-use crate::rollout::state::active::ActiveRollout;
+use crate::rollout::state::active::{ActiveRollout, Phase};
 use crate::rollout::state::recorded::RolloutState;
 
 /// The manifest of an agent as the cluster gets it.

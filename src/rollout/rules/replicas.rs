@@ -8,8 +8,7 @@ use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::deployment::Deployment;
 use crate::rollout::rules::pods::room;
 use crate::rollout::rules::{isolation, rollback, routes};
-use crate::rollout::state::Phase;
-use crate::rollout::state::active::ActiveRollout;
+use crate::rollout::state::active::{ActiveRollout, Phase};
 use crate::rollout::state::pods::PodRecord;
 use crate::rollout::state::routing::Replicas;
 

@@ -18,8 +18,7 @@ use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::pod::PodState;
 use crate::rollout::rules::pods::room;
 use crate::rollout::rules::waiting::{Wait, WaitReason};
-use crate::rollout::state::Phase;
-use crate::rollout::state::active::ActiveRollout;
+use crate::rollout::state::active::{ActiveRollout, Phase};
 use crate::rollout::state::pods::PodRecord;
 use crate::workload::AgentSide;
 

@@ -13,8 +13,7 @@ use crate::rollout::rules::pods::room;
 use crate::rollout::rules::replicas::{self, DeploymentTarget, DeploymentTargets};
 use crate::rollout::rules::waiting::Wait;
 use crate::rollout::rules::{draining, isolation, rollback};
-use crate::rollout::state::Phase;
-use crate::rollout::state::active::ActiveRollout;
+use crate::rollout::state::active::{ActiveRollout, Phase};
 use crate::workload::AgentSide;
 
 /// The parents of all fields that routes depend on.

@@ -12,11 +12,10 @@ use std::mem;
 
 use serde::{Deserialize, Serialize};
 
-use crate::api::Version;
 use crate::api::names::SOURCE_LABEL;
 use crate::api::prompt_pack::canonical_version;
 use crate::api::version::content::VersionContent;
-use crate::api::version::has_steps;
+use crate::api::version::{Version, has_steps};
 use crate::ids::{CommitSha, Digest, RolloutId};
 use crate::object::Object;
 use crate::rollout::state::format::or_default;

@@ -18,8 +18,7 @@ use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::deployment::Deployment;
 use crate::rollout::input::world::World;
 use crate::rollout::rules::transition::Transition;
-use crate::rollout::state::active::ActiveRollout;
-use crate::rollout::state::{Phase, StepProgress};
+use crate::rollout::state::active::{ActiveRollout, Phase, StepProgress};
 use crate::rollout::status::report::RolloutReport;
 use crate::rollout::writes::workloads::WorkloadErrors;
 

@@ -14,8 +14,7 @@ use crate::object::Object;
 use crate::rollout::input::freeze::{Freeze, active_freeze};
 use crate::rollout::input::world::World;
 use crate::rollout::rules::waiting::{Awaited, WaitCause, WaitReason};
-use crate::rollout::state::active::ActiveRollout;
-use crate::rollout::state::{Phase, PodProgress};
+use crate::rollout::state::active::{ActiveRollout, Phase, PodProgress};
 
 /// What an agent waits for.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

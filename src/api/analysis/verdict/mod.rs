@@ -11,8 +11,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::api::analysis::metric_providers::MetricProvider;
-use crate::api::analysis::rollout_analysis::MetricQuery;
+use crate::api::analysis::metric_providers::{MetricProvider, MetricQuery};
 use crate::api::analysis::success_condition::SuccessCondition;
 use crate::api::reader::SpecReader;
 use crate::ids::MetricValue;

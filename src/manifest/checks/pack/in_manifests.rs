@@ -13,7 +13,7 @@ use crate::manifest::assemble::Desired;
 use crate::manifest::checks::embedded_file::place_in_config_map;
 use crate::manifest::checks::references::{FileFields, PacksByName, of_kind};
 use crate::manifest::file::Manifest;
-use crate::manifest::syntax::diagnostic::Diagnostic;
+use crate::manifest::syntax::Diagnostic;
 use crate::manifest::syntax::documents::only_documents_at;
 use crate::object::{Kind, Object, ObjectKey};
 

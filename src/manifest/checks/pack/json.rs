@@ -8,9 +8,7 @@ use serde::de::IgnoredAny;
 use serde_json::Number;
 
 use crate::characters::LookAlike;
-use crate::manifest::syntax::diagnostic::{CheckRule, Diagnostic};
-use crate::manifest::syntax::node::{Content, MapEntry, Node};
-use crate::manifest::syntax::source_text::{Position, end_of};
+use crate::manifest::syntax::{CheckRule, Content, Diagnostic, MapEntry, Node, Position, end_of};
 
 /// Packs have about 10 levels. Reading and validating are recursive.
 const MAX_DEPTH: usize = 64;

@@ -26,9 +26,7 @@ use crate::spelling::did_you_mean;
 use super::omnia_images::is_promptkit;
 use crate::manifest::kinds::annotations;
 use crate::manifest::schema::validate::{NamedSchemas, validate_json};
-use crate::manifest::syntax::diagnostic::{CheckRule, Diagnostic, MAX_DIAGNOSTICS};
-use crate::manifest::syntax::node::Node;
-use crate::manifest::syntax::source_text::{Lines, Position, Snippet};
+use crate::manifest::syntax::{CheckRule, Diagnostic, Lines, MAX_DIAGNOSTICS, Node, Position, Snippet};
 
 pub(super) use in_manifests::check_packs;
 pub(crate) use in_manifests::{has_invalid_candidate, place_in_manifest};

@@ -3,9 +3,9 @@
 
 use std::collections::BTreeSet;
 
-use crate::manifest::syntax::diagnostic::{CheckRule, Diagnostic, MAX_DIAGNOSTICS};
-use crate::manifest::syntax::node::{Content, MapEntry, Node, path_part, quote};
-use crate::manifest::syntax::source_text::Position;
+use crate::manifest::syntax::{
+    CheckRule, Content, Diagnostic, MAX_DIAGNOSTICS, MapEntry, Node, Position, path_part, quote,
+};
 use crate::spelling::did_you_mean;
 
 /// Comparing two names takes time in proportion to the product of their lengths.

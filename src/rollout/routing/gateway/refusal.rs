@@ -8,8 +8,7 @@ use serde_json::json;
 
 use super::acceptance::{ObjectionKind, objections};
 use super::find;
-use crate::api::GatewayRouting;
-use crate::api::routing::gateway::FIELD as GATEWAY;
+use crate::api::routing::gateway::{FIELD as GATEWAY, GatewayRouting};
 use crate::ids::Weight;
 use crate::object::short_hash;
 use crate::rollout::input::context::AgentContext;

@@ -24,10 +24,9 @@ use crate::rollout::rules::measuring::{
 };
 use crate::rollout::rules::steps::{CandidateFailure, StepOutcome, pause};
 use crate::rollout::rules::waiting::{Wait, WaitReason};
-use crate::rollout::state::active::ActiveRollout;
+use crate::rollout::state::active::{ActiveRollout, AnalysisProgress, StepProgress};
 use crate::rollout::state::measurements::{MetricRecord, TemplateVersion};
 use crate::rollout::state::side_records::MetricRecords;
-use crate::rollout::state::{AnalysisProgress, StepProgress};
 
 /// How many metrics with a verdict the status names.
 const MAX_NAMED: usize = 3;

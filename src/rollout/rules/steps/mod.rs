@@ -23,10 +23,9 @@ use crate::rollout::fact::Fact;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::rules::waiting::{Wait, WaitReason};
 use crate::rollout::rules::{isolation, replicas};
-use crate::rollout::state::active::ActiveRollout;
+use crate::rollout::state::active::{ActiveRollout, PodProgress, StepProgress};
 use crate::rollout::state::pods::PodRecord;
 use crate::rollout::state::routing::Replicas;
-use crate::rollout::state::{PodProgress, StepProgress};
 
 /// The result of a step.
 pub(crate) enum StepOutcome {

@@ -10,8 +10,7 @@ use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::git::AgentOrigin;
 use crate::rollout::rules::steps::StepOutcome;
 use crate::rollout::rules::waiting::{Wait, WaitReason};
-use crate::rollout::state::StepProgress;
-use crate::rollout::state::active::ActiveRollout;
+use crate::rollout::state::active::{ActiveRollout, StepProgress};
 use crate::rollout::state::pods::PodRecord;
 
 pub(super) fn run(
