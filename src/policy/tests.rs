@@ -5,7 +5,7 @@ use serde_json::json;
 use super::*;
 use crate::manifest::load::load_file;
 use crate::manifest::rules::Rules;
-use crate::manifest::{Desired, Schemas, assemble};
+use crate::manifest::{Desired, assemble};
 
 /// The policy `p` with these fields of its spec, and a binding with these.
 fn policies(policy: &Value, binding: &Value, others: &[Value]) -> Policies {
@@ -241,7 +241,7 @@ kind: [
 }
 
 fn desired(text: &str) -> Desired {
-    assemble([load_file(&TreePath::new("bot.yaml"), text.as_bytes(), &Rules::default(), &Schemas::embedded())])
+    assemble([load_file(&TreePath::new("bot.yaml"), text.as_bytes(), &Rules::default())])
 }
 
 #[test]

@@ -82,9 +82,9 @@ impl Rules {
     }
 }
 
-/// Loads one file.
-pub fn load_file(path: &TreePath, bytes: &[u8], rules: &Rules, schemas: &Schemas) -> LoadedFile {
-    load::load_file(path, bytes, &rules.to_successor(), schemas)
+/// Loads one file. [`Schemas::embedded`] are the only schemas.
+pub fn load_file(path: &TreePath, bytes: &[u8], rules: &Rules, _schemas: &Schemas) -> LoadedFile {
+    load::load_file(path, bytes, &rules.to_successor())
 }
 
 /// The error for a change of the PromptPack `version`, which agents use. `command` makes a new one.

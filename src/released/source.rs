@@ -81,8 +81,8 @@ pub struct Source {
 
 impl Source {
     /// A source that was not fetched yet.
-    pub fn new(options: SourceOptions, repository: Arc<dyn Repository>, schemas: Arc<Schemas>) -> Self {
-        Self::of(Arc::new(sources::Source::new(options.to_successor(), repository, schemas)))
+    pub fn new(options: SourceOptions, repository: Arc<dyn Repository>, _schemas: Arc<Schemas>) -> Self {
+        Self::of(Arc::new(sources::Source::new(options.to_successor(), repository)))
     }
 
     /// The commit that was loaded last.
@@ -123,8 +123,7 @@ impl Source {
         let (source, known) = &mut *guard;
         if *known != options || !Arc::ptr_eq(&source.repository, &self.repository) {
             known.clone_from(&options);
-            *source =
-                Arc::new(sources::Source::new(options, Arc::clone(&self.repository), Arc::clone(&source.schemas)));
+            *source = Arc::new(sources::Source::new(options, Arc::clone(&self.repository)));
         }
         Arc::clone(source)
     }

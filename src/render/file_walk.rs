@@ -6,7 +6,6 @@ use super::tree::ManifestTree;
 use crate::api::version::content::ContentItem;
 use crate::git::{LastChange, RepositoryError};
 use crate::ids::{CommitSha, TreePath};
-use crate::manifest::Schemas;
 use crate::manifest::load::load_file;
 use crate::manifest::rules::Rules;
 use crate::object::Object;
@@ -114,11 +113,10 @@ impl ManifestTree {
         tip: &CommitSha,
         item: &ContentItem,
         rules: &Rules,
-        schemas: &Schemas,
     ) -> Result<Option<Arc<Object>>, RepositoryError> {
         let (mut walk, key) = (FileWalk::new(self, &item.file, tip).deepening(), item.key());
         loop {
-            let file = walk.peek().await?.map(|text| load_file(&item.file, &text, rules, schemas));
+            let file = walk.peek().await?.map(|text| load_file(&item.file, &text, rules));
             let found = file.and_then(|file| file.valid_objects().find(|it| it.is_named_by(&key) && item.is_in(it)));
             if found.is_some() || walk.step().await?.is_none() {
                 return Ok(found);

@@ -29,7 +29,7 @@ use crate::git_host::allowance::Allowance;
 use crate::git_host::simulated::SimulatedHost;
 use crate::git_host::{HostKind, RequestPolicy};
 use crate::ids::{AgentKey, BranchName, ClusterName, CommitSha, TreePath};
-use crate::manifest::{Namespaces, Schemas};
+use crate::manifest::Namespaces;
 use crate::measure::SimulatedMetrics;
 use crate::measure::source::MetricSource;
 use crate::object::{Kind, Object, ObjectKey};
@@ -54,9 +54,6 @@ pub(crate) use timeline::{commit_diff, indented, pack_version};
 /// How many reconciles run before the clock moves by a second. Reconciles that trigger each other
 /// forever must not stop the time.
 const RECONCILES_A_SECOND: usize = 200;
-
-/// Shared, because parsing the CRDs takes longer than a whole rollout.
-pub(crate) static SCHEMAS: LazyLock<Arc<Schemas>> = LazyLock::new(|| Arc::new(Schemas::embedded()));
 
 /// Serin with a simulated cluster, repository and clock.
 pub struct Simulation {
@@ -362,7 +359,7 @@ fn controller(
     // As in the daemon, each source has a mirror of its own.
     let source = |(index, options): (usize, &SourceOptions)| {
         let mirror = if index == 0 { repository.clone() } else { repository.of_other_source() };
-        let mut source = Source::new(options.clone(), Arc::new(mirror), Arc::clone(&SCHEMAS));
+        let mut source = Source::new(options.clone(), Arc::new(mirror));
         source.host = host
             .map(|(host, policy)| SourceHost::new("github", Arc::clone(host) as _, *policy, Arc::clone(&allowance)));
         Arc::new(source)

@@ -28,7 +28,7 @@ use crate::rollout::state::side_records::SideRecord;
 use crate::settings::SourceOptions;
 use crate::simulation::scenario::{Component, Event, Lost, MetricEvent, Move, Push, Resumed, Scenario, WrittenFile};
 use crate::simulation::timeline::{Timeline, images, is_candidate_hidden, pack_version, routed_weight};
-use crate::simulation::{RESYNC, SCHEMAS, Simulation};
+use crate::simulation::{RESYNC, Simulation};
 use crate::spelling::did_you_mean;
 use crate::text::counted;
 
@@ -250,7 +250,7 @@ impl Run {
         let source = &self.simulation.sources[0];
         let manifests =
             self.simulation.manifests().unwrap_or_default().into_iter().filter(|(path, _)| is_manifest(path));
-        assemble(manifests.map(|(path, text)| load_file(&path, &text, &source.rules, &SCHEMAS)))
+        assemble(manifests.map(|(path, text)| load_file(&path, &text, &source.rules)))
     }
 
     /// The names of all metrics that the manifests have.

@@ -16,7 +16,7 @@ use crate::git::RepositoryError;
 use crate::ids::{AgentKey, CommitSha, MetricValue, RolloutId, SourceName, TreePath, Weight};
 use crate::manifest::load::load_file;
 use crate::manifest::rules::Rules;
-use crate::manifest::{Desired, Schemas, assemble};
+use crate::manifest::{Desired, assemble};
 use crate::object::{Kind, ObjectKey};
 use crate::rollout::Awaited;
 use crate::rollout::state::StepPosition;
@@ -117,7 +117,7 @@ fn the_series_of_a_deleted_agent_are_removed() {
 fn one_of_six_is_invalid() -> Desired {
     let map = |name: &str| format!("apiVersion: v1\nkind: ConfigMap\nmetadata: {{name: {name}}}\n");
     let text = ["a", "b", "c", "d", "e", "f"].map(map).join("---\n") + "data: 5\n";
-    assemble([load_file(&TreePath::new("a.yaml"), text.as_bytes(), &Rules::default(), &Schemas::embedded())])
+    assemble([load_file(&TreePath::new("a.yaml"), text.as_bytes(), &Rules::default())])
 }
 
 #[test]

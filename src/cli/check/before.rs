@@ -8,7 +8,7 @@ use crate::git::Repository as _;
 use crate::git::checkout::Checkout;
 use crate::ids::{CommitSha, TreePath};
 use crate::manifest::load::load_file;
-use crate::manifest::{Desired, Schemas, assemble};
+use crate::manifest::{Desired, assemble};
 use crate::object::Kind;
 use crate::settings::SourceOptions;
 
@@ -29,12 +29,7 @@ pub(crate) fn behind_note(checkout: &Checkout, options: &SourceOptions) -> Optio
 
 /// The earlier manifests of agents, and of the objects that agents share. `None`: the directory is
 /// in no clone.
-pub(super) fn manifests_before(
-    root: &Path,
-    desired: &Desired,
-    options: &SourceOptions,
-    schemas: &Schemas,
-) -> Option<Desired> {
+pub(super) fn manifests_before(root: &Path, desired: &Desired, options: &SourceOptions) -> Option<Desired> {
     let (kinds, rules) = ([Kind::AGENT_RUNTIME, Kind::PROVIDER, Kind::TOOL_REGISTRY], &options.rules);
     let clone = Checkout::find(root).ok()?;
     let commit = commit_before(&clone, options)?;
@@ -50,5 +45,5 @@ pub(super) fn manifests_before(
     let limit = u64::try_from(rules.max_file_bytes).unwrap_or(u64::MAX);
     let contents = clone.read(&blobs, limit).now_or_never()?.ok()?;
     let files = paths.into_iter().zip(contents).filter_map(|(path, bytes)| Some((path, bytes?)));
-    Some(assemble(files.map(|(path, bytes)| load_file(path, &bytes, rules, schemas))))
+    Some(assemble(files.map(|(path, bytes)| load_file(path, &bytes, rules))))
 }

@@ -13,7 +13,7 @@ use crate::git::IgnoreFiles;
 use crate::git::checkout::Checkout;
 use crate::git::working_tree::{WorkingTree, WorkingTreeFiles, read_file};
 use crate::ids::TreePath;
-use crate::manifest::{Desired, LoadedFile, Schemas, SourceUsage, assemble, is_manifest};
+use crate::manifest::{Desired, LoadedFile, SourceUsage, assemble, is_manifest};
 use crate::reconcile::sources::LoadedCommit;
 use crate::settings::SourceOptions;
 
@@ -66,7 +66,6 @@ impl CheckedFiles {
             (Some(place), _) => read_place(place),
             (None, stdin) => Ok(stdin.clone().flatten()),
         };
-        let schemas = Schemas::embedded();
         let mut usage = SourceUsage::default();
         let mut files = Vec::new();
         for path in found.files.keys().chain(stdin.as_ref().map(|_| &stdin_path)) {
@@ -75,7 +74,7 @@ impl CheckedFiles {
                     usage.refuse(path);
                     continue;
                 }
-                Some(bytes) => usage.load(path, &bytes, rules, &schemas),
+                Some(bytes) => usage.load(path, &bytes, rules),
                 None => LoadedFile::too_large(path, rules.max_file_bytes),
             };
             files.push(usage.add(file));
@@ -90,7 +89,7 @@ impl CheckedFiles {
             return Err(Failure::message(ExitStatus::NotFound, message));
         }
         let desired = assemble(files);
-        let before = manifests_before(tree.root(), &desired, options, &schemas).unwrap_or_default();
+        let before = manifests_before(tree.root(), &desired, options).unwrap_or_default();
         let count = found.files.len() + usize::from(stdin.is_some());
         Ok(Self {
             desired,

@@ -23,7 +23,7 @@ use crate::decision::lost_objects::{LostObject, NeededObject, edits_of_overlay};
 use crate::git::RepositoryError;
 use crate::git::checkout::Checkout;
 use crate::ids::{AgentKey, BlobId, CommitSha, TreePath};
-use crate::manifest::{KindRule, Schemas, has_invalid_candidate, users_of};
+use crate::manifest::{KindRule, has_invalid_candidate, users_of};
 use crate::object::{Object, ObjectKey};
 use crate::policy::{Request, Verdict};
 use crate::reconcile::sources::manifest_history::{last_change, restore_proven_pods};
@@ -346,7 +346,7 @@ impl AgentManifest {
 /// Reads the manifests of a commit in the clone at `root`.
 async fn open(root: &Path, commit: &CommitSha, options: SourceOptions) -> Result<(Source, Arc<LoadedCommit>), Failure> {
     let checkout = Checkout::find(root).and_then(|clone| clone.at(commit.as_str())).map_err(repository_failure)?;
-    let source = Source::new(options, Arc::new(checkout), Arc::new(Schemas::embedded()));
+    let source = Source::new(options, Arc::new(checkout));
     let loaded = source.load(commit).await.map_err(repository_failure)?;
     Ok((source, loaded))
 }

@@ -17,7 +17,6 @@ use crate::reconcile::sources::{LoadedCommit, Source};
 use crate::render::{StaleReference, WriteFailure};
 use crate::rollout::rules::on_edit::rolls_out_edits;
 use crate::settings::SourceOptions;
-use crate::simulation::SCHEMAS;
 
 /// For how many agents edits are tried. Each can take builds.
 const MAX_TRIED: usize = 20;
@@ -25,7 +24,7 @@ const MAX_TRIED: usize = 20;
 /// Loads the working tree or a commit of a clone, as the daemon does.
 pub(crate) fn load_checkout(checkout: Checkout, options: &SourceOptions) -> Result<Arc<LoadedCommit>, Failure> {
     let checkout = Arc::new(checkout);
-    let source = Source::new(options.clone(), checkout.clone(), Arc::clone(&SCHEMAS));
+    let source = Source::new(options.clone(), checkout.clone());
     let loaded = async { source.load(&checkout.fetch().await?).await };
     loaded.now_or_never().expect("a clone answers at once").map_err(repository_failure)
 }

@@ -8,7 +8,7 @@ use crate::apply::{PackInUse, PacksInUse, is_same_version};
 use crate::git::{Repository, RepositoryError};
 use crate::ids::CommitSha;
 use crate::manifest::checks::references::changed_in_use;
-use crate::manifest::{Desired, Diagnostic, Schemas};
+use crate::manifest::{Desired, Diagnostic};
 use crate::object::{Kind, Object, ObjectKey};
 use crate::reconcile::sources::{LoadedCommit, Source};
 use crate::settings::SourceOptions;
@@ -34,7 +34,7 @@ impl PublishedPacks {
         commit: &CommitSha,
         options: SourceOptions,
     ) -> Result<Self, RepositoryError> {
-        let source = Source::new(options, repository, Arc::new(Schemas::embedded()));
+        let source = Source::new(options, repository);
         let tip = source.load(commit).await?;
         Ok(Self::new(source, tip))
     }

@@ -15,7 +15,6 @@ use crate::cli::output::print_note;
 use crate::git::checkout::Checkout;
 use crate::git::{Repository, RepositoryError, Revision};
 use crate::ids::{BranchName, CommitSha, SourceName};
-use crate::manifest::Schemas;
 use crate::object::ObjectKey;
 use crate::reconcile::sources::{LoadedCommit, Source};
 use crate::settings::resolve::load;
@@ -158,7 +157,7 @@ impl DiffInput {
         place: String,
         mirror: Option<CommandMirror>,
     ) -> Result<Self, Failure> {
-        let reader = Source::new(source.options.clone(), Arc::clone(&repository), Arc::new(Schemas::embedded()));
+        let reader = Source::new(source.options.clone(), Arc::clone(&repository));
         let mut loaded = reader.load(commit).await.map_err(repository_failure)?;
         // The mirror of a remote is shallow, and the whole history may be large.
         if mirror.is_none() && !loaded.desired.allows_pruning() && reader.read_history().await.unwrap_or(false) {

@@ -15,7 +15,6 @@ use crate::git::mirror::Mirror;
 use crate::git::{NewCommit, Publication, PublishOutcome, Repository, RepositoryError, Revision, with_prefix};
 use crate::git_host::{HostError, RequestUse};
 use crate::ids::BranchName;
-use crate::manifest::Schemas;
 use crate::reconcile::sources::Source;
 use crate::reconcile::status::other_clusters::read_clusters;
 use crate::report::{DecidedDirectory, SourceStatus, rival_clusters};
@@ -40,7 +39,7 @@ pub(super) async fn check(
         let opened = command_mirror(source, settings)?;
         let commit = opened.mirror.fetch().await?;
         let repository = Arc::clone(&opened.mirror);
-        let reader = Source::new(source.options.clone(), repository, Arc::new(Schemas::embedded()));
+        let reader = Source::new(source.options.clone(), repository);
         Ok::<_, RepositoryError>((opened, reader.load(&commit).await?))
     };
     let (opened, loaded) = match read.await {

@@ -15,7 +15,7 @@ use crate::git::working_tree::read_file;
 use crate::ids::AgentKey;
 use crate::manifest::load::load_file;
 use crate::manifest::rules::Rules;
-use crate::manifest::{Desired, Diagnostic, Schemas, assemble, read_cases};
+use crate::manifest::{Desired, Diagnostic, assemble, read_cases};
 use crate::object::{Kind, Object, ObjectKey};
 use crate::spelling::did_you_mean;
 
@@ -117,13 +117,13 @@ fn judge(args: &EvalArgs, provider: Option<&Object>) -> Result<JudgeModel, Failu
 
 impl ObjectsByFile {
     fn read<'a>(directories: impl Iterator<Item = &'a Path>) -> Result<Self, Failure> {
-        let (rules, schemas, mut files) = (Rules::default(), Schemas::embedded(), BTreeMap::new());
+        let (rules, mut files) = (Rules::default(), BTreeMap::new());
         for directory in directories {
             for (name, place) in manifests_below(directory)? {
                 let contents = read_file(&place, rules.max_file_bytes);
                 let contents = contents.map_err(|error| Failure::new(ExitStatus::NotFound, error))?.unwrap_or_default();
                 let place = place.canonicalize().unwrap_or(place);
-                files.entry(place).or_insert_with(|| assemble([load_file(&name, &contents, &rules, &schemas)]));
+                files.entry(place).or_insert_with(|| assemble([load_file(&name, &contents, &rules)]));
             }
         }
         Ok(Self(files))

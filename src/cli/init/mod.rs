@@ -23,7 +23,7 @@ use crate::git::checkout::{Checkout, MAIN_BRANCH};
 use crate::git::working_tree::{WorkingTree, WorkingTreeFiles, read_file};
 use crate::ids::TreePath;
 use crate::manifest::load::load_file;
-use crate::manifest::{CheckRule, DEFAULT_MAX_FILE_BYTES, Desired, KindRule, Schemas, assemble, kind_name};
+use crate::manifest::{CheckRule, DEFAULT_MAX_FILE_BYTES, Desired, KindRule, assemble, kind_name};
 use crate::object::{Kind, Object};
 use crate::render::CHART_FILE;
 use crate::settings::resolve::load;
@@ -94,7 +94,7 @@ pub(super) fn run(args: &InitArgs, environment: &Environment) -> Result<ExitStat
         let (path, text) = (below(&directory, "deployment.yaml"), include_str!("deployment.yaml"));
         let options = source(args, GivenSettings::default(), environment)?;
         new_files.push((path.clone(), text.to_owned()));
-        assemble([load_file(&TreePath::new(path), text.as_bytes(), &options.rules, &Schemas::embedded())])
+        assemble([load_file(&TreePath::new(path), text.as_bytes(), &options.rules)])
     };
     let skipped = Vec::from_iter(helm["skipKinds"].as_array().into_iter().flatten().filter_map(Value::as_str));
     let is_applied = |it: &Arc<Object>| !skipped.contains(&kind_name(&it.kind()).as_str());

@@ -21,7 +21,7 @@ use crate::git::checkout::Checkout;
 use crate::git::{Repository, RepositoryError};
 use crate::ids::{AgentKey, BlobId, CommitSha, TreePath};
 use crate::manifest::load::load_file;
-use crate::manifest::{Diagnostic, Schemas, assemble};
+use crate::manifest::{Diagnostic, assemble};
 use crate::object::{Object, ObjectKey};
 use crate::policy::check_policies;
 use crate::reconcile::sources::Source;
@@ -65,7 +65,7 @@ pub(super) async fn plan(
         return plan_in_overlay(request, root, base, &options).await;
     }
     let checkout = Arc::new(Checkout::find(root).map_err(repository_failure)?);
-    let source = Source::new(options.clone(), checkout.clone(), Arc::new(Schemas::embedded()));
+    let source = Source::new(options.clone(), checkout.clone());
     let now = source.load(base).await.map_err(repository_failure)?;
     let manifests = ClonedManifests {
         root: checkout.root(),
@@ -237,10 +237,9 @@ impl ClonedManifests<'_> {
         } else {
             new.edit_without(removed, as_edit, &mut files).map_err(|blocked| failed(blocked.to_string()))?;
         }
-        let schemas = Schemas::embedded();
         let mut loaded = Vec::new();
         for (path, text) in &files.edited {
-            let file = load_file(path, text, &self.options.rules, &schemas);
+            let file = load_file(path, text, &self.options.rules);
             if let Some(problem) = file.diagnostics().find(|problem| problem.is_error()) {
                 return Err(failed(problem.render()));
             }

@@ -22,7 +22,7 @@ use crate::reconcile::sources::{LoadedCommit, Source};
 use crate::rollout::rules::conversations::inputs_of;
 use crate::rollout::state::recorded::RolloutState;
 use crate::settings::SourceOptions;
-use crate::simulation::{FileTexts, SCHEMAS};
+use crate::simulation::FileTexts;
 
 /// The manifests of a commit, of the working tree, or of a cluster.
 pub(super) struct PreviewedManifests {
@@ -43,7 +43,7 @@ impl PreviewedManifests {
         known: Option<&Self>,
     ) -> Result<Self, Failure> {
         let commit = repository.fetch().await.map_err(repository_failure)?;
-        let source = Source::new(options.clone(), repository, Arc::clone(&SCHEMAS));
+        let source = Source::new(options.clone(), repository);
         if let Some(known) = known {
             source.reuse_files(&known.source);
         }
@@ -117,7 +117,7 @@ impl PreviewedManifests {
     /// The versions of prompt packs that agents use.
     pub(super) fn published_packs(&self) -> PublishedPacks {
         let repository = &self.source.repository;
-        let source = Source::new(self.source.options.clone(), Arc::clone(repository), Arc::clone(&SCHEMAS));
+        let source = Source::new(self.source.options.clone(), Arc::clone(repository));
         source.reuse_files(&self.source);
         PublishedPacks::new(source, Arc::clone(&self.loaded))
     }

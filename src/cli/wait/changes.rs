@@ -17,7 +17,6 @@ use crate::reconcile::sources::{LoadedCommit, Source};
 use crate::report::applied::SourceRecord;
 use crate::report::commit_result::CommittedChange;
 use crate::settings::SourceOptions;
-use crate::simulation::SCHEMAS;
 
 /// How many commits stay loaded.
 const MAX_LOADED: usize = 16;
@@ -34,7 +33,7 @@ impl ManifestReader {
         let checkout = Checkout::find(clone)?.at(commit.as_str())?.allow_missing();
         let mut options = SourceOptions::unrestricted("default", record.path.as_str());
         options.rules = record.rules(options.rules);
-        Ok(Self { source: Source::new(options, Arc::new(checkout), Arc::clone(&SCHEMAS)), loaded: BTreeMap::new() })
+        Ok(Self { source: Source::new(options, Arc::new(checkout)), loaded: BTreeMap::new() })
     }
 
     async fn load(&mut self, commit: &CommitSha) -> Result<Arc<LoadedCommit>, RepositoryError> {
@@ -64,7 +63,7 @@ impl ManifestReader {
             agent.set(&["metadata", "namespace"], key.namespace.as_str());
             if has_content {
                 let rules = &self.source.options.rules;
-                let load = |(path, text): (_, &Arc<[u8]>)| load_file(path, text, rules, &SCHEMAS);
+                let load = |(path, text): (_, &Arc<[u8]>)| load_file(path, text, rules);
                 let with_content = assemble(overlay.build.texts().map(load)).objects.get(key).map(|it| it.object());
                 agent = with_content.map_or(agent, Arc::unwrap_or_clone);
             }

@@ -224,9 +224,9 @@ pub fn set_pack_version(text: &str, version: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::manifest::assemble;
     use crate::manifest::load::load_file;
     use crate::manifest::rules::Rules;
-    use crate::manifest::{Schemas, assemble};
 
     const PACK: &str = "\
 # Answers questions about orders.
@@ -264,8 +264,8 @@ spec:
 
     /// The files that a new version 1.1.0 changes.
     fn publish(files: &[(&str, &str)], content: &str, restored: &[&str]) -> BTreeMap<String, String> {
-        let (rules, schemas) = (Rules::default(), Schemas::embedded());
-        let load = |(path, text): &(&str, &str)| load_file(&TreePath::new(*path), text.as_bytes(), &rules, &schemas);
+        let rules = Rules::default();
+        let load = |(path, text): &(&str, &str)| load_file(&TreePath::new(*path), text.as_bytes(), &rules);
         let desired = assemble(files.iter().map(load));
         assert!(desired.is_clean());
         let read = |path: &TreePath| {
@@ -335,7 +335,7 @@ spec:
         let files = publish(&[("packs.json", &list), ("agent.yaml", AGENT)], NEW, &[]);
         let added = &files["packs-1.1.0.json"];
         assert!(added.contains("\"name\": \"support-1-1-0\"") && added.contains("Hello"), "{added}");
-        let loaded = load_file(&TreePath::new("a.json"), added.as_bytes(), &Rules::default(), &Schemas::embedded());
+        let loaded = load_file(&TreePath::new("a.json"), added.as_bytes(), &Rules::default());
         assert_eq!((loaded.keys().count(), loaded.diagnostics().next()), (2, None), "{added}");
         let files = publish(&[("packs.yaml", &list), ("agent.yaml", AGENT)], NEW, &[]);
         assert!(files["packs.yaml"].starts_with(&format!("{list}\n---\napiVersion: v1\n")), "{}", files["packs.yaml"]);

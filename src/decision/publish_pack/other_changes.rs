@@ -3,7 +3,7 @@
 use crate::ids::TreePath;
 use crate::manifest::load::load_file;
 use crate::manifest::rules::Rules;
-use crate::manifest::{Desired, Schemas, assemble};
+use crate::manifest::{Desired, assemble};
 use crate::object::ObjectKey;
 
 /// An object that differs between two contents of a file, and is not among the `expected` ones.
@@ -13,8 +13,7 @@ pub(crate) fn other_change(
     expected: &[ObjectKey],
     rules: &Rules,
 ) -> Option<ObjectKey> {
-    let schemas = Schemas::embedded();
-    let [before, now] = contents.map(|text| assemble([load_file(path, text, rules, &schemas)]));
+    let [before, now] = contents.map(|text| assemble([load_file(path, text, rules)]));
     let object = |desired: &Desired, key: &ObjectKey| desired.objects.get(key).map(|manifest| manifest.object());
     let mut others = before.objects.keys().chain(now.objects.keys()).filter(|key| !expected.contains(key));
     others.find(|key| object(&before, key) != object(&now, key)).cloned()

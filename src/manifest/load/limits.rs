@@ -8,7 +8,6 @@ use crate::ids::TreePath;
 use super::{is_read_alike, load_file};
 use crate::manifest::file::{FileHistory, LoadedFile};
 use crate::manifest::rules::Rules;
-use crate::manifest::schema::Schemas;
 use crate::manifest::syntax::{Diagnostic, Position};
 
 /// Twice the largest repository that Serin is measured with.
@@ -66,12 +65,12 @@ impl SourceUsage {
     }
 
     /// As [`load_file`], but parses a file with many nested aliases only once.
-    pub(crate) fn load(&mut self, path: &TreePath, contents: &[u8], rules: &Rules, schemas: &Schemas) -> LoadedFile {
+    pub(crate) fn load(&mut self, path: &TreePath, contents: &[u8], rules: &Rules) -> LoadedFile {
         let mut slow_files = self.slow_files.iter();
         if let Some((_, file)) = slow_files.find(|(other, file)| other == contents && is_read_alike(&file.path, path)) {
             return file.copy_at(path);
         }
-        let file = load_file(path, contents, rules, schemas);
+        let file = load_file(path, contents, rules);
         if file.cost >= file.bytes + LARGE_EXCESS {
             self.slow_files.push((contents.to_vec(), file.clone()));
         }

@@ -7,7 +7,7 @@ pub(crate) mod list;
 pub(crate) mod object_rules;
 pub(crate) mod unbuilt;
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use crate::api::names::IGNORE_ANNOTATION;
 use crate::api::workload::{WORKLOAD_KINDS, deployment_of};
@@ -42,7 +42,12 @@ const MAX_FILE_DIAGNOSTICS: usize = 1_000;
 const MAX_DOCUMENTS: usize = 20_000;
 
 /// Loads one file.
-pub(crate) fn load_file(path: &TreePath, bytes: &[u8], rules: &Rules, schemas: &Schemas) -> LoadedFile {
+pub(crate) fn load_file(path: &TreePath, bytes: &[u8], rules: &Rules) -> LoadedFile {
+    static SCHEMAS: LazyLock<Schemas> = LazyLock::new(Schemas::embedded);
+    load_against(path, bytes, rules, &SCHEMAS)
+}
+
+pub(super) fn load_against(path: &TreePath, bytes: &[u8], rules: &Rules, schemas: &Schemas) -> LoadedFile {
     if bytes.len() > rules.max_file_bytes {
         return LoadedFile::too_large(path, rules.max_file_bytes);
     }

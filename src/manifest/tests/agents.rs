@@ -312,7 +312,7 @@ fn annotations_without_effect_are_reported() {
 fn replicas_names_and_versions_have_limits() {
     let path = TreePath::new("agent.yaml");
     let load = |text: &str| {
-        let file = load_file(&path, text.as_bytes(), &Rules::default(), &Schemas::embedded());
+        let file = load_file(&path, text.as_bytes(), &Rules::default());
         assemble([&file]).diagnostics.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n")
     };
     assert_eq!(load(AGENT), "");

@@ -48,12 +48,12 @@ fn files() -> BTreeMap<&'static str, Vec<String>> {
     ])
 }
 
-fn load(schemas: &Schemas, path: &str, text: &str) -> LoadedFile {
-    load_file(&TreePath::new(path), text.as_bytes(), &Rules::default(), schemas)
+fn load(path: &str, text: &str) -> LoadedFile {
+    load_file(&TreePath::new(path), text.as_bytes(), &Rules::default())
 }
 
-fn usual(schemas: &Schemas) -> (Assembly, BTreeMap<&'static str, LoadedFile>) {
-    let loaded = BTreeMap::from_iter(files().into_iter().map(|(path, texts)| (path, load(schemas, path, &texts[0]))));
+fn usual() -> (Assembly, BTreeMap<&'static str, LoadedFile>) {
+    let loaded = BTreeMap::from_iter(files().into_iter().map(|(path, texts)| (path, load(path, &texts[0]))));
     let mut assembly = Assembly::default();
     assembly.update(&[], loaded.values().cloned().collect(), None);
     assert_eq!(summary(assembly.desired()).1, [""; 0], "{:?}", assembly.desired().diagnostics);
@@ -62,12 +62,11 @@ fn usual(schemas: &Schemas) -> (Assembly, BTreeMap<&'static str, LoadedFile>) {
 
 #[test]
 fn any_two_changes_give_the_same_result_as_a_new_assembly() {
-    let schemas = Schemas::embedded();
     let mut changes = Vec::new();
     for (path, texts) in files() {
-        changes.extend(texts.iter().map(|text| (path, Some(load(&schemas, path, text)))).chain([(path, None)]));
+        changes.extend(texts.iter().map(|text| (path, Some(load(path, text)))).chain([(path, None)]));
     }
-    let start = usual(&schemas);
+    let start = usual();
     for pair in changes.iter().flat_map(|first| changes.iter().map(move |second| [first, second])) {
         let (mut assembly, mut loaded) = start.clone();
         for (path, file) in pair {
@@ -81,10 +80,9 @@ fn any_two_changes_give_the_same_result_as_a_new_assembly() {
 
 #[test]
 fn a_new_image_joins_only_its_own_agent_again() {
-    let schemas = Schemas::embedded();
-    let (before, _) = usual(&schemas);
+    let (before, _) = usual();
     let mut after = before.clone();
-    after.update(&[], vec![load(&schemas, "a.yaml", &deployment("a", "a", "bot:2"))], None);
+    after.update(&[], vec![load("a.yaml", &deployment("a", "a", "bot:2"))], None);
     let is_shared = ["a", "b"].map(|name| {
         let key = ObjectKey::new(Kind::AGENT_RUNTIME, Rules::default().default_namespace, name);
         Arc::ptr_eq(&before.desired().objects[&key], &after.desired().objects[&key])

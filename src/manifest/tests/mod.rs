@@ -21,10 +21,11 @@ use std::sync::LazyLock;
 
 use serde_json::Value;
 
-use super::load::load_file;
+use super::load::load_against;
 use super::rules::Rules;
 use super::{Assembly, Desired, LoadedFile, Schemas};
 use crate::ids::TreePath;
+use crate::manifest::load::load_file;
 
 /// Small CRDs with all keywords that the validator supports.
 const CRDS: [&str; 3] = [
@@ -223,7 +224,7 @@ fn test_schemas() -> &'static Schemas {
 }
 
 fn load_with(path: &str, bytes: &[u8], rules: &Rules) -> LoadedFile {
-    load_file(&TreePath::new(path), bytes, rules, test_schemas())
+    load_against(&TreePath::new(path), bytes, rules, test_schemas())
 }
 
 /// The desired state of the files.

@@ -5,12 +5,12 @@ use serde_json::{Value, json};
 use crate::ids::TreePath;
 use crate::manifest::load::load_file;
 use crate::manifest::rules::Rules;
-use crate::manifest::{Schemas, assemble, check_references};
+use crate::manifest::{assemble, check_references};
 
 /// Severity and message of each finding, one to a line.
 fn findings(objects: &[Value]) -> String {
     let text = objects.iter().map(Value::to_string).collect::<Vec<_>>().join("\n---\n");
-    let file = load_file(&TreePath::new("a.yaml"), text.as_bytes(), &Rules::default(), &Schemas::embedded());
+    let file = load_file(&TreePath::new("a.yaml"), text.as_bytes(), &Rules::default());
     let desired = assemble([file]);
     let all = desired.diagnostics.iter().cloned().chain(check_references(&desired, |_| true, |_| None));
     all.map(|found| format!("{}: {}", found.severity.as_str(), found.message)).collect::<Vec<_>>().join("\n")

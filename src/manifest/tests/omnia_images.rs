@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use crate::ids::TreePath;
 use crate::manifest::load::load_file;
 use crate::manifest::rules::Rules;
-use crate::manifest::{Desired, Schemas, assemble, check_edits, check_images, check_references};
+use crate::manifest::{Desired, assemble, check_edits, check_images, check_references};
 
 /// An agent that answers, with this merge patch for its spec, and other objects beside it.
 fn desired(patch: &Value, others: &[Value]) -> Desired {
@@ -23,7 +23,7 @@ fn desired(patch: &Value, others: &[Value]) -> Desired {
     json_patch::merge(&mut agent["spec"], patch);
     let documents: Vec<String> = [&agent].into_iter().chain(others).map(Value::to_string).collect();
     let text = documents.join("\n---\n");
-    assemble([load_file(&TreePath::new("a.yaml"), text.as_bytes(), &Rules::default(), &Schemas::embedded())])
+    assemble([load_file(&TreePath::new("a.yaml"), text.as_bytes(), &Rules::default())])
 }
 
 /// Rule and field of each finding.

@@ -2,9 +2,9 @@
 
 use crate::api::preset::Preset;
 use crate::ids::TreePath;
+use crate::manifest::LoadedFile;
 use crate::manifest::load::load_file;
 use crate::manifest::rules::Rules;
-use crate::manifest::{LoadedFile, Schemas};
 
 fn agent(rollout: &str) -> String {
     format!(
@@ -20,12 +20,9 @@ fn fields(file: &LoadedFile) -> Vec<String> {
 
 /// The fields with a problem, without and with the preset.
 fn problems(rollout: &str) -> [Vec<String>; 2] {
-    let (path, text, rules, schemas) = (TreePath::new("a.yaml"), agent(rollout), Rules::default(), Schemas::embedded());
+    let (path, text, rules) = (TreePath::new("a.yaml"), agent(rollout), Rules::default());
     let safe = Rules { preset: Preset::Safe, ..Rules::default() };
-    [
-        fields(&load_file(&path, text.as_bytes(), &rules, &schemas)),
-        fields(&load_file(&path, text.as_bytes(), &safe, &schemas)),
-    ]
+    [fields(&load_file(&path, text.as_bytes(), &rules)), fields(&load_file(&path, text.as_bytes(), &safe))]
 }
 
 #[test]

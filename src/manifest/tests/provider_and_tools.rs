@@ -6,7 +6,7 @@ use super::*;
 #[track_caller]
 fn warnings(kind: &str, spec: &str) -> String {
     let text = format!("apiVersion: omnia.altairalabs.ai/v1alpha1\nkind: {kind}\nmetadata: {{name: a}}\nspec:\n{spec}");
-    let file = load_file(&TreePath::new("a.yaml"), text.as_bytes(), &Rules::default(), &Schemas::embedded());
+    let file = load_file(&TreePath::new("a.yaml"), text.as_bytes(), &Rules::default());
     assert!(!file.may_hide_objects());
     let desired = assemble([&file]);
     let written: Value = serde_saphyr::from_str(&text).unwrap();

@@ -132,7 +132,7 @@ fn the_fields_of_omnia_are_known() {
 "
     );
     let load = |text: &str| {
-        let file = load_file(&TreePath::new("agent.yaml"), text.as_bytes(), &Rules::default(), &Schemas::embedded());
+        let file = load_file(&TreePath::new("agent.yaml"), text.as_bytes(), &Rules::default());
         render(&assemble([&file]))
     };
     assert_eq!(load(&text), "");

@@ -20,7 +20,7 @@ use crate::git::RepositoryError;
 use crate::git::mirror::{Mirror, MirrorSettings};
 use crate::git_host::allowance::Allowance;
 use crate::ids::SourceName;
-use crate::manifest::{Namespaces, Schemas};
+use crate::manifest::Namespaces;
 use crate::measure::source::MetricSource;
 use crate::object::{Kind, ObjectKey};
 use crate::reconcile::agent::observe::SCALING_KINDS;
@@ -118,11 +118,10 @@ impl DaemonProcess {
         let webhook_server = bind(settings.webhook_listen).await?;
         let page_server = bind(settings.ui_listen).await?;
         let cluster = AnyCluster::connect(settings, &metrics, &clock).await?;
-        let schemas = Arc::new(Schemas::embedded());
         let (mut sources, mut allowances) = (Vec::new(), BTreeMap::new());
         for source in &settings.sources {
             let mirror = open_mirror(source, mirror_settings(source, settings))?;
-            let mut new = Source::new(source.options.clone(), Arc::new(mirror), Arc::clone(&schemas));
+            let mut new = Source::new(source.options.clone(), Arc::new(mirror));
             new.host = source.host.as_ref().map(|(host, policy)| {
                 let allowance = allowances.entry(&host.url).or_insert_with(|| Arc::new(Allowance::new(host.kind)));
                 let branch = new.decided_directory().map(|directory| directory.branch);

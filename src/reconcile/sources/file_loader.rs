@@ -6,14 +6,13 @@ use std::sync::Arc;
 use crate::git::RepositoryError;
 use crate::ids::{BlobId, TreePath};
 use crate::manifest::rules::Rules;
-use crate::manifest::{LoadedFile, Schemas, SourceUsage};
+use crate::manifest::{LoadedFile, SourceUsage};
 use crate::render::ManifestTree;
 
 /// Reads and parses files.
 pub(super) struct FileLoader<'a> {
     pub(super) tree: &'a ManifestTree,
     pub(super) rules: &'a Rules,
-    pub(super) schemas: &'a Schemas,
     /// Counts the files against the limits.
     pub(super) usage: SourceUsage,
     pub(super) copies: Copies,
@@ -34,7 +33,7 @@ impl FileLoader<'_> {
     pub(super) fn parse(&mut self, path: &TreePath, blob: &BlobId, content: Option<Arc<[u8]>>) -> Option<LoadedFile> {
         let file = match content {
             Some(bytes) if self.usage.allows_contents(&bytes) => {
-                self.copies.load(path, blob, || self.usage.load(path, &bytes, self.rules, self.schemas))
+                self.copies.load(path, blob, || self.usage.load(path, &bytes, self.rules))
             }
             None if self.usage.allows(self.rules.max_file_bytes) => {
                 LoadedFile::too_large(path, self.rules.max_file_bytes)
@@ -82,12 +81,12 @@ mod tests {
         let mut copies = Copies::among(files.iter().map(|(path, blob)| (path, blob)));
         let mut parsed = Vec::new();
         for (path, blob) in &files {
-            let (rules, schemas) = (Rules::default(), Schemas::embedded());
+            let rules = Rules::default();
             let file = copies.load(path, blob, || {
                 parsed.push(path.as_str());
-                load_file(path, b"kind: [", &rules, &schemas)
+                load_file(path, b"kind: [", &rules)
             });
-            assert_eq!(file, load_file(path, b"kind: [", &rules, &schemas));
+            assert_eq!(file, load_file(path, b"kind: [", &rules));
         }
         assert_eq!(parsed, ["a/x.yaml", "b/y.yaml", "c/x.yaml"]);
     }

@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use crate::git::{Repository, RepositoryError, SkippedEntry, Snapshot};
 use crate::ids::{BlobId, CommitSha, TreePath};
 use crate::manifest::rules::Rules;
-use crate::manifest::{Assembly, Desired, LoadedFile, POLICY_FILE, Schemas, SourceUsage, is_manifest};
+use crate::manifest::{Assembly, Desired, LoadedFile, POLICY_FILE, SourceUsage, is_manifest};
 use crate::object::ObjectKey;
 use crate::policy::{MAX_POLICY_BYTES, Policies, PolicyFile};
 use crate::reconcile::sources::LoadedCommit;
@@ -111,7 +111,6 @@ impl Files {
         commit: &CommitSha,
         tree: &ManifestTree,
         options: &SourceOptions,
-        schemas: &Schemas,
     ) -> Result<Arc<LoadedCommit>, RepositoryError> {
         if let Some(loaded) = self.loaded()
             && loaded.commit == *commit
@@ -122,7 +121,7 @@ impl Files {
         let (mut commit, mut values_per_tip_check) = (commit.clone(), VALUES_PER_TIP_CHECK);
         let (snapshot, read_files) = loop {
             let snapshot = self.snapshot(&commit, tree).await?;
-            match before.updated(&snapshot, tree, &options.rules, schemas, values_per_tip_check).await? {
+            match before.updated(&snapshot, tree, &options.rules, values_per_tip_check).await? {
                 ReadCommit::Files(files) => break (snapshot, Arc::<ReadFiles>::from(files)),
                 // Only once, or a branch with many pushes would never be loaded.
                 ReadCommit::Superseded(newer) => (commit, values_per_tip_check) = (newer, usize::MAX),
@@ -148,7 +147,6 @@ impl Files {
         &self,
         tree: &ManifestTree,
         options: &SourceOptions,
-        schemas: &Schemas,
     ) -> Result<bool, RepositoryError> {
         let (loaded, before) = {
             let state = self.state.lock();
@@ -160,7 +158,7 @@ impl Files {
         let versions =
             found.iter().flat_map(|(path, versions)| versions.iter().map(move |version| (path, &version.blob)));
         let (copies, usage) = (Copies::among(versions), SourceUsage::default());
-        let loader = FileLoader { tree, rules: &options.rules, schemas, usage, copies };
+        let loader = FileLoader { tree, rules: &options.rules, usage, copies };
         let mut reader = HistoryReader { loader, now: &before, commits: BTreeMap::new() };
         let is_current = |state: &State| state.loaded.as_ref().is_some_and(|now| Arc::ptr_eq(now, &loaded));
         let mut history = BTreeMap::new();
@@ -258,7 +256,6 @@ impl ReadFiles {
         snapshot: &Snapshot,
         tree: &ManifestTree,
         rules: &Rules,
-        schemas: &Schemas,
         values_per_tip_check: usize,
     ) -> Result<ReadCommit, RepositoryError> {
         let Changed { mut gone, unread } = self.changes_to(&snapshot.files);
@@ -266,7 +263,7 @@ impl ReadFiles {
         let gone_links = self.skipped.iter().filter(|(path, what)| is_new(&snapshot.skipped, path, what));
         gone.extend(gone_links.map(|(path, _)| path.clone()));
         let usage = self.assembly.usage_without(&gone.iter().chain(unread.keys()).collect());
-        let mut loader = FileLoader { tree, rules, schemas, usage, copies: Copies::among(&unread) };
+        let mut loader = FileLoader { tree, rules, usage, copies: Copies::among(&unread) };
         let (mut read, mut refused, mut values) = (Vec::new(), BTreeSet::new(), 0);
         let unread: Vec<(TreePath, BlobId)> = unread.into_iter().collect();
         // A blob that is refused at one path is not read again for another path.

@@ -40,7 +40,6 @@ use crate::apply::{SkippedObject, SyncPlan};
 use crate::decision::Decision;
 use crate::git::{RepoAddress, Repository, RepositoryError};
 use crate::ids::{AgentKey, ClusterName, CommitSha};
-use crate::manifest::Schemas;
 use crate::object::ObjectKey;
 use crate::reconcile::sources::outbox::Outbox;
 use crate::reconcile::sources::status_files::OtherBranches;
@@ -65,7 +64,6 @@ pub(crate) struct Source {
     pub(crate) tree: ManifestTree,
     overlay_views: OverlayViews,
     pub(crate) other_branches: OtherBranches,
-    pub(crate) schemas: Arc<Schemas>,
     files: Files,
     pub(crate) remote: RemoteState,
     pub(crate) sync_state: SyncState,
@@ -87,14 +85,13 @@ pub(crate) struct Source {
 
 impl Source {
     /// A source that was not fetched yet.
-    pub(crate) fn new(options: SourceOptions, repository: Arc<dyn Repository>, schemas: Arc<Schemas>) -> Self {
+    pub(crate) fn new(options: SourceOptions, repository: Arc<dyn Repository>) -> Self {
         Self {
             tree: ManifestTree::new(Arc::clone(&repository), &options.root, &options.rules),
             overlay_views: OverlayViews::default(),
             other_branches: OtherBranches::default(),
             options,
             repository,
-            schemas,
             remote: RemoteState::default(),
             files: Files::default(),
             sync_state: SyncState::default(),
@@ -161,7 +158,7 @@ impl Source {
         guard: &FetchGuard<'_>,
         commit: &CommitSha,
     ) -> Result<Arc<LoadedCommit>, RepositoryError> {
-        let loaded = self.files.load(guard, commit, &self.tree, &self.options, &self.schemas).await;
+        let loaded = self.files.load(guard, commit, &self.tree, &self.options).await;
         loaded.inspect_err(|error| self.remote.load_failed(commit, error))
     }
 
@@ -171,7 +168,7 @@ impl Source {
     /// # Errors
     /// If they cannot be read.
     pub(crate) async fn read_history(&self) -> Result<bool, RepositoryError> {
-        self.files.read_history(&self.tree, &self.options, &self.schemas).await
+        self.files.read_history(&self.tree, &self.options).await
     }
 
     /// Whether a commit was loaded, or could not be fetched or loaded. Until then, other sources

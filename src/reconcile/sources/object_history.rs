@@ -28,8 +28,7 @@ impl Source {
         while let Some(LastChange { commit, parent }) = walk.step().await? {
             for commit in [commit].iter().chain(&parent) {
                 let files = self.files_with(needed, loaded, commit).await?;
-                let load =
-                    |(path, text): (&TreePath, &Arc<[u8]>)| load_file(path, text, &self.options.rules, &self.schemas);
+                let load = |(path, text): (&TreePath, &Arc<[u8]>)| load_file(path, text, &self.options.rules);
                 let lost = needed.lost_objects(&loaded.desired, &assemble(files.iter().map(load)), &files);
                 if !lost.is_empty() {
                     return Ok(lost);
@@ -72,7 +71,6 @@ mod tests {
     use crate::git::{Access, NetworkLimits, RepoAddress, Repository as _, Revision};
     use crate::ids::BranchName;
     use crate::settings::SourceOptions;
-    use crate::simulation::SCHEMAS;
 
     /// A shallow mirror of two commits. Each has one version of a pack, in one of `files`.
     async fn new_mirror(dir: &TempDir, files: [&str; 2]) -> (Source, CommitSha) {
@@ -100,7 +98,7 @@ mod tests {
         });
         let mirror = Arc::new(mirror.unwrap());
         let tip = mirror.fetch().await.unwrap();
-        (Source::new(SourceOptions::unrestricted("main", ""), mirror, Arc::clone(&SCHEMAS)), tip)
+        (Source::new(SourceOptions::unrestricted("main", ""), mirror), tip)
     }
 
     #[tokio::test]

@@ -1,14 +1,14 @@
 //! Finds the packs, Providers and ToolRegistries of a rollout in the commit that has started it.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 
 use crate::encoding::decode_lossy;
 use crate::git::{Repository, RepositoryError};
 use crate::ids::{BlobId, CommitSha, TreePath};
+use crate::manifest::is_manifest;
 use crate::manifest::load::load_file;
 use crate::manifest::rules::Rules;
-use crate::manifest::{Schemas, is_manifest};
 use crate::object::{Kind, Object};
 use crate::render::{ManifestTree, blocking};
 use crate::report::RolloutStart;
@@ -18,8 +18,6 @@ use crate::ui::read::branch::MAX_BYTES;
 
 /// How many files are in memory at once.
 const BATCH: usize = 256;
-
-static SCHEMAS: LazyLock<Schemas> = LazyLock::new(Schemas::embedded);
 
 /// The objects of a source that the versions of a rollout may refer to.
 pub(super) async fn references(
@@ -40,7 +38,7 @@ pub(super) async fn references(
         objects.extend(with_names(&tree, &files, &missing, &rules).await?);
     }
     for item in missing_content(start, namespace, &objects) {
-        objects.extend(tree.find_content(commit, &item, &rules, &SCHEMAS).await?);
+        objects.extend(tree.find_content(commit, &item, &rules).await?);
     }
     Ok(objects)
 }
@@ -71,7 +69,7 @@ fn objects_in(path: &TreePath, contents: &[u8], names: &BTreeSet<String>, rules:
     if !names.iter().any(|name| text.match_indices(name).any(is_whole)) {
         return Vec::new();
     }
-    let file = load_file(path, contents, rules, &SCHEMAS);
+    let file = load_file(path, contents, rules);
     let is_wanted = |object: &Arc<Object>| {
         let pack = object.text("/spec/packName").filter(|_| object.is_of(&Kind::PROMPT_PACK));
         names.contains(pack.unwrap_or(object.name()))

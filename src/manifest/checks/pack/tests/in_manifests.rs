@@ -7,7 +7,7 @@ use super::smallest;
 use crate::ids::TreePath;
 use crate::manifest::load::load_file;
 use crate::manifest::rules::Rules;
-use crate::manifest::{CheckRule, Diagnostic, Schemas, assemble, check_references};
+use crate::manifest::{CheckRule, Diagnostic, assemble, check_references};
 use crate::object::{Kind, ObjectKey};
 
 const IGNORE: &str = ", annotations: { serin.dev/ignore-warnings: invalid-pack }";
@@ -37,8 +37,7 @@ fn agent(metadata: &str, spec: &str) -> String {
 }
 
 fn findings_among(text: &str, is_checked: impl Fn(&ObjectKey) -> bool) -> Vec<Diagnostic> {
-    static SCHEMAS: std::sync::LazyLock<Schemas> = std::sync::LazyLock::new(Schemas::embedded);
-    let desired = assemble([load_file(&TreePath::new("a.yaml"), text.as_bytes(), &Rules::default(), &SCHEMAS)]);
+    let desired = assemble([load_file(&TreePath::new("a.yaml"), text.as_bytes(), &Rules::default())]);
     assert!(desired.invalid.is_empty(), "{:?}", desired.diagnostics);
     assert!(desired.diagnostics.iter().all(|it| !it.field.contains("annotations")), "{:?}", desired.diagnostics);
     let mut found = check_references(&desired, is_checked, |_| Some(text.as_bytes().to_vec()));
