@@ -14,7 +14,7 @@ use similar::TextDiff;
 use crate::cli::common::manifest_files::manifests_below;
 use crate::cli::common::overlay::load_checkout;
 use crate::cli::common::paint::Paint;
-use crate::cli::exit::{ExitStatus, Failure};
+use crate::cli::exit::{ExitStatus, Failure, not_found};
 use crate::cli::output::print_result;
 use crate::encoding::{decode_lossy, text_of};
 use crate::git::checkout::Checkout;
@@ -84,9 +84,8 @@ pub fn run(args: &TestArgs, environment: &Environment) -> Result<ExitStatus, Fai
     let mut scenarios = Vec::new();
     for path in &paths {
         for (name, place) in manifests_below(&here.join(path))? {
-            let contents = fs::read(&place).map_err(|error| {
-                Failure::message(ExitStatus::NotFound, format!("cannot read {}: {error}", place.display()))
-            })?;
+            let contents =
+                fs::read(&place).map_err(|error| not_found(format!("cannot read {}: {error}", place.display())))?;
             let text = decode_lossy(&contents);
             if is_scenario(&text) {
                 scenarios.push((name, place, text.into_owned()));
@@ -95,7 +94,7 @@ pub fn run(args: &TestArgs, environment: &Environment) -> Result<ExitStatus, Fai
     }
     if scenarios.is_empty() {
         let message = "no scenarios found\n  hint: a scenario file begins with `apiVersion: serin.dev/v1alpha1` and `kind: Scenario`";
-        return Err(Failure::message(ExitStatus::NotFound, message));
+        return Err(not_found(message));
     }
     let tested: Vec<Tested> = scenarios
         .par_iter()

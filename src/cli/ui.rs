@@ -13,7 +13,7 @@ use crate::cli::common::daemons::SerinStates;
 use crate::cli::common::selection::Selection;
 use crate::cli::common::signals::StopSignals;
 use crate::cli::common::user_git::{read_git, user_git};
-use crate::cli::exit::{ExitStatus, Failure};
+use crate::cli::exit::{ExitStatus, Failure, usage};
 use crate::cli::output::print_result;
 use crate::cli::status::status_branch::{StatusBranchReader, StatusRepository, fetch_with_git};
 use crate::cli::status::watch::{FETCH_INTERVAL, WatchedCluster, repeated};
@@ -82,7 +82,7 @@ pub fn run(args: &UiArgs, given: &GivenSettings, environment: &Environment) -> R
             .map(|flag| format!("{flag} requires --repo or --from-git")),
     };
     if let Some(message) = unused {
-        return Err(Failure::message(ExitStatus::Usage, message));
+        return Err(usage(message));
     }
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().map_err(Failure::internal)?;
     let outcome = runtime.block_on(async {
@@ -100,7 +100,7 @@ pub fn run(args: &UiArgs, given: &GivenSettings, environment: &Environment) -> R
 async fn serve(args: &UiArgs, given: &GivenSettings, environment: &Environment) -> Result<(), Failure> {
     let server = Server::bind(SocketAddr::from((Ipv4Addr::LOCALHOST, args.port))).await.map_err(|error| {
         let message = format!("cannot listen on {}: {}", error.address, error.why);
-        Failure::message(ExitStatus::Usage, message).hint("choose another port with --port")
+        usage(message).hint("choose another port with --port")
     })?;
     let report = SharedReport::default();
     let mut place = given.text("kubernetes.context").unwrap_or("current context").to_owned();

@@ -8,7 +8,7 @@ use crate::cli::check::before::{commit_before, manifests_before};
 use crate::cli::check::{is_stdin, unreadable};
 use crate::cli::common::connect::repository_failure;
 use crate::cli::common::overlay::load_checkout;
-use crate::cli::exit::{ExitStatus, Failure};
+use crate::cli::exit::{ExitStatus, Failure, not_found, usage};
 use crate::git::IgnoreFiles;
 use crate::git::checkout::Checkout;
 use crate::git::working_tree::{WorkingTree, WorkingTreeFiles, read_file};
@@ -60,7 +60,7 @@ impl CheckedFiles {
         // Stdin can be read only once.
         let stdin = if paths.iter().any(|path| is_stdin(path)) { Some(read_place(Path::new(STDIN.1))?) } else { None };
         if stdin.as_ref().is_some_and(|input| input.as_ref().is_some_and(|bytes| bytes.trim_ascii().is_empty())) {
-            return Err(Failure::message(ExitStatus::NotFound, "no manifests found: stdin is empty"));
+            return Err(not_found("no manifests found: stdin is empty"));
         }
         let read = |path: &TreePath| match (found.files.get(path), &stdin) {
             (Some(place), _) => read_place(place),
@@ -86,7 +86,7 @@ impl CheckedFiles {
             let paths: Vec<String> = paths.iter().map(|path| path.display().to_string()).collect();
             let message =
                 format!("no manifests found in {}\n  hint: their names end in .yaml, .yml or .json", paths.join(", "));
-            return Err(Failure::message(ExitStatus::NotFound, message));
+            return Err(not_found(message));
         }
         let desired = assemble(files);
         let before = manifests_before(tree.root(), &desired, options).unwrap_or_default();
@@ -137,5 +137,5 @@ impl CheckedFiles {
 }
 
 fn one_directory() -> Failure {
-    Failure::message(ExitStatus::Usage, "with --build, PATH must be the directory of one overlay")
+    usage("with --build, PATH must be the directory of one overlay")
 }

@@ -6,7 +6,7 @@
 use crate::cli::common::clone::{CloneDepth, UserClone, not_ready};
 use crate::cli::common::source::is_same_repository;
 use crate::cli::common::status_branches::{ClusterRecords, named_branch, status_patterns};
-use crate::cli::exit::{ExitStatus, Failure};
+use crate::cli::exit::{ExitStatus, Failure, not_found};
 use crate::cli::output::print_note;
 use crate::cli::status::{AgentInCluster, live_agent, status_on_branch};
 use crate::clock::{Clock, SystemClock};
@@ -60,9 +60,7 @@ pub(crate) async fn find_live_agent(
 ) -> Result<AgentInCluster, Failure> {
     let live = live_agent(agent, given, environment).await?;
     match (live.source.as_ref().and_then(|source| source.status_branch.as_ref()), named_branch(given)) {
-        (Some(own), Some(named)) if *own != named => {
-            Err(Failure::message(ExitStatus::NotFound, format!("its status branch is {own}, not {named}")))
-        }
+        (Some(own), Some(named)) if *own != named => Err(not_found(format!("its status branch is {own}, not {named}"))),
         _ => Ok(live),
     }
 }

@@ -28,7 +28,7 @@ use crate::cli::common::followed::{Reach, with_followed};
 use crate::cli::common::paint::Paint;
 use crate::cli::common::selection::Selection;
 use crate::cli::common::signals::StopSignals;
-use crate::cli::exit::{ExitStatus, Failure};
+use crate::cli::exit::{ExitStatus, Failure, not_found, usage};
 use crate::cli::output::{print_note, print_result};
 use crate::clock::{Clock as _, SystemClock};
 use crate::decision::by_hand::{ManualEdit, ManualOutcome, Progress, pack, title};
@@ -266,7 +266,7 @@ pub(crate) struct ManualCommit<'a> {
 
 /// The manifest or the rollout is in a state in which the command has no effect.
 pub(crate) fn nothing_to_do(why: &str) -> Failure {
-    Failure::message(ExitStatus::NotFound, why)
+    not_found(why)
 }
 
 /// Plans a commit, shows it, asks, commits and pushes.
@@ -374,7 +374,7 @@ impl CommitFlags {
         let path = given.text("sources[].path").filter(|_| clone.is_temporary());
         if let Some(path) = path.filter(|path| !clone.root().join(path).is_dir()) {
             let message = format!("directory {path} not found in {}", clone.address());
-            return Err(Failure::message(ExitStatus::NotFound, message));
+            return Err(not_found(message));
         }
         Ok((clone, tip))
     }
@@ -398,7 +398,7 @@ impl CommitFlags {
             return Ok(ExitStatus::Ok);
         }
         if !self.yes && !io::stdin().is_terminal() {
-            return Err(Failure::message(ExitStatus::Usage, "--yes is required without a terminal"));
+            return Err(usage("--yes is required without a terminal"));
         }
         let branch = clone.branch()?;
         let prefix = given.text("sources[].commitPrefix").or_else(|| cluster.source.as_ref()?.commit_prefix.as_deref());

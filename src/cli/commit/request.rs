@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use crate::cli::commit::cluster::DecidingCluster;
 use crate::cli::common::clone::UserClone;
-use crate::cli::exit::{ExitStatus, Failure};
+use crate::cli::exit::{Failure, usage};
 use crate::decision::request::request_text;
 use crate::git::{Access, RepoAddress};
 use crate::git_host::{GitHost, HostProgram};
@@ -32,10 +32,8 @@ impl HostOfClone {
         environment: &Environment,
     ) -> Result<Self, Failure> {
         let repo = RepoAddress::parse(&clone.address(), clone.root()).map_err(Failure::usage)?;
-        let unknown = || {
-            Failure::message(ExitStatus::Usage, "the git host is not known")
-                .hint(&format!("set --git-host to {}", HostProgram::choices()))
-        };
+        let unknown =
+            || usage("the git host is not known").hint(&format!("set --git-host to {}", HostProgram::choices()));
         let kind = given.text(TYPE).or_else(|| cluster.source.as_ref()?.host.as_deref()).ok_or_else(unknown)?;
         let has_token =
             ["sources[].host.tokenFile", "sources[].host.tokenEnv"].iter().any(|key| given.text(key).is_some());

@@ -10,7 +10,7 @@ use std::process::Command;
 
 use crate::cli::common::connect::{TemporaryDirectory, repository_failure};
 use crate::cli::common::user_git::{read_git, run_git, user_git};
-use crate::cli::exit::{ExitStatus, Failure};
+use crate::cli::exit::{ExitStatus, Failure, usage};
 use crate::git::checkout::Checkout;
 use crate::ids::{BranchName, CommitSha, TreePath};
 use crate::text::counted;
@@ -66,7 +66,7 @@ impl UserClone {
     pub(crate) fn around(directory: &Path, branch: Option<BranchName>) -> Result<Self, Failure> {
         let checkout = Checkout::find(directory).map_err(repository_failure)?;
         if !checkout.is_clone() || !checkout.has_working_tree() {
-            return Err(Failure::message(ExitStatus::Usage, "--repo is required outside of a clone"));
+            return Err(usage("--repo is required outside of a clone"));
         }
         let root = checkout.root().to_path_buf();
         let upstream = branch.map(|branch| Upstream { remote: checkout.remote_of(branch.as_str()), branch });

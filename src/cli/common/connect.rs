@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::chain::Chain;
-use crate::cli::exit::{ExitStatus, Failure};
+use crate::cli::exit::{ExitStatus, Failure, not_found, usage};
 use crate::cluster::ClusterError;
-use crate::cluster::api_server::Connection;
+use crate::cluster::api_server::{ApiServer, ApiServerOptions, Connection};
 use crate::git::RepositoryError;
 use crate::git::mirror::Mirror;
 use crate::settings::validated::{Settings, SourceSettings};
@@ -32,12 +32,17 @@ pub(crate) fn connection_of(access: &ClusterAccess) -> Result<Connection, Failur
     match access {
         ClusterAccess::Simulated => {
             let message = "the settings use the simulated cluster, which exists only inside `serin run`";
-            Err(Failure::message(ExitStatus::Usage, message).hint("remove `simulate` from the settings"))
+            Err(usage(message).hint("remove `simulate` from the settings"))
         }
         ClusterAccess::Kubernetes { kubeconfig, context, namespaces: _ } => {
             Ok(Connection::of(kubeconfig.as_ref(), context.as_ref()))
         }
     }
+}
+
+/// Connects to the cluster, without watches.
+pub(crate) async fn connect(connection: &Connection) -> Result<ApiServer, Failure> {
+    ApiServer::connect(connection, ApiServerOptions::watching(Vec::new())).await.map_err(Failure::unavailable)
 }
 
 /// Runs requests to the cluster with [`CLUSTER_TIMEOUT`].
@@ -52,8 +57,9 @@ pub(crate) fn cluster_timed_out() -> Failure {
 
 pub(crate) fn cluster_failure(error: ClusterError) -> Failure {
     match error {
-        ClusterError::NotServed { .. } => Failure::message(ExitStatus::NotFound, Chain(&error).to_string())
-            .hint("run `serin crds | kubectl apply -f -`"),
+        ClusterError::NotServed { .. } => {
+            not_found(Chain(&error).to_string()).hint("run `serin crds | kubectl apply -f -`")
+        }
         error => Failure::unavailable(error),
     }
 }

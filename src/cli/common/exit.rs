@@ -87,3 +87,11 @@ impl Failure {
         &self.message
     }
 }
+
+pub(crate) fn usage(message: impl Into<String>) -> Failure {
+    Failure::message(ExitStatus::Usage, message)
+}
+
+pub(crate) fn not_found(message: impl Into<String>) -> Failure {
+    Failure::message(ExitStatus::NotFound, message)
+}

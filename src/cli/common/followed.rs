@@ -5,14 +5,12 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use crate::cli::common::clone::{CloneDepth, UserClone};
-use crate::cli::common::connect::{command_mirror, connection, with_cluster_timeout};
+use crate::cli::common::connect::{command_mirror, connect, connection, with_cluster_timeout};
 use crate::cli::common::daemons::SerinStates;
 use crate::cli::common::selection::Selection;
 use crate::cli::common::status_branches::{named_branch, status_patterns};
-use crate::cli::exit::Failure;
 use crate::cli::output::print_note;
 use crate::clock::{Clock as _, SystemClock};
-use crate::cluster::api_server::{ApiServer, ApiServerOptions};
 use crate::git::Repository;
 use crate::git::checkout::{Checkout, MAIN_BRANCH};
 use crate::ids::{BranchName, TreePath};
@@ -218,8 +216,7 @@ async fn on_branch(repository: &dyn Repository, branch: &BranchName) -> Option<V
 /// The sources in the cluster that follow a repository. Empty if it cannot be read.
 async fn sources_in_cluster(repository: &str, given: &GivenSettings, environment: &Environment) -> Vec<SourceRecord> {
     let read = with_cluster_timeout(async {
-        let (connection, options) = (connection(given, environment), ApiServerOptions::watching(Vec::new()));
-        let server = ApiServer::connect(&connection, options).await.map_err(Failure::unavailable)?;
+        let server = connect(&connection(given, environment)).await?;
         Ok(SerinStates::read(&server, &Selection::parse(None, None)?).await.records_of(repository))
     });
     read.await.unwrap_or_default()

@@ -1,6 +1,6 @@
 //! Which agents a command is about.
 
-use crate::cli::exit::{ExitStatus, Failure};
+use crate::cli::exit::{ExitStatus, Failure, not_found};
 use crate::ids::AgentKey;
 use crate::manifest::{check_label_value, check_qualified_name};
 use crate::object::{LabelOperator, LabelSelector, SelectorRequirement};
@@ -93,7 +93,7 @@ impl Selection {
                 let hint = elsewhere.or_else(near).map(|near| format!("\n  hint: did you mean {near}?"));
                 let namespace = self.namespace.as_ref().map(|namespace| format!("{namespace}/")).unwrap_or_default();
                 let message = format!("agent \"{namespace}{name}\" not found{}", hint.unwrap_or_default());
-                Err(Failure::message(ExitStatus::NotFound, message))
+                Err(not_found(message))
             }
             several => {
                 let names: Vec<String> = several.iter().map(ToString::to_string).collect();

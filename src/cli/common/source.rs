@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use crate::api::names::ON_EDIT_ANNOTATION;
-use crate::cli::exit::{ExitStatus, Failure};
+use crate::cli::exit::{Failure, usage};
 use crate::git::RepoAddress;
 use crate::ids::AgentKey;
 use crate::manifest::{Desired, OnEdit};
@@ -31,7 +31,7 @@ pub(crate) fn find_source<'a>(
             }
         },
     };
-    Err(Failure::message(ExitStatus::Usage, message))
+    Err(usage(message))
 }
 
 /// The source that `--source` names. Without a settings file (`config`), the flag gives the name
@@ -42,9 +42,8 @@ pub(crate) fn source_of(
     name: Option<&str>,
 ) -> Result<SourceSettings, Failure> {
     let Some(name) = name.filter(|_| config.is_none()) else { return find_source(&settings.sources, name).cloned() };
-    let name = parse_source_name(name).map_err(|invalid| {
-        Failure::message(ExitStatus::Usage, format!("invalid value {name:?} for --source: {}", invalid.why))
-    })?;
+    let name = parse_source_name(name)
+        .map_err(|invalid| usage(format!("invalid value {name:?} for --source: {}", invalid.why)))?;
     let mut source = settings.sources[0].clone();
     source.options.name = name;
     Ok(source)

@@ -8,7 +8,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use crate::cli::demo::git::find_own_work;
-use crate::cli::exit::{ExitStatus, Failure};
+use crate::cli::exit::{Failure, usage};
 
 /// Nothing is deleted in a directory without this file.
 const MARKER: &str = ".serin-demo";
@@ -59,7 +59,7 @@ impl DemoDirectory {
         let shown = shown.strip_prefix("./").filter(|rest| !rest.is_empty()).unwrap_or(&shown).to_owned();
         let refuse = |why: &str| {
             let message = format!("cannot use directory {shown}: {why}\n  hint: choose another directory with --dir");
-            Failure::message(ExitStatus::Usage, message)
+            usage(message)
         };
         let io_error = |error: io::Error| refuse(&error.to_string());
         fs::create_dir_all(dir).map_err(io_error)?;
@@ -132,6 +132,7 @@ impl DemoDirectory {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::cli::exit::ExitStatus;
     use crate::cli::demo::git::{create_repository, git};
 
     fn refusal(dir: &Path) -> String {

@@ -5,7 +5,7 @@ use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use crate::cli::exit::{ExitStatus, Failure};
+use crate::cli::exit::{ExitStatus, Failure, not_found, usage};
 
 /// Settings of the clone. With these, commits by hand work on a machine where git was never used.
 const CLONE_CONFIG: [(&str, &str); 4] =
@@ -40,7 +40,7 @@ pub(super) fn find_own_work(repository: &Path) -> Result<Option<String>, Failure
 
 fn utf8(path: &Path) -> Result<&str, Failure> {
     let message = || format!("invalid directory name {path:?}: must be UTF-8");
-    path.to_str().ok_or_else(|| Failure::message(ExitStatus::Usage, message()))
+    path.to_str().ok_or_else(|| usage(message()))
 }
 
 /// Runs git in a directory and returns its stdout.
@@ -59,7 +59,7 @@ pub(super) fn git(directory: &Path, arguments: &[&str]) -> Result<String, Failur
     let output = command.output().map_err(|error| match error.kind() {
         io::ErrorKind::NotFound => {
             let message = "git not found\n  hint: install it, see https://git-scm.com";
-            Failure::message(ExitStatus::NotFound, message)
+            not_found(message)
         }
         _ => Failure::message(ExitStatus::Internal, format!("git {subcommand} failed: {error}")),
     })?;

@@ -10,7 +10,7 @@ use crate::cli::common::connect::{CommandMirror, command_mirror, repository_fail
 use crate::cli::common::live_objects::LiveObjects;
 use crate::cli::common::source::source_of;
 use crate::cli::diff::DiffArgs;
-use crate::cli::exit::{ExitStatus, Failure};
+use crate::cli::exit::{Failure, usage};
 use crate::cli::output::print_note;
 use crate::git::checkout::Checkout;
 use crate::git::{Repository, RepositoryError, Revision};
@@ -54,7 +54,7 @@ impl DiffInput {
             return Err(usage("PATH cannot be used with --repo"));
         }
         if let Some(file) = directory.as_deref().filter(|path| environment.current_dir.join(path).is_file()) {
-            return Err(usage(&format!("{file} is a file\n  hint: use the path of its directory")));
+            return Err(usage(format!("{file} is a file\n  hint: use the path of its directory")));
         }
         let config = config.filter(|config| !config.is_empty());
         let checkout = if directory.is_none() && (config.is_some() || given.text("sources[].repo").is_some()) {
@@ -215,8 +215,4 @@ fn commit_or_branch(revision: &str) -> Revision {
     } else {
         Revision::Branch(BranchName::new(revision))
     }
-}
-
-fn usage(message: &str) -> Failure {
-    Failure::message(ExitStatus::Usage, message)
 }

@@ -24,7 +24,7 @@ use crate::api::workload::workload_kind;
 use crate::apply::packs_in_use::refuse_pack_edits;
 use crate::apply::plan::KeptFields as _;
 use crate::apply::tracked_by;
-use crate::cli::common::connect::{connection_of, with_cluster_timeout};
+use crate::cli::common::connect::{connect, connection_of, with_cluster_timeout};
 use crate::cli::common::followed::{Reach, with_followed};
 use crate::cli::common::live_objects::LiveObjects;
 use crate::cli::common::overlay::revealing_notes;
@@ -38,7 +38,6 @@ use crate::cli::exit::{ExitStatus, Failure};
 use crate::cli::output::{print_note, print_result};
 use crate::clock::{Clock, SystemClock};
 use crate::cluster::Cluster;
-use crate::cluster::api_server::{ApiServer, ApiServerOptions};
 use crate::ids::AgentKey;
 use crate::manifest::{Diagnostic, restart_note};
 use crate::object::{Kind, Object, ObjectKey};
@@ -110,9 +109,7 @@ pub fn run(args: DiffArgs, given: GivenSettings, environment: &Environment) -> R
         let input = DiffInput::read(args, given, environment).await?;
         input.loaded.desired.diagnostics.iter().for_each(|problem| print_note(&render_problem(problem)));
         revealing_notes(&input.loaded).iter().for_each(|note| print_note(note));
-        let connection = connection_of(&input.settings.cluster)?;
-        let cluster = ApiServer::connect(&connection, ApiServerOptions::watching(Vec::new()));
-        compare(&cluster.await.map_err(Failure::unavailable)?, input, &SystemClock).await
+        compare(&connect(&connection_of(&input.settings.cluster)?).await?, input, &SystemClock).await
     })?;
     print_result(&match output {
         DiffFormat::Text => report.text(Paint::for_stdout()),

@@ -14,7 +14,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 
 use crate::api::analysis::conversation::JudgeModel;
 use crate::cli::common::paint::Paint;
-use crate::cli::exit::{ExitStatus, Failure};
+use crate::cli::exit::{ExitStatus, Failure, usage};
 use crate::cli::output::{print_note, print_result, to_json};
 use crate::clock::{Clock as _, SystemClock};
 use crate::measure::conversation::{CaseRunner, Comparison, Judge, Respondent, UnfinishedCases};
@@ -110,12 +110,7 @@ pub fn run(args: &EvalArgs, here: &Path, variable: impl Fn(&str) -> Option<Strin
         let runner = CaseRunner {
             candidate: &candidate,
             stable: baseline.as_ref().map(|baseline| baseline as &dyn Respondent),
-            judge: tests
-                .judge
-                .as_ref()
-                .map(judge)
-                .transpose()
-                .map_err(|why| Failure::message(ExitStatus::Usage, why))?,
+            judge: tests.judge.as_ref().map(judge).transpose().map_err(|why| usage(why))?,
             comparison: Comparison::OfAll,
         };
         report.metrics.push(runtime.block_on(run_cases(&runner, tests, &progress)));
@@ -148,5 +143,5 @@ async fn run_cases(runner: &CaseRunner<'_>, tests: &MetricTests, progress: &Prog
 }
 
 fn invalid(flag: &str, why: &str) -> Failure {
-    Failure::message(ExitStatus::Usage, format!("{flag}: {why}"))
+    usage(format!("{flag}: {why}"))
 }

@@ -10,7 +10,7 @@ use crate::api::analysis::placeholders::BuiltInArguments;
 use crate::api::rollout_analysis::ArgumentError;
 use crate::api::{ConversationQuery, Metric, RolloutAnalysis};
 use crate::cli::common::manifest_files::manifests_below;
-use crate::cli::exit::{ExitStatus, Failure};
+use crate::cli::exit::{ExitStatus, Failure, not_found};
 use crate::git::working_tree::read_file;
 use crate::ids::AgentKey;
 use crate::manifest::load::load_file;
@@ -199,8 +199,4 @@ fn errors(file: &Desired, object: Option<&ObjectKey>) -> Result<(), Failure> {
         |found: &&Diagnostic| found.is_error() && object.is_none_or(|key| found.object.as_ref() == Some(key));
     let errors: Vec<String> = file.diagnostics.iter().filter(is_relevant).map(Diagnostic::render).collect();
     if errors.is_empty() { Ok(()) } else { Err(Failure::message(ExitStatus::Usage, errors.join("\n"))) }
-}
-
-fn not_found(message: impl Into<String>) -> Failure {
-    Failure::message(ExitStatus::NotFound, message)
 }

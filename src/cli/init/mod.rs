@@ -17,7 +17,7 @@ use crate::cli::check::{self, CheckArgs, CheckFormat, FailOn};
 use crate::cli::common::connect::repository_failure;
 use crate::cli::common::overlay::load_checkout;
 use crate::cli::common::user_git::{read_git, user_git};
-use crate::cli::exit::{ExitStatus, Failure};
+use crate::cli::exit::{ExitStatus, Failure, not_found, usage};
 use crate::cli::output::{print_note, print_result, to_yaml};
 use crate::git::checkout::{Checkout, MAIN_BRANCH};
 use crate::git::working_tree::{WorkingTree, WorkingTreeFiles, read_file};
@@ -143,10 +143,6 @@ pub(super) fn run(args: &InitArgs, environment: &Environment) -> Result<ExitStat
     Ok(status)
 }
 
-fn usage(why: String) -> Failure {
-    Failure::message(ExitStatus::Usage, why)
-}
-
 /// The directory with the Deployment, at or below `named`. `None`: there is none.
 fn find_directory(root: &Path, named: &str) -> Result<Option<(Packaging, String)>, Failure> {
     let mut listed = WorkingTreeFiles::default();
@@ -227,10 +223,7 @@ fn choose_deployment<'a>(objects: &[&'a Object], desired: &Desired, args: &InitA
     if deployments.is_empty() {
         let named = args.deployment.as_ref().map(|name| format!(" {name:?}")).unwrap_or_default();
         let error = desired.diagnostics.iter().find(|it| it.is_error()).map(|it| format!("\n{}", it.render()));
-        return Err(Failure::message(
-            ExitStatus::NotFound,
-            format!("no valid Deployment{named} found{}", error.unwrap_or_default()),
-        ));
+        return Err(not_found(format!("no valid Deployment{named} found{}", error.unwrap_or_default())));
     }
     let names = Vec::from_iter(deployments.iter().map(|it| it.name().to_owned()));
     let name = choose("Deployment", &names, "--deployment NAME")?;

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use crate::api::prompt_pack::PromptPack;
-use crate::cli::exit::{ExitStatus, Failure};
+use crate::cli::exit::{Failure, not_found};
 use crate::ids::TreePath;
 use crate::manifest::Desired;
 use crate::object::{Kind, Object, ObjectKey};
@@ -49,12 +49,4 @@ impl ClonedManifests<'_> {
 pub(super) fn data(config_map: &Object) -> impl Iterator<Item = (&str, &str)> {
     let data = config_map.at("/data").and_then(serde_json::Value::as_object);
     data.into_iter().flatten().filter_map(|(file, text)| Some((file.as_str(), text.as_str()?)))
-}
-
-pub(super) fn usage(why: String) -> Failure {
-    Failure::message(ExitStatus::Usage, why)
-}
-
-pub(super) fn not_found(why: String) -> Failure {
-    Failure::message(ExitStatus::NotFound, why)
 }

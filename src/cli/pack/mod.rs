@@ -14,7 +14,7 @@ use crate::cli::commit::{CommitFlags, DecidingCluster, DuringFreeze, ManualCommi
 use crate::cli::common::clone::{CloneDepth, not_ready};
 use crate::cli::common::connect::repository_failure;
 use crate::cli::common::followed::{Reach, with_followed};
-use crate::cli::exit::{ExitStatus, Failure};
+use crate::cli::exit::{ExitStatus, Failure, not_found, usage};
 use crate::cli::output::print_note;
 use crate::cli::pack::content::PACK_FILE;
 use crate::cli::pack::plan::{PlannedVersion, plan};
@@ -126,7 +126,7 @@ pub fn run(args: &PackArgs, given: &GivenSettings, environment: &Environment) ->
     }
     if !directory.is_dir() {
         let message = format!("directory {} not found", args.directory.display());
-        return Err(Failure::message(ExitStatus::NotFound, message));
+        return Err(not_found(message));
     }
     let mut given = given.clone().with("sources[].repo", clone.root().display().to_string());
     if given.text("sources[].path").is_none() {
@@ -136,7 +136,7 @@ pub fn run(args: &PackArgs, given: &GivenSettings, environment: &Environment) ->
     let loaded = load(None, given.clone(), environment, SettingsUse::Files).map_err(Failure::usage)?;
     let options = loaded.settings.sources[0].options.clone();
     if options.publish_command().is_none() {
-        let failure = Failure::message(ExitStatus::Usage, "a pack cannot be published to a source with `build: helm`");
+        let failure = usage("a pack cannot be published to a source with `build: helm`");
         return Err(failure.hint("with `rollout.preset: safe`, edit the prompt in place"));
     }
     let is_built = options.rules.build.is_some();

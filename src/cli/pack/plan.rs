@@ -8,10 +8,10 @@ use crate::api::names::ON_EDIT_ANNOTATION;
 use crate::cli::common::connect::repository_failure;
 use crate::cli::common::overlay::load_checkout;
 use crate::cli::common::published_packs::PublishedPacks;
-use crate::cli::exit::{ExitStatus, Failure};
+use crate::cli::exit::{ExitStatus, Failure, not_found, usage};
 use crate::cli::pack::content::{self, PACK_FILE};
 use crate::cli::pack::copied::{CopiedVersion, DirectoryFiles};
-use crate::cli::pack::manifests::{ClonedManifests, data, not_found, usage};
+use crate::cli::pack::manifests::{ClonedManifests, data};
 use crate::cli::pack::request::PublishRequest;
 use crate::decision::publish_pack::{
     AgentChoice, BadAgent, ChosenAgents, ManifestFiles, NewPackVersion, new_version, other_change, set_pack_version,

@@ -14,7 +14,7 @@ use crate::cli::common::connect::repository_failure;
 use crate::cli::common::overlay::revealing_notes;
 use crate::cli::common::published_packs::used_by;
 use crate::cli::common::source::on_edit_note;
-use crate::cli::exit::{ExitStatus, Failure};
+use crate::cli::exit::{Failure, not_found};
 use crate::cli::preview::live::LiveManifests;
 use crate::cli::preview::manifests::{PreviewedManifests, referent};
 use crate::cli::preview::problems::{errors, warnings};
@@ -217,7 +217,7 @@ impl Compared {
         if to.is_none() && !after.has_working_tree() {
             let message =
                 format!("{} has no working tree\n  hint: compare commits with --rev A..B", after.root().display());
-            return Err(Failure::message(ExitStatus::NotFound, message));
+            return Err(not_found(message));
         }
         let target = after.head().filter(|_| to.is_some()).map(|commit| commit.short().to_owned());
         let mut notes = Vec::from_iter(behind_note(&after, options).filter(|_| from.is_none()));
@@ -235,7 +235,7 @@ impl Compared {
         };
         let Some(before) = before else {
             let message = format!("{} has no commits", after.root().display());
-            return Err(Failure::message(ExitStatus::NotFound, message));
+            return Err(not_found(message));
         };
         let branch = options.branch.as_ref().filter(|_| from.is_none());
         notes.extend(branch.filter(|branch| after.remote_tip(branch).is_none()).map(|branch| {

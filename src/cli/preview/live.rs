@@ -9,12 +9,11 @@ use crate::api::names::{
 };
 use crate::api::version::{Edit, FIELDS};
 use crate::apply::{owned_fields, tracked_by};
-use crate::cli::common::connect::{connection, with_cluster_timeout};
+use crate::cli::common::connect::{connect, connection, with_cluster_timeout};
 use crate::cli::common::live_objects::LiveObjects;
 use crate::cli::exit::Failure;
 use crate::cli::preview::source::{KnownAgents, PreviewedSource};
 use crate::clock::{Clock, SystemClock};
-use crate::cluster::api_server::{ApiServer, ApiServerOptions};
 use crate::decision::possible_outcomes;
 use crate::git::simulated::SimulatedRepository;
 use crate::git::{Repository, Revision};
@@ -44,9 +43,7 @@ impl LiveManifests {
     ) -> Result<Self, Failure> {
         let options = &source.options;
         let live = with_cluster_timeout(async {
-            let connection = connection(given, environment);
-            let server = ApiServer::connect(&connection, ApiServerOptions::watching(Vec::new()));
-            let server = server.await.map_err(Failure::unavailable)?;
+            let server = connect(&connection(given, environment)).await?;
             let kinds = [Kind::AGENT_ROLLOUT, Kind::DEPLOYMENT];
             LiveObjects::read(&server, loaded, &options.rules.namespaces, kinds).await
         })

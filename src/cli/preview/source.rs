@@ -9,7 +9,7 @@ use jiff::SignedDuration;
 use crate::cli::common::connect::repository_failure;
 use crate::cli::common::followed::PATH;
 use crate::cli::common::source::source_of;
-use crate::cli::exit::{ExitStatus, Failure};
+use crate::cli::exit::{Failure, not_found, usage};
 use crate::cli::preview::PreviewArgs;
 use crate::cli::status::{BranchStatuses, statuses_on_branch};
 use crate::git::checkout::Checkout;
@@ -75,13 +75,13 @@ impl PreviewedSource {
         let directory = environment.current_dir.join(args.directory.as_deref().unwrap_or("."));
         if directory.is_file() {
             let message = format!("{} is a file\n  hint: use its directory", directory.display());
-            return Err(Failure::message(ExitStatus::Usage, message));
+            return Err(usage(message));
         }
         let clone = Checkout::find(&directory).map_err(repository_failure)?;
         let root = clone.root().to_path_buf();
         if !clone.is_clone() {
             let message = format!("{} is not in a clone of a git repository", root.display());
-            return Err(Failure::message(ExitStatus::NotFound, message));
+            return Err(not_found(message));
         }
         let config = args.config.as_deref().filter(|config| !config.is_empty());
         let of_clone = given.clone().with("sources[].repo", root.display().to_string());

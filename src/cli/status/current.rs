@@ -2,14 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use crate::cli::common::connect::{cluster_failure, connection, repository_failure, with_cluster_timeout};
+use crate::cli::common::connect::{cluster_failure, connect, connection, repository_failure, with_cluster_timeout};
 use crate::cli::common::daemons::SerinStates;
 use crate::cli::common::selection::Selection;
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::cli::status::status_branch::StatusBranchReader;
 use crate::clock::{Clock, SystemClock};
 use crate::cluster::ClusterReader as _;
-use crate::cluster::api_server::{ApiServer, ApiServerOptions};
 use crate::ids::{AgentKey, CommitSha};
 use crate::object::ObjectKey;
 use crate::report::SourceStatus;
@@ -34,9 +33,7 @@ pub(crate) async fn live_agent(
     environment: &Environment,
 ) -> Result<AgentInCluster, Failure> {
     with_cluster_timeout(async {
-        let (connection, options) = (connection(given, environment), ApiServerOptions::watching(Vec::new()));
-        let server = ApiServer::connect(&connection, options).await;
-        let server = server.map_err(Failure::unavailable)?;
+        let server = connect(&connection(given, environment)).await?;
         let live = server.get(&ObjectKey::agent(agent)).await.map_err(cluster_failure)?;
         let state = server.get(&ObjectKey::agent_rollout(agent)).await.map_err(cluster_failure)?;
         let live = live.ok_or_else(|| not_found(agent))?;

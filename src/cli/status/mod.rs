@@ -21,7 +21,7 @@ use clap::ValueEnum;
 use serde::Serialize;
 
 use crate::cli::common::selection::Selection;
-use crate::cli::exit::{ExitStatus, Failure};
+use crate::cli::exit::{ExitStatus, Failure, usage};
 use crate::cli::output::{print_note, print_result, to_json, to_yaml};
 use crate::cli::status::cluster::LiveAgents;
 use crate::cli::status::list::render_list;
@@ -177,7 +177,7 @@ fn refuse_unused(args: &StatusArgs, given: &GivenSettings) -> Result<(), Failure
         _ => "requires --repo",
     };
     match given.first_flag(|key| !key.starts_with("kubernetes.") && !key.starts_with("log.")) {
-        Some(flag) => Err(Failure::message(ExitStatus::Usage, format!("{flag} {why}"))),
+        Some(flag) => Err(usage(format!("{flag} {why}"))),
         None => Ok(()),
     }
 }

@@ -11,7 +11,7 @@ use crate::cli::common::connect::{CommandMirror, command_mirror, repository_fail
 use crate::cli::common::followed::{BRANCH, followed_branch};
 use crate::cli::common::selection::Selection;
 use crate::cli::common::user_git::{read_git, user_git};
-use crate::cli::exit::{ExitStatus, Failure};
+use crate::cli::exit::{ExitStatus, Failure, not_found, usage};
 use crate::cli::output::print_note;
 use crate::cli::status::Shown;
 use crate::git::checkout::{Checkout, MAIN_BRANCH};
@@ -81,7 +81,7 @@ impl StatusBranchReader {
         if given.text(BRANCH).is_some() {
             if files.fetch_branch(&found.config_branch).await.map_err(repository_failure)?.is_none() {
                 let message = format!("branch {} not found in {}", found.config_branch, files.address());
-                return Err(Failure::message(ExitStatus::NotFound, message));
+                return Err(not_found(message));
             }
             return Ok(found);
         }
@@ -106,7 +106,7 @@ impl StatusBranchReader {
                 let checkout = Checkout::find(path).map_err(repository_failure)?;
                 if !checkout.is_clone() {
                     let message = format!("{} is not a git repository", checkout.address());
-                    return Err(Failure::message(ExitStatus::NotFound, message));
+                    return Err(not_found(message));
                 }
                 StatusRepository::Clone(checkout)
             }
@@ -248,7 +248,7 @@ impl StatusBranchReader {
             |agent: &AgentKey| Some(&agent.name) == selection.name.as_ref() && selection.has_namespace_of(agent);
         let agent = agents.into_iter().find(is_selected)?;
         let hint = format!("its history is in {agent}/history on branch {}", self.branch);
-        Some(Failure::message(ExitStatus::NotFound, format!("agent \"{agent}\" was deleted\n  hint: {hint}")))
+        Some(not_found(format!("agent \"{agent}\" was deleted\n  hint: {hint}")))
     }
 
     /// Adds the history of the agent and the commits of its decisions.
@@ -300,7 +300,7 @@ async fn only_branch(repository: &StatusRepository) -> Result<BranchName, Failur
         let names: Vec<&str> = found.iter().filter_map(|branch| branch.as_str().strip_prefix(DEFAULT_PREFIX)).collect();
         let message =
             format!("several clusters have a status branch\n  hint: set --cluster-name to {}", names.join(" or "));
-        return Err(Failure::message(ExitStatus::Usage, message));
+        return Err(usage(message));
     }
     match found.pop() {
         Some(only) => Ok(only),
@@ -308,7 +308,7 @@ async fn only_branch(repository: &StatusRepository) -> Result<BranchName, Failur
             let hint = fetch_hint(repository);
             let message =
                 format!("no status branch ({DEFAULT_PREFIX}*) found in {}{hint}", repository.files().address());
-            Err(Failure::message(ExitStatus::NotFound, message))
+            Err(not_found(message))
         }
     }
 }
@@ -319,7 +319,7 @@ async fn branch_not_found(repository: &StatusRepository, branch: &BranchName) ->
     let near = near.map(|near| format!("\n  hint: did you mean {near}?"));
     let hint = near.unwrap_or_else(|| fetch_hint(repository).to_owned());
     let message = format!("branch {branch} not found in {}{hint}", repository.files().address());
-    Failure::message(ExitStatus::NotFound, message)
+    not_found(message)
 }
 
 /// Fetches a branch into a clone with the user's own git, which has their credentials.

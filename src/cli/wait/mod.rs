@@ -15,7 +15,7 @@ use crate::cli::common::clone::{CloneDepth, UserClone};
 use crate::cli::common::followed::{Reach, with_followed};
 use crate::cli::common::selection::Selection;
 use crate::cli::common::status_branches::{named_branch, status_patterns};
-use crate::cli::exit::{ExitStatus, Failure};
+use crate::cli::exit::{ExitStatus, Failure, usage};
 use crate::cli::output::{print_note, print_result};
 use crate::git::checkout::MAIN_BRANCH;
 use crate::ids::{BranchName, CommitSha, TreePath};
@@ -222,10 +222,7 @@ async fn find_sources(
     if let Some(base) = &base
         && clone.read(&["merge-base", "--is-ancestor", base.as_str(), commit.as_str()]).is_err()
     {
-        return Err(Failure::message(
-            ExitStatus::Usage,
-            format!("--since must name a commit before {}", commit.short()),
-        ));
+        return Err(usage(format!("--since must name a commit before {}", commit.short())));
     }
     for FollowedCluster { branch, record: cluster, sources: records } in clusters {
         let name = cluster.as_ref().filter(|_| clusters.len() > 1).map(|it| format!(" in {}", it.cluster));
