@@ -20,7 +20,6 @@ use crate::object::{Object, ObjectKey};
 /// What is known of one source.
 #[derive(Clone, Debug)]
 pub(crate) struct SourceView<'a> {
-    /// Its name.
     pub(crate) source: &'a SourceName,
     /// The sources whose objects it takes over.
     pub(crate) adopts_from: &'a [SourceName],

@@ -169,7 +169,7 @@ fn timeline(place: &Path, text: &str) -> Result<String, String> {
             .map_err(|error| format!("{}: {error}", place.display()))
     };
     let manifests = files.into_values().map(manifest).collect::<Result<_, _>>()?;
-    scenario.run(manifests).map_err(|error| error.to_string())
+    scenario.run_in(&TreePath::new(""), manifests).map_err(|error| error.to_string())
 }
 
 fn render_text(tested: &[Tested], paint: Paint) -> String {

@@ -35,7 +35,6 @@ pub(crate) struct Rules {
     pub(crate) preset: Preset,
     /// The namespace of manifests without one.
     pub(crate) default_namespace: String,
-    /// The size limit of a file in bytes.
     pub(crate) max_file_bytes: usize,
     /// Whether this cluster promotes candidates. If not, it ignores candidates.
     pub(crate) decides: bool,

@@ -17,7 +17,6 @@ use crate::policy::Policies;
 /// The settings of a source, apart from how to connect to its repository.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct SourceOptions {
-    /// Its name.
     pub(crate) name: SourceName,
     /// The directory with the manifests. Empty: the whole repository.
     pub(crate) root: TreePath,
@@ -33,7 +32,6 @@ pub(crate) struct SourceOptions {
     pub(crate) requires_signatures: bool,
     /// Which objects may be applied.
     pub(crate) rules: Rules,
-    /// The policies of the settings.
     pub(crate) policies: Arc<Policies>,
     /// The ServiceAccount that writes its objects. `None`: Serin itself.
     pub(crate) tenant: Option<TenantAccount>,

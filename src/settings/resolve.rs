@@ -43,7 +43,6 @@ pub enum SettingsUse {
 /// Settings, and what `--print-config` shows about them.
 #[derive(Clone, Debug)]
 pub(crate) struct LoadedSettings {
-    /// The settings.
     pub(crate) settings: Settings,
     /// What is allowed but probably a mistake.
     pub(crate) warnings: Vec<String>,

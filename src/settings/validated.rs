@@ -31,7 +31,6 @@ pub(crate) struct Settings {
     /// The name of this cluster. It is part of the name of the status branch and of commit
     /// trailers.
     pub(crate) cluster_name: ClusterName,
-    /// The cluster, and how to connect to it.
     pub(crate) cluster: ClusterAccess,
     /// The sources; at least one. Names are unique.
     pub(crate) sources: Vec<SourceSettings>,
@@ -55,7 +54,6 @@ pub(crate) struct Settings {
     pub(crate) ui_listen: Option<SocketAddr>,
     /// The address at which people open the web page.
     pub(crate) ui_url: Option<Url>,
-    /// Format and level of the log.
     pub(crate) log: LogSettings,
     /// The policies for the objects of all sources.
     pub(crate) policies: Vec<PolicyFile>,

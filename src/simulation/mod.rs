@@ -10,7 +10,7 @@ pub mod scenario;
 mod timeline;
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::stream::BoxStream;

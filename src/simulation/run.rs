@@ -58,15 +58,7 @@ pub enum ScenarioError {
 }
 
 impl Scenario {
-    /// Runs the scenario on a repository with these files, and returns the timeline.
-    ///
-    /// # Errors
-    /// The first event that failed.
-    pub fn run(&self, manifests: BTreeMap<TreePath, Vec<u8>>) -> Result<String, ScenarioError> {
-        self.run_in(&TreePath::new(""), manifests)
-    }
-
-    /// Like `run`, for a source in the `directory` of the repository.
+    /// Runs the scenario on a source in the `directory` of a repository, and returns the timeline.
     pub(crate) fn run_in(
         &self,
         directory: &TreePath,

@@ -57,9 +57,7 @@ pub(crate) use status::MAX_NAMED;
 
 /// A source and its state. Each part has a lock of its own, and holds it for one call at most.
 pub(crate) struct Source {
-    /// Its settings.
     pub(crate) options: SourceOptions,
-    /// Its repository.
     pub(crate) repository: Arc<dyn Repository>,
     pub(crate) tree: ManifestTree,
     overlay_views: OverlayViews,
@@ -135,9 +133,6 @@ impl Source {
     }
 
     /// Loads the manifests of a commit. Reads only files that have changed since the last one.
-    ///
-    /// # Errors
-    /// If the commit cannot be read.
     pub(crate) async fn load(&self, commit: &CommitSha) -> Result<Arc<LoadedCommit>, RepositoryError> {
         let guard = self.begin_fetch().await;
         self.load_fetched(&guard, commit).await
@@ -150,9 +145,6 @@ impl Source {
 
     /// Loads a commit that was fetched under `guard`. If [`Self::start_over`] was called since, the
     /// commit is returned but not stored.
-    ///
-    /// # Errors
-    /// If the commit cannot be read.
     pub(crate) async fn load_fetched(
         &self,
         guard: &FetchGuard<'_>,
@@ -164,9 +156,6 @@ impl Source {
 
     /// Reads the history of unreadable files, so that other objects can be pruned. Returns
     /// whether there were any to read.
-    ///
-    /// # Errors
-    /// If they cannot be read.
     pub(crate) async fn read_history(&self) -> Result<bool, RepositoryError> {
         self.files.read_history(&self.tree, &self.options).await
     }
@@ -201,9 +190,6 @@ impl Source {
     }
 
     /// Fetches the revision that the source follows.
-    ///
-    /// # Errors
-    /// If the fetch fails.
     pub(crate) async fn fetch(&self, now: Timestamp) -> Result<CommitSha, RepositoryError> {
         self.remote.fetch(&self.options.name, &*self.repository, now).await
     }

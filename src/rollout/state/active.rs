@@ -20,11 +20,8 @@ const MAX_SUMMARIES: usize = 100;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct ActiveRollout {
-    /// Its id.
     pub(crate) id: RolloutId,
-    /// When it started.
     pub(crate) started_at: Timestamp,
-    /// The candidate.
     pub(crate) candidate: CandidateVersion,
     /// The version of stable. A revert of the promotion returns to it.
     pub(crate) stable: Digest,
@@ -41,7 +38,6 @@ pub(crate) struct ActiveRollout {
     /// The measurements of completed steps.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) metrics: Vec<MetricSummary>,
-    /// The phase.
     #[serde(flatten)]
     pub(crate) phase: Phase,
 }

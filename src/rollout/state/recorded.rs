@@ -87,7 +87,6 @@ impl RolloutState {
         Self { pods: other.pods.clone(), objections: other.objections.clone(), ..self.clone() }
     }
 
-    /// The name of the current phase.
     pub(crate) fn phase_name(&self) -> PhaseName {
         match self.active.as_ref().map(|rollout| &rollout.phase) {
             None => PhaseName::Idle,
