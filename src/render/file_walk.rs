@@ -7,7 +7,6 @@ use crate::api::version::content::ContentItem;
 use crate::git::{LastChange, RepositoryError};
 use crate::ids::{CommitSha, TreePath};
 use crate::manifest::load::load_file;
-use crate::manifest::rules::Rules;
 use crate::object::Object;
 
 /// How many changes of a file a search reads. It usually ends at the first or the second one.
@@ -112,11 +111,10 @@ impl ManifestTree {
         &self,
         tip: &CommitSha,
         item: &ContentItem,
-        rules: &Rules,
     ) -> Result<Option<Arc<Object>>, RepositoryError> {
         let (mut walk, key) = (FileWalk::new(self, &item.file, tip).deepening(), item.key());
         loop {
-            let file = walk.peek().await?.map(|text| load_file(&item.file, &text, rules));
+            let file = walk.peek().await?.map(|text| load_file(&item.file, &text, &self.rules));
             let found = file.and_then(|file| file.valid_objects().find(|it| it.is_named_by(&key) && item.is_in(it)));
             if found.is_some() || walk.step().await?.is_none() {
                 return Ok(found);

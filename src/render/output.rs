@@ -47,15 +47,8 @@ impl Build {
         result: Result<OrdMap<TreePath, BuiltFile>, Diagnostic>,
     ) -> Self {
         let (files, failure) = (result.clone().unwrap_or_default(), result.err());
-        Self {
-            id,
-            inputs,
-            files,
-            failure,
-            origins: OnceLock::new(),
-            hiding_patches: OnceLock::new(),
-            bare: OnceLock::new(),
-        }
+        let (origins, hiding_patches, bare) = Default::default();
+        Self { id, inputs, files, failure, origins, hiding_patches, bare }
     }
 
     /// The built files, as those of `commit`.

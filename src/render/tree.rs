@@ -18,14 +18,14 @@ const READ_ENDINGS: &[&str] =
 pub(crate) struct ManifestTree {
     pub(crate) repository: Arc<dyn Repository>,
     root: TreePath,
-    max_file_bytes: u64,
+    pub(crate) rules: Rules,
     built: Option<BuiltCommits>,
 }
 
 impl ManifestTree {
     pub(crate) fn new(repository: Arc<dyn Repository>, root: &TreePath, rules: &Rules) -> Self {
         let built = BuiltCommits::of(&repository, root, rules);
-        Self { repository, root: root.clone(), built, max_file_bytes: rules.max_file_bytes as u64 }
+        Self { repository, root: root.clone(), built, rules: rules.clone() }
     }
 
     pub(crate) fn is_built(&self) -> bool {
@@ -78,7 +78,7 @@ impl ManifestTree {
 
     /// `None` if the file is larger than a manifest may be.
     pub(crate) async fn read_file(&self, blob: &BlobId) -> Result<Option<Arc<[u8]>>, RepositoryError> {
-        Ok(self.read(from_ref(blob), self.max_file_bytes).await?.pop().flatten())
+        Ok(self.read(from_ref(blob), self.rules.max_file_bytes as u64).await?.pop().flatten())
     }
 
     pub(crate) async fn blob_at(&self, commit: &CommitSha, path: &TreePath) -> Result<Option<BlobId>, RepositoryError> {

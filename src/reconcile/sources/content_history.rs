@@ -30,7 +30,7 @@ impl Source {
         if is_lost || !item.file.as_str().starts_with(self.options.root.as_str()) {
             return Ok(None);
         }
-        let found = self.tree.find_content(tip, item, &self.options.rules).await?;
+        let found = self.tree.find_content(tip, item).await?;
         if found.is_none() {
             let (commit, lost) = &mut *self.lost_content.0.lock();
             if commit.replace(tip.clone()).as_ref() != Some(tip) {

@@ -5,14 +5,12 @@ use std::sync::Arc;
 
 use crate::git::RepositoryError;
 use crate::ids::{BlobId, TreePath};
-use crate::manifest::rules::Rules;
 use crate::manifest::{LoadedFile, SourceUsage};
 use crate::render::ManifestTree;
 
 /// Reads and parses files.
 pub(super) struct FileLoader<'a> {
     pub(super) tree: &'a ManifestTree,
-    pub(super) rules: &'a Rules,
     /// Counts the files against the limits.
     pub(super) usage: SourceUsage,
     pub(super) copies: Copies,
@@ -25,7 +23,7 @@ impl FileLoader<'_> {
         if blobs.is_empty() {
             return Ok(Vec::new());
         }
-        let limit = self.rules.max_file_bytes.min(self.usage.bytes_left());
+        let limit = self.tree.rules.max_file_bytes.min(self.usage.bytes_left());
         self.tree.read(blobs, u64::try_from(limit).unwrap_or(u64::MAX)).await
     }
 
@@ -33,10 +31,10 @@ impl FileLoader<'_> {
     pub(super) fn parse(&mut self, path: &TreePath, blob: &BlobId, content: Option<Arc<[u8]>>) -> Option<LoadedFile> {
         let file = match content {
             Some(bytes) if self.usage.allows_contents(&bytes) => {
-                self.copies.load(path, blob, || self.usage.load(path, &bytes, self.rules))
+                self.copies.load(path, blob, || self.usage.load(path, &bytes, &self.tree.rules))
             }
-            None if self.usage.allows(self.rules.max_file_bytes) => {
-                LoadedFile::too_large(path, self.rules.max_file_bytes)
+            None if self.usage.allows(self.tree.rules.max_file_bytes) => {
+                LoadedFile::too_large(path, self.tree.rules.max_file_bytes)
             }
             Some(_) | None => return None,
         };
@@ -73,6 +71,7 @@ fn file_name(path: &TreePath) -> String {
 mod tests {
     use super::*;
     use crate::manifest::load::load_file;
+    use crate::manifest::rules::Rules;
 
     #[test]
     fn files_with_the_same_name_and_contents_are_parsed_once() {

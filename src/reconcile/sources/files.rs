@@ -9,7 +9,6 @@ use parking_lot::Mutex;
 
 use crate::git::{Repository, RepositoryError, SkippedEntry, Snapshot};
 use crate::ids::{BlobId, CommitSha, TreePath};
-use crate::manifest::rules::Rules;
 use crate::manifest::{Assembly, Desired, LoadedFile, POLICY_FILE, SourceUsage, is_manifest};
 use crate::object::ObjectKey;
 use crate::policy::{MAX_POLICY_BYTES, Policies, PolicyFile};
@@ -121,7 +120,7 @@ impl Files {
         let (mut commit, mut values_per_tip_check) = (commit.clone(), VALUES_PER_TIP_CHECK);
         let (snapshot, read_files) = loop {
             let snapshot = self.snapshot(&commit, tree).await?;
-            match before.updated(&snapshot, tree, &options.rules, values_per_tip_check).await? {
+            match before.updated(&snapshot, tree, values_per_tip_check).await? {
                 ReadCommit::Files(files) => break (snapshot, Arc::<ReadFiles>::from(files)),
                 // Only once, or a branch with many pushes would never be loaded.
                 ReadCommit::Superseded(newer) => (commit, values_per_tip_check) = (newer, usize::MAX),
@@ -143,11 +142,7 @@ impl Files {
 
     /// Reads the history of unreadable files, to know the objects that they may contain.
     /// Returns whether there were any to read. A newer commit ends it.
-    pub(super) async fn read_history(
-        &self,
-        tree: &ManifestTree,
-        options: &SourceOptions,
-    ) -> Result<bool, RepositoryError> {
+    pub(super) async fn read_history(&self, tree: &ManifestTree) -> Result<bool, RepositoryError> {
         let (loaded, before) = {
             let state = self.state.lock();
             (state.loaded.clone(), Arc::clone(&state.read_files))
@@ -158,7 +153,7 @@ impl Files {
         let versions =
             found.iter().flat_map(|(path, versions)| versions.iter().map(move |version| (path, &version.blob)));
         let (copies, usage) = (Copies::among(versions), SourceUsage::default());
-        let loader = FileLoader { tree, rules: &options.rules, usage, copies };
+        let loader = FileLoader { tree, usage, copies };
         let mut reader = HistoryReader { loader, now: &before, commits: BTreeMap::new() };
         let is_current = |state: &State| state.loaded.as_ref().is_some_and(|now| Arc::ptr_eq(now, &loaded));
         let mut history = BTreeMap::new();
@@ -255,7 +250,6 @@ impl ReadFiles {
         &self,
         snapshot: &Snapshot,
         tree: &ManifestTree,
-        rules: &Rules,
         values_per_tip_check: usize,
     ) -> Result<ReadCommit, RepositoryError> {
         let Changed { mut gone, unread } = self.changes_to(&snapshot.files);
@@ -263,7 +257,7 @@ impl ReadFiles {
         let gone_links = self.skipped.iter().filter(|(path, what)| is_new(&snapshot.skipped, path, what));
         gone.extend(gone_links.map(|(path, _)| path.clone()));
         let usage = self.assembly.usage_without(&gone.iter().chain(unread.keys()).collect());
-        let mut loader = FileLoader { tree, rules, usage, copies: Copies::among(&unread) };
+        let mut loader = FileLoader { tree, usage, copies: Copies::among(&unread) };
         let (mut read, mut refused, mut values) = (Vec::new(), BTreeSet::new(), 0);
         let unread: Vec<(TreePath, BlobId)> = unread.into_iter().collect();
         // A blob that is refused at one path is not read again for another path.

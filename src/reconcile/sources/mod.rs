@@ -157,7 +157,7 @@ impl Source {
     /// Reads the history of unreadable files, so that other objects can be pruned. Returns
     /// whether there were any to read.
     pub(crate) async fn read_history(&self) -> Result<bool, RepositoryError> {
-        self.files.read_history(&self.tree, &self.options).await
+        self.files.read_history(&self.tree).await
     }
 
     /// Whether a commit was loaded, or could not be fetched or loaded. Until then, other sources

@@ -72,7 +72,7 @@ pub(crate) struct References {
 
 /// What can hold or stop a rollout, besides its own pods and metrics. The rules for its start and
 /// its phases read it.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Gates {
     /// What is known of the agent that `rollout.after` names.
     pub(crate) earlier_stage: EarlierStage,
@@ -156,12 +156,7 @@ impl World {
                 tool_registries: Some(Vec::new()),
                 ..References::default()
             },
-            gates: Gates {
-                earlier_stage: EarlierStage::Unread,
-                freezes: Vec::new(),
-                vetoes: Vec::new(),
-                history_gap: None,
-            },
+            gates: Gates::default(),
             analysis: AnalysisInputs { templates: Some(BTreeMap::new()), ..AnalysisInputs::default() },
             server: ServerLimits::default(),
             telling: ForPeople::default(),
@@ -224,9 +219,10 @@ pub struct WriteRefusal {
 }
 
 /// What is known of the agent that `rollout.after` names.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) enum EarlierStage {
     /// Serin has not looked for that agent.
+    #[default]
     Unread,
     /// The field names this agent itself. That is allowed, so that a base can set the field for all
     /// its overlays.

@@ -30,15 +30,15 @@ pub(super) async fn references(
     let rules = source.rules(Rules { own_namespace: String::new(), ..Rules::default() });
     let tree = ManifestTree::new(Arc::clone(repository), &source.path, &rules);
     let files = Vec::from_iter(tree.list(commit).await?.files.into_iter().filter(|(path, _)| is_manifest(path)));
-    let mut objects = with_names(&tree, &files, &referenced_names(start), &rules).await?;
+    let mut objects = with_names(&tree, &files, &referenced_names(start)).await?;
     let contents = pack_contents(start, namespace, &objects).into_iter();
     let missing = contents.filter(|key| !objects.iter().any(|object| object.is_named_by(key)));
     let missing: BTreeSet<String> = missing.map(|key| key.name).collect();
     if !missing.is_empty() {
-        objects.extend(with_names(&tree, &files, &missing, &rules).await?);
+        objects.extend(with_names(&tree, &files, &missing).await?);
     }
     for item in missing_content(start, namespace, &objects) {
-        objects.extend(tree.find_content(commit, &item, &rules).await?);
+        objects.extend(tree.find_content(commit, &item).await?);
     }
     Ok(objects)
 }
@@ -48,13 +48,12 @@ async fn with_names(
     tree: &ManifestTree,
     files: &[(TreePath, BlobId)],
     names: &BTreeSet<String>,
-    rules: &Rules,
 ) -> Result<Vec<Arc<Object>>, RepositoryError> {
     let mut objects = Vec::new();
     for batch in files.chunks(BATCH) {
         let (paths, blobs): (Vec<_>, Vec<_>) = batch.iter().cloned().unzip();
         let texts = paths.into_iter().zip(tree.read(&blobs, MAX_BYTES).await?);
-        let (names, rules) = (names.clone(), rules.clone());
+        let (names, rules) = (names.clone(), tree.rules.clone());
         let found = texts.filter_map(move |(path, text)| Some(objects_in(&path, &text?, &names, &rules)));
         objects.extend(blocking(move || Vec::from_iter(found.flatten())).await);
     }
