@@ -208,7 +208,7 @@ pub fn is_manifest(path: &TreePath) -> bool {
 
 /// A diagnostic about a field of an object whose manifest is valid. `add_positions` finds the
 /// line of the field.
-pub(super) fn about_field(
+pub(crate) fn about_field(
     key: &ObjectKey,
     manifest: &Manifest,
     rule: CheckRule,

@@ -40,6 +40,7 @@ pub(crate) use checks::omnia_images::check_images;
 pub(crate) use checks::pack::{ACCEPT_INVALID_PACK, PackCheck, has_invalid_candidate, place_in_manifest};
 pub(crate) use checks::references::{FileFields, unresolved};
 pub use checks::references::{add_positions, check_references, rejected_before};
+pub(crate) use file::about_field;
 pub use file::{LoadedFile, MANIFEST_EXTENSIONS, Manifest, POLICY_FILE, is_manifest};
 pub use load::file_words::FileWords;
 pub use load::limits::SourceUsage;

@@ -11,7 +11,7 @@ use crate::cli::common::connect::repository_failure;
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::git::Repository as _;
 use crate::git::checkout::Checkout;
-use crate::manifest::{CheckRule, Diagnostic, FileFields, add_positions, unresolved};
+use crate::manifest::{CheckRule, Diagnostic, about_field, add_positions, unresolved};
 use crate::object::ObjectKey;
 use crate::reconcile::sources::{LoadedCommit, Source};
 use crate::render::{StaleReference, WriteFailure};
@@ -57,7 +57,7 @@ pub(crate) fn check_overlay(
     let warnings = with_steps.take(MAX_TRIED).filter_map(|(manifest, key)| {
         let why = overlay.check_writable(&manifest.file, &manifest.object()).err()?;
         let message = format!("Serin cannot commit its decisions: {why}");
-        let warning = FileFields::diagnostic(None, &key, manifest, CheckRule::Suspicious, "", message);
+        let warning = about_field(&key, manifest, CheckRule::Suspicious, "", message);
         Some(warning.hint("a rollback takes the traffic away, but a person has to commit it"))
     });
     found.extend(warnings);
@@ -78,7 +78,7 @@ pub(crate) fn check_rollbacks(
         let objects = Vec::from_iter(content.chain(deployment_of(&agent)).chain([key.clone()]));
         let message =
             format!("Serin cannot commit a rollback of this edit: {}", overlay.why_not_restorable(earlier, &objects)?);
-        let warning = FileFields::diagnostic(None, &key, manifest, CheckRule::Suspicious, "", message);
+        let warning = about_field(&key, manifest, CheckRule::Suspicious, "", message);
         Some(warning.hint("a rollback takes the traffic away, but a person has to revert the edit"))
     };
     agents.take(MAX_TRIED).filter_map(warning).collect()

@@ -156,10 +156,10 @@ pub(super) fn ignores(desired: &Desired, warning: &Diagnostic) -> bool {
 }
 
 /// Finds the lines of the fields that diagnostics are about. Parses each file once, because it can
-/// have many diagnostics.
+/// have many diagnostics. It quotes no line of a Secret.
 pub fn add_positions(found: &mut [Diagnostic], mut read: impl FnMut(&TreePath) -> Option<Vec<u8>>) {
     let mut by_file: BTreeMap<TreePath, Vec<&mut Diagnostic>> = BTreeMap::new();
-    for diagnostic in found {
+    for diagnostic in found.iter_mut().filter(|it| !it.object.as_ref().is_some_and(|key| key.kind.is_secret())) {
         by_file.entry(diagnostic.file.clone()).or_default().push(diagnostic);
     }
     for (path, found) in by_file {
@@ -260,22 +260,6 @@ impl<'a> FileFields<'a> {
         let documents = documents(path, text).ok()?.into_iter();
         let documents = documents.filter_map(|document| parse_document(document, &mut budget).ok()).collect();
         Some(Self { documents, lines: Lines::new(text) })
-    }
-
-    /// A diagnostic about a field of an object. Without `file`, it only has the line of the object.
-    pub(crate) fn diagnostic(
-        file: Option<&Self>,
-        key: &ObjectKey,
-        manifest: &Manifest,
-        rule: CheckRule,
-        field: &str,
-        message: String,
-    ) -> Diagnostic {
-        let diagnostic = about_field(key, manifest, rule, field, message);
-        let Some((position, snippet)) = file.and_then(|file| file.find(manifest.line, field)) else {
-            return diagnostic;
-        };
-        Diagnostic { position, snippet, ..diagnostic }
     }
 
     /// The object that begins on `line`.
