@@ -203,23 +203,21 @@ fn parse_repo(resolver: &mut Resolver<'_>, value: &GivenValue) -> Option<RepoAdd
 pub(super) fn check_sources(resolver: &mut Resolver<'_>, settings: &Settings, origins: &[SettingOrigin]) {
     for (i, (source, origin)) in settings.sources.iter().zip(origins).enumerate() {
         let mut refuse = |message: String| resolver.problems.push(SettingProblem::new(origin, message));
-        let name = source.options.name.as_str();
+        let (options, name) = (&source.options, source.options.name.as_str());
         for other in &settings.sources[..i] {
             let other_name = other.options.name.as_str();
-            if other.options.name == source.options.name {
+            if other.options.name == options.name {
                 refuse(format!("duplicate source name {name:?}"));
             }
-            if other.options.adopt_from.contains(&source.options.name)
-                && source.options.adopt_from.contains(&other.options.name)
-            {
+            if other.options.adopt_from.contains(&options.name) && options.adopt_from.contains(&other.options.name) {
                 refuse(format!("sources {other_name:?} and {name:?} adopt from each other"));
             }
             let is_same_revision = other.repo.is_same_repository(&source.repo) && other.revision == source.revision;
-            if is_same_revision && other.options.root.overlaps(&source.options.root) {
+            if is_same_revision && other.options.root.overlaps(&options.root) {
                 refuse(format!("sources {other_name:?} and {name:?} contain the same files of {}", source.repo));
             }
         }
-        if source.options.adopt_from.contains(&source.options.name) {
+        if options.adopt_from.contains(&options.name) {
             refuse(format!("source {name:?} adopts from itself"));
         }
         if let (Some(status), Revision::Branch(branch)) = (&settings.status_branch, &source.revision) {
@@ -231,7 +229,7 @@ pub(super) fn check_sources(resolver: &mut Resolver<'_>, settings: &Settings, or
             }
         }
         if let (ClusterAccess::Kubernetes { namespaces: watched, .. }, Namespaces::Only(names)) =
-            (&settings.cluster, &source.options.rules.namespaces)
+            (&settings.cluster, &options.rules.namespaces)
         {
             for namespace in names.iter().filter(|name| !watched.permit(name)) {
                 refuse(format!("source {name:?} may apply to namespace {namespace:?}, which is not watched"));
