@@ -17,6 +17,7 @@ use crate::settings::{self, Settings};
 use crate::simulation::scenario::Scenario;
 use crate::simulation::{ScenarioError, Simulation};
 use crate::telemetry::Metrics;
+use crate::web::Health;
 
 /// The values that [`Controller::sources`] returns references to. The controller only stores them.
 #[derive(Default)]
@@ -102,5 +103,12 @@ impl Scenario {
     /// The first event that failed.
     pub fn run(&self, manifests: BTreeMap<TreePath, Vec<u8>>) -> Result<String, ScenarioError> {
         self.run_in(&TreePath::new(""), manifests)
+    }
+}
+
+impl Health {
+    /// Whether every check is ready and the process does not stop.
+    pub fn is_ready(&self) -> bool {
+        self.report()["ready"] == true
     }
 }

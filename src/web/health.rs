@@ -50,23 +50,13 @@ impl Health {
         self.0.lock().is_stopping = true;
     }
 
-    /// Whether every check is ready and the process does not stop.
-    pub fn is_ready(&self) -> bool {
-        self.0.lock().is_ready()
-    }
-
     /// The body of `/readyz`.
     pub fn report(&self) -> Value {
         let state = self.0.lock();
         let check = |(name, check): (&String, &CheckState)| json!({"name": name, "ready": check.is_ready, "detail": check.detail});
         let checks: Vec<Value> = state.checks.iter().map(check).collect();
-        json!({"ready": state.is_ready(), "stopping": state.is_stopping, "checks": checks})
-    }
-}
-
-impl State {
-    fn is_ready(&self) -> bool {
-        !self.is_stopping && self.checks.values().all(|check| check.is_ready)
+        let is_ready = !state.is_stopping && state.checks.values().all(|check| check.is_ready);
+        json!({"ready": is_ready, "stopping": state.is_stopping, "checks": checks})
     }
 }
 
