@@ -33,10 +33,10 @@ pub(crate) enum LabelOperator {
 }
 
 impl LabelSelector {
-    /// Reads `matchLabels`, or the selector of a Service. `None`: it has no labels, or is invalid.
+    /// Reads `matchLabels`, or the selector of a Service. `None`: it has no label with a value.
     pub(crate) fn of_labels(labels: &Value) -> Option<Self> {
-        let match_labels = BTreeMap::deserialize(labels).ok().filter(|labels| !labels.is_empty())?;
-        Some(Self { match_labels, ..Self::default() })
+        let labels = labels.as_object()?.iter().filter_map(|(name, it)| Some((name.clone(), it.as_str()?.to_owned())));
+        Some(Self { match_labels: labels.collect(), ..Self::default() }).filter(|it| !it.match_labels.is_empty())
     }
 
     /// Whether it selects the pods of a pod template.
@@ -60,5 +60,20 @@ impl LabelSelector {
         });
         let results: Vec<Option<bool>> = of_labels.chain(of_expressions).collect();
         if results.contains(&Some(false)) { Some(false) } else { (!results.contains(&None)).then_some(true) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_label_that_a_chart_renders_as_null_does_not_void_the_selector() {
+        let labels = json!({"app": "bot", "tier": null});
+        let selector = LabelSelector::of_labels(&labels).unwrap();
+        assert!(selector.selects_pods_of(&json!({"metadata": {"labels": labels}})));
+        assert!(!selector.selects_pods_of(&json!({"metadata": {"labels": {"app": "other"}}})));
     }
 }
