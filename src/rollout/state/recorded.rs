@@ -217,3 +217,35 @@ pub(crate) fn recorded_state(agent: &Object, agent_rollout: Option<&Object>) -> 
 pub(crate) fn belongs_to(agent_rollout: &Object, agent: &Object) -> bool {
     !agent_rollout.is_terminating() && agent.uid().is_some_and(|uid| agent_rollout.is_controlled_by(&uid))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::api::crds;
+
+    /// The names of all fields of a struct. It does not compile if one is missing.
+    macro_rules! fields {
+        ($name:ident { $($field:ident)* }) => {{
+            let _ = |$name { $($field: _),* }| ();
+            vec![$(stringify!($field)),*]
+        }};
+    }
+
+    #[test]
+    fn the_crd_has_each_field_so_that_the_api_server_prunes_none() {
+        let (_, schema) = crds::schemas::<Value>(crds::all()[0].1).unwrap().remove(0);
+        let status = &schema["properties"]["status"]["properties"];
+        let of_state = fields!(RolloutState {
+            started_rollouts stable proven active background rejected promotions settled used_versions last_result
+            untold routes load_balancer pods objections
+        });
+        let of_rollout =
+            fields!(ActiveRollout { id started_at candidate stable baseline steps completed_at routing metrics phase });
+        for (fields, properties) in [(of_state, status), (of_rollout, &status["active"]["properties"])] {
+            for field in fields {
+                let stored = field.replace("objections", "gateway").replace('_', "");
+                assert!(properties.as_object().unwrap().keys().any(|key| key.eq_ignore_ascii_case(&stored)), "{field}");
+            }
+        }
+    }
+}

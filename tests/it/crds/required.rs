@@ -3,7 +3,7 @@
 use kube::api::{GetParams, PostParams};
 use serde_json::{Value, json};
 use serin::api::{crds, duration};
-use serin::rollout::{ActiveRollout, RolloutState};
+use serin::rollout::RolloutState;
 use tokio::sync::OnceCell;
 
 use crate::cli::program::serin;
@@ -461,19 +461,6 @@ async fn the_crd_has_all_fields_of_a_rollout_state() {
             "lastResult": {"rollout": "r-1", "candidate": "pack 2.0.0", "rolledBack": "podUnhealthy", "at": at},
         }))
         .unwrap();
-        // The API server drops fields that the CRD does not have. A new field needs a value above.
-        let ActiveRollout {
-            id: _,
-            started_at: _,
-            candidate: _,
-            stable: _,
-            baseline: _,
-            steps: _,
-            completed_at: _,
-            routing: _,
-            metrics: _,
-            phase: _,
-        } = state.active.as_ref().unwrap();
         let mut status = state.to_status();
         (status["replicas"], status["selector"]) = (4.into(), "a=b".into());
         let patch = kube::api::Patch::Merge(json!({"status": status}));
