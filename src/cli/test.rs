@@ -155,7 +155,7 @@ fn timeline(place: &Path, text: &str) -> Result<String, String> {
         let checkout = Checkout::find(tree.root()).map_err(|error| error.to_string())?;
         let mut options = SourceOptions::unrestricted("main", &checkout.path_of(&root).unwrap_or_default());
         options.rules.build = scenario.build.map(Into::into);
-        let loaded = load_checkout(checkout, &options.clone().into()).map_err(|failure| failure.text().to_owned())?;
+        let loaded = load_checkout(checkout, &options).map_err(|failure| failure.text().to_owned())?;
         let builds = || loaded.overlay.iter().map(|overlay| &overlay.build);
         builds().find_map(|build| build.failure.as_ref()).map_or(Ok(()), |failure| Err(failure.render()))?;
         let files = builds().flat_map(|build| build.inputs()).map(|(path, text)| (path.clone(), text.to_vec()));

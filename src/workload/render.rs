@@ -23,7 +23,7 @@ pub fn render(inputs: &Inputs<'_>) -> Result<Vec<Object>, RenderError> {
     let (mut objects, runs_omnia) = (Vec::new(), workload_kind(inputs.agent).runs_omnia());
     match inputs.side {
         AgentSide::Stable if runs_omnia => {
-            objects.extend(render_access(inputs.agent, inputs.credentials, inputs.settings)?)
+            objects.extend(render_access(inputs.agent, inputs.credentials, inputs.settings)?);
         }
         AgentSide::Candidate if runs_omnia => objects.push(render_candidate_config(inputs)?),
         // The account has no rights. It is the identity of the pods in a mesh or a cloud.

@@ -98,7 +98,7 @@ fn an_invalid_freeze_file_is_reported() {
     let problems = |file: &str, freeze: &str| {
         std::fs::write(root.join(file), freeze).unwrap();
         let tree = WorkingTree::around(&root).unwrap();
-        let report = check(&tree, std::slice::from_ref(&root), &SourceOptions::unrestricted("main", "").into());
+        let report = check(&tree, std::slice::from_ref(&root), &SourceOptions::unrestricted("main", ""));
         let findings = report.unwrap_or_else(|failure| panic!("{}", failure.text())).findings;
         findings.iter().map(ToString::to_string).collect::<Vec<_>>()
     };

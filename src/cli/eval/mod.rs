@@ -110,7 +110,7 @@ pub fn run(args: &EvalArgs, here: &Path, variable: impl Fn(&str) -> Option<Strin
         let runner = CaseRunner {
             candidate: &candidate,
             stable: baseline.as_ref().map(|baseline| baseline as &dyn Respondent),
-            judge: tests.judge.as_ref().map(judge).transpose().map_err(|why| usage(why))?,
+            judge: tests.judge.as_ref().map(judge).transpose().map_err(usage)?,
             comparison: Comparison::OfAll,
         };
         report.metrics.push(runtime.block_on(run_cases(&runner, tests, &progress)));

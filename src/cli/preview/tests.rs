@@ -81,7 +81,7 @@ fn simulate_from(
     after: &FileTexts,
     pause_left: Option<SignedDuration>,
 ) -> Vec<String> {
-    let (agent, options) = (AgentKey::new("shop", "support"), SourceOptions::unrestricted("main", "").into());
+    let (agent, options) = (AgentKey::new("shop", "support"), SourceOptions::unrestricted("main", ""));
     let at = Timestamp::UNIX_EPOCH;
     let push =
         PlannedPush { agent: &agent, options: &options, before, after, status, proven_content: &[], pause_left, at };
