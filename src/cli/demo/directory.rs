@@ -132,8 +132,8 @@ impl DemoDirectory {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::exit::ExitStatus;
     use crate::cli::demo::git::{create_repository, git};
+    use crate::cli::exit::ExitStatus;
 
     fn refusal(dir: &Path) -> String {
         match DemoDirectory::claim(dir) {

@@ -3,9 +3,9 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use serde_json::json;
 
-use crate::cli::common::daemons::SerinStates;
 use super::*;
 use crate::api::names;
+use crate::cli::common::daemons::SerinStates;
 use crate::cluster::ClusterError;
 use crate::cluster::simulated::{ClusterFault, SimulatedCluster};
 use crate::object::{Kind, Object};
