@@ -5,19 +5,24 @@ use serde_json::json;
 
 use crate::api::FieldError;
 use crate::decision::Decision;
+use crate::rollout::fact::Fact;
 use crate::rollout::input::context::AgentContext;
+use crate::rollout::input::deployment::own_deployments;
 use crate::rollout::input::measurement::{MeasurementRequest, UpcomingMeasurement};
+use crate::rollout::input::routes::{hides_candidate, reaching_users};
 use crate::rollout::input::world::World;
+use crate::rollout::plan::Plan;
 use crate::rollout::routing::{self, ROUTERS, RoutedAgent, SeenRoutes};
 use crate::rollout::rules::transition::{self, Transition};
+use crate::rollout::rules::waiting::Awaited;
 use crate::rollout::rules::{decision, pods, replicas};
+use crate::rollout::status;
 use crate::rollout::status::BEING_DELETED;
 use crate::rollout::status::report::{self, RolloutReport};
 use crate::rollout::status::waits_for::WaitsFor;
 use crate::rollout::writes::omnia_operator::{self, Handover};
 use crate::rollout::writes::record::{adds_only_measurements, commit_or_patch, plan_record, plan_status};
 use crate::rollout::writes::{adoption, autoscaler, release, user_objects, workloads};
-use crate::rollout::{Awaited, Fact, Plan, hides_candidate, own_deployments, reaching_users, status};
 
 /// What to do about one agent.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -6,10 +6,15 @@ use std::fmt;
 use jiff::SignedDuration;
 use serde_json::Value;
 
+use crate::api::agent::after::After;
+use crate::api::agent::candidate::Candidate;
 use crate::api::duration::render_duration;
+use crate::api::preset;
 use crate::api::reader::{InvalidFields, SpecReader, text};
+use crate::api::routing::istio::IstioRouting;
+use crate::api::routing::split::HeaderRouting;
+use crate::api::workload::autoscaling::Autoscaling;
 use crate::api::workload::{ISTIO_VOLUMES, NO_NODE_FILES, workload_kind};
-use crate::api::{After, Autoscaling, Candidate, HeaderRouting, IstioRouting, preset};
 use crate::ids::Weight;
 use crate::object::{Object, non_null};
 
