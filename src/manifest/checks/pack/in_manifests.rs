@@ -37,6 +37,8 @@ pub(in crate::manifest) fn check_packs(
     mut read: impl FnMut(&TreePath) -> Option<Vec<u8>>,
 ) -> Vec<Diagnostic> {
     let uses = uses(desired, packs);
+    // The command cannot edit a chart, and needs more flags for an overlay.
+    let publish = if desired.is_built { "publish it as a new version" } else { "run `serin pack publish`" };
     let mut by_file: BTreeMap<&TreePath, BTreeMap<&ObjectKey, Vec<Diagnostic>>> = BTreeMap::new();
     for (name, pack) in packs.iter().flat_map(|(name, versions)| versions.iter().map(move |pack| (name, pack))) {
         let key = PromptPack::content_of(pack);
@@ -44,7 +46,7 @@ pub(in crate::manifest) fn check_packs(
         let uses = uses.get(name).map(Vec::as_slice).unwrap_or_default();
         let direct: Vec<&PackUse> = uses.iter().filter(|it| it.selected.as_deref() == Some(pack.name())).collect();
         if is_checked(key) || is_checked(&pack.key()) || direct.iter().any(|it| is_checked(&it.agent)) {
-            let found = check_version(pack, &manifest.object(), uses, &direct);
+            let found = check_version(pack, &manifest.object(), uses, &direct, publish);
             if !found.is_empty() {
                 // Several PromptPacks can have the same ConfigMap.
                 by_file.entry(&manifest.file).or_default().entry(key).or_insert(found);
@@ -103,7 +105,13 @@ fn uses(desired: &Desired, packs: &PacksByName) -> BTreeMap<(String, String), Ve
 }
 
 /// The problems of one version. `uses` refer to its pack, and `direct` to this version.
-fn check_version(pack: &Arc<Object>, config_map: &Object, uses: &[PackUse], direct: &[&PackUse]) -> Vec<Diagnostic> {
+fn check_version(
+    pack: &Arc<Object>,
+    config_map: &Object,
+    uses: &[PackUse],
+    direct: &[&PackUse],
+    publish: &str,
+) -> Vec<Diagnostic> {
     // The daemon asks only the agent whether an invalid candidate may start.
     let is_candidate = direct.iter().any(|it| it.is_candidate && it.check.is_some());
     let checks: BTreeSet<PackCheck> = match (uses, direct) {
@@ -118,7 +126,7 @@ fn check_version(pack: &Arc<Object>, config_map: &Object, uses: &[PackUse], dire
         let correct = if direct.iter().all(|it| it.includes_content) {
             "Correct this version."
         } else {
-            "A pushed version that agents use cannot change: correct it, and publish it as a new version."
+            &format!("A pushed version that agents use cannot change: correct it, and {publish}.")
         };
         let (advice, object) = match direct {
             [] => ("Correct this version, or delete it.", "its PromptPack"),
