@@ -130,8 +130,7 @@ impl Command {
             Self::Pack(args) => pack::run(&args, &given, environment),
             Self::Check(args) => check::run(&args, given, environment),
             Self::Eval(args) => eval::run(&args, &environment.current_dir, |name| std::env::var(name).ok()),
-            Self::Crds(crds::CrdsArgs { all: true }) => crds::run_all(),
-            Self::Crds(_) => crds::run(),
+            Self::Crds(args) => crds::print(&args),
             Self::Completion(args) => completion::run(&args, definition()),
             Self::Init(args) => init::run(&args, environment),
         }

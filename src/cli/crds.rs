@@ -4,6 +4,8 @@ use crate::api::crds;
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::cli::output::print_result;
 
+pub use crate::released::cli::run_crds as run;
+
 pub(super) const EXAMPLES: &str = "\
 Examples:
   serin crds --all | kubectl apply -f -   # in a cluster without CRDs from Omnia
@@ -14,21 +16,12 @@ Examples:
 pub(crate) struct CrdsArgs {
     /// Also print those of Provider and ToolRegistry
     #[arg(long)]
-    pub(super) all: bool,
+    pub(crate) all: bool,
 }
 
-/// Prints the CustomResourceDefinitions that Serin needs as one YAML stream.
-///
-/// # Errors
-/// If stdout cannot be written.
-pub fn run() -> Result<ExitStatus, Failure> {
-    print_result(&crds::print())?;
-    Ok(ExitStatus::Ok)
-}
-
-/// Also prints those of Provider and ToolRegistry.
-pub(super) fn run_all() -> Result<ExitStatus, Failure> {
-    let optional = crds::optional().map(|(_, text)| text).join("---\n");
-    print_result(&format!("{}---\n{optional}", crds::print()))?;
+/// Prints the CustomResourceDefinitions as one YAML stream.
+pub(crate) fn print(args: &CrdsArgs) -> Result<ExitStatus, Failure> {
+    let files = crds::all().into_iter().chain(crds::optional().into_iter().filter(|_| args.all));
+    print_result(&Vec::from_iter(files.map(|(_, text)| text)).join("---\n"))?;
     Ok(ExitStatus::Ok)
 }

@@ -2,6 +2,8 @@
 
 use clap::{ArgMatches, Args, CommandFactory, Error, FromArgMatches, Parser, Subcommand};
 
+use crate::cli::crds::{self, CrdsArgs};
+use crate::cli::exit::{ExitStatus, Failure};
 use crate::cli::{
     check, command, commit, completion, demo, diff, doctor, eval, pack, preview, run, status, test, ui, wait,
 };
@@ -89,4 +91,12 @@ pub enum Command {
     Crds,
     /// Print a completion script for a shell
     Completion(completion::CompletionArgs),
+}
+
+/// Prints the CustomResourceDefinitions that Serin needs as one YAML stream.
+///
+/// # Errors
+/// If stdout cannot be written.
+pub fn run_crds() -> Result<ExitStatus, Failure> {
+    crds::print(&CrdsArgs { all: false })
 }
