@@ -40,10 +40,8 @@ pub fn check_policies(
         findings.extend(new.unwrap_or_default().into_iter().map(|finding| {
             let is_denied = finding.verdict == Verdict::Denied;
             let severity = if is_denied { DiagnosticSeverity::Error } else { DiagnosticSeverity::Warning };
-            Diagnostic {
-                severity,
-                ..about_field(key, manifest, CheckRule::Policy, &finding.field, finding.to_string())
-            }
+            let diagnostic = about_field(key, manifest, CheckRule::Policy, &finding.field, finding.to_string());
+            Diagnostic { severity, ..diagnostic }
         }));
     }
     findings.sort_by(|a, b| a.file.cmp(&b.file));

@@ -98,10 +98,8 @@ impl<'a> FileWalk<'a> {
     /// A mirror fetches its history for the versions of a file that exists. This one may not.
     async fn deepen(&self, commit: &CommitSha) -> Result<(), RepositoryError> {
         let other = self.tree.snapshot(commit).await.ok().and_then(|all| all.files.keys().next().cloned());
-        self.tree
-            .earlier_versions(commit, &Vec::from_iter(other.into_iter().chain([self.file.clone()])))
-            .await
-            .map(drop)
+        let files = Vec::from_iter(other.into_iter().chain([self.file.clone()]));
+        self.tree.earlier_versions(commit, &files).await.map(drop)
     }
 }
 

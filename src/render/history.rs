@@ -80,10 +80,8 @@ impl BuiltCommits {
         if let Some(known) = self.known.lock().get(commit).and_then(Weak::upgrade) {
             return Ok(known);
         }
-        let (inputs, builder) = (
-            BuildInputs::read(&*self.repository, commit, &self.root, &self.recipe, &self.namespace).await?,
-            self.builder(),
-        );
+        let inputs = BuildInputs::read(&*self.repository, commit, &self.root, &self.recipe, &self.namespace).await?;
+        let builder = self.builder();
         let build = blocking(move || builder.build(inputs)).await.map_err(|why| self.error(why))?;
         let mut known = self.known.lock();
         if known.len() >= MAX_KNOWN {

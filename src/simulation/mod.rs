@@ -373,14 +373,8 @@ fn controller(
     };
     let (cluster, clock) = (Arc::clone(cluster) as Arc<dyn Cluster>, Arc::clone(clock) as Arc<dyn Clock>);
     let metrics = Arc::clone(metrics) as Arc<dyn MetricSource>;
-    Controller::following(
-        options,
-        cluster,
-        metrics,
-        clock,
-        sources.iter().enumerate().map(source).collect(),
-        Metrics::new(),
-    )
+    let sources = sources.iter().enumerate().map(source).collect();
+    Controller::following(options, cluster, metrics, clock, sources, Metrics::new())
 }
 
 /// Runs a future that never waits, because the simulated parts answer at once.

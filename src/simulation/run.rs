@@ -66,12 +66,8 @@ impl Scenario {
     ) -> Result<String, ScenarioError> {
         let start: Timestamp = START.parse().expect("a valid time");
         let mut followed = SourceOptions::unrestricted("main", directory.as_str());
-        followed.rules = Rules {
-            decides: self.decisions,
-            build: self.build.map(Into::into),
-            waits_for_others: false,
-            ..followed.rules
-        };
+        let build = self.build.map(Into::into);
+        followed.rules = Rules { decides: self.decisions, build, waits_for_others: false, ..followed.rules };
         let mut run = Run::new(self, Simulation::following(start, vec![followed]));
         let files = manifests.into_iter().map(|(path, text)| (path, Some(text)));
         run.simulation.push("Add the manifests", files.collect());

@@ -272,13 +272,9 @@ fn active_rollout(simulation: &Simulation, agent: &AgentKey) -> Option<ActiveRol
 impl<'a> PreviewRun<'a> {
     fn new(push: &'a PlannedPush<'a>, speed: PodSpeed) -> Self {
         let simulated = SourceOptions::unrestricted("main", push.options.root.as_str());
+        let rules = push.options.rules.clone();
         let options = SourceOptions {
-            rules: Rules {
-                kinds: vec![KindRule::Any],
-                build: None,
-                waits_for_others: false,
-                ..push.options.rules.clone()
-            },
+            rules: Rules { kinds: vec![KindRule::Any], build: None, waits_for_others: false, ..rules },
             author: push.options.author.clone(),
             annotates_outcomes: push.options.annotates_outcomes,
             // The simulation only has a part of the source.

@@ -113,10 +113,8 @@ impl LiveAgents {
         let mut view = AgentView::of_cluster(agent, &objects, now);
         view.add_failure(serin.problem_of(selected));
         if view.pods.is_some_and(|pods| pods.total().ready < pods.total().wanted) {
-            match cluster
-                .list_labelled(&Kind::POD, Some(agent.namespace()), (workload_kind(agent).pod_label(), agent.name()))
-                .await
-            {
+            let label = (workload_kind(agent).pod_label(), agent.name());
+            match cluster.list_labelled(&Kind::POD, Some(agent.namespace()), label).await {
                 Ok(pods) => view.add_pods(agent, &pods),
                 Err(error) => warnings.push(Chain(&error).to_string()),
             }

@@ -11,9 +11,8 @@ pub(crate) fn agent_notes(desired: &Desired) -> Vec<String> {
     let mut notes = Vec::new();
     for (key, manifest) in of_kind(desired, &Kind::AGENT_RUNTIME) {
         let agent = manifest.object();
-        notes.extend(
-            unguarded_content(&agent).into_iter().chain(blocked_drain(&agent)).map(|it| format!("{key}: {it}")),
-        );
+        let found = unguarded_content(&agent).into_iter().chain(blocked_drain(&agent));
+        notes.extend(found.map(|it| format!("{key}: {it}")));
     }
     notes
 }

@@ -139,14 +139,8 @@ impl DaemonProcess {
             freeze: settings.freeze.clone(),
             history_limit: settings.status_branch.as_ref().and_then(|status| status.history_limit),
         };
-        let mut controller = Controller::following(
-            options,
-            cluster.shared(),
-            metric_source,
-            Arc::clone(&clock),
-            sources,
-            metrics.clone(),
-        );
+        let mut controller =
+            Controller::following(options, cluster.shared(), metric_source, clock.clone(), sources, metrics.clone());
         controller.telling.recipients = settings.recipients.iter().map(Recipient::new).collect();
         controller.telling.page_url.clone_from(&settings.ui_url);
         let health = Health::new();

@@ -113,21 +113,20 @@ pub(crate) fn next(agent: &AgentContext<'_>) -> Transition {
 
 /// The part of the record about the pods that matters in the next phase.
 fn remembered_pods(agent: &AgentContext<'_>, next: &Transition) -> PodRecord {
-    let at_rest = PodRecord { room: next.state.pods.room, ..PodRecord::default() };
+    let pods = &next.state.pods;
+    let at_rest = PodRecord { room: pods.room, ..PodRecord::default() };
     let Some(rollout) = &next.state.active else { return at_rest };
     match rollout.phase {
         Phase::Stepping(_) | Phase::AwaitingPromotion { .. } if next.state.rollout() == agent.state.rollout() => {
-            PodRecord { fails_at: broken::earliest_deadline(agent, &next.state.pods), ..next.state.pods.clone() }
+            PodRecord { fails_at: broken::earliest_deadline(agent, pods), ..pods.clone() }
         }
         // A rollout that starts again keeps its pods.
-        Phase::Stepping(_) | Phase::AwaitingPromotion { .. } => PodRecord {
-            candidate: next.state.pods.candidate.clone(),
-            stable: next.state.pods.stable.clone(),
-            ..at_rest
-        },
+        Phase::Stepping(_) | Phase::AwaitingPromotion { .. } => {
+            PodRecord { candidate: pods.candidate.clone(), stable: pods.stable.clone(), ..at_rest }
+        }
         Phase::Promoting => at_rest,
         Phase::RollingBack { .. } => {
-            PodRecord { rollback_waits_since: rollback::waits_since(agent, rollout, &next.state.pods), ..at_rest }
+            PodRecord { rollback_waits_since: rollback::waits_since(agent, rollout, pods), ..at_rest }
         }
     }
 }
