@@ -39,7 +39,7 @@ pub(crate) use earlier_managers::{take_earlier_fields, without_earlier_fields};
 pub(crate) use edited_pods::write_of_edited_pods;
 pub use large_prune::{CONFIRM_PRUNE, stop_large_prune};
 pub use managed_fields::{owned_fields, take_ownership};
-pub(crate) use objects_in_use::ObjectsInUse;
+pub(crate) use objects_in_use::{ObjectsInUse, outliving, release_with_agents};
 pub use ownership::{ObjectOwner, tracked_by, tracking_id};
 pub(crate) use packs_in_use::has_other_config_map;
 pub use packs_in_use::{PackEdit, PackInUse, PacksInUse, is_same_version, publish_command};

@@ -9,7 +9,8 @@ use std::sync::Arc;
 use crate::api::names::EDIT_ANNOTATION;
 use crate::api::references::{FIELDS, ReadBy, read_by_pods};
 use crate::api::version::content::VersionContent;
-use crate::apply::plan::{SkippedObject, SyncPlan};
+use crate::api::workload::workload_kind;
+use crate::apply::plan::{SkippedObject, SyncPlan, release};
 use crate::ids::AgentKey;
 use crate::object::{Kind, Object, ObjectKey};
 
@@ -49,6 +50,19 @@ impl ObjectsInUse {
         let agents: Vec<String> = self.0.get(key)?.iter().map(ToString::to_string).collect();
         Some(format!("it is in use by {}", agents.join(", ")))
     }
+}
+
+/// The objects that the pods of a deleted agent still read, because its Deployment outlives it.
+pub(crate) fn outliving(agent: &Object) -> impl Iterator<Item = ObjectKey> {
+    read_by_pods(agent, agent.namespace()).map(|it| it.key).filter(|_| workload_kind(agent).adopts_objects())
+}
+
+/// Releases the [`outliving`] objects that a plan would delete together with their agent.
+pub(crate) fn release_with_agents(plan: &mut SyncPlan, live: &[Arc<Object>]) {
+    let live = BTreeMap::from_iter(live.iter().map(|object| (object.key(), object)));
+    let needed = BTreeSet::from_iter(plan.deletes.iter().filter_map(|it| live.get(&it.0)).flat_map(|it| outliving(it)));
+    let released = plan.deletes.extract_if(.., |(key, _)| needed.contains(key));
+    plan.releases.extend(released.filter_map(|(key, _)| release(live.get(&key)?)));
 }
 
 /// Moves the deletions of objects that the `staying` live objects need to `kept`.

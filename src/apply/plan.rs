@@ -226,7 +226,7 @@ pub fn is_of_source(live: &Object, key: &ObjectKey, source: &SourceName) -> bool
 }
 
 /// The patch after which a live object belongs to no source.
-fn release(live: &Object) -> Option<MergePatch> {
+pub(super) fn release(live: &Object) -> Option<MergePatch> {
     let annotations = [TRACKING_ANNOTATION, APPLIED_ANNOTATION, ON_DELETE_ANNOTATION, TAKEN_OVER_ANNOTATION];
     let annotations: BTreeMap<&str, ()> = annotations.into_iter().map(|name| (name, ())).collect();
     let patch = json!({"metadata": {"labels": {SOURCE_LABEL: null}, "annotations": annotations}});

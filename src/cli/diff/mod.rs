@@ -23,7 +23,7 @@ use crate::api::version::{OnEdit, skipped_edit};
 use crate::api::workload::workload_kind;
 use crate::apply::packs_in_use::refuse_pack_edits;
 use crate::apply::plan::KeptFields as _;
-use crate::apply::tracked_by;
+use crate::apply::{release_with_agents, tracked_by};
 use crate::cli::common::connect::{connect, connection_of, with_cluster_timeout};
 use crate::cli::common::followed::{Reach, with_followed};
 use crate::cli::common::live_objects::LiveObjects;
@@ -144,11 +144,13 @@ async fn compare(cluster: &dyn Cluster, mut input: DiffInput, clock: &dyn Clock)
     if !others.is_empty() {
         live.notes.push(format!("sources {others} were not read; objects that they also contain are not pruned"));
     }
+    let prune_stop = input.prune_stop(plan.clone()).await;
+    release_with_agents(&mut plan, &live.objects);
     let (mut entries, unchanged) = entries(cluster, loaded, &plan, &live.objects).await;
     live.notes.extend(loaded.policies.note());
     live.notes.extend(plan.terminating.iter().map(|key| format!("{key} is being deleted, and will be created again")));
     live.notes.extend(plan.prune_suspended.iter().map(|key| format!("{key} is not pruned: {UNREADABLE}")));
-    live.notes.extend(input.prune_stop(plan).await);
+    live.notes.extend(prune_stop);
     let changed = entries.iter().filter(|entry| entry.action == SyncAction::Change);
     live.notes.extend(changed.filter_map(|entry| restart_note(&loaded.desired, &entry.object)));
     live.notes.extend(pending_edits(&live.objects, &entries));

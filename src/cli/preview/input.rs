@@ -8,7 +8,7 @@ use jiff::Timestamp;
 
 use crate::api::names::CONTENT_ANNOTATION;
 use crate::api::version::content::{ContentItem, VersionContent};
-use crate::apply::{ObjectsInUse, PackInUse};
+use crate::apply::{ObjectsInUse, PackInUse, outliving};
 use crate::cli::check::{behind_note, commit_before};
 use crate::cli::common::connect::repository_failure;
 use crate::cli::common::overlay::revealing_notes;
@@ -317,8 +317,12 @@ fn keep_objects_in_use(
         deleted.iter().filter(|(key, _)| key.kind != Kind::AGENT_RUNTIME).filter_map(|(key, _)| before.object(key));
     let objects: Vec<_> = gone.chain(after.loaded.desired.objects.values().map(|it| it.object())).collect();
     let others = ObjectsInUse::among(&objects, |_| false);
+    let removed = Vec::from_iter(deleted.iter().filter_map(|(key, _)| before.object(key)));
+    let released = BTreeSet::from_iter(removed.iter().flat_map(|it| outliving(it)));
     let kept = deleted.iter_mut().filter_map(|(key, change)| {
-        let why = in_use.get(key).map(PackInUse::why_kept).or_else(|| others.why_kept(key))?;
+        let Some(why) = in_use.get(key).map(PackInUse::why_kept).or_else(|| others.why_kept(key)) else {
+            return released.contains(key).then(|| format!("{key} is not deleted: it is released with its Deployment"));
+        };
         **change = Change::Refused;
         Some(format!("{key} is not deleted: {why}"))
     });

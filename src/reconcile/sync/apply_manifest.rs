@@ -165,9 +165,13 @@ impl Controller {
             return Ok(Applied { is_complete: false, failure: failure.map(PassError::from) });
         }
         is_complete &= failure.is_none();
-        is_complete &= self.release(leading, source, loaded, plan).await?;
+        let is_released = self.release(leading, source, loaded, plan).await?;
+        // Without its agent, the next plan would delete an object that this one has to release.
+        if !is_released && plan.deletes.iter().any(|(key, _)| key.kind == Kind::AGENT_RUNTIME) {
+            return Ok(Applied { is_complete: false, failure: None });
+        }
         let pruned = self.prune(leading, source, loaded, plan).await?;
-        Ok(Applied { is_complete: is_complete && pruned.is_complete, ..pruned })
+        Ok(Applied { is_complete: is_complete && is_released && pruned.is_complete, ..pruned })
     }
 
     /// Releases objects whose manifests were deleted. Returns whether all were released.

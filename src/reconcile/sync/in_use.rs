@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use crate::api::prompt_pack::{PACK_CONTENT, PACK_NAME, PACKS_OF_AGENT};
 use crate::apply::packs_in_use::refuse_pack_edits;
-use crate::apply::{ObjectsInUse, SyncPlan};
+use crate::apply::{ObjectsInUse, SyncPlan, outliving, release_with_agents};
 use crate::cluster::{ClusterError, if_served};
 use crate::object::{Expect, Kind, Object, ObjectKey};
 use crate::reconcile::sources::Source;
@@ -31,6 +31,19 @@ impl Controller {
         };
         live.extend(users);
         refuse_pack_edits(plan, &live, source.options.publish_command().as_deref());
+        Ok(())
+    }
+
+    /// Releases what the Deployments of the agents that a plan deletes still need.
+    pub(super) async fn protect_released_deployments(&self, plan: &mut SyncPlan) -> Result<(), PassError> {
+        let (mut live, mut needed) = (Vec::new(), BTreeSet::new());
+        // Agents are the first deletions of a plan.
+        for (key, _) in &plan.deletes {
+            let found = if key.as_agent().is_some() || needed.contains(key) { self.get(key).await? } else { None };
+            needed.extend(found.iter().flat_map(|it| outliving(it)));
+            live.extend(found);
+        }
+        release_with_agents(plan, &live);
         Ok(())
     }
 

@@ -54,6 +54,7 @@ impl Controller {
         };
         self.protect_objects_in_use(source, &mut plan).await?;
         let is_news = self.stop_large_prune(source, &loaded, &mut plan).await?;
+        self.protect_released_deployments(&mut plan).await?;
         self.metrics.sync.set_objects(&source.options.name, "not_owned", plan.refused.len());
         let unread = self.report_unread(source, &loaded, reader, &mut plan);
         for kept in source.note_plan(&plan) {

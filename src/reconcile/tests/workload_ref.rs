@@ -434,3 +434,35 @@ fn the_candidate_of_a_deleted_agent_keeps_its_pods_until_the_gateway_has_followe
     test.run_for(30);
     assert_eq!((test.both(), test.live_agent()), (["4 bot:1 brief", "none"].map(str::to_owned), None));
 }
+
+#[test]
+fn what_the_pods_read_is_released_with_their_deployment_also_after_a_failed_write() {
+    let mut test = empty(|source| {
+        source.rules.kinds.push(KindRule::Group(String::new()));
+        (source.rules.service_accounts, source.max_prune_percent) = (vec!["bot".to_owned()], 100);
+    });
+    let more = "---\n{apiVersion: v1, kind: ServiceAccount, metadata: {name: bot}}\n\
+        ---\n{apiVersion: v1, kind: ConfigMap, metadata: {name: unused}}\n";
+    test.push_files(&[
+        (DEPLOYMENT, deployment("bot:1").replace("automountServiceAccountToken: false", "serviceAccountName: bot")),
+        (OTHERS, format!("{SERVICE}{}{more}", prompt("brief"))),
+        (AGENT, referring(PAUSES)),
+        ("prod/pack.yaml", pack("prod", "1.0.0")),
+    ]);
+    test.cluster.inject_faults(Box::new(|call| match call.verb == Verb::Patch && call.key.kind == Kind::CONFIG_MAP {
+        true => ClusterFault::FailBefore(ClusterError::TooManyRequests { retry_after: None }),
+        false => ClusterFault::None,
+    }));
+    test.remove(&[AGENT, DEPLOYMENT, OTHERS]);
+    test.fetch();
+    test.run_for(60);
+    test.cluster.clear_faults();
+    test.run_for(120);
+    test.restart();
+    test.run_for(60);
+    assert_eq!((test.live_agent(), test.live(Kind::CONFIG_MAP, "unused")), (None, None));
+    for (kind, name) in [(Kind::CONFIG_MAP, "prompt"), (Kind::SERVICE_ACCOUNT, "bot")] {
+        assert_eq!(test.live(kind, name).expect(name).label("serin.dev/source"), None);
+    }
+    assert_eq!(test.pods_of("agent"), "4 bot:1 brief");
+}
