@@ -32,7 +32,7 @@ pub(super) fn next_event(
     now: Timestamp,
 ) -> Option<NextEvent> {
     let event = |at: Option<Timestamp>, what: &str| Some(NextEvent { at, what: what.to_owned() });
-    let rollout = state.active.as_ref()?;
+    let rollout = state.active.as_ref().filter(|_| !agent.is_terminating())?;
     let (started_at, pods) = match &rollout.phase {
         Phase::Stepping(StepProgress { step_started_at, pods, .. }) => (*step_started_at, pods),
         Phase::AwaitingPromotion { since, pods, .. } => (*since, pods),

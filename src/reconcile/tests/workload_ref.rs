@@ -5,6 +5,7 @@ use crate::api::names::TRACK_LABEL;
 use crate::cluster::simulated::PodBehaviour;
 use crate::manifest::rules::Rules;
 use crate::manifest::{KindRule, Recipe};
+use crate::report::view::AgentView;
 
 const DEPLOYMENT: &str = "prod/deployment.yaml";
 const OTHERS: &str = "prod/others.yaml";
@@ -431,6 +432,10 @@ fn the_candidate_of_a_deleted_agent_keeps_its_pods_until_the_gateway_has_followe
     test.run_for(9);
     assert!(!test.live(Kind::HTTP_ROUTE, "agent-rollout").unwrap().spec().to_string().contains("front-canary"));
     assert_eq!(test.both(), ["4 bot:1 brief", "2 bot:2 brief"]);
+    assert_eq!(
+        AgentView::of_cluster(&test.live_agent().unwrap(), &test.cluster.all_objects(), test.clock.now()).next,
+        None
+    );
     test.run_for(30);
     assert_eq!((test.both(), test.live_agent()), (["4 bot:1 brief", "none"].map(str::to_owned), None));
 }
