@@ -19,7 +19,7 @@ pub(crate) enum ChangeResult {
     Live(String),
     /// A newer commit has changed the same fields before it was live.
     Replaced,
-    /// It was rolled back or refused.
+    /// It was rolled back or refused, or its agent is degraded.
     Failed(String),
 }
 

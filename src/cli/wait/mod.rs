@@ -36,8 +36,8 @@ Examples:
 pub(crate) const HELP: &str = "\
 It reads the status branches with your own git, and needs no access to a cluster.
 
-Exit codes: 0 all that the commit changed is live, 1 something was rolled back or refused,
-5 a newer commit replaced something before it was live, 6 the timeout is over";
+Exit codes: 0 all that the commit changed is live, 1 something was rolled back or refused, or its
+agent is degraded, 5 a newer commit replaced something before it was live, 6 the timeout is over";
 
 /// The time between two fetches. It grows to the default interval of the status branch.
 const FIRST_POLL: Duration = Duration::from_secs(1);
@@ -259,7 +259,7 @@ fn verdict<'a>(
 ) -> Option<(ExitStatus, &'static str)> {
     let has = |is_it: fn(&ChangeResult) -> bool| results.clone().any(is_it);
     if has(|result| matches!(result, ChangeResult::Failed(_))) {
-        Some((ExitStatus::Findings, "was rolled back or refused"))
+        Some((ExitStatus::Findings, "was rolled back or refused, or its agent is degraded"))
     } else if has(|result| matches!(result, ChangeResult::Pending(_))) {
         is_timed_out.then_some((ExitStatus::TimedOut, "has no result yet, and the timeout is over"))
     } else if has(|result| *result == ChangeResult::Replaced) {
