@@ -18,9 +18,8 @@ impl Walk<'_> {
         namespace: &str,
     ) -> Result<(), WalkEnd> {
         let root = self.inputs.root.clone();
-        let in_repository = |path: &String| {
-            resolve(&root, path).ok_or_else(|| refusal(&TreePath::new(path), "the path leaves the repository"))
-        };
+        let why = format!("the path leaves the repository, because it is relative to the source directory ./{root}");
+        let in_repository = |path: &String| resolve(&root, path).ok_or_else(|| refusal(&TreePath::new(path), &why));
         let directory = settings.chart.as_ref().map_or_else(|| self.only_chart(), in_repository)?;
         let more = settings.values_files.iter().map(in_repository).collect::<Result<Vec<_>, _>>()?;
         let values = [vec![join(&directory, "values.yaml")], more].concat();
