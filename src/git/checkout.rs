@@ -15,7 +15,7 @@ use parking_lot::{Mutex, MutexGuard};
 
 use super::earlier_versions::earlier_versions;
 use super::last_change::ChangeLog;
-use super::listing;
+use super::listing::LastListing;
 use super::objects::{self, ReadFailure, sha};
 use super::working_tree::{self, WorkingTree};
 use super::{
@@ -278,7 +278,7 @@ impl Repository for Checkout {
             return self.list_working_tree(commit, root);
         }
         let git = self.lock_git().ok_or_else(|| self.not_found(format!("commit {commit}")))?;
-        match listing::list(&git, commit, root, None).map_err(|failure| self.read_error(failure)) {
+        match LastListing::default().list(&git, commit, root, None).map_err(|failure| self.read_error(failure)) {
             Err(RepositoryError::NotFound { .. }) if self.allows_missing => {
                 Ok(Snapshot { commit: commit.clone(), files: OrdMap::new(), skipped: Default::default() })
             }

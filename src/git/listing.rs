@@ -24,23 +24,13 @@ const MAX_LINK_LENGTH: usize = 4_096;
 /// Lists only files with one of these endings, in any case. `None`: all files.
 pub(super) type Endings = Option<&'static [&'static str]>;
 
-/// The files below `directory`.
-pub(super) fn list(
-    repo: &Repository,
-    commit: &CommitSha,
-    directory: &TreePath,
-    endings: Endings,
-) -> Result<Snapshot, ReadFailure> {
-    LastListing::default().list(repo, commit, directory, endings)
-}
-
-/// The last listing of a mirror. Most commits change few files, and [`list`] would read each
-/// directory again.
+/// The last listing of a mirror. Most commits change few files, so most directories are not
+/// read again.
 #[derive(Debug, Default)]
 pub(super) struct LastListing(Mutex<Option<(TreePath, Endings, Listed)>>);
 
 impl LastListing {
-    /// Returns the same as [`list`].
+    /// The files below `directory`.
     pub(super) fn list(
         &self,
         repo: &Repository,
@@ -211,13 +201,16 @@ mod tests {
                 tree(repository, &directories)
             })
         });
-        let failure = list(&repository, &commit, &TreePath::new(""), None).unwrap_err();
+        let failure = LastListing::default().list(&repository, &commit, &TreePath::new(""), None).unwrap_err();
         assert!(
             matches!(&failure, ReadFailure::TooLarge(why) if why == "more than 1000000 files and directories"),
             "{failure:?}"
         );
         // A directory of it that is small enough can be listed.
-        assert_eq!(list(&repository, &commit, &TreePath::new("f1/f2/f3"), None).unwrap().files.len(), 10_000);
+        assert_eq!(
+            LastListing::default().list(&repository, &commit, &TreePath::new("f1/f2/f3"), None).unwrap().files.len(),
+            10_000
+        );
     }
 
     #[test]
@@ -231,7 +224,7 @@ mod tests {
                 tree(repository, &directories)
             })
         });
-        let failure = list(&repository, &commit, &TreePath::new(""), None).unwrap_err();
+        let failure = LastListing::default().list(&repository, &commit, &TreePath::new(""), None).unwrap_err();
         assert!(matches!(&failure, ReadFailure::TooLarge(why) if why.starts_with("more than 1000000")), "{failure:?}");
     }
 
@@ -243,7 +236,7 @@ mod tests {
                 tree(repository, &[("d", below, DIRECTORY)])
             })
         });
-        let failure = list(&repository, &commit, &TreePath::new(""), None).unwrap_err();
+        let failure = LastListing::default().list(&repository, &commit, &TreePath::new(""), None).unwrap_err();
         assert!(matches!(&failure, ReadFailure::TooLarge(why) if why.contains("deeper than 256")), "{failure:?}");
     }
 
@@ -276,7 +269,11 @@ mod tests {
             for (commit, (directory, endings)) in pair {
                 let directory = TreePath::new(*directory);
                 let listed = last.list(&repository, commit, &directory, *endings).unwrap();
-                assert_eq!(listed, list(&repository, commit, &directory, *endings).unwrap(), "{pair:?}");
+                assert_eq!(
+                    listed,
+                    LastListing::default().list(&repository, commit, &directory, *endings).unwrap(),
+                    "{pair:?}"
+                );
             }
         }
     }
@@ -309,7 +306,7 @@ mod tests {
             tree(repository, &[("a", below, DIRECTORY), ("b.YAML", file, REGULAR), ("d.txt", file, REGULAR)])
         });
         let listed = |root, endings| {
-            let snapshot = list(&repository, &commit, &TreePath::new(root), endings).unwrap();
+            let snapshot = LastListing::default().list(&repository, &commit, &TreePath::new(root), endings).unwrap();
             assert_eq!(snapshot.skipped, BTreeMap::from([(TreePath::new("a/link"), SkippedEntry::Symlink)]));
             snapshot.files.keys().map(ToString::to_string).collect::<Vec<_>>()
         };

@@ -26,7 +26,7 @@ use futures::stream::{self, BoxStream};
 use super::access::Access;
 use super::earlier_versions::earlier_versions;
 use super::last_change::ChangeLog;
-use super::listing::{self, Endings, LastListing};
+use super::listing::{Endings, LastListing};
 use super::objects::{self, ReadFailure, sha};
 use super::remote::Remote;
 use super::{
@@ -112,7 +112,7 @@ impl Mirror {
             Some(_) => last.list(mirror, &commit, &root, endings),
             // Bypass the cached listing. The files of the status branch must not replace the
             // manifests in it, or stay in memory.
-            None => listing::list(mirror, &commit, &root, endings),
+            None => LastListing::default().list(mirror, &commit, &root, endings),
         };
         // Without older commits, an empty directory looks like one that never existed.
         let may_lack_history =
