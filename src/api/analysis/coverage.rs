@@ -5,9 +5,7 @@ use super::rollout_analysis::{Metric, MetricQuery};
 /// One line for people. `None`: the metrics cover both the answers and the live traffic.
 pub(crate) fn not_checked(metrics: &[Metric]) -> Option<String> {
     let any = |test: fn(&Metric) -> bool| metrics.iter().filter(|metric| !metric.is_dry_run).any(test);
-    let answers = if any(|it| matches!(it.query, MetricQuery::ArenaEval { .. }))
-        || any(|it| it.query.conversation().is_some_and(|query| query.pairwise.is_some()))
-    {
+    let answers = if any(|it| matches!(it.query, MetricQuery::ArenaEval { .. }) || it.query.is_pairwise()) {
         None
     } else if any(|it| it.query.conversation().is_some()) {
         Some("no judge compares the answers with stable, so any answer that meets the assertions passes")

@@ -215,8 +215,7 @@ impl SpecReader {
         let query = self.query(&format!("{path}.provider"), value.get("provider").unwrap_or(&Value::Null));
         let (condition, mut query) = (condition.ok()?, query?);
         let verdict = self.verdict(path, value, &condition, &mut query);
-        if query.conversation().is_some_and(|it| it.pairwise.is_some()) && (count > Some(1) || failure_limit > Some(0))
-        {
+        if query.is_pairwise() && (count > Some(1) || failure_limit > Some(0)) {
             self.error(
                 format!("{path}.count"),
                 "`pairwise` runs each case once; set `count: 1`, and no `failureLimit`",

@@ -116,12 +116,12 @@ pub fn run(args: &EvalArgs, here: &Path, variable: impl Fn(&str) -> Option<Strin
             judge: tests.judge.as_ref().map(judge).transpose().map_err(usage)?,
             comparison: tests
                 .query
-                .pairwise
+                .pairwise_purpose
                 .as_deref()
                 .filter(|_| baseline.is_some())
                 .map_or(Comparison::OfAll, Comparison::Pairwise),
         };
-        if tests.query.pairwise.is_some() && baseline.is_none() {
+        if tests.query.is_pairwise() && baseline.is_none() {
             print_note("note: without --baseline-url, `pairwise` compares nothing");
         }
         let log = CaseLog::default();

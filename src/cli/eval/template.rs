@@ -79,7 +79,7 @@ pub(super) fn find(args: &EvalArgs, here: &Path) -> Result<FoundTests, Failure> 
                 usage(why)
             }
         })?;
-        let is_compared = query.pairwise.is_some() && args.baseline_url.is_some();
+        let is_compared = query.is_pairwise() && args.baseline_url.is_some();
         let judge = match is_compared || cases.iter().any(TestCase::needs_judge) {
             true => Some(judge_model(
                 object(query.judge_provider(&key.namespace))?.as_deref(),

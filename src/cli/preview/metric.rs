@@ -97,7 +97,7 @@ impl PreviewedMetric {
             initial_delay: Some(metric.initial_delay.as_secs()).filter(|delay| *delay > 0),
             dry_run: metric.is_dry_run,
             has_conversations: metric.query.conversation().is_some(),
-            pairwise: metric.query.conversation().is_some_and(|query| query.pairwise.is_some()),
+            pairwise: metric.query.is_pairwise(),
             verdict: metric.verdict.as_ref().map(PreviewedVerdict::of),
         }
     }

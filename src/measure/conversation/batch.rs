@@ -134,7 +134,7 @@ impl FinishedConversations {
             cases.retain(|_, case| !case.judged.as_ref().is_some_and(JudgedPair::lacks_stable));
             return Err(format!("{why}; {HOTFIX_HINT}"));
         }
-        let result = request.query.pairwise.is_some().then(|| sum_up_pairs(pairs, answers));
+        let result = request.query.is_pairwise().then(|| sum_up_pairs(pairs, answers));
         Ok(result.filter(|it| !request.is_hotfix || it.tally.detectable_percent().is_some()))
     }
 

@@ -41,7 +41,7 @@ pub(crate) enum Comparison<'a> {
 impl<'a> Comparison<'a> {
     pub(in crate::measure) fn of(request: &'a ConversationRequest) -> Self {
         let otherwise = if request.is_paired { Self::Paired } else { Self::OfFailures };
-        request.query.pairwise.as_deref().map_or(otherwise, Self::Pairwise)
+        request.query.pairwise_purpose.as_deref().map_or(otherwise, Self::Pairwise)
     }
 }
 

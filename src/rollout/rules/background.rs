@@ -14,7 +14,7 @@ use jiff::Timestamp;
 
 use crate::api::duration::after;
 use crate::api::rollout_analysis::check_background;
-use crate::api::{AnalysisStep, ConversationQuery, Evidence, Metric, Standing, Step};
+use crate::api::{AnalysisStep, Evidence, Metric, Standing, Step};
 use crate::decision::{AnalysisPlace, RollbackReason};
 use crate::ids::Weight;
 use crate::object::Object;
@@ -83,11 +83,8 @@ impl WatchedMetric {
     fn has_ended(&self, metric: &Metric) -> bool {
         let is_decided = |it: Evidence| !it.standing.is_open() || self.is_failing(metric);
         // Each further comparison would add to the risk of a wrong result.
-        let is_compared = |query: &ConversationQuery| query.pairwise.is_some() && self.record.taken() > 0;
-        metric
-            .query
-            .conversation()
-            .is_some_and(|query| is_compared(query) || self.record.evidence().is_some_and(is_decided))
+        let is_compared = metric.query.is_pairwise() && self.record.taken() > 0;
+        is_compared || metric.query.conversation().is_some() && self.record.evidence().is_some_and(is_decided)
     }
 
     /// Why the metric does not allow a promotion yet.

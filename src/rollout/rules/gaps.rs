@@ -15,8 +15,8 @@ pub(crate) fn of_rollout(agent: &AgentContext<'_>) -> Option<String> {
         metrics.extend(RolloutAnalysis::read(template).ok()?.metrics);
     }
     let missing = |metric: &Metric| {
-        let is_pairwise = metric.query.conversation().is_some_and(|query| query.pairwise.is_some());
-        let name = if is_pairwise { SideRecord::Pairwise.name(&metric.name) } else { metric.name.clone() };
+        let name =
+            if metric.query.is_pairwise() { SideRecord::Pairwise.name(&metric.name) } else { metric.name.clone() };
         measured.iter().all(|it| it.name != name).then_some(name)
     };
     let skipped = Vec::from_iter(metrics.iter().filter(|it| !it.is_dry_run).filter_map(missing));

@@ -80,7 +80,7 @@ pub(crate) struct TestTurn {
 impl TestCase {
     /// A warning if the case accepts more answers than its author probably intends.
     pub(crate) fn warning(&self, query: &ConversationQuery) -> Option<TestsError> {
-        let is_checked = query.pairwise.is_some()
+        let is_checked = query.is_pairwise()
             || self.turns.iter().flat_map(|turn| &turn.assertions).any(|assertion| assertion.weight > 0.0);
         let misplaced = self.turns.iter().find_map(|turn| turn.misplaced.clone());
         misplaced.or_else(|| (!is_checked).then(|| self.unchecked.clone()))

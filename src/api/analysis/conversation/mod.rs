@@ -69,8 +69,8 @@ pub struct ConversationQuery {
     pub(crate) tests: TestSource,
     /// The name of the Provider that grades `llm-rubric` and compares answers.
     pub(crate) judge: Option<String>,
-    /// `pairwise.purpose`. `None`: the judge does not compare the versions.
-    pub(crate) pairwise: Option<String>,
+    /// `None`: the judge does not compare the versions.
+    pub(crate) pairwise_purpose: Option<String>,
     /// The name of the Secret with the credential for the agent.
     pub(crate) secret: Option<String>,
     /// `None`: that of the agent's facade.
@@ -101,6 +101,10 @@ impl ConversationQuery {
         let mut reader = SpecReader::default();
         let query = reader.conversation("conversation", fields);
         reader.finish(query).map_err(|invalid| invalid.errors[0].to_string())?.ok_or_else(String::new)
+    }
+
+    pub(crate) fn is_pairwise(&self) -> bool {
+        self.pairwise_purpose.is_some()
     }
 
     /// The protocol for `agent`.
@@ -152,7 +156,7 @@ impl ConversationQuery {
         };
         let names = source.into_iter().chain(others.into_iter().flatten()).map(|text| (ProviderText::Name, text));
         names
-            .chain(of_requests.into_iter().chain(&mut self.pairwise).map(|text| (ProviderText::Request, text)))
+            .chain(of_requests.into_iter().chain(&mut self.pairwise_purpose).map(|text| (ProviderText::Request, text)))
             .collect()
     }
 
@@ -190,13 +194,13 @@ impl SpecReader {
         if timeout.is_some_and(|timeout| timeout.is_zero() || timeout > MAX_TIMEOUT) {
             self.error(field("timeout"), format!("must be more than 0s and at most {}", render_duration(MAX_TIMEOUT)));
         }
-        let pairwise = non_null(value, "/pairwise").map(|_| self.name(path, value, "/pairwise/purpose"));
-        if pairwise.is_some() && value["judge"].is_null() {
+        let pairwise_purpose = non_null(value, "/pairwise").map(|_| self.name(path, value, "/pairwise/purpose"));
+        if pairwise_purpose.is_some() && value["judge"].is_null() {
             self.error(field("pairwise"), "needs a judge; add `judge: {providerRef: {name: NAME}}`");
         }
         let concurrency = non_null(value, "/concurrency");
         Some(ConversationQuery {
-            pairwise,
+            pairwise_purpose,
             judge: non_null(value, "/judge").map(|_| self.name(path, value, "/judge/providerRef/name")),
             secret: non_null(value, "/secretRef").map(|_| self.name(path, value, "/secretRef/name")),
             protocol: self.protocol(path, value),

@@ -60,6 +60,11 @@ impl MetricQuery {
         if let Self::Conversation(conversation) = self { Some(conversation) } else { None }
     }
 
+    /// Whether a judge compares the answers of both versions.
+    pub(crate) fn is_pairwise(&self) -> bool {
+        self.conversation().is_some_and(ConversationQuery::is_pairwise)
+    }
+
     /// `query` of the provider `prometheus`.
     pub(crate) fn promql(&self) -> Option<&str> {
         match self {

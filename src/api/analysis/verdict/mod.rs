@@ -218,7 +218,7 @@ impl SpecReader {
     ) -> Option<VerdictRule> {
         let value = non_null(metric, "/verdict")?;
         let most = match query {
-            MetricQuery::Conversation(query) if query.pairwise.is_some() => {
+            MetricQuery::Conversation(query) if query.is_pairwise() => {
                 self.error(format!("{path}.verdict"), "`pairwise` runs each case once; replace this with `count: 1`");
                 return None;
             }
