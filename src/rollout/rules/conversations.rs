@@ -11,7 +11,7 @@ use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::measurement::ConversationRequest;
 use crate::rollout::input::version::{AgentVersion, read_versions};
 use crate::rollout::input::world::World;
-use crate::rollout::rules::hotfix::is_hotfix;
+use crate::rollout::rules::hotfix::has_active_hotfix;
 use crate::rollout::rules::measuring::built_in_arguments;
 
 /// How many cases one measurement of a metric with a `verdict` draws. More would go on long after
@@ -50,7 +50,7 @@ impl ConversationRequest {
             judge: judge.map(find).transpose()?,
             draws: metric.verdict.as_ref().map(|rule| rule.max_samples.saturating_sub(drawn).min(DRAWS)),
             is_paired: metric.comparison().is_some(),
-            is_hotfix: agent.state.active.as_ref().is_some_and(|rollout| is_hotfix(agent, rollout)),
+            is_hotfix: has_active_hotfix(agent),
             prices: [agent.candidate.as_ref().unwrap_or(&agent.stable), &agent.stable].map(pricing),
         })
     }

@@ -10,6 +10,11 @@ pub(super) fn is_hotfix(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> bo
     agent.steering(AFTER_TESTS_ANNOTATION) == Some(rollout.id.as_str())
 }
 
+/// Whether the rollout that was active before this reconcile is a hotfix.
+pub(super) fn has_active_hotfix(agent: &AgentContext<'_>) -> bool {
+    agent.state.active.as_ref().is_some_and(|rollout| is_hotfix(agent, rollout))
+}
+
 /// The index of the first step that is not skipped, from `index` on.
 pub(super) fn next_step(agent: &AgentContext<'_>, rollout: &ActiveRollout, index: usize) -> usize {
     if !is_hotfix(agent, rollout) {

@@ -18,7 +18,7 @@ use crate::rollout::input::measurement::{
     AnalysisRun, ConversationRequest, MeasuredQuantity, MeasurementRequest, MeasurementTarget, UpcomingMeasurement,
 };
 use crate::rollout::input::version::AgentVersion;
-use crate::rollout::rules::hotfix::is_hotfix;
+use crate::rollout::rules::hotfix::has_active_hotfix;
 use crate::rollout::rules::judging::{JudgedValue, MeasuredVersions, judge};
 use crate::rollout::rules::waiting::{Lack, Wait, WaitReason};
 use crate::rollout::state::AnalysisProblem;
@@ -152,8 +152,8 @@ impl<'a> Measuring<'a> {
                     let lacks_data = measured.is_some_and(MeasuredVersions::lacks_data);
                     self.note(format!("{}: {why}", metric.name), if lacks_data { Lack::Data } else { Lack::Answer });
                 }
-                let is_urgent = self.agent.state.active.as_ref().is_some_and(|it| is_hotfix(self.agent, it));
-                let lasted = self.problem_since.filter(|_| metric.query.conversation().is_some() && !is_urgent);
+                let backs_off = metric.query.conversation().is_some() && !has_active_hotfix(self.agent);
+                let lasted = self.problem_since.filter(|_| backs_off);
                 let retry = lasted.map_or(retry, |since| at.duration_since(since).min(MAX_RETRY).max(retry));
                 // If the clock was set back, the retry is due.
                 if at > now { now } else { after(at, retry) }
