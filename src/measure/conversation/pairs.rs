@@ -97,18 +97,18 @@ pub(crate) fn check_stable(pairs: &[JudgedPair]) -> Result<(), String> {
 /// The `cases` that count for the share that passes. Each error of stable excuses one of the
 /// candidate, so that an unreliable vendor fails no release.
 pub(crate) fn without_shared_errors<T>(mut cases: Vec<&T>, pair: fn(&T) -> Option<&JudgedPair>) -> Vec<&T> {
-    let mut errors = 0..cases.iter().filter(|case| pair(case).is_some_and(JudgedPair::lacks_stable)).count();
-    cases.retain(|case| {
-        !pair(case).is_some_and(|it| it.lacks_candidate() && !it.is_required) || errors.next().is_none()
-    });
+    let excused = cases.iter().filter(|case| pair(case).is_some_and(JudgedPair::lacks_stable)).count();
+    let errors = cases.extract_if(.., |case| pair(case).is_some_and(|it| it.lacks_candidate() && !it.is_required));
+    errors.take(excused).for_each(drop);
     cases
 }
 
 /// Counts the pairs, and lists the losses and wins, the worst first.
-pub(crate) fn sum_up_pairs(mut pairs: Vec<JudgedPair>, answers: FailedAnswers) -> PairwiseResult {
+pub(crate) fn sum_up_pairs(pairs: Vec<JudgedPair>, answers: FailedAnswers) -> PairwiseResult {
     // An error of stable only offsets an error of the candidate. It must not hide a worse answer.
-    let mut errors = 0..pairs.iter().filter(|pair| pair.lacks_candidate()).count();
-    pairs.retain(|pair| !pair.lacks_stable() || errors.next().is_some());
+    let offset = pairs.iter().filter(|pair| pair.lacks_candidate()).count();
+    let (of_stable, mut pairs): (Vec<_>, Vec<_>) = pairs.into_iter().partition(JudgedPair::lacks_stable);
+    pairs.extend(of_stable.into_iter().take(offset));
     pairs.sort_by_key(|pair| (pair.outcome, pair.basis));
     let count = |outcome| pairs.iter().filter(|pair| pair.outcome == outcome).count() as u32;
     let tally =
