@@ -10,8 +10,9 @@ use super::cohorts::{HEADERS, Users, next_pause};
 use crate::support::kubelet::Behaviour;
 use crate::support::manifests::Manifest;
 use crate::support::mesh::Mesh;
-use crate::support::mesh::client::{Answer, SteadyRequests, WebSocket, shares};
+use crate::support::mesh::client::{Answer, MeshClient, SteadyRequests, WebSocket, shares};
 use crate::support::site::Site;
+use crate::support::until;
 
 /// With this seed, the proxy follows the first weight long before it knows the candidate's pod.
 const WEIGHT_BEFORE_POD: u64 = 83;
@@ -217,4 +218,13 @@ async fn kill_after_each_change(site: &Site) {
         site.restart().await;
         known = site.active_rollout().await;
     }
+}
+
+#[tokio::test]
+async fn steady_requests_count_each_refused_connection_as_a_failure() {
+    // The socket reserves the port, and does not listen.
+    let socket = tokio::net::TcpSocket::new_v4().unwrap();
+    socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+    let requests = MeshClient::new(socket.local_addr().unwrap().port(), "assistant".to_owned()).keep_sending();
+    until("two requests have failed", || async { requests.failures().len() >= 2 }).await;
 }

@@ -93,13 +93,14 @@ impl MeshClient {
         let (client, log) = (self.clone(), Arc::downgrade(&failures));
         std::thread::spawn(move || {
             let request = client.request("/", "");
-            let mut connection = client.connect();
+            let mut open = None;
             while let Some(log) = log.upgrade() {
-                let problem = match connection.send(&request) {
+                let connection = open.take().map_or_else(|| client.try_connect(), Ok);
+                let problem = match connection.and_then(|it| open.insert(it).send(&request)) {
                     Ok(answer) if answer.status == 200 => None,
                     Ok(answer) => Some(format!("{} {}", answer.status, answer.body)),
                     Err(error) => {
-                        connection = client.connect();
+                        open = None;
                         Some(error.to_string())
                     }
                 };
@@ -125,10 +126,14 @@ impl MeshClient {
     }
 
     fn connect(&self) -> Connection {
-        let socket = TcpStream::connect((Ipv4Addr::LOCALHOST, self.port)).expect("the sidecar listens");
-        socket.set_nodelay(true).expect("a socket");
-        socket.set_read_timeout(Some(LONGEST_ANSWER)).expect("a socket");
-        Connection(BufReader::new(socket))
+        self.try_connect().expect("the proxy listens")
+    }
+
+    fn try_connect(&self) -> std::io::Result<Connection> {
+        let socket = TcpStream::connect((Ipv4Addr::LOCALHOST, self.port))?;
+        socket.set_nodelay(true)?;
+        socket.set_read_timeout(Some(LONGEST_ANSWER))?;
+        Ok(Connection(BufReader::new(socket)))
     }
 }
 
