@@ -120,8 +120,11 @@ fn head(view: &AgentView, now: Timestamp) -> Vec<[String; 2]> {
     for (name, version, pods) in versions(view) {
         let connections = pods.and_then(|pods| pods.connections);
         let connections = connections.map(|open| format!(", {}", counted(open, "open connection"))).unwrap_or_default();
+        // Steps wait for available pods, which have been ready for `minReadySeconds`.
+        let available = pods.filter(|pods| pods.available < pods.ready);
+        let available = available.map(|pods| format!(", {} available", pods.available)).unwrap_or_default();
         let pods = pods.map(|pods| format!(", {} pods ready", ready(pods))).unwrap_or_default();
-        line(name, Some(format!("{version}{pods}{connections}")));
+        line(name, Some(format!("{version}{pods}{available}{connections}")));
     }
     let deployed = deploy_record(view).and_then(|record| record.commit.as_ref()).filter(|_| status.rollout.is_some());
     line("deployed", deployed.map(|commit| format!("the version from commit {}", commit.short())));

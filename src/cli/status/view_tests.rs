@@ -118,6 +118,14 @@ fn deployments() -> Vec<Arc<Object>> {
 }
 
 #[test]
+fn ready_pods_that_are_not_available_yet_are_shown() {
+    let mut deployments = deployments();
+    Arc::make_mut(&mut deployments[1]).set(&["status", "availableReplicas"], 0);
+    let page = render_page(&AgentView::of_cluster(&rolling_out(), &objects(&state(), &deployments), now()), now());
+    assert!(page.contains("1.1.0, 1/2 pods ready, 0 available\n"), "{page}");
+}
+
+#[test]
 fn a_rollout_is_shown_with_its_steps_pods_and_times() {
     let view = AgentView::of_cluster(&rolling_out(), &objects(&state(), &deployments()), now());
     assert_snapshot!(render_page(&view, now()), @r"
