@@ -21,6 +21,9 @@ Examples:
   serin suspend support-agent --reason 'incident 4711'
   serin unsuspend support-agent --dry-run   show the manual changes that Serin would overwrite";
 
+const UNDO_WARNING: &str = "warning: overwriting a manual rollback deploys the bad version again; \
+    revert that version in git first, and wait until your change is no longer listed";
+
 #[derive(Debug, clap::Args)]
 #[command(args(setting_flags("suspend")))]
 struct NamedAgent {
@@ -93,10 +96,14 @@ pub(super) fn unsuspend(
         let changes =
             status.suspension().map_or("Serin has not reported what unsuspending overwrites", |it| &it.message);
         print_result(&one_line(changes).replace("; ", "\n  and "))?;
+        let may_overwrite = changes != OVERWRITES_NOTHING;
+        if may_overwrite {
+            print_note(UNDO_WARNING);
+        }
         if args.dry_run {
             return Ok(ExitStatus::Ok);
         }
-        if changes != OVERWRITES_NOTHING && !args.yes {
+        if may_overwrite && !args.yes {
             if !io::stdin().is_terminal() {
                 return Err(
                     usage("--yes is required without a terminal").hint("to keep a change, push it to git first")

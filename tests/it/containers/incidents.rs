@@ -134,6 +134,7 @@ async fn rollout_undo_of_a_prompt_sticks_while_the_agent_is_suspended() {
     let (undone_at, pod) = (site.outside.now().await, site.list("pods").await[0]["metadata"]["uid"].take());
     let shown = site.follow_runbook("An agent is suspended", 0);
     assert!(shown.contains("configMap.name changed by kubectl"), "{shown}");
+    assert!(shown.contains("deploys the bad version again"), "{shown}");
 
     site.outside.signal_git("CONT");
     site.push_revert(&bad);
