@@ -266,7 +266,8 @@ const SETTINGS: &[(&str, &[Setting])] = &[
         setting("quoteEvaluations", General, "run", "--quote-evaluations[=BOOL]", "false",
             "Quote the reasons for failed session evaluations in commits. The reasons can contain personal data"),
         setting("quoteAnswers", General, "run", "--quote-answers[=BOOL]", "true",
-            "Write shortened answers from failed test conversations to the status branch"),
+            "Write shortened answers from failed test conversations to the status branch, and from lost pairwise \
+             cases also to commits and pull requests"),
     ]),
     ("Observability", &[
         setting("listen", General, "run", "--listen ADDRESS", "0.0.0.0:8080",
