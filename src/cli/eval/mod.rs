@@ -100,7 +100,7 @@ pub fn run(args: &EvalArgs, here: &Path, variable: impl Fn(&str) -> Option<Strin
     let FoundTests { template, agent: name, metrics } = template::find(args, here)?;
     let source = HttpMetricSource::new(MetadataServices::Refused);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(Failure::internal)?;
-    let style = ProgressStyle::with_template("holding conversations {wide_bar} {pos}/{len}").expect("a valid template");
+    let style = ProgressStyle::with_template("running conversations {wide_bar} {pos}/{len}").expect("a valid template");
     let progress = ProgressBar::new(metrics.iter().map(|it| it.cases.len() as u64).sum()).with_style(style);
     let judge = |model: &JudgeModel| Judge::new(&source, model.clone(), secret(variable(JUDGE_KEY)).as_deref());
     let mut report = EvalReport { template, metrics: Vec::new() };

@@ -46,7 +46,7 @@ Examples:
   serin init --agent shop/bot --judge judge    add a judge to an existing agent";
 
 const VALUES_HEADER: &str = "\
-# Values for the chart of Serin. `adoptKinds` lets it take over the objects that run already: remove that afterwards.\n";
+# Serin's Helm values. `adoptKinds` lets Serin adopt the existing objects. Remove it afterwards.\n";
 
 /// Flags of `serin init`.
 #[derive(Debug, clap::Args)]
