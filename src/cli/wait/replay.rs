@@ -211,7 +211,9 @@ impl FollowedSource {
             Some(applied) => self.manifests.source.repository.contains(applied, commit).await?,
             None => false,
         };
-        Ok(result_of_deployment(later, commit, is_applied || self.is_after_base(record.commit.as_ref()).await))
+        let has_made_version =
+            record.revert.as_ref() == Some(commit) || self.is_after_base(record.commit.as_ref()).await;
+        Ok(result_of_deployment(later, commit, is_applied || has_made_version))
     }
 
     async fn later_state<'a>(

@@ -107,6 +107,21 @@ impl<'a> RevertPaths<'a> {
         Ok(rival.map_or(Ok(guilty), Err))
     }
 
+    /// The commit up to `tip` that has undone the version of a `record`, if that is known.
+    pub(crate) async fn revert_of(
+        &self,
+        tip: &CommitSha,
+        record: &DeployRecord,
+    ) -> Result<Option<CommitSha>, RepositoryError> {
+        if record.commit.is_none() {
+            return Ok(None);
+        }
+        match self.history(tip, record).await {
+            Err(RepositoryError::TooLarge { .. }) => Ok(None),
+            history => Ok(history?.first_revert().cloned()),
+        }
+    }
+
     /// The files that differ between two commits.
     pub(crate) async fn changes(&self, before: &CommitSha, commit: &CommitSha) -> Result<PathCommit, RepositoryError> {
         let blobs = [self.files(before).await?, self.files(commit).await?];

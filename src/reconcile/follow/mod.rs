@@ -110,9 +110,15 @@ impl Controller {
         let (version, has_news) = (Version::of(&joined), record != before);
         if is_new {
             record.commit = record.revision.clone().filter(|_| paths.paths.is_empty());
+            record.revert = None;
         }
         match state.last_proven().filter(|stable| !stable.is_same(&version, &agent.namespace)) {
-            None => record.note_stable(),
+            None => {
+                if is_new {
+                    record.revert = paths.revert_of(&loaded.commit, &before).await?;
+                }
+                record.note_stable();
+            }
             Some(stable) if has_news => {
                 // A rejection is about the commit that was tested, even if a later one repeats it.
                 let commit = record.commit.clone().filter(|_| rejected.is_some() && !is_retried);

@@ -29,6 +29,10 @@ pub(crate) struct DeployRecord {
     /// The stable version is not from a later commit.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) stable: Option<CommitSha>,
+    /// The change that has undone the previous version, if the Deployment has returned to stable.
+    /// Unlike `commit`, it says nothing about earlier changes, because `helm rollback` skips them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) revert: Option<CommitSha>,
     /// Whether git has undone `commit`, which the tool has yet to apply.
     pub(crate) is_reverted: bool,
 }

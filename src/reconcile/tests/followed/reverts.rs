@@ -19,6 +19,38 @@ fn a_bad_prompt_gets_no_traffic_and_one_commit_reverts_it_beside_later_edits() {
     test.assert_status(AgentHealth::Healthy, "rolled back (analysis failed)");
 }
 
+fn deployed_revert(test: &AgentTest) -> Option<CommitSha> {
+    serde_json::from_value(test.live(Kind::AGENT_ROLLOUT, "agent")?.at("/status/followed/revert")?.clone()).unwrap()
+}
+
+#[test]
+fn a_revert_is_known_as_deployed_when_the_deployment_returns_to_stable() {
+    let mut test = guarded("replicas: 2", STEPS);
+    test.release("brief", "rude", 60);
+    let of_serin = test.repository.tip(&test.branch);
+    assert_eq!((test.commits("roll back"), deployed_revert(&test)), (1, None));
+    test.release("host: shop", "host: store", 10);
+    assert_eq!(deployed_revert(&test), of_serin);
+
+    test.release("1.0.0", "2.0.0", 30);
+    test.release("2.0.0", "3.0.0", 30);
+    assert_eq!(deployed_revert(&test), None);
+    let of_person = test.release("3.0.0", "1.0.0", 30);
+    assert_eq!(deployed_revert(&test), Some(of_person));
+}
+
+#[test]
+fn after_a_rollback_of_the_tool_a_later_edit_is_not_known_as_deployed() {
+    let mut test = guarded("replicas: 2", STEPS);
+    test.release("brief", "kind", 30);
+    test.set("kind", "calm");
+    let restore = |live: &mut Object| live.set(&["data", "PROMPT"], "brief");
+    test.cluster.edit("helm", &key(Kind::CONFIG_MAP, "prompt"), restore).unwrap();
+    test.run_for(60);
+    assert_eq!(test.versions(), ["2 bot:1.0.0 brief", "none"]);
+    assert_eq!(deployed_revert(&test), None);
+}
+
 #[test]
 fn a_version_that_an_automation_pushes_again_is_neither_started_nor_reverted_again() {
     for is_revert_deployed in [true, false] {

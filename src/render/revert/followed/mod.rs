@@ -176,6 +176,17 @@ impl PathHistory {
         self.is_undone_at(0, edits)
     }
 
+    /// The first commit that restores a value which the newest `possible` commit has changed.
+    pub(crate) fn first_revert(&self) -> Option<&CommitSha> {
+        let all = Vec::from_iter(self.commits.iter().enumerate().flat_map(CommitEdit::all_of));
+        let restores = |edit: &&CommitEdit<'_>| {
+            let mut earlier = all.iter().filter(|it| self.possible.contains(&it.age) && it.place() == edit.place());
+            earlier.clone().any(|it| it.age == self.possible.start) && earlier.any(|it| it.values[0] == edit.values[1])
+        };
+        let revert = all.iter().filter(|edit| edit.age < self.possible.start).rfind(restores)?;
+        Some(&self.commits[revert.age].commit)
+    }
+
     /// Whether the `edits` have come back after a revert.
     pub(crate) fn have_returned(&self, edits: &GuiltyEdits) -> bool {
         edits.repeats > MAX_REPEATS || (1..edits.age).any(|age| self.is_undone_at(age, edits))
