@@ -4,6 +4,7 @@ use jiff::Timestamp;
 use serde::Serialize;
 
 use crate::api::duration::after;
+use crate::api::switches::emergency_abort;
 use crate::api::workload::is_followed;
 use crate::api::{AgentRuntime, Pause, RollbackMode, Step};
 use crate::object::Object;
@@ -42,6 +43,9 @@ pub(super) fn next_event(
         }
         Phase::RollingBack { .. } => return event(None, "the candidate's pods are deleted"),
     };
+    if emergency_abort(agent, &rollout.id).is_some() {
+        return event(None, "rollback, as soon as Serin processes the abort annotation");
+    }
     if candidate.is_none() && rollout.routing.bypasses_service() && *pods == PodProgress::Starting {
         return event(None, "the candidate starts, after the gateway has accepted the route");
     }

@@ -54,7 +54,7 @@ fn sources_that_do_not_work_are_reported_in_words() {
 fn a_serin_that_does_not_run_is_reported() {
     let all = Selection::parse(None, None).unwrap();
     let calm = "version: 1\nsources: [{name: agents}]\n";
-    let stopped = "Serin in namespace serin has not been running since 2026-01-02 16:20:00 UTC, so changes in git are not applied";
+    let stopped = "Serin in namespace serin has not been running since 2026-01-02 16:20:00 UTC, so changes in git are not applied and no candidate is rolled back";
     assert_eq!(state(calm, "pod", "2026-01-02T16:20:59Z").warnings(&all), Vec::<String>::new());
     assert_eq!(state(calm, "pod", "2026-01-02T16:21:01Z").warnings(&all), [stopped]);
     // The leader has released the Lease, as it does in an upgrade.

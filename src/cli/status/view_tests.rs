@@ -126,6 +126,16 @@ fn ready_pods_that_are_not_available_yet_are_shown() {
 }
 
 #[test]
+fn a_pending_abort_of_this_rollout_replaces_the_next_step() {
+    for (rollout, is_aborted) in [("support-3", true), ("support-2", false)] {
+        let mut agent = rolling_out();
+        Arc::make_mut(&mut agent).set(&["metadata", "annotations", "serin.dev/abort"], rollout);
+        let next = AgentView::of_cluster(&agent, &objects(&state(), &deployments()), now()).next.unwrap();
+        assert_eq!(next.what.contains("abort"), is_aborted, "{next:?}");
+    }
+}
+
+#[test]
 fn a_rollout_is_shown_with_its_steps_pods_and_times() {
     let view = AgentView::of_cluster(&rolling_out(), &objects(&state(), &deployments()), now());
     assert_snapshot!(render_page(&view, now()), @r"
