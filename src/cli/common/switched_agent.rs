@@ -9,6 +9,7 @@ use crate::api::workload::deployment_keys;
 use crate::cli::common::connect::{cluster_failure, connect, connection, with_cluster_timeout};
 use crate::cli::common::selection::Selection;
 use crate::cli::exit::{ExitStatus, Failure, not_found};
+use crate::cli::output::print_note;
 use crate::clock::{Clock as _, SystemClock};
 use crate::cluster::api_server::ApiServer;
 use crate::cluster::{Cluster as _, ClusterError, ClusterReader as _};
@@ -20,7 +21,12 @@ use crate::settings::{Environment, GivenSettings};
 
 /// How long Serin gets to react to an annotation.
 const REACTION_TIME: Duration = Duration::from_secs(15);
+/// A running Serin reacts sooner. In an incident, the user should not wait for the whole time.
+const USUAL_REACTION_TIME: Duration = Duration::from_secs(3);
 const INTERVAL: Duration = Duration::from_millis(250);
+
+const NO_REACTION_HINT: &str =
+    "until Serin reacts, a candidate keeps its traffic; see \"Serin is not running\" in docs/guides/runbook.md";
 
 pub(crate) struct SwitchedAgent {
     pub(crate) key: AgentKey,
@@ -93,15 +99,19 @@ impl SwitchedAgent {
             Ok(())
         })
         .await?;
-        let started = tokio::time::Instant::now();
+        let (started, mut has_warned) = (tokio::time::Instant::now(), false);
         while started.elapsed() < REACTION_TIME {
-            match self.status().await? {
-                status if has_reacted(&status) => return Ok(status),
-                _ => tokio::time::sleep(INTERVAL).await,
+            let status = self.status().await?;
+            if has_reacted(&status) {
+                return Ok(status);
             }
+            if !has_warned && started.elapsed() > USUAL_REACTION_TIME {
+                print_note(&format!("warning: no reaction yet; {NO_REACTION_HINT}"));
+                has_warned = true;
+            }
+            tokio::time::sleep(INTERVAL).await;
         }
         let why = format!("the annotation is changed, but Serin has not reacted within {}s", REACTION_TIME.as_secs());
-        Err(Failure::message(ExitStatus::Unavailable, why)
-            .hint("see \"Serin is not running\" in docs/guides/runbook.md"))
+        Err(Failure::message(ExitStatus::Unavailable, why).hint(NO_REACTION_HINT))
     }
 }
