@@ -113,6 +113,31 @@ async fn an_emergency_abort_takes_the_traffic_while_git_hangs() {
 
 #[tokio::test]
 #[ignore = "needs a node"]
+async fn a_candidate_that_is_removed_while_serin_is_down_is_reverted_and_does_not_return() {
+    let site = Installation::prepare("down").await;
+    pause_bad_candidate(&site, &agent(), 4).await;
+    let home = &site.outside.home;
+    home.kubectl(&["scale", "deployment/serin", "--replicas=0"]);
+    home.kubectl(&["wait", "pods", "-l=app.kubernetes.io/name=serin", "--for=delete", "--timeout=2m"]);
+    assert!(site.follow_runbook("Serin is not running", 0).contains("assistant-canary"));
+    site.follow_runbook("Serin is not running", 1);
+    assert!(site.follow_runbook("Serin is not running", 2).contains("0 desired"));
+
+    let kubeconfig = format!("--kubeconfig={}", Path::new(&cluster::kubeconfig()).display());
+    let output =
+        serin_in(site.clone.directory(), &["abort", AGENT, "-n", &site.namespace, "--in-cluster", &kubeconfig]);
+    assert!(output.code == 4 && output.stderr.contains("warning: no reaction yet"), "{}", output.stderr);
+
+    site.until("the candidate's pods are gone", || async { site.list("pods").await.len() == 4 }).await;
+    let traffic = site.steady_requests().await;
+    home.kubectl(&["scale", "deployment/serin", "--replicas=1"]);
+    assert!(site.until_rollback().await.contains("aborted in the cluster"));
+    site.until_stable("1.0.0", 4).await;
+    assert_none_failed(&traffic.finish().await);
+}
+
+#[tokio::test]
+#[ignore = "needs a node"]
 async fn rollout_undo_of_a_prompt_sticks_while_the_agent_is_suspended() {
     let site = Installation::with_one_replica("suspend", "").await;
     let bad = site.clone.push_file(
