@@ -16,6 +16,7 @@ use crate::cli::output::{print_note, print_result};
 use crate::decision::by_hand;
 use crate::decision::by_hand::ManualEdit;
 use crate::decision::content::ContentReturn;
+use crate::report::RolloutOutcome;
 use crate::report::status::AgentStatus;
 use crate::rollout::PhaseName;
 use crate::settings::{Environment, GivenSettings};
@@ -69,11 +70,10 @@ impl AbortArgs {
 
 async fn abort_in_cluster(agent: &SwitchedAgent, flags: &CommitFlags) -> Result<ExitStatus, Failure> {
     let (key, status) = (&agent.key, agent.status().await?);
-    let too_late = || {
-        nothing_to_do(&format!("{key} has no candidate on trial"))
-            .hint("see \"A promoted version is bad\" in docs/guides/runbook.md")
-    };
-    let rollout = status.rollout.as_ref().filter(|_| status.phase != PhaseName::Promoting).ok_or_else(too_late)?;
+    let too_late =
+        |status: &AgentStatus| no_candidate(status, "see \"A promoted version is bad\" in docs/guides/runbook.md");
+    let rollout =
+        status.rollout.as_ref().filter(|_| status.phase != PhaseName::Promoting).ok_or_else(|| too_late(&status))?;
     let (id, candidate) = (&rollout.id, &rollout.candidate_version);
     if flags.dry_run {
         return print_result(&format!("would abort rollout {id} of {key}: {candidate}")).map(|()| ExitStatus::Ok);
@@ -90,7 +90,7 @@ async fn abort_in_cluster(agent: &SwitchedAgent, flags: &CommitFlags) -> Result<
     }
     let is_rolled_back = status.last_outcome.as_ref().is_some_and(|it| it.rollout == *id && it.reason.is_some());
     match phase(&status) {
-        Some(PhaseName::Promoting) => return Err(too_late()),
+        Some(PhaseName::Promoting) => return Err(too_late(&status)),
         None if !is_rolled_back => {
             return Err(not_ready(format!("rollout {id} has ended before the abort")).hint("run the command again"));
         }
@@ -104,6 +104,25 @@ async fn abort_in_cluster(agent: &SwitchedAgent, flags: &CommitFlags) -> Result<
     Ok(ExitStatus::Ok)
 }
 
+/// There is nothing to abort. `undo` says how to undo a promotion.
+fn no_candidate(status: &AgentStatus, undo: &str) -> Failure {
+    let why = format!("{} has no candidate on trial", status.agent);
+    match rolled_back(status) {
+        Some(candidate) => nothing_to_do(&format!("{why}: {candidate} was already rolled back")),
+        None => nothing_to_do(&why).hint(undo),
+    }
+}
+
+/// The candidate of the latest rollout, if that has ended or is ending in a rollback.
+fn rolled_back(status: &AgentStatus) -> Option<&String> {
+    match &status.rollout {
+        Some(rollout) => (status.phase == PhaseName::RollingBack).then_some(&rollout.candidate_version),
+        None => {
+            status.last_outcome.as_ref().filter(|it| it.outcome == RolloutOutcome::RolledBack).map(|it| &it.candidate)
+        }
+    }
+}
+
 fn plan(agent: &AgentInGit) -> Result<PlannedCommit, Failure> {
     let in_cluster = agent.edit_on_trial();
     let content = in_cluster.as_ref().and_then(ContentReturn::to_stable_of);
@@ -111,7 +130,12 @@ fn plan(agent: &AgentInGit) -> Result<PlannedCommit, Failure> {
         Some(edit) => edit,
         None if is_followed(&agent.manifest) => reject(agent)?,
         None if content.is_some() => by_hand::abort_content(&agent.key, &agent.manifest, agent.candidate()?),
-        None => agent.edit(by_hand::abort).map_err(|failure| failure.hint(&undo_hint(agent)))?,
+        None => {
+            agent.edit(by_hand::abort).map_err(|failure| match agent.status.as_ref().ok().and_then(rolled_back) {
+                Some(_) => failure,
+                None => failure.hint(&undo_hint(agent)),
+            })?
+        }
     };
     let candidate = agent.candidate()?;
     let effect = match (&agent.status, agent.rollout()) {
@@ -131,8 +155,7 @@ fn reject(agent: &AgentInGit) -> Result<ManualEdit, Failure> {
     let (key, status) = (&agent.key, agent.status.as_ref().map_err(|it| Failure::message(it.status(), it.text()))?);
     let rollout =
         agent.rollout().filter(|_| matches!(status.phase, PhaseName::Stepping | PhaseName::AwaitingPromotion));
-    let rollout =
-        rollout.ok_or_else(|| nothing_to_do(&format!("{key} has no candidate on trial")).hint(&undo_hint(agent)))?;
+    let rollout = rollout.ok_or_else(|| no_candidate(status, &undo_hint(agent)))?;
     by_hand::reject(key, &agent.manifest, agent.candidate()?, &rollout.id)
         .ok_or_else(|| nothing_to_do(&format!("{key} is already aborted in git, and Serin fetches it soon")))
 }
@@ -158,6 +181,19 @@ mod tests {
         assert_eq!(planned.edit.agent, edited.earlier[0]);
         assert_eq!(planned.edit.subject, "roll back shop/support-agent from support-pack 1.1.0");
         assert!(planned.effect.contains("(desired weight of support-pack 1.1.0 now: 25%)"), "{}", planned.effect);
+    }
+
+    #[test]
+    fn a_repeated_abort_does_not_advise_to_undo_the_stable_version() {
+        for (outcome, is_advised) in [("rolled-back", false), ("promoted", true)] {
+            let mut ended = agent("");
+            let status = ended.status.as_mut().unwrap();
+            let last = json!({"rollout": "r-1", "candidate": "v2", "at": "2026-01-01T00:00:00Z", "outcome": outcome});
+            (status.rollout, status.last_outcome) = (None, serde_json::from_value(last).unwrap());
+            let in_cluster = no_candidate(status, "undo it").text().to_owned();
+            assert_eq!(in_cluster.contains("v2 was already rolled back"), !is_advised);
+            assert_eq!([in_cluster, effect(plan(&ended))].map(|text| text.contains("undo")), [is_advised; 2]);
+        }
     }
 
     #[test]
