@@ -121,7 +121,7 @@ async fn a_candidate_that_is_removed_while_serin_is_down_is_reverted_and_does_no
     home.kubectl(&["wait", "pods", "-l=app.kubernetes.io/name=serin", "--for=delete", "--timeout=2m"]);
     assert!(site.follow_runbook("Serin is not running", 0).contains("assistant-canary"));
     site.follow_runbook("Serin is not running", 1);
-    assert!(site.follow_runbook("Serin is not running", 2).contains("0 desired"));
+    assert!(site.follow_runbook("Serin is not running", 2).contains("0/0"));
 
     let kubeconfig = format!("--kubeconfig={}", Path::new(&cluster::kubeconfig()).display());
     let output =
