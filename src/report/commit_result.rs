@@ -188,7 +188,7 @@ pub(crate) fn result_of_deployment(
         false if status.health() == AgentHealth::Invalid || status.suspension().is_some() => {
             ChangeResult::Pending(message)
         }
-        false if record.applied.is_some() || record.revision.is_some() => {
+        false if record.is_reverted || record.applied.is_some() || record.revision.is_some() => {
             ChangeResult::Pending("waiting for your tool to deploy the commit".to_owned())
         }
         false => ChangeResult::Pending(format!(
@@ -322,6 +322,19 @@ mod tests {
         assert_eq!(result(&reverting), ChangeResult::Pending(format!("bad; {reverting}")));
         assert_eq!(result(blocked), ChangeResult::Failed(format!("bad; {blocked}")));
         assert_eq!(result("step 1"), ChangeResult::Failed("bad".to_owned()));
+    }
+
+    #[test]
+    fn a_revert_waits_for_the_tool_even_without_a_known_revision() {
+        let record =
+            serde_json::from_value(serde_json::json!({"version": 1, "path": "", "defaultNamespace": "a"})).unwrap();
+        let status = "{version: 1, agent: {namespace: shop, name: bot}, phase: idle, state: {startedRollouts: 1, followed: {isReverted: true}}}";
+        let status: AgentStatus = serde_saphyr::from_str(status).unwrap();
+        let manifest = Some(Object::bare(&ObjectKey::agent(&status.agent)));
+        let later =
+            LaterState { record: &record, manifest, is_hidden: false, status: Some(status), rollouts: Vec::new() };
+        let waiting = ChangeResult::Pending("waiting for your tool to deploy the commit".to_owned());
+        assert_eq!(result_of_deployment(&later, &CommitSha::new("a".repeat(40)), false), Some(waiting));
     }
 
     #[test]
