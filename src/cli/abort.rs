@@ -106,20 +106,21 @@ async fn abort_in_cluster(agent: &SwitchedAgent, flags: &CommitFlags) -> Result<
 
 /// There is nothing to abort. `undo` says how to undo a promotion.
 fn no_candidate(status: &AgentStatus, undo: &str) -> Failure {
-    let why = format!("{} has no candidate on trial", status.agent);
-    match rolled_back(status) {
-        Some(candidate) => nothing_to_do(&format!("{why}: {candidate} was already rolled back")),
-        None => nothing_to_do(&why).hint(undo),
-    }
+    nothing_to_do(&format!("{} has no candidate on trial", status.agent)).hint(&no_candidate_hint(Some(status), undo))
 }
 
-/// The candidate of the latest rollout, if that has ended or is ending in a rollback.
-fn rolled_back(status: &AgentStatus) -> Option<&String> {
-    match &status.rollout {
-        Some(rollout) => (status.phase == PhaseName::RollingBack).then_some(&rollout.candidate_version),
-        None => {
-            status.last_outcome.as_ref().filter(|it| it.outcome == RolloutOutcome::RolledBack).map(|it| &it.candidate)
+/// After a rollback, `undo` would remove the good version, so the hint reports the rollback.
+fn no_candidate_hint(status: Option<&AgentStatus>, undo: &str) -> String {
+    match status {
+        Some(AgentStatus { rollout: Some(rollout), phase: PhaseName::RollingBack, .. }) => {
+            format!("the rollback of {} is in progress; `serin status` shows its traffic", rollout.candidate_version)
         }
+        Some(AgentStatus { rollout: None, last_outcome: Some(last), .. })
+            if last.outcome == RolloutOutcome::RolledBack =>
+        {
+            format!("{} was already rolled back", last.candidate)
+        }
+        _ => undo.to_owned(),
     }
 }
 
@@ -130,12 +131,9 @@ fn plan(agent: &AgentInGit) -> Result<PlannedCommit, Failure> {
         Some(edit) => edit,
         None if is_followed(&agent.manifest) => reject(agent)?,
         None if content.is_some() => by_hand::abort_content(&agent.key, &agent.manifest, agent.candidate()?),
-        None => {
-            agent.edit(by_hand::abort).map_err(|failure| match agent.status.as_ref().ok().and_then(rolled_back) {
-                Some(_) => failure,
-                None => failure.hint(&undo_hint(agent)),
-            })?
-        }
+        None => agent
+            .edit(by_hand::abort)
+            .map_err(|failure| failure.hint(&no_candidate_hint(agent.status.as_ref().ok(), &undo_hint(agent))))?,
     };
     let candidate = agent.candidate()?;
     let effect = match (&agent.status, agent.rollout()) {
@@ -193,6 +191,16 @@ mod tests {
             let in_cluster = no_candidate(status, "undo it").text().to_owned();
             assert_eq!(in_cluster.contains("v2 was already rolled back"), !is_advised);
             assert_eq!([in_cluster, effect(plan(&ended))].map(|text| text.contains("undo")), [is_advised; 2]);
+        }
+    }
+
+    #[test]
+    fn a_rollback_in_progress_is_not_reported_as_complete() {
+        let mut ending = agent("");
+        let status = ending.status.as_mut().unwrap();
+        status.phase = PhaseName::RollingBack;
+        for text in [no_candidate(status, "undo it").text().to_owned(), effect(plan(&ending))] {
+            assert!(text.contains("is in progress") && !text.contains("undo"), "{text}");
         }
     }
 
