@@ -44,7 +44,7 @@ pub(super) fn next_event(
         Phase::RollingBack { .. } => return event(None, "the candidate's pods are deleted"),
     };
     if emergency_abort(agent, &rollout.id).is_some() {
-        return event(None, "rollback, as soon as Serin processes the abort annotation");
+        return event(None, "rollback, when Serin processes the abort annotation, unless the promotion has begun");
     }
     if candidate.is_none() && rollout.routing.bypasses_service() && *pods == PodProgress::Starting {
         return event(None, "the candidate starts, after the gateway has accepted the route");

@@ -131,7 +131,7 @@ fn a_pending_abort_of_this_rollout_replaces_the_next_step() {
         let mut agent = rolling_out();
         Arc::make_mut(&mut agent).set(&["metadata", "annotations", "serin.dev/abort"], rollout);
         let next = AgentView::of_cluster(&agent, &objects(&state(), &deployments()), now()).next.unwrap();
-        assert_eq!(next.what.contains("abort"), is_aborted, "{next:?}");
+        assert_eq!(["abort", "unless the promotion"].map(|it| next.what.contains(it)), [is_aborted; 2], "{next:?}");
     }
 }
 
