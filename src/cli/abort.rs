@@ -82,8 +82,8 @@ async fn abort_in_cluster(agent: &SwitchedAgent, flags: &CommitFlags) -> Result<
     let phase = |status: &AgentStatus| status.rollout.as_ref().filter(|it| it.id == *id).map(|_| status.phase);
     let is_on_trial =
         |status: &AgentStatus| matches!(phase(status), Some(PhaseName::Stepping | PhaseName::AwaitingPromotion));
-    let status =
-        agent.switch(json!({ABORT_ANNOTATION: value}), |it| !is_on_trial(it) || it.suspension().is_some()).await?;
+    let has_reacted = |status: &AgentStatus| !is_on_trial(status) || status.suspension().is_some();
+    let status = agent.switch(json!({ABORT_ANNOTATION: value}), "the candidate keeps its traffic", has_reacted).await?;
     if status.suspension().is_some() {
         return Err(not_ready(format!("{key} is suspended, so the candidate keeps its traffic"))
             .hint(&format!("the abort takes effect with `serin unsuspend {key}`")));

@@ -71,7 +71,8 @@ pub(super) fn suspend(
 ) -> Result<ExitStatus, Failure> {
     SwitchedAgent::run(&args.agent.selection()?, (given, environment), async |agent| {
         let annotations = json!({SUSPEND_ANNOTATION: "true", SUSPEND_REASON_ANNOTATION: args.reason});
-        let status = agent.switch(annotations, |status| status.suspension().is_some()).await?;
+        let status =
+            agent.switch(annotations, "the suspension is not confirmed", |it| it.suspension().is_some()).await?;
         print_result(&format!("suspended {0}; your changes with kubectl stay until `serin unsuspend {0}`", agent.key))?;
         if status.rollout.is_some() {
             print_note("warning: the candidate keeps its traffic, and is neither measured nor rolled back");
@@ -113,9 +114,8 @@ pub(super) fn unsuspend(
                 return Ok(ExitStatus::Findings);
             }
         }
-        agent
-            .switch(json!({SUSPEND_ANNOTATION: null, SUSPEND_REASON_ANNOTATION: null}), |it| it.suspension().is_none())
-            .await?;
+        let annotations = json!({SUSPEND_ANNOTATION: null, SUSPEND_REASON_ANNOTATION: null});
+        agent.switch(annotations, "changes in git are not applied", |it| it.suspension().is_none()).await?;
         print_result(&format!("unsuspended {key}")).map(|()| ExitStatus::Ok)
     })
 }

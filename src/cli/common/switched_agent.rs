@@ -21,12 +21,9 @@ use crate::settings::{Environment, GivenSettings};
 
 /// How long Serin gets to react to an annotation.
 const REACTION_TIME: Duration = Duration::from_secs(15);
-/// A running Serin reacts sooner. In an incident, the user should not wait for the whole time.
+/// After this time, the command warns that Serin may not be running.
 const USUAL_REACTION_TIME: Duration = Duration::from_secs(3);
 const INTERVAL: Duration = Duration::from_millis(250);
-
-const NO_REACTION_HINT: &str =
-    "until Serin reacts, a candidate keeps its traffic; see \"Serin is not running\" in docs/guides/runbook.md";
 
 pub(crate) struct SwitchedAgent {
     pub(crate) key: AgentKey,
@@ -83,9 +80,11 @@ impl SwitchedAgent {
     }
 
     /// Sets annotations, and waits until the status shows that Serin `has_reacted`.
+    /// `until_then` tells the user what applies while Serin has not.
     pub(crate) async fn switch(
         &self,
         annotations: Value,
+        until_then: &str,
         has_reacted: impl Fn(&AgentStatus) -> bool,
     ) -> Result<AgentStatus, Failure> {
         with_cluster_timeout(async {
@@ -99,6 +98,7 @@ impl SwitchedAgent {
             Ok(())
         })
         .await?;
+        let hint = format!("until Serin reacts, {until_then}; see \"Serin is not running\" in docs/guides/runbook.md");
         let (started, mut has_warned) = (tokio::time::Instant::now(), false);
         while started.elapsed() < REACTION_TIME {
             let status = self.status().await?;
@@ -106,12 +106,12 @@ impl SwitchedAgent {
                 return Ok(status);
             }
             if !has_warned && started.elapsed() > USUAL_REACTION_TIME {
-                print_note(&format!("warning: no reaction yet; {NO_REACTION_HINT}"));
+                print_note(&format!("warning: no reaction yet; {hint}"));
                 has_warned = true;
             }
             tokio::time::sleep(INTERVAL).await;
         }
         let why = format!("the annotation is changed, but Serin has not reacted within {}s", REACTION_TIME.as_secs());
-        Err(Failure::message(ExitStatus::Unavailable, why).hint(NO_REACTION_HINT))
+        Err(Failure::message(ExitStatus::Unavailable, why).hint(&hint))
     }
 }

@@ -124,9 +124,17 @@ async fn a_candidate_that_is_removed_while_serin_is_down_is_reverted_and_does_no
     assert!(site.follow_runbook("Serin is not running", 2).contains("0/0"));
 
     let kubeconfig = format!("--kubeconfig={}", Path::new(&cluster::kubeconfig()).display());
-    let output =
-        serin_in(site.clone.directory(), &["abort", AGENT, "-n", &site.namespace, "--in-cluster", &kubeconfig]);
-    assert!(output.code == 4 && output.stderr.contains("warning: no reaction yet"), "{}", output.stderr);
+    let run = |command: &[&str]| {
+        serin_in(site.clone.directory(), &[command, &[AGENT, "-n", &site.namespace, &kubeconfig]].concat())
+    };
+    for (command, until_then) in [
+        (&["abort", "--in-cluster"][..], "the candidate keeps its traffic"),
+        (&["suspend"], "the suspension is not confirmed"),
+    ] {
+        let (output, warning) = (run(command), format!("warning: no reaction yet; until Serin reacts, {until_then}"));
+        assert!(output.code == 4 && output.stderr.contains(&warning), "{}", output.stderr);
+    }
+    assert_eq!(run(&["unsuspend", "--yes"]).code, 0);
 
     site.until("the candidate's pods are gone", || async { site.list("pods").await.len() == 4 }).await;
     let traffic = site.steady_requests().await;
