@@ -211,9 +211,9 @@ impl FollowedSource {
             Some(applied) => self.manifests.source.repository.contains(applied, commit).await?,
             None => false,
         };
-        let has_made_version =
-            record.revert.as_ref() == Some(commit) || self.is_after_base(record.commit.as_ref()).await;
-        Ok(result_of_deployment(later, commit, is_applied || has_made_version))
+        let is_deployed =
+            is_applied || record.revert.as_ref() == Some(commit) || self.is_after_base(record.commit.as_ref()).await;
+        Ok(result_of_deployment(later, commit, is_deployed))
     }
 
     async fn later_state<'a>(
