@@ -55,9 +55,14 @@ pub(crate) struct GuiltyEdits {
 }
 
 impl PathHistory {
+    /// The edits of all commits, newest first.
+    fn edits(&self) -> Vec<CommitEdit<'_>> {
+        self.commits.iter().enumerate().flat_map(CommitEdit::all_of).collect()
+    }
+
     /// The edits behind a `change`, or a message that lists the suspects.
     pub(crate) fn blame(&self, change: &LiveChange) -> Result<GuiltyEdits, String> {
-        let all = Vec::from_iter(self.commits.iter().enumerate().flat_map(CommitEdit::all_of));
+        let all = self.edits();
         let of_commits = |ages: &BTreeSet<usize>| {
             Vec::from_iter(all.iter().filter(|it| ages.contains(&it.age) && !it.is_scale_to_zero()))
         };
@@ -178,10 +183,12 @@ impl PathHistory {
 
     /// The first commit that restores a value which the newest `possible` commit has changed.
     pub(crate) fn first_revert(&self) -> Option<&CommitSha> {
-        let all = Vec::from_iter(self.commits.iter().enumerate().flat_map(CommitEdit::all_of));
+        let all = self.edits();
         let restores = |edit: &&CommitEdit<'_>| {
             let mut earlier = all.iter().filter(|it| self.possible.contains(&it.age) && it.place() == edit.place());
-            earlier.clone().any(|it| it.age == self.possible.start) && earlier.any(|it| it.values[0] == edit.values[1])
+            let is_changed_by_newest = earlier.clone().any(|it| it.age == self.possible.start);
+            let has_earlier_value = earlier.any(|it| it.values[0] == edit.values[1]);
+            is_changed_by_newest && has_earlier_value
         };
         let revert = all.iter().filter(|edit| edit.age < self.possible.start).rfind(restores)?;
         Some(&self.commits[revert.age].commit)
