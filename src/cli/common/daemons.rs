@@ -164,7 +164,10 @@ impl SerinState {
     fn warnings(&self) -> Vec<String> {
         let stopped = self.stopped_at.map(|at| {
             let (namespace, at) = (&self.namespace, absolute(at));
-            format!("Serin in namespace {namespace} has not been running since {at}, so changes in git are not applied and no candidate is rolled back")
+            format!(
+                "Serin in namespace {namespace} has not been running since {at}, so changes in git are not applied \
+                 and no candidate is rolled back"
+            )
         });
         stopped.into_iter().chain(self.sources.sources.iter().flat_map(SourceStatus::warnings)).collect()
     }
