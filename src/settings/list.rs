@@ -266,8 +266,8 @@ const SETTINGS: &[(&str, &[Setting])] = &[
         setting("quoteEvaluations", General, "run", "--quote-evaluations[=BOOL]", "false",
             "Quote the reasons for failed session evaluations in commits. The reasons can contain personal data"),
         setting("quoteAnswers", General, "run", "--quote-answers[=BOOL]", "true",
-            "Write shortened answers from failed test conversations to the status branch, and from lost pairwise \
-             cases also to commits and pull requests"),
+            "Quote the answers of failed test conversations, shortened, on the status branch. Answers of lost \
+             pairwise cases also appear in commits and pull requests"),
     ]),
     ("Observability", &[
         setting("listen", General, "run", "--listen ADDRESS", "0.0.0.0:8080",
