@@ -29,6 +29,9 @@ from typing import Any
 
 Json = Any
 REPOSITORY = "/tmp/git/config"
+# Requests take these ports in turn. For two minutes, conntrack sends a connection from the port of an unanswered
+# request to the same pod, even if that pod is gone. The kernel's own choice of ports can repeat sooner.
+SOURCE_PORTS = range(10000, 32768)
 
 # A chat that a caller sends has a number, by which the model reports the address of the pod that has passed it on.
 chat_numbers = itertools.count()
@@ -45,8 +48,9 @@ def send(request: Json) -> Json:
     """Sends one request on a new connection, and never repeats it."""
     number, sent, pod = next(chat_numbers), time.time(), None
     host, port = request["address"].split(":")
+    source = ("", SOURCE_PORTS[number % len(SOURCE_PORTS)])
     try:
-        with closing(HTTPConnection(resolve(host), int(port), timeout=request["timeout"])) as connection:
+        with closing(HTTPConnection(resolve(host), int(port), request["timeout"], source)) as connection:
             connection.request("POST", request["path"], json.dumps({**request["body"], "user": number}).encode())
             answer = connection.getresponse()
             pod = answer.headers["X-Pod"]
