@@ -50,6 +50,15 @@ fn the_notes_warn_of_an_image_tag_of_another_version() {
     }
 }
 
+#[test]
+#[ignore = "needs Helm and a control plane"]
+fn the_notes_of_an_upgrade_say_how_to_validate_the_settings() {
+    for is_upgrade in [true, false] {
+        let notes = with_notes([&format!("--is-upgrade={is_upgrade}"), "--namespace=ops"]);
+        assert_eq!(notes.contains("helm get values -n ops release-name"), is_upgrade);
+    }
+}
+
 /// Renders the chart with one more flag.
 fn with_notes([flag, value]: [&str; 2]) -> String {
     // `helm template` prints no notes, so a ConfigMap includes them.
