@@ -83,7 +83,7 @@ async fn abort_in_cluster(agent: &SwitchedAgent, flags: &CommitFlags) -> Result<
     let is_on_trial =
         |status: &AgentStatus| matches!(phase(status), Some(PhaseName::Stepping | PhaseName::AwaitingPromotion));
     let has_reacted = |status: &AgentStatus| !is_on_trial(status) || status.suspension().is_some();
-    let status = agent.switch(json!({ABORT_ANNOTATION: value}), "the candidate keeps its traffic", has_reacted).await?;
+    let status = agent.switch(json!({ABORT_ANNOTATION: value}), "the abort moves no traffic", has_reacted).await?;
     if status.suspension().is_some() {
         return Err(not_ready(format!("{key} is suspended, so the candidate keeps its traffic"))
             .hint(&format!("the abort takes effect with `serin unsuspend {key}`")));

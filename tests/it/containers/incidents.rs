@@ -128,7 +128,7 @@ async fn a_candidate_that_is_removed_while_serin_is_down_is_reverted_and_does_no
         serin_in(site.clone.directory(), &[command, &[AGENT, "-n", &site.namespace, &kubeconfig]].concat())
     };
     for (command, until_then) in [
-        (&["abort", "--in-cluster"][..], "the candidate keeps its traffic"),
+        (&["abort", "--in-cluster"][..], "the abort moves no traffic"),
         (&["suspend"], "the suspension is not confirmed"),
     ] {
         let (output, warning) = (run(command), format!("warning: no reaction yet; until Serin reacts, {until_then}"));
