@@ -59,14 +59,14 @@ fn the_notes_of_an_upgrade_say_how_to_validate_the_settings() {
     }
 }
 
-/// Renders the chart with one more flag.
-fn with_notes([flag, value]: [&str; 2]) -> String {
+/// Renders the chart with additional arguments for Helm.
+fn with_notes(arguments: [&str; 2]) -> String {
     // `helm template` prints no notes, so a ConfigMap includes them.
     let (copy, values) = (copy_of_chart(), example_values());
     let notes = r#"{kind: ConfigMap, data: {notes: {{ include "serin/templates/NOTES.txt" . | quote }} }}"#;
     std::fs::write(copy.join("templates/notes.yaml"), notes).unwrap();
     let [copy, values] = [&copy, &values].map(|path| path.to_str().unwrap());
-    let output = run("helm", &["template", copy, "--values", values, flag, value]);
+    let output = run("helm", &[&["template", copy, "--values", values][..], &arguments].concat());
     assert!(output.status.success(), "{output:?}");
     String::from_utf8(output.stdout).unwrap()
 }
