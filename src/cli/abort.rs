@@ -109,7 +109,8 @@ fn no_candidate(status: &AgentStatus, undo: &str) -> Failure {
     nothing_to_do(&format!("{} has no candidate on trial", status.agent)).hint(&no_candidate_hint(Some(status), undo))
 }
 
-/// After a rollback, `undo` would remove the good version, so the hint reports the rollback.
+/// Returns the `undo` advice, except during or after a rollback, when following it would remove
+/// the good version.
 fn no_candidate_hint(status: Option<&AgentStatus>, undo: &str) -> String {
     match status {
         Some(AgentStatus { rollout: Some(rollout), phase: PhaseName::RollingBack, .. }) => {

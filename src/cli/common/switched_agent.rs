@@ -80,7 +80,7 @@ impl SwitchedAgent {
     }
 
     /// Sets annotations, and waits until the status shows that Serin `has_reacted`.
-    /// `until_then` tells the user what applies while Serin has not.
+    /// `until_then` completes the warning "until Serin reacts, ...".
     pub(crate) async fn switch(
         &self,
         annotations: Value,

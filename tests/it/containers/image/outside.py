@@ -29,8 +29,8 @@ from typing import Any
 
 Json = Any
 REPOSITORY = "/tmp/git/config"
-# Requests take these ports in turn. For two minutes, conntrack sends a connection from the port of an unanswered
-# request to the same pod, even if that pod is gone. The kernel's own choice of ports can repeat sooner.
+# Each request uses the next source port, because the kernel can reuse a port too soon. An unanswered request leaves a
+# conntrack entry for two minutes. That entry routes a new connection from the same port to the old, deleted pod.
 SOURCE_PORTS = range(10000, 32768)
 
 # A chat that a caller sends has a number, by which the model reports the address of the pod that has passed it on.
