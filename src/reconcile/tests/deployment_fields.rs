@@ -82,10 +82,10 @@ fn a_candidate_whose_readiness_gate_stays_closed_is_rolled_back() {
 #[test]
 fn a_rollout_needs_no_extra_pod_with_max_surge_0_or_on_full_nodes() {
     const NO_SURGE: &str = "  strategy: {rollingUpdate: {maxSurge: 0, maxUnavailable: 1}}\n";
-    for (strategy, capacity) in [(NO_SURGE, "4"), (NO_SURGE, "99"), ("", "4")] {
+    for (strategy, capacity) in [(NO_SURGE, 4), (NO_SURGE, 99), ("", 4)] {
         let steps = "{setWeight: 50}, {pause: {duration: 9s}}, {setWeight: 0}, {analysis: {templateName: smoke}}, {setWeight: 100}";
         let mut test = tested(&(deployment("bot:1") + strategy), steps);
-        test.create("other", json!({"apiVersion": "v1", "kind": "Node", "metadata": {"name": "a"}, "status": {"allocatable": {"pods": capacity}}}));
+        test.set_node_room(capacity);
         test.run_looking(700, |test| {
             let context = format!("{strategy} {capacity}: {:?} {}", test.both(), test.message());
             assert!(
