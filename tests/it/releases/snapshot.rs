@@ -50,7 +50,10 @@ struct Commit {
 impl Snapshot {
     pub(super) fn of(simulation: &Simulation, kinds: &[Kind]) -> Self {
         let objects = simulation.cluster.all_objects();
-        let objects = objects.iter().filter(|object| kinds.contains(&object.kind())).map(|object| written(object));
+        let objects = objects
+            .iter()
+            .filter(|object| kinds.contains(&object.kind()) && is_of_serin(object))
+            .map(|object| written(object));
         let repository = &simulation.repository;
         let text = |bytes: &Arc<[u8]>| String::from_utf8(bytes.to_vec()).unwrap();
         let commits = repository.log(&simulation.branch).into_iter().rev().map(|commit| {
@@ -138,6 +141,12 @@ fn publish(simulation: &Simulation, branch: BranchName, commits: Vec<NewCommit>)
         Ok(PublishOutcome::Published(shas)) => shas,
         other => panic!("{other:?}"),
     }
+}
+
+/// Whether Serin has written any field of an object.
+pub(super) fn is_of_serin(live: &Object) -> bool {
+    let entries = live.at("/metadata/managedFields").and_then(Value::as_array);
+    entries.into_iter().flatten().any(|entry| entry["manager"].as_str().unwrap().starts_with("serin-"))
 }
 
 /// Who applies an object: objects from git name their source.

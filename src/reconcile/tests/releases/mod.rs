@@ -2,10 +2,15 @@
 //!
 //! These tests belong to `tests/it/releases`, but a simulated Helm source is not public.
 
-#[path = "../../../tests/it/releases/fixtures.rs"]
+#[path = "../../../../tests/it/releases/fixtures.rs"]
 mod fixtures;
-#[path = "../../../tests/it/releases/snapshot.rs"]
+#[path = "../../../../tests/it/releases/snapshot.rs"]
 mod snapshot;
+
+mod followed;
+mod stored_fields;
+
+use std::path::Path;
 
 use jiff::Timestamp;
 
@@ -99,6 +104,17 @@ fn manifests(name: &str, weight: u8, [image, text]: [&str; 2]) -> String {
     MANIFESTS.replace("NAME", name).replace("WEIGHT", &weight.to_string()).replace("IMAGE", image).replace("TEXT", text)
 }
 
+/// An empty simulation in which the images `unready` and `crashing` fail.
+fn with_failing_images(start: Timestamp, options: SourceOptions) -> AgentTest {
+    let test = AgentTest(Simulation::following(start, vec![options]));
+    test.cluster.set_pod_script(Box::new(|_, template| match template.to_string().contains("unready:") {
+        true => PodBehaviour::NeverReady,
+        false => PodBehaviour::ReadyAfter(SignedDuration::ZERO),
+    }));
+    test.add_pod_fault("crashing:", json!({"failure": "crash", "failsAfter": 30}));
+    test
+}
+
 /// How the agents are written in git.
 #[derive(Clone, Copy, PartialEq)]
 enum Layout {
@@ -124,7 +140,6 @@ impl Layout {
         (format!("prod/agents/{name}.yaml"), text)
     }
 
-    /// An empty simulation in which the images `unready` and `crashing` fail.
     fn simulation(self, start: Timestamp) -> AgentTest {
         let mut options = SourceOptions::unrestricted("main", "prod");
         options.rules.default_namespace = "prod".to_owned();
@@ -134,13 +149,7 @@ impl Layout {
             ..ChartSettings::default()
         });
         options.rules.build = chart.map(Recipe::Helm);
-        let test = AgentTest(Simulation::following(start, vec![options]));
-        test.cluster.set_pod_script(Box::new(|_, template| match template.to_string().contains("unready:") {
-            true => PodBehaviour::NeverReady,
-            false => PodBehaviour::ReadyAfter(SignedDuration::ZERO),
-        }));
-        test.add_pod_fault("crashing:", json!({"failure": "crash", "failsAfter": 30}));
-        test
+        with_failing_images(start, options)
     }
 
     fn stop_in_mid_rollout(self) -> AgentTest {
@@ -192,16 +201,7 @@ impl Layout {
             let mut test = self.simulation(snapshot.stopped_at());
             snapshot.restore(&test);
             test.repository.refuse_changes_of(REJECTED);
-            test.follow();
-
-            let before = test.kept_by_upgrades();
-            test.restart();
-            test.run_for(5);
-            let after = test.kept_by_upgrades();
-            assert_eq!(Vec::from_iter(after.keys()), Vec::from_iter(before.keys()), "{}", release.display());
-            for (key, fields) in before {
-                assert_eq!(after[&key], fields, "{}: {key}", release.display());
-            }
+            test.upgrade_from(&release);
 
             // Too short for a pause or a progress deadline that starts again.
             test.repository.allow_all_changes();
@@ -224,10 +224,23 @@ impl Layout {
 }
 
 impl AgentTest {
+    /// Starts this version on what a release has left, and checks that nothing changes.
+    fn upgrade_from(&mut self, release: &Path) {
+        self.follow();
+        let before = self.kept_by_upgrades();
+        self.restart();
+        self.run_for(5);
+        let after = self.kept_by_upgrades();
+        assert_eq!(Vec::from_iter(after.keys()), Vec::from_iter(before.keys()), "{}", release.display());
+        for (key, fields) in before {
+            assert_eq!(after[&key], fields, "{}: {key}", release.display());
+        }
+    }
+
     /// The specs and data of all objects, and the state of the rollouts.
     fn kept_by_upgrades(&self) -> BTreeMap<ObjectKey, Value> {
         // Restored pods are new, so only the start of their instability stays the same.
-        let state = ["active", "proven", "rejected", "pods/candidate/instability/since"];
+        let state = ["active", "proven", "rejected", "followed", "pods/suspended", "pods/candidate/instability/since"];
         let fields = |object: &Object| {
             let state = state.map(|field| object.at(&format!("/status/{field}")));
             json!([object.at("/metadata/uid"), object.at("/spec"), object.at("/data"), state])
