@@ -2,7 +2,7 @@
 # artifact.
 preview:
   image:
-    name: registry.example.com/serin:0.4.0 # the image that your cluster runs
+    name: registry.example.com/serin:0.5.0 # the image that your cluster runs
     entrypoint: [""]
   rules:
     - if: $CI_PIPELINE_SOURCE == "merge_request_event"
