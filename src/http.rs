@@ -22,7 +22,7 @@ pub(crate) const MAX_RETRY_AFTER: Duration = Duration::from_secs(3600);
 /// A client with these settings for TLS, which follows redirects within one server.
 pub(crate) fn builder(mut tls: ClientConfig) -> ClientBuilder {
     tls.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
-    Client::builder().user_agent(AGENT).tls_backend_preconfigured(tls).redirect(Policy::custom(follow_within_server))
+    Client::builder().user_agent(AGENT).tls_backend_preconfigured(tls).redirect(Policy::custom(redirect_within_server))
 }
 
 /// A client for the server of `url`. It also trusts the `authorities` in PEM.
@@ -57,7 +57,7 @@ pub(crate) fn retry_after(headers: &HeaderMap, seconds: Option<u64>) -> Option<D
 }
 
 /// Other servers get no request: the settings or a template must say who is asked.
-fn follow_within_server(attempt: Attempt<'_>) -> Action {
+fn redirect_within_server(attempt: Attempt<'_>) -> Action {
     let target = attempt.url().origin();
     if attempt.previous().iter().any(|url| url.origin() != target) {
         let target = target.ascii_serialization();

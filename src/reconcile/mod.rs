@@ -264,7 +264,7 @@ pub struct Controller {
 impl Controller {
     /// A controller for a cluster and some sources. If two sources contain the same new object, it
     /// belongs to the first one.
-    pub(crate) fn following(
+    pub(crate) fn with_sources(
         options: ControllerOptions,
         cluster: Arc<dyn Cluster>,
         metric_source: Arc<dyn MetricSource>,

@@ -119,7 +119,7 @@ impl<T: Ord + Clone> WorkQueue<T> {
 
     /// Takes the next task to run. The caller reports its end with [`Self::done`].
     pub fn take(&mut self, now: Timestamp) -> Option<T> {
-        self.follow_clock(now);
+        self.adjust_to_clock(now);
         while self.next_due().is_some_and(|due| due <= now) {
             let Some((_, task)) = self.timers_by_time.pop_first() else { break };
             if let Some((_, priority)) = self.timers.remove(&task) {
@@ -140,7 +140,7 @@ impl<T: Ord + Clone> WorkQueue<T> {
 
     /// Moves all times back if the clock was set back. Otherwise a retry that is due in a second
     /// would wait for an hour.
-    fn follow_clock(&mut self, now: Timestamp) {
+    fn adjust_to_clock(&mut self, now: Timestamp) {
         let before = std::mem::replace(&mut self.now, now);
         if before <= now {
             return;

@@ -35,7 +35,7 @@ impl Controller {
         metrics: Metrics,
     ) -> Self {
         let successors = sources.iter().map(|source| source.to_successor()).collect();
-        let mut controller = Self::following(options, cluster, Arc::new(metric_source), clock, successors, metrics);
+        let mut controller = Self::with_sources(options, cluster, Arc::new(metric_source), clock, successors, metrics);
         sources.sort_by_key(|source| source.options.name.clone());
         controller.released = ReleasedSources(sources.into());
         controller
@@ -87,7 +87,7 @@ pub async fn check_start(new: &Settings, running: &Settings) -> Result<(), Serve
 impl Simulation {
     /// Starts with an empty cluster and an empty repository. No reconcile is due yet.
     pub fn new(start: Timestamp, sources: Vec<SourceOptions>) -> Self {
-        Self::following(start, sources.iter().map(SourceOptions::to_successor).collect())
+        Self::with_sources(start, sources.iter().map(SourceOptions::to_successor).collect())
     }
 }
 

@@ -133,7 +133,7 @@ macro_rules! conversions {
             let mut world = input::world::World::new(Arc::clone(&old.agent), AgentOrigin::ByHand, Arc::clone(&old.settings));
             $(world.$($path).+ = old.$field;)*
             world.remembered = old.remembered.to_successor();
-            world.gates.earlier_stage = old.earlier_stage.into_successor();
+            world.blockers.earlier_stage = old.earlier_stage.into_successor();
             world.routers.found = old.endpoints.into_iter().chain(old.namespace).chain(old.host_routes).collect();
             let kinds = [
                 (old.serves_istio, Kind::VIRTUAL_SERVICE),
@@ -154,7 +154,8 @@ conversions! {
     providers = references.providers, credentials = references.credentials, peers = references.peers,
     tool_registries = references.tool_registries, signing_keys = references.signing_keys,
     missing_eval_worker = references.missing_eval_worker,
-    freezes = gates.freezes, vetoes = gates.vetoes, history_gap = gates.history_gap, analyses = analysis.templates,
+    freezes = blockers.freezes, vetoes = blockers.vetoes, history_gap = blockers.history_gap,
+    analyses = analysis.templates,
     test_inputs = analysis.test_inputs, measurements = analysis.measurements,
     refused_applies = server.refused_applies, refused_deletes = server.refused_deletes,
     unknown_fields = server.unknown_fields, failure = telling.failure, step_log = telling.step_log,

@@ -83,7 +83,7 @@ pub struct Simulation {
 
 impl Simulation {
     /// Starts with an empty cluster and an empty repository. No reconcile is due yet.
-    pub(crate) fn following(start: Timestamp, sources: Vec<SourceOptions>) -> Self {
+    pub(crate) fn with_sources(start: Timestamp, sources: Vec<SourceOptions>) -> Self {
         let clock = Arc::new(SimulatedClock::starting_at(start));
         let cluster = SimulatedCluster::new(Arc::clone(&clock) as Arc<dyn Clock>);
         let repository = SimulatedRepository::new("git", Revision::Branch(BranchName::new(MAIN_BRANCH)));
@@ -374,7 +374,7 @@ fn controller(
     let (cluster, clock) = (Arc::clone(cluster) as Arc<dyn Cluster>, Arc::clone(clock) as Arc<dyn Clock>);
     let metrics = Arc::clone(metrics) as Arc<dyn MetricSource>;
     let sources = sources.iter().enumerate().map(source).collect();
-    Controller::following(options, cluster, metrics, clock, sources, Metrics::new())
+    Controller::with_sources(options, cluster, metrics, clock, sources, Metrics::new())
 }
 
 /// Runs a future that never waits, because the simulated parts answer at once.

@@ -65,13 +65,13 @@ impl Scenario {
         manifests: BTreeMap<TreePath, Vec<u8>>,
     ) -> Result<String, ScenarioError> {
         let start: Timestamp = START.parse().expect("a valid time");
-        let mut followed = SourceOptions::unrestricted("main", directory.as_str());
+        let mut source = SourceOptions::unrestricted("main", directory.as_str());
         let build = self.build.map(Into::into);
-        followed.rules = Rules { decides: self.decisions, build, waits_for_others: false, ..followed.rules };
-        let mut run = Run::new(self, Simulation::following(start, vec![followed]));
+        source.rules = Rules { decides: self.decisions, build, waits_for_others: false, ..source.rules };
+        let mut run = Run::new(self, Simulation::with_sources(start, vec![source]));
         let files = manifests.into_iter().map(|(path, text)| (path, Some(text)));
         run.simulation.push("Add the manifests", files.collect());
-        run.follow(&self.events)
+        run.play(&self.events)
     }
 
     /// Runs the scenario after a push to a simulation that has begun already, and returns the
@@ -91,7 +91,7 @@ impl Scenario {
         push(&mut run.simulation);
         run.timeline.skip_commits(&run.simulation);
         run.timeline.add(run.simulation.clock.now(), "the push");
-        run.follow(&self.events)
+        run.play(&self.events)
     }
 }
 
@@ -142,7 +142,7 @@ impl Run {
         Self { agent, simulation, timeline, is_serin_up: true, failing, metrics, number_of_events: 0 }
     }
 
-    fn follow(mut self, events: &[Event]) -> Result<String, ScenarioError> {
+    fn play(mut self, events: &[Event]) -> Result<String, ScenarioError> {
         // A scenario can also add the agent.
         if !events.iter().any(|event| matches!(event, Event::Write(_))) {
             let files = self.simulation.manifests().map_err(ScenarioError::NoAgent)?;

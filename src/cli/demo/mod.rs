@@ -103,7 +103,7 @@ fn push_example(directory: &DemoDirectory) -> Result<(), Failure> {
 fn run_chapters(directory: &DemoDirectory, daemon: &DemoDaemon, keep_running: bool) -> Result<(), Failure> {
     let mut screen = Screen::new(directory, daemon, AgentKey::new(AGENT.0, AGENT.1))?;
     screen.header()?;
-    screen.follow("the agent runs", TIMEOUT, |agent| agent.available_stable_pods == 4)?;
+    screen.watch("the agent runs", TIMEOUT, |agent| agent.available_stable_pods == 4)?;
     fail_test(directory, &mut screen)?;
     promote(directory, &mut screen)?;
     fail_metric(directory, &mut screen)?;
@@ -118,7 +118,7 @@ fn fail_test(directory: &DemoDirectory, screen: &mut Screen<'_>) -> Result<(), F
     screen.output(&test.map(|line| format!("{}\n", &line[line.len().min(12)..])).collect::<String>())?;
     print("")?;
     push_edit(directory, screen, [REFUND_RULE, "Keep the customer happy."], "make the prompt friendlier")?;
-    follow_rollout(directory, screen, 1)?;
+    watch_rollout(directory, screen, 1)?;
     print("\n  The candidate received no traffic. Serin recorded the answers of both versions:\n")?;
     screen.git(&["pull", "--quiet"])?;
     screen.output(&screen.git(&["grep", "-h", "-A3", "answers:", &format!("origin/{STATUS_BRANCH}")])?)?;
@@ -129,14 +129,14 @@ fn fail_test(directory: &DemoDirectory, screen: &mut Screen<'_>) -> Result<(), F
 fn promote(directory: &DemoDirectory, screen: &mut Screen<'_>) -> Result<(), Failure> {
     screen.title("2. A harmless edit passes every step")?;
     push_edit(directory, screen, [REFUND_RULE, &format!("{REFUND_RULE} {HARMLESS_RULE}")], "answer briefly")?;
-    follow_rollout(directory, screen, 2)?;
+    watch_rollout(directory, screen, 2)?;
     print("\n  The edit is promoted. It is already in git, so Serin commits nothing.")
 }
 
 fn fail_metric(directory: &DemoDirectory, screen: &mut Screen<'_>) -> Result<(), Failure> {
     screen.title("3. An edit passes the test, but scores badly in live traffic")?;
     push_edit(directory, screen, [HARMLESS_RULE, UNPOPULAR_RULE], "sell more")?;
-    follow_rollout(directory, screen, 3)?;
+    watch_rollout(directory, screen, 3)?;
     print("\n  The stable version serves all traffic again. The revert contains the measurement:\n")?;
     screen.git(&["pull", "--quiet"])?;
     screen.output(&screen.git(&["show", "-U0"])?)
@@ -166,7 +166,7 @@ fn run_until_signal(directory: &DemoDirectory, daemon: &DemoDaemon, screen: &mut
     print("  Press Ctrl-C to stop.")?;
     screen.header()?;
     let signal = daemon.wait_for_signal()?;
-    screen.follow("Ctrl-C is pressed", Duration::MAX, |_| signal.is_finished())
+    screen.watch("Ctrl-C is pressed", Duration::MAX, |_| signal.is_finished())
 }
 
 /// Replaces a sentence of the prompt, and pushes it.
@@ -182,11 +182,11 @@ fn push_edit(
 }
 
 /// Prints the rollout with this `number`, until the status branch has the commit that decided it.
-fn follow_rollout(directory: &DemoDirectory, screen: &mut Screen<'_>, number: usize) -> Result<(), Failure> {
+fn watch_rollout(directory: &DemoDirectory, screen: &mut Screen<'_>, number: usize) -> Result<(), Failure> {
     let history = format!("*/history/*-{number}.yaml");
     let is_recorded =
         || git(&directory.repository(), &["grep", "-q", "decisionCommit:", STATUS_BRANCH, "--", &history]).is_ok();
-    screen.follow(&format!("rollout {number} ends"), TIMEOUT, |agent| {
+    screen.watch(&format!("rollout {number} ends"), TIMEOUT, |agent| {
         !agent.is_active && !agent.has_candidate_pods && agent.available_stable_pods == 4 && is_recorded()
     })
 }

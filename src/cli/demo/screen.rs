@@ -102,7 +102,7 @@ impl<'a> Screen<'a> {
     ///
     /// # Errors
     /// If that takes longer than `timeout`. `goal` says what was waited for.
-    pub(super) fn follow(
+    pub(super) fn watch(
         &mut self,
         goal: &str,
         timeout: Duration,

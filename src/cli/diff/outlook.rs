@@ -161,7 +161,7 @@ pub(super) async fn world_after_sync(
     }
     let providers = world.references.providers.as_deref().unwrap_or_default();
     world.references.credentials = CredentialDigests::default().of_providers(providers, cluster, now).await?;
-    world.gates.freezes = input.loaded.freeze.iter().chain(&input.settings.freeze).cloned().collect();
+    world.blockers.freezes = input.loaded.freeze.iter().chain(&input.settings.freeze).cloned().collect();
     Ok(world)
 }
 

@@ -655,7 +655,8 @@ async fn a_field_of_an_earlier_kubectl_apply_is_shown_as_removed() {
 
 #[tokio::test]
 async fn a_harmless_edit_continues_a_rollout_in_a_mesh() {
-    let mut simulation = Simulation::following(Timestamp::UNIX_EPOCH, vec![SourceOptions::unrestricted("default", "")]);
+    let mut simulation =
+        Simulation::with_sources(Timestamp::UNIX_EPOCH, vec![SourceOptions::unrestricted("default", "")]);
     simulation.set_mesh("shop", true);
     let pack = |version: &str| {
         format!(

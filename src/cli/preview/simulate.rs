@@ -308,7 +308,7 @@ impl<'a> PreviewRun<'a> {
             ..simulated
         };
         let status_branch = options.status.clone().map(|(branch, _)| branch);
-        let mut simulation = Simulation::following(push.at, vec![options]);
+        let mut simulation = Simulation::with_sources(push.at, vec![options]);
         let mode = push.manifest().and_then(|agent| agent.text("/spec/rollout/trafficRouting/mode").map(str::to_owned));
         if mode.as_deref() == Some("mesh") {
             simulation.set_mesh(&push.agent.namespace, true);

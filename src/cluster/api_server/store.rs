@@ -88,9 +88,9 @@ impl Store {
         let Some(number) = self.watched.indexes.iter().position(|indexed| *indexed == field) else {
             return with_text(self.list(namespace), field, text);
         };
-        let following = self.index.range((number, text.to_owned(), NamespacedName::default())..);
+        let onwards = self.index.range((number, text.to_owned(), NamespacedName::default())..);
         let names =
-            following.take_while(|(of, found, _)| *of == number && stands_for(text, found)).map(|(.., name)| name);
+            onwards.take_while(|(of, found, _)| *of == number && stands_for(text, found)).map(|(.., name)| name);
         let names: BTreeSet<_> = names.filter(|(of, _)| namespace.is_none_or(|namespace| of == namespace)).collect();
         let entries = names.into_iter().filter_map(|name| self.objects.get(name));
         entries.map(|entry| entry.object.unpack()).collect()

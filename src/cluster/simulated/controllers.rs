@@ -127,10 +127,10 @@ pub(super) fn pod_objects(state: &ClusterState, namespace: Option<&str>, label: 
     // The names of an agent's Deployments begin with its own.
     let prefix = if [AGENT_LABEL, WORKLOAD_LABEL].contains(&label.0) && namespace.is_some() { label.1 } else { "" };
     let is_in_namespace = |found: &str| namespace.is_none_or(|namespace| namespace == found);
-    let following = state.workloads.range(ObjectKey::new(Kind::DEPLOYMENT, namespace.unwrap_or_default(), prefix)..);
+    let onwards = state.workloads.range(ObjectKey::new(Kind::DEPLOYMENT, namespace.unwrap_or_default(), prefix)..);
     let mut objects = Vec::new();
     for (key, workload) in
-        following.take_while(|(key, _)| is_in_namespace(&key.namespace) && key.name.starts_with(prefix))
+        onwards.take_while(|(key, _)| is_in_namespace(&key.namespace) && key.name.starts_with(prefix))
     {
         for set in workload.sets.iter().filter(|set| set.template["metadata"]["labels"][label.0] == label.1) {
             let render = |pod: &SimulatedPod| Arc::new(pod.render(&key.namespace, &set.template, workload.synced_at));

@@ -295,8 +295,8 @@ impl ClusterState {
 
     /// The current objects of a kind in one namespace.
     pub(super) fn all_current<'a>(&'a self, kind: &'a Kind, namespace: &'a str) -> impl Iterator<Item = &'a Object> {
-        let following = self.objects.range(ObjectKey::new(kind.clone(), namespace, "")..);
-        let meant = following.take_while(move |(key, _)| key.kind == *kind && key.namespace == namespace);
+        let onwards = self.objects.range(ObjectKey::new(kind.clone(), namespace, "")..);
+        let meant = onwards.take_while(move |(key, _)| key.kind == *kind && key.namespace == namespace);
         meant.map(|(_, stored)| stored.object.as_ref())
     }
 

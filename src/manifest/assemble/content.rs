@@ -105,8 +105,8 @@ impl Finder<'_> {
         let is_pack = |key: &ObjectKey| key.kind == Kind::PROMPT_PACK && key.namespace == namespace;
         let packs = self.packs.entry(namespace.to_owned()).or_insert_with(|| {
             let mut by_name: BTreeMap<String, Vec<_>> = BTreeMap::new();
-            let following = self.desired.objects.range(ObjectKey::new(Kind::PROMPT_PACK, namespace, "")..);
-            for pack in following.take_while(|(key, _)| is_pack(key)).map(|(_, manifest)| manifest.object()) {
+            let onwards = self.desired.objects.range(ObjectKey::new(Kind::PROMPT_PACK, namespace, "")..);
+            for pack in onwards.take_while(|(key, _)| is_pack(key)).map(|(_, manifest)| manifest.object()) {
                 by_name.entry(pack.text(PACK_NAME).unwrap_or_default().to_owned()).or_default().push(pack);
             }
             by_name

@@ -85,8 +85,8 @@ impl Assembly {
     fn parts_in(&self, namespace: &str) -> BTreeMap<ObjectKey, PartManifest> {
         let kinds = WORKLOAD_KINDS;
         let keys = kinds.iter().flat_map(|kind| {
-            let following = self.places.range((ObjectKey::new(kind.clone(), namespace, ""), TreePath::new(""))..);
-            following.map(|(key, _)| key).take_while(move |key| key.kind == *kind && key.namespace == namespace)
+            let onwards = self.places.range((ObjectKey::new(kind.clone(), namespace, ""), TreePath::new(""))..);
+            onwards.map(|(key, _)| key).take_while(move |key| key.kind == *kind && key.namespace == namespace)
         });
         keys.filter_map(|key| Some((key.clone(), self.part(key)?))).collect()
     }

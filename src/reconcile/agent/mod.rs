@@ -146,7 +146,7 @@ impl Controller {
         world.followed.record = followed.record.filter(|_| !is_left_alone);
         world.followed.is_retried = followed.is_retried;
         self.observe_pods(agent, &mut world).await;
-        world.gates.earlier_stage = self.earlier_stage(&world, source.map(AsRef::as_ref)).await;
+        world.blockers.earlier_stage = self.earlier_stage(&world, source.map(AsRef::as_ref)).await;
         if let Some((source, loaded)) = &managing {
             world.overlay = source.overlay_view(loaded, &world).await;
             if is_suspended(&world.agent) {
@@ -155,13 +155,13 @@ impl Controller {
         }
         let fetched = source.or_else(|| self.sources.owner_of(&world.agent)).filter(|it| it.options.branch.is_some());
         let reach = reaches.into_iter().find(|(it, _)| fetched.is_some_and(|fetched| Arc::ptr_eq(it, fetched)));
-        world.gates.git = reach.map(|(_, reach)| reach).unwrap_or_default();
+        world.blockers.git = reach.map(|(_, reach)| reach).unwrap_or_default();
         let now = self.clock.now();
         let mut evaluation = evaluate(&world, now);
         if let Some((source, loaded)) = &managing
             && let Some(abort) = last_change::abort_in_git(source, agent, &loaded.commit, &evaluation.facts).await
         {
-            world.gates.vetoes.push(abort);
+            world.blockers.vetoes.push(abort);
             evaluation = evaluate(&world, now);
         }
 

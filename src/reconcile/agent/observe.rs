@@ -16,7 +16,9 @@ use crate::reconcile::follow::live::{followed_keys, observe_followed};
 use crate::reconcile::memory::reference_index::{AgentReferences, Referent, workload_keys};
 use crate::reconcile::sources::Source;
 use crate::reconcile::{Controller, PassError, Task, all_of, get_if_served, list_if_readable};
-use crate::rollout::input::world::{AnalysisInputs, ForPeople, Gates, References, RouterInputs, ServerLimits, World};
+use crate::rollout::input::world::{
+    AnalysisInputs, Blockers, ForPeople, References, RouterInputs, ServerLimits, World,
+};
 use crate::rollout::routing::{ROUTERS, RouterKind, own_keys, router_of};
 use crate::rollout::rules::conversations::needed_inputs;
 use crate::rollout::rules::known_template::as_recorded;
@@ -79,11 +81,11 @@ impl Controller {
         let (source, refused) = (source.map(AsRef::as_ref), &self.agents.refused_writes);
         Ok(World {
             remembered,
-            gates: Gates {
+            blockers: Blockers {
                 freezes: self.freezes(source),
                 vetoes: source.and_then(|it| it.host.as_ref()).map(|host| host.book.vetoes(agent)).unwrap_or_default(),
                 history_gap,
-                ..world.gates
+                ..world.blockers
             },
             server: ServerLimits {
                 refused_applies: refused.of_agent(agent, WriteKind::Apply, now),

@@ -155,7 +155,7 @@ impl Daemon {
     /// releases the Lease unless the program starts again.
     pub async fn run(self: &Arc<Self>, workers: usize, stop: impl Future<Output = StopReason>) -> StopReason {
         let mut triggers = JoinSet::new();
-        triggers.spawn(Arc::clone(self).follow_cluster());
+        triggers.spawn(Arc::clone(self).watch_cluster());
         for source in self.controller.sources.iter() {
             let (daemon, task) = (Arc::clone(self), Task::Fetch(source.options.name.clone()));
             let mut changes = source.repository.changes();
@@ -261,7 +261,7 @@ impl Daemon {
         }
     }
 
-    async fn follow_cluster(self: Arc<Self>) {
+    async fn watch_cluster(self: Arc<Self>) {
         let mut changes = self.cluster.changes();
         while let Some(changed) = changes.next().await {
             if self.leading().is_none() {

@@ -140,7 +140,7 @@ impl DaemonProcess {
             history_limit: settings.status_branch.as_ref().and_then(|status| status.history_limit),
         };
         let mut controller =
-            Controller::following(options, cluster.shared(), metric_source, clock.clone(), sources, metrics.clone());
+            Controller::with_sources(options, cluster.shared(), metric_source, clock.clone(), sources, metrics.clone());
         controller.telling.recipients = settings.recipients.iter().map(Recipient::new).collect();
         controller.telling.page_url.clone_from(&settings.ui_url);
         let health = Health::new();

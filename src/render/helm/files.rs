@@ -30,7 +30,7 @@ impl Walk<'_> {
         match self.repository.snapshot(self.commit, &directory).await {
             Ok(snapshot) => {
                 self.listed.extend(snapshot.files);
-                links = self.follow_links(snapshot.skipped).await?;
+                links = self.resolve_links(snapshot.skipped).await?;
             }
             Err(RepositoryError::NotFound { .. }) => {}
             Err(error) => return Err(error.into()),

@@ -21,7 +21,7 @@ pub(super) struct ChartLinks {
 
 impl Walk<'_> {
     /// Lists the files behind the `skipped` entries of a chart.
-    pub(super) async fn follow_links(
+    pub(super) async fn resolve_links(
         &mut self,
         skipped: BTreeMap<TreePath, SkippedEntry>,
     ) -> Result<ChartLinks, WalkEnd> {

@@ -94,7 +94,7 @@ impl<'a> AgentContext<'a> {
         // People read the recorded times: milliseconds are enough.
         let now = Timestamp::from_millisecond(now.as_millisecond()).unwrap_or(now);
         let mut state = world.recorded_state();
-        state.follow_suspension(is_suspended(agent), now);
+        state.note_suspension(is_suspended(agent), now);
         Ok(Self {
             world,
             now,
@@ -264,7 +264,7 @@ impl<'a> AgentContext<'a> {
 
     /// The freeze that holds rollouts now.
     pub(crate) fn freeze(&self) -> Option<ActiveFreeze> {
-        active_freeze(&self.world.gates.freezes, self.now)
+        active_freeze(&self.world.blockers.freezes, self.now)
     }
 
     /// Whether people change the agent with commits.
@@ -351,7 +351,9 @@ impl<'a> AgentContext<'a> {
             | DecisionProgress::Elsewhere
             | DecisionProgress::Pending { .. }
             | DecisionProgress::Proposed { .. }
-            | DecisionProgress::Blocked { .. } => git.synced.is_none() && self.world.gates.git != GitReach::Unreachable,
+            | DecisionProgress::Blocked { .. } => {
+                git.synced.is_none() && self.world.blockers.git != GitReach::Unreachable
+            }
         }
     }
 }

@@ -38,7 +38,7 @@ pub(crate) struct World {
     /// The state from the status branch, for an agent whose AgentRollout has no readable state.
     pub(crate) remembered: RolloutState,
     pub(crate) references: References,
-    pub(crate) gates: Gates,
+    pub(crate) blockers: Blockers,
     pub(crate) analysis: AnalysisInputs,
     pub(crate) server: ServerLimits,
     pub(crate) telling: ForPeople,
@@ -96,7 +96,7 @@ pub(crate) struct References {
 /// What can hold or stop a rollout, besides its own pods and metrics. The rules for its start and
 /// its phases read it.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Gates {
+pub(crate) struct Blockers {
     /// What is known of the agent that `rollout.after` names.
     pub(crate) earlier_stage: EarlierStage,
     /// What can hold its rollouts.
@@ -184,7 +184,7 @@ impl World {
                 tool_registries: Some(Vec::new()),
                 ..References::default()
             },
-            gates: Gates::default(),
+            blockers: Blockers::default(),
             analysis: AnalysisInputs { templates: Some(BTreeMap::new()), ..AnalysisInputs::default() },
             server: ServerLimits::default(),
             telling: ForPeople::default(),

@@ -97,7 +97,7 @@ pub(crate) fn why_held(agent: &AgentContext<'_>, candidate: &AgentVersion) -> Op
     let promotion = format!("{other} to promote it");
     let held = |why, until| held_for(promotion.clone(), why, until);
     let waiting = format!("waiting for {promotion}");
-    let (state, again_at) = match &agent.world.gates.earlier_stage {
+    let (state, again_at) = match &agent.world.blockers.earlier_stage {
         EarlierStage::Itself => return None,
         EarlierStage::Unread => return held(waiting, None),
         EarlierStage::Read { state: Err(why), again_at } => return held(format!("{waiting}: {why}"), Some(*again_at)),

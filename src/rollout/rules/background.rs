@@ -42,7 +42,7 @@ impl WatchedMetric {
     /// Starts the counts of a comparison of live traffic again if the delivered `weight` is new, or
     /// if an outage has used up its samples. A failure stays, and so do the counts while the
     /// candidate's traffic is withheld.
-    fn follow_weight(&mut self, metric: &Metric, weight: Weight, now: Timestamp) {
+    fn note_weight(&mut self, metric: &Metric, weight: Weight, now: Timestamp) {
         let is_held = self.record.evidence().is_some_and(|it| it.standing == Standing::Held);
         let next = match self.period {
             None => Some((0, 0)),
@@ -277,7 +277,7 @@ impl BackgroundProgress {
             return;
         }
         if metric.query_of_stable().is_some() {
-            watched.follow_weight(metric, agent.delivered_weight(rollout), agent.now);
+            watched.note_weight(metric, agent.delivered_weight(rollout), agent.now);
         }
         if watched.has_ended(metric) {
             return;

@@ -39,7 +39,7 @@ pub(super) fn held_by(
 
 /// While git is unreachable, Serin would miss a revert. A promotion by commit needs git anyway.
 fn wait_for_git(agent: &AgentContext<'_>, rollout: &ActiveRollout, outcome: &PhaseOutcome) -> Option<Wait> {
-    let (git, total) = (agent.world.gates.git, agent.total_replicas());
+    let (git, total) = (agent.world.blockers.git, agent.total_replicas());
     let needs_git = match outcome {
         PhaseOutcome::StartStep(index) if agent.safeguards.needs_git => {
             let next = ActiveRollout { phase: at_step(agent, *index), ..rollout.clone() };
@@ -55,5 +55,5 @@ fn wait_for_git(agent: &AgentContext<'_>, rollout: &ActiveRollout, outcome: &Pha
 pub(crate) fn awaits_fetch(agent: &AgentContext<'_>, next: &Transition) -> bool {
     let may_be_promoted = next.state.phase_name() == PhaseName::AwaitingPromotion && !agent.is_synced();
     matches!(next.waiting, Some(WaitReason::Git { .. }))
-        || may_be_promoted && agent.world.gates.git == GitReach::Unchecked
+        || may_be_promoted && agent.world.blockers.git == GitReach::Unchecked
 }

@@ -82,7 +82,7 @@ pub(crate) fn update_rejections(agent: &AgentContext<'_>, next: &mut Transition)
     let is_idle = next.state.active.is_none();
     match &agent.world.origin {
         AgentOrigin::Git(git @ GitView { synced: Some(synced), .. }) => {
-            next.state.update_rejections(|rejected| follow_commit(agent, git, synced, rejected));
+            next.state.update_rejections(|rejected| update_from_commit(agent, git, synced, rejected));
         }
         // Any later candidate comes from a person, because a trigger does not set a version twice.
         AgentOrigin::ByHand if candidate.is_none() && is_idle => {
@@ -99,7 +99,7 @@ pub(crate) fn update_rejections(agent: &AgentContext<'_>, next: &mut Transition)
 }
 
 /// Applies the table at the top of this file to one rejection.
-fn follow_commit(
+fn update_from_commit(
     agent: &AgentContext<'_>,
     git: &GitView,
     synced: &CommitSha,

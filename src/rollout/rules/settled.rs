@@ -45,7 +45,7 @@ fn digest_as_written(agent: &AgentContext<'_>) -> Option<Digest> {
     let candidate = agent.candidate.as_ref()?;
     let written = agent.world.agent.at("/spec/rollout/candidate")?;
     // A candidate that follows a track is another one with each new version of the pack.
-    let follows_track = written.get("promptPackRef").is_some() && candidate.pack_ref.version.is_none();
-    let version = candidate.release.as_ref().filter(|_| follows_track);
+    let is_on_track = written.get("promptPackRef").is_some() && candidate.pack_ref.version.is_none();
+    let version = candidate.release.as_ref().filter(|_| is_on_track);
     Some(Digest::new(short_hash(json!([written, version]).to_string().as_bytes())))
 }

@@ -87,7 +87,7 @@ fn why_not_started(agent: &AgentContext<'_>, state: &RolloutState, candidate: &A
     // 2. The live spec is that of the manifest in git.
     if !agent.is_synced() {
         let awaits_revert =
-            agent.world.gates.git == GitReach::Unreachable && state.rejection(&candidate.digest).is_some();
+            agent.world.blockers.git == GitReach::Unreachable && state.rejection(&candidate.digest).is_some();
         return Some(if awaits_revert { WaitReason::Git { suggests_abort: false } } else { WaitReason::NotSynced });
     }
     // 3. The candidate was not rejected, and the spec did not already have it. `rejection` and
@@ -145,7 +145,7 @@ fn why_not_started(agent: &AgentContext<'_>, state: &RolloutState, candidate: &A
         return Some(WaitReason::SwitchedOff);
     }
     // 12. People could revert it.
-    if agent.safeguards.needs_git && agent.world.gates.git == GitReach::Unreachable {
+    if agent.safeguards.needs_git && agent.world.blockers.git == GitReach::Unreachable {
         return Some(WaitReason::Git { suggests_abort: false });
     }
     // 13. Git still has it, and only Serin scales its pods.

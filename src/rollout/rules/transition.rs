@@ -137,13 +137,13 @@ fn remembered_pods(agent: &AgentContext<'_>, next: &Transition) -> PodRecord {
 /// The API server refuses the new state, so the rollout stays in the recorded one. Only a rollback
 /// that follows from the spec goes on, because each evaluation decides it again.
 fn without_record(agent: &AgentContext<'_>, next: Transition, why: &str) -> Transition {
-    let follows_from_spec = next.state.active.as_ref().is_some_and(|rollout| match rollout.phase {
+    let is_caused_by_spec = next.state.active.as_ref().is_some_and(|rollout| match rollout.phase {
         Phase::RollingBack { reason } => {
             !reason.is_failure() || is_emergency(agent, rollout) || next.state.rejection_by(&rollout.id).is_none()
         }
         Phase::Stepping(_) | Phase::AwaitingPromotion { .. } | Phase::Promoting => false,
     });
-    let state = if follows_from_spec { next.state.with_observations_of(&agent.state) } else { agent.state.clone() };
+    let state = if is_caused_by_spec { next.state.with_observations_of(&agent.state) } else { agent.state.clone() };
     let waiting = Some(WaitReason::NotRecorded(Some(why.to_owned())));
     Transition::to(state, waiting)
 }
@@ -261,7 +261,7 @@ fn stepping(
         return PhaseOutcome::Restart;
     }
     if !must_restart {
-        follow_spec(agent, rollout);
+        update_from_spec(agent, rollout);
     }
     // During a freeze, the old step goes on instead of a restart, so that a failure is noticed.
     let step = rollout.steps.get(progress.steps_done).and_then(Step::read);
@@ -319,11 +319,11 @@ fn awaiting_promotion(
         if have_steps_changed(agent, rollout, steps_done) {
             return PhaseOutcome::Restart;
         }
-        follow_spec(agent, rollout);
+        update_from_spec(agent, rollout);
         return PhaseOutcome::StartStep(steps_done);
     }
     if !has_new_steps {
-        follow_spec(agent, rollout);
+        update_from_spec(agent, rollout);
     }
     let needed = replicas::needed(agent, rollout).candidate;
     let outcome = match steps::pods::check(agent, rollout, needed, since, &mut pods, record) {
@@ -344,7 +344,7 @@ fn awaiting_promotion(
         StepOutcome::Done => match agent.freeze() {
             Some(freeze) => PhaseOutcome::Stay(freeze.into()),
             None if on_edit::is_promoted_in_place(agent) => PhaseOutcome::ProveEdit,
-            None => match &agent.world.gates.history_gap {
+            None => match &agent.world.blockers.history_gap {
                 Some(why) => PhaseOutcome::Stay(WaitReason::HistoryGap(why.clone()).into()),
                 None => PhaseOutcome::CommitPromotion,
             },
@@ -397,7 +397,7 @@ fn routing_of_candidate(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> Re
         }
         Some(candidate) if candidate != stable => Err(PhaseOutcome::RollBack(RollbackReason::Superseded)),
         Some(_) | None => {
-            let mut vetoes = agent.world.gates.vetoes.iter().filter(|veto| veto.rollout == rollout.id);
+            let mut vetoes = agent.world.blockers.vetoes.iter().filter(|veto| veto.rollout == rollout.id);
             let is_aborted = vetoes.any(|veto| veto.reason == RollbackReason::Aborted);
             Err(PhaseOutcome::RollBack(if is_aborted { RollbackReason::Aborted } else { RollbackReason::Withdrawn }))
         }
@@ -405,7 +405,7 @@ fn routing_of_candidate(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> Re
 }
 
 /// Takes over changes that do not restart the rollout: later steps, and the version of stable.
-fn follow_spec(agent: &AgentContext<'_>, rollout: &mut ActiveRollout) {
+fn update_from_spec(agent: &AgentContext<'_>, rollout: &mut ActiveRollout) {
     if agent.is_synced() {
         rollout.steps = agent.steps_as_written().to_vec();
         rollout.stable = agent.stable.digest.clone();

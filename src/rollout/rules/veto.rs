@@ -24,7 +24,7 @@ pub(super) fn veto(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> Option<
     if is_in_spec && !may_be_promoted && agent.steering(REJECT_ANNOTATION) == Some(rollout.id.as_str()) {
         return Some(PhaseOutcome::Vetoed(RollbackReason::Aborted, "stopped with `serin abort`".to_owned()));
     }
-    let veto = agent.world.gates.vetoes.iter().find(|veto| veto.rollout == rollout.id)?;
+    let veto = agent.world.blockers.vetoes.iter().find(|veto| veto.rollout == rollout.id)?;
     (is_in_spec && !may_be_promoted)
         .then(|| PhaseOutcome::Vetoed(veto.reason, format!("stopped by a person in {}", veto.url)))
 }

@@ -127,7 +127,7 @@ pub(crate) fn waits_for(agent: &AgentContext<'_>, next: &Transition, decision: O
         Some(reason) => WaitsFor::because(reason, in_phase),
         None => in_phase,
     }?;
-    let waits_for = waits_for.with_freezes(&agent.world.gates.freezes);
+    let waits_for = waits_for.with_freezes(&agent.world.blockers.freezes);
     Some(WaitsFor { problem: waits_for.problem.or_else(|| background_problem(agent, next)), ..waits_for })
 }
 

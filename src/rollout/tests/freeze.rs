@@ -13,7 +13,7 @@ impl Bench {
     /// Freezes the rollouts until [`END`].
     fn freeze(&mut self) {
         let window = FreezeWindow { until: Some(END.parse().unwrap()), ..FreezeWindow::default() };
-        self.world.gates.freezes = vec![Freeze { reason: "holidays".to_owned(), windows: vec![window] }];
+        self.world.blockers.freezes = vec![Freeze { reason: "holidays".to_owned(), windows: vec![window] }];
     }
 }
 

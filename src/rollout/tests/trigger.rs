@@ -262,10 +262,10 @@ fn a_version_that_was_rejected_before_the_agent_had_a_trigger_is_not_set() {
 #[test]
 fn a_freeze_holds_a_new_version() {
     let mut bench = watching(&["1.0.0", "1.1.0"]);
-    bench.world.gates.freezes = vec![Freeze { reason: "holidays".to_owned(), windows: Vec::new() }];
+    bench.world.blockers.freezes = vec![Freeze { reason: "holidays".to_owned(), windows: Vec::new() }];
     assert_eq!(bench.run().decision, None);
     assert!(bench.message().contains("holidays"), "{}", bench.message());
-    bench.world.gates.freezes.clear();
+    bench.world.blockers.freezes.clear();
     assert_eq!(triggered(bench.run().decision.as_ref()), Some("1.1.0"));
 }
 

@@ -77,11 +77,11 @@ impl LiveChange {
             json!({"image": image, "template": template, "data": Value::from_iter(data)})
         });
         let (mut leaves, has_content) = (changed_leaves(&old, &new), old["data"] != new["data"]);
-        let follows_content = |path: &str| {
+        let changes_with_content = |path: &str| {
             path.starts_with("template.metadata.annotations") && ["checksum", "hash"].iter().any(|it| path.contains(it))
                 || ["configMap.name", "configMapRef.name", "configMapKeyRef.name"].iter().any(|it| path.ends_with(it))
         };
-        leaves.retain(|path, _| !(has_content && follows_content(path)));
+        leaves.retain(|path, _| !(has_content && changes_with_content(path)));
         let values = Vec::from_iter(leaves.values().map(WordChange::of_texts));
         let all = WordChange([0, 1].map(|side| {
             leaves

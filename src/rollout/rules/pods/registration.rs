@@ -33,11 +33,11 @@ pub(crate) fn exposure(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> Opt
     match agent.state.pods.exposure {
         before if agent.is_candidate_hidden => Some(Exposure { since: None, ..before.unwrap_or_default() }),
         Some(Exposure { since: None, .. }) => {
-            let has_gates =
+            let has_load_balancer_gates =
                 agent.pods_of(AgentSide::Stable).any(|pod| pod.object.at("/spec/readinessGates/0").is_some());
             Some(Exposure {
                 since: Some(agent.now),
-                restarted_at: (has_gates && !agent.follows()).then_some(agent.now),
+                restarted_at: (has_load_balancer_gates && !agent.follows()).then_some(agent.now),
             })
         }
         // The clock may have been set back.
@@ -54,12 +54,12 @@ pub(crate) fn unregistered(agent: &AgentContext<'_>, record: &PodRecord, side: A
     if side == AgentSide::Candidate && !is_due(since) {
         return available;
     }
-    let has_gate = |pod: &Pod<'_>| {
+    let is_restarted = |pod: &Pod<'_>| {
         side == AgentSide::Stable
             || pod.object.annotation(RESTARTED_AT_ANNOTATION).and_then(|it| it.parse().ok()) >= restarted_at
     };
     let registered =
-        agent.pods_of(side).filter(|pod| pod.state == PodState::Ready && is_due(pod.since) && has_gate(pod));
+        agent.pods_of(side).filter(|pod| pod.state == PodState::Ready && is_due(pod.since) && is_restarted(pod));
     if agent.pods.is_some() { registered.fold(available, |left, _| left.saturating_sub(1)) } else { 0 }
 }
 

@@ -67,7 +67,7 @@ fn continue_run(
 ) -> AnalysisProgress {
     let recorded = recorded.filter(|recorded| recorded.template == version);
     let mut analysis = recorded.unwrap_or_else(|| AnalysisProgress::new(version, agent.now));
-    analysis.follow_clock(agent.now, metrics);
+    analysis.adjust_to_clock(agent.now, metrics);
     let generation = agent.world.agent.generation();
     if analysis.stopped_generation.is_some_and(|stopped| stopped != generation) {
         (analysis.stopped_generation, analysis.started_at) = (None, agent.now);
@@ -235,7 +235,7 @@ impl AnalysisProgress {
     }
 
     /// If the clock was set back, the next run starts within one interval.
-    fn follow_clock(&mut self, now: Timestamp, metrics: &[Metric]) {
+    fn adjust_to_clock(&mut self, now: Timestamp, metrics: &[Metric]) {
         let longest = metrics.iter().map(|metric| metric.interval).fold(MIN_INTERVAL, SignedDuration::max);
         self.started_at = self.started_at.min(after(now, longest));
     }
