@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use crate::api::names::{ON_EDIT_ANNOTATION, ON_EDIT_ROLLOUT_ALL};
 use crate::api::workload::autoscaling::Autoscaling;
-use crate::api::workload::{PodSource, is_followed, kind_in, pod_source};
+use crate::api::workload::{PodSource, adopts_objects, kind_in, pod_source};
 use crate::object::{Kind, Object, non_null};
 
 /// Long enough for a registry or a dependency that fails for a moment.
@@ -144,8 +144,8 @@ pub(crate) fn unset(agent: &mut Object) {
 /// Writes the fields of its preset into an agent.
 pub(crate) fn resolve(agent: &mut Object) {
     let Some(preset) = Preset::in_spec(agent.spec()) else { return };
-    // The steps depend on the number of pods, so they wait for the Deployment.
-    let lacks_pods = matches!(pod_source(agent), PodSource::Template(None)) && !is_followed(agent);
+    // The steps depend on the number of pods, which an adopted Deployment sets.
+    let lacks_pods = matches!(pod_source(agent), PodSource::Template(None)) && adopts_objects(agent);
     match rollout_of(agent.spec()).map(Cow::into_owned) {
         Some(_) if lacks_pods => {}
         Some(rollout) => agent.set(&["spec", "rollout"], rollout),

@@ -5,9 +5,7 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 
 use crate::api::names::{HANDED_OVER_ANNOTATION, MANAGED_BY_LABEL, WORKLOAD_LABEL};
-use crate::api::workload::{
-    MANAGER_OF_PODS, Workload, deployment_of, is_followed, pod_source, scaled_deployment, workload_objects,
-};
+use crate::api::workload::{MANAGER_OF_PODS, Workload, WorkloadOwner, pod_source, scaled_deployment, workload_objects};
 use crate::apply::managed_fields::take_entries;
 use crate::apply::ownership::{SourceViews, tracked_by};
 use crate::ids::{SourceName, Uid};
@@ -68,6 +66,17 @@ pub(crate) struct LiveWorkload<'a> {
     pub(crate) objects: &'a [Arc<Object>],
 }
 
+/// Why the objects of a `live` agent cannot get the owner that its `manifest` asks for.
+fn why_owner_must_stay(live: &Object, manifest: &Object) -> Option<&'static str> {
+    match (WorkloadOwner::of(live), WorkloadOwner::of(manifest)) {
+        (before, after) if before == after => None,
+        (WorkloadOwner::OtherTool, _) | (_, WorkloadOwner::OtherTool) => {
+            Some("an agent cannot get or lose `workloadRef.follow`; remove the agent first")
+        }
+        _ => Some("an agent cannot get or lose `workloadRef`, because selectors cannot change; remove the agent first"),
+    }
+}
+
 /// Why the `manifest` of an agent must not be applied, because of its `workloadRef`. It is from
 /// `source`, which has the manifests `desired`.
 pub(crate) fn why_not_handed_over(
@@ -76,14 +85,8 @@ pub(crate) fn why_not_handed_over(
     desired: &Desired,
     (source, sources): (&SourceName, &SourceViews<'_>),
 ) -> Option<String> {
-    if live.agent.is_some_and(|live| is_followed(live) != is_followed(manifest)) {
-        return Some("an agent cannot get or lose `workloadRef.follow`; remove the agent first".to_owned());
-    }
-    if live.agent.is_some_and(|live| deployment_of(live) != deployment_of(manifest)) {
-        return Some(
-            "an agent cannot get or lose `workloadRef`, because selectors cannot change; remove the agent first"
-                .to_owned(),
-        );
+    if let Some(why) = live.agent.and_then(|live| why_owner_must_stay(live, manifest)) {
+        return Some(why.to_owned());
     }
     let in_git = desired.objects.get(&manifest.key()).map(|it| it.object());
     if let Some(why) =

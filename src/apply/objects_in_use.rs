@@ -9,7 +9,7 @@ use std::sync::Arc;
 use crate::api::names::EDIT_ANNOTATION;
 use crate::api::references::{FIELDS, ReadBy, read_by_pods};
 use crate::api::version::content::VersionContent;
-use crate::api::workload::workload_kind;
+use crate::api::workload::adopts_objects;
 use crate::apply::plan::{SkippedObject, SyncPlan, release};
 use crate::ids::AgentKey;
 use crate::object::{Kind, Object, ObjectKey};
@@ -54,7 +54,7 @@ impl ObjectsInUse {
 
 /// The objects that the pods of a deleted agent still read, because its Deployment outlives it.
 pub(crate) fn outliving(agent: &Object) -> impl Iterator<Item = ObjectKey> {
-    read_by_pods(agent, agent.namespace()).map(|it| it.key).filter(|_| workload_kind(agent).adopts_objects())
+    read_by_pods(agent, agent.namespace()).map(|it| it.key).filter(|_| adopts_objects(agent))
 }
 
 /// Releases the [`outliving`] objects that a plan would delete together with their agent.

@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use crate::api::names::ABORT_ANNOTATION;
-use crate::api::workload::is_followed;
+use crate::api::workload::VersionSource;
 use crate::cli::commit;
 use crate::cli::commit::{
     AgentInGit, CommitArgs, CommitFlags, DuringFreeze, PlannedCommit, SteeringCommand, nothing_to_do,
@@ -130,7 +130,7 @@ fn plan(agent: &AgentInGit) -> Result<PlannedCommit, Failure> {
     let content = in_cluster.as_ref().and_then(ContentReturn::to_stable_of);
     let edit = match in_cluster.and_then(|in_cluster| by_hand::abort_edit(&agent.key, &agent.manifest, &in_cluster)) {
         Some(edit) => edit,
-        None if is_followed(&agent.manifest) => reject(agent)?,
+        None if VersionSource::of(&agent.manifest) == VersionSource::Cluster => reject(agent)?,
         None if content.is_some() => by_hand::abort_content(&agent.key, &agent.manifest, agent.candidate()?),
         None => agent
             .edit(by_hand::abort)

@@ -2,7 +2,7 @@
 
 use crate::api::Version;
 use crate::api::version::content::VersionContent;
-use crate::api::workload::is_followed;
+use crate::api::workload::VersionSource;
 use crate::cli::commit;
 use crate::cli::commit::{AgentInGit, CommitArgs, DuringFreeze, PlannedCommit, SteeringCommand, nothing_to_do};
 use crate::cli::common::clone::{CloneDepth, not_ready};
@@ -28,7 +28,7 @@ pub fn run(args: &CommitArgs, given: &GivenSettings, environment: &Environment) 
 fn plan(agent: &AgentInGit) -> Result<PlannedCommit, Failure> {
     let key = &agent.key;
     let in_git = agent.candidate().ok().map(|candidate| retry_in_place(agent, &candidate)).transpose()?;
-    if in_git.is_none() && is_followed(&agent.manifest) {
+    if in_git.is_none() && VersionSource::of(&agent.manifest) == VersionSource::Cluster {
         let why = format!("{key} follows a Deployment, and git has no rejected version of it");
         return Err(
             nothing_to_do(&why).hint("run git revert on the commit of the rollback; that starts the version again")

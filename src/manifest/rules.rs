@@ -11,7 +11,7 @@ use crate::api::other_tools::HookTime;
 use crate::api::preset::{self, Preset};
 use crate::api::version::content::without_hash;
 use crate::api::version::{OnEdit, annotate_pods};
-use crate::api::workload::is_followed;
+use crate::api::workload::VersionSource;
 use crate::ids::TreePath;
 use crate::object::{Kind, Object};
 
@@ -122,7 +122,10 @@ impl Rules {
         if is_agent {
             self.preset.set_default(&mut manifest);
             preset::resolve(&mut manifest);
-            let on_edit = if is_followed(&manifest) { OnEdit::RolloutAll } else { self.on_edit };
+            let on_edit = match VersionSource::of(&manifest) {
+                VersionSource::Cluster => OnEdit::RolloutAll,
+                VersionSource::Git => self.on_edit,
+            };
             on_edit.set_default(&mut manifest);
             // The manifest may be a copy of a live object.
             manifest.remove_annotation(EDIT_ANNOTATION);

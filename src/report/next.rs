@@ -5,7 +5,7 @@ use serde::Serialize;
 
 use crate::api::duration::after;
 use crate::api::switches::emergency_abort;
-use crate::api::workload::is_followed;
+use crate::api::workload::Isolation;
 use crate::api::{AgentRuntime, Pause, RollbackMode, Step};
 use crate::object::Object;
 use crate::rollout::rules::waiting::WaitCause;
@@ -50,7 +50,8 @@ pub(super) fn next_event(
         return event(None, "the candidate starts, after the gateway has accepted the route");
     }
     // A Deployment counts no pod behind a closed gate.
-    let is_gated = is_followed(agent) && waits_for.is_some_and(|it| it.reason != WaitCause::Pods);
+    let is_gated = Isolation::of(agent) == Isolation::ReadinessGate
+        && waits_for.is_some_and(|wait| wait.reason != WaitCause::Pods);
     let are_pods_missing = match pods {
         PodProgress::Missing { .. } => true,
         PodProgress::Starting => !is_gated && candidate.is_none_or(|it| it.available < it.desired),

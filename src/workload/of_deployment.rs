@@ -11,7 +11,9 @@ use crate::api::names::{
     MANAGED_BY_LABEL, PORT_ANNOTATION, STANDALONE_LABEL, TRACK_LABEL, VERSION_ANNOTATION, WORKLOAD_LABEL,
     candidate_deployment,
 };
-use crate::api::workload::{MANAGER_OF_PODS, Workload, account_of, is_followed, pod_source, stable_name};
+use crate::api::workload::{
+    MANAGER_OF_PODS, Workload, WorkloadOwner, account_of, adopts_objects, pod_source, stable_name,
+};
 use crate::ids::Digest;
 use crate::object::{CONTROLLER_ANNOTATION, Kind, LabelSelector, Object, ObjectKey};
 
@@ -64,7 +66,7 @@ pub(crate) fn render_workload(
     label_pods(agent, &mut deployment, inputs.side);
     deployment.set(&["metadata", "annotations", VERSION_ANNOTATION], inputs.version_digest.as_str());
     deployment.merge(&json!({"spec": {"replicas": inputs.replicas, "paused": null}}));
-    if inputs.side == AgentSide::Stable && is_followed(agent) {
+    if inputs.side == AgentSide::Stable && WorkloadOwner::of(agent) == WorkloadOwner::OtherTool {
         // It has no owner, so that its pods serve on if the agent is deleted too early.
         deployment.set(&["metadata", "name"], stable_name(agent));
         deployment.set(&["spec", "selector", "matchLabels", TRACK_LABEL], inputs.side.label());
@@ -97,7 +99,7 @@ pub(crate) fn label_pods(agent: &Object, deployment: &mut Object, side: AgentSid
     // NetworkPolicies and monitors may select the team's value.
     let managed_by = (MANAGED_BY_LABEL.0, deployment.text(MANAGER_OF_PODS).unwrap_or(MANAGED_BY_LABEL.1));
     let labels = [(WORKLOAD_LABEL, agent.name()), (TRACK_LABEL, side.label()), STANDALONE_LABEL];
-    let labels = labels.into_iter().chain((!is_followed(agent)).then_some(managed_by));
+    let labels = labels.into_iter().chain(adopts_objects(agent).then_some(managed_by));
     let port = pod_source(agent).template().and_then(Workload::target_port).map(|port| port.to_string());
     let metadata = json!({"labels": Value::from_iter(labels), "annotations": {PORT_ANNOTATION: port}});
     deployment.merge(&json!({"spec": {"template": {"metadata": metadata}}}));
@@ -111,7 +113,7 @@ pub(super) fn render_inner_service(agent: &Object) -> Option<Object> {
     ports.iter_mut().filter_map(Value::as_object_mut).for_each(|port| drop(port.remove("nodePort")));
     let mut service = owned_by(agent, &written.key())?;
     service.set(&["metadata", "labels", MANAGED_BY_LABEL.0], MANAGED_BY_LABEL.1);
-    if is_followed(agent) {
+    if WorkloadOwner::of(agent) == WorkloadOwner::OtherTool {
         // It selects the pods too, and must not count as a Service of the team.
         service.set(&["metadata", "labels", WORKLOAD_LABEL], agent.name());
     }

@@ -7,7 +7,7 @@ use std::cmp::Reverse;
 use serde_json::Value;
 
 use super::Edit;
-use crate::api::workload::{WORKLOAD, is_followed};
+use crate::api::workload::{VersionSource, WORKLOAD};
 use crate::object::Object;
 use crate::object::fields::changed_leaves;
 
@@ -16,7 +16,7 @@ const MIN_CHARS: usize = 6;
 
 /// `text` without the variables, arguments and annotations of both versions of a followed `agent`.
 pub(crate) fn without_pod_values(agent: &Object, text: &str) -> String {
-    if !is_followed(agent) {
+    if VersionSource::of(agent) == VersionSource::Git {
         return text.to_owned();
     }
     let is_free_text = |path: &str| {

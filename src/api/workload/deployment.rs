@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::autoscaling::Autoscaling;
 use super::pod_template::{containers, main_container, rights_on_node};
-use super::{PodSource, WorkloadKind};
+use super::{PodSource, WorkloadKind, WorkloadOwner};
 use crate::api::names::WORKLOAD_LABEL;
 use crate::api::reader::SpecReader;
 use crate::object::{Kind, LabelSelector, Object, ObjectKey, non_null};
@@ -54,8 +54,8 @@ impl WorkloadKind for AdoptedDeployment {
         false
     }
 
-    fn adopts_objects(&self) -> bool {
-        true
+    fn owner(&self) -> WorkloadOwner {
+        WorkloadOwner::Source
     }
 
     fn pod_label(&self) -> &'static str {

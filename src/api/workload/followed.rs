@@ -8,7 +8,7 @@ use std::sync::Arc;
 use serde_json::Value;
 
 use super::deployment::AdoptedDeployment;
-use super::{PodSource, WorkloadKind, is_followed};
+use super::{Isolation, PodSource, VersionSource, WorkloadKind, WorkloadOwner};
 use crate::api::names::TRAFFIC_GATE;
 use crate::api::reader::SpecReader;
 use crate::ids::TreePath;
@@ -31,8 +31,16 @@ impl WorkloadKind for FollowedDeployment {
         false
     }
 
-    fn follows(&self) -> bool {
-        true
+    fn isolation(&self) -> Isolation {
+        Isolation::ReadinessGate
+    }
+
+    fn owner(&self) -> WorkloadOwner {
+        WorkloadOwner::OtherTool
+    }
+
+    fn version_source(&self) -> VersionSource {
+        VersionSource::Cluster
     }
 
     fn stable_name(&self, agent: &str) -> String {
@@ -54,7 +62,10 @@ impl WorkloadKind for FollowedDeployment {
 
 /// The key of the Deployment that an agent follows. Both have the same name.
 pub(crate) fn followed_deployment(agent: &Object) -> Option<ObjectKey> {
-    is_followed(agent).then(|| ObjectKey::new(Kind::DEPLOYMENT, agent.namespace(), agent.name()))
+    match VersionSource::of(agent) {
+        VersionSource::Cluster => Some(ObjectKey::new(Kind::DEPLOYMENT, agent.namespace(), agent.name())),
+        VersionSource::Git => None,
+    }
 }
 
 /// The files and directories that a rollback may restore, from the root of the repository.

@@ -1,7 +1,8 @@
 //! The kinds of workload: what an agent runs as.
 //!
-//! Other code asks [`workload_kind`] or [`pod_source`], and never reads the spec to tell the kinds
-//! apart. To add a kind, implement [`WorkloadKind`] in a new file, and list it in [`KINDS`].
+//! Other code never reads the spec to tell the kinds apart. It asks for the property that it needs:
+//! [`Isolation`], [`WorkloadOwner`], [`VersionSource`], [`pod_source`] or a method of
+//! [`WorkloadKind`]. To add a kind, implement that trait in a new file, and list it in [`KINDS`].
 
 pub mod autoscaling;
 pub(crate) mod facade;
@@ -9,6 +10,7 @@ mod deployment;
 mod followed;
 mod omnia;
 mod pod_template;
+mod properties;
 mod standalone;
 mod strategy;
 
@@ -31,6 +33,7 @@ pub(crate) use pod_template::{
     CONTAINER_LISTS, ISTIO_VOLUMES, NO_NODE_FILES, account_of, below_baseline, images_of, main_container,
     rights_on_node, template_in,
 };
+pub(crate) use properties::{Isolation, VersionSource, WorkloadOwner};
 pub(crate) use standalone::Standalone;
 pub(crate) use strategy::UpdateLimits;
 
@@ -58,16 +61,16 @@ pub(crate) trait WorkloadKind {
         true
     }
 
-    /// Whether Serin adopts a Deployment in git and the objects around it, and releases them when
-    /// the agent is deleted.
-    fn adopts_objects(&self) -> bool {
-        false
+    fn isolation(&self) -> Isolation {
+        Isolation::Selector
     }
 
-    /// Whether the versions come from a Deployment that another tool applies. Serin cannot narrow
-    /// its Service, so candidate pods have a readiness gate.
-    fn follows(&self) -> bool {
-        false
+    fn owner(&self) -> WorkloadOwner {
+        WorkloadOwner::Agent
+    }
+
+    fn version_source(&self) -> VersionSource {
+        VersionSource::Git
     }
 
     /// The name of the stable Deployment.
@@ -131,15 +134,21 @@ pub(crate) fn pod_source(agent: &Object) -> PodSource<'_> {
     workload_kind(agent).pods(agent.spec())
 }
 
+pub(crate) fn adopts_objects(agent: &Object) -> bool {
+    WorkloadOwner::of(agent) == WorkloadOwner::Source
+}
+
 /// The key of the Deployment that an agent adopts. Both have the same name.
 pub(crate) fn deployment_of(agent: &Object) -> Option<ObjectKey> {
-    workload_kind(agent).adopts_objects().then(|| ObjectKey::new(Kind::DEPLOYMENT, agent.namespace(), agent.name()))
+    adopts_objects(agent).then(|| ObjectKey::new(Kind::DEPLOYMENT, agent.namespace(), agent.name()))
 }
 
 /// The objects that an agent adopts, as git has them.
 pub(crate) fn workload_objects(agent: &Object) -> Vec<Object> {
-    let adopted = pod_source(agent).template().filter(|_| workload_kind(agent).adopts_objects());
-    adopted.map(|workload| workload.objects(agent.namespace())).unwrap_or_default()
+    match pod_source(agent).template() {
+        Some(workload) if adopts_objects(agent) => workload.objects(agent.namespace()),
+        Some(_) | None => Vec::new(),
+    }
 }
 
 pub(crate) fn service_name(agent: &Object) -> &str {
@@ -159,10 +168,6 @@ pub(crate) fn agent_of_pod(pod: &Object) -> Option<&str> {
 /// Whether the pods come from a Deployment, which is either adopted or followed.
 pub(crate) fn has_workload_ref(agent: &Object) -> bool {
     matches!(pod_source(agent), PodSource::Template(_))
-}
-
-pub(crate) fn is_followed(agent: &Object) -> bool {
-    workload_kind(agent).follows()
 }
 
 /// The keys of the stable and the candidate Deployment.

@@ -8,7 +8,7 @@ use serde_json::json;
 use crate::api::Version;
 use crate::api::preset::{self, Preset};
 use crate::api::version::content::VersionContent;
-use crate::api::workload::{WORKLOAD, deployment_of, with_template_of, workload_kind};
+use crate::api::workload::{WORKLOAD, adopts_objects, deployment_of, with_template_of};
 use crate::cli::commit::PlannedCommit;
 use crate::cli::common::clone::{FileContents, UserClone, not_ready};
 use crate::cli::common::connect::repository_failure;
@@ -309,7 +309,7 @@ impl AgentManifest {
 
     /// The earlier versions of the agent, newest first, up to the first one with a candidate.
     pub(super) async fn earlier_versions(&self) -> Result<Vec<Object>, Failure> {
-        if VersionContent::of(&self.as_loaded()).is_some() || workload_kind(&self.object).adopts_objects() {
+        if VersionContent::of(&self.as_loaded()).is_some() || adopts_objects(&self.object) {
             return self.earlier_versions_with_content().await.map_err(repository_failure);
         }
         let paths = [self.path.clone()];

@@ -20,7 +20,7 @@ use std::sync::Arc;
 use clap::ValueEnum;
 
 use crate::api::version::{OnEdit, skipped_edit};
-use crate::api::workload::{followed_deployment, is_followed, stable_name, workload_kind};
+use crate::api::workload::{WorkloadOwner, followed_deployment, stable_name};
 use crate::apply::packs_in_use::refuse_pack_edits;
 use crate::apply::plan::KeptFields as _;
 use crate::apply::{release_with_agents, tracked_by};
@@ -200,14 +200,15 @@ async fn add_outlooks(
     let after = ClusterAfterSync::new(cluster, &live.objects, &input.loaded, &input.source.options.name);
     for entry in entries.iter_mut().filter(|entry| entry.object.kind == Kind::AGENT_RUNTIME) {
         if entry.action == SyncAction::Prune {
-            let has_deployment =
-                live.objects.iter().any(|it| it.is_named_by(&entry.object) && workload_kind(it).adopts_objects());
-            let outlook = if has_deployment {
-                "ends the candidate, and leaves the Deployment with its last good version"
-            } else if live.objects.iter().any(|it| it.is_named_by(&entry.object) && is_followed(it)) {
-                "ends the candidate, and deletes stable once the followed Deployment has ready pods"
-            } else {
-                "deletes all objects of the agent"
+            let pruned = live.objects.iter().find(|object| object.is_named_by(&entry.object));
+            let outlook = match pruned.map(|agent| WorkloadOwner::of(agent)) {
+                Some(WorkloadOwner::Source) => {
+                    "ends the candidate, and leaves the Deployment with its last good version"
+                }
+                Some(WorkloadOwner::OtherTool) => {
+                    "ends the candidate, and deletes stable once the followed Deployment has ready pods"
+                }
+                Some(WorkloadOwner::Agent) | None => "deletes all objects of the agent",
             };
             entry.rollout = Some(outlook.to_owned());
         }

@@ -8,7 +8,7 @@ use crate::api::names::{
     APPLIED_ANNOTATION, CONTENT_ANNOTATION, EDIT_ANNOTATION, PODS_ANNOTATION, SOURCE_LABEL, TRACKING_ANNOTATION,
 };
 use crate::api::version::{Edit, FIELDS};
-use crate::api::workload::{WORKLOAD, is_followed};
+use crate::api::workload::{VersionSource, WORKLOAD};
 use crate::apply::{owned_fields, tracked_by};
 use crate::cli::common::connect::{connect, connection, with_cluster_timeout};
 use crate::cli::common::live_objects::LiveObjects;
@@ -96,7 +96,7 @@ fn manifest_of(live: &Object, loaded: &LoadedCommit, all_live: &[Arc<Object>]) -
         let manifest = manifest.filter(is_applied).map(Arc::unwrap_or_clone);
         applied = manifest.or_else(|| possible_outcomes(&applied).into_iter().next()).unwrap_or(applied);
     }
-    if is_followed(live) {
+    if VersionSource::of(live) == VersionSource::Cluster {
         applied.merge(&json!({"spec": {WORKLOAD: null}}));
     }
     for annotation in [TRACKING_ANNOTATION, APPLIED_ANNOTATION, EDIT_ANNOTATION, PODS_ANNOTATION, CONTENT_ANNOTATION] {

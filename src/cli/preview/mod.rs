@@ -26,7 +26,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 use rayon::iter::{IntoParallelIterator as _, ParallelIterator as _};
 use rendered::RenderedFlags;
 
-use crate::api::workload::is_followed;
+use crate::api::workload::VersionSource;
 use crate::cli::common::followed::{Reach, with_followed};
 use crate::cli::common::paint::Paint;
 use crate::cli::exit::{ExitStatus, Failure};
@@ -211,7 +211,10 @@ fn preview_agent(input: &PreviewInput, agent: &AgentKey) -> AgentPreview {
 
 fn simulate_agent(push: &PlannedPush<'_>) -> AgentPreview {
     let agent = push.agent.clone();
-    if push.manifest().is_some_and(|it| is_followed(&it) && push.rendered.deployment_of(&it).is_none()) {
+    if let Some(manifest) = push.manifest()
+        && VersionSource::of(&manifest) == VersionSource::Cluster
+        && push.rendered.deployment_of(&manifest).is_none()
+    {
         return AgentPreview::without_timeline(agent, "not simulated without its Deployment".to_owned());
     }
     let (SimulatedOutcome { moments, message, problem }, with_slow_pods) = push.simulate();

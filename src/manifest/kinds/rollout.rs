@@ -5,7 +5,7 @@
 use crate::api::candidate::equals_spec;
 use crate::api::names::is_service_of;
 use crate::api::preset::default_steps;
-use crate::api::workload::{has_workload_ref, workload_kind};
+use crate::api::workload::{adopts_objects, has_workload_ref, workload_kind};
 use crate::api::{AgentRuntime, AnalysisStep, HeaderRouting, Pause, Rollout, Step, TrafficMode, TrafficRouting};
 use crate::ids::{AgentKey, Weight};
 use crate::object::Object;
@@ -51,9 +51,7 @@ pub(crate) fn check(agent: &AgentRuntime, object: &Object, root: &Node) -> Vec<D
 pub(crate) fn check_with_deployment(agent: &AgentRuntime, object: &Object, about: About<'_>) -> Vec<Diagnostic> {
     let mut check = Check { about, found: Vec::new() };
     let has_own_steps = || object.spec()["rollout"]["steps"] != default_steps(object.spec());
-    if let Some(rollout) =
-        split_by_fixed_pods(agent).filter(|_| workload_kind(object).adopts_objects() && has_own_steps())
-    {
+    if let Some(rollout) = split_by_fixed_pods(agent).filter(|_| adopts_objects(object) && has_own_steps()) {
         check.pods(rollout, agent.total_replicas().max(1), "`replicas` of the Deployment");
     }
     check.found

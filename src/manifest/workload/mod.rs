@@ -7,7 +7,7 @@ pub(super) mod rules;
 use crate::api::names::candidate_deployment;
 use crate::api::preset;
 use crate::api::version::annotate_pods;
-use crate::api::workload::{AUTOSCALER_KINDS, WORKLOAD, Workload, is_followed, pod_source};
+use crate::api::workload::{AUTOSCALER_KINDS, WORKLOAD, Workload, WorkloadOwner, pod_source};
 use crate::object::{Kind, Object, non_null};
 use crate::text::some_of;
 
@@ -67,7 +67,10 @@ pub(crate) fn choose_service<'a>(agent: &Object, services: &[&'a Object]) -> Res
             error("spec.workloadRef", message, "set `service` to the one that users call")
         }
         (None, ..) => {
-            let how = if is_followed(agent) { "deploy the Service" } else { "add the Service to the same source" };
+            let how = match WorkloadOwner::of(agent) {
+                WorkloadOwner::OtherTool => "deploy the Service",
+                WorkloadOwner::Source | WorkloadOwner::Agent => "add the Service to the same source",
+            };
             let named = named.map(|named| format!(" {named:?}")).unwrap_or_default();
             let message = format!("no valid Service{named} selects the pods of Deployment {name:?}");
             error(

@@ -4,7 +4,8 @@ use serde_json::{Map, Value};
 
 use crate::api::workload::autoscaling::{AutoscalerKind, Autoscaling};
 use crate::api::workload::{
-    WORKLOAD, account_of, below_baseline, is_followed, revert_paths, rights_on_node, workload_kind,
+    WORKLOAD, account_of, adopts_objects, below_baseline, followed_deployment, revert_paths, rights_on_node,
+    workload_kind,
 };
 use crate::manifest::rules::Rules;
 use crate::manifest::syntax::{CheckRule, Diagnostic, Node, quote};
@@ -24,7 +25,8 @@ pub(in crate::manifest) fn check_agent(agent: &Object, root: &Node) -> Vec<Diagn
         found.extend(missing.map(error));
         return found;
     }
-    let runtime = spec.get("runtime").and_then(Value::as_object).filter(|_| is_followed(agent));
+    // An adopted Deployment brings its own replicas and autoscaler.
+    let runtime = if adopts_objects(agent) { None } else { spec.get("runtime").and_then(Value::as_object) };
     let is_allowed =
         |field: &str| ["workloadRef", WORKLOAD, "rollout"].contains(&field) || field == "runtime" && runtime.is_some();
     let of_runtime =
@@ -49,7 +51,7 @@ pub(in crate::manifest) fn check_follow(agent: &Object, root: &Node, rules: &Rul
     const FIELD: &str = "spec.workloadRef.follow";
     let mut found = Vec::new();
     let written = root.get("spec").map(|spec| spec.entries("workloadRef")).unwrap_or_default();
-    if !is_followed(agent) {
+    if followed_deployment(agent).is_none() {
         let empty = written.iter().filter(|entry| entry.key == "follow");
         return empty
             .map(|_| {

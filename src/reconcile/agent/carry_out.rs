@@ -7,7 +7,6 @@ use serde_json::Value;
 
 use crate::api::conditions::ConditionType;
 use crate::api::version::without_pod_values;
-use crate::api::workload::is_followed;
 use crate::cluster::ClusterError;
 use crate::ids::AgentKey;
 use crate::object::{Kind, MergePatch, Object, ObjectKey, Part};
@@ -19,6 +18,7 @@ use crate::reconcile::sync::apply_manifest::why_refused;
 use crate::reconcile::{Controller, NextTasks, PassError, Task};
 use crate::rollout::engine::Evaluation;
 use crate::rollout::fact::Fact;
+use crate::rollout::input::deployed::VersionOrigin;
 use crate::rollout::input::world::World;
 use crate::rollout::{Stage, Write};
 use crate::telemetry::event;
@@ -36,14 +36,12 @@ impl Controller {
         now: Timestamp,
     ) -> Result<NextTasks, PassError> {
         let source = managing.map(|(source, _)| source);
-        let commit = match source.zip(world.origin.synced()) {
-            Some(_) if is_followed(&world.agent) => {
-                evaluation.report.state.followed.as_ref().and_then(|it| it.commit.clone())
-            }
-            Some((source, tip)) => {
+        let commit = match (source.zip(world.origin.synced()), &world.version_origin) {
+            (Some(_), VersionOrigin::Cluster(_)) => evaluation.report.state.deployed_commit().cloned(),
+            (Some((source, tip)), VersionOrigin::Git) => {
                 Some(self.last_change(source, &world.agent, tip, !evaluation.facts.is_empty()).await)
             }
-            None => None,
+            (None, _) => None,
         };
         let commit = commit.as_ref();
         let again = Task::Agent(agent.clone());

@@ -33,6 +33,7 @@ use crate::reconcile::sources::outbox::Retraction;
 use crate::reconcile::sync::REFUSED_RETRY;
 use crate::reconcile::{Controller, NextTasks, PassError, Task};
 use crate::rollout::engine::{Evaluation, evaluate};
+use crate::rollout::input::deployed::VersionOrigin;
 use crate::rollout::input::git::GitReach;
 use crate::rollout::input::world::World;
 use crate::rollout::state::recorded::{RolloutState, recorded_state};
@@ -143,8 +144,10 @@ impl Controller {
         // 2. Read the objects around the agent, and evaluate its rollout.
         let origin = self.origin(agent, &live, managing.as_ref(), manifest, is_synced, &state_of(&live)).await?;
         let mut world = self.observe(agent, live, origin, source, remembered).await?;
-        world.followed.record = followed.record.filter(|_| !is_left_alone);
-        world.followed.is_retried = followed.is_retried;
+        if let VersionOrigin::Cluster(update) = &mut world.version_origin {
+            update.record = if is_left_alone { None } else { followed.record.map(Box::new) };
+            update.is_retried = followed.is_retried;
+        }
         self.observe_pods(agent, &mut world).await;
         world.blockers.earlier_stage = self.earlier_stage(&world, source.map(AsRef::as_ref)).await;
         if let Some((source, loaded)) = &managing {

@@ -12,7 +12,7 @@ use crate::object::{Kind, Object, ObjectKey};
 use crate::reconcile::agent::origin::{Origin, note_unapplied_reference};
 use crate::reconcile::agent::refused_writes::WriteKind;
 use crate::reconcile::agent::routers::UsedRouters;
-use crate::reconcile::follow::live::{followed_keys, observe_followed};
+use crate::reconcile::follow::live::{tool_objects, watched_keys};
 use crate::reconcile::memory::reference_index::{AgentReferences, Referent, workload_keys};
 use crate::reconcile::sources::Source;
 use crate::reconcile::{Controller, PassError, Task, all_of, get_if_served, list_if_readable};
@@ -135,7 +135,7 @@ pub(crate) async fn observe(
     let state = RolloutState::read(&live, recorded.map(AsRef::as_ref));
     let references = AgentReferences::of(&live, &state);
     let routers = UsedRouters::find(cluster, &live, &state).await?;
-    let followed = observe_followed(cluster, &live).await?;
+    let other_tool = tool_objects(cluster, &live).await?;
     let (found, pack_contents, looked_up) = loop {
         let found = referenced_objects(cluster, &references, namespace).await?;
         let secrets = found.providers.iter().flatten().filter_map(|provider| workload::secret_in_use(provider));
@@ -149,7 +149,7 @@ pub(crate) async fn observe(
             .map(|object| object.key())
             .chain(secrets)
             .chain(config_maps)
-            .chain(followed_keys(&live, &followed));
+            .chain(other_tool.iter().flat_map(|objects| watched_keys(&live, objects)));
         if !note_references(references.referents(namespace).into_iter().chain(read.map(Referent::Object)).collect()) {
             break (found, pack_contents, looked_up);
         }
@@ -168,7 +168,7 @@ pub(crate) async fn observe(
     let templates = analyses.map(|all| all.into_iter().map(|it| (it.name().to_owned(), Ok(it))).collect());
     Ok(World {
         live: own,
-        followed,
+        other_tool,
         deployments_are_current,
         references: References {
             packs,

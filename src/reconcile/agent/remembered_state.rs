@@ -6,7 +6,7 @@
 use std::slice::from_ref;
 use std::sync::Arc;
 
-use crate::api::workload::{deployment_of, is_followed, with_pods_of};
+use crate::api::workload::{VersionSource, deployment_of, with_pods_of};
 use crate::git::RepositoryError;
 use crate::ids::{AgentKey, CommitSha};
 use crate::object::{Kind, Object, ObjectKey};
@@ -65,8 +65,10 @@ impl Controller {
     ) -> Result<(), PassError> {
         let key = ObjectKey::agent(agent);
         let manifest = loaded.desired.objects.get(&key);
-        if let Some(followed) = manifest.map(|it| it.object()).filter(|it| is_followed(it)) {
-            return self.recover_stable(&followed, state).await;
+        if let Some(manifest) = manifest.map(|manifest| manifest.object())
+            && VersionSource::of(&manifest) == VersionSource::Cluster
+        {
+            return self.recover_stable(&manifest, state).await;
         }
         let Some(manifest) = manifest.filter(|manifest| remembered::are_needed(state, &manifest.object())) else {
             return Ok(());

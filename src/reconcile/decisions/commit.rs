@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use super::edits::CommitEdits;
 use crate::api::names::APPLIED_BY_ANNOTATION;
 use crate::api::switches::{emergency_abort, is_suspended};
-use crate::api::workload::{images_of, is_followed, pod_source};
+use crate::api::workload::{VersionSource, images_of, pod_source};
 use crate::decision::{Decision, Outcome, Planned, annotate, commit_message};
 use crate::git::{NewCommit, with_prefix};
 use crate::ids::TreePath;
@@ -51,7 +51,9 @@ impl EditedFiles<'_> {
             source.outbox.remove(decision);
             return Ok(Made::Nothing);
         }
-        if let Some(manifest) = self.loaded.manifest(&decision.agent).filter(|it| is_followed(it)) {
+        if let Some(manifest) = self.loaded.manifest(&decision.agent)
+            && VersionSource::of(&manifest) == VersionSource::Cluster
+        {
             let mut noted = decision.clone();
             return match self.revert_followed(&manifest, &mut noted).await? {
                 Ok(edits) if edits.is_empty() => {

@@ -1,5 +1,6 @@
 //! Reads the objects of the tool that applies a followed Deployment.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::api::deploy_tool::{DeployTool, ToolRevisions};
@@ -13,7 +14,7 @@ use crate::manifest::rules::Rules;
 use crate::manifest::workload::followed::{PUBLISHES_UNREADY, join, serves_pods_of, used_by_pods};
 use crate::object::{Kind, Object, ObjectKey};
 use crate::reconcile::list_if_readable;
-use crate::rollout::input::world::FollowedInputs;
+use crate::rollout::input::deployed::ToolObjects;
 
 /// A HelmRelease and its Kustomization, or an Application and its parent.
 const MAX_TOOL_CHAIN: usize = 2;
@@ -63,38 +64,38 @@ async fn claim(cluster: &dyn ClusterReader, key: &ObjectKey) -> Option<Arc<Objec
     if key.kind.kind == "PersistentVolumeClaim" { cluster.get(key).await.ok()? } else { None }
 }
 
-/// What the engine needs to know about the objects around a live `agent`.
-pub(crate) async fn observe_followed(
+/// The objects around a live `agent`, if another tool owns them.
+pub(crate) async fn tool_objects(
     cluster: &dyn ClusterReader,
     agent: &Object,
-) -> Result<FollowedInputs, ClusterError> {
-    let mut inputs = FollowedInputs::default();
-    let Some(key) = followed_deployment(agent) else { return Ok(inputs) };
-    inputs.deployment = foreign(cluster, &key).await?;
-    inputs.service = foreign(cluster, &ObjectKey::new(Kind::SERVICE, &key.namespace, service_name(agent))).await?;
-    inputs.bindings =
+) -> Result<Option<ToolObjects>, ClusterError> {
+    let Some(key) = followed_deployment(agent) else { return Ok(None) };
+    let mut objects = ToolObjects::default();
+    objects.deployment = foreign(cluster, &key).await?;
+    objects.service = foreign(cluster, &ObjectKey::new(Kind::SERVICE, &key.namespace, service_name(agent))).await?;
+    objects.bindings =
         list_if_readable(of_others(cluster), &binding_kind(), &key.namespace, (BOUND_SERVICE, service_name(agent)))
             .await?;
     // A ScaledObject is last, and so is named instead of the autoscaler that KEDA makes for it.
     for kind in AUTOSCALER_KINDS {
         let found = list_if_readable(cluster, &kind, &key.namespace, (SCALED_NAME, &key.name)).await?;
-        inputs.autoscaler =
-            found.iter().find(|it| scaled_deployment(it).is_some()).map(|it| it.key()).or(inputs.autoscaler);
+        objects.autoscaler =
+            found.iter().find(|it| scaled_deployment(it).is_some()).map(|it| it.key()).or(objects.autoscaler);
     }
-    let still_used = inputs.deployment.as_deref().map(used_by_pods).unwrap_or_default();
+    let still_used = objects.deployment.as_deref().map(used_by_pods).unwrap_or_default();
     let content = VersionContent::of(agent).unwrap_or_default();
     for reference in read_by_pods(agent, &key.namespace).filter(|it| !it.is_optional) {
-        inputs.claims.extend(claim(cluster, &reference.key).await);
+        objects.claims.extend(claim(cluster, &reference.key).await);
         // Reading a Secret costs a request, and the tool prunes only what its template has dropped.
         let read = content.of_object(&reference.key).map_or(reference.key, ContentItem::copy_key);
         if !still_used.contains(&read)
-            && !inputs.lost.contains(&read)
+            && !objects.lost.contains(&read)
             && cluster.get_unfiltered(&read).await == Ok(None)
         {
-            inputs.lost.push(read);
+            objects.lost.push(read);
         }
     }
-    Ok(inputs)
+    Ok(Some(objects))
 }
 
 /// What Flux or Argo CD says about a Deployment. Their objects may be unreadable, or elsewhere.
@@ -112,10 +113,14 @@ pub(super) async fn tool_revisions(cluster: &dyn ClusterReader, deployment: &Obj
 }
 
 /// The objects of the other tool whose changes must wake a live `agent`.
-pub(crate) fn followed_keys(agent: &Object, inputs: &FollowedInputs) -> Vec<ObjectKey> {
-    let service =
-        followed_deployment(agent).map(|key| ObjectKey::new(Kind::SERVICE, &key.namespace, service_name(agent)));
-    let config_maps =
-        inputs.deployment.iter().flat_map(|it| used_by_pods(it)).filter(|key| key.kind == Kind::CONFIG_MAP);
-    config_maps.chain(service).chain(inputs.autoscaler.clone()).collect()
+pub(crate) fn watched_keys(agent: &Object, objects: &ToolObjects) -> BTreeSet<ObjectKey> {
+    let mut keys = objects.deployment.as_deref().map(config_maps_of).unwrap_or_default();
+    keys.insert(ObjectKey::new(Kind::SERVICE, agent.namespace(), service_name(agent)));
+    keys.extend(objects.autoscaler.clone());
+    keys
+}
+
+/// The ConfigMaps that the pods of a Deployment read.
+pub(super) fn config_maps_of(deployment: &Object) -> BTreeSet<ObjectKey> {
+    used_by_pods(deployment).into_iter().filter(|key| key.kind == Kind::CONFIG_MAP).collect()
 }

@@ -12,7 +12,7 @@ use serde_json::Value;
 
 use crate::api::prompt_pack::PACKS_OF_AGENT;
 use crate::api::version::content::{ContentItem, VersionContent};
-use crate::api::workload::{workload_kind, workload_objects};
+use crate::api::workload::{adopts_objects, workload_objects};
 use crate::ids::AgentKey;
 use crate::object::{Kind, Object, ObjectKey};
 use crate::rollout::ROUTERS;
@@ -189,8 +189,7 @@ impl AgentReferences {
 /// The keys of [`workload_objects`]. While the agent is being deleted, also the keys of the
 /// ConfigMaps that its pods read.
 pub(crate) fn workload_keys(agent: &Object) -> Vec<ObjectKey> {
-    let content =
-        if workload_kind(agent).adopts_objects() && agent.is_terminating() { VersionContent::of(agent) } else { None };
+    let content = if adopts_objects(agent) && agent.is_terminating() { VersionContent::of(agent) } else { None };
     let config_maps = content.unwrap_or_default().items.into_iter().map(|item| item.key());
     workload_objects(agent).iter().map(Object::key).chain(config_maps).collect()
 }

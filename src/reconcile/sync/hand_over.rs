@@ -1,6 +1,6 @@
 //! Reads what decides whether an agent gets the objects of its `workloadRef`.
 
-use crate::api::workload::{AUTOSCALER_KINDS, SCALED_NAME, deployment_of, is_followed, workload_objects};
+use crate::api::workload::{AUTOSCALER_KINDS, SCALED_NAME, WorkloadOwner, adopts_objects, workload_objects};
 use crate::apply::hand_over::{LiveWorkload, why_not_handed_over};
 use crate::cluster::if_served;
 use crate::object::{Apply, Expect, FieldManager, Object, Part};
@@ -22,7 +22,7 @@ impl Controller {
     ) -> Result<Option<String>, PassError> {
         let (wanted, mut objects) = (workload_objects(manifest), Vec::new());
         if wanted.is_empty()
-            && live.is_none_or(|live| deployment_of(live).is_none() && is_followed(live) == is_followed(manifest))
+            && live.is_none_or(|live| !adopts_objects(live) && WorkloadOwner::of(live) == WorkloadOwner::of(manifest))
         {
             return Ok(None);
         }

@@ -15,7 +15,7 @@ use std::sync::Arc;
 use jiff::SignedDuration;
 
 use crate::api::names::OMITTED_FIELDS_ANNOTATION;
-use crate::api::workload::is_followed;
+use crate::api::workload::VersionSource;
 use crate::apply::ownership::SourceViews;
 use crate::apply::plan::{KeptFields as _, plan_sync};
 use crate::apply::{CONFIRM_PRUNE, Prune, SkippedObject, SyncPlan, stop_large_prune, with_omitted_fields};
@@ -305,9 +305,14 @@ pub(crate) fn plan_whole(
 
 /// A manifest as the cluster gets it. `live` has the AgentRollout of each agent.
 pub(crate) fn cluster_manifest(manifest: Arc<Object>, live: &[Arc<Object>]) -> ClusterManifest {
-    let (find, agent) = (|key: ObjectKey| live.iter().find(|object| object.is_named_by(&key)), manifest.agent_key());
-    let joined = is_followed(&manifest).then(|| find(manifest.key())).flatten();
-    let manifest = joined.map(|live| Arc::new(rejoin(&manifest, live))).unwrap_or(manifest);
+    let find = |key: ObjectKey| live.iter().find(|object| object.is_named_by(&key));
+    let agent = manifest.agent_key();
+    let manifest = match VersionSource::of(&manifest) {
+        VersionSource::Cluster => {
+            find(manifest.key()).map(|live| Arc::new(rejoin(&manifest, live))).unwrap_or(manifest)
+        }
+        VersionSource::Git => manifest,
+    };
     if !rolls_out_edits(&manifest) {
         return ClusterManifest { object: manifest, edit: None };
     }

@@ -6,7 +6,7 @@ use serde_json::Value;
 use crate::api::duration::{after, parse_duration};
 use crate::api::preset::{Preset, Safeguards};
 use crate::api::switches::is_suspended;
-use crate::api::workload::{has_workload_ref, pod_source, service_key};
+use crate::api::workload::{Isolation, has_workload_ref, pod_source, service_key};
 use crate::api::{AgentRuntime, AutoscalerKind, Autoscaling, FieldError, Rollout, Step, Version, names};
 use crate::ids::{AgentKey, Uid, Weight};
 use crate::object::{Kind, Object, ObjectKey};
@@ -54,6 +54,7 @@ pub(crate) struct AgentContext<'a> {
     pub(crate) uid: Uid,
     pub(crate) spec: AgentRuntime,
     pub(crate) safeguards: Safeguards,
+    pub(crate) isolation: Isolation,
     /// The version in `spec`.
     pub(crate) stable: AgentVersion,
     /// The version on trial: that of `spec.rollout.candidate`, or an edit in git.
@@ -99,6 +100,7 @@ impl<'a> AgentContext<'a> {
             world,
             now,
             safeguards: Preset::of(agent).safeguards(),
+            isolation: Isolation::of(agent),
             candidate,
             stable,
             stable_deployment,

@@ -2,12 +2,13 @@
 //! `context` has them parsed, with all references resolved.
 
 pub(crate) mod context;
+pub(crate) mod deployed;
 pub(crate) mod deployment;
 pub(crate) mod freeze;
-pub(crate) mod gate;
 pub(crate) mod git;
 pub(crate) mod measurement;
 pub(crate) mod pod;
+mod readiness_gate;
 pub(crate) mod routes;
 pub(crate) mod version;
 pub(crate) mod world;

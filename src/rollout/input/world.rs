@@ -8,11 +8,11 @@ use jiff::Timestamp;
 use crate::apply::drift::overwritten;
 use crate::ids::{AgentKey, Digest};
 use crate::object::{Kind, Object, ObjectKey, Part};
+use crate::rollout::input::deployed::{ToolObjects, VersionOrigin};
 use crate::rollout::input::freeze::Freeze;
 use crate::rollout::input::git::{AgentOrigin, GitReach, OverlayView, Veto};
 use crate::rollout::input::measurement::Measurement;
 use crate::rollout::plan::Write;
-use crate::rollout::state::followed::DeployRecord;
 use crate::rollout::state::recorded::{RolloutState, belongs_to};
 use crate::rollout::state::untold::OutcomeReceipt;
 use crate::workload::WorkloadSettings;
@@ -43,26 +43,9 @@ pub(crate) struct World {
     pub(crate) server: ServerLimits,
     pub(crate) telling: ForPeople,
     pub(crate) routers: RouterInputs,
-    pub(crate) followed: FollowedInputs,
-}
-
-/// The objects of the tool that applies a followed Deployment. Empty for other agents.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct FollowedInputs {
-    pub(crate) deployment: Option<Arc<Object>>,
-    pub(crate) service: Option<Arc<Object>>,
-    /// The TargetGroupBindings of that Service.
-    pub(crate) bindings: Vec<Arc<Object>>,
-    /// An autoscaler of the followed Deployment.
-    pub(crate) autoscaler: Option<ObjectKey>,
-    /// The claims that stable pods mount.
-    pub(crate) claims: Vec<Arc<Object>>,
-    /// The objects that stable pods need, and that were deleted.
-    pub(crate) lost: Vec<ObjectKey>,
-    /// What to record. `None`: the record stays.
-    pub(crate) record: Option<DeployRecord>,
-    /// Whether a person has reverted the commit that rolled back the live version.
-    pub(crate) is_retried: bool,
+    pub(crate) version_origin: VersionOrigin,
+    /// The objects around the pods, if another tool owns them. Otherwise they are in `live`.
+    pub(crate) other_tool: Option<ToolObjects>,
 }
 
 /// What the versions of an agent refer to. `input/version.rs` and `writes` read it.
@@ -170,6 +153,8 @@ impl World {
     /// An agent in a cluster with all CRDs and no other objects.
     pub(crate) fn new(agent: Arc<Object>, origin: AgentOrigin, settings: Arc<WorkloadSettings>) -> Self {
         Self {
+            version_origin: VersionOrigin::of(&agent),
+            other_tool: ToolObjects::empty_for(&agent),
             agent,
             origin,
             overlay: OverlayView::default(),
@@ -189,7 +174,6 @@ impl World {
             server: ServerLimits::default(),
             telling: ForPeople::default(),
             routers: RouterInputs::default(),
-            followed: FollowedInputs::default(),
         }
     }
 

@@ -5,7 +5,7 @@
 
 use serde_json::json;
 
-use super::{followed, gaps};
+use super::gaps;
 use crate::decision::{Decision, Outcome};
 use crate::ids::RolloutId;
 use crate::rollout::input::context::AgentContext;
@@ -71,7 +71,7 @@ fn about_version(agent: &AgentContext<'_>, next: &Transition) -> Option<Decision
 /// The rollback of the candidate in the spec, if it was rejected.
 fn rollback(agent: &AgentContext<'_>, state: &RolloutState) -> Option<Decision> {
     let rejected = state.rejection(&agent.candidate.as_ref()?.digest)?;
-    if followed::is_reverted(state) {
+    if state.has_undeployed_revert() {
         return None;
     }
     let is_edit = on_edit::is_candidate_edit(agent);
@@ -79,7 +79,7 @@ fn rollback(agent: &AgentContext<'_>, state: &RolloutState) -> Option<Decision> 
     let detail = Some(rejected.detail.clone()).filter(|detail| !detail.is_empty());
     let mut decision = about_candidate(agent, Some(&rejected.rollout), outcome, &rejected.candidate, detail);
     // Evidence that arrives late thus makes a new decision, which is not blocked.
-    let commit = state.followed.as_ref().and_then(|record| record.commit.as_ref());
+    let commit = state.deployed_commit();
     decision.step_log.extend(commit.map(|commit| format!("The version came with commit {}.", commit.short())));
     Some(Decision { metrics: rejected.metrics.clone(), ..decision })
 }

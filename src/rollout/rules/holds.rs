@@ -1,6 +1,5 @@
 //! What keeps a rollout from going on although its step is done.
 
-use super::followed;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::git::GitReach;
 use crate::rollout::rules::transition::{PhaseOutcome, Transition, at_step};
@@ -33,8 +32,14 @@ pub(super) fn held_by(
         .or_else(|| wait_for_git(agent, rollout, outcome))
         .or_else(|| {
             let goes_on = matches!(outcome, PhaseOutcome::StartStep(_) | PhaseOutcome::ProveEdit);
-            followed::wait_for_revert(agent, state).filter(|_| goes_on).map(Wait::from)
+            if goes_on { wait_for_revert(agent, state).map(Wait::from) } else { None }
         })
+}
+
+/// A version that git has undone does not move forward while another tool has yet to deploy that.
+pub(super) fn wait_for_revert(agent: &AgentContext<'_>, state: &RolloutState) -> Option<WaitReason> {
+    let objects = agent.world.other_tool.as_ref()?;
+    state.has_undeployed_revert().then(|| WaitReason::RevertNotDeployed(objects.tool_name()))
 }
 
 /// While git is unreachable, Serin would miss a revert. A promotion by commit needs git anyway.

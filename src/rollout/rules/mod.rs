@@ -6,7 +6,7 @@
 //! | When does a rollout go to its next phase? What if the spec changes? | `transition` |
 //! | Why does a candidate not start? | `start`, `after` for staging, `pack_content`, `rejection`, `settled` |
 //! | When does a new pack version become the candidate? | `trigger` |
-//! | What does a freeze or an outage of git hold? | `start`, `holds` |
+//! | What does a freeze, an outage of git or an undeployed revert hold? | `start`, `holds` |
 //! | How does an emergency abort work? | `veto` |
 //! | Which steps does a hotfix skip? | `hotfix` |
 //! | When is a step done? | `steps`, with one file for each kind |
@@ -16,7 +16,6 @@
 //! | Does an analysis go on after a restart without git? | `known_template` |
 //! | What if pods fail, do not start, or have no room? | `pods`, then `steps/pods` |
 //! | How is an edit of the spec rolled out and reverted? | `on_edit` |
-//! | What does a followed Deployment make a rollout wait for? | `followed` |
 //! | Which change is committed? | `decision` |
 //! | How many pods and how much traffic does each version get? | `replicas`, `routes`, `draining` |
 //! | When does stable take the traffic back? | `rollback` |
@@ -30,7 +29,6 @@ mod background;
 pub(crate) mod conversations;
 pub(crate) mod decision;
 pub(crate) mod draining;
-pub(crate) mod followed;
 pub(crate) mod gaps;
 pub(crate) mod holds;
 pub(crate) mod hotfix;

@@ -25,6 +25,7 @@ use crate::decision::RollbackReason;
 use crate::ids::CommitSha;
 use crate::rollout::fact::Fact;
 use crate::rollout::input::context::AgentContext;
+use crate::rollout::input::deployed::VersionOrigin;
 use crate::rollout::input::git::{AgentOrigin, GitView};
 use crate::rollout::input::version::AgentVersion;
 use crate::rollout::rules::transition::Transition;
@@ -109,14 +110,15 @@ fn update_from_commit(
     let unseen = git.removals.get(&rejected.rollout).filter(|removal| !(removal.is_reverted_promotion && was_reverted));
     let removed_by = unseen.map(|removal| removal.commit.clone()).or_else(|| rejected.removed_by.clone());
     let removal = removed_by.as_ref().filter(|commit| git.ancestors.contains(*commit));
-    let (version, commit) = (&rejected.candidate, rejected.commit.clone());
+    let version = &rejected.candidate;
+    let commit = rejected.commit.clone();
     let candidate = agent.candidate.as_ref();
     if candidate.is_some_and(|candidate| candidate.digest == version.digest) {
         let is_retried =
             agent.state.active.is_none() && agent.steering(RETRY_ANNOTATION) == Some(rejected.rollout.as_str());
-        let is_added_again = match agent.follows() {
-            true => agent.world.followed.is_retried && agent.state.active.is_none(),
-            false => removal.is_some_and(|commit| commit != synced),
+        let is_added_again = match &agent.world.version_origin {
+            VersionOrigin::Cluster(update) => update.is_retried && agent.state.active.is_none(),
+            VersionOrigin::Git => removal.is_some_and(|commit| commit != synced),
         };
         if is_retried || is_added_again {
             return RejectionUpdate::Ends;

@@ -9,7 +9,7 @@ use serde_json::json;
 
 use crate::api::prompt_pack::resolve_pack;
 use crate::api::version::PACK;
-use crate::api::workload::is_followed;
+use crate::api::workload::VersionSource;
 use crate::api::{PromptPackRef, Version};
 use crate::manifest::Desired;
 use crate::object::{Kind, Object, ObjectKey};
@@ -17,10 +17,11 @@ use crate::rollout::rules::on_edit::{rolls_out_edits, was_in_git};
 use crate::rollout::state::recorded::RolloutState;
 
 /// Whether the proven versions must be found in git, because stable would run one of them instead
-/// of the version in the manifest. Those of a followed agent are only in the cluster.
+/// of the version in the manifest.
 pub(crate) fn are_needed(state: &RolloutState, manifest: &Object) -> bool {
     let is_new = || !state.is_proven(&Version::of(manifest), manifest.namespace());
-    !is_followed(manifest) && rolls_out_edits(manifest) && state.last_proven().is_some() && is_new()
+    let has_versions_in_git = VersionSource::of(manifest) == VersionSource::Git;
+    has_versions_in_git && rolls_out_edits(manifest) && state.last_proven().is_some() && is_new()
 }
 
 /// Forgets the versions whose PromptPack was deleted in git, and is not among the `live` ones. With

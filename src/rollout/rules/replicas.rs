@@ -10,7 +10,7 @@ use crate::rollout::rules::pods::{registration, room, surge};
 use crate::rollout::rules::{isolation, rollback, routes};
 use crate::rollout::state::active::{ActiveRollout, Phase};
 use crate::rollout::state::pods::PodRecord;
-use crate::rollout::state::routing::{Replicas, Routing};
+use crate::rollout::state::routing::Replicas;
 
 /// What happens to a Deployment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -67,13 +67,7 @@ pub(crate) fn needed(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> Repli
     if isolation::is_due(agent, rollout) {
         return Replicas { candidate: 1, stable: total };
     }
-    let needed = rollout.routing.replicas(total, agent.granted_weight(rollout));
-    if !agent.follows() || rollout.routing != Routing::ReplicaWeighted {
-        return needed;
-    }
-    // A replaced candidate pod serves only after Serin opens its gate. So stable keeps a pod.
-    let candidate = needed.candidate.min(total.saturating_sub(1)).max(1);
-    Replicas { candidate, stable: total.saturating_sub(candidate).max(total.min(1)) }
+    isolation::rules(agent).replicas(&rollout.routing, total, agent.granted_weight(rollout))
 }
 
 /// Decides what happens to the Deployments of an agent.
@@ -198,12 +192,10 @@ fn promoting(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> DeploymentTar
         // It keeps a pod until stable is complete.
         _ => needed.candidate.min(total.saturating_sub(new_stable_pods(agent)).max(1)),
     };
-    // Kubernetes would scale the old pods up before it replaces them.
-    let has_old_pods = agent.follows() && stable.is_some_and(|it| it.desired < total) && agent.has_old_stable_pods();
+    let is_delayed = isolation::rules(agent).delays_scale_up(agent);
+    let stable = if is_delayed { stable_replicas(agent, needed, total) } else { total };
     DeploymentTargets {
-        stable: DeploymentTarget::Update {
-            replicas: if has_old_pods { stable_replicas(agent, needed, total) } else { total },
-        },
+        stable: DeploymentTarget::Update { replicas: stable },
         candidate: DeploymentTarget::Update { replicas: candidate },
         scale_down_can_wait: true,
     }

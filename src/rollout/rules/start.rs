@@ -2,12 +2,13 @@
 
 use jiff::SignedDuration;
 
-use super::followed;
+use super::holds;
 use crate::api::{Version, names};
 use crate::ids::RolloutId;
 use crate::object::{Kind, ObjectKey};
 use crate::rollout::fact::Fact;
 use crate::rollout::input::context::AgentContext;
+use crate::rollout::input::deployed::ToolObjects;
 use crate::rollout::input::git::{AgentOrigin, DecisionProgress, EditStage, GitReach};
 use crate::rollout::input::version::AgentVersion;
 use crate::rollout::rules::pods::missing;
@@ -93,7 +94,7 @@ fn why_not_started(agent: &AgentContext<'_>, state: &RolloutState, candidate: &A
     // 3. The candidate was not rejected, and the spec did not already have it. `rejection` and
     //    `settled` decide that.
     if let Some(RejectedCandidate { rollout, candidate, reason, .. }) = state.rejection(&candidate.digest) {
-        if let Some(reason) = followed::wait_for_revert(agent, state) {
+        if let Some(reason) = holds::wait_for_revert(agent, state) {
             return Some(reason);
         }
         if on_edit::is_candidate_edit(agent) {
@@ -149,10 +150,11 @@ fn why_not_started(agent: &AgentContext<'_>, state: &RolloutState, candidate: &A
         return Some(WaitReason::Git { suggests_abort: false });
     }
     // 13. Git still has it, and only Serin scales its pods.
-    if let Some(reason) = followed::wait_for_revert(agent, state)
-        .or_else(|| followed::rival_autoscaler(agent).map(WaitReason::CannotStart))
-    {
+    if let Some(reason) = holds::wait_for_revert(agent, state) {
         return Some(reason);
+    }
+    if let Some(why) = agent.world.other_tool.as_ref().and_then(ToolObjects::rival_autoscaler) {
+        return Some(WaitReason::CannotStart(why));
     }
     // 14. There is no freeze.
     agent.freeze().map(|freeze| WaitReason::Frozen { freeze, candidate: Some(candidate.title()) })

@@ -14,6 +14,7 @@ use crate::ids::{CommitSha, Weight};
 use crate::object::ObjectKey;
 use crate::rollout::fact::Fact;
 use crate::rollout::input::context::AgentContext;
+use crate::rollout::input::deployed::VersionOrigin;
 use crate::rollout::input::measurement::{MeasurementRequest, UpcomingMeasurement};
 use crate::rollout::routing::istio::replaced_load_balancer;
 use crate::rollout::rules::holds::held_by;
@@ -151,7 +152,11 @@ fn without_record(agent: &AgentContext<'_>, next: Transition, why: &str) -> Tran
 fn decide(agent: &AgentContext<'_>) -> Transition {
     let mut next = Transition::to(agent.state.clone(), None);
     next.state.pods.room = room::measure(agent);
-    next.state.followed = agent.world.followed.record.clone().map(Box::new).or(next.state.followed);
+    if let VersionOrigin::Cluster(update) = &agent.world.version_origin
+        && let Some(record) = &update.record
+    {
+        next.state.record_deploy(record);
+    }
     rejection::update_rejections(agent, &mut next);
     on_edit::note_return(agent, &mut next.state);
     settled::update(agent, &mut next.state);

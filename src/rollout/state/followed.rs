@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::recorded::RolloutState;
 use crate::ids::{CommitSha, Digest};
 
 /// `status.followed` of an AgentRollout. "Change" means a commit that changes `revertPaths`.
@@ -48,5 +49,26 @@ impl DeployRecord {
         let known = [&self.commit, &self.revision, &self.stable, &self.searched].into_iter().find_map(Clone::clone);
         self.stable = known;
         (self.good, self.is_reverted) = (self.applied.clone(), false);
+    }
+}
+
+impl RolloutState {
+    pub(crate) fn record_deploy(&mut self, record: &DeployRecord) {
+        self.followed = Some(Box::new(record.clone()));
+    }
+
+    /// The change that has made the version of the Deployment, if that is known.
+    pub(crate) fn deployed_commit(&self) -> Option<&CommitSha> {
+        self.followed.as_ref()?.commit.as_ref()
+    }
+
+    /// Whether git has undone the version that the Deployment still has.
+    pub(crate) fn has_undeployed_revert(&self) -> bool {
+        self.followed.as_ref().is_some_and(|record| record.is_reverted)
+    }
+
+    /// Whether the tool has applied the revert of the version that the Deployment still has.
+    pub(crate) fn has_futile_revert(&self) -> bool {
+        self.followed.as_ref().is_some_and(|record| record.is_reverted && record.applied == record.searched)
     }
 }

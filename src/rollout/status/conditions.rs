@@ -10,6 +10,7 @@ use crate::api::conditions::{ConditionType, Reason};
 use crate::api::workload::workload_kind;
 use crate::object::Object;
 use crate::rollout::input::context::AgentContext;
+use crate::rollout::input::deployed::VersionOrigin;
 use crate::rollout::input::git::{AgentOrigin, EditStage, GitView, ManifestStatus};
 use crate::rollout::input::version::{AgentVersion, UnresolvedReference};
 use crate::rollout::input::world::World;
@@ -289,11 +290,13 @@ fn not_promoted(agent: &AgentContext<'_>, next: &Transition) -> Option<Condition
         (EditStage::Candidate, Some(WaitReason::RevertNotDeployed(_))) => "because git has reverted the edit",
         (EditStage::Candidate, _) => "until the rollout of the edit is complete",
     };
-    let place = if agent.follows() { "the followed Deployment" } else { "git" };
-    let message = format!(
-        "{place} has {title}; stable keeps {stable} {why}{}",
-        guarded::changed_fields(agent).unwrap_or_default()
-    );
+    let message = match agent.world.version_origin {
+        VersionOrigin::Git => format!("git has {title}; stable keeps {stable} {why}"),
+        VersionOrigin::Cluster(_) => {
+            let fields = guarded::changed_fields(agent).unwrap_or_default();
+            format!("the followed Deployment has {title}; stable keeps {stable} {why}{fields}")
+        }
+    };
     Some(Condition::is_false(ConditionType::Synced, Reason::NotPromoted, message))
 }
 

@@ -7,8 +7,9 @@ use crate::api::workload::{Workload, bypass_warning, pod_source, revert_paths, s
 use crate::ids::Weight;
 use crate::object::fields::changed_leaves;
 use crate::rollout::input::context::AgentContext;
+use crate::rollout::input::deployed::ToolObjects;
 use crate::rollout::input::deployment::Deployment;
-use crate::rollout::rules::{followed, replicas};
+use crate::rollout::rules::replicas;
 use crate::rollout::state::Phase;
 use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::state::routing::{Replicas, Routing};
@@ -16,29 +17,31 @@ use crate::text::{counted, some_of};
 
 /// The condition `Guarded`. `None`: the agent is not followed, or `Synced` has the problem.
 pub(super) fn condition(agent: &AgentContext<'_>, state: &RolloutState) -> Option<Condition> {
-    if let Some((reason, why)) = problem(agent, state) {
+    let objects = agent.world.other_tool.as_ref()?;
+    if let Some((reason, why)) = problem(agent, objects, state) {
         return Some(Condition::is_false(ConditionType::Guarded, reason, why));
     }
-    agent.world.followed.deployment.as_ref()?;
+    objects.deployment.as_ref()?;
     let scope = "the pod template and its ConfigMaps are guarded; \
                  Secrets, Services, database migrations and other workloads are not";
-    let message = Vec::from_iter([scope.to_owned()].into_iter().chain(warnings(agent))).join("; warning: ");
+    let message = Vec::from_iter([scope.to_owned()].into_iter().chain(warnings(agent, objects))).join("; warning: ");
     Some(Condition::is_true(ConditionType::Guarded, Reason::Following, message))
 }
 
-fn problem(agent: &AgentContext<'_>, state: &RolloutState) -> Option<(Reason, String)> {
-    let (live, inputs, key) = (&agent.world.agent, &agent.world.followed, &agent.key);
-    if agent.follows() && inputs.service.is_none() {
+fn problem(agent: &AgentContext<'_>, objects: &ToolObjects, state: &RolloutState) -> Option<(Reason, String)> {
+    let live = &agent.world.agent;
+    let key = &agent.key;
+    if objects.service.is_none() {
         let lost = some_of(
-            [format!("Service {}", agent.service)].into_iter().chain(inputs.lost.iter().map(ToString::to_string)),
+            [format!("Service {}", agent.service)].into_iter().chain(objects.lost.iter().map(ToString::to_string)),
         );
         return Some((
             Reason::StableCutOff,
             format!("{lost} not found, so no request reaches the pods; deploy the app again, or remove the agent"),
         ));
     }
-    if !inputs.lost.is_empty() {
-        let lost = some_of(&inputs.lost);
+    if !objects.lost.is_empty() {
+        let lost = some_of(&objects.lost);
         return Some((
             Reason::ReferenceLost,
             format!(
@@ -47,7 +50,7 @@ fn problem(agent: &AgentContext<'_>, state: &RolloutState) -> Option<(Reason, St
             ),
         ));
     }
-    let pods = Deployment::read(inputs.deployment.as_ref()?).desired;
+    let pods = Deployment::read(objects.deployment.as_ref()?).desired;
     Some(if !pod_source(live).template().is_none_or(Workload::is_selected) {
         (
             Reason::StableCutOff,
@@ -64,16 +67,16 @@ fn problem(agent: &AgentContext<'_>, state: &RolloutState) -> Option<(Reason, St
                 rejected.candidate.title, rejected.rollout
             ),
         )
-    } else if followed::has_futile_revert(state) {
+    } else if state.has_futile_revert() {
         (
             Reason::RevertWithoutEffect,
             format!(
                 "{} has applied the revert, but Deployment {key} still has the reverted version; \
                  if that lasts, look for its cause outside of `revertPaths`",
-                followed::tool_name(agent)
+                objects.tool_name()
             ),
         )
-    } else if let Some(why) = followed::rival_autoscaler(agent) {
+    } else if let Some(why) = objects.rival_autoscaler() {
         (Reason::OtherAutoscaler, format!("not guarded: {why}"))
     } else if pods > 0 {
         let when = if state.stable.is_some() { "" } else { " once the stable pods are ready" };
@@ -96,10 +99,9 @@ fn problem(agent: &AgentContext<'_>, state: &RolloutState) -> Option<(Reason, St
     })
 }
 
-fn warnings(agent: &AgentContext<'_>) -> Vec<String> {
-    let inputs = &agent.world.followed;
-    let mut warnings = Vec::from_iter(inputs.claims.iter().filter_map(|claim| single_node_warning(claim)));
-    warnings.extend(load_balancer(agent));
+fn warnings(agent: &AgentContext<'_>, objects: &ToolObjects) -> Vec<String> {
+    let mut warnings = Vec::from_iter(objects.claims.iter().filter_map(|claim| single_node_warning(claim)));
+    warnings.extend(load_balancer(objects));
     if agent.routing.as_ref().is_ok_and(Routing::bypasses_service) {
         warnings.push("from the first weight on, callers that bypass the gateway also reach the candidate".to_owned());
     }
@@ -112,18 +114,20 @@ fn warnings(agent: &AgentContext<'_>) -> Vec<String> {
     warnings
 }
 
-fn load_balancer(agent: &AgentContext<'_>) -> Option<String> {
-    bypass_warning(agent.world.followed.service.as_ref()?, &agent.world.followed.bindings)
+fn load_balancer(objects: &ToolObjects) -> Option<String> {
+    bypass_warning(objects.service.as_ref()?, &objects.bindings)
 }
 
 /// The candidate's share of requests, if that is not the weight of its step.
 pub(super) fn real_share(agent: &AgentContext<'_>, state: &RolloutState) -> Option<String> {
-    if state.active.as_ref().is_some_and(|rollout| agent.lacks_weight(rollout)) {
-        return load_balancer(agent);
+    let objects = agent.world.other_tool.as_ref()?;
+    let rollout = state.active.as_ref()?;
+    if agent.lacks_weight(rollout) {
+        return load_balancer(objects);
     }
-    let rollout = state.active.as_ref().filter(|it| {
-        agent.follows() && it.routing == Routing::ReplicaWeighted && matches!(it.phase, Phase::Stepping(_))
-    })?;
+    if rollout.routing != Routing::ReplicaWeighted || !matches!(rollout.phase, Phase::Stepping(_)) {
+        return None;
+    }
     let Replicas { candidate, stable } = replicas::needed(agent, rollout);
     let share = Weight::from_pods(candidate, stable);
     (agent.granted_weight(rollout) != Some(share)).then(|| {
@@ -137,8 +141,8 @@ pub(super) fn real_share(agent: &AgentContext<'_>, state: &RolloutState) -> Opti
 
 /// The fields of the template that the candidate changes. A chart may put a random value there.
 pub(super) fn changed_fields(agent: &AgentContext<'_>) -> Option<String> {
-    let candidate = agent.candidate.as_ref().filter(|_| agent.follows())?;
-    let [old, new] = [&agent.stable, candidate].map(|it| it.written.get(WORKLOAD_TEMPLATE));
+    let candidate = agent.candidate.as_ref()?;
+    let [old, new] = [&agent.stable, candidate].map(|version| version.written.get(WORKLOAD_TEMPLATE));
     let fields = some_of(changed_leaves(old?, new?).into_keys());
     (!fields.is_empty()).then(|| format!("; the pod template differs in {fields}"))
 }

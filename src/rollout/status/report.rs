@@ -6,14 +6,15 @@ use crate::decision::{Decision, Outcome};
 use crate::ids::{RolloutId, Weight};
 use crate::rollout::fact::Fact;
 use crate::rollout::input::context::AgentContext;
+use crate::rollout::input::deployed::VersionOrigin;
 use crate::rollout::input::deployment::{Deployment, delivered_weight};
 use crate::rollout::input::git::{AgentOrigin, DecisionProgress, GitView, OverlayView};
 use crate::rollout::input::routes::{LiveRoutes, reaching_users};
 use crate::rollout::rules::gaps;
+use crate::rollout::rules::on_edit;
 use crate::rollout::rules::pods::room;
 use crate::rollout::rules::transition::Transition;
 use crate::rollout::rules::waiting::{Awaited, WaitCause, WaitReason};
-use crate::rollout::rules::{followed, on_edit};
 use crate::rollout::state::active::{ActiveRollout, Phase, PhaseName, StepPosition};
 use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::status::waits_for::WaitsFor;
@@ -185,7 +186,9 @@ fn waiting_for(agent: &AgentContext<'_>, next: &Transition, decision: Option<&De
             let is_futile = not_pushed.is_some() && (is_in_review(agent) || agent.world.telling.is_unwritable);
             let is_needless = decision.is_some_and(|it| agent.world.origin.will_push(it.rollout.as_ref()));
             let is_advice = matches!(next.waiting, Some(WaitReason::EditRejected { .. }));
-            let waiting = waiting.filter(|_| !(is_advice && (is_futile || is_needless || agent.follows())));
+            let can_edit_version = matches!(agent.world.version_origin, VersionOrigin::Git);
+            let would_help = can_edit_version && !is_futile && !is_needless;
+            let waiting = if is_advice && !would_help { None } else { waiting };
             joined(waiting, not_pushed.or_else(|| reverting(agent, next).filter(|_| is_needless)))
         }
     }
@@ -195,7 +198,7 @@ fn waiting_for(agent: &AgentContext<'_>, next: &Transition, decision: Option<&De
 pub(super) fn reverting(agent: &AgentContext<'_>, next: &Transition) -> Option<String> {
     let rejected =
         next.state.rejection(&agent.candidate.as_ref().filter(|_| on_edit::is_candidate_edit(agent))?.digest)?;
-    (agent.world.origin.will_push(Some(&rejected.rollout)) && !followed::is_reverted(&next.state))
+    (agent.world.origin.will_push(Some(&rejected.rollout)) && !next.state.has_undeployed_revert())
         .then(|| format!("git still has {}; {REVERTING}", rejected.candidate.title))
 }
 

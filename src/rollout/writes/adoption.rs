@@ -7,7 +7,7 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 
 use crate::api::names::{AGENT_LABEL, APPLIED_ANNOTATION, MANAGED_BY_LABEL, WORKLOAD_LABEL};
-use crate::api::workload::{deployment_keys, is_followed, workload_kind, workload_objects};
+use crate::api::workload::{WorkloadOwner, adopts_objects, deployment_keys, workload_objects};
 use crate::apply::hand_over::take_over;
 use crate::apply::{take_ownership, tracked_by};
 use crate::object::{CONTROLLER_ANNOTATION, FieldManager, Kind, MergePatch, Object, Part};
@@ -52,7 +52,7 @@ fn is_orphan_of(agent: &Object, object: &Object) -> bool {
     }
     // The objects of a `workloadRef` outlive their agent, so they never get an owner.
     if object.annotation(CONTROLLER_ANNOTATION).is_some()
-        || workload_kind(agent).adopts_objects() && object.name() == agent.name()
+        || adopts_objects(agent) && object.name() == agent.name()
         || workload_objects(agent).iter().any(|it| object.is_named_by(&it.key()))
     {
         return false;
@@ -71,7 +71,7 @@ fn is_orphan_of(agent: &Object, object: &Object) -> bool {
 
 /// Whether Serin has made `object` as the stable Deployment of a followed agent with this name.
 pub(crate) fn is_earlier_stable(agent: &Object, object: &Object) -> bool {
-    is_followed(agent)
+    WorkloadOwner::of(agent) == WorkloadOwner::OtherTool
         && object.is_named_by(&deployment_keys(agent)[0])
         && object.label(WORKLOAD_LABEL) == Some(agent.name())
 }

@@ -23,12 +23,13 @@ use crate::api::AutoscalerKind;
 use crate::api::conditions::{ConditionType, Reason};
 use crate::api::duration::after;
 use crate::api::names::TRACK_LABEL;
-use crate::api::workload::{AUTOSCALER_KINDS, SCALING_KINDS, workload_kind};
+use crate::api::workload::{AUTOSCALER_KINDS, SCALING_KINDS, WorkloadOwner};
 use crate::ids::Weight;
 use crate::object::{Kind, MergePatch, Object, Part};
 use crate::rollout::input::context::AgentContext;
+use crate::rollout::input::deployed::ToolObjects;
+use crate::rollout::rules::isolation;
 use crate::rollout::rules::pods::missing::PATIENCE;
-use crate::rollout::rules::{followed, isolation};
 use crate::rollout::state::active::ActiveRollout;
 use crate::text::{has_same_words, one_line};
 use crate::workload::of_deployment::{marked_objects, workload_selector};
@@ -67,22 +68,42 @@ pub(crate) struct ScalingObjects<'a> {
 
 /// Decides which of these objects the agent needs.
 pub(crate) fn objects<'a>(agent: &AgentContext<'a>, rollout: Option<&ActiveRollout>) -> ScalingObjects<'a> {
-    let (live, autoscaling) = (&agent.world.agent, agent.spec.autoscaling.as_ref());
-    if workload_kind(live).adopts_objects() {
-        return objects_from_git(agent, rollout);
+    match WorkloadOwner::of(&agent.world.agent) {
+        WorkloadOwner::Agent => generated_objects(agent),
+        WorkloadOwner::Source => objects_from_git(agent, rollout),
+        WorkloadOwner::OtherTool => objects_beside_tool(agent),
     }
-    if agent.follows() && !agent.is_synced() {
+}
+
+fn generated_objects<'a>(agent: &AgentContext<'a>) -> ScalingObjects<'a> {
+    let live = &agent.world.agent;
+    let mut needed = Vec::new();
+    if let Some(autoscaling) = &agent.spec.autoscaling {
+        needed.extend(render_autoscaler(live, autoscaling).ok());
+    }
+    if agent.total_replicas() > 1 {
+        needed.extend(render_disruption_budget(live).ok());
+    }
+    replace_own_objects(agent, needed)
+}
+
+/// Only an autoscaler. The team's budget selects the pods, and a second one would block evictions.
+fn objects_beside_tool<'a>(agent: &AgentContext<'a>) -> ScalingObjects<'a> {
+    if !agent.is_synced() {
         return ScalingObjects { needed: Vec::new(), unneeded: Vec::new(), problem: None };
     }
-    let rival = autoscaling.and_then(|_| followed::rival_autoscaler(agent));
-    let autoscaler = autoscaling.filter(|_| rival.is_none()).and_then(|autoscaling| match agent.follows() {
-        true => render_followed_autoscaler(live, agent.edited_object(), autoscaling),
-        false => render_autoscaler(live, autoscaling).ok(),
-    });
-    // The team's budget selects the pods of a followed agent. A second one would block evictions.
-    let budget =
-        if agent.total_replicas() > 1 && !agent.follows() { render_disruption_budget(live).ok() } else { None };
-    let mut needed: Vec<Object> = autoscaler.into_iter().chain(budget).collect();
+    let Some(autoscaling) = &agent.spec.autoscaling else { return replace_own_objects(agent, Vec::new()) };
+    if let Some(why) = agent.world.other_tool.as_ref().and_then(ToolObjects::rival_autoscaler) {
+        let mut objects = replace_own_objects(agent, Vec::new());
+        objects.problem.get_or_insert((Reason::OtherAutoscaler, why));
+        return objects;
+    }
+    let autoscaler = render_followed_autoscaler(&agent.world.agent, agent.edited_object(), autoscaling);
+    replace_own_objects(agent, Vec::from_iter(autoscaler))
+}
+
+/// Replaces the objects that Serin has generated for the agent with the `needed` ones.
+fn replace_own_objects<'a>(agent: &AgentContext<'a>, mut needed: Vec<Object>) -> ScalingObjects<'a> {
     let of_agent =
         |kind: &Kind| agent.world.live.iter().find(|live| live.is_of(kind) && live.is_controlled_by(&agent.uid));
     let is_unneeded = |live: &&Arc<Object>| needed.iter().all(|needed| !needed.is_named_by(&live.key()));
@@ -92,8 +113,8 @@ pub(crate) fn objects<'a>(agent: &AgentContext<'a>, rollout: Option<&ActiveRollo
     let has_other = !unneeded.is_empty();
     unneeded.extend(of_agent(&Kind::POD_DISRUPTION_BUDGET).filter(is_unneeded));
 
-    let is_keda_missing =
-        autoscaling.is_some_and(|it| it.kind == AutoscalerKind::Keda) && !agent.world.serves(&Kind::SCALED_OBJECT);
+    let uses_keda = agent.spec.autoscaling.is_some_and(|autoscaling| autoscaling.kind == AutoscalerKind::Keda);
+    let is_keda_missing = uses_keda && !agent.world.serves(&Kind::SCALED_OBJECT);
     if has_other || is_keda_missing {
         needed.retain(|object| object.is_of(&Kind::POD_DISRUPTION_BUDGET));
     }
@@ -101,10 +122,10 @@ pub(crate) fn objects<'a>(agent: &AgentContext<'a>, rollout: Option<&ActiveRollo
         let message = "the CRD of ScaledObjects is not installed; install KEDA, or set autoscaling.type to hpa";
         (Reason::KEDANotInstalled, message.to_owned())
     });
-    ScalingObjects { needed, unneeded, problem: problem.or(rival.map(|why| (Reason::OtherAutoscaler, why))) }
+    ScalingObjects { needed, unneeded, problem }
 }
 
-/// The same for a `workloadRef`. Its autoscaler scales the AgentRollout too.
+/// The objects of an adopted Deployment. Its autoscaler scales the AgentRollout too.
 fn objects_from_git<'a>(agent: &AgentContext<'a>, rollout: Option<&ActiveRollout>) -> ScalingObjects<'a> {
     let (live, kinds) = (&agent.world.agent, SCALING_KINDS);
     let mut needed = if agent.is_in_git() { marked_objects(live, &kinds) } else { Vec::new() };

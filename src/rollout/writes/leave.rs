@@ -6,19 +6,25 @@ use super::release::{awaits_proxies, record_release};
 use crate::api::names::TRACK_LABEL;
 use crate::api::workload::deployment_keys;
 use crate::object::Kind;
+use crate::rollout::input::deployed::ToolObjects;
 use crate::rollout::input::deployment::Deployment;
 use crate::rollout::input::world::World;
 use crate::rollout::plan::{Plan, Stage, Write};
 
 /// Plans the next step. Returns what the deletion of the agent waits for.
-pub(super) fn plan(world: &World, now: Timestamp, plan: &mut Plan) -> Option<String> {
-    let ([key, _], uid) = (deployment_keys(&world.agent), world.agent.uid()?);
-    let stable = world.live_at(&key).filter(|it| it.is_controlled_by(&uid) && !it.is_terminating())?;
-    if let Some(why) = why_needed(world).filter(|_| Deployment::read(stable).desired > 0) {
+pub(super) fn plan(world: &World, objects: &ToolObjects, now: Timestamp, plan: &mut Plan) -> Option<String> {
+    let [key, _] = deployment_keys(&world.agent);
+    let uid = world.agent.uid()?;
+    let stable = world.live_at(&key).filter(|live| live.is_controlled_by(&uid) && !live.is_terminating())?;
+    if Deployment::read(stable).desired > 0
+        && let Some(why) = why_needed(world, objects)
+    {
         return Some(format!("{key} keeps serving {why}; to stop the app instead, delete {key}"));
     }
     // It sends all requests to the pods with the track label, which the original lacks.
-    if let Some(routes) = world.live.iter().find(|it| it.is_of(&Kind::VIRTUAL_SERVICE) && it.is_controlled_by(&uid)) {
+    if let Some(routes) =
+        world.live.iter().find(|live| live.is_of(&Kind::VIRTUAL_SERVICE) && live.is_controlled_by(&uid))
+    {
         record_release(world, now).into_iter().for_each(|write| plan.add(Stage::Record, write));
         plan.add(Stage::TakeWeight, Write::Delete(routes.key(), routes.uid()?));
         return Some(format!("deleting {}", routes.key()));
@@ -34,14 +40,14 @@ pub(super) fn plan(world: &World, now: Timestamp, plan: &mut Plan) -> Option<Str
 }
 
 /// Why requests still depend on stable. None do after the app was uninstalled.
-fn why_needed(world: &World) -> Option<String> {
-    let original = world.followed.deployment.as_ref();
-    original.or(world.followed.service.as_ref())?;
-    if !original.map(Deployment::read).is_some_and(|it| it.desired > 0 && it.is_observed && !it.lacks_pods()) {
+fn why_needed(world: &World, objects: &ToolObjects) -> Option<String> {
+    let original = objects.deployment.as_ref();
+    original.or(objects.service.as_ref())?;
+    if !original.map(Deployment::read).is_some_and(|live| live.desired > 0 && live.is_observed && !live.lacks_pods()) {
         return Some(format!("until Deployment {} has ready pods; set its replicas above 0", world.agent.name()));
     }
-    let rule = world.routers.user_objects.iter().find(|it| {
-        it.spec()["subsets"].as_array().into_iter().flatten().any(|subset| subset["labels"][TRACK_LABEL] == "stable")
+    let rule = world.routers.user_objects.iter().find(|live| {
+        live.spec()["subsets"].as_array().into_iter().flatten().any(|subset| subset["labels"][TRACK_LABEL] == "stable")
     })?;
     Some(format!("while a subset of {} selects only its pods; remove the label {TRACK_LABEL} there", rule.key()))
 }

@@ -8,7 +8,7 @@
 //! | How are routes of the user changed? | `user_objects` |
 //! | Why does an upgrade of Serin replace no pod? | `earlier_template` |
 //! | When do the pods of the candidate restart? | `restart` |
-//! | When does the readiness gate of a candidate open? | `gate` |
+//! | When does the readiness gate of a candidate open? | `readiness_gate` |
 //! | What does the deletion of an agent with a `workloadRef` wait for? | `release`, `leave` |
 //! | What happens after a restore? | `adoption` |
 //! | Who manages an agent in a cluster with the Omnia operator? | `omnia_operator` |
@@ -16,9 +16,9 @@
 pub(crate) mod adoption;
 pub(crate) mod autoscaler;
 mod earlier_template;
-mod gate;
 mod leave;
 pub(crate) mod omnia_operator;
+mod readiness_gate;
 pub(crate) mod record;
 pub(crate) mod release;
 mod rendering;

@@ -16,7 +16,7 @@ use super::leave;
 use crate::api::duration::after;
 use crate::api::names::{APPLIED_ANNOTATION, candidate_deployment};
 use crate::api::version::content::{ContentItem, VersionContent};
-use crate::api::workload::{WORKLOAD_KINDS, has_workload_ref, is_followed, stable_name, workload_objects};
+use crate::api::workload::{WORKLOAD_KINDS, has_workload_ref, stable_name, workload_objects};
 use crate::api::{AgentRuntime, Autoscaling};
 use crate::apply::add_hash;
 use crate::apply::hand_over::give_back;
@@ -50,8 +50,8 @@ pub(super) fn plan(world: &World, now: Timestamp, plan: &mut Plan) -> Option<Str
     if matches!(&world.origin, AgentOrigin::Git(GitView { manifest: Some(_), .. })) {
         return None;
     }
-    if is_followed(agent) {
-        return leave::plan(world, now, plan);
+    if let Some(objects) = &world.other_tool {
+        return leave::plan(world, objects, now, plan);
     }
     let (mut deployments, others): (Vec<_>, Vec<_>) =
         marked_objects(agent, &WORKLOAD_KINDS).into_iter().partition(|it| it.is_of(&Kind::DEPLOYMENT));

@@ -8,6 +8,7 @@ use serde_json::Value;
 
 use crate::api::conditions::{ConditionType, Reason};
 use crate::api::version::{ACCOUNT, FIELDS};
+use crate::api::workload::adopts_objects;
 use crate::api::{DEFAULT_ROLE, names};
 use crate::apply::omitted_fields;
 use crate::object::{Kind, Object, ObjectKey};
@@ -172,14 +173,18 @@ fn check_omitted_fields(agent: &AgentContext<'_>) -> Result<(), RenderingProblem
 
 /// Fails for an agent with a `workloadRef` that is not in git.
 fn check_origin(agent: &AgentContext<'_>) -> Result<(), RenderingProblem> {
-    agent.is_in_git().then_some(()).ok_or_else(|| RenderingProblem {
+    if agent.is_in_git() {
+        return Ok(());
+    }
+    let message = if adopts_objects(&agent.world.agent) {
+        "an agent with `workloadRef` must be in git, beside its Deployment"
+    } else {
+        "only Serin may apply an agent with `workloadRef`; move it to the directory of a source"
+    };
+    Err(RenderingProblem {
         condition: ConditionType::DeploymentReady,
         reason: Reason::DeploymentFailed,
-        message: match agent.follows() {
-            true => "only Serin may apply an agent with `workloadRef`; move it to the directory of a source",
-            false => "an agent with `workloadRef` must be in git, beside its Deployment",
-        }
-        .to_owned(),
+        message: message.to_owned(),
     })
 }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Map, Value, json};
 
-use super::gate;
+use super::readiness_gate;
 use crate::api::conditions::{ConditionType, Reason};
 use crate::api::names;
 use crate::api::other_tools::is_kept;
@@ -54,7 +54,7 @@ pub(crate) fn plan(
     workloads.signing_keys();
     workloads.stable(state, targets.stable);
     workloads.candidate(rollout, targets.candidate);
-    workloads.errors.candidate = gate::plan(agent, rollout, workloads.plan).or(workloads.errors.candidate);
+    workloads.errors.candidate = readiness_gate::plan(agent, rollout, workloads.plan).or(workloads.errors.candidate);
     workloads.scaling(rollout);
     workloads.eval_worker();
     workloads.errors
@@ -159,9 +159,9 @@ impl Workloads<'_> {
                 let services = objects.iter_mut().filter(|it| it.is_of(&Kind::SERVICE));
                 let hides = isolation::must_hide(self.agent, rollout);
                 if self.agent.has_labelled_pods(state) && bypasses_service(&self.agent.world.agent, state) {
-                    services.for_each(isolation::hide_candidate_beside_gateway);
+                    services.for_each(isolation::selector::hide_candidate_beside_gateway);
                 } else if hides {
-                    services.for_each(isolation::hide_candidate);
+                    services.for_each(isolation::selector::hide_candidate);
                 }
                 let deployment = objects.iter().find(|object| object.is_of(&Kind::DEPLOYMENT) && !keeps_template);
                 let kept = deployment.and_then(|deployment| omnia_operator::with_kept_template(self.agent, deployment));
@@ -238,7 +238,7 @@ impl Workloads<'_> {
             Ok(mut objects) => {
                 for deployment in objects.iter_mut().filter(|it| it.is_of(&Kind::DEPLOYMENT)) {
                     annotate_restart(self.agent, deployment);
-                    gate::add(self.agent, rollout, deployment);
+                    readiness_gate::add(self.agent, rollout, deployment);
                 }
                 let needed = objects.iter().map(Object::key).collect();
                 for object in objects {

@@ -156,3 +156,17 @@ fn one_file_changes_what_is_known_about_versions() {
         sources().into_iter().filter(|source| !source.is_test && source.path != "rollout/state/known_versions.rs");
     assert_eq!(others.flat_map(|source| source.find(&change)).collect::<Vec<_>>(), [""; 0]);
 }
+
+#[test]
+fn the_rules_of_the_engine_do_not_ask_whether_an_agent_is_followed() {
+    let kind = Regex::new(r"(?i)followed|follows?\b|workload_?(kind|ref)|kind_in|adopts_objects").expect("a pattern");
+    let isolation = Regex::new(r"\bIsolation::|\.isolation\b").expect("a pattern");
+    let mut found = Vec::new();
+    for source in source::product().filter(|source| source.is_in("rollout/rules")) {
+        found.extend(source.find(&kind));
+        if source.path != "rollout/rules/isolation/mod.rs" {
+            found.extend(source.find(&isolation));
+        }
+    }
+    assert_none(&found, "use `IsolationRules`, `World::other_tool` or `World::version_origin` instead:");
+}

@@ -11,6 +11,7 @@ use crate::api::names::{REGISTRATION_DELAY_ANNOTATION, RESTARTED_AT_ANNOTATION};
 use crate::api::workload::pod_source;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::pod::{Pod, PodState};
+use crate::rollout::rules::isolation;
 use crate::rollout::rules::replicas::{DeploymentTarget, DeploymentTargets};
 use crate::rollout::state::active::{ActiveRollout, Phase};
 use crate::rollout::state::pods::{Exposure, PodRecord};
@@ -33,12 +34,8 @@ pub(crate) fn exposure(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> Opt
     match agent.state.pods.exposure {
         before if agent.is_candidate_hidden => Some(Exposure { since: None, ..before.unwrap_or_default() }),
         Some(Exposure { since: None, .. }) => {
-            let has_load_balancer_gates =
-                agent.pods_of(AgentSide::Stable).any(|pod| pod.object.at("/spec/readinessGates/0").is_some());
-            Some(Exposure {
-                since: Some(agent.now),
-                restarted_at: (has_load_balancer_gates && !agent.follows()).then_some(agent.now),
-            })
+            let needs_restart = isolation::rules(agent).needs_restart(agent);
+            Some(Exposure { since: Some(agent.now), restarted_at: needs_restart.then_some(agent.now) })
         }
         // The clock may have been set back.
         Some(before) => Some(Exposure { since: before.since.min(Some(agent.now)), ..before }),

@@ -1,70 +1,57 @@
-//! Keeps users from a candidate that has test conversations at the weight 0.
+//! Keeps users from a candidate before it gets traffic, and in a rollback without routes.
 //!
-//! The Service selects only the pods of stable before the candidate gets its pod, and until the
-//! candidate gets weight or has no pod any more. That works in each routing mode, and also for
-//! callers that follow no routes. The pod stays, so the one that was tested gets the first traffic.
-//!
-//! A rollback without routes takes the traffic from the candidate in the same way.
-//!
-//! Behind a gateway, the Service always selects only stable.
-//!
-//! The Service of a followed Deployment belongs to another tool. A readiness gate takes the place
-//! of its selector, at each weight of 0 and also behind a gateway (`writes/gate.rs`).
+//! This file has the order of events, which is the same for each [`Isolation`]. Each way implements
+//! [`IsolationRules`] in a file of its own.
 
-use crate::api::names::{BESIDE_GATEWAY_ANNOTATION, TRACK_LABEL};
+mod readiness_gate;
+pub(crate) mod selector;
+
+use crate::api::workload::Isolation;
 use crate::api::{ConversationQuery, Step};
 use crate::ids::Weight;
-use crate::object::Object;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::routes::narrowed_service;
 use crate::rollout::rules::pods::surge;
 use crate::rollout::rules::replicas::{DeploymentTarget, DeploymentTargets};
 use crate::rollout::rules::rollback;
 use crate::rollout::state::active::{ActiveRollout, Phase};
-use crate::rollout::state::routing::Routing;
-use crate::workload::AgentSide;
+use crate::rollout::state::routing::{Replicas, Routing};
 
-/// Lets a Service select only stable.
-pub(crate) fn hide_candidate(service: &mut Object) {
-    service.set(&["spec", "selector", TRACK_LABEL], AgentSide::Stable.label());
+/// What differs between the ways to isolate a candidate.
+pub(super) trait IsolationRules {
+    /// Whether the rollout is at a step at which its candidate is isolated.
+    fn is_due(&self, agent: &AgentContext<'_>, rollout: &ActiveRollout) -> bool;
+
+    /// Whether the Service selects only stable at any weight.
+    fn always_narrows_service(&self, routing: &Routing) -> bool;
+
+    /// The pods of each version after the isolation, if the agent has `total` pods.
+    fn replicas(&self, routing: &Routing, total: u32, weight: Option<Weight>) -> Replicas;
+
+    /// Whether stable has to replace its remaining old pods in a promotion, before it scales up.
+    fn delays_scale_up(&self, agent: &AgentContext<'_>) -> bool;
+
+    /// Whether a tested pod has to restart, to get the readiness gate of a cloud load balancer.
+    fn needs_restart(&self, agent: &AgentContext<'_>) -> bool;
 }
 
-/// Like `hide_candidate`, and marks the Service to say that users still reach the candidate through
-/// a gateway.
-pub(crate) fn hide_candidate_beside_gateway(service: &mut Object) {
-    hide_candidate(service);
-    service.set(&["metadata", "annotations", BESIDE_GATEWAY_ANNOTATION], "true");
+pub(super) fn rules(agent: &AgentContext<'_>) -> &'static dyn IsolationRules {
+    match agent.isolation {
+        Isolation::Selector => &selector::BySelector,
+        Isolation::ReadinessGate => &readiness_gate::ByReadinessGate,
+    }
 }
 
-/// Whether the steps from the last `setWeight: 0` to the next weight have test conversations, or
-/// the traffic of the candidate is withheld.
+/// See [`IsolationRules::is_due`].
 pub(crate) fn is_due(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> bool {
-    if agent.follows() {
-        return agent.has_gate() && agent.lacks_weight(rollout);
-    }
-    if agent.withholds_traffic(rollout) {
-        return !rollout.routing.bypasses_service();
-    }
-    let Phase::Stepping(progress) = &rollout.phase else { return false };
-    let passed = rollout.steps.iter().take(progress.number()).enumerate();
-    let Some((start, step)) = passed.rev().find(|(_, step)| !step["setWeight"].is_null()) else { return false };
-    let steps = rollout.steps[start..].iter().filter_map(Step::read);
-    // A template that is missing may have conversations. Without routing, the pods would start at
-    // once and get traffic.
-    let if_missing =
-        agent.is_candidate_hidden || rollout.routing == Routing::Unrouted && agent.candidate_deployment.is_none();
-    // Behind a gateway, no caller reaches the candidate at this weight.
-    step["setWeight"] == 0
-        && !rollout.routing.bypasses_service()
-        && steps
-            .take_while(|step| !matches!(step, Step::SetWeight(weight) if *weight > Weight::ZERO))
-            .any(|step| has_conversations(agent, &step).unwrap_or(if_missing))
+    rules(agent).is_due(agent, rollout)
 }
 
 /// Whether the isolation may have ended a moment ago, so that proxies do not know the candidate's
 /// pod yet.
 pub(crate) fn may_have_ended(agent: &AgentContext<'_>) -> bool {
-    agent.routes_effective_at().is_some() && agent.steps().iter().any(|it| has_conversations(agent, it) == Some(true))
+    agent.routes_effective_at().is_some()
+        && agent.steps().iter().any(|step| has_conversations(agent, step) == Some(true))
 }
 
 /// `None`: the template cannot be read.
@@ -74,18 +61,19 @@ fn has_conversations(agent: &AgentContext<'_>, step: &Step) -> Option<bool> {
     Some(ConversationQuery::is_in(template))
 }
 
-/// Whether the Service has to select only stable now.
+/// Whether the candidate has to be hidden from the callers of the Service now.
 pub(crate) fn must_hide(agent: &AgentContext<'_>, rollout: Option<&ActiveRollout>) -> bool {
     if is_always_narrowed(agent, rollout) {
         return false;
     }
-    let (is_due, total) = (rollout.is_some_and(|rollout| is_due(agent, rollout)), agent.total_replicas());
+    let is_due = rollout.is_some_and(|rollout| is_due(agent, rollout));
+    let total = agent.total_replicas();
     if agent.is_candidate_hidden {
         let gets_traffic = |rollout: &ActiveRollout| {
             !matches!(rollout.phase, Phase::RollingBack { .. }) && rollout.desired_weight(total) != Some(Weight::ZERO)
         };
         let may_have_pods = !agent.is_candidate_gone() || !agent.world.deployments_are_current;
-        let is_needed = agent.depends_on_candidate() && rollout.is_some_and(|it| agent.withholds_traffic(it));
+        let is_needed = agent.depends_on_candidate() && rollout.is_some_and(|rollout| agent.withholds_traffic(rollout));
         return is_due && !is_needed || may_have_pods && !rollout.is_some_and(gets_traffic);
     }
     if let Some(rollout) = rollout.filter(|rollout| rollback::takes_traffic(agent, rollout)) {
@@ -106,7 +94,8 @@ pub(crate) fn keep_hidden(
 ) -> DeploymentTargets {
     let selects_too_much =
         || is_always_narrowed(agent, rollout) && narrowed_service(&agent.world.agent, &agent.world.live).is_none();
-    let (is_hidden, must_hide) = (agent.is_candidate_hidden, must_hide(agent, rollout));
+    let is_hidden = agent.is_candidate_hidden;
+    let must_hide = must_hide(agent, rollout);
     let candidate = match (&agent.candidate_deployment, targets.candidate) {
         (None, _) if !is_hidden && (must_hide || selects_too_much()) => DeploymentTarget::Delete,
         // Scale to zero first. Pods outlive a deleted Deployment, and the Service would select them
@@ -121,7 +110,6 @@ pub(crate) fn keep_hidden(
     DeploymentTargets { candidate, ..targets }
 }
 
-/// Whether the Service selects only stable at any weight.
 fn is_always_narrowed(agent: &AgentContext<'_>, rollout: Option<&ActiveRollout>) -> bool {
-    !agent.follows() && rollout.is_some_and(|rollout| rollout.routing.bypasses_service())
+    rollout.is_some_and(|rollout| rules(agent).always_narrows_service(&rollout.routing))
 }

@@ -1,9 +1,9 @@
-//! The readiness gate that keeps the candidate of a followed Deployment out of all Services.
+//! The readiness gate that keeps a candidate out of all Services.
 
 use super::context::AgentContext;
 use super::pod::{Pod, PodState};
 use crate::api::names::TRAFFIC_GATE;
-use crate::api::workload::{deployment_keys, has_traffic_gate, is_followed};
+use crate::api::workload::{Isolation, deployment_keys, has_traffic_gate};
 use crate::ids::Weight;
 use crate::object::Kind;
 use crate::rollout::state::Phase;
@@ -14,19 +14,18 @@ impl Pod<'_> {
     /// Whether Serin's gate keeps it from becoming ready.
     pub(crate) fn is_gated(&self) -> bool {
         has_traffic_gate(self.object.spec())
-            && self.object.condition(TRAFFIC_GATE).is_none_or(|it| it["status"] != "True")
+            && self.object.condition(TRAFFIC_GATE).is_none_or(|gate| gate["status"] != "True")
     }
 }
 
 impl AgentContext<'_> {
-    pub(crate) fn follows(&self) -> bool {
-        is_followed(&self.world.agent)
-    }
-
     /// Whether the template of the candidate has the gate, or will have it.
     pub(crate) fn has_gate(&self) -> bool {
-        let template = || self.world.live_at(&deployment_keys(&self.world.agent)[1]).map(|it| &it.spec()["template"]);
-        self.follows() && template().is_none_or(|template| has_traffic_gate(&template["spec"]))
+        if self.isolation != Isolation::ReadinessGate {
+            return false;
+        }
+        let [_, candidate] = deployment_keys(&self.world.agent);
+        self.world.live_at(&candidate).is_none_or(|live| has_traffic_gate(&live.spec()["template"]["spec"]))
     }
 
     /// Whether the steps give the candidate no traffic now.
@@ -48,11 +47,13 @@ impl AgentContext<'_> {
         let pods = || self.pods_of(AgentSide::Candidate).filter(|pod| pod.state != PodState::Terminating);
         let is_closed = match self.pods {
             Some(_) => pods().all(Pod::is_gated),
-            None => self.candidate_deployment.as_ref().is_none_or(|it| it.ready == 0),
+            None => self.candidate_deployment.as_ref().is_none_or(|deployment| deployment.ready == 0),
         };
         let ready = pods().filter(|pod| pod.state == PodState::Ready).fold(0, |count, _| count + 1);
         self.is_candidate_hidden = (is_wanted || cannot_open) && is_closed;
-        if let Some(deployment) = self.candidate_deployment.as_mut().filter(|_| self.is_candidate_hidden) {
+        if self.is_candidate_hidden
+            && let Some(deployment) = &mut self.candidate_deployment
+        {
             deployment.available = ready;
         }
         self

@@ -1,4 +1,4 @@
-//! Opens and closes the readiness gate of the candidate pods of a followed Deployment.
+//! Opens and closes the readiness gate of candidate pods.
 //!
 //! A gated pod that replaces another one while Serin is down never becomes ready. Without routes,
 //! the Service then sends all requests to stable. Routes would send their share to no pod. So with
@@ -8,7 +8,7 @@ use serde_json::json;
 
 use super::workloads::{apply, without_surge};
 use crate::api::names::{TRAFFIC_GATE, VERSION_ANNOTATION};
-use crate::api::workload::has_traffic_gate;
+use crate::api::workload::{Isolation, has_traffic_gate};
 use crate::object::{Object, Part};
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::pod::{Pod, PodState};
@@ -19,7 +19,7 @@ use crate::workload::AgentSide;
 
 /// Adds the gate to the Deployment of the `candidate`, if it needs one.
 pub(super) fn add(agent: &AgentContext<'_>, rollout: Option<&ActiveRollout>, candidate: &mut Object) {
-    let Some(rollout) = rollout.filter(|_| agent.follows()) else { return };
+    let (Isolation::ReadinessGate, Some(rollout)) = (agent.isolation, rollout) else { return };
     // This value turns the deadline off. Kubernetes would count a closed gate as no progress.
     candidate.set(&["spec", "progressDeadlineSeconds"], i32::MAX);
     if !rollout.routing.has_routes() || isolation::is_due(agent, rollout) {
@@ -39,17 +39,28 @@ pub(super) fn add(agent: &AgentContext<'_>, rollout: Option<&ActiveRollout>, can
     }
 }
 
+/// Whether the candidate of a rollout is to get traffic through its gate.
+fn may_open(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> bool {
+    if rollout.routing.has_routes() || rollback::takes_traffic(agent, rollout) {
+        return false;
+    }
+    !isolation::is_due(agent, rollout) || agent.depends_on_candidate()
+}
+
 /// Plans the conditions of the gates. Returns why a write is refused.
 pub(super) fn plan(agent: &AgentContext<'_>, rollout: Option<&ActiveRollout>, plan: &mut Plan) -> Option<String> {
-    let (closes, mut problem) = (agent.follows() && isolation::must_hide(agent, rollout), None);
-    let serving = rollout.filter(|it| !closes && !it.routing.has_routes() && !rollback::takes_traffic(agent, it));
-    let serving = serving.filter(|it| !isolation::is_due(agent, it) || agent.depends_on_candidate());
-    for pod in agent
-        .pods_of(AgentSide::Candidate)
-        .filter(|it| it.state != PodState::Terminating && has_traffic_gate(it.object.spec()))
-    {
-        let opens =
-            serving.is_some_and(|it| pod.object.annotation(VERSION_ANNOTATION) == Some(it.candidate.digest.as_str()));
+    if agent.isolation != Isolation::ReadinessGate {
+        return None;
+    }
+    let closes = isolation::must_hide(agent, rollout);
+    let serving = rollout.filter(|rollout| !closes && may_open(agent, rollout));
+    let mut problem = None;
+    for pod in agent.pods_of(AgentSide::Candidate) {
+        if pod.state == PodState::Terminating || !has_traffic_gate(pod.object.spec()) {
+            continue;
+        }
+        let version = pod.object.annotation(VERSION_ANNOTATION);
+        let opens = serving.is_some_and(|rollout| version == Some(rollout.candidate.digest.as_str()));
         let (stage, status) = match pod.is_gated() {
             true if opens => (Stage::GiveWeight, "True"),
             false if closes => (Stage::TakeWeight, "False"),

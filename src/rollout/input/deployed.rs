@@ -1,0 +1,70 @@
+//! What another tool has deployed: the version of an agent, and the objects around its pods.
+
+use std::sync::Arc;
+
+use crate::api::deploy_tool::DeployTool;
+use crate::api::workload::{VersionSource, WorkloadOwner};
+use crate::object::{Object, ObjectKey};
+use crate::rollout::state::followed::DeployRecord;
+
+/// Where the version of an agent comes from. Either way, the engine finds it in the spec.
+#[derive(Clone, Debug)]
+pub(crate) enum VersionOrigin {
+    /// From its manifests, whose history `AgentOrigin` describes.
+    Git,
+    /// From a live Deployment.
+    Cluster(DeployUpdate),
+}
+
+impl VersionOrigin {
+    pub(super) fn of(agent: &Object) -> Self {
+        match VersionSource::of(agent) {
+            VersionSource::Git => Self::Git,
+            VersionSource::Cluster => Self::Cluster(DeployUpdate::default()),
+        }
+    }
+}
+
+/// What this pass has found out about the commits behind a live Deployment.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct DeployUpdate {
+    /// What to record. `None`: the record stays.
+    pub(crate) record: Option<Box<DeployRecord>>,
+    /// Whether a person has reverted the commit that rolled back the live version.
+    pub(crate) is_retried: bool,
+}
+
+/// The live objects of the other tool. Serin never writes to them.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ToolObjects {
+    pub(crate) deployment: Option<Arc<Object>>,
+    pub(crate) service: Option<Arc<Object>>,
+    /// The TargetGroupBindings of that Service.
+    pub(crate) bindings: Vec<Arc<Object>>,
+    /// An autoscaler of that Deployment.
+    pub(crate) autoscaler: Option<ObjectKey>,
+    /// The claims that stable pods mount.
+    pub(crate) claims: Vec<Arc<Object>>,
+    /// The objects that stable pods need, and that were deleted.
+    pub(crate) lost: Vec<ObjectKey>,
+}
+
+impl ToolObjects {
+    /// The objects of `agent` in an empty cluster. `None`: no other tool owns them.
+    pub(super) fn empty_for(agent: &Object) -> Option<Self> {
+        (WorkloadOwner::of(agent) == WorkloadOwner::OtherTool).then(Self::default)
+    }
+
+    pub(crate) fn tool_name(&self) -> &'static str {
+        let tool = self.deployment.as_deref().and_then(DeployTool::of);
+        tool.map_or("your deployment tool", |tool| tool.name())
+    }
+
+    /// KEDA would wake the tool's Deployment, and two autoscalers of the same pods both stop.
+    pub(crate) fn rival_autoscaler(&self) -> Option<String> {
+        let key = self.autoscaler.as_ref()?;
+        Some(format!(
+            "{key} scales the followed Deployment; remove it, and set `runtime.autoscaling` of the agent instead"
+        ))
+    }
+}
