@@ -171,11 +171,12 @@ pub(crate) fn result_of_deployment(
     is_deployed: bool,
 ) -> Option<ChangeResult> {
     let (status, manifest) = later.status.as_ref().zip(later.manifest.as_ref())?;
-    let (record, message) = (status.state.as_ref()?.followed.as_ref()?, status.message.clone());
+    let record = status.state.as_ref()?.followed.as_ref()?;
+    let message = status.message.clone();
     for (history, _) in &later.rollouts {
         match history_result(history, status) {
             Some(result) => return Some(with_state_of_revert(result, status)),
-            None if history.config_commit != record.commit => return Some(ChangeResult::Replaced),
+            None if history.config_commit.as_ref() != record.commit() => return Some(ChangeResult::Replaced),
             None => {}
         }
     }
@@ -188,7 +189,7 @@ pub(crate) fn result_of_deployment(
         false if status.health() == AgentHealth::Invalid || status.suspension().is_some() => {
             ChangeResult::Pending(message)
         }
-        false if record.is_reverted || record.applied.is_some() || record.revision.is_some() => {
+        false if record.is_reverted() || record.changes.applied.is_some() || record.revision().is_some() => {
             ChangeResult::Pending("waiting for your tool to deploy the commit".to_owned())
         }
         false => ChangeResult::Pending(format!(

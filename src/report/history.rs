@@ -283,12 +283,13 @@ impl RolloutHistory {
             }
         }
         // The commit behind a followed Deployment can become known after the start.
-        let record = report
-            .state
-            .followed
-            .as_ref()
-            .filter(|it| it.digest.as_ref().is_some_and(|it| !self.rollout.is_of_other_than(it)));
-        self.config_commit = self.config_commit.take().or_else(|| record?.commit.clone());
+        if self.config_commit.is_none()
+            && let Some(record) = &report.state.followed
+            && let Some(deployed) = &record.version
+            && !self.rollout.is_of_other_than(&deployed.digest)
+        {
+            self.config_commit = deployed.commit.clone();
+        }
         self.credit_edit();
     }
 

@@ -154,7 +154,7 @@ impl AgentInGit {
 
     /// The rejection of the version that both the followed Deployment and git have.
     pub(crate) fn deployed_rejection(&self) -> Option<&RejectedCandidate> {
-        let digest = self.deploy_record().filter(|record| !record.is_reverted)?.digest.as_ref()?;
+        let digest = self.deploy_record().filter(|record| !record.is_reverted())?.digest()?;
         self.status.as_ref().ok()?.state.as_ref()?.rejection(digest)
     }
 

@@ -245,7 +245,7 @@ async fn outlook_of_join(
     input: &DiffInput,
 ) -> Result<String, ClusterError> {
     let deployment = foreign(cluster, key).await?;
-    Ok(match joined(cluster, (agent, None), deployment.as_deref(), &input.source.options.rules).await? {
+    Ok(match joined(cluster, agent, None, deployment.as_deref(), &input.source.options.rules).await? {
         Ok(_) => format!("starts {} from the template of {key}, which stays unchanged", stable_name(agent)),
         Err(why) => format!("is not created yet: {why}"),
     })

@@ -126,7 +126,7 @@ fn head(view: &AgentView, now: Timestamp) -> Vec<[String; 2]> {
         let pods = pods.map(|pods| format!(", {} pods ready", ready(pods))).unwrap_or_default();
         line(name, Some(format!("{version}{pods}{available}{connections}")));
     }
-    let deployed = deploy_record(view).and_then(|record| record.commit.as_ref()).filter(|_| status.rollout.is_some());
+    let deployed = if status.rollout.is_some() { deploy_record(view).and_then(DeployRecord::commit) } else { None };
     line("deployed", deployed.map(|commit| format!("the version from commit {}", commit.short())));
     line("weight", weight(view));
     if let Some(rollout) = &status.rollout {

@@ -207,12 +207,12 @@ impl FollowedSource {
     ) -> Result<Option<ChangeResult>, RepositoryError> {
         let record = later.status.as_ref().and_then(|status| status.state.as_ref()?.followed.as_ref());
         let Some((commit, record)) = self.deployed.get(key).zip(record) else { return Ok(None) };
-        let is_applied = match &record.applied {
+        let is_applied = match &record.changes.applied {
             Some(applied) => self.manifests.source.repository.contains(applied, commit).await?,
             None => false,
         };
         let is_deployed =
-            is_applied || record.revert.as_ref() == Some(commit) || self.is_after_base(record.commit.as_ref()).await;
+            is_applied || record.deployed_revert() == Some(commit) || self.is_after_base(record.commit()).await;
         Ok(result_of_deployment(later, commit, is_deployed))
     }
 

@@ -2,6 +2,7 @@
 //! evaluate its rollout, and carries out the plan.
 
 pub(crate) mod access;
+mod apply;
 mod carry_out;
 mod content;
 pub(crate) mod credential_digests;
@@ -21,24 +22,22 @@ mod upcoming;
 
 use std::sync::Arc;
 
-use jiff::SignedDuration;
+use jiff::{SignedDuration, Timestamp};
 
-use super::follow::Followed;
 use crate::api::switches::is_suspended;
 use crate::ids::AgentKey;
 use crate::object::{Kind, Object, ObjectKey};
 use crate::reconcile::leader::Leading;
 use crate::reconcile::sources::Source;
 use crate::reconcile::sources::outbox::Retraction;
-use crate::reconcile::sync::REFUSED_RETRY;
 use crate::reconcile::{Controller, NextTasks, PassError, Task};
 use crate::rollout::engine::{Evaluation, evaluate};
 use crate::rollout::input::deployed::VersionOrigin;
 use crate::rollout::input::git::GitReach;
 use crate::rollout::input::world::World;
-use crate::rollout::state::recorded::{RolloutState, recorded_state};
-use crate::rollout::{AgentOrigin, ClusterManifest, DecisionProgress, GitView, is_contested};
+use crate::rollout::{AgentOrigin, DecisionProgress, GitView};
 use crate::telemetry::event;
+use apply::{AgentPass, AppliedAgent};
 
 pub(super) use memory::AgentMemory;
 
@@ -59,160 +58,182 @@ impl Controller {
         self.agents.own_writes.forget(agent);
         self.agents.upcoming.remove(agent);
 
-        // Read before the manifest, so that the fetch is not newer than the commit of this pass.
-        let reaches = Vec::from_iter(self.sources.iter().map(|it| (it, it.remote.take_reach(agent, self.clock.now()))));
         // 1. Apply the manifest.
-        let live = self.get(&ObjectKey::agent(agent)).await?;
-        let recorded = self.get(&ObjectKey::agent_rollout(agent)).await?;
-        if live.as_ref().is_some_and(|live| self.awaits_source(live, recorded.as_deref())) {
+        let Some(pass) = self.begin_pass(agent).await? else {
             // The first sync of the source queues all its agents.
             return Ok(NextTasks::default());
-        }
-        let managing = self.sources.managing(agent, live.as_deref());
-        let source = managing.as_ref().map(|(source, _)| source);
-        // Only a sync finds out which of the objects that the agent uses are not applied.
-        let knows_source = match &managing {
-            Some((source, loaded)) => source.has_synced() || !loaded.has_manifest(agent),
-            None => live.as_ref().and_then(|live| self.sources.owner_of(live)).is_none_or(|it| it.loaded().is_some()),
         };
-        let refusal = || source.and_then(|source| source.unapplied.refusal(&ObjectKey::agent(agent)));
-        let refusal_before = refusal();
-        let mut remembered = self.remembered_state(agent, live.as_deref(), recorded.as_deref(), source).await?;
-        if let Some((source, loaded)) = &managing
-            && live.as_ref().is_none_or(|live| recorded_state(live, recorded.as_deref()).is_none())
-        {
-            self.forget_unusable_versions(source, loaded, agent, &mut remembered).await?;
-        }
-        let state_of = |live: &Object| RolloutState::read_or(live, recorded.as_deref(), &remembered);
-        let manifest = managing.as_ref().and_then(|(_, loaded)| loaded.manifest(agent));
-        let mut state = live.as_deref().map_or_else(|| remembered.clone(), state_of);
-        if let Some(live) = &live {
-            self.hold_copies(agent, live, &state);
-        }
-        let mut followed = match managing.as_ref().zip(manifest) {
-            Some(((source, loaded), manifest)) => {
-                self.follow((source, loaded), manifest, live.as_deref(), &state).await?
-            }
-            None => Followed::default(),
-        };
-        let manifest = followed.manifest.take();
-        if let Some((manifest, live)) = manifest.as_ref().zip(live.as_ref()) {
-            self.assume_content(&mut state, manifest, live).await?;
-        }
-        let manifest = manifest.map(|manifest| ClusterManifest::of(manifest, &state));
-        let as_applied = manifest.as_ref().map(|manifest| Arc::clone(&manifest.object));
-        let is_left_alone =
-            live.as_ref().is_some_and(|live| is_suspended(live) || is_contested(live, self.clock.now()));
-        let synced = match (&managing, &manifest, &followed.refusal) {
-            (Some((source, _)), _, Some(why)) => {
-                source.refuse(&ObjectKey::agent(agent), why);
-                None
-            }
-            (Some((source, loaded)), Some(manifest), None) if !is_left_alone => {
-                self.sync_agent(leading, source, loaded, &manifest.object, live).await?
-            }
-            (Some(_) | None, ..) => None,
-        };
-        let is_synced = synced.is_some();
-        // The engine sees the agent as it was applied, even if somebody has changed it since. That
-        // change starts another pass.
-        let live = match synced {
-            Some(synced) => Some(synced),
-            None => self.get(&ObjectKey::agent(agent)).await?,
-        };
-        // Watches do not report a new namespace or a new role, so a refused manifest is retried.
-        let is_not_applied = !is_synced && managing.as_ref().is_some_and(|(_, loaded)| loaded.has_manifest(agent));
-        let retry = is_not_applied.then(|| self.later(Task::Agent(agent.clone()), REFUSED_RETRY));
-        // An agent that is being deleted still gets its pass, so that Serin can undo its changes to
-        // objects of the user.
-        let is_deleted = live.as_ref().is_some_and(|live| live.is_terminating());
-        let is_namespace_forbidden = source.is_none() && !is_deleted && !self.sources.allows_by_hand(&agent.namespace);
-        if live.is_some() && is_namespace_forbidden {
-            event::rollout::namespace_not_allowed(agent);
-        }
-        let Some(live) = live.filter(|live| !is_namespace_forbidden && (is_deleted || !self.sources.is_foreign(live)))
-        else {
-            // The status branch shows why the agent does not exist.
-            let news = source.filter(|_| refusal() != refusal_before);
-            let mut now = self.release_copies(agent, as_applied.as_deref(), &[]);
-            now.extend(news.map(|source| Task::Status(source.options.name.clone())));
-            self.agents.forget(agent);
-            self.reference_index.remove(agent);
-            return Ok(NextTasks { now, later: self.remove_status(agent).into_iter().chain(retry).collect() });
+        let refusal_before = pass.refusal();
+        let applied = self.apply_agent(leading, &pass).await?;
+        let Some(live) = self.agent_to_evaluate(&pass, &applied).await? else {
+            return Ok(self.forget_agent(&pass, applied, refusal_before));
         };
 
         // 2. Read the objects around the agent, and evaluate its rollout.
-        let origin = self.origin(agent, &live, managing.as_ref(), manifest, is_synced, &state_of(&live)).await?;
-        let mut world = self.observe(agent, live, origin, source, remembered).await?;
-        if let VersionOrigin::Cluster(update) = &mut world.version_origin {
-            update.record = if is_left_alone { None } else { followed.record.map(Box::new) };
-            update.is_retried = followed.is_retried;
-        }
-        self.observe_pods(agent, &mut world).await;
-        world.blockers.earlier_stage = self.earlier_stage(&world, source.map(AsRef::as_ref)).await;
-        if let Some((source, loaded)) = &managing {
-            world.overlay = source.overlay_view(loaded, &world).await;
-            if is_suspended(&world.agent) {
-                world.telling.spared = self.spared_changes(&world.agent, loaded).await;
-            }
-        }
-        let fetched = source.or_else(|| self.sources.owner_of(&world.agent)).filter(|it| it.options.branch.is_some());
-        let reach = reaches.into_iter().find(|(it, _)| fetched.is_some_and(|fetched| Arc::ptr_eq(it, fetched)));
-        world.blockers.git = reach.map(|(_, reach)| reach).unwrap_or_default();
+        let mut world = self.read_world(&pass, &applied, live).await?;
         let now = self.clock.now();
         let mut evaluation = evaluate(&world, now);
-        if let Some((source, loaded)) = &managing
+        if let Some((source, loaded)) = &pass.managing
             && let Some(abort) = last_change::abort_in_git(source, agent, &loaded.commit, &evaluation.facts).await
         {
             world.blockers.vetoes.push(abort);
             evaluation = evaluate(&world, now);
         }
 
-        // 3. Take back a decision that is no longer due. If its push has begun, the engine has to
-        //    know that before anything else is written.
-        let other_syncs = source.map(|source| self.retract_elsewhere(agent, source)).unwrap_or_default();
-        if evaluation.decision.is_none() {
-            let is_known =
-                matches!(&world.origin, AgentOrigin::Git(GitView { decision: DecisionProgress::Pushing { .. }, .. }));
-            if source.is_some_and(|source| source.outbox.retract(agent) == Retraction::TooLate) && !is_known {
-                return Err(PassError::Pushing(agent.clone()));
-            }
-        }
+        // 3. Take back a decision that is no longer due.
+        let other_syncs = self.retract_decisions(&pass, &world, &evaluation)?;
 
         // 4. Carry out the plan.
+        let mut next = self.finish_pass(leading, &pass, &applied, &world, evaluation, now).await?;
+        next.now.extend(applied.next.now);
+        next.now.extend(other_syncs);
+        next.later.extend(applied.retry);
+        next.later.extend(applied.next.later);
+        next.later.extend(self.polls(&pass, &world));
+        Ok(next)
+    }
+
+    /// The live agent. `None`: it does not exist, or this Serin must not manage it.
+    async fn agent_to_evaluate(
+        &self,
+        pass: &AgentPass<'_>,
+        applied: &AppliedAgent,
+    ) -> Result<Option<Arc<Object>>, PassError> {
+        // The engine sees the agent as it was applied, even if somebody has changed it since. That
+        // change starts another pass.
+        let live = match &applied.synced {
+            Some(synced) => Some(Arc::clone(synced)),
+            None => self.get(&ObjectKey::agent(pass.agent)).await?,
+        };
+        let Some(live) = live else { return Ok(None) };
+        // An agent that is being deleted still gets its pass, so that Serin can undo its changes to
+        // objects of the user.
+        if live.is_terminating() {
+            return Ok(Some(live));
+        }
+        if pass.source().is_none() && !self.sources.allows_by_hand(&pass.agent.namespace) {
+            event::rollout::namespace_not_allowed(pass.agent);
+            return Ok(None);
+        }
+        Ok(if self.sources.is_foreign(&live) { None } else { Some(live) })
+    }
+
+    /// Ends the pass of an agent that is not evaluated.
+    fn forget_agent(&self, pass: &AgentPass<'_>, applied: AppliedAgent, refusal_before: Option<String>) -> NextTasks {
+        let mut now = self.release_copies(pass.agent, applied.object(), &[]);
+        // The status branch shows why the agent does not exist.
+        if pass.refusal() != refusal_before {
+            now.extend(pass.source().map(|source| Task::Status(source.options.name.clone())));
+        }
+        self.agents.forget(pass.agent);
+        self.reference_index.remove(pass.agent);
+        NextTasks { now, later: self.remove_status(pass.agent).into_iter().chain(applied.retry).collect() }
+    }
+
+    async fn read_world(
+        &self,
+        pass: &AgentPass<'_>,
+        applied: &AppliedAgent,
+        live: Arc<Object>,
+    ) -> Result<World, PassError> {
+        let manifest = applied.manifest.clone();
+        let is_synced = applied.synced.is_some();
+        let state = pass.state_of(&live);
+        let origin = self.origin(pass.agent, &live, pass.managing.as_ref(), manifest, is_synced, &state).await?;
+        let mut world = self.observe(pass.agent, live, origin, pass.source(), pass.remembered.clone()).await?;
+        if let VersionOrigin::Cluster(update) = &mut world.version_origin {
+            *update = applied.deploy_update.clone();
+        }
+        self.observe_pods(pass.agent, &mut world).await;
+        world.blockers.earlier_stage = self.earlier_stage(&world, pass.source().map(AsRef::as_ref)).await;
+        if let Some((source, loaded)) = &pass.managing {
+            world.overlay = source.overlay_view(loaded, &world).await;
+            if is_suspended(&world.agent) {
+                world.telling.spared = self.spared_changes(&world.agent, loaded).await;
+            }
+        }
+        if let Some(fetched) = self.fetched_source(pass, &world) {
+            let reach = pass.reaches.iter().find(|(source, _)| Arc::ptr_eq(source, fetched));
+            world.blockers.git = reach.map(|(_, reach)| *reach).unwrap_or_default();
+        }
+        Ok(world)
+    }
+
+    /// The source of the agent, if it has a branch on which a revert could appear.
+    fn fetched_source<'a>(&'a self, pass: &'a AgentPass<'_>, world: &World) -> Option<&'a Arc<Source>> {
+        pass.source().or_else(|| self.sources.owner_of(&world.agent)).filter(|source| source.options.branch.is_some())
+    }
+
+    /// Returns the syncs that other sources need.
+    ///
+    /// # Errors
+    /// If the push of a retracted decision has begun. The engine has to know that before any write.
+    fn retract_decisions(
+        &self,
+        pass: &AgentPass<'_>,
+        world: &World,
+        evaluation: &Evaluation,
+    ) -> Result<Vec<Task>, PassError> {
+        let Some(source) = pass.source() else { return Ok(Vec::new()) };
+        let other_syncs = self.retract_elsewhere(pass.agent, source);
+        let is_push_known =
+            matches!(&world.origin, AgentOrigin::Git(GitView { decision: DecisionProgress::Pushing { .. }, .. }));
+        if evaluation.decision.is_none() && source.outbox.retract(pass.agent) == Retraction::TooLate && !is_push_known {
+            return Err(PassError::Pushing(pass.agent.clone()));
+        }
+        Ok(other_syncs)
+    }
+
+    /// Carries out the evaluation, and releases the copies that no pod needs any more.
+    async fn finish_pass(
+        &self,
+        leading: &Leading,
+        pass: &AgentPass<'_>,
+        applied: &AppliedAgent,
+        world: &World,
+        evaluation: Evaluation,
+        now: Timestamp,
+    ) -> Result<NextTasks, PassError> {
+        let agent = pass.agent;
         let Evaluation { has_only_current_pods, awaits_fetch, .. } = evaluation;
-        let is_informed = knows_source && !world.analysis.awaits_source && !awaits_push(&world, &evaluation);
-        let mut next = self.carry_out(leading, agent, &world, managing.as_ref(), evaluation, now).await?;
+        let is_informed = pass.knows_source && !world.analysis.awaits_source && !awaits_push(world, &evaluation);
+        let mut next = self.carry_out(leading, agent, world, pass.managing.as_ref(), evaluation, now).await?;
         // After a refused write, the next pass reports the refusal.
         if is_informed && !next.now.contains(&Task::Agent(agent.clone())) {
             self.status.cache.confirm_status(agent);
         }
         if has_only_current_pods {
-            let naming = as_applied.as_deref().into_iter().chain([&*world.agent]);
+            let naming = applied.object().into_iter().chain([&*world.agent]);
             // The copies of the previous version must not keep a new one out.
-            let is_quota_full = refusal().is_some_and(|why| why.contains("exceeded quota"));
-            let proven = if is_quota_full { Vec::new() } else { state.proven_versions() };
+            let is_quota_full = pass.refusal().is_some_and(|why| why.contains("exceeded quota"));
+            let proven = if is_quota_full { Vec::new() } else { applied.state.proven_versions() };
             next.now.extend(self.release_copies(agent, naming, &proven));
         }
-        if let Some((source, reach)) = reach.filter(|_| awaits_fetch) {
+        if awaits_fetch && let Some(source) = self.fetched_source(pass, world) {
             source.remote.wait_for_fetch(agent);
             // A fetch that has failed is repeated anyway.
-            next.now.extend((reach == GitReach::Unchecked).then(|| Task::Fetch(source.options.name.clone())));
-        }
-        next.later.extend(retry.into_iter().chain(followed.next.later));
-        next.now.extend(followed.next.now);
-        next.later.extend(self.retry_for_signing_keys(agent, &world));
-        next.now.extend(other_syncs);
-        if world.analysis.awaits_source || source.is_none() && self.sources.possible_owner_of(&world.agent).is_some() {
-            next.later.push(self.later(Task::Agent(agent.clone()), UNLOADED_RETRY));
-        }
-        if is_suspended(&world.agent) {
-            next.later.push(self.later(Task::Agent(agent.clone()), SUSPENDED_POLL));
-        }
-        if is_name_taken(&world) {
-            next.later.push(self.later(Task::Agent(agent.clone()), NAME_RETRY));
+            if world.blockers.git == GitReach::Unchecked {
+                next.now.push(Task::Fetch(source.options.name.clone()));
+            }
         }
         Ok(next)
+    }
+
+    /// The later passes that look for changes which no watch shows.
+    fn polls(&self, pass: &AgentPass<'_>, world: &World) -> Vec<(Task, Timestamp)> {
+        let again_after = |delay| self.later(Task::Agent(pass.agent.clone()), delay);
+        let mut polls = Vec::from_iter(self.retry_for_signing_keys(pass.agent, world));
+        let may_get_source = pass.source().is_none() && self.sources.possible_owner_of(&world.agent).is_some();
+        if world.analysis.awaits_source || may_get_source {
+            polls.push(again_after(UNLOADED_RETRY));
+        }
+        if is_suspended(&world.agent) {
+            polls.push(again_after(SUSPENDED_POLL));
+        }
+        if is_name_taken(world) {
+            polls.push(again_after(NAME_RETRY));
+        }
+        polls
     }
 
     /// Takes back decisions about the agent from all sources but its own. Returns the syncs of

@@ -14,26 +14,31 @@ use crate::render::blame::{FileText, GuiltyEdits};
 use crate::text::some_of;
 
 impl EditedFiles<'_> {
-    /// The edits for a `decision`, or why a person has to revert. None if git needs no change.
+    /// The edits for a `decision`, or why a person has to revert. Empty if git needs no change.
     pub(super) async fn revert_followed(
         &mut self,
         manifest: &Object,
         decision: &mut Decision,
     ) -> Result<Result<CommitEdits, String>, PassError> {
-        let (agent, paths) = (&decision.agent, RevertPaths::new(self.source, self.loaded, revert_paths(manifest)));
+        let agent = &decision.agent;
+        let paths = RevertPaths::new(self.source, self.loaded, revert_paths(manifest));
         if paths.paths.is_empty() {
             return Ok(Err("the agent has no `follow.revertPaths`; revert the change yourself".to_owned()));
         }
-        let ([stable, failed], state) = (decision.reverted_versions(), self.state_of(agent).await?.unwrap_or_default());
+        let [stable, failed] = decision.reverted_versions();
+        let state = self.state_of(agent).await?.unwrap_or_default();
         let digest = failed.digest(&agent.namespace);
-        let record = state.followed.as_deref().filter(|record| record.digest.as_ref() == Some(&digest));
+        let record = state.followed.as_deref().filter(|record| record.digest() == Some(&digest));
+        // The Deployment has moved on, or a person has retried the version.
         let Some((record, rejected)) = record.zip(state.rejection(&digest)) else { return Ok(Ok(CommitEdits::new())) };
-        let history = match paths.history(&self.loaded.commit, record).await {
+        // The record has only the commit, so its edits are searched again, on the current tip.
+        let history = match paths.history(record).await {
             Err(error @ RepositoryError::TooLarge { .. }) => return Ok(Err(format!("{error}; narrow `revertPaths`"))),
             history => history?,
         };
-        let guilty = paths.blame(&history, record, &self.controller.live_change([&stable, &failed]).await?).await?;
-        if rejected.removed_by.is_some() || guilty.as_ref().is_ok_and(|it| history.have_returned(it)) {
+        let change = self.controller.live_change(&stable, &failed).await?;
+        let guilty = paths.blame(&history, record, &change).await?;
+        if rejected.removed_by.is_some() || guilty.as_ref().is_ok_and(|edits| history.have_returned(edits)) {
             return Ok(Err(format!(
                 "this version has come back, and Serin does not revert it again; \
                  exclude it from any image automation and revert it, or run `serin retry {agent}`"
@@ -82,11 +87,10 @@ impl EditedFiles<'_> {
         others.remove(agent);
         for other in others {
             let state = self.state_of(&other).await?.unwrap_or_default();
-            let is_of_commit =
-                state.followed.as_ref().and_then(|it| it.stable.as_ref()).is_some_and(|it| guilty.commits.contains(it));
-            if is_of_commit
+            let origin = state.followed.as_ref().and_then(|record| record.stable.origin.as_ref());
+            if origin.is_some_and(|commit| guilty.commits.contains(commit))
                 && let [before, stable] = &state.proven_versions()[..]
-                && guilty.account_for(&self.controller.live_change([before, stable]).await?)
+                && guilty.account_for(&self.controller.live_change(before, stable).await?)
             {
                 return Ok(Some(other));
             }

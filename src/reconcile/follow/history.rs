@@ -19,15 +19,17 @@ const MAX_COMMIT_BYTES: usize = 4 << 20;
 
 /// The `revertPaths` of an agent in a repository.
 pub(crate) struct RevertPaths<'a> {
-    pub(crate) repository: &'a dyn Repository,
+    repository: &'a dyn Repository,
     pub(crate) paths: Vec<TreePath>,
+    /// The newest commit that counts.
+    pub(super) tip: &'a CommitSha,
     /// Serin's own manifests, whose files the other tool does not render.
     own: &'a Desired,
 }
 
 impl<'a> RevertPaths<'a> {
     pub(crate) fn new(source: &'a Source, loaded: &'a LoadedCommit, paths: Vec<TreePath>) -> Self {
-        Self { repository: &*source.repository, paths, own: &loaded.desired }
+        Self { repository: &*source.repository, paths, tip: &loaded.commit, own: &loaded.desired }
     }
 
     /// The last commit up to `tip` that has changed one of them. The search may end at `since`.
@@ -38,7 +40,7 @@ impl<'a> RevertPaths<'a> {
     ) -> Result<Option<LastChange>, RepositoryError> {
         let mut newest: Option<LastChange> = None;
         for path in &self.paths {
-            let end = newest.as_ref().map(|it| &it.commit).or(since);
+            let end = newest.as_ref().map(|change| &change.commit).or(since);
             let found = match end {
                 Some(end) => self.repository.last_change_since(tip, path, end).await?,
                 None => self.repository.last_change(tip, path).await?,
@@ -60,9 +62,30 @@ impl<'a> RevertPaths<'a> {
         }
     }
 
-    /// The history up to `tip`. If the `record` has the commit of its version, no later one counts.
-    pub(crate) async fn history(&self, tip: &CommitSha, record: &DeployRecord) -> Result<PathHistory, RepositoryError> {
-        let (mut commits, mut from) = (Vec::new(), Some(tip.clone()));
+    /// The first of these `commits` that the branch has. Others are of other repositories.
+    pub(super) async fn first_on_branch<'c>(
+        &self,
+        commits: &'c [CommitSha],
+    ) -> Result<Option<&'c CommitSha>, RepositoryError> {
+        for commit in commits {
+            if self.repository.contains(self.tip, commit).await? {
+                return Ok(Some(commit));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Whether `commit` is a `git revert` of a rollback, from after the commit `rejected_at`.
+    pub(super) async fn is_retry(&self, commit: &CommitSha, rejected_at: &CommitSha) -> Result<bool, RepositoryError> {
+        let subject = self.repository.commit_info(commit).await?.map(|info| info.subject).unwrap_or_default();
+        let reverts_rollback = subject.starts_with("Revert \"") && subject.contains("roll back ");
+        Ok(reverts_rollback && !self.repository.contains(rejected_at, commit).await?)
+    }
+
+    /// The recent changes. If the `record` has the commit of its version, no later one is blamed.
+    pub(crate) async fn history(&self, record: &DeployRecord) -> Result<PathHistory, RepositoryError> {
+        let mut commits = Vec::new();
+        let mut from = Some(self.tip.clone());
         while commits.len() < MAX_COMMITS
             && let Some(tip) = from.take()
             && let Some(LastChange { commit, parent: Some(parent) }) = self.last_change(&tip, None).await?
@@ -70,21 +93,25 @@ impl<'a> RevertPaths<'a> {
             commits.push(self.changes(&parent, &commit).await?);
             from = Some(parent);
         }
-        let mut ages = [None; 4];
-        for (age, known) in ages.iter_mut().zip([&record.commit, &record.revision, &record.good, &record.stable]) {
-            for (index, it) in commits.iter().enumerate() {
-                if age.is_none() && self.is_in(known.as_ref(), &it.commit).await? {
-                    *age = Some(index);
-                }
+        let of_version = self.age_of(record.commit(), &commits).await?.unwrap_or(0);
+        let of_stable = self.age_of(record.stable.origin.as_ref(), &commits).await?.unwrap_or(commits.len());
+        let of_revision = self.age_of(record.revision(), &commits).await?.unwrap_or(of_stable);
+        let of_last_good = self.age_of(record.stable.applied.as_ref(), &commits).await?.unwrap_or(of_stable);
+        Ok(PathHistory { commits, possible: of_version..of_stable, deployed: of_revision..of_last_good.min(of_stable) })
+    }
+
+    /// The index of the newest of the `changes` that `commit` contains.
+    async fn age_of(
+        &self,
+        commit: Option<&CommitSha>,
+        changes: &[PathCommit],
+    ) -> Result<Option<usize>, RepositoryError> {
+        for (age, change) in changes.iter().enumerate() {
+            if self.is_in(commit, &change.commit).await? {
+                return Ok(Some(age));
             }
         }
-        let [commit, revision, good, stable] = ages;
-        let end = stable.unwrap_or(commits.len());
-        Ok(PathHistory {
-            commits,
-            possible: commit.unwrap_or(0)..end,
-            deployed: revision.unwrap_or(end)..good.unwrap_or(end).min(end),
-        })
+        Ok(None)
     }
 
     /// The edits in the `history` behind a `change`, or a message that lists the suspects.
@@ -94,32 +121,17 @@ impl<'a> RevertPaths<'a> {
         record: &DeployRecord,
         change: &LiveChange,
     ) -> Result<Result<GuiltyEdits, String>, RepositoryError> {
-        let (guilty, revision) = match (history.blame(change), &record.revision) {
+        let (guilty, revision) = match (history.blame(change), record.revision()) {
             (Ok(guilty), Some(revision)) if guilty.are_inferred(change) => (guilty, revision),
             (result, _) => return Ok(result),
         };
         // The tool may render files that `revertPaths` lacks, such as a shared chart.
-        let everything = Self { paths: vec![TreePath::new("")], ..*self };
-        let rival = match everything.history(revision, record).await {
+        let everything = RevertPaths { paths: vec![TreePath::new("")], tip: revision, ..*self };
+        let rival = match everything.history(record).await {
             Err(RepositoryError::TooLarge { .. } | RepositoryError::NotFound { .. }) => None,
             all => all?.rival_of(&guilty, change),
         };
         Ok(rival.map_or(Ok(guilty), Err))
-    }
-
-    /// The commit up to `tip` that has undone the version of a `record`, if that is known.
-    pub(crate) async fn revert_of(
-        &self,
-        tip: &CommitSha,
-        record: &DeployRecord,
-    ) -> Result<Option<CommitSha>, RepositoryError> {
-        if record.commit.is_none() {
-            return Ok(None);
-        }
-        match self.history(tip, record).await {
-            Err(RepositoryError::TooLarge { .. }) => Ok(None),
-            history => Ok(history?.first_revert().cloned()),
-        }
     }
 
     /// The files that differ between two commits.
@@ -127,9 +139,12 @@ impl<'a> RevertPaths<'a> {
         let blobs = [self.files(before).await?, self.files(commit).await?];
         let mut changed = BTreeSet::from_iter(blobs.iter().flat_map(BTreeMap::keys));
         changed.retain(|file| {
-            blobs[0].get(*file) != blobs[1].get(*file) && self.own.objects.values().all(|it| it.file != **file)
+            blobs[0].get(*file) != blobs[1].get(*file)
+                && self.own.objects.values().all(|manifest| manifest.file != **file)
         });
-        let (unread, mut files, mut bytes) = (PathCommit { commit: commit.clone(), files: None }, BTreeMap::new(), 0);
+        let unread = PathCommit { commit: commit.clone(), files: None };
+        let mut files = BTreeMap::new();
+        let mut bytes = 0;
         for &file in &changed {
             let mut texts = [None, None];
             for (text, blobs) in texts.iter_mut().zip(&blobs) {

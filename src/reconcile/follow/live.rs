@@ -32,11 +32,13 @@ pub(crate) async fn foreign(cluster: &dyn ClusterReader, key: &ObjectKey) -> Res
 /// agent in the cluster.
 pub(crate) async fn joined(
     cluster: &dyn ClusterReader,
-    (manifest, live): (&Object, Option<&Object>),
+    manifest: &Object,
+    live: Option<&Object>,
     deployment: Option<&Object>,
     rules: &Rules,
 ) -> Result<Result<Object, String>, ClusterError> {
-    let (others, namespace) = (of_others(cluster), manifest.namespace());
+    let others = of_others(cluster);
+    let namespace = manifest.namespace();
     let Some(deployment) = deployment else {
         let pods = if live.is_some() { ", and its pods keep running" } else { "" };
         return Ok(Err(format!(
@@ -47,7 +49,7 @@ pub(crate) async fn joined(
     // Most passes know the Service, and need not read all of the namespace.
     let known = manifest.text("/spec/workloadRef/service").unwrap_or(service_name(live.unwrap_or(manifest)));
     let service = others.get(&ObjectKey::new(Kind::SERVICE, namespace, known)).await?;
-    let mut around = match service.filter(|it| serves_pods_of(it, deployment)) {
+    let mut around = match service.filter(|service| serves_pods_of(service, deployment)) {
         Some(service) => {
             [vec![service], others.list_where(&Kind::SERVICE, namespace, PUBLISHES_UNREADY, "true").await?].concat()
         }
@@ -79,12 +81,13 @@ pub(crate) async fn tool_objects(
     // A ScaledObject is last, and so is named instead of the autoscaler that KEDA makes for it.
     for kind in AUTOSCALER_KINDS {
         let found = list_if_readable(cluster, &kind, &key.namespace, (SCALED_NAME, &key.name)).await?;
-        objects.autoscaler =
-            found.iter().find(|it| scaled_deployment(it).is_some()).map(|it| it.key()).or(objects.autoscaler);
+        if let Some(autoscaler) = found.iter().find(|autoscaler| scaled_deployment(autoscaler).is_some()) {
+            objects.autoscaler = Some(autoscaler.key());
+        }
     }
     let still_used = objects.deployment.as_deref().map(used_by_pods).unwrap_or_default();
     let content = VersionContent::of(agent).unwrap_or_default();
-    for reference in read_by_pods(agent, &key.namespace).filter(|it| !it.is_optional) {
+    for reference in read_by_pods(agent, &key.namespace).filter(|reference| !reference.is_optional) {
         objects.claims.extend(claim(cluster, &reference.key).await);
         // Reading a Secret costs a request, and the tool prunes only what its template has dropped.
         let read = content.of_object(&reference.key).map_or(reference.key, ContentItem::copy_key);

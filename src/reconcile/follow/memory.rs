@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use jiff::{SignedDuration, Timestamp};
 use parking_lot::Mutex;
 
+use super::assess::UnrecordedChange;
 use super::history::RevertPaths;
 use crate::api::duration::after;
 use crate::git::RepositoryError;
@@ -16,8 +17,8 @@ const SETTLING_TIME: SignedDuration = SignedDuration::from_secs(3);
 
 #[derive(Default)]
 pub(crate) struct FollowMemory {
-    /// A hash of the last unrecorded change of each agent, and when a pass first saw it.
-    changes: Mutex<BTreeMap<AgentKey, (String, Timestamp)>>,
+    /// The last unrecorded change of each agent, and when a pass first saw it.
+    changes: Mutex<BTreeMap<AgentKey, (UnrecordedChange, Timestamp)>>,
     searches: Mutex<BTreeMap<AgentKey, PathSearch>>,
 }
 
@@ -31,9 +32,15 @@ struct PathSearch {
 
 impl FollowMemory {
     /// When a `change` has lasted long enough. `None`: it has, or there is none.
-    pub(super) fn settles_at(&self, agent: &AgentKey, change: Option<String>, now: Timestamp) -> Option<Timestamp> {
+    pub(super) fn settles_at(
+        &self,
+        agent: &AgentKey,
+        change: Option<UnrecordedChange>,
+        now: Timestamp,
+    ) -> Option<Timestamp> {
         let mut changes = self.changes.lock();
-        let (before, change) = (changes.remove(agent), change?);
+        let before = changes.remove(agent);
+        let change = change?;
         let since = before.filter(|(seen, _)| *seen == change).map_or(now, |(_, since)| since.min(now));
         changes.insert(agent.clone(), (change, since));
         Some(after(since, SETTLING_TIME)).filter(|end| now < *end)
@@ -44,9 +51,9 @@ impl FollowMemory {
         &self,
         agent: &AgentKey,
         paths: &RevertPaths<'_>,
-        tip: &CommitSha,
     ) -> Result<Option<CommitSha>, RepositoryError> {
-        let known = self.searches.lock().get(agent).filter(|it| it.paths == paths.paths).cloned();
+        let tip = paths.tip;
+        let known = self.searches.lock().get(agent).filter(|search| search.paths == paths.paths).cloned();
         let (since, before) = match known {
             Some(known) if known.tip == *tip => return Ok(known.found),
             Some(known) if paths.is_in(Some(tip), &known.tip).await? => (Some(known.tip), known.found),
@@ -61,11 +68,11 @@ impl FollowMemory {
 
     /// The agents whose `revertPaths` may have changed since their last pass.
     pub(crate) async fn changed_by(&self, source: &Source, loaded: &LoadedCommit) -> Vec<AgentKey> {
-        let (searches, mut agents) = (self.searches.lock().clone(), Vec::new());
+        let searches = self.searches.lock().clone();
+        let mut agents = Vec::new();
         for (agent, PathSearch { paths, found, .. }) in searches {
             let paths = RevertPaths::new(source, loaded, paths);
-            if loaded.has_manifest(&agent) && self.last_change(&agent, &paths, &loaded.commit).await.ok() != Some(found)
-            {
+            if loaded.has_manifest(&agent) && self.last_change(&agent, &paths).await.ok() != Some(found) {
                 agents.push(agent);
             }
         }
@@ -77,7 +84,7 @@ impl FollowMemory {
         self.searches
             .lock()
             .iter()
-            .filter(|(_, it)| it.paths.iter().any(|path| path.overlaps(file)))
+            .filter(|(_, search)| search.paths.iter().any(|path| path.overlaps(file)))
             .map(|(agent, _)| agent.clone())
             .collect()
     }

@@ -1,7 +1,16 @@
 //! The part of a pass that follows a Deployment of another tool.
 //!
-//! It gives the manifest the live version, and records which commit has made that version.
+//! It gives the manifest the live version, and finds the commit that has made that version. It
+//! writes nothing: the pass applies the manifest, and the engine stores the record with its state.
+//!
+//! | File | Contents |
+//! |---|---|
+//! | `live` | reads the Deployment, its ConfigMaps and the objects of the tool |
+//! | `history` | reads the commits to `revertPaths` |
+//! | `memory` | keeps what the next pass need not read again, and times the settling |
+//! | `assess` | decides |
 
+mod assess;
 pub(crate) mod history;
 pub(crate) mod live;
 pub(super) mod memory;
@@ -17,143 +26,170 @@ use crate::api::names::REVISION_ANNOTATION;
 use crate::api::version::Version;
 use crate::api::workload::{deployment_keys, followed_deployment, revert_paths};
 use crate::git::RepositoryError;
-use crate::ids::CommitSha;
-use crate::manifest::workload::followed::{rejoin, running_version, used_by_pods};
-use crate::object::{Kind, Object};
+use crate::manifest::workload::followed::running_version;
+use crate::object::Object;
 use crate::reconcile::memory::reference_index::Referent;
 use crate::render::blame::LiveChange;
 use crate::rollout::Deployment;
+use crate::rollout::input::deployed::DeployUpdate;
 use crate::rollout::state::followed::DeployRecord;
 use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::writes::adoption::is_earlier_stable;
+use assess::{DeployState, HistoryFinding, HistorySearch, JoinedAgent, Sighting, ToolReport, assess};
 use history::RevertPaths;
 
 /// How often Serin asks Flux or Argo CD whether it has applied the last commit to `revertPaths`.
 const TOOL_POLL: SignedDuration = SignedDuration::from_secs(10);
 
 /// The result of [`Controller::follow`].
-#[derive(Default)]
 pub(super) struct Followed {
     /// The manifest in git, with the live version if it follows a Deployment.
-    pub(super) manifest: Option<Arc<Object>>,
-    /// Why the Deployment cannot be followed.
+    pub(super) manifest: Arc<Object>,
+    /// Why the Deployment cannot be followed. The manifest is then not applied.
     pub(super) refusal: Option<String>,
-    pub(super) record: Option<DeployRecord>,
-    pub(super) is_retried: bool,
+    pub(super) update: DeployUpdate,
     pub(super) next: NextTasks,
+}
+
+impl Followed {
+    fn keeping_record(manifest: Arc<Object>, next: NextTasks) -> Self {
+        Self { manifest, refusal: None, update: DeployUpdate::default(), next }
+    }
+
+    fn recording(manifest: Arc<Object>, record: DeployRecord, next: NextTasks) -> Self {
+        let update = DeployUpdate { record: Some(Box::new(record)), is_retried: false };
+        Self { manifest, refusal: None, update, next }
+    }
 }
 
 impl Controller {
     /// Joins the `manifest` of an agent with the Deployment that it follows, if it has one.
     pub(super) async fn follow(
         &self,
-        (source, loaded): (&Source, &LoadedCommit),
+        source: &Source,
+        loaded: &LoadedCommit,
         manifest: Arc<Object>,
         live: Option<&Object>,
         state: &RolloutState,
     ) -> Result<Followed, PassError> {
         let Some(key) = followed_deployment(&manifest) else {
-            return Ok(Followed { manifest: Some(manifest), ..Followed::default() });
+            return Ok(Followed::keeping_record(manifest, NextTasks::default()));
         };
-        let (agent, memory, mut next) = (manifest.agent_key(), &self.agents.followed, NextTasks::default());
-        let digest_of = |manifest: &Object| Some(Version::of(manifest).digest(&agent.namespace));
-
-        // 1. Read the live version.
-        let deployment = live::foreign(&*self.cluster, &key).await?;
-        let config_maps = deployment.iter().flat_map(|it| used_by_pods(it)).filter(|key| key.kind == Kind::CONFIG_MAP);
-        self.reference_index.add(&agent, config_maps.map(Referent::Object));
-        let joined =
-            live::joined(&*self.cluster, (&manifest, live), deployment.as_deref(), &source.options.rules).await?;
-
-        // 2. Ask the tool for its commit, if the version or git has changed.
-        let before = state.followed.as_deref().cloned().unwrap_or_default();
+        let agent = manifest.agent_key();
+        let memory = &self.agents.followed;
         let paths = RevertPaths::new(source, loaded, revert_paths(&manifest));
-        let searched = memory.last_change(&agent, &paths, &loaded.commit).await?;
-        let mut record = DeployRecord { digest: joined.as_ref().ok().and_then(digest_of), searched, ..before.clone() };
-        let is_new = record.digest != before.digest;
-        if let Some(deployment) = deployment.filter(|_| is_new || record.applied != record.searched) {
-            let (revisions, is_polled) = self.revisions(&deployment).await;
-            let attempted =
-                on_branch(&paths, &loaded.commit, &revisions.attempted).await?.or(revisions.attempted.first());
-            // A pipeline can annotate the Deployment after it has changed the template.
-            if is_new || !is_polled && record.commit.is_none() && record.applied == record.good && attempted.is_some() {
-                record.revision = attempted.cloned();
-            }
-            if let Some(applied) = on_branch(&paths, &loaded.commit, &revisions.applied).await? {
-                record.applied = paths.last_change(applied, None).await?.map(|change| change.commit);
-            }
-            next.later.extend(is_polled.then(|| self.later(Task::Agent(agent.clone()), TOOL_POLL)));
-        }
 
-        // 3. Keep the recorded version until the tool has finished.
-        let change =
-            (is_new || record.applied != before.applied).then(|| format!("{:?} {:?}", record.digest, record.applied));
-        if let Some(at) = memory.settles_at(&agent, change, self.clock.now())
-            && let Some(last) = live.map(|live| rejoin(&manifest, live)).filter(|last| digest_of(last) == before.digest)
+        // 1. Read the cluster and git. From here on, a change of a ConfigMap wakes the agent.
+        let deployment = live::foreign(&*self.cluster, &key).await?;
+        let config_maps = deployment.as_deref().map(live::config_maps_of).unwrap_or_default();
+        self.reference_index.add(&agent, config_maps.into_iter().map(Referent::Object));
+        let joined =
+            live::joined(&*self.cluster, &manifest, live, deployment.as_deref(), &source.options.rules).await?;
+        let mut seen = Sighting {
+            manifest: &manifest,
+            live,
+            state,
+            before: state.followed.as_deref().cloned().unwrap_or_default(),
+            joined: joined.map(JoinedAgent::new),
+            pushed: memory.last_change(&agent, &paths).await?,
+            tool: ToolReport::default(),
+            settles_at: None,
+            is_retried: false,
+        };
+        if seen.needs_tool_report()
+            && let Some(deployment) = &deployment
         {
-            // The tool may have fetched a commit before Serin.
-            next.now.extend(is_new.then(|| Task::Fetch(source.options.name.clone())));
-            next.later.push((Task::Agent(agent), at));
-            return Ok(Followed { manifest: Some(Arc::new(last)), next, ..Followed::default() });
+            seen.tool = self.tool_report(deployment, &paths).await?;
         }
-        let joined = match joined {
-            Ok(joined) => Arc::new(joined),
-            Err(why) => {
-                let record = Some(DeployRecord { applied: record.applied, ..before });
-                return Ok(Followed { manifest: Some(manifest), refusal: Some(why), record, ..Followed::default() });
-            }
+        seen.settles_at = memory.settles_at(&agent, seen.unrecorded_change(), self.clock.now());
+        if let Some(pushed) = &seen.pushed
+            && let Some(rejected) = seen.rejection()
+            && let Some(rejected_at) = &rejected.commit
+        {
+            seen.is_retried = paths.is_retry(pushed, rejected_at).await?;
+        }
+        let finding = match self.search_history(&seen, &paths).await {
+            // This must not hold the rollout. A revert reports it.
+            Err(PassError::Repository(RepositoryError::TooLarge { .. })) => HistoryFinding::NotFound,
+            finding => finding?,
         };
 
-        // 4. Find the commit behind the version.
-        let rejected = record.digest.as_ref().and_then(|digest| state.rejection(digest));
-        let is_retried = is_retry(&paths, record.searched.as_ref(), rejected.and_then(|it| it.commit.as_ref())).await?;
-        let (version, has_news) = (Version::of(&joined), record != before);
-        if is_new {
-            record.commit = record.revision.clone().filter(|_| paths.paths.is_empty());
-            record.revert = None;
+        // 2. Decide.
+        let deploy_state = assess(&seen, finding);
+        Ok(self.go_on_with(deploy_state, &seen, source))
+    }
+
+    /// What the rest of the pass gets in each state, and which tasks come after it.
+    fn go_on_with(&self, deploy_state: DeployState, seen: &Sighting<'_>, source: &Source) -> Followed {
+        let again = Task::Agent(seen.manifest.agent_key());
+        let mut next = NextTasks::default();
+        // No watch shows the objects of Flux and Argo CD.
+        if seen.tool.attempted.is_some() && !seen.tool.is_annotation {
+            next.later.push(self.later(again.clone(), TOOL_POLL));
         }
-        match state.last_proven().filter(|stable| !stable.is_same(&version, &agent.namespace)) {
-            None => {
-                if is_new {
-                    record.revert = paths.revert_of(&loaded.commit, &before).await?;
+        match deploy_state {
+            DeployState::Settling { manifest, until } => {
+                // The tool may have fetched a commit before Serin.
+                if seen.is_new() {
+                    next.now.push(Task::Fetch(source.options.name.clone()));
                 }
-                record.note_stable();
+                next.later.push((again, until));
+                Followed::keeping_record(manifest, next)
             }
-            Some(stable) if has_news => {
-                // A rejection is about the commit that was tested, even if a later one repeats it.
-                let commit = record.commit.clone().filter(|_| rejected.is_some() && !is_retried);
-                let change = self.live_change([&stable, &version]).await?;
-                let blamed = match paths.history(&loaded.commit, &DeployRecord { commit, ..record.clone() }).await {
-                    Ok(history) => paths.blame(&history, &record, &change).await?.ok().map(|edits| (history, edits)),
-                    // This must not hold the rollout. A revert reports it.
-                    Err(RepositoryError::TooLarge { .. }) => None,
-                    Err(error) => return Err(error.into()),
-                };
-                record.is_reverted = blamed.as_ref().is_some_and(|(history, edits)| history.is_undone(edits));
-                record.commit = blamed.map(|(_, edits)| edits.commits[0].clone()).or(record.commit);
+            DeployState::Refused { why, record } => {
+                // The pass retries each manifest that it has not applied.
+                let followed = Followed::recording(Arc::clone(seen.manifest), record, NextTasks::default());
+                Followed { refusal: Some(why), ..followed }
             }
-            Some(_) => {}
+            DeployState::OnTrial { manifest, record, is_retried } => {
+                let mut followed = Followed::recording(manifest, record, next);
+                followed.update.is_retried = is_retried;
+                followed
+            }
+            DeployState::Stable { manifest, record } | DeployState::Reverted { manifest, record } => {
+                Followed::recording(manifest, record, next)
+            }
         }
-        Ok(Followed {
-            manifest: Some(joined),
-            refusal: None,
-            is_retried: is_retried && !record.is_reverted,
-            record: Some(record),
-            next,
+    }
+
+    async fn tool_report(&self, deployment: &Object, paths: &RevertPaths<'_>) -> Result<ToolReport, PassError> {
+        let annotated = deployment.annotation(REVISION_ANNOTATION).and_then(commit_in);
+        let revisions = match &annotated {
+            Some(commit) => ToolRevisions { attempted: vec![commit.clone()], applied: vec![commit.clone()] },
+            None => live::tool_revisions(&*self.cluster, deployment).await,
+        };
+        // Serin may not have fetched the commit yet.
+        let attempted = paths.first_on_branch(&revisions.attempted).await?.or(revisions.attempted.first());
+        let applied = match paths.first_on_branch(&revisions.applied).await? {
+            Some(commit) => paths.last_change(commit, None).await?.map(|change| change.commit),
+            None => None,
+        };
+        Ok(ToolReport { attempted: attempted.cloned(), applied, is_annotation: annotated.is_some() })
+    }
+
+    async fn search_history(&self, seen: &Sighting<'_>, paths: &RevertPaths<'_>) -> Result<HistoryFinding, PassError> {
+        Ok(match seen.history_search() {
+            HistorySearch::Nothing => HistoryFinding::NotSearched,
+            HistorySearch::Revert => match paths.history(&seen.before).await?.first_revert() {
+                Some(commit) => HistoryFinding::Revert(commit.clone()),
+                None => HistoryFinding::NotFound,
+            },
+            HistorySearch::Cause { stable, live, record } => {
+                let change = self.live_change(&stable, live).await?;
+                let history = paths.history(&record).await?;
+                match paths.blame(&history, &record, &change).await? {
+                    Ok(edits) if history.is_undone(&edits) => HistoryFinding::UndoneCause(edits.commits[0].clone()),
+                    Ok(edits) => HistoryFinding::Cause(edits.commits[0].clone()),
+                    Err(_suspects) => HistoryFinding::NotFound,
+                }
+            }
         })
     }
 
-    /// The commits that are named for a Deployment, and whether no watch shows their changes.
-    async fn revisions(&self, deployment: &Object) -> (ToolRevisions, bool) {
-        if let Some(commit) = deployment.annotation(REVISION_ANNOTATION).and_then(commit_in) {
-            return (ToolRevisions { attempted: vec![commit.clone()], applied: vec![commit] }, false);
-        }
-        let revisions = live::tool_revisions(&*self.cluster, deployment).await;
-        let is_polled = !revisions.attempted.is_empty();
-        (revisions, is_polled)
-    }
-
-    pub(super) async fn live_change(&self, versions: [&Version; 2]) -> Result<LiveChange, PassError> {
+    /// What differs between two versions. A version has only digests of its ConfigMaps, so their
+    /// texts are read from the copies, or from the original until a copy exists.
+    pub(super) async fn live_change(&self, before: &Version, after: &Version) -> Result<LiveChange, PassError> {
+        let versions = [before, after];
         let items = versions.iter().filter_map(|version| version.content()).flat_map(|content| &content.items);
         let keys = items.flat_map(|item| [item.copy_key(), item.key()]).collect();
         Ok(LiveChange::between(versions, &all_of(&*self.cluster, &keys).await?))
@@ -164,36 +200,14 @@ impl Controller {
     pub(super) async fn recover_stable(&self, manifest: &Object, state: &mut RolloutState) -> Result<(), PassError> {
         let was_proven = state.last_proven().is_some();
         state.change_proven(|_| None);
-        let stable = self.get(&deployment_keys(manifest)[0]).await?.filter(|it| is_earlier_stable(manifest, it));
-        if let Some(stable) = stable.filter(|it| was_proven || Deployment::read(it).available > 0) {
-            let keys = used_by_pods(&stable).into_iter().filter(|key| key.kind == Kind::CONFIG_MAP).collect();
-            state.prove(&running_version(&stable, &all_of(&*self.cluster, &keys).await?), manifest.namespace());
+        let [key, _] = deployment_keys(manifest);
+        if let Some(stable) = self.get(&key).await?
+            && is_earlier_stable(manifest, &stable)
+            && (was_proven || Deployment::read(&stable).available > 0)
+        {
+            let copies = all_of(&*self.cluster, &live::config_maps_of(&stable)).await?;
+            state.prove(&running_version(&stable, &copies), manifest.namespace());
         }
         Ok(())
     }
-}
-
-/// The first of these `commits` that the branch has. Others are of other repositories.
-async fn on_branch<'a>(
-    paths: &RevertPaths<'_>,
-    tip: &CommitSha,
-    commits: &'a [CommitSha],
-) -> Result<Option<&'a CommitSha>, PassError> {
-    for commit in commits {
-        if paths.is_in(Some(tip), commit).await? {
-            return Ok(Some(commit));
-        }
-    }
-    Ok(None)
-}
-
-/// Whether the `last` commit is a `git revert` of a rollback, from after the commit `rejected_at`.
-async fn is_retry(
-    paths: &RevertPaths<'_>,
-    last: Option<&CommitSha>,
-    rejected_at: Option<&CommitSha>,
-) -> Result<bool, PassError> {
-    let Some(last) = rejected_at.and(last) else { return Ok(false) };
-    let subject = paths.repository.commit_info(last).await?.map(|info| info.subject).unwrap_or_default();
-    Ok(subject.starts_with("Revert \"") && subject.contains("roll back ") && !paths.is_in(rejected_at, last).await?)
 }

@@ -1,54 +1,102 @@
 //! The live version of a followed Deployment, and what is known about the commits behind it.
+//!
+//! A *change* is a commit that changes the `revertPaths` of the agent. The *tool* is whatever
+//! applies the Deployment. Flux, Argo CD and the annotation `serin.dev/revision` report its commit;
+//! plain `helm upgrade` does not. `reconcile/follow/assess.rs` decides each field.
 
 use serde::{Deserialize, Serialize};
 
 use super::recorded::RolloutState;
 use crate::ids::{CommitSha, Digest};
 
-/// `status.followed` of an AgentRollout. "Change" means a commit that changes `revertPaths`.
+/// `status.followed` of an AgentRollout.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", default)]
+#[serde(from = "StoredRecord", into = "StoredRecord")]
 pub(crate) struct DeployRecord {
-    /// The version of the followed Deployment.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) digest: Option<Digest>,
-    /// The commit that the deploying tool named when this version appeared.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    /// Replaced when the Deployment gets another version. `None`: it has never had a valid one.
+    pub(crate) version: Option<DeployedVersion>,
+    /// Updated when git or the tool moves on.
+    pub(crate) changes: LastChanges,
+    /// Updated only while the Deployment has the stable version.
+    pub(crate) stable: StableCommits,
+}
+
+/// The version that the Deployment and its ConfigMaps have.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct DeployedVersion {
+    pub(crate) digest: Digest,
+    /// The commit that the tool was applying when this version appeared. `None`: it reported none.
     pub(crate) revision: Option<CommitSha>,
-    /// The change that has made this version.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    /// The change that has made this version, which stays after a promotion. `None`: the evidence
+    /// is unclear, or the version was stable when it appeared. Without `revertPaths`, it is the
+    /// first `revision`.
     pub(crate) commit: Option<CommitSha>,
-    /// The last change on the branch when `commit` was searched.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) searched: Option<CommitSha>,
-    /// The last change that the tool has completely applied.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) revert: RevertProgress,
+}
+
+/// How far a revert in git has come, whether Serin or a person has committed it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum RevertProgress {
+    /// No revert is known.
+    None,
+    /// Git has undone this version. Ends when the tool deploys that, or git has the version again.
+    Committed,
+    /// This change has returned the Deployment to stable. That says nothing about earlier changes,
+    /// because `helm rollback` skips them.
+    Deployed(CommitSha),
+}
+
+/// How far git and the tool have come. Both are `None` without `revertPaths`.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct LastChanges {
+    /// The last change on the branch.
+    pub(crate) pushed: Option<CommitSha>,
+    /// The last change that the tool has completely applied. `None`: it has never reported one.
     pub(crate) applied: Option<CommitSha>,
-    /// The last value of `applied` while the Deployment had the stable version.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) good: Option<CommitSha>,
-    /// The stable version is not from a later commit.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) stable: Option<CommitSha>,
-    /// The change that has undone the previous version, if the Deployment has returned to stable.
-    /// Unlike `commit`, it says nothing about earlier changes, because `helm rollback` skips them.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) revert: Option<CommitSha>,
-    /// Whether git has undone `commit`, which the tool has yet to apply.
-    pub(crate) is_reverted: bool,
+}
+
+/// Where the search for the cause of a later version ends.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct StableCommits {
+    /// Stable is from this commit or an earlier one, so none of them is blamed. `None`: no change
+    /// and no revision was known.
+    pub(crate) origin: Option<CommitSha>,
+    /// The last value of [`LastChanges::applied`] with which the Deployment was still stable.
+    pub(crate) applied: Option<CommitSha>,
 }
 
 impl DeployRecord {
-    /// Whether the tool is known to lack the last change.
-    pub(crate) fn lags(&self) -> bool {
-        self.applied.is_some() && self.searched != self.applied && self.searched != self.commit
+    pub(crate) fn digest(&self) -> Option<&Digest> {
+        self.version.as_ref().map(|version| &version.digest)
     }
 
-    /// Notes that stable has the version of the Deployment, so that earlier commits are not blamed.
-    pub(crate) fn note_stable(&mut self) {
-        let known = [&self.commit, &self.revision, &self.stable, &self.searched].into_iter().find_map(Clone::clone);
-        self.stable = known;
-        (self.good, self.is_reverted) = (self.applied.clone(), false);
+    /// See [`DeployedVersion::revision`].
+    pub(crate) fn revision(&self) -> Option<&CommitSha> {
+        self.version.as_ref()?.revision.as_ref()
+    }
+
+    /// See [`DeployedVersion::commit`].
+    pub(crate) fn commit(&self) -> Option<&CommitSha> {
+        self.version.as_ref()?.commit.as_ref()
+    }
+
+    /// Whether git has undone the version that the Deployment still has.
+    pub(crate) fn is_reverted(&self) -> bool {
+        self.version.as_ref().is_some_and(|version| version.revert == RevertProgress::Committed)
+    }
+
+    /// The change that has returned the Deployment to stable.
+    pub(crate) fn deployed_revert(&self) -> Option<&CommitSha> {
+        match &self.version.as_ref()?.revert {
+            RevertProgress::Deployed(commit) => Some(commit),
+            RevertProgress::None | RevertProgress::Committed => None,
+        }
+    }
+
+    /// Whether the tool is known to lack the last change.
+    pub(crate) fn lags(&self) -> bool {
+        let LastChanges { pushed, applied } = &self.changes;
+        applied.is_some() && pushed != applied && pushed.as_ref() != self.commit()
     }
 }
 
@@ -59,16 +107,73 @@ impl RolloutState {
 
     /// The change that has made the version of the Deployment, if that is known.
     pub(crate) fn deployed_commit(&self) -> Option<&CommitSha> {
-        self.followed.as_ref()?.commit.as_ref()
+        self.followed.as_ref()?.commit()
     }
 
     /// Whether git has undone the version that the Deployment still has.
     pub(crate) fn has_undeployed_revert(&self) -> bool {
-        self.followed.as_ref().is_some_and(|record| record.is_reverted)
+        self.followed.as_deref().is_some_and(DeployRecord::is_reverted)
     }
 
     /// Whether the tool has applied the revert of the version that the Deployment still has.
     pub(crate) fn has_futile_revert(&self) -> bool {
-        self.followed.as_ref().is_some_and(|record| record.is_reverted && record.applied == record.searched)
+        self.followed
+            .as_ref()
+            .is_some_and(|record| record.is_reverted() && record.changes.applied == record.changes.pushed)
+    }
+}
+
+/// The JSON of a [`DeployRecord`].
+#[derive(Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+struct StoredRecord {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    digest: Option<Digest>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    revision: Option<CommitSha>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    commit: Option<CommitSha>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    searched: Option<CommitSha>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    applied: Option<CommitSha>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    good: Option<CommitSha>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    stable: Option<CommitSha>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    revert: Option<CommitSha>,
+    is_reverted: bool,
+}
+
+impl From<StoredRecord> for DeployRecord {
+    fn from(stored: StoredRecord) -> Self {
+        let StoredRecord { digest, revision, commit, searched, applied, good, stable, revert, is_reverted } = stored;
+        let revert = if is_reverted {
+            RevertProgress::Committed
+        } else {
+            revert.map_or(RevertProgress::None, RevertProgress::Deployed)
+        };
+        Self {
+            version: digest.map(|digest| DeployedVersion { digest, revision, commit, revert }),
+            changes: LastChanges { pushed: searched, applied },
+            stable: StableCommits { origin: stable, applied: good },
+        }
+    }
+}
+
+impl From<DeployRecord> for StoredRecord {
+    fn from(record: DeployRecord) -> Self {
+        Self {
+            digest: record.digest().cloned(),
+            revision: record.revision().cloned(),
+            commit: record.commit().cloned(),
+            revert: record.deployed_revert().cloned(),
+            is_reverted: record.is_reverted(),
+            searched: record.changes.pushed,
+            applied: record.changes.applied,
+            good: record.stable.applied,
+            stable: record.stable.origin,
+        }
     }
 }

@@ -39,6 +39,7 @@ const PURE: &[&str] = &[
     "git/message",
     "git/revision",
     "git_host/status",
+    "reconcile/follow/assess",
     "reconcile/leader/lease",
 ];
 

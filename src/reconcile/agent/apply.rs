@@ -1,0 +1,139 @@
+//! The first step of a pass: applies the manifest of an agent, with the versions that it may run.
+
+use std::sync::Arc;
+
+use jiff::Timestamp;
+
+use crate::api::switches::is_suspended;
+use crate::ids::AgentKey;
+use crate::object::{Object, ObjectKey};
+use crate::reconcile::leader::Leading;
+use crate::reconcile::sources::{LoadedCommit, Source};
+use crate::reconcile::sync::REFUSED_RETRY;
+use crate::reconcile::{Controller, NextTasks, PassError, Task};
+use crate::rollout::input::deployed::DeployUpdate;
+use crate::rollout::input::git::GitReach;
+use crate::rollout::state::recorded::{RolloutState, recorded_state};
+use crate::rollout::{ClusterManifest, is_contested};
+
+/// What a pass has read before its first write.
+pub(super) struct AgentPass<'a> {
+    pub(super) agent: &'a AgentKey,
+    pub(super) live: Option<Arc<Object>>,
+    /// Its AgentRollout.
+    pub(super) recorded: Option<Arc<Object>>,
+    /// The state from the status branch, if the AgentRollout has none.
+    pub(super) remembered: RolloutState,
+    /// The source that has the agent, and its commit.
+    pub(super) managing: Option<(Arc<Source>, Arc<LoadedCommit>)>,
+    /// Whether Serin knows enough about that source to confirm a status.
+    pub(super) knows_source: bool,
+    /// Whether the git server of each source is reachable.
+    pub(super) reaches: Vec<(&'a Arc<Source>, GitReach)>,
+}
+
+impl AgentPass<'_> {
+    pub(super) fn source(&self) -> Option<&Arc<Source>> {
+        self.managing.as_ref().map(|(source, _)| source)
+    }
+
+    pub(super) fn state_of(&self, live: &Object) -> RolloutState {
+        RolloutState::read_or(live, self.recorded.as_deref(), &self.remembered)
+    }
+
+    /// Why the manifest is not applied, as of now.
+    pub(super) fn refusal(&self) -> Option<String> {
+        self.source()?.unapplied.refusal(&ObjectKey::agent(self.agent))
+    }
+}
+
+/// The result of the first step.
+#[derive(Default)]
+pub(super) struct AppliedAgent {
+    /// The state that has decided which version stable keeps.
+    pub(super) state: RolloutState,
+    /// The manifest as the cluster gets it. `None`: git has no valid one.
+    pub(super) manifest: Option<ClusterManifest>,
+    /// The live agent with that manifest. `None`: it was not applied.
+    pub(super) synced: Option<Arc<Object>>,
+    /// The next try, if it was not.
+    pub(super) retry: Option<(Task, Timestamp)>,
+    pub(super) deploy_update: DeployUpdate,
+    pub(super) next: NextTasks,
+}
+
+impl AppliedAgent {
+    pub(super) fn object(&self) -> Option<&Object> {
+        self.manifest.as_ref().map(|manifest| &*manifest.object)
+    }
+}
+
+impl Controller {
+    /// Reads an agent, its state and its source. `None`: that source has to be loaded first.
+    pub(super) async fn begin_pass<'a>(&'a self, agent: &'a AgentKey) -> Result<Option<AgentPass<'a>>, PassError> {
+        // Read before the manifest, so that the fetch is not newer than the commit of this pass.
+        let now = self.clock.now();
+        let reaches = Vec::from_iter(self.sources.iter().map(|source| (source, source.remote.take_reach(agent, now))));
+        let live = self.get(&ObjectKey::agent(agent)).await?;
+        let recorded = self.get(&ObjectKey::agent_rollout(agent)).await?;
+        if live.as_ref().is_some_and(|live| self.awaits_source(live, recorded.as_deref())) {
+            return Ok(None);
+        }
+        let managing = self.sources.managing(agent, live.as_deref());
+        // Only a sync finds out which of the objects that the agent uses are not applied.
+        let knows_source = match &managing {
+            Some((source, loaded)) => source.has_synced() || !loaded.has_manifest(agent),
+            None => {
+                let owner = live.as_ref().and_then(|live| self.sources.owner_of(live));
+                owner.is_none_or(|owner| owner.loaded().is_some())
+            }
+        };
+        let source = managing.as_ref().map(|(source, _)| source);
+        let mut remembered = self.remembered_state(agent, live.as_deref(), recorded.as_deref(), source).await?;
+        if let Some((source, loaded)) = &managing
+            && live.as_ref().is_none_or(|live| recorded_state(live, recorded.as_deref()).is_none())
+        {
+            self.forget_unusable_versions(source, loaded, agent, &mut remembered).await?;
+        }
+        Ok(Some(AgentPass { agent, live, recorded, remembered, managing, knows_source, reaches }))
+    }
+
+    /// Applies the manifest, unless it is refused, or the agent is suspended or contested.
+    pub(super) async fn apply_agent(&self, leading: &Leading, pass: &AgentPass<'_>) -> Result<AppliedAgent, PassError> {
+        let live = pass.live.as_ref();
+        let mut state = live.map_or_else(|| pass.remembered.clone(), |live| pass.state_of(live));
+        if let Some(live) = live {
+            self.hold_copies(pass.agent, live, &state);
+        }
+        let in_git = pass.managing.as_ref().and_then(|(_, loaded)| loaded.manifest(pass.agent));
+        let (Some((source, loaded)), Some(in_git)) = (&pass.managing, in_git) else {
+            return Ok(AppliedAgent { state, ..AppliedAgent::default() });
+        };
+        let mut followed = self.follow(source, loaded, in_git, pass.live.as_deref(), &state).await?;
+        if let Some(live) = live {
+            self.assume_content(&mut state, &followed.manifest, live).await?;
+        }
+        // The spec keeps the proven version. A new one becomes the candidate, in an annotation.
+        let manifest = ClusterManifest::of(followed.manifest, &state);
+        let is_left_alone = live.is_some_and(|live| is_suspended(live) || is_contested(live, self.clock.now()));
+        let mut synced = None;
+        if let Some(why) = &followed.refusal {
+            source.refuse(&ObjectKey::agent(pass.agent), why);
+        } else if !is_left_alone {
+            synced = self.sync_agent(leading, source, loaded, &manifest.object, pass.live.clone()).await?;
+        }
+        if is_left_alone {
+            followed.update.record = None;
+        }
+        // Watches do not report a new namespace or a new role, so a refused manifest is retried.
+        let retry = synced.is_none().then(|| self.later(Task::Agent(pass.agent.clone()), REFUSED_RETRY));
+        Ok(AppliedAgent {
+            state,
+            manifest: Some(manifest),
+            synced,
+            retry,
+            deploy_update: followed.update,
+            next: followed.next,
+        })
+    }
+}
