@@ -22,7 +22,8 @@ use crate::git::working_tree::WorkingTree;
 use crate::ids::TreePath;
 use crate::rollout::beyond_limit;
 use crate::settings::{Environment, SourceOptions};
-use crate::simulation::scenario::{Scenario, is_scenario};
+use crate::simulation::scenario::is_scenario;
+use crate::simulation::scenario_file::Scenario;
 use crate::text::{counted, without_controls};
 
 pub(crate) const EXAMPLES: &str = "\
@@ -150,6 +151,14 @@ fn timeline(place: &Path, text: &str) -> Result<String, String> {
             "manifests: {manifests} must be inside of {root}, the repository or directory of this file; \
              outside of a git repository, put both into one directory"
         ));
+    }
+    if let Some(path) = &scenario.path {
+        if scenario.build.is_some() {
+            return Err("path: cannot be combined with `build`; remove one of them".to_owned());
+        }
+        if !root.join(TreePath::normal(path).as_str()).is_dir() {
+            return Err(format!("path: directory {path:?} not found in {}", scenario.manifests.display()));
+        }
     }
     if scenario.build.is_some() {
         let checkout = Checkout::find(tree.root()).map_err(|error| error.to_string())?;

@@ -1,21 +1,18 @@
 //! The functions of the controller, the daemon and the simulation that only programs call.
 
-use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
 use jiff::Timestamp;
 
 use crate::clock::Clock;
 use crate::cluster::Cluster;
-use crate::ids::TreePath;
 use crate::measure::MetricSource;
 use crate::reconcile::leader::Leading;
 use crate::reconcile::serve::{self, DaemonProcess, ServeError};
 use crate::reconcile::source::{Source, SourceOptions};
 use crate::reconcile::{Controller, ControllerOptions, NextTasks, PassError, Task};
 use crate::settings::{self, Settings};
-use crate::simulation::scenario::Scenario;
-use crate::simulation::{ScenarioError, Simulation};
+use crate::simulation::Simulation;
 use crate::telemetry::Metrics;
 use crate::web::Health;
 
@@ -94,16 +91,6 @@ impl Simulation {
 /// A source that follows a directory of the repository, with the default settings.
 pub fn source(name: &str, directory: &str) -> SourceOptions {
     SourceOptions::of(&settings::SourceOptions::unrestricted(name, directory))
-}
-
-impl Scenario {
-    /// Runs the scenario on a repository with these files, and returns the timeline.
-    ///
-    /// # Errors
-    /// The first event that failed.
-    pub fn run(&self, manifests: BTreeMap<TreePath, Vec<u8>>) -> Result<String, ScenarioError> {
-        self.run_in(&TreePath::new(""), manifests)
-    }
 }
 
 impl Health {

@@ -19,6 +19,7 @@ pub(crate) mod measure;
 pub(crate) mod report;
 pub(crate) mod rollout;
 pub(crate) mod routing;
+pub(crate) mod scenario;
 pub(crate) mod settings;
 pub mod source;
 pub(crate) mod state;

@@ -7,7 +7,9 @@
 
 mod run;
 pub mod scenario;
+pub(crate) mod scenario_file;
 mod timeline;
+pub(crate) mod tool;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

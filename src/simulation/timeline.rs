@@ -10,7 +10,7 @@ use similar::TextDiff;
 use crate::api::AgentRuntime;
 use crate::api::names::{VERSION_ANNOTATION, WORKLOAD_LABEL, candidate_deployment, routes};
 use crate::api::version::OnEdit;
-use crate::api::workload::{main_container, service_name};
+use crate::api::workload::{STABLE_SUFFIX, main_container, service_name};
 use crate::clock::Clock;
 use crate::cluster::simulated::SimulatedCluster;
 use crate::encoding::decode_lossy;
@@ -20,6 +20,7 @@ use crate::object::{ImageRef, Kind, ObjectKey};
 use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::{ROUTERS, RoutedAgent, RouterKind, SeenRoutes, hides_candidate};
 use crate::simulation::Simulation;
+use crate::simulation::tool::is_applied_by_tool;
 use crate::text::without_controls;
 use crate::workload::{DEFAULT_FACADE_IMAGE, DEFAULT_RUNTIME_IMAGE};
 
@@ -36,6 +37,7 @@ pub(super) struct Timeline {
     status: String,
     /// Why the manifest is not applied. Empty: it is.
     problem: String,
+    guard: String,
     pods: String,
     routed: Option<Weight>,
     is_candidate_hidden: bool,
@@ -45,15 +47,15 @@ pub(super) struct Timeline {
 
 impl Timeline {
     pub(super) fn new(title: &str, start: Timestamp, agent: AgentKey) -> Self {
-        let (status, pods) = (NO_ROLLOUT.to_owned(), NO_PODS.to_owned());
         Self {
             text: format!("{}\n\n", without_controls(title)),
             start,
             agent,
             commits: BTreeSet::new(),
-            status,
+            status: NO_ROLLOUT.to_owned(),
             problem: String::new(),
-            pods,
+            guard: String::new(),
+            pods: NO_PODS.to_owned(),
             routed: None,
             is_candidate_hidden: false,
             versions: BTreeMap::new(),
@@ -74,10 +76,7 @@ impl Timeline {
     /// Adds everything that changed since the last call.
     pub(super) fn update(&mut self, simulation: &Simulation) {
         let now = simulation.clock.now();
-        for commit in self.new_commits(simulation) {
-            self.add(now, &format!("{} pushes: {}", commit.author.name, commit.subject()));
-            self.text.push_str(&indented(&commit_diff(&simulation.repository, &commit)));
-        }
+        self.add_commits(simulation);
         let status = self.read_status(simulation);
         if status != self.status {
             self.add(now, &format!("status: {status}"));
@@ -90,11 +89,32 @@ impl Timeline {
             }
             self.problem = problem;
         }
+        self.add_guard(simulation);
         self.add_routes(simulation);
         let pods = self.read_pods(simulation);
         if pods != self.pods {
             self.add(now, &format!("available pods: {pods}"));
             self.pods = pods;
+        }
+    }
+
+    pub(super) fn add_commits(&mut self, simulation: &Simulation) {
+        let now = simulation.clock.now();
+        for commit in self.new_commits(simulation) {
+            self.add(now, &format!("{} pushes: {}", commit.author.name, commit.subject()));
+            self.text.push_str(&indented(&commit_diff(&simulation.repository, &commit)));
+        }
+    }
+
+    /// Adds a change of the condition `Guarded`, which only a followed Deployment has.
+    fn add_guard(&mut self, simulation: &Simulation) {
+        let Some(live) = simulation.cluster.live(&ObjectKey::agent(&self.agent)) else { return };
+        let Some(condition) = live.condition("Guarded") else { return };
+        let text = |field: &str| condition[field].as_str().unwrap_or_default();
+        let guard = format!("Guarded: {} ({})", text("status"), text("reason"));
+        if guard != self.guard {
+            self.add(simulation.clock.now(), &guard);
+            self.guard = guard;
         }
     }
 
@@ -145,16 +165,24 @@ impl Timeline {
         problem.and_then(|problem| problem["message"].as_str()).unwrap_or_default().to_owned()
     }
 
-    /// The number of available pods by version, for stable and the candidate.
+    /// The number of available pods by version, for stable, the candidate and the other tool.
     fn read_pods(&mut self, simulation: &Simulation) -> String {
         let AgentKey { namespace, name } = &self.agent;
         let pods = simulation.cluster.pods();
         let agent = simulation.cluster.live(&ObjectKey::agent(&self.agent));
         let has_pods_in_version = agent.is_some_and(|agent| OnEdit::of(&agent) == OnEdit::RolloutAll);
         let mut sides = Vec::new();
-        for (side, deployment) in
-            [("stable", simulation.cluster.stable_name(&self.agent)), ("candidate", candidate_deployment(name))]
-        {
+        let mut stable = simulation.cluster.stable_name(&self.agent);
+        // The Deployment of another tool also has pods before the agent exists, and afterwards.
+        let original = ObjectKey::new(Kind::DEPLOYMENT, namespace, name);
+        if simulation.cluster.live(&original).is_some_and(|live| is_applied_by_tool(&live)) {
+            stable = format!("{name}{STABLE_SUFFIX}");
+            let count = pods.iter().filter(|pod| pod.deployment == original && pod.is_available).count();
+            if count > 0 {
+                sides.push(format!("original {count}"));
+            }
+        }
+        for (side, deployment) in [("stable", stable), ("candidate", candidate_deployment(name))] {
             let key = ObjectKey::new(Kind::DEPLOYMENT, namespace, deployment);
             let live = simulation.cluster.live(&key);
             if let Some(live) = live

@@ -94,6 +94,15 @@ fn an_invalid_scenario_fails_with_the_reason() {
         ("wait: 1m", "wiat: 1m", "line 7 column 5: unknown"),
         ("manifests: quickstart", "manifests: other", "/other: No such file"),
         ("wait: 1m", "revert: Nothing", "event 1: commit with subject \"Nothing\" not found"),
+        ("wait: 1m", "deploy: app", "event 1: cannot deploy \"app\", because Serin applies files there"),
+        ("wait: 1m", "restart: other", "Deployment quickstart/other"),
+        (
+            "wait: 1m",
+            "edit: {path: agent.yaml, from: nothing, to: x}",
+            "must contain \"nothing\" once, found it 0 times",
+        ),
+        ("events:", "path: other\nevents:", "path: directory \"other\" not found"),
+        ("events:", "path: .\nbuild: kustomize\nevents:", "path: cannot be combined with `build`"),
         ("wait: 1m", "resume: pause", "event 1: quickstart/support-agent is not paused"),
         ("wait: 1m", "wait: 2000000h", "line 7 column 11: must be at most 720h, got 2000000h"),
     ] {
@@ -125,4 +134,42 @@ fn a_directory_without_scenarios_is_an_error() {
     let directory = tempfile::tempdir().unwrap();
     let Output { code, stderr, .. } = serin_in(directory.path(), &["test"]);
     assert!(code == 3 && stderr.contains("no scenarios found"), "{stderr}");
+}
+
+#[test]
+fn a_deploy_event_accepts_a_service_account_prunes_and_locates_an_invalid_file() {
+    let directory = tempfile::tempdir().unwrap();
+    for part in ["app", "serin"] {
+        copy_files(&Path::new(ROOT).join("tests/scenarios/followed").join(part), &directory.path().join(part));
+    }
+    let deployment = directory.path().join("app/deployment.yaml");
+    let text = fs::read_to_string(&deployment).unwrap();
+    fs::write(&deployment, text.replace("automountServiceAccountToken: false", "serviceAccountName: bot")).unwrap();
+    let run = |events: &str| {
+        let head = "apiVersion: serin.dev/v1alpha1\nkind: Scenario\ndescription: An app.\nmanifests: .\n";
+        let scenario = format!("{head}path: serin\nagent: shop/bot\nevents: [{events}]\n");
+        fs::write(directory.path().join("test.yaml"), scenario).unwrap();
+        serin_in(directory.path(), &["test", "--update"]).stdout
+    };
+
+    run("{deploy: app}, {wait: 1m}, {delete: app/service.yaml}, {deploy: app}, {wait: 1m}");
+    let timeline = fs::read_to_string(directory.path().join("test.timeline")).unwrap();
+    assert!(timeline.contains("stable 4 x 1.3") && timeline.contains("Guarded: False (StableCutOff)"), "{timeline}");
+
+    let invalid = run("{write: {path: app/prompt.yaml, text: 'a: ]'}}, {deploy: app}");
+    assert!(invalid.contains("event 2: cannot deploy \"app\": app/prompt.yaml:1:"), "{invalid}");
+    let missing = run("{deploy: other}");
+    assert!(missing.contains("cannot deploy \"other\": no Kubernetes objects found"), "{missing}");
+}
+
+#[test]
+fn a_program_with_the_released_types_gets_the_same_timeline() {
+    let scenarios = Path::new(ROOT).join("tests/scenarios");
+    let read = |name: &str| fs::read_to_string(scenarios.join(name)).unwrap();
+    let scenario = serin::simulation::scenario::Scenario::parse(&read("deployment-prompt-fails.yaml")).unwrap();
+    let files = fs::read_dir(scenarios.join(&scenario.manifests)).unwrap().map(|file| {
+        let file = file.unwrap();
+        (serin::ids::TreePath::new(file.file_name().to_str().unwrap()), fs::read(file.path()).unwrap())
+    });
+    assert_eq!(scenario.run(files.collect()).unwrap(), read("deployment-prompt-fails.timeline"));
 }

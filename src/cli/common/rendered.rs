@@ -6,7 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use crate::cli::common::exit::{ExitStatus, Failure, not_found};
-use crate::decision::edit::read_documents;
+use crate::decision::edit::read_objects;
 use crate::ids::TreePath;
 use crate::object::Object;
 
@@ -15,27 +15,23 @@ const MAX_MIB: usize = 32;
 
 /// The objects in `file`, where `-` is stdin. Those without a namespace get `namespace`.
 pub(crate) fn read_rendered(here: &Path, file: &Path, namespace: &str) -> Result<Vec<Arc<Object>>, Failure> {
-    let (is_stdin, mut text) = (file == Path::new("-"), Vec::new());
+    let is_stdin = file == Path::new("-");
+    let mut text = Vec::new();
     let name = if is_stdin { "stdin".to_owned() } else { file.display().to_string() };
     let mut read = |from: &mut dyn Read| from.take((MAX_MIB << 20) as u64 + 1).read_to_end(&mut text);
-    let size =
-        if is_stdin { read(&mut io::stdin()) } else { File::open(here.join(file)).and_then(|mut it| read(&mut it)) };
+    let size = if is_stdin {
+        read(&mut io::stdin())
+    } else {
+        File::open(here.join(file)).and_then(|mut opened| read(&mut opened))
+    };
     let invalid = |why: String| Failure::message(ExitStatus::Findings, why);
     if size.map_err(|error| not_found(format!("cannot read {name}: {error}")))? > MAX_MIB << 20 {
         return Err(invalid(format!("{name} is larger than {MAX_MIB} MiB")).hint("render only the app of the agent"));
     }
-    // The error has no snippet, because rendered Secrets have their real values.
-    let documents = read_documents(&TreePath::new(&name), &text).map_err(|error| invalid(error.to_string()))?;
-    let values = documents.into_iter().map(|document| document.into_value());
-    let values = values.flat_map(|value| value["items"].as_array().cloned().unwrap_or_else(|| vec![value]));
-    let mut objects = Vec::from_iter(values.filter_map(|value| Object::from_value(value).ok()));
+    let objects = read_objects(&TreePath::new(&name), &text, namespace).map_err(|error| invalid(error.to_string()))?;
     if objects.is_empty() {
         return Err(invalid(format!("{name} has no Kubernetes objects"))
             .hint("pass the output of `helm template` or `kustomize build`"));
     }
-    objects
-        .iter_mut()
-        .filter(|it| it.namespace().is_empty())
-        .for_each(|it| it.set(&["metadata", "namespace"], namespace));
     Ok(objects.into_iter().map(Arc::new).collect())
 }

@@ -40,7 +40,7 @@ use crate::manifest::Diagnostic;
 use crate::report::preset::ResolvedPreset;
 use crate::settings::{Environment, GivenSettings, setting_flags};
 use crate::simulation::FileTexts;
-use crate::simulation::scenario::Scenario;
+use crate::simulation::scenario_file::Scenario;
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:

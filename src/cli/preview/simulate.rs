@@ -31,7 +31,7 @@ use crate::rollout::state::active::ActiveRollout;
 use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::{ClusterManifest, Phase, progress_deadline};
 use crate::settings::SourceOptions;
-use crate::simulation::scenario::Scenario;
+use crate::simulation::scenario_file::Scenario;
 use crate::simulation::{FileTexts, ScenarioError, Simulation, commit_diff, find_manifest, passing_value};
 use crate::status_branch::status_path;
 use crate::text::one_line;

@@ -300,6 +300,18 @@ impl SimulatedCluster {
         Ok(object)
     }
 
+    /// Applies an object as `kubectl apply --server-side` does: the fields of other managers stay.
+    pub(crate) fn apply_as(&self, manager: &str, object: &Object) -> Result<(), ClusterError> {
+        let now = self.clock.now();
+        let key = object.key();
+        let mut state = self.state.lock();
+        state.check_served(&key.kind)?;
+        let (merged, entries) = state.merge_as(manager, object, Part::Main, now);
+        let (_, effect) = state.commit(&key, merged, entries, Writer::Other, now)?;
+        state.log_write(now, manager, Verb::Update, &key, effect);
+        Ok(())
+    }
+
     /// Creates an object, or replaces all of it, as another tool does.
     pub(crate) fn deploy(&self, object: &Object) -> Result<Arc<Object>, ClusterError> {
         match self.live(&object.key()) {

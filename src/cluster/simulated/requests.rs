@@ -57,20 +57,31 @@ impl ClusterState {
         if write.part == Part::Status && !store::has_status(&key.kind) {
             return Err(ClusterError::NotFound { why: format!("{} has no status", key.kind), key });
         }
-        let manager = write.manager.as_str();
+        Ok(self.merge_as(write.manager.as_str(), &write.object, write.part, now))
+    }
+
+    /// Like [`Self::merge`], for any field manager and without preconditions.
+    pub(super) fn merge_as(
+        &self,
+        manager: &str,
+        applied: &Object,
+        part: Part,
+        now: Timestamp,
+    ) -> (Object, Vec<apply::ManagerEntry>) {
+        let key = applied.key();
         let bare;
-        let (live, managers) = match live {
+        let (live, managers) = match self.objects.get(&key) {
             Some(stored) => (stored.object.as_ref(), stored.managers.as_slice()),
             None => {
                 bare = Object::bare(&key);
                 (&bare, &[][..])
             }
         };
-        let (mut object, entries) = apply::merge_apply(live, managers, &write.object, manager, write.part, now);
-        if write.part == Part::Main {
+        let (mut object, entries) = apply::merge_apply(live, managers, applied, manager, part, now);
+        if part == Part::Main {
             defaults::fill_in(&mut object, &key.kind);
         }
-        Ok((object, entries))
+        (object, entries)
     }
 
     pub(super) fn patch(&mut self, write: &MergePatch, now: Timestamp) -> Result<Arc<Object>, ClusterError> {

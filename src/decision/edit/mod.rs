@@ -126,6 +126,22 @@ pub(crate) fn read_documents(file: &TreePath, bytes: &[u8]) -> Result<Vec<Node>,
     Ok(nodes(file, &text)?.into_iter().map(|(.., node)| node).collect())
 }
 
+/// The objects in manifests that another tool applies. Other documents are skipped. The error has
+/// no snippet, because rendered Secrets have their real values.
+pub(crate) fn read_objects(
+    file: &TreePath,
+    bytes: &[u8],
+    default_namespace: &str,
+) -> Result<Vec<Object>, Box<Diagnostic>> {
+    let values = read_documents(file, bytes)?.into_iter().map(Node::into_value);
+    let values = values.flat_map(|value| value["items"].as_array().cloned().unwrap_or_else(|| vec![value]));
+    let mut objects = Vec::from_iter(values.filter_map(|value| Object::from_value(value).ok()));
+    for object in objects.iter_mut().filter(|object| object.namespace().is_empty()) {
+        object.set(&["metadata", "namespace"], default_namespace);
+    }
+    Ok(objects)
+}
+
 /// A document with its index among all documents, and with its bytes.
 type PlacedNode = (usize, Range<usize>, Node);
 

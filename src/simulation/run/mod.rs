@@ -1,5 +1,7 @@
 //! Runs a scenario.
 
+mod deploy;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
@@ -16,6 +18,7 @@ use crate::clock::Clock;
 use crate::cluster::ClusterError;
 use crate::cluster::simulated::{ClusterFault, PodBehaviour, PodCount, SimulatedCluster};
 use crate::decision::edit::{ObjectInFile, find_object};
+use crate::encoding::decode_lossy;
 use crate::git::simulated::LoggedCommit;
 use crate::ids::{AgentKey, MetricValue, TreePath, Weight};
 use crate::manifest::load::load_file;
@@ -26,8 +29,10 @@ use crate::render::resolve;
 use crate::rollout::input::measurement::{MeasuredValue, MeasurementRequest};
 use crate::rollout::state::side_records::SideRecord;
 use crate::settings::SourceOptions;
-use crate::simulation::scenario::{Component, Event, Lost, MetricEvent, Move, Push, Resumed, Scenario, WrittenFile};
+use crate::simulation::scenario::{Component, Lost, MetricEvent, Move, Push, Resumed, WrittenFile};
+use crate::simulation::scenario_file::{Event, FileEdit, Scenario};
 use crate::simulation::timeline::{Timeline, images, is_candidate_hidden, pack_version, routed_weight};
+use crate::simulation::tool::SimulatedTool;
 use crate::simulation::{RESYNC, Simulation};
 use crate::spelling::did_you_mean;
 use crate::text::counted;
@@ -58,16 +63,20 @@ pub enum ScenarioError {
 }
 
 impl Scenario {
-    /// Runs the scenario on a source in the `directory` of a repository, and returns the timeline.
+    /// Runs the scenario and returns the timeline. `directory` is `manifests` in the repository.
     pub(crate) fn run_in(
         &self,
         directory: &TreePath,
         manifests: BTreeMap<TreePath, Vec<u8>>,
     ) -> Result<String, ScenarioError> {
         let start: Timestamp = START.parse().expect("a valid time");
-        let mut source = SourceOptions::unrestricted("main", directory.as_str());
+        let root = self.path.as_deref().map_or_else(|| directory.clone(), TreePath::normal);
+        let mut source = SourceOptions::unrestricted("main", root.as_str());
         let build = self.build.map(Into::into);
         source.rules = Rules { decides: self.decisions, build, waits_for_others: false, ..source.rules };
+        if self.path.is_some() {
+            deploy::allow_apps(&mut source.rules, &manifests);
+        }
         let mut run = Run::new(self, Simulation::with_sources(start, vec![source]));
         let files = manifests.into_iter().map(|(path, text)| (path, Some(text)));
         run.simulation.push("Add the manifests", files.collect());
@@ -112,6 +121,10 @@ struct Run {
     agent: AgentKey,
     simulation: Simulation,
     timeline: Timeline,
+    /// The directory at which the paths of events start.
+    directory: TreePath,
+    /// One for each path that was deployed.
+    tools: BTreeMap<TreePath, SimulatedTool>,
     is_serin_up: bool,
     /// The versions whose pods are unready.
     failing: Arc<Mutex<BTreeSet<String>>>,
@@ -139,7 +152,18 @@ impl Run {
             set.unwrap_or_else(|| passing_value(&cluster, request))
         }));
         let timeline = Timeline::new(&scenario.description, simulation.clock.now(), agent.clone());
-        Self { agent, simulation, timeline, is_serin_up: true, failing, metrics, number_of_events: 0 }
+        let directory = if scenario.path.is_some() { TreePath::new("") } else { simulation.sources[0].root.clone() };
+        Self {
+            agent,
+            simulation,
+            timeline,
+            directory,
+            tools: BTreeMap::new(),
+            is_serin_up: true,
+            failing,
+            metrics,
+            number_of_events: 0,
+        }
     }
 
     fn play(mut self, events: &[Event]) -> Result<String, ScenarioError> {
@@ -166,6 +190,9 @@ impl Run {
                 let edits = BTreeMap::from([(self.path(path), Some(text.clone().into_bytes()))]);
                 self.simulation.push(&format!("Write {path}"), edits);
             }
+            Event::Edit(edit) => self.edit(edit)?,
+            Event::Deploy(path) => self.deploy(path)?,
+            Event::Restart(deployment) => self.restart(deployment)?,
             Event::Delete(file) => {
                 let (file, _) = self.file(file)?;
                 self.simulation.push(&format!("Delete {file}"), BTreeMap::from([(file, None)]));
@@ -250,9 +277,8 @@ impl Run {
         templates.flat_map(|template| template.metrics).map(|metric| metric.name).collect()
     }
 
-    /// The paths of events start at the directory of the source.
     fn path(&self, path: &str) -> TreePath {
-        resolve(&self.simulation.sources[0].root, path).unwrap_or_else(|| TreePath::new(path))
+        resolve(&self.directory, path).unwrap_or_else(|| TreePath::new(path))
     }
 
     /// The path and the contents of a file on the config branch.
@@ -304,6 +330,18 @@ impl Run {
         new.merge(&Value::Object(push.patch.clone()));
         let text = manifest.replace(&new).map_err(|blocked| blocked.to_string())?;
         self.simulation.push_manifest(&push.message, path.clone(), text)
+    }
+
+    fn edit(&mut self, FileEdit { path, from, to }: &FileEdit) -> Result<(), String> {
+        let (file, bytes) = self.file(path)?;
+        let text = decode_lossy(&bytes);
+        let found = text.matches(from).count();
+        if found != 1 {
+            return Err(format!("{path} must contain {from:?} once, found it {found} times"));
+        }
+        let edited = text.replace(from, to).into_bytes();
+        self.simulation.push(&format!("Edit {path}"), BTreeMap::from([(file, Some(edited))]));
+        Ok(())
     }
 
     fn revert(&mut self, subject: &str) -> Result<(), String> {

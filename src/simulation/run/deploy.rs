@@ -1,0 +1,58 @@
+//! The events of a scenario that change a followed Deployment.
+
+use std::collections::BTreeMap;
+
+use super::Run;
+use crate::api::names::RESTARTED_AT_ANNOTATION;
+use crate::api::workload::account_of;
+use crate::clock::Clock;
+use crate::decision::edit::read_objects;
+use crate::ids::TreePath;
+use crate::manifest::is_manifest;
+use crate::manifest::rules::Rules;
+use crate::object::{Kind, Object, ObjectKey};
+
+/// Allows any `revertPaths`, and the ServiceAccounts of the pods in `files`. A scenario has no
+/// settings that could allow them.
+pub(super) fn allow_apps(rules: &mut Rules, files: &BTreeMap<TreePath, Vec<u8>>) {
+    rules.revert_paths = vec![TreePath::new("")];
+    for (path, text) in files {
+        // The event that deploys an invalid file reports it.
+        for object in read_objects(path, text, &rules.default_namespace).unwrap_or_default() {
+            rules.service_accounts.extend(account_of(&object.spec()["template"]).map(str::to_owned));
+        }
+    }
+}
+
+impl Run {
+    pub(super) fn deploy(&mut self, written: &str) -> Result<(), String> {
+        let path = self.path(written);
+        let simulation = &self.simulation;
+        if path.overlaps(&simulation.sources[0].root) {
+            return Err(format!(
+                "cannot deploy {written:?}, because Serin applies files there; \
+                 set `path` to a directory that has only Serin's manifests"
+            ));
+        }
+        let mut files = simulation.files();
+        files.retain(|file, _| path.overlaps(file) && is_manifest(file));
+        let commit = simulation.repository.tip(&simulation.branch).ok_or("the config branch has no commit")?;
+        let tool = self.tools.entry(path).or_default();
+        let deployed = tool.deploy(&simulation.cluster, &files, &commit, &self.agent.namespace);
+        deployed.map_err(|why| format!("cannot deploy {written:?}: {why}"))?;
+        self.timeline.add_commits(simulation);
+        self.timeline.add(simulation.clock.now(), &format!("the deployment tool applies {written}"));
+        Ok(())
+    }
+
+    pub(super) fn restart(&mut self, deployment: &str) -> Result<(), String> {
+        let now = self.simulation.clock.now();
+        let key = ObjectKey::new(Kind::DEPLOYMENT, &self.agent.namespace, deployment);
+        let mark = |live: &mut Object| {
+            live.set(&["spec", "template", "metadata", "annotations", RESTARTED_AT_ANNOTATION], now.to_string());
+        };
+        self.simulation.cluster.edit("kubectl-rollout", &key, mark).map_err(|error| error.to_string())?;
+        self.timeline.add(now, &format!("A Person restarts Deployment {deployment}"));
+        Ok(())
+    }
+}

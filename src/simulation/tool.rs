@@ -1,0 +1,61 @@
+//! A simulated deployment tool, which applies plain manifests as Argo CD or Flux does.
+
+use std::collections::BTreeSet;
+
+use serde_json::Value;
+
+use super::FileTexts;
+use crate::api::names::REVISION_ANNOTATION;
+use crate::cluster::simulated::SimulatedCluster;
+use crate::decision::edit::read_objects;
+use crate::ids::CommitSha;
+use crate::object::{Kind, Object, ObjectKey};
+
+const FIELD_MANAGER: &str = "deployment-tool";
+
+/// The tool of one app.
+#[derive(Default)]
+pub(crate) struct SimulatedTool {
+    /// The objects of its last deployment.
+    applied: BTreeSet<ObjectKey>,
+}
+
+impl SimulatedTool {
+    /// Applies the `files` of a `commit`, names that commit on each Deployment, and prunes the
+    /// objects that the files no longer have. An invalid file stops it before the first write.
+    pub(crate) fn deploy(
+        &mut self,
+        cluster: &SimulatedCluster,
+        files: &FileTexts,
+        commit: &CommitSha,
+        default_namespace: &str,
+    ) -> Result<(), String> {
+        let mut objects = Vec::new();
+        for (path, text) in files {
+            objects.extend(read_objects(path, text, default_namespace).map_err(|error| error.to_string())?);
+        }
+        if objects.is_empty() && self.applied.is_empty() {
+            return Err(
+                "no Kubernetes objects found; use plain manifests, such as the output of `helm template`".to_owned()
+            );
+        }
+        let mut applied = BTreeSet::new();
+        for mut object in objects {
+            if object.is_of(&Kind::DEPLOYMENT) {
+                object.set(&["metadata", "annotations", REVISION_ANNOTATION], commit.as_str());
+            }
+            cluster.apply_as(FIELD_MANAGER, &object).map_err(|error| error.to_string())?;
+            applied.insert(object.key());
+        }
+        for pruned in self.applied.difference(&applied) {
+            cluster.delete_by_hand(FIELD_MANAGER, pruned);
+        }
+        self.applied = applied;
+        Ok(())
+    }
+}
+
+pub(super) fn is_applied_by_tool(live: &Object) -> bool {
+    let entries = live.at("/metadata/managedFields").and_then(Value::as_array);
+    entries.into_iter().flatten().any(|entry| entry["manager"] == FIELD_MANAGER)
+}
