@@ -6,7 +6,11 @@ metadata:
   namespace: quickstart
   annotations: { serin.dev/registration-delay: 0s } # the simulated cluster has no load balancer
 spec:
-  workloadRef: { kind: Deployment, name: support-agent }
+  workloadRef:
+    kind: Deployment
+    name: support-agent
+    follow: { revertPaths: [app.yaml, prompt.yaml] }
+  runtime: { replicas: 4 }
   rollout:
     preset: safe
     steps:

@@ -1,9 +1,9 @@
-# An ordinary app. Its prompt is in prompt.yaml.
+# An ordinary app, which your deployment tool applies. Its prompt is in prompt.yaml.
 apiVersion: apps/v1
 kind: Deployment
 metadata: { name: support-agent, namespace: quickstart }
 spec:
-  replicas: 4
+  replicas: 0 # Serin runs the pods
   selector:
     matchLabels: { app: support-agent }
   template:

@@ -14,7 +14,7 @@ use crate::cli::exit::{ExitStatus, Failure};
 use crate::cli::run::{serve_failure, stop_signal};
 use crate::clock::SystemClock;
 use crate::cluster::simulated::{PodBehaviour, SimulatedCluster};
-use crate::ids::MetricValue;
+use crate::ids::{AgentKey, MetricValue};
 use crate::measure::SimulatedMetrics;
 use crate::object::{Kind, ObjectKey};
 use crate::reconcile::daemon::StopReason;
@@ -62,7 +62,8 @@ impl DemoDaemon {
         let process = runtime.block_on(process).map_err(serve_failure)?;
         let cluster = process.simulated_cluster().cloned().expect("the settings name the simulated cluster");
         cluster.set_pod_script(Box::new(|_, _| PodBehaviour::ReadyAfter(READY_AFTER)));
-        let (of_scores, of_answers) = (Arc::clone(&cluster), Arc::clone(&cluster));
+        let of_scores = Arc::clone(&cluster);
+        let of_answers = Arc::clone(&cluster);
         scores.set_script(Box::new(move |_| {
             let is_bad = prompt_contains(&of_scores, AgentSide::Candidate, UNPOPULAR_RULE);
             let value = MetricValue::new(if is_bad { BAD_SCORE } else { GOOD_SCORE }).ok_or("not a number")?;
@@ -101,12 +102,15 @@ impl DemoDaemon {
 /// Whether the pods of one version read a prompt with this sentence.
 fn prompt_contains(cluster: &SimulatedCluster, side: AgentSide, sentence: &str) -> bool {
     let (namespace, name) = AGENT;
-    let deployment = if side == AgentSide::Candidate { candidate_deployment(name) } else { name.to_owned() };
+    let deployment = match side {
+        AgentSide::Stable => cluster.stable_name(&AgentKey::new(namespace, name)),
+        AgentSide::Candidate => candidate_deployment(name),
+    };
     let prompt = cluster.live(&ObjectKey::new(Kind::DEPLOYMENT, namespace, deployment)).and_then(|deployment| {
         let name = deployment.text("/spec/template/spec/containers/0/envFrom/0/configMapRef/name")?;
         cluster.live(&ObjectKey::new(Kind::CONFIG_MAP, namespace, name))
     });
-    prompt.is_some_and(|it| it.text("/data/PROMPT").is_some_and(|prompt| prompt.contains(sentence)))
+    prompt.is_some_and(|config_map| config_map.text("/data/PROMPT").is_some_and(|prompt| prompt.contains(sentence)))
 }
 
 /// What the pods of one version say.

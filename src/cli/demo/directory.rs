@@ -19,13 +19,14 @@ const MARKER_TEXT: &str = "The next `serin demo` replaces the files of this one.
 const CREATED: [&str; 5] = ["clone", "config.git", "mirror", "serin.log", "serin.yaml"];
 
 const SETTINGS: &str = "\
-# To start the daemon of the demo again: serin run --config serin.yaml
-# Only `serin demo` simulates the answers and their scores.
+# Serin's settings. Only `serin demo` simulates the deployment tool, the answers and their scores.
 clusterName: demo
 simulate: true
 sources:
   - name: quickstart
     repo: config.git
+    path: serin
+    revertPaths: [app.yaml, prompt.yaml]
     pollInterval: 1s
 mirrorDir: mirror
 statusBranch:
@@ -121,7 +122,9 @@ impl DemoDirectory {
     }
 
     pub(super) fn write(&self, name: &str, text: &str) -> Result<(), Failure> {
-        fs::write(self.path.join(name), text).map_err(Failure::internal)
+        let file = self.path.join(name);
+        fs::create_dir_all(file.parent().unwrap_or(&self.path)).map_err(Failure::internal)?;
+        fs::write(file, text).map_err(Failure::internal)
     }
 
     pub(super) fn read(&self, name: &str) -> Result<String, Failure> {

@@ -1,13 +1,14 @@
 //! `serin demo`: three edits of a prompt on this machine, printed as they roll out.
 //!
-//! The repository, the git commands and the daemon are real. The cluster, the answers and their
-//! scores are simulated.
+//! The repository, the git commands and the daemon are real. The cluster, the deployment tool, the
+//! answers and their scores are simulated.
 
 mod daemon;
 mod directory;
 mod git;
 mod screen;
 mod snapshot;
+mod tool;
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -25,7 +26,7 @@ const AGENT_MANIFESTS: &str = include_str!("agent.yaml");
 
 /// The files of the first commit.
 const EXAMPLE: [(&str, &str); 3] = [
-    ("agent.yaml", AGENT_MANIFESTS),
+    ("serin/agent.yaml", AGENT_MANIFESTS),
     ("app.yaml", include_str!("app.yaml")),
     ("prompt.yaml", include_str!("prompt.yaml")),
 ];
@@ -73,15 +74,16 @@ fn introduce(directory: &DemoDirectory) -> Result<(), Failure> {
     let directory = directory.shown();
     print(&format!(
         "
-  The Deployment quickstart/support-agent runs 4 pods, and reads its prompt from a ConfigMap.
+  A tool such as Argo CD or Flux deploys quickstart/support-agent from git: a Deployment with
+  0 replicas, and a ConfigMap with the prompt. Serin follows that Deployment, and runs 4 pods.
   You edit the prompt three times. Serin runs each edit as a canary, and reverts it if it fails.
-  Serin and git are real. The cluster, the answers and their scores are simulated.
+  Serin and git are real. The cluster, the tool, the answers and their scores are simulated.
 
   {directory}/config.git   the repository
   {directory}/clone        your clone
   {directory}/serin.log    Serin's log
 
-  ● available pod   ○ starting pod"
+  ● available pod   ○ pod that is starting, or is being tested without traffic"
     ))
 }
 
@@ -113,7 +115,7 @@ fn run_chapters(directory: &DemoDirectory, daemon: &DemoDaemon, keep_running: bo
 
 fn fail_test(directory: &DemoDirectory, screen: &mut Screen<'_>) -> Result<(), Failure> {
     screen.title("1. A prompt loses the refund rule, and fails a test conversation")?;
-    print("  Serin runs this test from agent.yaml before a candidate receives traffic:\n")?;
+    print("  Serin runs this test from serin/agent.yaml before a candidate receives traffic:\n")?;
     let test = AGENT_MANIFESTS.lines().skip_while(|line| !line.contains("description")).take(4);
     screen.output(&test.map(|line| format!("{}\n", &line[line.len().min(12)..])).collect::<String>())?;
     print("")?;
@@ -122,7 +124,7 @@ fn fail_test(directory: &DemoDirectory, screen: &mut Screen<'_>) -> Result<(), F
     print("\n  The candidate received no traffic. Serin recorded the answers of both versions:\n")?;
     screen.git(&["pull", "--quiet"])?;
     screen.output(&screen.git(&["grep", "-h", "-A3", "answers:", &format!("origin/{STATUS_BRANCH}")])?)?;
-    print("\n  Serin also reverted the edit:\n")?;
+    print("\n  Serin also reverted the edit, and your tool deployed the revert:\n")?;
     screen.output(&screen.git(&["show", "-U0"])?)
 }
 
@@ -187,6 +189,7 @@ fn watch_rollout(directory: &DemoDirectory, screen: &mut Screen<'_>, number: usi
     let is_recorded =
         || git(&directory.repository(), &["grep", "-q", "decisionCommit:", STATUS_BRANCH, "--", &history]).is_ok();
     screen.watch(&format!("rollout {number} ends"), TIMEOUT, |agent| {
-        !agent.is_active && !agent.has_candidate_pods && agent.available_stable_pods == 4 && is_recorded()
+        let is_at_rest = !agent.has_edit && !agent.is_active && !agent.has_candidate_pods;
+        is_at_rest && agent.available_stable_pods == 4 && is_recorded()
     })
 }

@@ -11,16 +11,17 @@ use crate::cli::demo::daemon::DemoDaemon;
 use crate::cli::demo::directory::DemoDirectory;
 use crate::cli::demo::git::git;
 use crate::cli::demo::snapshot::AgentSnapshot;
+use crate::cli::demo::tool::DemoTool;
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::cli::output::print_result;
 use crate::clock::{Clock, SystemClock};
 use crate::ids::AgentKey;
-use crate::text::shorten;
+use crate::text::{shorten, without_controls};
 
 /// How often the cluster and the config branch are read. Shorter states are not printed.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// How long to wait for a rollout. The longest takes about twelve seconds.
+/// How long to wait for a rollout. The longest takes about fifteen seconds.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Lines stay below 100 columns, including their indent.
@@ -33,6 +34,7 @@ pub(super) fn print(text: &str) -> Result<(), Failure> {
 pub(super) struct Screen<'a> {
     pub(super) paint: Paint,
     daemon: &'a DemoDaemon,
+    tool: DemoTool,
     agent: AgentKey,
     repository: PathBuf,
     clone: PathBuf,
@@ -48,6 +50,7 @@ impl<'a> Screen<'a> {
         let mut screen = Self {
             paint: Paint::for_stdout(),
             daemon,
+            tool: DemoTool::default(),
             agent,
             repository: directory.repository(),
             clone: directory.clone_directory(),
@@ -98,7 +101,7 @@ impl<'a> Screen<'a> {
         })
     }
 
-    /// Prints each change of the rollout and each new commit, until `is_done`.
+    /// Prints each change of the rollout, and prints and deploys each new commit, until `is_done`.
     ///
     /// # Errors
     /// If that takes longer than `timeout`. `goal` says what was waited for.
@@ -117,6 +120,9 @@ impl<'a> Screen<'a> {
             let is_done = is_done(&agent);
             // Read last: a commit is printed before its effect.
             self.print_new_commits(&time)?;
+            if let Some(result) = self.tool.sync(&self.repository, &self.last_commit, &self.daemon.cluster)? {
+                print(&format!("{time}  {}", self.paint.dim(&format!("▸ {}", without_controls(&result)))))?;
+            }
             let is_new = !agent.line.is_empty() && agent.line != self.last_line;
             if is_new && (is_done || agent == previous) {
                 print(&format!("{time}  {}", agent.line))?;
