@@ -4,30 +4,51 @@
 //!
 //! # After a push
 //!
+//! In the recommended setup, another tool such as Argo CD, Flux or Helm deploys the app, and Serin
+//! follows its Deployment. This is the path of a bad prompt in a ConfigMap:
+//!
 //! ```text
-//!   config branch ──fetch──► manifest ──► apply ──► cluster           the spec as in git
-//!        ▲                                             │
-//!        │                                          observe
-//!        │                                             ▼
-//!        │                                      rollout::World
-//!        │                                             │
-//!        │                                     rollout::evaluate      a pure function
-//!        │                                        │         │
-//!        └──push── decision ◄─────────────────────┘         └──► Plan ──► cluster
-//!                  promotion, rollback                 state, status, pods
+//!   config branch ──the other tool──► live Deployment (0 replicas) and ConfigMaps
+//!     ▲      │                                    │
+//!     │      └──fetch──► AgentRuntime ─────────► join ──► apply ──► observe
+//!     │                                                               │
+//!     │                                                       rollout::evaluate    pure
+//!     │                                                          │         │
+//!     └──push── revert ◄── blame ◄── decision ◄──────────────────┘         └──► Plan
+//!                                                                      state, status, pods
 //! ```
 //!
-//! 1. [`reconcile`] fetches the config branch. [`manifest`] turns its files into valid objects, and
-//!    [`apply`] finds out which of them differ from the cluster.
-//! 2. A changed AgentRuntime is applied. Then everything about this agent is read into a
-//!    `World`.
-//! 3. `rollout::evaluate` answers with a [`rollout::Plan`], with the decision and the
-//!    measurements that are due, and with the time of the next evaluation.
-//! 4. [`reconcile`] carries out the plan in the order of [`rollout::Stage`]. The state of the
-//!    rollout is written first. An error ends the plan, and the next evaluation starts anew.
-//! 5. [`decision`] turns a promotion or a rollback into an edit of the manifest, and [`reconcile`]
-//!    pushes it as a commit. That commit is fetched like any other, and only then changes the
-//!    live spec.
+//! 1. The tool applies the ConfigMap. A watch wakes each agent that reads it
+//!    (`reconcile/daemon/wake.rs`), and `Controller::agent` runs one pass (`reconcile/agent`).
+//! 2. `Controller::follow` joins the AgentRuntime from git with the live template and the digests
+//!    of the live ConfigMaps (`manifest/workload/followed.rs`). `reconcile/follow/assess.rs` waits
+//!    until the tool has finished, and then notes the new version and the commit behind it.
+//! 3. `ClusterManifest::of` keeps the proven version in the spec, and makes the new one the
+//!    candidate (`rollout/rules/on_edit.rs`). That manifest is applied, after a copy of the
+//!    ConfigMap (`reconcile/sync/copies.rs`). Stable pods keep reading their earlier copy.
+//! 4. Everything about the agent is read into a `World`. `rollout::evaluate` answers with a
+//!    [`rollout::Plan`], with the decision and the measurements that are due, and with the time of
+//!    the next evaluation. The pass carries out the plan in the order of [`rollout::Stage`], the
+//!    state first. An error ends the plan, and the next pass starts anew.
+//! 5. Over several passes, the candidate starts (`rollout/rules/start.rs`) behind a closed
+//!    readiness gate (`rollout/rules/isolation`), and fails its test (`rollout/rules/steps`).
+//!    `rollout/rules/rejection.rs` records the rejection, and the plan removes the candidate.
+//! 6. In the next pass, `rollout/rules/decision.rs` returns `Outcome::Reverted`, and
+//!    `reconcile/agent/carry_out.rs` puts that decision into the outbox of the source.
+//! 7. `Task::Publish` takes it from there (`reconcile/decisions`). `followed.rs` in that directory
+//!    lets `render/revert/followed` blame edits in `revertPaths`, and undoes them. The commit is
+//!    pushed. If the evidence is unclear, the status lists the suspects instead.
+//! 8. After the fetch of that commit, `assess` finds the version `Reverted`, so no decision is due.
+//!    The tool deploys the revert, and `assess` finds the Deployment `Stable` again.
+//!
+//! A candidate that passes all steps becomes the proven version, so step 3 puts it into the spec.
+//! That needs no commit. `tests/scenarios/followed-*.timeline` show both ends.
+//!
+//! In the other setups, the version is in Serin's own manifests. [`reconcile`] fetches the config
+//! branch, [`manifest`] turns its files into valid objects, and [`apply`] finds out which of them
+//! differ from the cluster. Nothing is joined or blamed: [`decision`] turns a promotion or a
+//! rollback into an edit of the manifest. That commit is fetched like any other, and only then
+//! changes the live spec. `api/workload/properties.rs` compares the setups.
 //!
 //! # Glossary
 //!
@@ -37,6 +58,7 @@
 //! | version | the references of an agent, and with `on-edit: rollout-all` also the fields of its pods. With `preset: safe`, it includes its content |
 //! | content, copy | what pods get from ConfigMaps, Providers and ToolRegistries in git; an object with one such content, which pods read instead of the original |
 //! | followed Deployment | a Deployment with 0 replicas that another tool applies. Its live template and ConfigMaps take the place of those in git |
+//! | gate | the readiness gate that keeps a candidate pod out of all Services. The analyses that `serin init` writes are the *quality gate* |
 //! | stable, candidate | the two versions of an agent: the one in the live `spec`, and the one on trial, from `spec.rollout.candidate` or from an edit in git |
 //! | step, phase | a step is an entry of `spec.rollout.steps`; a phase says where a rollout stands, such as `Promoting` |
 //! | promotion, rollback | the two ends of a rollout. A promotion is a commit that gives stable the candidate's version, and the change of the pods that follows. An edit of the spec is already in git, and needs no commit |
@@ -51,7 +73,7 @@
 //! | decision | a change that Serin commits to the config branch: a promotion, a rollback, a new candidate, or the removal of a settled one |
 //! | desired, delivered weight | the candidate's share of traffic: what the steps ask for, and what reaches available pods |
 //! | config branch, status branch | what people write, and what Serin observed |
-//! | source | a repository, branch and path that Serin follows |
+//! | source | a repository, branch and path that Serin syncs |
 //! | manifest, live object | an object in git, and an object in the cluster |
 //! | diagnostic | a problem in a manifest, with file and line |
 //! | owner | the source that an object belongs to |
@@ -106,7 +128,7 @@
 //! | How do people stop Serin without git? | `api/switches.rs`, then `rollout/rules/veto.rs` and `suspended` in `rollout/engine.rs` |
 //! | What does `preset: safe` mean? | `api/preset.rs` |
 //! | What does a `workloadRef` add to an agent? | `api/workload/deployment.rs` |
-//! | How does Serin follow a Deployment, and find the commit to revert? | `reconcile/follow`; `render/revert/followed` |
+//! | Which commits does Serin remember for a followed Deployment? | `rollout/state/followed.rs` |
 //! | How does stable keep its content, and how is that reverted? | `api/version/content.rs` and `reconcile/sync/copies.rs`; `decision/content.rs` |
 //! | Where does Serin continue after a crash? | `rollout/state` |
 //! | How does a decision become a commit, and where is it pushed? | `decision`, then `reconcile/decisions` |
@@ -118,13 +140,15 @@
 //! | How do I add a git host? | `git_host/mod.rs` |
 //! | How do I add a kind of workload? | `api/workload/mod.rs` |
 //! | How do I add a setting of a source? | one field of `SourceOptions` (`settings/options.rs`) or of its `Rules`. `settings/list.rs` declares its flag, and `settings/source.rs` parses it |
-//! | How do I add a field to the state? | one field of `RolloutState` (`rollout/state/recorded.rs`), and of the AgentRollout CRD |
+//! | How do I add a field to the state? | one field of `RolloutState` (`rollout/state/recorded.rs`), and of the AgentRollout CRD. A fixture must store it (`reconcile/tests/releases`) |
 //! | How do I add a command? | one variant of `Command` (`cli/command.rs`) |
 //! | How do I add a field that Omnia's CRD lacks? | `apply/added_fields.rs` |
 //!
 //! # Rules
 //!
 //! * **Decisions are pure functions** of what was observed and the time.
+//! * **The rules of the engine do not ask whether an agent is followed,** but how its candidate is
+//!   isolated, who owns the objects around it, and where its version comes from.
 //! * **Git first:** the live spec of an agent in git changes only after a commit. A rollback moves
 //!   the traffic at once and is committed afterwards. Only a followed template comes from the
 //!   cluster, and Serin never writes to the objects of its tool.
@@ -134,7 +158,7 @@
 //! * **Traffic only reaches available pods**, and a version loses pods only after its traffic. In
 //!   a rollback, the candidate gives up pods earlier if stable needs their room.
 //! * **A fault stops only its own object, and is shown** after a minute. `Healthy` means that the
-//!   agent runs as git says.
+//!   agent runs the version of its manifest, or of the Deployment that it follows.
 //! * **Each write is safe to repeat.** When nothing changes, Serin writes nothing.
 //! * **One Serin writes.** The others wait for its Lease, and each write checks that the Lease is
 //!   still held. If two ever write for a moment, `resourceVersion` and git refuse the later write.
