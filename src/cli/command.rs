@@ -20,32 +20,47 @@ pub(crate) struct Cli {
     pub(crate) command: Command,
 }
 
-/// The commands.
+/// The commands, in the order of use.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
+    /// Show three example rollouts in about 30 seconds, without a cluster
+    Demo(demo::DemoArgs),
+    /// Set up canary rollouts for an existing Deployment, kustomization or Helm chart
+    #[command(before_help = init::EXAMPLES)]
+    Init(Box<init::InitArgs>),
+    /// Validate manifests without a cluster
+    #[command(before_help = check::EXAMPLES)]
+    Check(check::CheckArgs),
+    /// Run a RolloutAnalysis's test conversations against a running agent
+    #[command(before_help = eval::EXAMPLES, after_help = eval::HELP)]
+    Eval(eval::EvalArgs),
+    /// Test rollout rules against scenario files, without a cluster
+    #[command(before_help = test::EXAMPLES)]
+    Test(test::TestArgs),
+    /// Simulate a push, and show the resulting rollouts and commits
+    #[command(before_help = preview::EXAMPLES, after_help = preview::HELP)]
+    Preview(preview::PreviewCommand),
+    /// Show what a push would change in the cluster
+    #[command(before_help = diff::EXAMPLES, after_help = diff::HELP)]
+    Diff(diff::DiffArgs),
+    /// Print the CustomResourceDefinitions (CRDs)
+    #[command(before_help = crds::EXAMPLES)]
+    Crds(crds::CrdsArgs),
     /// Run the controller, which watches git repositories and rolls out their agents
     #[command(before_help = RUN_EXAMPLE, after_help = RUN_HELP)]
     Run(run::RunArgs),
     /// Check an installation: cluster, permissions, git access and webhooks
     #[command(before_help = doctor::EXAMPLES, after_help = doctor::HELP)]
     Doctor(doctor::DoctorArgs),
-    /// Show three example rollouts in about 30 seconds, without a cluster
-    Demo(demo::DemoArgs),
-    /// Show what a push would change in the cluster
-    #[command(before_help = diff::EXAMPLES, after_help = diff::HELP)]
-    Diff(diff::DiffArgs),
-    /// Simulate a push, and show the resulting rollouts and commits
-    #[command(before_help = preview::EXAMPLES, after_help = preview::HELP)]
-    Preview(preview::PreviewCommand),
+    /// Wait for the result of a commit: live, rolled back, refused or replaced
+    #[command(before_help = wait::EXAMPLES, after_help = wait::HELP)]
+    Wait(wait::WaitArgs),
     /// List agents, or show one agent with its steps, pods and decisions
     #[command(before_help = status::EXAMPLES)]
     Status(status::StatusArgs),
     /// Serve a read-only web page of agents and rollouts on localhost
     #[command(before_help = ui::EXAMPLES)]
     Ui(ui::UiArgs),
-    /// Wait for the result of a commit: live, rolled back, refused or replaced
-    #[command(before_help = wait::EXAMPLES, after_help = wait::HELP)]
-    Wait(wait::WaitArgs),
     /// Resume a paused rollout at its next step
     #[command(before_help = resume::EXAMPLES, after_help = commit::HELP)]
     Resume(commit::CommitArgs),
@@ -66,27 +81,12 @@ pub(crate) enum Command {
     Unsuspend(suspend::UnsuspendArgs),
     /// Publish prompt packs
     Pack(pack::PackArgs),
-    /// Validate manifests without a cluster
-    #[command(before_help = check::EXAMPLES)]
-    Check(check::CheckArgs),
-    /// Test rollout rules against scenario files, without a cluster
-    #[command(before_help = test::EXAMPLES)]
-    Test(test::TestArgs),
-    /// Run a RolloutAnalysis's test conversations against a running agent
-    #[command(before_help = eval::EXAMPLES, after_help = eval::HELP)]
-    Eval(eval::EvalArgs),
-    /// Print the CustomResourceDefinitions (CRDs)
-    #[command(before_help = crds::EXAMPLES)]
-    Crds(crds::CrdsArgs),
-    /// Print a shell completion script
-    #[command(before_help = completion::EXAMPLES)]
-    Completion(completion::CompletionArgs),
-    /// Set up canary rollouts for an existing Deployment, kustomization or Helm chart
-    #[command(before_help = init::EXAMPLES)]
-    Init(Box<init::InitArgs>),
     /// Hand a source's objects back to Helm or kubectl
     #[command(before_help = leave::EXAMPLES, after_help = leave::HELP)]
     Leave(leave::LeaveArgs),
+    /// Print a shell completion script
+    #[command(before_help = completion::EXAMPLES)]
+    Completion(completion::CompletionArgs),
 }
 
 const GET_STARTED: &str = "\
