@@ -82,7 +82,7 @@ pub(crate) struct InitArgs {
     /// Helm values of an existing Serin installation; the generated values keep its sources
     #[arg(long, value_name = "FILE")]
     extend: Option<PathBuf>,
-    /// Namespace for objects that do not specify one
+    /// Namespace to read with --follow or --agent, and the default for manifests that specify none
     #[arg(short, long, default_value = "default")]
     namespace: String,
 
