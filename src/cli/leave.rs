@@ -106,7 +106,7 @@ async fn releasable(cluster: &ApiServer, input: &mut DiffInput) -> Result<Vec<Ob
     let keys = Vec::from_iter(own.map(|it| it.key()));
     let started = Instant::now();
     while let Some(namespace) =
-        SerinStates::read(cluster, &Selection::parse(None, None)?).await.follower_of(source, &keys)
+        SerinStates::read(cluster, &Selection::parse(None, None)?).await.namespace_applying(source, &keys)
     {
         if started.elapsed() < LEASE_WAIT {
             tokio::time::sleep(Duration::from_secs(1)).await;

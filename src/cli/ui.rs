@@ -110,13 +110,13 @@ async fn serve(args: &UiArgs, given: &GivenSettings, environment: &Environment) 
         let references = REFERENCES.map(|kind| WatchedKind::all(kind).optional()).into();
         let watched = WatchedCluster::connect(given, &selection, environment, references).await?;
         set_sources(&report, &watched.serin, &selection);
-        tokio::spawn(follow_serin(watched.unwatched, selection, Arc::clone(&report)));
+        tokio::spawn(poll_serin(watched.unwatched, selection, Arc::clone(&report)));
         cluster = Some(Arc::new(watched.server) as Arc<dyn ClusterReader>);
     }
     if args.from_git || given.text("sources[].repo").is_some() {
         let found = StatusBranchReader::find(given, environment).await?;
         place = found.branch.to_string();
-        let (branch, mirror) = follow_git(found, Arc::clone(&report))?;
+        let (branch, mirror) = poll_git(found, Arc::clone(&report))?;
         (branches, _mirror) = (vec![branch], mirror);
     }
     let reader = PageReader::new(place, cluster, branches, report, Arc::new(SystemClock));
@@ -136,7 +136,7 @@ fn set_sources(report: &SharedReport, serin: &SerinStates, selection: &Selection
 
 /// Reads whether Serin runs, as `serin status --watch` does. The interval is fixed, however many
 /// pages are requested.
-async fn follow_serin(server: ApiServer, selection: Selection, report: SharedReport) {
+async fn poll_serin(server: ApiServer, selection: Selection, report: SharedReport) {
     loop {
         tokio::time::sleep(FETCH_INTERVAL).await;
         set_sources(&report, &SerinStates::read(&server, &selection).await, &selection);
@@ -144,7 +144,7 @@ async fn follow_serin(server: ApiServer, selection: Selection, report: SharedRep
 }
 
 /// Starts to fetch. Returns the status branch, and the mirror that must outlive it.
-fn follow_git(
+fn poll_git(
     found: StatusBranchReader,
     report: SharedReport,
 ) -> Result<(HistoryBranch, Option<CommandMirror>), Failure> {

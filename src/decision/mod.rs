@@ -1,7 +1,7 @@
 //! A decision about a rollout, its edit of the manifest, and its commit message.
 //!
 //! Each kind of decision has a file: `promote`, `roll_back`, `revert`, `settle`, `trigger` and
-//! `follow_base`. To add a kind, add a file, and a variant in a successor of the released
+//! `reveal_base`. To add a kind, add a file, and a variant in a successor of the released
 //! [`Outcome`]. `rollout/rules/decision.rs` decides when it is due.
 //!
 //! [`by_hand`] has the edits of the commands that people use instead, such as `serin promote`.
@@ -18,10 +18,10 @@ pub(crate) mod request;
 
 mod annotate;
 mod candidate;
-mod follow_base;
 mod message;
 mod plan;
 mod promote;
+mod reveal_base;
 mod revert;
 mod roll_back;
 mod settle;
@@ -188,7 +188,7 @@ impl Outcome {
             Self::Reverted(reason) => Box::new(revert::Revert(*reason)),
             Self::Settled => Box::new(settle::Settle),
             Self::Triggered(channel) => Box::new(trigger::Trigger(*channel)),
-            Self::FollowsBase => Box::new(follow_base::FollowBase),
+            Self::FollowsBase => Box::new(reveal_base::RevealBase),
         }
     }
 }

@@ -125,7 +125,7 @@ impl Listing<'_> {
             _ if entry.name().is_err() => SkippedEntry::NonUtf8Name,
             Some(ObjectType::Tree) => return self.add(&path, &read_tree(self.repo, entry.id())?, depth + 1),
             Some(ObjectType::Commit) => SkippedEntry::Submodule,
-            _ if entry.filemode() == SYMLINK => self.follow_link(directory, entry.id())?,
+            _ if entry.filemode() == SYMLINK => self.resolve_link(directory, entry.id())?,
             _ => {
                 if self.endings.is_none_or(|endings| has_ending(&path, endings)) {
                     self.listed.snapshot.files.insert(TreePath::new(path), BlobId::new(entry.id().to_string()));
@@ -138,7 +138,7 @@ impl Listing<'_> {
     }
 
     /// The kind of a symbolic link in `directory`. The blob `id` contains its target.
-    fn follow_link(&self, directory: &str, id: Oid) -> Result<SkippedEntry, ReadFailure> {
+    fn resolve_link(&self, directory: &str, id: Oid) -> Result<SkippedEntry, ReadFailure> {
         let odb = self.repo.odb()?;
         if odb.read_header(id)?.0 > MAX_LINK_LENGTH {
             return Ok(SkippedEntry::BrokenSymlink);

@@ -271,7 +271,7 @@ mod tests {
     use crate::object::Kind;
 
     #[test]
-    fn branch_names_follow_the_rules_of_git() {
+    fn branch_names_obey_the_rules_of_git() {
         for name in ["main", "release/1.2", "serin/status/prod", "füx"] {
             assert!(parse_branch(name).is_ok(), "{name}");
         }

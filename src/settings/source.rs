@@ -270,9 +270,9 @@ fn warnings(source: &SourceSettings) -> Vec<String> {
     let name = source.options.name.as_str();
     let mut warnings = Vec::new();
     if !source.is_writable() && source.options.rules.decides {
-        let followed = if matches!(source.revision, Revision::Tag(_)) { "a tag" } else { "a commit" };
+        let revision = if matches!(source.revision, Revision::Tag(_)) { "a tag" } else { "a commit" };
         let effect = "so Serin cannot commit: candidates are not promoted";
-        warnings.push(format!("source {name:?} follows {followed}, {effect}"));
+        warnings.push(format!("source {name:?} follows {revision}, {effect}"));
     }
     if source.repo.is_plain_http() && (source.repo.has_credentials() || source.access.has_secret()) {
         warnings.push(format!("source {name:?} sends its credentials unencrypted to {}", source.repo));

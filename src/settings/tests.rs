@@ -109,7 +109,7 @@ fn a_freeze_needs_a_reason_and_an_end_after_its_start() {
 }
 
 #[test]
-fn only_signed_commits_can_be_followed_if_serin_signs_too() {
+fn only_signed_commits_can_be_accepted_if_serin_signs_too() {
     let directory = tempfile::tempdir().unwrap();
     let file = |name: &str| {
         let path = directory.path().join(name);

@@ -140,22 +140,22 @@ pub fn read_hook(headers: &[(&str, &[u8])], body: &[u8], secret: &HookSecret) ->
     Proof::of(headers, secret)?.is_valid(body, secret).then(|| read_event(headers, body))
 }
 
-/// Decides what to do for a source that follows `followed`. `is_current` tells whether the source
-/// is at a commit.
-pub fn decide(event: &HookEvent, followed: &Revision, is_current: impl FnOnce(&CommitSha) -> bool) -> HookAction {
+/// Decides what to do for a source with the `tracked` revision. `is_current` tells whether the
+/// source is at a commit.
+pub fn decide(event: &HookEvent, tracked: &Revision, is_current: impl FnOnce(&CommitSha) -> bool) -> HookAction {
     let (reference, after) = match event {
         HookEvent::Ping => return HookAction::Pong,
         HookEvent::Other => return HookAction::Fetch,
         HookEvent::Push { reference, after } => (reference, after),
     };
-    let is_followed = match followed {
+    let is_tracked = match tracked {
         Revision::Branch(branch) => reference.strip_prefix("refs/heads/") == Some(branch.as_str()),
         Revision::Tag(tag) => reference.strip_prefix("refs/tags/") == Some(tag.as_str()),
         // Any push may contain the commit.
         Revision::Commit(_) => true,
     };
     match after {
-        _ if !is_followed => HookAction::NotFollowed,
+        _ if !is_tracked => HookAction::NotFollowed,
         // For an annotated tag, `after` is the id of the tag object, so the source is fetched.
         Some(after) if is_current(after) => HookAction::Known,
         _ => HookAction::Fetch,

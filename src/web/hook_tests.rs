@@ -168,7 +168,7 @@ fn a_delivery_reports_the_pushed_reference_and_commit() {
 }
 
 #[test]
-fn only_a_new_commit_of_the_followed_branch_or_tag_is_fetched() {
+fn only_a_new_commit_of_the_tracked_branch_or_tag_is_fetched() {
     let main = Revision::Branch(BranchName::new("main"));
     let tag = Revision::Tag("main".into());
     let commit = Revision::Commit(CommitSha::new("ab".repeat(20)));
@@ -177,7 +177,7 @@ fn only_a_new_commit_of_the_followed_branch_or_tag_is_fetched() {
         after: Some(CommitSha::new(after)),
     };
     let is_at_1 = |commit: &CommitSha| commit.as_str() == "1";
-    for (event, followed, action) in [
+    for (event, tracked, action) in [
         (HookEvent::Ping, &main, HookAction::Pong),
         (HookEvent::Other, &main, HookAction::Fetch),
         (push("refs/heads/main", "2"), &main, HookAction::Fetch),
@@ -191,6 +191,6 @@ fn only_a_new_commit_of_the_followed_branch_or_tag_is_fetched() {
         (push("refs/heads/any", "2"), &commit, HookAction::Fetch),
         (push("refs/heads/any", "1"), &commit, HookAction::Known),
     ] {
-        assert_eq!(decide(&event, followed, is_at_1), action, "{event:?} for {followed:?}");
+        assert_eq!(decide(&event, tracked, is_at_1), action, "{event:?} for {tracked:?}");
     }
 }

@@ -66,7 +66,7 @@ pub struct Hooks {
 }
 
 struct Webhook {
-    followed: Revision,
+    tracked: Revision,
     secret: SecretReader,
     /// Whether a refusal was logged since the last accepted delivery.
     has_logged_refusal: AtomicBool,
@@ -82,8 +82,8 @@ impl Hooks {
         metrics: Metrics,
     ) -> Arc<Self> {
         let webhook = |source: HookedSource| {
-            let HookedSource { name, followed, secret } = source;
-            (name, Webhook { followed, secret: SecretReader::new(secret), has_logged_refusal: AtomicBool::new(false) })
+            let HookedSource { name, followed: tracked, secret } = source;
+            (name, Webhook { tracked, secret: SecretReader::new(secret), has_logged_refusal: AtomicBool::new(false) })
         };
         let hooks = Self {
             sources: sources.into_iter().map(webhook).collect(),
@@ -136,7 +136,7 @@ impl Hooks {
         let body = self.read_body(body).await?;
         let event = read_hook(&headers, &body, secret).ok_or(HookResult::Refused)?;
         let Some((name, webhook, _)) = known else { return Err(HookResult::Refused) };
-        Ok(match decide(&event, &webhook.followed, |commit| self.target.is_current(name, commit)) {
+        Ok(match decide(&event, &webhook.tracked, |commit| self.target.is_current(name, commit)) {
             HookAction::Pong => HookResult::Ping,
             HookAction::NotFollowed => HookResult::NotFollowed,
             HookAction::Known => HookResult::Known,

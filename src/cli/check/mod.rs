@@ -20,9 +20,9 @@ use clap::ValueEnum;
 
 use crate::api::workload::WORKLOAD_KINDS;
 use crate::cli::check::files::CheckedFiles;
-use crate::cli::common::followed::{PATH, Reach, with_followed};
 use crate::cli::common::overlay::check_overlay;
 use crate::cli::common::paint::Paint;
+use crate::cli::common::recorded_sources::{PATH, Reach, with_recorded_settings};
 use crate::cli::common::source::find_source;
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::cli::output::{print_note, print_result};
@@ -130,7 +130,7 @@ pub fn run(args: &CheckArgs, given: GivenSettings, environment: &Environment) ->
     let config = config.as_deref().filter(|config| !config.is_empty());
     let given = match (config, &paths[..]) {
         (None, [] | [_]) if !paths.iter().any(|path| is_stdin(path)) => {
-            with_followed(&given, environment, paths.first().map(PathBuf::as_path), Reach::Clone)
+            with_recorded_settings(&given, environment, paths.first().map(PathBuf::as_path), Reach::Clone)
         }
         _ => given,
     };
@@ -202,7 +202,7 @@ fn check(tree: &WorkingTree, paths: &[PathBuf], options: &SourceOptions) -> Resu
         check_overlay(loaded, changed.into_iter().chain(others).cloned(), &mut findings);
         findings = findings.into_iter().map(|finding| loaded.locate(finding)).collect();
     }
-    findings.extend(desired.diagnostics.iter().filter(|it| !follows_from_invalid_agent(it, desired)).cloned());
+    findings.extend(desired.diagnostics.iter().filter(|it| !is_caused_by_invalid_agent(it, desired)).cloned());
     let freeze = root.join(FREEZE_FILE);
     if paths.iter().all(|path| is_stdin(path)) {
         // The manifests may be for another repository.
@@ -218,7 +218,7 @@ fn check(tree: &WorkingTree, paths: &[PathBuf], options: &SourceOptions) -> Resu
 }
 
 /// Whether the kind of an object may be refused only because the agent that adopts it is invalid.
-fn follows_from_invalid_agent(finding: &Diagnostic, desired: &Desired) -> bool {
+fn is_caused_by_invalid_agent(finding: &Diagnostic, desired: &Desired) -> bool {
     let Some(key) = finding.object.as_ref().filter(|it| finding.is_kind_refused() && WORKLOAD_KINDS.contains(&it.kind))
     else {
         return false;

@@ -97,10 +97,9 @@ impl DecidingCluster {
             decider => decider?,
         };
         if let Some(source) = source.filter(|source| !is_same_repository(&source.repository, &destination.repository)) {
-            let (followed, repository) = (&source.repository, &destination.repository);
-            print_note(&format!(
-                "warning: Serin follows {followed}; a commit to {repository} only has an effect there"
-            ));
+            let tracked = &source.repository;
+            let repository = &destination.repository;
+            print_note(&format!("warning: Serin follows {tracked}; a commit to {repository} only has an effect there"));
         }
         let now = SystemClock.now();
         let freeze = match source {
@@ -276,7 +275,7 @@ mod tests {
 
     #[test]
     fn a_repository_can_have_several_addresses() {
-        let follows = |repository: &str, status_branch: Option<&str>| {
+        let check_source = |repository: &str, status_branch: Option<&str>| {
             let source = json!({
                 "name": "config", "repository": repository, "statusBranch": status_branch, "branch": "main",
             });
@@ -293,11 +292,11 @@ mod tests {
             let found = destination.decider(Some(&source), source.status_branch.as_ref());
             found.map(drop).map_err(|failure| failure.text().to_owned())
         };
-        assert_eq!(follows("https://example.com/ann/config", None), Ok(()), "it has no status branch");
-        assert_eq!(follows("https://example.com/ann/config", Some("us")), Ok(()), "Serin cannot push its status");
-        assert!(follows("https://example.com/ann/config", Some("eu")).unwrap_err().contains("no promotions"));
-        assert_eq!(follows("https://mirror.example.com/scm/config", Some("old")), Ok(()));
-        let fork = follows("https://example.com/team/config", Some("us")).unwrap_err();
+        assert_eq!(check_source("https://example.com/ann/config", None), Ok(()), "it has no status branch");
+        assert_eq!(check_source("https://example.com/ann/config", Some("us")), Ok(()), "Serin cannot push its status");
+        assert!(check_source("https://example.com/ann/config", Some("eu")).unwrap_err().contains("no promotions"));
+        assert_eq!(check_source("https://mirror.example.com/scm/config", Some("old")), Ok(()));
+        let fork = check_source("https://example.com/team/config", Some("us")).unwrap_err();
         let why = "Serin follows https://example.com/team/config, and not git@example.com:ann/config.git";
         assert!(fork.contains(why), "{fork}");
     }

@@ -26,8 +26,8 @@ use crate::cli::commit::request::HostOfClone;
 use crate::cli::commit::waiting::{RolloutWait, hint_if_slow};
 use crate::cli::common::clone::{CloneDepth, FileContents, PushOutcome, UserClone, not_ready};
 use crate::cli::common::connect::repository_failure;
-use crate::cli::common::followed::{Reach, with_followed};
 use crate::cli::common::paint::Paint;
+use crate::cli::common::recorded_sources::{Reach, with_recorded_settings};
 use crate::cli::common::selection::Selection;
 use crate::cli::common::signals::StopSignals;
 use crate::cli::exit::{ExitStatus, Failure, not_found, usage};
@@ -320,7 +320,7 @@ pub(crate) fn run(
 ) -> Result<ExitStatus, Failure> {
     let slow_fetch = without_git.map(hint_if_slow);
     let selection = Selection::parse(Some(&args.agent), args.namespace.as_deref())?;
-    let given = &with_followed(given, environment, None, Reach::GitAndCluster);
+    let given = &with_recorded_settings(given, environment, None, Reach::GitAndCluster);
     let (clone, tip) = args.commit.open_clone(given, environment, depth)?;
     let given = in_clone(given, &clone, environment)?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(Failure::internal)?;

@@ -101,7 +101,7 @@ impl SerinStates {
     }
 
     /// The namespace of a running Serin that applies this source to one of the `objects`.
-    pub(crate) fn follower_of(&self, source: &SourceName, objects: &[ObjectKey]) -> Option<&str> {
+    pub(crate) fn namespace_applying(&self, source: &SourceName, objects: &[ObjectKey]) -> Option<&str> {
         let running = self.found.iter().filter(|it| it.stopped_at.is_none() && !it.has_resigned);
         let mut watching = running.filter(|it| objects.iter().any(|key| it.sources.watches(&key.namespace)));
         watching.find(|it| it.sources.sources.iter().any(|it| it.name == *source)).map(|it| it.namespace.as_str())
@@ -116,13 +116,13 @@ impl SerinStates {
     pub(crate) fn records_of(&self, repository: &str) -> Vec<SourceRecord> {
         let sources =
             self.found.iter().flat_map(|state| state.sources.sources.iter().map(move |source| (state, source)));
-        let mut following: Vec<_> =
+        let mut matching: Vec<_> =
             sources.filter(|(_, source)| is_same_repository(&source.repository, repository)).collect();
         // Another server can have a repository with the same path.
-        if following.iter().any(|(_, source)| source.repository == repository) {
-            following.retain(|(_, source)| source.repository == repository);
+        if matching.iter().any(|(_, source)| source.repository == repository) {
+            matching.retain(|(_, source)| source.repository == repository);
         }
-        following.into_iter().filter_map(|(state, source)| state.records.get(&source.name).cloned()).collect()
+        matching.into_iter().filter_map(|(state, source)| state.records.get(&source.name).cloned()).collect()
     }
 
     /// The agents in git that are not in the cluster.

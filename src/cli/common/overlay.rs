@@ -80,7 +80,7 @@ pub(crate) fn revealing_notes(loaded: &LoadedCommit) -> Vec<String> {
     let Some(overlay) = &loaded.overlay else { return Vec::new() };
     let agents = loaded.desired.objects.iter().filter_map(|(key, manifest)| Some((key.as_agent()?, &manifest.file)));
     let hidden = agents.filter(|(_, file)| overlay.has_patches(file)).take(MAX_TRIED);
-    let revealed = hidden.filter(|(_, file)| matches!(overlay.follow_base(file), Ok(Some(_))));
+    let revealed = hidden.filter(|(_, file)| matches!(overlay.reveal_base(file), Ok(Some(_))));
     let note = |(agent, _)| {
         let file = overlay.build.entry_file();
         format!(

@@ -25,10 +25,10 @@ use crate::apply::packs_in_use::refuse_pack_edits;
 use crate::apply::plan::KeptFields as _;
 use crate::apply::{release_with_agents, tracked_by};
 use crate::cli::common::connect::{connect, connection_of, with_cluster_timeout};
-use crate::cli::common::followed::{Reach, with_followed};
 use crate::cli::common::live_objects::LiveObjects;
 use crate::cli::common::overlay::revealing_notes;
 use crate::cli::common::paint::Paint;
+use crate::cli::common::recorded_sources::{Reach, with_recorded_settings};
 use crate::cli::common::source::on_edit_note;
 use crate::cli::diff::entry::{DiffEntry, SyncAction, entries};
 use crate::cli::diff::input::DiffInput;
@@ -103,7 +103,12 @@ pub fn run(args: DiffArgs, given: GivenSettings, environment: &Environment) -> R
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(Failure::internal)?;
     let given = match args.config.as_deref().filter(|config| !config.is_empty()) {
         Some(_) => given,
-        None => with_followed(&given, environment, args.directory.as_deref().map(Path::new), Reach::MirrorAndCluster),
+        None => with_recorded_settings(
+            &given,
+            environment,
+            args.directory.as_deref().map(Path::new),
+            Reach::MirrorAndCluster,
+        ),
     };
     let output = args.output;
     let report = runtime.block_on(async {

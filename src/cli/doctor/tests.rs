@@ -117,8 +117,8 @@ fn a_tenant_needs_the_rights_to_write_and_serin_only_those_to_read_and_to_act_as
 async fn a_repository_without_exactly_one_deciding_cluster_is_reported() {
     let repository = SimulatedRepository::new("git", Revision::Branch(BranchName::new("main")));
     let check = async |settings: &Settings| check_clusters(settings, &settings.sources[0], &repository).await;
-    let follower = settings(&[("sources[].decisions", "false")]);
-    let nobody = check(&follower).await.unwrap();
+    let without_decisions = settings(&[("sources[].decisions", "false")]);
+    let nobody = check(&without_decisions).await.unwrap();
     assert!(nobody.message.starts_with("default: no cluster promotes the candidates"), "{}", nobody.message);
     assert_eq!(check(&settings(&[])).await, None);
 
@@ -128,12 +128,12 @@ async fn a_repository_without_exactly_one_deciding_cluster_is_reported() {
     let (path, text) = render_cluster(&record);
     let branch = BranchName::new("serin/status/other");
     repository.person("Serin").write(&branch, path.as_str(), &String::from_utf8(text).unwrap());
-    assert_eq!(check(&follower).await, None);
+    assert_eq!(check(&without_decisions).await, None);
     let both = check(&settings(&[])).await.unwrap();
     let problem = "default: cluster other also promotes these manifests, so a promotion there skips the steps here";
     assert_eq!((both.result, both.message.as_str()), (CheckResult::Failed, problem));
     repository.set_reachable(false);
-    assert!(check(&follower).await.unwrap().message.contains("connection refused"));
+    assert!(check(&without_decisions).await.unwrap().message.contains("connection refused"));
 }
 
 #[test]
@@ -203,7 +203,7 @@ fn the_url_of_a_retired_connector_of_teams_is_a_warning() {
 }
 
 #[test]
-fn the_push_of_the_status_is_tried_with_the_first_source_that_follows_a_branch() {
+fn the_push_of_the_status_is_tried_with_the_first_source_that_tracks_a_branch() {
     let mut settings = settings(&[]);
     let mut pinned = settings.sources[0].clone();
     (pinned.options.name, pinned.revision) = (crate::ids::SourceName::new("packs"), Revision::Tag("v1".to_owned()));

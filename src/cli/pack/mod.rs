@@ -13,7 +13,7 @@ use std::path::PathBuf;
 use crate::cli::commit::{CommitFlags, DecidingCluster, DuringFreeze, ManualCommit, find_live_agent, print_diff};
 use crate::cli::common::clone::{CloneDepth, not_ready};
 use crate::cli::common::connect::repository_failure;
-use crate::cli::common::followed::{Reach, with_followed};
+use crate::cli::common::recorded_sources::{Reach, with_recorded_settings};
 use crate::cli::exit::{ExitStatus, Failure, not_found, usage};
 use crate::cli::output::print_note;
 use crate::cli::pack::content::PACK_FILE;
@@ -106,7 +106,7 @@ pub fn run(args: &PackArgs, given: &GivenSettings, environment: &Environment) ->
     let PackCommand::Publish(args) = &args.command;
     let is_content = content::is_pack(&environment.current_dir.join(&args.directory));
     let manifests = Some(args.directory.as_path()).filter(|_| !is_content && given.text("sources[].repo").is_none());
-    let given = &with_followed(given, environment, manifests, Reach::GitAndCluster);
+    let given = &with_recorded_settings(given, environment, manifests, Reach::GitAndCluster);
     let (clone, base) = args.commit.open_clone(given, environment, CloneDepth::All)?;
     let checkout = Checkout::find(clone.root()).map_err(repository_failure)?;
     if checkout.head().as_ref() != Some(&base) {

@@ -27,8 +27,8 @@ use rayon::iter::{IntoParallelIterator as _, ParallelIterator as _};
 use rendered::RenderedFlags;
 
 use crate::api::workload::VersionSource;
-use crate::cli::common::followed::{Reach, with_followed};
 use crate::cli::common::paint::Paint;
+use crate::cli::common::recorded_sources::{Reach, with_recorded_settings};
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::cli::output::{print_note, print_result, to_json, to_yaml};
 use crate::cli::preview::input::PreviewInput;
@@ -131,7 +131,7 @@ impl PreviewCommand {
         let reach = if is_live(given) { Reach::GitAndCluster } else { Reach::Git };
         let given = &match args.config.as_deref().filter(|config| !config.is_empty()) {
             Some(_) => given.clone(),
-            None => with_followed(given, environment, args.directory.as_deref().map(Path::new), reach),
+            None => with_recorded_settings(given, environment, args.directory.as_deref().map(Path::new), reach),
         };
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(Failure::internal)?;
         if args.watch {

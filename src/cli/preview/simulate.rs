@@ -129,7 +129,7 @@ impl PlannedPush<'_> {
         let run = self.start(PodSpeed::Fast);
         // A rollout in progress needs a run of its own, because its pods start before the push.
         let at_rest = active_rollout(&run.simulation, self.agent).is_none().then(|| run.fork(PodSpeed::Slow));
-        (run.follow_push(), move || at_rest.unwrap_or_else(|| self.start(PodSpeed::Slow)).follow_push())
+        (run.push_and_run(), move || at_rest.unwrap_or_else(|| self.start(PodSpeed::Slow)).push_and_run())
     }
 
     /// Simulates the push and then the events of a scenario. Returns the timeline.
@@ -147,7 +147,7 @@ impl PlannedPush<'_> {
             // The simulation would roll out the held version now. It starts with the push instead.
             return run;
         }
-        run.follow(self.step_in_progress());
+        run.run_until(self.step_in_progress());
         if let Some(left) = self.pause_left {
             run.shorten_pause(left);
         }
@@ -350,9 +350,9 @@ impl<'a> PreviewRun<'a> {
     }
 
     /// Pushes, and runs until nothing changes any more.
-    pub(super) fn follow_push(mut self) -> SimulatedOutcome {
+    pub(super) fn push_and_run(mut self) -> SimulatedOutcome {
         self.push.push_to(&mut self.simulation);
-        self.follow(None)
+        self.run_until(None)
     }
 
     fn view(&self) -> Option<AgentView> {
@@ -394,7 +394,7 @@ impl<'a> PreviewRun<'a> {
     }
 
     /// Runs until the agent reaches `step`, or until nothing changes any more.
-    fn follow(&mut self, step: Option<usize>) -> SimulatedOutcome {
+    fn run_until(&mut self, step: Option<usize>) -> SimulatedOutcome {
         let started = self.simulation.clock.now();
         let latest = started + LONGEST;
         let mut last_commit = self.simulation.repository.tip(&self.simulation.branch);

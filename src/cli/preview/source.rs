@@ -7,7 +7,7 @@ use std::sync::Arc;
 use jiff::SignedDuration;
 
 use crate::cli::common::connect::repository_failure;
-use crate::cli::common::followed::PATH;
+use crate::cli::common::recorded_sources::PATH;
 use crate::cli::common::source::source_of;
 use crate::cli::exit::{Failure, not_found, usage};
 use crate::cli::preview::PreviewArgs;

@@ -96,7 +96,7 @@ fn simulate_from(
     };
     let (fast, with_slow_pods) = push.simulate();
     let times = |outcome: SimulatedOutcome| Vec::from_iter(outcome.moments.iter().map(|moment| moment.seconds));
-    let from_empty_cluster = push.start(PodSpeed::Slow).follow_push();
+    let from_empty_cluster = push.start(PodSpeed::Slow).push_and_run();
     assert_eq!(times(with_slow_pods()), times(from_empty_cluster), "a shared install must not change the times");
     let lines = fast.moments.into_iter().map(|moment| match moment.event {
         PreviewEvent::Rollout(row) => format!("{}s {}", moment.seconds, row.render(Paint::Plain, 0)),
@@ -112,7 +112,7 @@ fn simulate_from(
 }
 
 #[test]
-fn a_new_candidate_is_followed_to_its_promotion() {
+fn a_new_candidate_is_simulated_up_to_its_promotion() {
     let lines = simulate(&files(ALL_STEPS, ""), &files(ALL_STEPS, "1.1.0"), None);
     let expected = [
         "0s 1/4 setWeight 25 25% 0% 1.0.0 ●●●● 1.1.0 ○",

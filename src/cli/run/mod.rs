@@ -69,7 +69,7 @@ fn run_daemon(
         let metrics = Metrics::new();
         let process = DaemonProcess::open(settings, metric_source, metrics.clone(), Arc::new(SystemClock));
         let process = process.await.map_err(serve_failure)?;
-        let terminal_closed = follow_hangups(hangups, had_terminal, Arc::clone(&process.daemon));
+        let terminal_closed = fetch_on_hangups(hangups, had_terminal, Arc::clone(&process.daemon));
         let stop = stop_signal(terminal_closed)?;
         let config = config.filter(|config| !config.is_empty());
         let watch = SettingsWatch { config, given, environment, running: loaded, metrics };
@@ -121,7 +121,7 @@ fn exit_now() -> ! {
 }
 
 /// Fetches at each SIGHUP, until the signal means that the terminal was closed.
-async fn follow_hangups(mut hangups: Signal, had_terminal: bool, daemon: Arc<Daemon>) {
+async fn fetch_on_hangups(mut hangups: Signal, had_terminal: bool, daemon: Arc<Daemon>) {
     while hangups.recv().await.is_some() {
         if had_terminal && !has_terminal() {
             return;

@@ -8,7 +8,7 @@ use serde::de::DeserializeOwned;
 
 use crate::chain::Chain;
 use crate::cli::common::connect::{CommandMirror, command_mirror, repository_failure};
-use crate::cli::common::followed::{BRANCH, followed_branch};
+use crate::cli::common::recorded_sources::{BRANCH, recorded_branch};
 use crate::cli::common::selection::Selection;
 use crate::cli::common::user_git::{read_git, user_git};
 use crate::cli::exit::{ExitStatus, Failure, not_found, usage};
@@ -85,12 +85,12 @@ impl StatusBranchReader {
             }
             return Ok(found);
         }
-        let Some(followed) = followed_branch(files, &found.branch).await else {
+        let Some(recorded) = recorded_branch(files, &found.branch).await else {
             return Ok(found);
         };
         // A mirror is for one config branch.
         drop(found);
-        Self::find_as_given(&given.clone().with(BRANCH, followed), environment).await
+        Self::find_as_given(&given.clone().with(BRANCH, recorded), environment).await
     }
 
     async fn find_as_given(given: &GivenSettings, environment: &Environment) -> Result<Self, Failure> {

@@ -59,7 +59,7 @@ impl ManifestReader {
     ) -> Result<Option<Object>, RepositoryError> {
         let loaded = self.load(commit).await?;
         let built = loaded.overlay.as_ref().zip(loaded.desired.objects.get(key));
-        let revealed = built.and_then(|(overlay, manifest)| overlay.follow_base(&manifest.file).ok()?);
+        let revealed = built.and_then(|(overlay, manifest)| overlay.reveal_base(&manifest.file).ok()?);
         let has_content = built.is_some_and(|(_, manifest)| VersionContent::of(&manifest.object()).is_some());
         Ok(revealed.map(|(overlay, mut agent)| {
             agent.set(&["metadata", "namespace"], key.namespace.as_str());

@@ -12,7 +12,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::cli::common::clone::{CloneDepth, UserClone};
-use crate::cli::common::followed::{Reach, with_followed};
+use crate::cli::common::recorded_sources::{Reach, with_recorded_settings};
 use crate::cli::common::selection::Selection;
 use crate::cli::common::status_branches::{named_branch, status_patterns};
 use crate::cli::exit::{ExitStatus, Failure, usage};
@@ -25,7 +25,7 @@ use crate::report::commit_result::ChangeResult;
 use crate::settings::{Environment, GivenSettings, parse_seconds, setting_flags};
 use crate::text::one_line;
 
-use replay::FollowedSource;
+use replay::AwaitedSource;
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -90,7 +90,7 @@ pub fn run(args: &WaitArgs, given: &GivenSettings, environment: &Environment) ->
     // In a clone, the commit says which sources count.
     let given = &given
         .text("sources[].repo")
-        .map_or_else(|| given.clone(), |_| with_followed(given, environment, None, Reach::Git));
+        .map_or_else(|| given.clone(), |_| with_recorded_settings(given, environment, None, Reach::Git));
     let branch = BranchName::new(given.text("sources[].branch").unwrap_or(MAIN_BRANCH));
     let clone = match given.text("sources[].repo") {
         Some(repository) => UserClone::temporary(repository, here, branch, CloneDepth::All)?,
@@ -171,7 +171,7 @@ fn not_found(message: String, hint: &'static str) -> Failure {
 }
 
 /// What a status branch says about its cluster.
-struct FollowedCluster {
+struct AwaitedCluster {
     branch: BranchName,
     record: Option<ClusterRecord>,
     sources: BTreeMap<TreePath, SourceRecord>,
@@ -183,14 +183,14 @@ fn await_clusters(
     poll: &mut Poll<'_>,
     own: Option<&BranchName>,
     patterns: &[String],
-) -> Result<Vec<FollowedCluster>, Failure> {
+) -> Result<Vec<AwaitedCluster>, Failure> {
     let clone = poll.clone;
     let read = || {
         let clusters = clone.cluster_records(patterns).into_iter();
         // The branch of a cluster that is gone would never change.
         let clusters = clusters.filter(|(branch, record)| own.map_or(record.is_some(), |own| own == branch));
         let clusters: Vec<_> = clusters
-            .map(|(branch, record)| FollowedCluster { sources: clone.source_records(&branch), branch, record })
+            .map(|(branch, record)| AwaitedCluster { sources: clone.source_records(&branch), branch, record })
             .collect();
         clusters.iter().any(|cluster| !cluster.sources.is_empty()).then_some(clusters)
     };
@@ -214,9 +214,9 @@ fn await_clusters(
 async fn find_sources(
     clone: &UserClone,
     args: &WaitArgs,
-    clusters: &[FollowedCluster],
+    clusters: &[AwaitedCluster],
     selection: &Selection,
-) -> Result<(CommitSha, Vec<FollowedSource>), Failure> {
+) -> Result<(CommitSha, Vec<AwaitedSource>), Failure> {
     let find = |revision: &str| {
         let found =
             clone.read(&["rev-parse", "--verify", "--quiet", "--end-of-options", &format!("{revision}^{{commit}}")]);
@@ -229,18 +229,18 @@ async fn find_sources(
     {
         return Err(usage(format!("--since must name a commit before {}", commit.short())));
     }
-    for FollowedCluster { branch, record: cluster, sources: records } in clusters {
+    for AwaitedCluster { branch, record: cluster, sources: records } in clusters {
         let name = cluster.as_ref().filter(|_| clusters.len() > 1).map(|it| format!(" in {}", it.cluster));
         for (file, record) in records {
             let place = (branch.clone(), file.clone(), name.clone().unwrap_or_default());
-            sources.extend(FollowedSource::new(clone, place, record, (base.as_ref(), &commit)).await?);
+            sources.extend(AwaitedSource::new(clone, place, record, (base.as_ref(), &commit)).await?);
         }
     }
     if sources.is_empty() {
         let hint = "push it first; after a squash or a rebase, name the commit on the branch";
         return Err(not_found(format!("commit {} is on no branch that Serin follows", commit.short()), hint));
     }
-    let mut agents: Vec<_> = sources.iter().flat_map(FollowedSource::agents).collect();
+    let mut agents: Vec<_> = sources.iter().flat_map(AwaitedSource::agents).collect();
     agents.sort();
     agents.dedup();
     let agent = selection.find(&agents.iter().collect::<Vec<_>>())?;

@@ -19,7 +19,7 @@ use crate::report::status::AgentStatus;
 use crate::status_branch::{agent_directory, status_path};
 
 /// A source of one cluster that applies the commit.
-pub(super) struct FollowedSource {
+pub(super) struct AwaitedSource {
     status_branch: BranchName,
     /// The file with its record.
     file: TreePath,
@@ -44,7 +44,7 @@ pub(super) struct FollowedSource {
     histories: BTreeMap<BlobId, Option<RolloutHistory>>,
 }
 
-impl FollowedSource {
+impl AwaitedSource {
     /// `None`: its branch does not have the commit.
     pub(super) async fn new(
         clone: &UserClone,

@@ -94,8 +94,8 @@ impl<'a> Editor<'a> {
     /// The error if an alias of the anchor remains.
     fn broken_alias(&self, check: &AnchorCheck) -> Option<EditError> {
         let is_removed = |at: &usize| self.splices.iter().any(|splice| (splice.start..splice.end).contains(at));
-        let follows = |at: &usize| self.new_aliases.iter().any(|alias| alias.within.contains(at));
-        let mut aliases = self.document.aliases.iter().filter(|(_, at)| !follows(at));
+        let is_in_new_alias = |at: &usize| self.new_aliases.iter().any(|alias| alias.within.contains(at));
+        let mut aliases = self.document.aliases.iter().filter(|(_, at)| !is_in_new_alias(at));
         let (_, at) =
             aliases.find(|(name, at)| *name == check.anchor && !check.within.contains(at) && !is_removed(at))?;
         let (before, after) = &check.why;

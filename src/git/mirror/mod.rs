@@ -149,9 +149,9 @@ impl Repository for Mirror {
         let branch = branch.clone();
         let fetch = self.change(move |store| {
             store.repairing(|mirror| {
-                let is_followed = store.revision == Revision::Branch(branch.clone());
+                let is_config_branch = store.revision == Revision::Branch(branch.clone());
                 match local_tip(mirror, &mirror_ref(&branch)) {
-                    Some(tip) if is_followed => Ok(Some(tip)),
+                    Some(tip) if is_config_branch => Ok(Some(tip)),
                     _ => store.fetch_branch(mirror, &branch),
                 }
             })

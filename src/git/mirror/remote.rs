@@ -12,12 +12,12 @@ use crate::git::{NewCommit, Publication, PublishOutcome, RepositoryError, Revisi
 use crate::ids::{BranchName, CommitSha};
 
 impl MirrorStore {
-    /// Fetches the followed revision, and returns its commit.
+    /// Fetches the tracked revision, and returns its commit.
     pub(super) fn fetch_revision(&self, mirror: &Repository) -> Result<Oid, GitFailure> {
         let found = match &self.revision {
             Revision::Branch(branch) => self.fetch_branch(mirror, branch)?,
             Revision::Tag(_) => {
-                let (source, target) = self.followed_refs();
+                let (source, target) = self.tracked_refs();
                 let found = self.fetch_ref(mirror, &source, &target)?;
                 found.map(|tag| objects::peel(mirror, tag)).transpose()?
             }
@@ -33,8 +33,8 @@ impl MirrorStore {
         }
     }
 
-    /// The refs of the followed revision, in the remote and in the mirror. A commit is its own ref.
-    pub(super) fn followed_refs(&self) -> (String, String) {
+    /// The refs of the tracked revision, in the remote and in the mirror. A commit is its own ref.
+    pub(super) fn tracked_refs(&self) -> (String, String) {
         match &self.revision {
             Revision::Branch(branch) => (branch_ref(branch), mirror_ref(branch)),
             Revision::Tag(tag) => (format!("refs/tags/{tag}"), format!("refs/serin/tags/{}", one_component(tag))),
@@ -51,7 +51,7 @@ impl MirrorStore {
 
     fn fetch_commit(&self, mirror: &Repository, sha: &CommitSha) -> Result<Option<Oid>, GitFailure> {
         let Some(id) = objects::oid(sha) else { return Ok(None) };
-        let (source, target) = self.followed_refs();
+        let (source, target) = self.tracked_refs();
         if !objects::has_commit(mirror, id) {
             let fetched = self.remote.fetch(mirror.path(), &source, &target, self.first_depth());
             if fetched.is_err() {
@@ -101,7 +101,7 @@ impl MirrorStore {
 
     /// Fetches the history that a shallow mirror lacks.
     pub(super) fn fetch_history(&self, mirror: &Repository) -> Result<(), GitFailure> {
-        let (source, target) = self.followed_refs();
+        let (source, target) = self.tracked_refs();
         self.remote.fetch(mirror.path(), &source, &target, Depth::Whole)?;
         Ok(())
     }
@@ -140,10 +140,10 @@ impl MirrorStore {
                 return Ok(PublishOutcome::RemoteMoved { found: tip.map(sha) });
             }
         }
-        let is_followed = self.revision == Revision::Branch(branch.clone());
-        // Sign only commits of the followed branch. Others may write to the status branch, and with
+        let is_config_branch = self.revision == Revision::Branch(branch.clone());
+        // Sign only commits of the config branch. Others may write to the status branch, and with
         // a signature of Serin their files would be allowed on the config branch too.
-        let ids = self.create_commits(mirror, expected, commits, is_followed)?;
+        let ids = self.create_commits(mirror, expected, commits, is_config_branch)?;
         let published = PublishOutcome::Published(ids.iter().copied().map(sha).collect());
         let Some(new) = ids.last().copied() else { return Ok(published) };
         let Err(failure) = self.remote.push(mirror, &branch_ref(branch), new, expected) else {

@@ -84,7 +84,7 @@ impl MirrorStore {
             let mirror = self.directory.repository()?;
             let mut walk = mirror.revwalk()?;
             self.other_tips(&mirror)?.into_iter().try_for_each(|tip| walk.push(tip))?;
-            walk.hide_ref(&self.followed_refs().1)?;
+            walk.hide_ref(&self.tracked_refs().1)?;
             Ok::<_, git2::Error>(walk.flatten().filter(|commit| ends.contains(&commit.to_string())).count())
         };
         ends.lines().count() > count_of_others().unwrap_or_default()
@@ -92,9 +92,9 @@ impl MirrorStore {
 
     /// The tips of the branches that are not followed.
     pub(super) fn other_tips(&self, mirror: &git2::Repository) -> Result<Vec<Oid>, git2::Error> {
-        let (_, followed) = self.followed_refs();
+        let (_, tracked) = self.tracked_refs();
         let refs = mirror.references_glob("refs/serin/heads/*")?;
-        Ok(refs.flatten().filter(|found| found.name() != Ok(&followed)).filter_map(|found| found.target()).collect())
+        Ok(refs.flatten().filter(|found| found.name() != Ok(&tracked)).filter_map(|found| found.target()).collect())
     }
 
     pub(super) fn is_complete(&self, mirror: &git2::Repository) -> bool {

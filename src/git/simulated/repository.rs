@@ -245,8 +245,8 @@ impl SimulatedRepository {
     }
 
     fn fetch_branch_now(&self, branch: &BranchName, fault: &GitFault) -> Result<Option<CommitSha>, RepositoryError> {
-        let followed = matches!(&self.local.revision, Revision::Branch(followed) if followed == branch);
-        if let (true, Some(tip)) = (followed, self.local.fetched.lock().tips.get(branch)) {
+        let is_config_branch = matches!(&self.local.revision, Revision::Branch(tracked) if tracked == branch);
+        if is_config_branch && let Some(tip) = self.local.fetched.lock().tips.get(branch) {
             return Ok(Some(tip.clone()));
         }
         let state = self.reachable()?;

@@ -69,13 +69,13 @@ impl EditedFiles<'_> {
         let Some(file) = manifests.get(&decision.edited_key()).filter(|_| is_valid).map(|it| &it.file) else {
             return void(format!("the manifest of {} was deleted or is invalid", decision.agent));
         };
-        let follows_base = decision.outcome == Outcome::FollowsBase;
+        let reveals_base = decision.outcome == Outcome::FollowsBase;
         let content = self.plan_content(decision).await?;
         if let Some(key) = &content.superseded {
             return void(format!("{}: {key} has other content now", decision.agent));
         }
         let mut edits = match self.plan(decision, file).await? {
-            _ if follows_base => FileEdits::new(),
+            _ if reveals_base => FileEdits::new(),
             Planned::Edit { .. } if content.keeps_manifest => return blocked(content.why_blocked()),
             Planned::Unchanged if !content.edits.is_empty() => FileEdits::new(),
             Planned::Unchanged if !content.kept.is_empty() => return blocked(content.why_blocked()),
@@ -103,7 +103,7 @@ impl EditedFiles<'_> {
             Err(why) => return blocked(why.to_string()),
         }
         let written =
-            if follows_base { self.follow_base(file.clone()).await } else { self.write(edits, &mut noted).await };
+            if reveals_base { self.reveal_base(file.clone()).await } else { self.write(edits, &mut noted).await };
         let edits = match written? {
             Ok(edits) if edits.is_empty() => return void(format!("{}: there is nothing to change", decision.agent)),
             Ok(edits) => edits,

@@ -97,10 +97,10 @@ impl<'a> EditedFiles<'a> {
     }
 
     /// Like `write`, but removes the patches that hide earlier values of the agent in `file`.
-    pub(super) async fn follow_base(&mut self, file: TreePath) -> Result<Result<CommitEdits, Blocked>, PassError> {
+    pub(super) async fn reveal_base(&mut self, file: TreePath) -> Result<Result<CommitEdits, Blocked>, PassError> {
         let Some(before) = self.overlay.clone() else { return Ok(Ok(CommitEdits::new())) };
         let overlay = before.clone();
-        let after = blocking(move || Ok(overlay.follow_base(&file)?.map_or(overlay, |(it, _)| it))).await;
+        let after = blocking(move || Ok(overlay.reveal_base(&file)?.map_or(overlay, |(it, _)| it))).await;
         Ok(self.move_to(&before, after)?)
     }
 

@@ -52,7 +52,7 @@ impl Source {
             return OverlayView::default();
         }
         let found = blocking(move || {
-            let moved = overlay.follow_base(&manifest.file)?;
+            let moved = overlay.reveal_base(&manifest.file)?;
             if is_on_trial {
                 overlay.check_writable(&manifest.file, &manifest.object())?;
             }

@@ -212,13 +212,13 @@ fn a_patch_of_serin_goes_when_the_values_are_those_of_the_base_again() {
     let first = overlay(&[(OWN, "resources: [../base]\n")]);
     let second = write(&write(&first, &version("2.0.0")).unwrap(), &version("3.0.0")).unwrap();
     assert_eq!(second.hidden_fields(&agent_file(&second)), ["spec.promptPackRef.version"]);
-    assert!(second.follow_base(&agent_file(&second)).unwrap().is_none());
+    assert!(second.reveal_base(&agent_file(&second)).unwrap().is_none());
     assert_eq!(write(&second, &version("1.0.0")).unwrap().edits_since(&first), BTreeMap::new());
 }
 
 #[test]
 #[ignore = "needs kustomize"]
-fn a_patch_of_serin_keeps_its_place_unless_a_patch_of_people_follows() {
+fn a_patch_of_serin_keeps_its_place_unless_a_patch_of_people_comes_later() {
     let other = format!("{HEAD}{SPEC}").replace("name: a\n", "name: b\n");
     let own = |own: &str| {
         let text = written(
@@ -369,5 +369,5 @@ fn the_patch_for_the_secret_of_a_provider_belongs_to_its_agents() {
     let hidden = new.write_to_overlay(&secret.map(|(path, text)| (path.clone(), text.to_vec())).collect()).unwrap();
     let text = String::from_utf8(hidden.edits_since(&new).remove(&TreePath::new(OWN)).unwrap()).unwrap();
     let rotated = with(&text.replace("K=new", "K=newer"));
-    assert!(rotated.follow_base(&agent_file(&rotated)).unwrap().is_some());
+    assert!(rotated.reveal_base(&agent_file(&rotated)).unwrap().is_some());
 }

@@ -24,7 +24,7 @@ impl Walk<'_> {
                 let contents = Arc::clone(&self.inputs.files[&file]);
                 let paths = named_paths(&file, &contents).map_err(|error| Box::new(error.with_line_of(&contents)))?;
                 for named in paths {
-                    let found = self.follow(&named).await.map_err(|end| match end {
+                    let found = self.kustomizations_at(&named).await.map_err(|end| match end {
                         WalkEnd::Refused(error) => WalkEnd::Refused(error.with_line_of(&contents).into()),
                         failed @ WalkEnd::Failed(_) => failed,
                     })?;
@@ -37,7 +37,7 @@ impl Walk<'_> {
     }
 
     /// The kustomizations that a path leads to. Empty: it is a file.
-    async fn follow(&mut self, named: &NamedPath) -> Result<BTreeSet<TreePath>, WalkEnd> {
+    async fn kustomizations_at(&mut self, named: &NamedPath) -> Result<BTreeSet<TreePath>, WalkEnd> {
         let path = &named.path;
         let mut parents =
             std::iter::successors(Some(path.clone()), |it| (!it.as_str().is_empty()).then(|| directory_of(it)));

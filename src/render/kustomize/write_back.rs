@@ -174,14 +174,14 @@ impl Overlay {
         let names = |path: &&TreePath| Some((self.build.object(path)?, build.object(build.namesake(path)?)?));
         let renamed: Vec<(Object, Object)> =
             changed.iter().filter_map(names).filter(|(a, b)| a.name() != b.name()).collect();
-        let has_followed = |path: &TreePath, text: &[u8]| {
+        let has_only_new_names = |path: &TreePath, text: &[u8]| {
             let rename = |text: String, (old, new): &(Object, Object)| text.replace(old.name(), new.name());
             let expected = renamed.iter().fold(String::from_utf8_lossy(text).into_owned(), rename);
             objects(path, expected.as_bytes()).first().map(comparable) == build.object(path).as_ref().map(comparable)
         };
         let mut others = self.build.files.iter().filter(|(path, _)| !changed.contains(path));
         let differs = |(path, file): &(&TreePath, &BuiltFile)| {
-            build.files.get(*path) != Some(file) && !has_followed(path, &file.text)
+            build.files.get(*path) != Some(file) && !has_only_new_names(path, &file.text)
         };
         if let Some((other, _)) = others.find(differs) {
             let other = self.build.object(other).map(|object| object.key().to_string()).unwrap_or_default();
@@ -291,7 +291,7 @@ impl Overlay {
 
     /// Removes the patches whose hidden values the base no longer has. Also returns the agent
     /// without these patches. `None`: there are no such patches.
-    pub(crate) fn follow_base(&self, path: &TreePath) -> Result<Option<(Self, Object)>, WriteFailure> {
+    pub(crate) fn reveal_base(&self, path: &TreePath) -> Result<Option<(Self, Object)>, WriteFailure> {
         let (own, mut moved) = (self.patches_at(path), Vec::new());
         let version = self.patches_of_version(&own, path);
         for (of, patch) in own.iter().chain(&version) {

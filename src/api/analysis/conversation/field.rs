@@ -67,11 +67,11 @@ impl<'a> TestField<'a> {
 
     /// The field `key` of an object.
     pub(super) fn get(&self, key: &str) -> Result<Self, TestsError> {
-        self.child(key).follow()
+        self.child(key).dereference()
     }
 
     /// The value that `{$ref: "#/path"}` stands for.
-    fn follow(mut self) -> Result<Self, TestsError> {
+    fn dereference(mut self) -> Result<Self, TestsError> {
         for _ in 0..MAX_REFERENCES {
             let Some(reference) = self.value.get("$ref") else { return Ok(self) };
             self.only(&["$ref"])?;

@@ -157,9 +157,9 @@ impl<'r> Writer<'r> {
     }
 
     /// The elements of a map or list on lines of their own. The first may follow a dash.
-    fn block(&mut self, value: &Value, column: usize, mut follows_dash: bool) {
+    fn block(&mut self, value: &Value, column: usize, mut is_after_dash: bool) {
         for (key, value) in elements(value, self.random) {
-            if !std::mem::take(&mut follows_dash) {
+            if !std::mem::take(&mut is_after_dash) {
                 self.comments_above(column);
                 self.push(column, "");
             }

@@ -43,8 +43,8 @@ pub(super) fn objections(agent: &AgentKey, route: &Object) -> Vec<RouteObjection
     }
 }
 
-/// Whether the agent's requests follow the route.
-pub(super) fn is_followed(agent: &AgentKey, route: &Object) -> bool {
+/// Whether the route is in effect for the agent's requests.
+pub(super) fn is_in_effect(agent: &AgentKey, route: &Object) -> bool {
     objections(agent, route).iter().all(|objection| objection.kind == ObjectionKind::SomeBackend)
 }
 

@@ -10,7 +10,7 @@ mod refusal;
 
 use std::sync::Arc;
 
-use acceptance::{ObjectionKind, is_followed, objections};
+use acceptance::{ObjectionKind, is_in_effect, objections};
 use serde_json::{Value, json};
 
 use crate::api::names::{self, TRACK_SERVICE_LABEL};
@@ -138,7 +138,8 @@ impl Router for GatewayApi {
         let key = service_key(agent.object);
         let seen = in_use(agent.state, agent.spec).and_then(|routing| {
             let route = find(agent.object, &routing, objects.iter().copied())?;
-            let (weight, is_accepted) = (routing.weight(&key, route)?, is_followed(&key, route));
+            let weight = routing.weight(&key, route)?;
+            let is_accepted = is_in_effect(&key, route);
             let routes = LiveRoutes { weight: Some(weight), added: added_rules(&key, route), is_accepted };
             Some(SeenRoutes { routes: Some(routes), content: vec![json!([weight, is_accepted])] })
         });
@@ -192,7 +193,7 @@ impl Router for GatewayApi {
             changes.obsolete.push(key_of(&agent.key, &GatewayRouting::default()));
             changes.edited.extend(live.map(|route| with_split(Object::clone(route))));
         }
-        changes.problem = live.and_then(|route| why_not_followed(agent, route, form));
+        changes.problem = live.and_then(|route| why_not_in_effect(agent, route, form));
         let is_unused = live.is_none()
             || agent.routes.is_none()
             || agent.effective_weight() == Some(Weight::ZERO) && agent.routes.is_some_and(|it| !it.added.has_preview);
@@ -240,9 +241,9 @@ pub(crate) fn keep_owned_fields(
     }
 }
 
-/// Why the parents do not follow a route. Anything but a refused split is reported only if it lasts
+/// Why the parents do not apply a route. Anything but a refused split is reported only if it lasts
 /// longer than a change takes.
-fn why_not_followed(agent: &AgentContext<'_>, route: &Object, form: SplitForm) -> Option<String> {
+fn why_not_in_effect(agent: &AgentContext<'_>, route: &Object, form: SplitForm) -> Option<String> {
     let filters = match form.has_backend_filters {
         true => "; if the gateway has no filters on backends, set trafficRouting.gateway.backendFilters to false",
         false => "",

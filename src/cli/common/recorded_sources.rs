@@ -1,5 +1,5 @@
-//! Finds the sources that Serin follows in a repository. Commands take the settings of a source
-//! from its status branch or from the cluster, unless flags or variables set them.
+//! Finds the recorded sources of a repository. Commands take the settings of a source from its
+//! status branch or from the cluster, unless flags or variables set them.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -55,7 +55,7 @@ struct Place {
 
 /// The settings `given`, completed with the settings of the source that has `directory`, by default
 /// the current directory. A setting that cannot be read keeps its default.
-pub(crate) fn with_followed(
+pub(crate) fn with_recorded_settings(
     given: &GivenSettings,
     environment: &Environment,
     directory: Option<&Path>,
@@ -99,7 +99,7 @@ pub(crate) fn with_followed(
 }
 
 /// The config branch of all sources on a status branch, unless it is the default.
-pub(crate) async fn followed_branch(repository: &dyn Repository, status_branch: &BranchName) -> Option<String> {
+pub(crate) async fn recorded_branch(repository: &dyn Repository, status_branch: &BranchName) -> Option<String> {
     let records = on_branch(repository, status_branch).await?;
     settings_of(&records, None, &Place::default()).pop().map(|(_, branch)| branch)
 }

@@ -1,4 +1,4 @@
-//! Follow the base: a commit removes the patches with which Serin has hidden values that the base
+//! Reveal the base: a commit removes the patches with which Serin has hidden values that the base
 //! of an overlay no longer has. The edit changes the overlay, so the module `kustomize` makes it.
 
 use crate::ids::AgentKey;
@@ -6,9 +6,9 @@ use crate::object::Object;
 
 use super::{Decision, DecisionKind, PlannedObject};
 
-pub(super) struct FollowBase;
+pub(super) struct RevealBase;
 
-impl DecisionKind for FollowBase {
+impl DecisionKind for RevealBase {
     fn outcome(&self) -> &'static str {
         "follows-base"
     }
