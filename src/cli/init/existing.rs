@@ -7,8 +7,8 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 
 use super::follow::read_live;
-use super::gate::Gate;
 use super::layout::{YamlFiles, below};
+use super::quality_gate::QualityGate;
 use super::{InitArgs, note_gaps, plain_objects, refuse_existing, write_new};
 use crate::api::preset::rollout_of;
 use crate::api::workload::workload_kind;
@@ -29,7 +29,7 @@ pub(super) fn run(
     given: &GivenSettings,
     environment: &Environment,
 ) -> Result<ExitStatus, Failure> {
-    if !args.gate.has_judge() && !args.gate.has_prometheus() {
+    if !args.quality_gate.has_judge() && !args.quality_gate.has_prometheus() {
         return Err(usage("--agent needs a judge or --prometheus"));
     }
     // 1. Find the agent, and what has its prompt.
@@ -58,9 +58,9 @@ pub(super) fn run(
     let rollout = rollout
         .ok_or_else(|| usage(format!("{wanted} has no valid `rollout`")).hint("add `rollout: {preset: safe}`"))?;
     let own = [
-        ("questions", args.gate.has_judge()),
-        ("answers", args.gate.has_judge()),
-        ("errors", args.gate.has_prometheus()),
+        ("questions", args.quality_gate.has_judge()),
+        ("answers", args.quality_gate.has_judge()),
+        ("errors", args.quality_gate.has_prometheus()),
     ];
     refuse_existing(root, own.iter().filter(|it| it.1).map(|it| below(directory, &format!("{name}-{}.yaml", it.0))))?;
     let mut objects = plain_objects(yaml, namespace);
@@ -68,19 +68,22 @@ pub(super) fn run(
         objects.iter().find(|it| it.key() == ObjectKey::new(Kind::DEPLOYMENT, namespace, name)).cloned()
     };
     let mut owner = deployment(&objects, name);
-    if owner.is_none() && args.gate.searches_prompt() && agent.at("/spec/workloadRef").is_some() {
-        let live = read_live(namespace, &args.gate, given, environment);
+    if owner.is_none() && args.quality_gate.searches_prompt() && agent.at("/spec/workloadRef").is_some() {
+        let live = read_live(namespace, &args.quality_gate, given, environment);
         objects.extend(live.map_err(|failure| failure.hint("without a cluster, use --purpose or --prompt"))?);
         owner = deployment(&objects, &workload_kind(&agent).stable_name(name)).or_else(|| deployment(&objects, name));
     }
 
     // 2. Add the templates to its rollout.
-    let gate = args.gate.discover(&key, owner.as_deref().unwrap_or(&agent), &objects)?;
-    let answers =
-        answers_template(&gate, gate.protocol.clone().or_else(|| known_protocol(&rollout, namespace, &objects)));
-    let mut files = gate.files(&rollout.steps);
-    files.extend(answers.as_ref().map(Gate::file));
-    let edited = with_analyses(manifest.object(), &rollout, answers.as_ref().map(Object::name), gate.background());
+    let quality_gate = args.quality_gate.discover(&key, owner.as_deref().unwrap_or(&agent), &objects)?;
+    let answers = answers_template(
+        &quality_gate,
+        quality_gate.protocol.clone().or_else(|| known_protocol(&rollout, namespace, &objects)),
+    );
+    let mut files = quality_gate.files(&rollout.steps);
+    files.extend(answers.as_ref().map(QualityGate::file));
+    let edited =
+        with_analyses(manifest.object(), &rollout, answers.as_ref().map(Object::name), quality_gate.background());
     let blocked = |why: Blocked| Failure::message(ExitStatus::Findings, why.to_string());
     let mut edits = vec![(*path, manifest.replace(&edited).map_err(blocked)?)];
     if let Some((path, text)) = yaml.get_key_value(&TreePath::new(below(directory, "kustomization.yaml"))) {
@@ -112,14 +115,14 @@ fn known_protocol(rollout: &Rollout, namespace: &str, objects: &[Arc<Object>]) -
     Some(fields.into())
 }
 
-fn answers_template(gate: &Gate, protocol: Option<Value>) -> Option<Object> {
+fn answers_template(quality_gate: &QualityGate, protocol: Option<Value>) -> Option<Object> {
     let mut conversation = protocol.unwrap_or_default();
-    json_patch::merge(&mut conversation, &gate.tests()?);
+    json_patch::merge(&mut conversation, &quality_gate.tests()?);
     let metric = json!({
-        "name": "answers", "interval": "1m", "count": 1, "successCondition": gate.condition(),
+        "name": "answers", "interval": "1m", "count": 1, "successCondition": quality_gate.condition(),
         "provider": {"conversation": conversation},
     });
-    Some(gate.template("answers", &metric))
+    Some(quality_gate.template("answers", &metric))
 }
 
 /// The `agent` with a template for its `answers` before the first traffic, and one for `errors`.

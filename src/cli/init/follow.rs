@@ -7,11 +7,11 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 
 use super::choice::{choose_deployment, choose_service};
-use super::gate::GateArgs;
 use super::layout::{OWN_DIRECTORY, below};
 use super::plan::{
     SCALED_PODS, VALUES_FILE, agent_files, first_share, first_values, helm_arguments, install_steps, notes,
 };
+use super::quality_gate::QualityGateArgs;
 use super::revert_paths::TeamRepository;
 use super::{InitArgs, check_source, note_gaps, plain_objects, read_values, refuse_existing, with_origin, write_new};
 use crate::api::deploy_tool::DeployTool;
@@ -41,7 +41,7 @@ pub(super) fn run(
     let here = &environment.current_dir;
     let all = match &args.rendered {
         Some(file) => read_rendered(here, file, &args.namespace)?,
-        None => read_live(&args.namespace, &args.gate, given, environment)
+        None => read_live(&args.namespace, &args.quality_gate, given, environment)
             .map_err(|failure| failure.hint("without a cluster, pass the manifests with --rendered"))?,
     };
     let mut objects = Vec::from_iter(all.iter().map(AsRef::as_ref).filter(|it| it.label(WORKLOAD_LABEL).is_none()));
@@ -88,12 +88,12 @@ pub(super) fn run(
     refuse_existing(team.root, [&file])?;
     let mut known = plain_objects(team.yaml, &agent.namespace);
     known.retain(|it| it.is_of(&Kind::PROVIDER));
-    let gate = args.gate.discover(&agent, deployment, &[known, all.clone()].concat())?;
+    let quality_gate = args.quality_gate.discover(&agent, deployment, &[known, all.clone()].concat())?;
     let part = |field: &str| {
         to_yaml(&json!({field: manifest.spec()[field]})).map(|text| text.trim_end().replace('\n', "\n  "))
     };
     let workload = format!("{}\n  {}", part("workloadRef")?, part("runtime")?);
-    let files = agent_files(&name, deployment, &workload, first_share(pods.max(2)), &gate);
+    let files = agent_files(&name, deployment, &workload, first_share(pods.max(2)), &quality_gate);
     let mut files = Vec::from_iter(files.into_iter().map(|(name, text)| (below(&directory, &name), text)));
     files.extend(
         own_values
@@ -145,7 +145,7 @@ pub(super) fn run(
 /// The objects of a namespace that concern its Deployments, and those of the tools that apply them.
 pub(super) fn read_live(
     namespace: &str,
-    gate: &GateArgs,
+    quality_gate: &QualityGateArgs,
     given: &GivenSettings,
     environment: &Environment,
 ) -> Result<Vec<Arc<Object>>, Failure> {
@@ -162,7 +162,7 @@ pub(super) fn read_live(
         {
             objects.extend(cluster.list(kind, Some(namespace)).await.unwrap_or_default());
         }
-        if gate.searches_prompt() {
+        if quality_gate.searches_prompt() {
             objects.extend(cluster.list(&Kind::CONFIG_MAP, Some(namespace)).await.unwrap_or_default());
         }
         for key in releases {

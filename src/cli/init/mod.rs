@@ -3,10 +3,10 @@
 mod choice;
 mod existing;
 mod follow;
-mod gate;
 mod layout;
 mod objects;
 mod plan;
+mod quality_gate;
 mod revert_paths;
 
 use std::fs::{self, File};
@@ -15,10 +15,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use choice::{choose, choose_deployment, choose_service};
-use gate::GateArgs;
 use layout::{Packaging, YamlFiles, below};
 use objects::{TeamFiles, TeamObjects};
 use plan::{FoundDeployment, Setup, VALUES_FILE};
+use quality_gate::QualityGateArgs;
 use revert_paths::TeamRepository;
 use serde_json::Value;
 
@@ -103,7 +103,7 @@ pub(crate) struct InitArgs {
     helm_skip_kind: Vec<String>,
 
     #[command(flatten)]
-    gate: GateArgs,
+    quality_gate: QualityGateArgs,
 }
 
 /// Writes the files, and checks them.
@@ -157,7 +157,7 @@ pub(super) fn run(args: &InitArgs, given: &GivenSettings, environment: &Environm
     if packaging == Packaging::Kustomization {
         team.settings["revertPaths"] = layout::own_kustomizations(&yaml, &directory).into_iter().collect();
     }
-    refuse_existing(&root, args.gate.has_judge().then_some(VALUES_FILE))?;
+    refuse_existing(&root, args.quality_gate.has_judge().then_some(VALUES_FILE))?;
     let mut setup = plan_setup(&files, &team)?;
     if let Some(file) = &args.extend {
         setup.extend(read_values(&here.join(file))?);
@@ -199,8 +199,16 @@ fn plan_setup(files: &TeamFiles<'_>, team: &TeamObjects) -> Result<Setup, Failur
     let parts =
         find_parts(&agent, &links).map_err(|it| Failure::message(ExitStatus::Findings, it.message).hint(&it.hint))?;
     let source = with_origin(root, team.settings.clone());
-    let gate = &args.gate.discover(&deployment.agent_key(), deployment, &all)?;
-    Ok(Setup::new(FoundDeployment { packaging, directory, parts: &parts, port, objects: &objects, source, gate }))
+    let quality_gate = &args.quality_gate.discover(&deployment.agent_key(), deployment, &all)?;
+    Ok(Setup::new(FoundDeployment {
+        packaging,
+        directory,
+        parts: &parts,
+        port,
+        objects: &objects,
+        source,
+        quality_gate,
+    }))
 }
 
 /// The settings of a `source`, with the repository and the branch of the clone at `root`.

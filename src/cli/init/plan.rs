@@ -6,8 +6,8 @@ use std::sync::LazyLock;
 use regex::{Captures, Regex};
 use serde_json::{Value, json};
 
-use super::gate::Gate;
 use super::layout::{OWN_DIRECTORY, Packaging, below, from_own_directory};
+use super::quality_gate::QualityGate;
 use crate::api::Step;
 use crate::api::names::HANDED_OVER_ANNOTATION;
 use crate::api::workload::{AUTOSCALER_KINDS, WORKLOAD_KINDS, account_of, main_container};
@@ -54,7 +54,7 @@ pub(super) struct FoundDeployment<'a> {
     pub(super) objects: &'a [&'a Object],
     /// The settings of the source, as far as they are known.
     pub(super) source: Value,
-    pub(super) gate: &'a Gate,
+    pub(super) quality_gate: &'a QualityGate,
 }
 
 /// How Serin follows the repository.
@@ -71,7 +71,7 @@ pub(super) struct Setup {
 
 impl Setup {
     pub(super) fn new(found: FoundDeployment<'_>) -> Self {
-        let FoundDeployment { packaging, directory, parts, port, objects, mut source, gate } = found;
+        let FoundDeployment { packaging, directory, parts, port, objects, mut source, quality_gate } = found;
         let (deployment, namespace) = (parts[0], parts[0].namespace());
         let is_scaled = parts.iter().any(|part| AUTOSCALER_KINDS.contains(&part.kind()));
         let pods = if is_scaled {
@@ -86,7 +86,8 @@ impl Setup {
             yaml_string(parts[1].name())
         );
         let path = if packaging == Packaging::Plain { directory } else { OWN_DIRECTORY };
-        let mut files = agent_files("serin-agent.yaml", deployment, &workload, pods.and_then(first_share), gate);
+        let mut files =
+            agent_files("serin-agent.yaml", deployment, &workload, pods.and_then(first_share), quality_gate);
         json_patch::merge(
             &mut source,
             &json!({"name": "agents", "path": path, "defaultNamespace": namespace, "build": packaging.build()}),
@@ -169,13 +170,13 @@ impl Setup {
 }
 
 /// The file `name` with the AgentRuntime of a `deployment` and its tests, and the files of the
-/// `gate`. `workload` has the first lines of the spec.
+/// `quality_gate`. `workload` has the first lines of the spec.
 pub(super) fn agent_files(
     name: &str,
     deployment: &Object,
     workload: &str,
     share: Option<Weight>,
-    gate: &Gate,
+    quality_gate: &QualityGate,
 ) -> Vec<(String, String)> {
     let of_conversation = |fields: Option<&Value>, default: &str| {
         fields.map_or_else(|| default.to_owned(), render_object).trim_end().replace('\n', "\n          ")
@@ -185,10 +186,10 @@ pub(super) fn agent_files(
         "NAME" => yaml_string(deployment.name()),
         "WORKLOAD" => workload.to_owned(),
         "SMOKE" => format!("{}-smoke", deployment.name()),
-        "CONDITION" => gate.condition().to_owned(),
-        "PROTOCOL" => of_conversation(gate.protocol.as_ref(), DEFAULT_PROTOCOL),
-        "TESTS" => of_conversation(gate.tests().as_ref(), DEFAULT_TESTS),
-        "BACKGROUND\n" => gate
+        "CONDITION" => quality_gate.condition().to_owned(),
+        "PROTOCOL" => of_conversation(quality_gate.protocol.as_ref(), DEFAULT_PROTOCOL),
+        "TESTS" => of_conversation(quality_gate.tests().as_ref(), DEFAULT_TESTS),
+        "BACKGROUND\n" => quality_gate
             .background()
             .map(|it| format!("    backgroundAnalysis: [{{ templateName: {it} }}]\n"))
             .unwrap_or_default(),
@@ -198,7 +199,7 @@ pub(super) fn agent_files(
     });
     [(name.to_owned(), filled.into_owned())]
         .into_iter()
-        .chain(gate.files(share.map(Step::SetWeight).as_slice()))
+        .chain(quality_gate.files(share.map(Step::SetWeight).as_slice()))
         .collect()
 }
 

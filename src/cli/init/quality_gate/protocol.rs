@@ -5,7 +5,7 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 use url::Url;
 
-use super::{GateSearch, guesses};
+use super::{QualityGateSearch, guesses};
 use crate::api::ConversationQuery;
 use crate::api::analysis::provider_text::parse_url;
 use crate::cli::common::conversations::{AGENT_TOKEN, credentials, endpoint, invalid, secret};
@@ -21,7 +21,7 @@ const MESSAGE: &str = "Hello!";
 /// How much of an answer a note has.
 const MAX_QUOTED: usize = 100;
 
-impl GateSearch<'_> {
+impl QualityGateSearch<'_> {
     /// The fields of `conversation` for the agent at `url`. `None`: no guess has worked.
     pub(super) async fn protocol(&self, url: &str) -> Result<Option<Value>, Failure> {
         let url = parse_url(url).map_err(|why| invalid("--url", &why))?;

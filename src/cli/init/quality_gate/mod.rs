@@ -31,7 +31,7 @@ use crate::measure::conversation::Judge;
 use crate::measure::{HttpMetricSource, MetadataServices};
 use crate::object::{Kind, Object, ObjectKey};
 
-pub(super) use manifests::Gate;
+pub(super) use manifests::QualityGate;
 use manifests::QuestionSet;
 
 /// The maximum size of the description of an agent. Each drafting call has it.
@@ -40,7 +40,7 @@ const MAX_PROMPT_BYTES: usize = 64 * 1024;
 #[derive(Debug, clap::Args)]
 #[command(next_help_heading = "Analyses")]
 #[command(group = clap::ArgGroup::new("any_judge").args(["judge", "judge_url"]).multiple(true))]
-pub(super) struct GateArgs {
+pub(super) struct QualityGateArgs {
     /// URL of a running agent; Serin sends it one message to detect its protocol
     #[arg(long, value_name = "URL")]
     url: Option<String>,
@@ -66,7 +66,7 @@ pub(super) struct GateArgs {
     prometheus: Option<String>,
 }
 
-impl GateArgs {
+impl QualityGateArgs {
     pub(super) fn has_judge(&self) -> bool {
         self.judge.is_some() || self.judge_url.is_some()
     }
@@ -81,36 +81,41 @@ impl GateArgs {
 
     /// Asks the servers that the flags name. The `objects` have the judge's Provider, and the
     /// prompt of `owner`, which is a Deployment or the agent.
-    pub(super) fn discover(&self, agent: &AgentKey, owner: &Object, objects: &[Arc<Object>]) -> Result<Gate, Failure> {
+    pub(super) fn discover(
+        &self,
+        agent: &AgentKey,
+        owner: &Object,
+        objects: &[Arc<Object>],
+    ) -> Result<QualityGate, Failure> {
         let search =
-            GateSearch { args: self, agent, objects, source: HttpMetricSource::new(MetadataServices::Refused) };
+            QualityGateSearch { args: self, agent, objects, source: HttpMetricSource::new(MetadataServices::Refused) };
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(Failure::internal)?;
         runtime.block_on(async {
-            let mut gate = Gate { agent: agent.clone(), protocol: None, errors: None, questions: None };
+            let mut quality_gate = QualityGate { agent: agent.clone(), protocol: None, errors: None, questions: None };
             if let Some(url) = &self.url {
-                gate.protocol = search.protocol(url).await?;
+                quality_gate.protocol = search.protocol(url).await?;
             }
             if let Some(address) = &self.prometheus {
                 check_address("--prometheus", address)?;
-                gate.errors = Some((address.clone(), search.counter(address).await?));
+                quality_gate.errors = Some((address.clone(), search.counter(address).await?));
             }
             // It comes last, because it costs money.
             if self.has_judge() {
-                gate.questions = Some(search.questions(owner).await?);
+                quality_gate.questions = Some(search.questions(owner).await?);
             }
-            Ok(gate)
+            Ok(quality_gate)
         })
     }
 }
 
-struct GateSearch<'a> {
-    args: &'a GateArgs,
+struct QualityGateSearch<'a> {
+    args: &'a QualityGateArgs,
     agent: &'a AgentKey,
     objects: &'a [Arc<Object>],
     source: HttpMetricSource,
 }
 
-impl GateSearch<'_> {
+impl QualityGateSearch<'_> {
     async fn counter(&self, address: &str) -> Result<RequestCounter, Failure> {
         if self.agent.name.len() > MAX_AGENT_NAME {
             return Err(invalid(
@@ -138,7 +143,7 @@ impl GateSearch<'_> {
     }
 
     async fn questions(&self, owner: &Object) -> Result<QuestionSet, Failure> {
-        let (GateArgs { judge, judge_url, judge_model: model, purpose, .. }, key) =
+        let (QualityGateArgs { judge, judge_url, judge_model: model, purpose, .. }, key) =
             (self.args, secret(std::env::var(JUDGE_KEY).ok()));
         let (existing, new) = match (judge, judge_url, model) {
             (Some(name), ..) => {

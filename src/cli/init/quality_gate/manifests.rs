@@ -14,7 +14,7 @@ const QUESTIONS_HEADER: &str = "\
 # A model has drafted these questions. Review them: each rollout sends them to both versions, which may call real tools.\n";
 
 /// What the flags add to an agent.
-pub(crate) struct Gate {
+pub(crate) struct QualityGate {
     pub(super) agent: AgentKey,
     /// The fields of `conversation` that say how to talk to the agent.
     pub(crate) protocol: Option<Value>,
@@ -32,7 +32,7 @@ pub(super) struct QuestionSet {
     pub(super) csv: String,
 }
 
-impl Gate {
+impl QualityGate {
     /// A few of many questions can fail by chance, as by an error of the model's vendor.
     pub(crate) fn condition(&self) -> &'static str {
         if self.questions.is_some() { "result[0] >= 0.85" } else { "result[0] >= 1" }
