@@ -16,20 +16,88 @@ pub(crate) enum Lists {
     ByItem,
 }
 
+/// A field that differs between two values.
+pub(crate) struct ChangedKey {
+    pub(crate) pointer: String,
+    /// `None`: the new value lacks the field.
+    pub(crate) new: Option<Value>,
+}
+
 /// The fields in which two values differ. Both are at `pointer`, and have no nulls.
 pub(crate) fn changes(pointer: &str, old: &Value, new: &Value, lists: Lists) -> FieldChanges {
-    match (old, new) {
-        _ if old == new => FieldChanges::new(),
-        (Value::Object(a), Value::Object(b)) => {
-            let keys = a.keys().chain(b.keys().filter(|key| !a.contains_key(*key)));
-            keys.flat_map(|key| changes(&pointer_below(pointer, key), &old[key], &new[key], lists)).collect()
+    let changed = Compared::Objects(lists).differences(pointer, Some(old), Some(new));
+    changed.into_iter().map(|key| (key.pointer, key.new.unwrap_or_default())).collect()
+}
+
+/// The keys in which two YAML documents differ. Unlike [`changes`], it distinguishes null from a
+/// missing key, and lists each key of a removed map.
+pub(crate) fn changed_keys(old: &Value, new: &Value) -> Vec<ChangedKey> {
+    Compared::Documents.differences("", Some(old), Some(new))
+}
+
+/// What two compared values are.
+#[derive(Clone, Copy)]
+enum Compared {
+    /// Kubernetes objects, in which null is the same as a missing field.
+    Objects(Lists),
+    /// Documents in git. In Helm values, null deletes a default and a missing key keeps it.
+    Documents,
+}
+
+impl Compared {
+    fn differences(self, pointer: &str, old: Option<&Value>, new: Option<&Value>) -> Vec<ChangedKey> {
+        let mut found = Vec::new();
+        match (old, new) {
+            _ if self.is_same(old, new) => {}
+            (Some(Value::Object(old)), _) if self.is_by_key(old, new) => {
+                let new_keys = new.and_then(Value::as_object).into_iter().flat_map(Map::keys);
+                let added = new_keys.filter(|key| !old.contains_key(*key));
+                for key in old.keys().chain(added) {
+                    let new_field = new.and_then(|new| new.get(key));
+                    found.extend(self.differences(&pointer_below(pointer, key), old.get(key), new_field));
+                }
+            }
+            (Some(Value::Array(old)), Some(Value::Array(new))) if self.is_by_item() && old.len() == new.len() => {
+                for index in 0..old.len() {
+                    found.extend(self.differences(&format!("{pointer}/{index}"), old.get(index), new.get(index)));
+                }
+            }
+            _ => found.push(ChangedKey { pointer: pointer.to_owned(), new: new.cloned() }),
         }
-        (Value::Array(a), Value::Array(b)) if lists == Lists::ByItem && a.len() == b.len() => {
-            let pairs = a.iter().zip(b).enumerate();
-            pairs.flat_map(|(i, (old, new))| changes(&format!("{pointer}/{i}"), old, new, lists)).collect()
-        }
-        _ => [(pointer.to_owned(), new.clone())].into(),
+        found
     }
+
+    fn is_same(self, old: Option<&Value>, new: Option<&Value>) -> bool {
+        match self {
+            Self::Objects(_) => old.unwrap_or(&Value::Null) == new.unwrap_or(&Value::Null),
+            Self::Documents => old == new,
+        }
+    }
+
+    /// Whether a map is compared key by key, instead of as one value.
+    fn is_by_key(self, old: &Map<String, Value>, new: Option<&Value>) -> bool {
+        match self {
+            Self::Objects(_) => new.is_some_and(Value::is_object),
+            Self::Documents => !old.is_empty() && new.is_none_or(Value::is_object),
+        }
+    }
+
+    fn is_by_item(self) -> bool {
+        match self {
+            Self::Objects(lists) => lists == Lists::ByItem,
+            Self::Documents => true,
+        }
+    }
+}
+
+/// The rest of `pointer` after `parent`. `None`: it is not at or below `parent`.
+pub(crate) fn below<'p>(pointer: &'p str, parent: &str) -> Option<&'p str> {
+    pointer.strip_prefix(parent).filter(|rest| rest.is_empty() || rest.starts_with('/'))
+}
+
+/// Whether a field is one of the `others`, a part of one, or contains one.
+pub(crate) fn overlaps<'a>(field: &str, mut others: impl Iterator<Item = &'a String>) -> bool {
+    others.any(|other| below(other, field).is_some() || below(field, other).is_some())
 }
 
 /// The place of a field. Adds it and its parents if they are missing.
@@ -93,4 +161,21 @@ pub(crate) fn changed_leaves(old: &Value, new: &Value) -> BTreeMap<String, [Stri
     add("", new, 1, &mut leaves);
     leaves.retain(|_, [old, new]| old != new);
     leaves
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn only_documents_distinguish_null_from_missing_and_lose_a_map_key_by_key() {
+        let old = json!({"limits": {"cpu": 1}});
+        let new = json!({"probe": null});
+        assert_eq!(json!(changes("", &old, &new, Lists::ByItem)), json!({"/limits": null}));
+
+        let keys = Vec::from_iter(changed_keys(&old, &new).into_iter().map(|key| (key.pointer, key.new)));
+        assert_eq!(keys, [("/limits/cpu".to_owned(), None), ("/probe".to_owned(), Some(Value::Null))]);
+    }
 }

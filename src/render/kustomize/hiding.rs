@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use super::origins::{ObjectOrigin, Spot, below, text};
+use super::origins::{ObjectOrigin, Spot, text};
 use crate::decision::edit::{Blocked, render_object};
-use crate::object::fields::{FieldChanges, put, slot};
+use crate::object::fields::{FieldChanges, below, put, slot};
 use crate::object::{Kind, Object};
 use crate::render::inputs::BuildInputs;
 

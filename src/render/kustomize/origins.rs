@@ -11,6 +11,7 @@ use serde_json::Value;
 use super::kustomization::{RESOURCES, is_inline};
 use crate::ids::TreePath;
 use crate::object::Object;
+use crate::object::fields::below;
 use crate::render::inputs::{BuildInputs, resolve};
 use crate::render::output::values;
 
@@ -207,11 +208,6 @@ fn add_patch(objects: &mut [ObjectOrigin], target: &Value, spot: Spot, body: Val
 /// A string. Empty for any other value.
 pub(in crate::render) fn text(value: &Value) -> &str {
     value.as_str().unwrap_or_default()
-}
-
-/// The rest of `pointer` after `parent`. `None`: it is not at or below `parent`.
-pub(in crate::render) fn below<'p>(pointer: &'p str, parent: &str) -> Option<&'p str> {
-    pointer.strip_prefix(parent).filter(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 
 /// The pointer and all its parents, the longest first.

@@ -2,10 +2,10 @@
 
 use serde_json::{Map, Value, json};
 
-use super::origins::{INLINE, ObjectOrigin, Spot, below, text, with_parents};
+use super::origins::{INLINE, ObjectOrigin, Spot, text, with_parents};
 use crate::decision::edit::{Blocked, edit_document};
 use crate::ids::TreePath;
-use crate::object::fields::{put, slot};
+use crate::object::fields::{below, put, slot};
 use crate::object::{ImageRef, Kind};
 use crate::render::inputs::{BuildInputs, is_below};
 

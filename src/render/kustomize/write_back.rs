@@ -9,14 +9,14 @@ use std::sync::Arc;
 use serde_json::{Map, Value};
 
 use super::hiding::{self, HidingPatch};
-use super::origins::{ObjectOrigin, Spot, below};
+use super::origins::{ObjectOrigin, Spot};
 use super::own_files::Setter;
 use crate::api::prompt_pack::PromptPack;
 use crate::api::references::read_by_pods;
 use crate::api::workload::{as_agent, deployment_of};
 use crate::decision::{Blocked, any_decision};
 use crate::ids::TreePath;
-use crate::object::fields::{FieldChanges, Lists, changes, dotted, put, slot};
+use crate::object::fields::{FieldChanges, Lists, below, changes, dotted, overlaps, put, slot};
 use crate::object::{Kind, Object};
 use crate::render::inputs::{BuildInputs, directory_of, join, relative};
 use crate::render::output::{Build, BuiltFile, objects};
@@ -84,7 +84,7 @@ impl Overlay {
         let (changed, mut hidden) = (changes("", &base, &intended, Lists::Whole), FieldChanges::new());
         for patch in &earlier {
             // The base may have moved on during the rollout. That must not undo this later edit.
-            let is_edited = changed.keys().any(|field| overlaps(field, &patch.hidden));
+            let is_edited = changed.keys().any(|field| overlaps(field, patch.hidden.keys()));
             let now = if is_edited { self.without_patches(path)? } else { None };
             let value = |field: &str| Some(now.as_ref()?.pointer(field).cloned().unwrap_or_default());
             hidden.extend(
@@ -101,7 +101,9 @@ impl Overlay {
             let before = |field: &str| base.pointer(field).unwrap_or(&Value::Null);
             let parts = changes(&field, before(&field), &value, Lists::ByItem);
             let setters = parts.keys().map(|part| Setter::find(&inputs, origin, part, before(part)));
-            match setters.collect::<Option<Vec<_>>>().filter(|_| approach.edits_own_files && !overlaps(&field, &hidden))
+            match setters
+                .collect::<Option<Vec<_>>>()
+                .filter(|_| approach.edits_own_files && !overlaps(&field, hidden.keys()))
             {
                 Some(setters) => {
                     for (setter, (part, value)) in setters.iter().zip(parts) {
@@ -358,11 +360,6 @@ impl BuildInputs {
     pub(in crate::render) fn append(&mut self, list: &Spot, item: Value) -> Result<(), Blocked> {
         self.edit(list, |list| *list = list.as_array().cloned().into_iter().flatten().chain([item]).collect())
     }
-}
-
-/// Whether a field is one of the `others`, a part of one, or contains one.
-fn overlaps(field: &str, others: &FieldChanges) -> bool {
-    others.keys().any(|other| below(other, field).or(below(field, other)).is_some())
 }
 
 /// An object without nulls and without [`TRANSFORMATIONS`], and with a map of annotations.

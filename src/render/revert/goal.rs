@@ -13,8 +13,7 @@ use crate::ids::{AgentKey, TreePath};
 use crate::manifest::assemble;
 use crate::manifest::load::load_file;
 use crate::manifest::rules::Rules;
-use crate::object::fields::{Lists, changes, dotted};
-use crate::render::kustomize::origins::below;
+use crate::object::fields::{Lists, changes, dotted, overlaps};
 use crate::render::kustomize::write_back::comparable;
 use crate::render::output::{Build, objects};
 
@@ -90,7 +89,9 @@ impl RevertGoal {
             !has_field(&good, field) && has_field(&result, field) && has_field(&self.intended, field)
         };
         let mut others = differences(&result, &self.intended).into_iter().filter(|field| !is_new(field));
-        others.find(|field| overlaps(field, &not_restored) || !overlaps(field, &undone)).map(|field| self.name(&field))
+        others
+            .find(|field| overlaps_in_file(field, &not_restored) || !overlaps_in_file(field, &undone))
+            .map(|field| self.name(&field))
     }
 
     /// An agent to which `result` gives neither the intended version nor its `stable` one.
@@ -116,7 +117,7 @@ impl RevertGoal {
     }
 
     fn has_wanted(&self, fields: &BTreeSet<RenderedField>) -> bool {
-        self.wanted.iter().any(|field| overlaps(field, fields))
+        self.wanted.iter().any(|field| overlaps_in_file(field, fields))
     }
 
     fn name(&self, (file, field): &RenderedField) -> String {
@@ -165,10 +166,10 @@ fn without_notes(file: &TreePath, text: &[u8]) -> Option<Value> {
     Some(comparable(&object))
 }
 
-/// Whether a field is one of the `others`, a part of one, or contains one.
-fn overlaps((file, field): &RenderedField, others: &BTreeSet<RenderedField>) -> bool {
-    let mut in_file = others.range((file.clone(), String::new())..).take_while(|(other, _)| other == file);
-    in_file.any(|(_, other)| below(other, field).or(below(field, other)).is_some())
+/// Whether a field overlaps one of the `others` in the same file.
+fn overlaps_in_file((file, field): &RenderedField, others: &BTreeSet<RenderedField>) -> bool {
+    let in_file = others.range((file.clone(), String::new())..).take_while(|(other, _)| other == file);
+    overlaps(field, in_file.map(|(_, other)| other))
 }
 
 fn has_field(rendering: &Rendering, (file, field): &RenderedField) -> bool {

@@ -9,6 +9,7 @@
 
 pub(crate) mod followed;
 mod goal;
+mod merge;
 mod parts;
 
 use std::collections::BTreeSet;
@@ -16,6 +17,7 @@ use std::sync::Arc;
 
 pub(super) use goal::RevertGoal;
 pub(crate) use goal::StableVersions;
+use merge::{FileRevert, RevertedTexts};
 use parts::{RevertPart, apply_parts};
 
 use super::history::BuiltVersion;
@@ -23,7 +25,6 @@ use super::inputs::{BuildInputs, is_below};
 use super::kustomize::kustomization::{FILE_NAMES, named_paths};
 use super::output::Build;
 use super::overlay::{Overlay, WriteFailure};
-use crate::git::merge_file;
 use crate::ids::TreePath;
 use crate::manifest::is_manifest;
 use crate::manifest::rules::Rules;
@@ -125,14 +126,20 @@ impl RevertSearch {
         let mut reverted = now.clone();
         for [before, after] in &failed.steps {
             for file in self.changed_files(&before.inputs, &after.inputs) {
-                let merged = match [&after.inputs, &reverted, &before.inputs].map(|it| it.files.get(file).cloned()) {
-                    // Other overlays may use a file that this one has only begun to name.
-                    [_, ours, None] if now.chart.is_none() => ours,
-                    [base, ours, theirs] if base == ours => theirs,
-                    [Some(base), Some(ours), Some(theirs)] => {
-                        Some(merge_file(&base, &ours, &theirs).map_or(theirs, Arc::from))
-                    }
-                    [_, ours, _] => ours,
+                let good = before.inputs.files.get(file);
+                // Other overlays may use a file that this one has only begun to name.
+                if good.is_none() && now.chart.is_none() {
+                    continue;
+                }
+                let texts = RevertedTexts {
+                    good: good.map(Arc::as_ref),
+                    failed: after.inputs.files.get(file).map(Arc::as_ref),
+                    now: reverted.files.get(file).map(Arc::as_ref),
+                };
+                let merged = match FileRevert::of(texts) {
+                    FileRevert::Restore => good.cloned(),
+                    FileRevert::Merge(texts) => texts.merge().map(Arc::from).or_else(|| good.cloned()),
+                    FileRevert::Conflict => continue,
                 };
                 reverted.files = reverted.files.alter(|_| merged, file.clone());
             }

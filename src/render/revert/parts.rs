@@ -9,7 +9,7 @@ use similar::{Algorithm, DiffTag, capture_diff_slices};
 
 use crate::decision::edit::edit_document;
 use crate::ids::TreePath;
-use crate::object::fields::{pointer_below, put, slot};
+use crate::object::fields::{changed_keys, put, slot};
 use crate::render::inputs::BuildInputs;
 use crate::render::output::values;
 
@@ -45,15 +45,20 @@ impl RevertPart {
 
     /// One part for each key of a YAML file that differs.
     pub(super) fn keys(file: &TreePath, now: &[u8], earlier: &[u8]) -> Vec<Self> {
-        let (now, mut earlier) = (values(file, now), values(file, earlier));
+        let now = values(file, now);
+        let mut earlier = values(file, earlier);
         if earlier.is_empty() {
             earlier.push(Value::Object(Default::default()));
         }
         let mut parts = Vec::new();
-        for (document, (now, earlier)) in now.iter().zip(&earlier).enumerate().filter(|_| now.len() == earlier.len()) {
-            let part =
-                |(pointer, earlier)| Self { file: file.clone(), edit: PartEdit::Key { document, pointer, earlier } };
-            parts.extend(changed_keys(String::new(), Some(now), Some(earlier)).into_iter().map(part));
+        if now.len() != earlier.len() {
+            return parts;
+        }
+        for (document, (now, earlier)) in now.iter().zip(&earlier).enumerate() {
+            for key in changed_keys(now, earlier) {
+                let edit = PartEdit::Key { document, pointer: key.pointer, earlier: key.new };
+                parts.push(Self { file: file.clone(), edit });
+            }
         }
         parts
     }
@@ -150,15 +155,16 @@ pub(super) fn with_keys(file: &TreePath, now: &[u8], good: &[u8], parts: &[Rever
 /// `None`: that does not result in these `documents`, or loses a comment.
 fn with_earlier_lines(file: &TreePath, now: &[u8], good: &[u8], documents: &[Value]) -> Option<Vec<u8>> {
     let wanted = Value::from(documents);
-    let wrong_keys = |text: &[u8]| changed_keys(String::new(), Some(&values(file, text).into()), Some(&wanted)).len();
-    let (mut hunks, before) = (RevertPart::lines(file, now, good), wrong_keys(now));
+    let wrong_keys = |text: &[u8]| changed_keys(&values(file, text).into(), &wanted).len();
+    let mut hunks = RevertPart::lines(file, now, good);
+    let before = wrong_keys(now);
     if wrong_keys(good) > 0 || !comments(now).eq(comments(good)) {
         hunks.truncate(MAX_HUNKS);
         hunks.retain(|hunk| wrong_keys(&with_lines(now, std::slice::from_ref(hunk))) < before);
     }
     let text = with_lines(now, &hunks);
     let kept = BTreeSet::from_iter(comments(&text));
-    (wrong_keys(&text) == 0 && comments(now).all(|it| kept.contains(it))).then_some(text)
+    (wrong_keys(&text) == 0 && comments(now).all(|comment| kept.contains(comment))).then_some(text)
 }
 
 /// Also removes the maps that become empty, unless the `good` document has them.
@@ -172,29 +178,7 @@ fn remove_key(document: &mut Value, pointer: &str, good: &Value) {
     }
 }
 
-/// The keys below `pointer` that differ, each with its earlier value.
-fn changed_keys(pointer: String, now: Option<&Value>, earlier: Option<&Value>) -> Vec<(String, Option<Value>)> {
-    match (now, earlier) {
-        _ if now == earlier => Vec::new(),
-        (Some(Value::Object(now)), Some(Value::Object(_)) | None) if !now.is_empty() => {
-            let removed = earlier
-                .and_then(Value::as_object)
-                .into_iter()
-                .flat_map(|it| it.keys())
-                .filter(|key| !now.contains_key(*key));
-            let of_key = |key: &String| {
-                changed_keys(pointer_below(&pointer, key), now.get(key), earlier.and_then(|it| it.get(key)))
-            };
-            now.keys().chain(removed).flat_map(of_key).collect()
-        }
-        (Some(Value::Array(now)), Some(Value::Array(earlier))) if now.len() == earlier.len() => (0..now.len())
-            .flat_map(|index| changed_keys(format!("{pointer}/{index}"), now.get(index), earlier.get(index)))
-            .collect(),
-        _ => vec![(pointer, earlier.cloned())],
-    }
-}
-
-fn lines(text: &[u8]) -> Vec<&[u8]> {
+pub(super) fn lines(text: &[u8]) -> Vec<&[u8]> {
     text.split_inclusive(|byte| *byte == b'\n').collect()
 }
 

@@ -6,11 +6,11 @@ use std::sync::Arc;
 use serde_json::Value;
 
 use super::words::WordChange;
-use crate::git::merge_file;
 use crate::ids::{CommitSha, TreePath};
 use crate::manifest::is_manifest;
 use crate::render::output::values;
-use crate::render::revert::parts::{RevertPart, with_keys};
+use crate::render::revert::merge::{FileRevert, RevertedTexts};
+use crate::render::revert::parts::{RevertPart, lines, with_keys};
 
 /// The content of a file. `None`: the file does not exist.
 pub(crate) type FileText = Option<Arc<[u8]>>;
@@ -88,39 +88,57 @@ fn is_encrypted(text: &[u8]) -> bool {
 
 /// `now` with the change from `failed` to `good`. `None`: a later edit conflicts with it.
 pub(super) fn undo(file: &TreePath, now: &FileText, [good, failed]: &[FileText; 2]) -> Option<FileText> {
-    if now == failed || now == good {
-        return Some(good.clone());
+    let texts = RevertedTexts { good: good.as_deref(), failed: failed.as_deref(), now: now.as_deref() };
+    match FileRevert::of(texts) {
+        FileRevert::Restore => Some(good.clone()),
+        FileRevert::Merge(texts) => merge_safely(file, texts).map(|merged| Some(merged.into())),
+        FileRevert::Conflict => None,
     }
-    let texts @ [now, good, failed] = [now.as_deref()?, good.as_deref()?, failed.as_deref()?];
-    if texts.into_iter().any(is_encrypted) {
+}
+
+/// Merges without breaking the encryption or the YAML of a file.
+fn merge_safely(file: &TreePath, texts: RevertedTexts<&[u8]>) -> Option<Vec<u8>> {
+    if is_encrypted(texts.now) || is_encrypted(texts.good) || is_encrypted(texts.failed) {
         return None;
     }
+    let is_broken = |merged: &[u8]| documents_of(file, [texts.now]).is_some() && documents_of(file, [merged]).is_none();
+    if let Some(merged) = texts.merge()
+        && !is_broken(&merged)
+    {
+        return Some(merged);
+    }
     // Git reports a conflict for edits of neighbouring lines too.
-    let by_keys = || {
-        let [in_now, in_good, in_failed] = documents_of(file, texts)?;
-        let mut keys = RevertPart::keys(file, failed, good);
-        keys.retain(|key| key.value_in(&in_now) != key.value_in(&in_good));
-        keys.iter()
-            .all(|key| key.value_in(&in_now) == key.value_in(&in_failed))
-            .then(|| with_keys(file, now, good, &keys))?
-    };
-    let is_broken = |merged: &[u8]| documents_of(file, [now]).is_some() && documents_of(file, [merged]).is_none();
-    Some(Some(
-        merge_file(failed, now, good).filter(|it| !is_broken(it)).or_else(by_keys).or_else(|| by_lines(texts))?.into(),
-    ))
+    by_keys(file, texts).or_else(|| by_lines(texts))
+}
+
+/// Restores the keys that the failed commit has changed, unless a later edit has changed one too.
+fn by_keys(file: &TreePath, texts: RevertedTexts<&[u8]>) -> Option<Vec<u8>> {
+    let [now, good, failed] = documents_of(file, [texts.now, texts.good, texts.failed])?;
+    let mut keys = RevertPart::keys(file, texts.failed, texts.good);
+    keys.retain(|key| key.value_in(&now) != key.value_in(&good));
+    if keys.iter().any(|key| key.value_in(&now) != key.value_in(&failed)) {
+        return None;
+    }
+    with_keys(file, texts.now, texts.good, &keys)
 }
 
 /// Merges three versions that differ only within their lines.
-fn by_lines(texts: [&[u8]; 3]) -> Option<Vec<u8>> {
-    let [now, good, failed] = texts.map(|text| Vec::from_iter(text.split_inclusive(|byte| *byte == b'\n')));
-    let line = |at: usize| {
-        if good[at] == failed[at] {
-            Some(now[at])
+fn by_lines(texts: RevertedTexts<&[u8]>) -> Option<Vec<u8>> {
+    let now = lines(texts.now);
+    let good = lines(texts.good);
+    let failed = lines(texts.failed);
+    if now.len() != good.len() || now.len() != failed.len() {
+        return None;
+    }
+    let mut merged = Vec::new();
+    for (index, line) in now.into_iter().enumerate() {
+        if good[index] == failed[index] {
+            merged.extend_from_slice(line);
+        } else if line == good[index] || line == failed[index] {
+            merged.extend_from_slice(good[index]);
         } else {
-            [good[at], failed[at]].contains(&now[at]).then_some(good[at])
+            return None;
         }
-    };
-    let lines = (now.len() == good.len() && now.len() == failed.len())
-        .then(|| (0..now.len()).map(line).collect::<Option<Vec<_>>>());
-    Some(lines??.concat())
+    }
+    Some(merged)
 }
