@@ -100,6 +100,7 @@
 //! | [`rollout`] | the engine: decides what happens next in a rollout |
 //! | [`git_host`], [`notification`] | pull requests and commit statuses; messages to chats and webhooks |
 //! | [`report`], [`status_branch`] | what people read about agents, and its files in git |
+//! | `status_reader` | reads the files of a status branch from a repository |
 //! | [`measure`] | takes the measurements of RolloutAnalysis templates |
 //! | [`cluster`] | the API server, and a simulated one |
 //! | [`policy`] | evaluates ValidatingAdmissionPolicies as the API server does |
@@ -196,6 +197,7 @@ pub mod git_host;
 pub mod notification;
 pub mod report;
 pub mod status_branch;
+mod status_reader;
 pub mod measure;
 
 pub mod cluster;

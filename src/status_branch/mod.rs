@@ -144,7 +144,12 @@ pub fn status_path(agent: &AgentKey) -> TreePath {
 
 /// The path of the history of one rollout of `agent`.
 pub fn history_path(agent: &AgentKey, rollout: &RolloutId) -> TreePath {
-    TreePath::new(format!("{}history/{}.yaml", agent_directory(agent), segment(rollout.as_str())))
+    TreePath::new(format!("{}{}.yaml", history_directory(agent), segment(rollout.as_str())))
+}
+
+/// The directory with the histories of `agent`, with a slash at the end.
+pub(crate) fn history_directory(agent: &AgentKey) -> String {
+    format!("{}history/", agent_directory(agent))
 }
 
 /// The directory with all files of `agent`, with a slash at the end.

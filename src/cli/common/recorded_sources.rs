@@ -15,18 +15,15 @@ use crate::git::Repository;
 use crate::git::checkout::{Checkout, MAIN_BRANCH};
 use crate::ids::{BranchName, TreePath};
 use crate::manifest::ChartSettings;
-use crate::report::ClusterRecord;
 use crate::report::applied::SourceRecord;
 use crate::settings::resolve::load;
 use crate::settings::{Environment, GivenSettings, SettingsUse};
-use crate::status_branch::{CLUSTER, DEFAULT_PREFIX, SOURCES, parse};
+use crate::status_branch::{DEFAULT_PREFIX, SOURCES};
+use crate::status_reader::{read_cluster, read_sources};
 
 const REPO: &str = "sources[].repo";
 pub(crate) const BRANCH: &str = "sources[].branch";
 pub(crate) const PATH: &str = "sources[].path";
-
-/// Serin writes no larger records.
-const MAX_BYTES: u64 = 4 << 20;
 
 /// Where a command may look. The cluster is asked only if git has no record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -207,12 +204,13 @@ async fn on_status_branches(repository: &dyn Repository, given: &GivenSettings) 
 /// `None`: the branch cannot be read, or its cluster no longer runs.
 async fn on_branch(repository: &dyn Repository, branch: &BranchName) -> Option<Vec<SourceRecord>> {
     let tip = repository.fetch_branch(branch).await.ok()??;
-    let cluster = repository.blob_at(&tip, &TreePath::new(CLUSTER)).await.ok()??;
-    let sources = repository.snapshot(&tip, &TreePath::new(SOURCES.trim_end_matches('/'))).await.ok()?;
-    let blobs: Vec<_> = [cluster].into_iter().chain(sources.files.values().cloned()).collect();
-    let mut files = repository.read(&blobs, MAX_BYTES).await.ok()?.into_iter();
-    let cluster: ClusterRecord = parse(&files.next()??).ok()?;
-    cluster.is_active(SystemClock.now()).then(|| files.filter_map(|file| parse(&file?).ok()).collect())
+    let cluster = read_cluster(repository, &tip).await.ok()??;
+    if !cluster.is_active(SystemClock.now()) {
+        return None;
+    }
+    let snapshot = repository.snapshot(&tip, &TreePath::new(SOURCES.trim_end_matches('/'))).await.ok()?;
+    let sources = read_sources(repository, &snapshot).await.ok()?;
+    Some(sources.into_iter().map(|(_, record)| record).collect())
 }
 
 /// The sources in the cluster that follow a repository. Empty if it cannot be read.

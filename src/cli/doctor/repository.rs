@@ -16,9 +16,9 @@ use crate::git::{NewCommit, Publication, PublishOutcome, Repository, RepositoryE
 use crate::git_host::{HostError, RequestUse};
 use crate::ids::BranchName;
 use crate::reconcile::sources::Source;
-use crate::reconcile::status::other_clusters::read_clusters;
 use crate::report::{DecidedDirectory, SourceStatus, rival_clusters};
 use crate::settings::validated::{Settings, SourceSettings, WebhookSecret};
+use crate::status_reader::read_clusters;
 
 const MESSAGE: &str =
     "Check that Serin can push\n\nThis commit is from `serin doctor`, and changes no file.\n\n[skip ci]\n";

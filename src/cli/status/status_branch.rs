@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use jiff::Timestamp;
-use serde::de::DeserializeOwned;
 
 use crate::chain::Chain;
 use crate::cli::common::connect::{CommandMirror, command_mirror, repository_failure};
@@ -24,13 +23,11 @@ use crate::report::view::AgentView;
 use crate::settings::resolve::load;
 use crate::settings::{Environment, GivenSettings, SettingsUse};
 use crate::spelling::nearest;
-use crate::status_branch::{DEFAULT_PREFIX, parse, status_path};
+use crate::status_branch::{DEFAULT_PREFIX, history_directory, status_path};
+use crate::status_reader::{read_blob, read_blobs};
 
 /// How many rollouts of an agent are read.
 const MAX_ROLLOUTS: usize = 20;
-
-/// Serin writes no larger documents.
-const MAX_BYTES: u64 = 4 << 20;
 
 pub(crate) struct StatusBranchReader {
     pub(crate) repository: StatusRepository,
@@ -156,7 +153,9 @@ impl StatusBranchReader {
     /// Reads the status of all agents. An agent whose file is unreadable keeps its last status.
     pub(super) async fn read(&mut self) -> Result<(), RepositoryError> {
         let snapshot = self.repository.files().snapshot(&self.tip, &TreePath::new("")).await?;
-        let (mut agents, mut blobs, mut histories) = (Vec::new(), Vec::new(), Vec::new());
+        let mut agents = Vec::new();
+        let mut blobs = Vec::new();
+        let mut histories = Vec::new();
         for (path, blob) in &snapshot.files {
             match path.as_str().split('/').collect::<Vec<_>>()[..] {
                 [namespace, name, "status.yaml"] => {
@@ -167,11 +166,12 @@ impl StatusBranchReader {
                 _ => {}
             }
         }
-        let contents = self.repository.files().read(&blobs, MAX_BYTES).await?;
+        let documents = read_blobs::<AgentStatus>(self.repository.files(), &blobs).await?;
         let mut before = std::mem::take(&mut self.statuses);
-        (self.histories, self.unreadable) = (histories, BTreeMap::new());
-        for (agent, content) in agents.into_iter().zip(contents) {
-            let status = parse_file::<AgentStatus>(content.as_deref()).and_then(|status| match &status.agent {
+        self.histories = histories;
+        self.unreadable.clear();
+        for (agent, document) in agents.into_iter().zip(documents) {
+            let status = document.and_then(|status| match &status.agent {
                 other if *other != agent => Err(format!("expected the status of {agent}, got that of {other}")),
                 _ => Ok(status),
             });
@@ -272,19 +272,17 @@ impl StatusBranchReader {
     }
 
     async fn histories(&self, agent: &AgentKey) -> Result<Vec<RolloutHistory>, RepositoryError> {
-        let status = status_path(agent);
-        let directory = status.as_str().trim_end_matches("status.yaml");
-        let of_agent = self.histories.iter().filter(|(path, _)| path.as_str().starts_with(directory));
-        let (paths, blobs): (Vec<_>, Vec<_>) = of_agent.rev().take(MAX_ROLLOUTS).cloned().unzip();
-        let contents = self.repository.files().read(&blobs, MAX_BYTES).await?;
-        let parsed = paths.iter().zip(&contents).map(|(path, content)| (path, parse_file(content.as_deref())));
-        Ok(parsed.filter_map(|(path, history)| history.map_err(|why| self.warn(path, &why)).ok()).collect())
+        let directory = history_directory(agent);
+        let of_agent = self.histories.iter().filter(|(path, _)| path.as_str().starts_with(&directory));
+        let mut histories = Vec::new();
+        for (path, blob) in of_agent.rev().take(MAX_ROLLOUTS) {
+            match read_blob(self.repository.files(), blob).await? {
+                Ok(history) => histories.push(history),
+                Err(why) => self.warn(path, &why),
+            }
+        }
+        Ok(histories)
     }
-}
-
-/// `contents` are `None` if the file is too large.
-fn parse_file<T: DeserializeOwned>(contents: Option<&[u8]>) -> Result<T, String> {
-    parse(contents.ok_or("file too large")?).map_err(|error| error.to_string())
 }
 
 async fn only_branch(repository: &StatusRepository) -> Result<BranchName, Failure> {
@@ -356,6 +354,7 @@ mod tests {
     use std::process::Command;
 
     use super::*;
+    use crate::status_reader::MAX_FILE_BYTES;
 
     fn git(directory: &Path, arguments: &[&str]) -> String {
         let who = ["-c", "user.name=Ann", "-c", "user.email=ann@example.com", "-c", "commit.gpgsign=false"];
@@ -397,7 +396,7 @@ mod tests {
     #[tokio::test]
     async fn an_agent_whose_status_cannot_be_read_is_not_deleted() {
         let status = |name: &str| format!("{{version: 1, agent: {{namespace: shop, name: {name}}}, phase: idle}}");
-        let too_large = "#".repeat(usize::try_from(MAX_BYTES).unwrap() + 1);
+        let too_large = "#".repeat(usize::try_from(MAX_FILE_BYTES).unwrap() + 1);
         for unreadable in ["", "{", &status("beta").replace('1', "2"), &status("other"), &too_large] {
             let dir = tempfile::tempdir().unwrap();
             let commit = |text: &str| {

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use crate::api::names::APPLIED_BY_ANNOTATION;
 use crate::api::version::content::VersionContent;
 use crate::api::workload::revert_paths;
-use crate::git::RepositoryError;
 use crate::git::checkout::Checkout;
+use crate::git::{Repository, RepositoryError};
 use crate::ids::{AgentKey, CommitSha, TreePath};
 use crate::manifest::load::load_file;
 use crate::manifest::{Desired, Diagnostic, assemble};
@@ -36,6 +36,10 @@ impl ManifestReader {
         let mut options = SourceOptions::unrestricted("default", record.path.as_str());
         options.rules = record.rules(options.rules);
         Ok(Self { source: Source::new(options, Arc::new(checkout)), loaded: BTreeMap::new() })
+    }
+
+    pub(super) fn repository(&self) -> &dyn Repository {
+        &*self.source.repository
     }
 
     async fn load(&mut self, commit: &CommitSha) -> Result<Arc<LoadedCommit>, RepositoryError> {

@@ -11,12 +11,12 @@ use crate::cli::output::print_note;
 use crate::git::RepositoryError;
 use crate::ids::{AgentKey, BlobId, BranchName, CommitSha, TreePath};
 use crate::object::ObjectKey;
-use crate::reconcile::sources::status_files::{read_blob, read_file};
 use crate::report::RolloutHistory;
 use crate::report::applied::SourceRecord;
 use crate::report::commit_result::{ChangeResult, CommittedChange, LaterState, NOT_APPLIED, result_of_deployment};
 use crate::report::status::AgentStatus;
 use crate::status_branch::{agent_directory, status_path};
+use crate::status_reader::{read_blob, read_file};
 
 /// A source of one cluster that applies the commit.
 pub(super) struct AwaitedSource {
@@ -146,7 +146,7 @@ impl AwaitedSource {
         if self.read.is_none() && !self.changes.is_empty() {
             for at in list(&tip, self.file.as_str())? {
                 let record: Option<SourceRecord> =
-                    read_file(&self.manifests.source, &at, &self.file).await.map_err(repository_failure)?;
+                    read_file(self.manifests.repository(), &at, &self.file).await.map_err(repository_failure)?;
                 let refused = record.as_ref().and_then(|record| Some(&record.refused.as_ref()?.commit));
                 if !self.is_in(refused.or(record.as_ref().and_then(|record| record.commit.as_ref()))).await {
                     break;
@@ -175,7 +175,7 @@ impl AwaitedSource {
     }
 
     async fn read_commit(&mut self, at: &CommitSha) -> Result<(), RepositoryError> {
-        let Some(record) = read_file::<SourceRecord>(&self.manifests.source, at, &self.file).await? else {
+        let Some(record) = read_file::<SourceRecord>(self.manifests.repository(), at, &self.file).await? else {
             return Ok(());
         };
         let applied = if self.is_in(record.commit.as_ref()).await { record.commit.as_ref() } else { None };
@@ -225,7 +225,7 @@ impl AwaitedSource {
     ) -> Result<LaterState<'a>, RepositoryError> {
         let (mut status, mut rollouts): (Option<AgentStatus>, _) = (None, Vec::new());
         if let Some(agent) = key.as_agent() {
-            status = read_file(&self.manifests.source, at, &status_path(&agent)).await?;
+            status = read_file(self.manifests.repository(), at, &status_path(&agent)).await?;
             for history in self.histories_at(at, &agent).await? {
                 let Some(commit) = &history.config_commit else { continue };
                 let manifest = self.manifests.manifest(commit, key).await?;
@@ -248,7 +248,7 @@ impl AwaitedSource {
         let mut found = Vec::new();
         for blob in self.manifests.source.repository.snapshot(at, &directory).await?.files.values() {
             if !self.histories.contains_key(blob) {
-                let history: Option<RolloutHistory> = read_blob(&self.manifests.source, blob).await?;
+                let history: Option<RolloutHistory> = read_blob(self.manifests.repository(), blob).await?.ok();
                 let is_later = self.is_after_base(history.as_ref().and_then(|it| it.config_commit.as_ref())).await;
                 self.histories.insert(blob.clone(), history.filter(|_| is_later));
             }

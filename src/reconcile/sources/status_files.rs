@@ -1,20 +1,16 @@
-//! Reads the files of status branches.
+//! What the controller reads from the status branches in a source's repository.
 
 use std::collections::BTreeMap;
 
 use jiff::Timestamp;
-use serde::de::DeserializeOwned;
 
 use crate::git::{RepositoryError, Snapshot};
 use crate::ids::{AgentKey, BlobId, ClusterName, CommitSha, TreePath};
 use crate::reconcile::PassError;
 use crate::reconcile::sources::Source;
 use crate::report::status::AgentStatus;
-use crate::status_branch::{parse, status_path};
-
-/// Larger files on the status branch are overwritten without being read: anybody with access to the
-/// branch can add files.
-pub(crate) const MAX_FILE_BYTES: u64 = 4 << 20;
+use crate::status_branch::status_path;
+use crate::status_reader::{MAX_FILE_BYTES, read_file};
 
 /// The size of all files together. With 10 000 agents, they have about 50 MB.
 const MAX_BRANCH_BYTES: usize = 256 << 20;
@@ -58,26 +54,5 @@ pub(crate) async fn read_status(
     commit: &CommitSha,
     agent: &AgentKey,
 ) -> Result<Option<AgentStatus>, RepositoryError> {
-    read_file(source, commit, &status_path(agent)).await
-}
-
-/// A file at a commit of the status branch. `None` if it is missing or invalid.
-pub(crate) async fn read_file<T: DeserializeOwned>(
-    source: &Source,
-    commit: &CommitSha,
-    path: &TreePath,
-) -> Result<Option<T>, RepositoryError> {
-    match source.repository.blob_at(commit, path).await? {
-        Some(blob) => read_blob(source, &blob).await,
-        None => Ok(None),
-    }
-}
-
-/// Like [`read_file`], by the id of its contents.
-pub(crate) async fn read_blob<T: DeserializeOwned>(
-    source: &Source,
-    blob: &BlobId,
-) -> Result<Option<T>, RepositoryError> {
-    let contents = source.repository.read(std::slice::from_ref(blob), MAX_FILE_BYTES).await?;
-    Ok(contents.into_iter().flatten().next().and_then(|text| parse(&text).ok()))
+    read_file(&*source.repository, commit, &status_path(agent)).await
 }

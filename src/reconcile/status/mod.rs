@@ -5,7 +5,7 @@
 //! `agent/remembered_state.rs`.
 
 mod of_agent;
-pub(crate) mod other_clusters;
+mod other_clusters;
 mod sources;
 
 use std::collections::{BTreeMap, BTreeSet};

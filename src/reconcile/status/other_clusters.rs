@@ -4,17 +4,12 @@
 //! reports such a rival. Neither cluster can know which one is right, and a rollback must not wait
 //! for that.
 
-use crate::git::{Repository, RepositoryError};
-use crate::ids::TreePath;
 use crate::reconcile::sources::Source;
 use crate::reconcile::status::StatusTarget;
 use crate::reconcile::{Controller, PassError};
 use crate::report::{ClusterRecord, DecidedDirectory, rival_clusters};
-use crate::status_branch::{CLUSTER, DEFAULT_PREFIX, parse};
+use crate::status_reader::read_clusters;
 use crate::telemetry::event;
-
-/// Serin writes no larger records.
-const MAX_BYTES: u64 = 1 << 20;
 
 impl Controller {
     /// The record of this cluster for the status branch.
@@ -45,17 +40,4 @@ impl Controller {
         self.status.branches.found_rivals(&target.pass, now);
         Ok(())
     }
-}
-
-/// The records on all status branches with the default prefix.
-pub(crate) async fn read_clusters(repository: &dyn Repository) -> Result<Vec<ClusterRecord>, RepositoryError> {
-    let mut records = Vec::new();
-    for branch in repository.list_branches(DEFAULT_PREFIX).await? {
-        let Some(tip) = repository.fetch_branch(&branch).await? else { continue };
-        let Some(file) = repository.blob_at(&tip, &TreePath::new(CLUSTER)).await? else { continue };
-        let contents = repository.read(&[file], MAX_BYTES).await?.into_iter().flatten().next();
-        // A later version of Serin may have written it.
-        records.extend(contents.and_then(|contents| parse(&contents).ok()));
-    }
-    Ok(records)
 }

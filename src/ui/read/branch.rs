@@ -1,7 +1,6 @@
 //! The statuses and histories on a status branch, and the commits that they name.
 
 use std::collections::BTreeMap;
-use std::slice::from_ref;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,7 +14,8 @@ use crate::report::RolloutHistory;
 use crate::report::applied::SourceRecord;
 use crate::report::status::AgentStatus;
 use crate::report::view::AgentView;
-use crate::status_branch::{SOURCES, agent_directory, is_status_path, parse, status_path};
+use crate::status_branch::{history_directory, is_status_path, status_path};
+use crate::status_reader::{read_blob, read_sources};
 use crate::ui::page::{ListedAgent, RepositoryLinks};
 use crate::ui::read::recent::{LastRead, Recent, Remembered};
 
@@ -24,9 +24,6 @@ const FETCH_INTERVAL: Duration = Duration::from_secs(5);
 
 /// How long a page waits for a git server.
 pub(super) const GIT_PATIENCE: Duration = Duration::from_secs(2);
-
-/// Serin writes no larger documents.
-pub(super) const MAX_BYTES: u64 = 4 << 20;
 
 /// The status branch of one repository.
 pub(crate) struct HistoryBranch {
@@ -126,7 +123,7 @@ impl BranchFiles {
 
     /// The files with the rollouts of an agent, newest first.
     pub(super) fn history_paths(&self, agent: &AgentKey) -> Vec<TreePath> {
-        let directory = format!("{}history/", agent_directory(agent));
+        let directory = history_directory(agent);
         let mut paths: Vec<TreePath> = self.below(&directory).map(|(path, _)| path.clone()).collect();
         paths.reverse();
         paths
@@ -142,17 +139,11 @@ async fn read_tip(
     if let Some(last) = last.filter(|last| last.snapshot.as_ref().is_some_and(|snapshot| snapshot.commit == tip)) {
         return Ok(Arc::unwrap_or_clone(last));
     }
-    let files = BranchFiles {
-        snapshot: Some(repository.snapshot(&tip, &TreePath::new("")).await?),
-        written_at: repository.commit_info(&tip).await?.map(|commit| commit.at),
-        records: Vec::new(),
-    };
-    let mut records = Vec::new();
-    for (path, blob) in files.below(SOURCES) {
-        let name = SourceName::new(path.as_str()[SOURCES.len()..].trim_end_matches(".yaml"));
-        records.extend(read_file(repository, path, blob).await.map(|record| (name, record)));
-    }
-    Ok(BranchFiles { records, ..files })
+    let snapshot = repository.snapshot(&tip, &TreePath::new("")).await?;
+    let written_at = repository.commit_info(&tip).await?.map(|commit| commit.at);
+    // The page can show the agents without these records.
+    let records = read_sources(repository, &snapshot).await.unwrap_or_default();
+    Ok(BranchFiles { snapshot: Some(snapshot), written_at, records })
 }
 
 async fn read_file<T: DeserializeOwned>(
@@ -161,8 +152,6 @@ async fn read_file<T: DeserializeOwned>(
     blob: &BlobId,
 ) -> Result<T, String> {
     let failure = |why: String| format!("cannot read {path}: {why}");
-    let contents =
-        repository.read(from_ref(blob), MAX_BYTES).await.map_err(|error| failure(Chain(&error).to_string()))?;
-    let contents = contents.into_iter().flatten().next().ok_or_else(|| failure("file too large".to_owned()))?;
-    parse(&contents).map_err(|error| failure(error.to_string()))
+    let document = read_blob(repository, blob).await.map_err(|error| failure(Chain(&error).to_string()))?;
+    document.map_err(failure)
 }

@@ -14,7 +14,9 @@ use crate::render::{ManifestTree, blocking};
 use crate::report::RolloutStart;
 use crate::report::applied::SourceRecord;
 use crate::report::change::{missing_content, pack_contents, referenced_names};
-use crate::ui::read::branch::MAX_BYTES;
+
+/// Larger manifests are not read, which limits the memory of a batch.
+const MAX_BYTES: u64 = 4 << 20;
 
 /// How many files are in memory at once.
 const BATCH: usize = 256;
