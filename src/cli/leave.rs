@@ -10,6 +10,7 @@ use crate::apply::tracked_by;
 use crate::cli::common::connect::{cluster_failure, connect, connection_of, with_cluster_timeout};
 use crate::cli::common::daemons::SerinStates;
 use crate::cli::common::live_objects::LiveObjects;
+use crate::cli::common::runtime::single_thread_runtime;
 use crate::cli::common::selection::Selection;
 use crate::cli::diff::DiffArgs;
 use crate::cli::diff::input::DiffInput;
@@ -52,7 +53,7 @@ pub(crate) struct LeaveArgs {
 
 pub(super) fn run(args: LeaveArgs, given: GivenSettings, environment: &Environment) -> Result<ExitStatus, Failure> {
     let LeaveArgs { directory, dry_run, config, source } = args;
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(Failure::internal)?;
+    let runtime = single_thread_runtime()?;
     runtime.block_on(async {
         let files = DiffArgs { directory: Some(directory), config, source, ..DiffArgs::default() };
         let mut input = DiffInput::read(files, given, environment).await?;

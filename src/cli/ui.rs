@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 use crate::chain::Chain;
 use crate::cli::common::connect::{CommandMirror, repository_failure};
 use crate::cli::common::daemons::SerinStates;
+use crate::cli::common::runtime::multi_thread_runtime;
 use crate::cli::common::selection::Selection;
 use crate::cli::common::signals::StopSignals;
 use crate::cli::common::user_git::{read_git, user_git};
@@ -84,7 +85,7 @@ pub fn run(args: &UiArgs, given: &GivenSettings, environment: &Environment) -> R
     if let Some(message) = unused {
         return Err(usage(message));
     }
-    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().map_err(Failure::internal)?;
+    let runtime = multi_thread_runtime()?;
     let outcome = runtime.block_on(async {
         let mut signals = StopSignals::listen()?;
         tokio::select! {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use crate::cli::check::before::commit_before;
 use crate::cli::common::connect::repository_failure;
 use crate::cli::common::published_packs::PublishedPacks;
+use crate::cli::common::runtime::single_thread_runtime;
 use crate::cli::exit::Failure;
 use crate::git::RepositoryError;
 use crate::git::checkout::Checkout;
@@ -36,7 +37,7 @@ pub(super) fn changes(
     {
         options.root = TreePath::new(inner.to_string_lossy());
     }
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(Failure::internal)?;
+    let runtime = single_thread_runtime()?;
     let errors = runtime.block_on(async {
         let checkout = Arc::new(checkout.at(base.as_str())?);
         PublishedPacks::read(checkout, &base, options).await?.errors(desired).await

@@ -28,6 +28,7 @@ use crate::cli::common::clone::{CloneDepth, FileContents, PushOutcome, UserClone
 use crate::cli::common::connect::repository_failure;
 use crate::cli::common::paint::Paint;
 use crate::cli::common::recorded_sources::{Reach, with_recorded_settings};
+use crate::cli::common::runtime::single_thread_runtime;
 use crate::cli::common::selection::Selection;
 use crate::cli::common::signals::StopSignals;
 use crate::cli::exit::{ExitStatus, Failure, not_found, usage};
@@ -323,7 +324,7 @@ pub(crate) fn run(
     let given = &with_recorded_settings(given, environment, None, Reach::GitAndCluster);
     let (clone, tip) = args.commit.open_clone(given, environment, depth)?;
     let given = in_clone(given, &clone, environment)?;
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(Failure::internal)?;
+    let runtime = single_thread_runtime()?;
     let (manifest, cluster, planned, message, others, rollout) = runtime.block_on(async {
         let mut manifest = AgentManifest::find(clone.root(), tip.clone(), &selection, &given, environment).await?;
         // Read the history before the status branch is fetched, because that fetch can make the
@@ -527,7 +528,7 @@ impl CommitFlags {
 /// Lets Ctrl-C end only git, so that a commit that was not pushed is undone. The handlers stay for
 /// the rest of the process.
 fn ignore_signals() -> Result<StopSignals, Failure> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build().map_err(Failure::internal)?;
+    let runtime = single_thread_runtime()?;
     let _entered = runtime.enter();
     StopSignals::listen()
 }

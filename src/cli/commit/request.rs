@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use crate::cli::commit::cluster::DecidingCluster;
 use crate::cli::common::clone::UserClone;
+use crate::cli::common::runtime::single_thread_runtime;
 use crate::cli::exit::{Failure, usage};
 use crate::decision::request::request_text;
 use crate::git::{Access, RepoAddress};
@@ -44,7 +45,7 @@ impl HostOfClone {
         Ok(Self {
             api: settings.ok_or_else(unknown)?.client(),
             base: BranchName::new(clone.branch()?),
-            runtime: tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(Failure::internal)?,
+            runtime: single_thread_runtime()?,
         })
     }
 

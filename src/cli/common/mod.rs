@@ -15,6 +15,7 @@ pub(super) mod published_packs;
 pub(super) mod recorded_sources;
 pub(crate) mod rendered;
 pub(super) mod rollout_row;
+pub(super) mod runtime;
 pub(super) mod selection;
 pub(super) mod signals;
 pub(super) mod source;

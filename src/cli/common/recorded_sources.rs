@@ -7,6 +7,7 @@ use std::path::Path;
 use crate::cli::common::clone::{CloneDepth, UserClone};
 use crate::cli::common::connect::{command_mirror, connect, connection, with_cluster_timeout};
 use crate::cli::common::daemons::SerinStates;
+use crate::cli::common::runtime::single_thread_runtime;
 use crate::cli::common::selection::Selection;
 use crate::cli::common::status_branches::{named_branch, status_patterns};
 use crate::cli::output::print_note;
@@ -58,7 +59,7 @@ pub(crate) fn with_recorded_settings(
     directory: Option<&Path>,
     reach: Reach,
 ) -> GivenSettings {
-    let Ok(runtime) = tokio::runtime::Builder::new_current_thread().enable_all().build() else { return given.clone() };
+    let Ok(runtime) = single_thread_runtime() else { return given.clone() };
     let (here, named) = (&environment.current_dir, given.text(PATH).map(|path| TreePath::new(path.trim_matches('/'))));
     let mut place = Place { is_named: named.is_some() || directory.is_some(), directory: named, ..Place::default() };
     let (mut records, address) = match given.text(REPO).filter(|_| directory.is_none()) {

@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 
 use crate::api::workload::deployment_keys;
 use crate::cli::common::connect::{cluster_failure, connect, connection, with_cluster_timeout};
+use crate::cli::common::runtime::single_thread_runtime;
 use crate::cli::common::selection::Selection;
 use crate::cli::exit::{ExitStatus, Failure, not_found};
 use crate::cli::output::print_note;
@@ -51,7 +52,7 @@ impl SwitchedAgent {
             let key = selection.find(&Vec::from_iter(&agents))?.expect("the selection names an agent").clone();
             Ok(Self { key, server })
         };
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(Failure::internal)?;
+        let runtime = single_thread_runtime()?;
         runtime.block_on(async { command(with_cluster_timeout(find).await?).await })
     }
 

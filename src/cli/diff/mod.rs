@@ -29,6 +29,7 @@ use crate::cli::common::live_objects::LiveObjects;
 use crate::cli::common::overlay::revealing_notes;
 use crate::cli::common::paint::Paint;
 use crate::cli::common::recorded_sources::{Reach, with_recorded_settings};
+use crate::cli::common::runtime::single_thread_runtime;
 use crate::cli::common::source::on_edit_note;
 use crate::cli::diff::entry::{DiffEntry, SyncAction, entries};
 use crate::cli::diff::input::DiffInput;
@@ -100,7 +101,7 @@ pub enum DiffFormat {
 /// # Errors
 /// If the settings are invalid, or the manifests or the cluster cannot be read.
 pub fn run(args: DiffArgs, given: GivenSettings, environment: &Environment) -> Result<ExitStatus, Failure> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(Failure::internal)?;
+    let runtime = single_thread_runtime()?;
     let given = match args.config.as_deref().filter(|config| !config.is_empty()) {
         Some(_) => given,
         None => with_recorded_settings(

@@ -21,6 +21,7 @@ use futures::future::join_all;
 
 use crate::cli::common::connect::connection_of;
 use crate::cli::common::paint::Paint;
+use crate::cli::common::runtime::single_thread_runtime;
 use crate::cli::doctor::report::{DoctorCheck, DoctorReport};
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::cli::output::{print_note, print_result};
@@ -78,7 +79,7 @@ pub fn run(args: &DoctorArgs, given: GivenSettings, environment: &Environment) -
     loaded.warnings.iter().for_each(|warning| print_note(&format!("warning: {warning}")));
     let settings = &loaded.settings;
     let connection = connection_of(&settings.cluster)?;
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(Failure::internal)?;
+    let runtime = single_thread_runtime()?;
     let report = runtime.block_on(async {
         let published = cluster::published(&connection, settings).await;
         let sources = published.map(|published| published.sources).unwrap_or_default();

@@ -15,6 +15,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 use crate::api::analysis::conversation::JudgeModel;
 use crate::cli::common::conversations::{AGENT_TOKEN, JUDGE_KEY, credentials, endpoint, invalid, secret};
 use crate::cli::common::paint::Paint;
+use crate::cli::common::runtime::single_thread_runtime;
 use crate::cli::exit::{ExitStatus, Failure, usage};
 use crate::cli::output::{print_note, print_result, to_json};
 use crate::clock::{Clock as _, SystemClock};
@@ -99,7 +100,7 @@ pub fn run(args: &EvalArgs, here: &Path, variable: impl Fn(&str) -> Option<Strin
     let credentials = credentials(&args.headers, secret(variable(AGENT_TOKEN)))?;
     let FoundTests { template, agent: name, metrics } = template::find(args, here)?;
     let source = HttpMetricSource::new(MetadataServices::Refused);
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(Failure::internal)?;
+    let runtime = single_thread_runtime()?;
     let style = ProgressStyle::with_template("running conversations {wide_bar} {pos}/{len}").expect("a valid template");
     let progress = ProgressBar::new(metrics.iter().map(|it| it.cases.len() as u64).sum()).with_style(style);
     let judge = |model: &JudgeModel| Judge::new(&source, model.clone(), secret(variable(JUDGE_KEY)).as_deref());

@@ -21,6 +21,7 @@ use crate::cli::common::connect::{cluster_failure, connect, connection, with_clu
 use crate::cli::common::exit::{ExitStatus, Failure};
 use crate::cli::common::output::{print_note, print_result, to_yaml};
 use crate::cli::common::rendered::read_rendered;
+use crate::cli::common::runtime::single_thread_runtime;
 use crate::cli::common::source::is_same_repository;
 use crate::cluster::ClusterReader;
 use crate::decision::edit::edit_document;
@@ -149,7 +150,7 @@ pub(super) fn read_live(
     given: &GivenSettings,
     environment: &Environment,
 ) -> Result<Vec<Arc<Object>>, Failure> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(Failure::internal)?;
+    let runtime = single_thread_runtime()?;
     runtime.block_on(with_cluster_timeout(async {
         let cluster = connect(&connection(given, environment)).await?;
         let mut objects = cluster.list(&Kind::DEPLOYMENT, Some(namespace)).await.map_err(cluster_failure)?;

@@ -14,6 +14,7 @@ use crate::cli::commit::{CommitFlags, DecidingCluster, DuringFreeze, ManualCommi
 use crate::cli::common::clone::{CloneDepth, not_ready};
 use crate::cli::common::connect::repository_failure;
 use crate::cli::common::recorded_sources::{Reach, with_recorded_settings};
+use crate::cli::common::runtime::single_thread_runtime;
 use crate::cli::exit::{ExitStatus, Failure, not_found, usage};
 use crate::cli::output::print_note;
 use crate::cli::pack::content::PACK_FILE;
@@ -147,7 +148,7 @@ pub fn run(args: &PackArgs, given: &GivenSettings, environment: &Environment) ->
         agents: args.agents.clone(),
         edits: EditChoice { is_asked_for: args.as_edit, ..EditChoice::default() },
     };
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(Failure::internal)?;
+    let runtime = single_thread_runtime()?;
     let (planned, cluster) = runtime.block_on(async {
         let mut planned = plan(&request, clone.root(), &base, options.clone()).await?;
         let live = match planned.agents.first() {

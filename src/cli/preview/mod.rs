@@ -29,6 +29,7 @@ use rendered::RenderedFlags;
 use crate::api::workload::VersionSource;
 use crate::cli::common::paint::Paint;
 use crate::cli::common::recorded_sources::{Reach, with_recorded_settings};
+use crate::cli::common::runtime::single_thread_runtime;
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::cli::output::{print_note, print_result, to_json, to_yaml};
 use crate::cli::preview::input::PreviewInput;
@@ -133,7 +134,7 @@ impl PreviewCommand {
             Some(_) => given.clone(),
             None => with_recorded_settings(given, environment, args.directory.as_deref().map(Path::new), reach),
         };
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(Failure::internal)?;
+        let runtime = single_thread_runtime()?;
         if args.watch {
             return runtime.block_on(watch::run(args, given, environment));
         }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
+use crate::cli::common::runtime::multi_thread_runtime;
 use crate::cli::common::signals::StopSignals;
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::cli::output::{print_note, print_result};
@@ -57,7 +58,7 @@ fn run_daemon(
     environment: &Environment,
 ) -> Result<ExitStatus, Failure> {
     let settings = &loaded.settings;
-    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().map_err(Failure::internal)?;
+    let runtime = multi_thread_runtime()?;
     let outcome = runtime.block_on(async {
         // Installed first: without a handler, SIGHUP ends the process.
         let hangups = signal(SignalKind::hangup()).map_err(Failure::internal)?;

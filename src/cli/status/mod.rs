@@ -20,6 +20,7 @@ use std::slice;
 use clap::ValueEnum;
 use serde::Serialize;
 
+use crate::cli::common::runtime::single_thread_runtime;
 use crate::cli::common::selection::Selection;
 use crate::cli::exit::{ExitStatus, Failure, usage};
 use crate::cli::output::{print_note, print_result, to_json, to_yaml};
@@ -122,7 +123,7 @@ pub fn run(args: &StatusArgs, given: &GivenSettings, environment: &Environment) 
         selection = selection.with_labels(selector)?;
     }
     refuse_unused(args, given)?;
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(Failure::internal)?;
+    let runtime = single_thread_runtime()?;
     runtime.block_on(async {
         if args.watch {
             return watch::run(args, given, &selection, environment).await;

@@ -13,6 +13,7 @@ use tokio::time::Instant;
 
 use crate::cli::common::clone::{CloneDepth, UserClone};
 use crate::cli::common::recorded_sources::{Reach, with_recorded_settings};
+use crate::cli::common::runtime::single_thread_runtime;
 use crate::cli::common::selection::Selection;
 use crate::cli::common::status_branches::{named_branch, status_patterns};
 use crate::cli::exit::{ExitStatus, Failure, usage};
@@ -96,7 +97,7 @@ pub fn run(args: &WaitArgs, given: &GivenSettings, environment: &Environment) ->
         Some(repository) => UserClone::temporary(repository, here, branch, CloneDepth::All)?,
         None => UserClone::around(here, Some(branch))?,
     };
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(Failure::internal)?;
+    let runtime = single_thread_runtime()?;
     let mut poll = Poll { clone: &clone, started, timeout: args.timeout, is_failing: false };
     let own = named_branch(given);
     let mut patterns = status_patterns(own.as_ref());

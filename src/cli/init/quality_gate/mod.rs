@@ -23,6 +23,7 @@ use serde_json::{Value, json};
 
 use crate::api::analysis::provider_text::{parse_url, without_secrets};
 use crate::cli::common::conversations::{JUDGE_KEY, invalid, judge_model, secret};
+use crate::cli::common::runtime::single_thread_runtime;
 use crate::cli::exit::{ExitStatus, Failure, not_found, usage};
 use crate::cli::output::print_note;
 use crate::encoding::text_of;
@@ -89,7 +90,7 @@ impl QualityGateArgs {
     ) -> Result<QualityGate, Failure> {
         let search =
             QualityGateSearch { args: self, agent, objects, source: HttpMetricSource::new(MetadataServices::Refused) };
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(Failure::internal)?;
+        let runtime = single_thread_runtime()?;
         runtime.block_on(async {
             let mut quality_gate = QualityGate { agent: agent.clone(), protocol: None, errors: None, questions: None };
             if let Some(url) = &self.url {
