@@ -12,6 +12,7 @@ use crate::api::workload::{WORKLOAD, adopts_objects, deployment_of, with_templat
 use crate::cli::commit::PlannedCommit;
 use crate::cli::common::clone::{FileContents, UserClone, not_ready};
 use crate::cli::common::connect::repository_failure;
+use crate::cli::common::loaded_source::LoadedSource;
 use crate::cli::common::overlay::{with_build_hint, write_failure};
 use crate::cli::common::selection::Selection;
 use crate::cli::exit::Failure;
@@ -77,8 +78,9 @@ impl AgentManifest {
         let mut options = configured.settings.sources[0].options.clone();
         // The cluster may allow more kinds than the default, and a rollback restores those too.
         options.rules.kinds = vec![KindRule::Any];
-        let (directory, default_namespace) = (options.root.clone(), options.rules.default_namespace.clone());
-        let (source, loaded) = open(root, &commit, options).await?;
+        let directory = options.root.clone();
+        let default_namespace = options.rules.default_namespace.clone();
+        let LoadedSource { source, loaded } = open(root, &commit, options).await?;
 
         if let Some(failure) = loaded.overlay.as_ref().and_then(|overlay| overlay.build.failure.as_ref()) {
             return Err(not_ready(failure.render()));
@@ -302,7 +304,9 @@ impl AgentManifest {
     async fn deepen(&mut self, clone: &UserClone) -> Result<bool, Failure> {
         let has_more = clone.deepen();
         if has_more {
-            (self.source, self.loaded) = open(clone.root(), &self.loaded.commit, self.source.options.clone()).await?;
+            let deeper = open(clone.root(), &self.loaded.commit, self.source.options.clone()).await?;
+            self.source = deeper.source;
+            self.loaded = deeper.loaded;
         }
         Ok(has_more)
     }
@@ -352,11 +356,9 @@ impl AgentManifest {
 }
 
 /// Reads the manifests of a commit in the clone at `root`.
-async fn open(root: &Path, commit: &CommitSha, options: SourceOptions) -> Result<(Source, Arc<LoadedCommit>), Failure> {
+async fn open(root: &Path, commit: &CommitSha, options: SourceOptions) -> Result<LoadedSource, Failure> {
     let checkout = Checkout::find(root).and_then(|clone| clone.at(commit.as_str())).map_err(repository_failure)?;
-    let source = Source::new(options, Arc::new(checkout));
-    let loaded = source.load(commit).await.map_err(repository_failure)?;
-    Ok((source, loaded))
+    LoadedSource::at(Arc::new(checkout), commit, options).await.map_err(repository_failure)
 }
 
 async fn read(source: &Source, blob: &BlobId) -> Result<Vec<u8>, Failure> {

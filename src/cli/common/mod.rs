@@ -7,6 +7,7 @@ pub(super) mod daemons;
 pub mod exit;
 pub(super) mod gaps;
 pub(super) mod live_objects;
+pub(super) mod loaded_source;
 pub(crate) mod manifest_files;
 pub mod output;
 pub(crate) mod overlay;

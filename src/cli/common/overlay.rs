@@ -6,12 +6,12 @@ use std::sync::Arc;
 use futures::FutureExt as _;
 
 use crate::cli::common::connect::repository_failure;
+use crate::cli::common::loaded_source::LoadedSource;
 use crate::cli::exit::{ExitStatus, Failure};
-use crate::git::Repository as _;
 use crate::git::checkout::Checkout;
 use crate::manifest::{CheckRule, Diagnostic, about_field, add_positions, unresolved};
 use crate::object::ObjectKey;
-use crate::reconcile::sources::{LoadedCommit, Source};
+use crate::reconcile::sources::LoadedCommit;
 use crate::render::{StaleReference, WriteFailure};
 use crate::settings::SourceOptions;
 
@@ -20,10 +20,9 @@ const MAX_TRIED: usize = 20;
 
 /// Loads the working tree or a commit of a clone, as the daemon does.
 pub(crate) fn load_checkout(checkout: Checkout, options: &SourceOptions) -> Result<Arc<LoadedCommit>, Failure> {
-    let checkout = Arc::new(checkout);
-    let source = Source::new(options.clone(), checkout.clone());
-    let loaded = async { source.load(&checkout.fetch().await?).await };
-    loaded.now_or_never().expect("a clone answers at once").map_err(repository_failure)
+    let fetch = LoadedSource::fetch(Arc::new(checkout), options.clone());
+    let fetched = fetch.now_or_never().expect("a clone answers at once").map_err(repository_failure)?;
+    Ok(fetched.loaded)
 }
 
 /// Adds warnings about overlay entries that have no effect, and about those `agents` whose

@@ -5,6 +5,7 @@ use std::slice;
 use std::sync::Arc;
 
 use crate::apply::{PackInUse, PacksInUse, is_same_version};
+use crate::cli::common::loaded_source::LoadedSource;
 use crate::git::{Repository, RepositoryError};
 use crate::ids::CommitSha;
 use crate::manifest::checks::references::changed_in_use;
@@ -34,9 +35,8 @@ impl PublishedPacks {
         commit: &CommitSha,
         options: SourceOptions,
     ) -> Result<Self, RepositoryError> {
-        let source = Source::new(options, repository);
-        let tip = source.load(commit).await?;
-        Ok(Self::new(source, tip))
+        let tip = LoadedSource::at(repository, commit, options).await?;
+        Ok(Self::new(tip.source, tip.loaded))
     }
 
     /// The versions that agents use at `tip`. `source` loads earlier commits.

@@ -4,10 +4,11 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use crate::apply::ownership::{SourceView, SourceViews};
-use crate::apply::{CONFIRM_PRUNE, SyncPlan, stop_large_prune};
+use crate::apply::{SyncPlan, stop_large_prune};
 use crate::cli::check::behind_note;
 use crate::cli::common::connect::{CommandMirror, command_mirror, repository_failure};
 use crate::cli::common::live_objects::LiveObjects;
+use crate::cli::common::loaded_source::LoadedSource;
 use crate::cli::common::source::source_of;
 use crate::cli::diff::DiffArgs;
 use crate::cli::exit::{Failure, usage};
@@ -19,7 +20,7 @@ use crate::object::ObjectKey;
 use crate::reconcile::sources::{LoadedCommit, Source};
 use crate::settings::resolve::load;
 use crate::settings::validated::{Settings, SourceSettings};
-use crate::settings::{Environment, GivenSettings, SettingsUse, SourceOptions};
+use crate::settings::{Environment, GivenSettings, SettingsUse};
 
 /// Where the name of the source comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,7 +39,7 @@ pub(crate) struct DiffInput {
     pub(crate) loaded: Arc<LoadedCommit>,
     /// Where the manifests are, for people.
     pub(super) place: String,
-    repository: Arc<dyn Repository>,
+    reader: Source,
     /// Keeps a temporary mirror until the end of the command.
     _mirror: Option<CommandMirror>,
 }
@@ -157,17 +158,26 @@ impl DiffInput {
         place: String,
         mirror: Option<CommandMirror>,
     ) -> Result<Self, Failure> {
-        let reader = Source::new(source.options.clone(), Arc::clone(&repository));
-        let mut loaded = reader.load(commit).await.map_err(repository_failure)?;
+        let mut read =
+            LoadedSource::at(repository, commit, source.options.clone()).await.map_err(repository_failure)?;
         // The mirror of a remote is shallow, and the whole history may be large.
-        if mirror.is_none() && !loaded.desired.allows_pruning() && reader.read_history().await.unwrap_or(false) {
-            loaded = reader.loaded().unwrap_or(loaded);
+        if mirror.is_none() && !read.loaded.desired.allows_pruning() {
+            // Without the history, the diff shows that nothing is pruned.
+            _ = read.read_history().await;
         }
         let place = match source.options.root.as_str() {
             "" => place,
             directory => format!("{directory} in {place}"),
         };
-        Ok(Self { settings, source, named_by: SourceNamedBy::Default, loaded, place, repository, _mirror: mirror })
+        Ok(Self {
+            settings,
+            source,
+            named_by: SourceNamedBy::Default,
+            loaded: read.loaded,
+            place,
+            reader: read.source,
+            _mirror: mirror,
+        })
     }
 
     /// The sources that may own an object. Only the manifests of this source were read.
@@ -192,14 +202,16 @@ impl DiffInput {
 
     /// Why the daemon would not prune the objects of a plan. `None`: it would.
     pub(super) async fn prune_stop(&self, mut plan: SyncPlan) -> Option<String> {
-        let SourceOptions { author, max_prune_percent, .. } = &self.source.options;
-        let confirmed = self.repository.trailer(&self.loaded.commit, CONFIRM_PRUNE, &author.name).await.ok().flatten();
-        stop_large_prune(&mut plan, &self.loaded.desired, *max_prune_percent, confirmed.as_deref())
+        match self.reader.stop_unconfirmed_prune(&self.loaded, &mut plan).await {
+            Ok(why) => why,
+            // An unreadable commit message confirms nothing.
+            Err(_) => stop_large_prune(&mut plan, &self.loaded.desired, self.source.options.max_prune_percent, None),
+        }
     }
 
     /// Whether `commit` is an ancestor of the commit that is compared.
     pub(super) async fn contains(&self, commit: &CommitSha) -> bool {
-        self.repository.contains(&self.loaded.commit, commit).await.unwrap_or(false)
+        self.reader.repository.contains(&self.loaded.commit, commit).await.unwrap_or(false)
     }
 }
 

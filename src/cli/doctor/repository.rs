@@ -5,17 +5,16 @@
 //! branch, before the daemon has tried.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
 use super::report::DoctorCheck;
 use crate::chain::Chain;
 use crate::cli::common::connect::command_mirror;
+use crate::cli::common::loaded_source::LoadedSource;
 use crate::clock::{Clock, SystemClock};
 use crate::git::mirror::Mirror;
 use crate::git::{NewCommit, Publication, PublishOutcome, Repository, RepositoryError, Revision, with_prefix};
 use crate::git_host::{HostError, RequestUse};
 use crate::ids::BranchName;
-use crate::reconcile::sources::Source;
 use crate::report::{DecidedDirectory, SourceStatus, rival_clusters};
 use crate::settings::validated::{Settings, SourceSettings, WebhookSecret};
 use crate::status_reader::read_clusters;
@@ -37,10 +36,8 @@ pub(super) async fn check(
     let mut checks = Vec::from_iter(check_credentials(source));
     let read = async {
         let opened = command_mirror(source, settings)?;
-        let commit = opened.mirror.fetch().await?;
-        let repository = Arc::clone(&opened.mirror);
-        let reader = Source::new(source.options.clone(), repository);
-        Ok::<_, RepositoryError>((opened, reader.load(&commit).await?))
+        let fetched = LoadedSource::fetch(opened.mirror.clone(), source.options.clone()).await?;
+        Ok::<_, RepositoryError>((opened, fetched.loaded))
     };
     let (opened, loaded) = match read.await {
         Ok(read) => read,

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use crate::api::names::ON_EDIT_ANNOTATION;
 use crate::cli::common::connect::repository_failure;
+use crate::cli::common::loaded_source::LoadedSource;
 use crate::cli::common::overlay::load_checkout;
 use crate::cli::common::published_packs::PublishedPacks;
 use crate::cli::exit::{ExitStatus, Failure, not_found, usage};
@@ -24,7 +25,6 @@ use crate::manifest::load::load_file;
 use crate::manifest::{Diagnostic, assemble};
 use crate::object::{Object, ObjectKey};
 use crate::policy::check_policies;
-use crate::reconcile::sources::Source;
 use crate::settings::SourceOptions;
 
 /// The commit of a new version.
@@ -65,8 +65,7 @@ pub(super) async fn plan(
         return plan_in_overlay(request, root, base, &options).await;
     }
     let checkout = Arc::new(Checkout::find(root).map_err(repository_failure)?);
-    let source = Source::new(options.clone(), checkout.clone());
-    let now = source.load(base).await.map_err(repository_failure)?;
+    let now = LoadedSource::at(checkout.clone(), base, options.clone()).await.map_err(repository_failure)?.loaded;
     let manifests = ClonedManifests {
         root: checkout.root(),
         desired: &now.desired,

@@ -8,8 +8,9 @@ use futures::FutureExt as _;
 use crate::api::analysis::placeholders::BuiltInArguments;
 use crate::api::prompt_pack::PromptPack;
 use crate::api::version::content::{VersionContent, references_to_content};
-use crate::apply::{CONFIRM_PRUNE, SyncPlan, stop_large_prune};
+use crate::apply::SyncPlan;
 use crate::cli::common::connect::repository_failure;
+use crate::cli::common::loaded_source::LoadedSource;
 use crate::cli::common::published_packs::PublishedPacks;
 use crate::cli::exit::Failure;
 use crate::git::Repository;
@@ -42,16 +43,13 @@ impl PreviewedManifests {
         options: &SourceOptions,
         known: Option<&Self>,
     ) -> Result<Self, Failure> {
-        let commit = repository.fetch().await.map_err(repository_failure)?;
-        let source = Source::new(options.clone(), repository);
-        if let Some(known) = known {
-            source.reuse_files(&known.source);
-        }
-        let mut loaded = source.load(&commit).await.map_err(repository_failure)?;
-        // As the daemon does, to know which objects an unreadable file may have.
-        if source.read_history().await.map_err(repository_failure)? {
-            loaded = source.loaded().unwrap_or(loaded);
-        }
+        let fetched = match known {
+            Some(known) => LoadedSource::fetch_reusing(repository, options.clone(), &known.source).await,
+            None => LoadedSource::fetch(repository, options.clone()).await,
+        };
+        let mut fetched = fetched.map_err(repository_failure)?;
+        fetched.read_history().await.map_err(repository_failure)?;
+        let LoadedSource { source, loaded } = fetched;
         let parsed = loaded.desired.objects.values().map(|manifest| manifest.object()).collect();
         let mut packs: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
         for (key, manifest) in loaded.desired.objects.iter().filter(|(key, _)| key.kind == Kind::PROMPT_PACK) {
@@ -127,13 +125,9 @@ impl PreviewedManifests {
         if deleted.is_empty() {
             return Ok(None);
         }
-        let Source { options, repository, .. } = &self.source;
-        let author = &options.author.name;
-        let confirmed = repository.trailer(&self.loaded.commit, CONFIRM_PRUNE, author).await;
-        let confirmed = confirmed.map_err(repository_failure)?;
         let deletes = deleted.into_iter().map(|key| (key, Uid::new(""))).collect();
         let mut plan = SyncPlan { deletes, ..SyncPlan::default() };
-        Ok(stop_large_prune(&mut plan, &self.loaded.desired, options.max_prune_percent, confirmed.as_deref()))
+        self.source.stop_unconfirmed_prune(&self.loaded, &mut plan).await.map_err(repository_failure)
     }
 
     /// Finds the pods of the last proven version of an agent in the history, if it has them.

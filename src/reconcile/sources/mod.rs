@@ -36,7 +36,7 @@ use parking_lot::Mutex;
 use remote::RemoteState;
 use tokio::sync::watch;
 
-use crate::apply::{SkippedObject, SyncPlan};
+use crate::apply::{CONFIRM_PRUNE, SkippedObject, SyncPlan, stop_large_prune};
 use crate::decision::Decision;
 use crate::git::{RepoAddress, Repository, RepositoryError};
 use crate::ids::{AgentKey, ClusterName, CommitSha};
@@ -158,6 +158,17 @@ impl Source {
     /// whether there were any to read.
     pub(crate) async fn read_history(&self) -> Result<bool, RepositoryError> {
         self.files.read_history(&self.tree).await
+    }
+
+    /// Takes the deletions out of a plan that would delete too many objects, unless a trailer of
+    /// the commit confirms them. Returns the reason if it does so.
+    pub(crate) async fn stop_unconfirmed_prune(
+        &self,
+        loaded: &LoadedCommit,
+        plan: &mut SyncPlan,
+    ) -> Result<Option<String>, RepositoryError> {
+        let confirmed = self.repository.trailer(&loaded.commit, CONFIRM_PRUNE, &self.options.author.name).await?;
+        Ok(stop_large_prune(plan, &loaded.desired, self.options.max_prune_percent, confirmed.as_deref()))
     }
 
     /// Whether a commit was loaded, or could not be fetched or loaded. Until then, other sources

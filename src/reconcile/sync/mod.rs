@@ -18,7 +18,7 @@ use crate::api::names::OMITTED_FIELDS_ANNOTATION;
 use crate::api::workload::VersionSource;
 use crate::apply::ownership::SourceViews;
 use crate::apply::plan::{KeptFields as _, plan_sync};
-use crate::apply::{CONFIRM_PRUNE, Prune, SkippedObject, SyncPlan, stop_large_prune, with_omitted_fields};
+use crate::apply::{Prune, SkippedObject, SyncPlan, with_omitted_fields};
 use crate::cluster::ClusterError;
 use crate::ids::{AgentKey, SourceName};
 use crate::manifest::workload::followed::rejoin;
@@ -32,7 +32,6 @@ use crate::reconcile::{Controller, NextTasks, PassError, Task};
 use crate::rollout::routing::owned_fields::RoutedFields;
 use crate::rollout::rules::on_edit::{ClusterManifest, rolls_out_edits};
 use crate::rollout::state::recorded::RolloutState;
-use crate::settings::SourceOptions;
 use crate::telemetry::{SyncVerb, event};
 
 /// How long until a write that the API server refused is tried again. A CRD, a namespace or a role
@@ -164,15 +163,13 @@ impl Controller {
         loaded: &LoadedCommit,
         plan: &mut SyncPlan,
     ) -> Result<bool, PassError> {
-        let SourceOptions { author, max_prune_percent, .. } = &source.options;
         let mut why = None;
         // An interrupted deletion goes on without a new confirmation.
         if !source.unapplied.continues_prune(plan) {
-            let confirmed = source.repository.trailer(&loaded.commit, CONFIRM_PRUNE, &author.name).await?;
-            why = stop_large_prune(plan, &loaded.desired, *max_prune_percent, confirmed.as_deref());
+            why = source.stop_unconfirmed_prune(loaded, plan).await?;
         }
         let is_news = source.unapplied.set_prune_stop(why.clone());
-        if let Some(why) = why.filter(|_| is_news) {
+        if is_news && let Some(why) = why {
             event::source::prune_stopped(&source.options.name, &loaded.commit, &why);
         }
         Ok(is_news)
