@@ -1,6 +1,8 @@
 //! Gives objects the content of another version: the proven one after a rollback, or the failed one
 //! for a retry.
 
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 use std::sync::Arc;
 
 use crate::api::Version;
@@ -9,9 +11,10 @@ use crate::api::version::content::{ContentChange, ContentItem, with_content_of};
 use crate::decision::edit::find_object;
 use crate::decision::revert::EDIT;
 use crate::decision::{Blocked, Decision, Outcome};
-use crate::ids::TreePath;
+use crate::ids::{AgentKey, TreePath};
 use crate::manifest::Desired;
 use crate::object::{Object, ObjectKey};
+use crate::text::some_of;
 
 /// A return from one version of an agent to another.
 #[derive(Clone, Debug)]
@@ -71,10 +74,93 @@ impl ContentReturn {
     }
 }
 
+/// What happens to content that other agents use too.
+pub(crate) enum SharedContent<'a> {
+    /// It is reverted for all agents, because a person has asked for the commit.
+    Revert,
+    /// It stays if an agent has promoted it. These agents are listed by the key of the copy.
+    KeepPromoted(&'a BTreeMap<ObjectKey, BTreeSet<AgentKey>>),
+}
+
+impl SharedContent<'_> {
+    fn why_kept(&self, item: &ContentItem) -> Option<String> {
+        let Self::KeepPromoted(promoters) = self else { return None };
+        let agents = promoters.get(&item.copy_key()).filter(|agents| !agents.is_empty())?;
+        Some(format!("{} keeps the edit, because {} promoted it", item.key(), some_of(agents)))
+    }
+}
+
+/// The objects with wanted content that a search has found, by the key of the copy.
+pub(crate) type EarlierContent = BTreeMap<ObjectKey, Arc<Object>>;
+
+/// Why an object does not get the wanted content.
+pub(crate) enum ContentObstacle {
+    /// It keeps its content for this reason.
+    Kept(String),
+    /// Somebody has edited this object since.
+    Superseded(ObjectKey),
+}
+
+impl fmt::Display for ContentObstacle {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Kept(why) => f.write_str(why),
+            Self::Superseded(key) => write!(f, "{key} has other content now"),
+        }
+    }
+}
+
+/// What a commit does with the content of the version that it replaces.
+#[derive(Default)]
+pub(crate) struct ContentRevert {
+    pub(crate) edits: Vec<ContentEdit>,
+    pub(crate) obstacles: Vec<ContentObstacle>,
+    /// Whether the agent names a kept object by a hash of its content, so that its manifest cannot
+    /// be reverted either.
+    pub(crate) keeps_manifest: bool,
+}
+
+impl ContentRevert {
+    pub(crate) fn plan(needs: Vec<ContentNeed<'_>>, earlier: &EarlierContent, shared: &SharedContent<'_>) -> Self {
+        let mut revert = Self::default();
+        for need in needs {
+            match need {
+                ContentNeed::Superseded(key) => revert.obstacles.push(ContentObstacle::Superseded(key)),
+                ContentNeed::Impossible(why) => revert.obstacles.push(ContentObstacle::Kept(why)),
+                ContentNeed::Edit { now, wanted } => {
+                    let edit = match shared.why_kept(now) {
+                        Some(why) => Err(why),
+                        None => ContentEdit::new(now, wanted, earlier.get(&wanted.copy_key()).cloned()),
+                    };
+                    match edit {
+                        Ok(edit) => revert.edits.push(edit),
+                        Err(why) => {
+                            revert.keeps_manifest |= now.pack.is_none() && now.name != wanted.name;
+                            revert.obstacles.push(ContentObstacle::Kept(why));
+                        }
+                    }
+                }
+            }
+        }
+        revert
+    }
+
+    /// The obstacle that makes a decision void.
+    pub(crate) fn superseded(&self) -> Option<&ContentObstacle> {
+        self.obstacles.iter().rfind(|obstacle| matches!(obstacle, ContentObstacle::Superseded(_)))
+    }
+
+    /// Why nothing is reverted.
+    pub(crate) fn why_blocked(&self) -> String {
+        let reasons = Vec::from_iter(self.obstacles.iter().map(ToString::to_string));
+        format!("{}; correct the edit, or revert it yourself", reasons.join("; "))
+    }
+}
+
 /// An edit of the content of one object.
 #[derive(Clone, Debug)]
 pub(crate) struct ContentEdit {
-    key: ObjectKey,
+    pub(crate) key: ObjectKey,
     pub(crate) file: TreePath,
     /// An object with the wanted content.
     pub(crate) wanted: Arc<Object>,

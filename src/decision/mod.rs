@@ -10,6 +10,7 @@
 //! one that is only in the cluster, [`plan_object()`] makes the new object.
 
 pub mod by_hand;
+pub(crate) mod commit_files;
 pub(crate) mod content;
 pub mod edit;
 pub(crate) mod lost_objects;

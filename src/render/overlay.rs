@@ -6,6 +6,7 @@ use std::sync::Arc;
 use super::builder::Builder;
 use super::inputs::BuildInputs;
 use super::output::Build;
+use crate::decision::commit_files::RestoreTarget;
 use crate::decision::edit::Blocked;
 use crate::ids::TreePath;
 use crate::object::Object;
@@ -46,6 +47,10 @@ impl Overlay {
     /// Whether Helm renders it.
     pub(crate) fn is_chart(&self) -> bool {
         self.build.inputs.chart.is_some()
+    }
+
+    pub(crate) fn restore_target(&self) -> RestoreTarget {
+        if self.is_chart() { RestoreTarget::Manifests } else { RestoreTarget::Kustomization }
     }
 
     pub(super) fn of_inputs(&self, inputs: BuildInputs) -> Result<Self, WriteFailure> {

@@ -19,9 +19,10 @@ use crate::cli::exit::Failure;
 use crate::cli::output::print_note;
 use crate::cluster::simulated::with_defaults;
 use crate::decision::by_hand::{ManualEdit, ManualOutcome, title};
-use crate::decision::content::{ContentEdit, ContentNeed, ContentReturn};
+use crate::decision::commit_files::{CommitFiles, RestoreTarget};
+use crate::decision::content::{ContentEdit, ContentNeed, ContentReturn, ContentRevert, EarlierContent, SharedContent};
 use crate::decision::edit::{Blocked, find_object};
-use crate::decision::lost_objects::{LostObject, NeededObject, edits_of_overlay};
+use crate::decision::lost_objects::{LostObject, NeededObject};
 use crate::git::RepositoryError;
 use crate::git::checkout::Checkout;
 use crate::ids::{AgentKey, BlobId, CommitSha, TreePath};
@@ -30,7 +31,7 @@ use crate::object::{Object, ObjectKey};
 use crate::policy::{Request, Verdict};
 use crate::reconcile::sources::manifest_history::{last_change, restore_proven_pods};
 use crate::reconcile::sources::{LoadedCommit, Source};
-use crate::render::{BuiltEdit, StableVersions};
+use crate::render::{BuiltEdit, Overlay, StableVersions};
 use crate::rollout::state::recorded::RolloutState;
 use crate::settings::resolve::load;
 use crate::settings::{Environment, GivenSettings, SettingsUse, SourceOptions};
@@ -55,12 +56,20 @@ pub(super) struct OtherObjects {
     content: Vec<ContentEdit>,
     lost: Vec<LostObject>,
     /// The Deployment of a `workloadRef` and its file, if it gets other pods.
-    deployment: Option<(ObjectKey, TreePath)>,
+    deployment: Option<DeploymentFile>,
+    /// What the user is told about these changes.
+    pub(super) notes: Vec<String>,
+}
+
+struct DeploymentFile {
+    key: ObjectKey,
+    file: TreePath,
 }
 
 impl OtherObjects {
     pub(super) fn files(&self) -> impl Iterator<Item = &TreePath> {
-        let edited = self.content.iter().map(|edit| &edit.file).chain(self.deployment.iter().map(|(_, file)| file));
+        let edited =
+            self.content.iter().map(|edit| &edit.file).chain(self.deployment.iter().map(|deployment| &deployment.file));
         edited.chain(self.lost.iter().map(|lost| &lost.file))
     }
 }
@@ -151,23 +160,21 @@ impl AgentManifest {
         others: &OtherObjects,
     ) -> Result<Option<FileContents>, Failure> {
         let Some(overlay) = &self.loaded.overlay else { return Ok(None) };
-        // Beside a chart, a lost object returns to its plain manifest.
-        let (to_files, to_overlay) =
-            if overlay.is_chart() { (&others.lost[..], &[][..]) } else { (&[][..], &others.lost[..]) };
-        let content = OtherObjects {
-            content: others.content.clone(),
-            lost: to_files.to_vec(),
-            deployment: others.deployment.clone(),
-        };
-        let built =
-            content.files().chain([&self.path]).filter_map(|it| Some((it.clone(), overlay.build.text(it)?.to_vec())));
-        let built: FileContents = built.collect();
-        let mut edits = self.edit(&built, edit, &content)?;
-        edits.retain(|path, text| built.get(path) != Some(text));
-        edits.extend(edits_of_overlay(to_overlay, self.default_namespace()).map_err(|it| not_ready(it.to_string()))?);
+        let mut built = FileContents::new();
+        for path in others.files().chain([&self.path]) {
+            if let Some(text) = overlay.build.text(path) {
+                built.insert(path.clone(), text.to_vec());
+            }
+        }
+        let edits = self.changed_files(&built, edit, others).map_err(|blocked| not_ready(blocked.to_string()))?;
         let edit = BuiltEdit { overlay, commit: &self.loaded.commit, files: &edits, stable: &StableVersions::new() };
-        let after =
-            self.source.tree.write(&edit).await.map_err(repository_failure)?.map_err(|it| write_failure(&it))?;
+        let after = self
+            .source
+            .tree
+            .write(&edit)
+            .await
+            .map_err(repository_failure)?
+            .map_err(|failure| write_failure(&failure))?;
         if let Some(file) = after.deleted_since(overlay).next() {
             return Err(not_ready(format!("this would have to delete {file}"))
                 .hint("run git revert on the commit that has added it"));
@@ -197,30 +204,44 @@ impl AgentManifest {
         edit: &ManualEdit,
         others: &OtherObjects,
     ) -> Result<FileContents, Failure> {
-        let (mut files, namespace) = (before.clone(), self.default_namespace());
-        let text = before.get(&self.path).map(Vec::as_slice).unwrap_or_default();
-        let found = find_object(&self.path, text, &ObjectKey::agent(&self.agent), namespace);
-        let failure = |blocked: Blocked| not_ready(blocked.to_string());
+        let edits = self.changed_files(before, edit, others).map_err(|blocked| not_ready(blocked.to_string()))?;
+        let mut after = before.clone();
+        after.extend(edits);
+        Ok(after)
+    }
+
+    /// The manifests that an edit of the agent and the `others` change.
+    fn changed_files(
+        &self,
+        unedited: &FileContents,
+        edit: &ManualEdit,
+        others: &OtherObjects,
+    ) -> Result<FileContents, Blocked> {
+        let default_namespace = self.default_namespace();
+        let mut edits = FileContents::new();
+        let mut files = CommitFiles { unedited, edits: &mut edits, default_namespace };
+
         let mut agent = edit.agent.clone();
         if !self.has_own_preset {
             preset::unset(&mut agent);
         }
         agent.merge(&json!({"spec": {WORKLOAD: null}}));
-        files.insert(self.path.clone(), found.and_then(|object| object.replace(&agent)).map_err(failure)?);
-        if let Some((key, file)) = &others.deployment {
-            let found = find_object(file, files.get(file).map(Vec::as_slice).unwrap_or_default(), key, namespace);
-            let edited = found.and_then(|it| it.replace(&with_template_of(it.object(), &edit.agent)));
-            files.insert(file.clone(), edited.map_err(failure)?);
+        let text = files.text(&self.path).unwrap_or_default();
+        let edited =
+            find_object(&self.path, text, &ObjectKey::agent(&self.agent), default_namespace)?.replace(&agent)?;
+        files.set(&self.path, edited);
+
+        if let Some(DeploymentFile { key, file }) = &others.deployment {
+            let found = find_object(file, files.text(file).unwrap_or_default(), key, default_namespace)?;
+            let edited = found.replace(&with_template_of(found.object(), &edit.agent))?;
+            files.set(file, edited);
         }
-        for edit in &others.content {
-            let edited = edit.apply(files.get(&edit.file).map(Vec::as_slice).unwrap_or_default(), namespace);
-            files.insert(edit.file.clone(), edited.map_err(failure)?);
+        for content in &others.content {
+            files.edit_content(content)?;
         }
-        for lost in &others.lost {
-            let restored = lost.restore(files.get(&lost.file).map(Vec::as_slice), namespace).map_err(failure)?;
-            files.insert(lost.file.clone(), restored);
-        }
-        Ok(files)
+        let target = self.loaded.overlay.as_ref().map_or(RestoreTarget::Manifests, Overlay::restore_target);
+        files.restore(&others.lost, target)?;
+        Ok(edits)
     }
 
     /// Finds the pods of the last proven version in the history. A status has only their digest.
@@ -243,61 +264,75 @@ impl AgentManifest {
         Err(not_ready(why).hint("to return to it, edit the manifest"))
     }
 
-    /// The edits of content, and notes about the other agents that they reach.
+    /// The edits of content. Unlike the controller, a command makes all of them or none.
     async fn content_edits(
         &mut self,
         clone: &UserClone,
         versions: &ContentReturn,
-    ) -> Result<(Vec<ContentEdit>, Vec<String>), Failure> {
-        let (mut edits, mut notes) = (Vec::new(), Vec::new());
-        let refusal = |why: String| not_ready(why).hint("revert the commit with git");
-        for need in versions.needs(&self.loaded.desired) {
-            let (now, wanted) = match need {
-                ContentNeed::Edit { now, wanted } => (now, wanted),
-                ContentNeed::Impossible(why) => return Err(refusal(why)),
-                ContentNeed::Superseded(key) => return Err(refusal(format!("{key} has other content now"))),
-            };
+    ) -> Result<Vec<ContentEdit>, Failure> {
+        let needs = versions.needs(&self.loaded.desired);
+        let mut earlier = EarlierContent::new();
+        // The first obstacle ends the command, so it ends the search too.
+        for need in &needs {
+            let ContentNeed::Edit { wanted, .. } = need else { break };
             self.deepen(clone).await?;
             let found = self.source.earlier_content(&self.loaded.commit, wanted).await.map_err(repository_failure)?;
-            edits.push(ContentEdit::new(now, wanted, found).map_err(refusal)?);
-            let users = users_of(&self.loaded.desired, &now.key()).concat();
-            let others: Vec<&AgentKey> = users.iter().filter(|agent| **agent != self.agent).collect();
-            notes.extend(
-                (!others.is_empty()).then(|| format!("the edit of {} also reaches {}", now.key(), some_of(others))),
-            );
+            let Some(found) = found else { break };
+            earlier.insert(wanted.copy_key(), found);
         }
-        Ok((edits, notes))
+        let revert = ContentRevert::plan(needs, &earlier, &SharedContent::Revert);
+        match revert.obstacles.first() {
+            Some(obstacle) => Err(not_ready(obstacle.to_string()).hint("revert the commit with git")),
+            None => Ok(revert.edits),
+        }
     }
 
-    /// The content that a commit edits, the objects that git lacks after a rollback, and notes.
+    /// The note about the other agents that an edit of content reaches.
+    fn shared_note(&self, edit: &ContentEdit) -> Option<String> {
+        let mut others = users_of(&self.loaded.desired, &edit.key).concat();
+        others.retain(|agent| *agent != self.agent);
+        if others.is_empty() {
+            return None;
+        }
+        Some(format!("the edit of {} also reaches {}", edit.key, some_of(&others)))
+    }
+
+    fn edited_deployment(&self, edit: &ManualEdit) -> Option<DeploymentFile> {
+        if edit.agent.spec()[WORKLOAD] == self.object.spec()[WORKLOAD] {
+            return None;
+        }
+        let key = deployment_of(&self.as_loaded())?;
+        let file = self.loaded.desired.objects.get(&key)?.file.clone();
+        Some(DeploymentFile { key, file })
+    }
+
+    /// The content that a commit edits, and the objects that git lacks after a rollback.
     pub(super) async fn other_objects(
         &mut self,
         clone: &UserClone,
         PlannedCommit { edit, content, .. }: &PlannedCommit,
-    ) -> Result<(OtherObjects, Vec<String>), Failure> {
-        let (content, mut notes) = match content {
-            Some(versions) => self.content_edits(clone, versions).await?,
-            None => Default::default(),
-        };
-        let deployment =
-            deployment_of(&self.as_loaded()).filter(|_| edit.agent.spec()[WORKLOAD] != self.object.spec()[WORKLOAD]);
-        let deployment =
-            deployment.and_then(|key| Some((key.clone(), self.loaded.desired.objects.get(&key)?.file.clone())));
-        let mut lost = Vec::new();
+    ) -> Result<OtherObjects, Failure> {
+        let mut others = OtherObjects { deployment: self.edited_deployment(edit), ..OtherObjects::default() };
+        if let Some(versions) = content {
+            others.content = self.content_edits(clone, versions).await?;
+            others.notes.extend(others.content.iter().filter_map(|edit| self.shared_note(edit)));
+        }
         if edit.outcome != ManualOutcome::RolledBack {
-            return Ok((OtherObjects { content, lost, deployment }, notes));
+            return Ok(others);
         }
         let needed = NeededObject::by_rollback(&self.object, &edit.agent, &self.agent.namespace);
-        for needed in NeededObject::with_content(needed, &content) {
+        for needed in NeededObject::with_content(needed, &others.content) {
             if needed.is_missing(&self.loaded.desired) {
                 self.deepen(clone).await?;
                 let found =
                     self.source.lost_objects(&self.loaded, &self.path, &needed).await.map_err(repository_failure)?;
-                notes.extend((!found.is_empty()).then(|| format!("the commit also restores {needed}")));
-                lost.extend(found);
+                if !found.is_empty() {
+                    others.notes.push(format!("the commit also restores {needed}"));
+                }
+                others.lost.extend(found);
             }
         }
-        Ok((OtherObjects { content, lost, deployment }, notes))
+        Ok(others)
     }
 
     /// Gets the whole history of a shallow clone. Returns whether there is more of it now.

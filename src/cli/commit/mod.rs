@@ -365,8 +365,8 @@ pub(crate) fn run(
         }
         planned.edit.annotate(SystemClock.now(), agent.progress().as_ref());
         let message = agent.commit_message(&planned.edit, args.commit.message.as_deref());
-        let (others, notes) = manifest.other_objects(&clone, &planned).await?;
-        planned.notes.extend(notes);
+        let others = manifest.other_objects(&clone, &planned).await?;
+        planned.notes.extend_from_slice(&others.notes);
         if agent.status.as_ref().is_ok_and(|status| status.suspension().is_some()) {
             planned.notes.push("the agent is suspended, so this takes effect only after `serin unsuspend`".to_owned());
         }

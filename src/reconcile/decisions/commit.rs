@@ -71,14 +71,14 @@ impl EditedFiles<'_> {
         };
         let reveals_base = decision.outcome == Outcome::FollowsBase;
         let content = self.plan_content(decision).await?;
-        if let Some(key) = &content.superseded {
-            return void(format!("{}: {key} has other content now", decision.agent));
+        if let Some(why) = content.superseded() {
+            return void(format!("{}: {why}", decision.agent));
         }
         let mut edits = match self.plan(decision, file).await? {
             _ if reveals_base => FileEdits::new(),
             Planned::Edit { .. } if content.keeps_manifest => return blocked(content.why_blocked()),
             Planned::Unchanged if !content.edits.is_empty() => FileEdits::new(),
-            Planned::Unchanged if !content.kept.is_empty() => return blocked(content.why_blocked()),
+            Planned::Unchanged if !content.obstacles.is_empty() => return blocked(content.why_blocked()),
             Planned::Edit { path, contents } => FileEdits::from([(path, self.annotated(decision, at, file, contents))]),
             Planned::Unchanged => {
                 source.outbox.remove(decision);
@@ -94,7 +94,7 @@ impl EditedFiles<'_> {
             return set(QueueState::Pending(why), Made::Held);
         }
         let mut noted = decision.clone();
-        noted.step_log.extend(content.kept.iter().map(|why| format!("Not reverted: {why}.")));
+        noted.step_log.extend(content.obstacles.iter().map(|why| format!("Not reverted: {why}.")));
         if let Err(why) = self.edit_content(&content, &mut edits).await? {
             return blocked(why);
         }

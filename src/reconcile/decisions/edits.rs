@@ -5,9 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::api::prompt_pack::{PACK_NAME, PromptPack, resolve_pack};
 use crate::api::version::Version;
 use crate::apply::{is_same_version, tracked_by};
+use crate::decision::commit_files::{CommitFiles, RestoreTarget};
 use crate::decision::content::ContentEdit;
 use crate::decision::edit::find_object;
-use crate::decision::lost_objects::{LostObject, NeededObject, edits_of_overlay};
+use crate::decision::lost_objects::{LostObject, NeededObject};
 use crate::decision::{Blocked, Decision, Outcome, Planned, edited_agent, needs_history, plan, with_history};
 use crate::git::RepositoryError;
 use crate::ids::{AgentKey, TreePath};
@@ -179,23 +180,12 @@ impl<'a> EditedFiles<'a> {
         lost: Vec<LostObject>,
         edits: &mut FileEdits,
     ) -> Result<Result<bool, Blocked>, RepositoryError> {
-        let (namespace, mut is_new) = (&self.source.options.rules.default_namespace, false);
-        if self.overlay.as_ref().is_some_and(|overlay| !overlay.is_chart()) {
-            return Ok(edits_of_overlay(&lost, namespace).map(|files| edits.extend(files)).map(|()| !lost.is_empty()));
-        }
-        for lost in lost {
-            let unedited = self.read(&lost.file).await?;
-            let before = edits.get(&lost.file).map(Vec::as_slice).or(unedited);
-            match lost.restore(before, namespace) {
-                Ok(after) if Some(after.as_slice()) == before => {}
-                Ok(after) => {
-                    edits.insert(lost.file, after);
-                    is_new = true;
-                }
-                Err(blocked) => return Ok(Err(blocked)),
-            }
-        }
-        Ok(Ok(is_new))
+        let paths = Vec::from_iter(lost.iter().map(|object| &object.file));
+        let unedited = self.read_all(&paths).await?;
+        let target = self.overlay.as_ref().map_or(RestoreTarget::Manifests, Overlay::restore_target);
+        let default_namespace = &self.source.options.rules.default_namespace;
+        let mut files = CommitFiles { unedited: &unedited, edits, default_namespace };
+        Ok(files.restore(&lost, target))
     }
 
     /// Whether a part of `needed` is in the cluster only because an agent uses it. This source has
@@ -224,6 +214,17 @@ impl<'a> EditedFiles<'a> {
             None => None,
         };
         Ok(is_kept(pack) || content.is_some_and(|content| is_kept(&content)))
+    }
+
+    /// Missing files are left out.
+    pub(super) async fn read_all(&mut self, paths: &[&TreePath]) -> Result<FileEdits, RepositoryError> {
+        let mut files = FileEdits::new();
+        for &path in paths {
+            if let Some(text) = self.read(path).await? {
+                files.insert(path.clone(), text.to_vec());
+            }
+        }
+        Ok(files)
     }
 
     /// `None`: file not found.
