@@ -31,7 +31,7 @@ pub use environment::Environment;
 pub use given::{GivenSettings, SettingOrigin};
 pub use list::setting_flags;
 pub(crate) use options::SourceOptions;
-pub(crate) use parse::{parse_seconds, parse_source_name};
+pub(crate) use parse::{parse_kind_rule, parse_seconds, parse_source_name};
 pub(crate) use print::yaml_string;
 pub use problem::SettingProblems;
 pub(crate) use resolve::load_host;

@@ -1,34 +1,38 @@
 //! `serin init --agent`: adds analyses to an agent that the repository has.
 
-use std::fs;
-use std::path::Path;
 use std::sync::Arc;
 
 use serde_json::{Value, json};
 
+use super::InitArgs;
+use super::files::{PlannedFile, in_directory, plain_objects, refuse_existing};
 use super::follow::read_live;
-use super::layout::{YamlFiles, below};
+use super::layout::below;
+use super::plan::{InitPlan, PlannedCheck};
 use super::quality_gate::QualityGate;
-use super::{InitArgs, note_gaps, plain_objects, refuse_existing, write_new};
+use super::revert_paths::TeamRepository;
 use crate::api::preset::rollout_of;
 use crate::api::workload::workload_kind;
 use crate::api::{AgentRuntime, Rollout, Step};
 use crate::cli::exit::{ExitStatus, Failure, not_found, usage};
-use crate::cli::output::{print_note, print_result};
 use crate::decision::edit::{Blocked, edit_document, find_object};
 use crate::ids::{AgentKey, TreePath, Weight};
 use crate::object::{Kind, Object, ObjectKey};
 use crate::settings::{Environment, GivenSettings};
 use crate::text::some_of;
 
-/// `yaml` has the files below `PATH`.
-pub(super) fn run(
+const NEXT_STEPS: &str =
+    "Next, review these files, run `serin check`, and push. New steps restart a rollout in progress.\n";
+
+/// The `repository` has only the files below `PATH`.
+pub(super) fn plan(
     name: &str,
     args: &InitArgs,
-    (root, yaml): (&Path, &YamlFiles),
+    repository: &TeamRepository<'_>,
     given: &GivenSettings,
     environment: &Environment,
-) -> Result<ExitStatus, Failure> {
+) -> Result<InitPlan, Failure> {
+    let TeamRepository { root, yaml, .. } = *repository;
     if !args.quality_gate.has_judge() && !args.quality_gate.has_prometheus() {
         return Err(usage("--agent needs a judge or --prometheus"));
     }
@@ -47,25 +51,27 @@ pub(super) fn run(
             );
         }
         several => {
-            return Err(
-                usage(format!("{wanted} is in {}", some_of(several.iter().map(|it| it.0)))).hint("name one directory")
-            );
+            return Err(usage(format!("{wanted} is in {}", some_of(several.iter().map(|(path, _)| path))))
+                .hint("name one directory"));
         }
     };
-    let (mut agent, directory) = (manifest.object().clone(), path.as_str().rsplit_once('/').map_or("", |it| it.0));
+    let directory = path.as_str().rsplit_once('/').map_or("", |(directory, _)| directory);
+    let mut agent = manifest.object().clone();
     agent.set(&["metadata", "namespace"], namespace);
-    let rollout = AgentRuntime::read(&agent).ok().and_then(|it| it.rollout);
+    let rollout = AgentRuntime::read(&agent).ok().and_then(|spec| spec.rollout);
     let rollout = rollout
         .ok_or_else(|| usage(format!("{wanted} has no valid `rollout`")).hint("add `rollout: {preset: safe}`"))?;
-    let own = [
-        ("questions", args.quality_gate.has_judge()),
-        ("answers", args.quality_gate.has_judge()),
-        ("errors", args.quality_gate.has_prometheus()),
-    ];
-    refuse_existing(root, own.iter().filter(|it| it.1).map(|it| below(directory, &format!("{name}-{}.yaml", it.0))))?;
+    let mut suffixes = Vec::new();
+    if args.quality_gate.has_judge() {
+        suffixes.extend(["questions", "answers"]);
+    }
+    if args.quality_gate.has_prometheus() {
+        suffixes.push("errors");
+    }
+    refuse_existing(root, suffixes.iter().map(|suffix| below(directory, &format!("{name}-{suffix}.yaml"))))?;
     let mut objects = plain_objects(yaml, namespace);
     let deployment = |objects: &[Arc<Object>], name: &str| {
-        objects.iter().find(|it| it.key() == ObjectKey::new(Kind::DEPLOYMENT, namespace, name)).cloned()
+        objects.iter().find(|object| object.key() == ObjectKey::new(Kind::DEPLOYMENT, namespace, name)).cloned()
     };
     let mut owner = deployment(&objects, name);
     if owner.is_none() && args.quality_gate.searches_prompt() && agent.at("/spec/workloadRef").is_some() {
@@ -85,24 +91,22 @@ pub(super) fn run(
     let edited =
         with_analyses(manifest.object(), &rollout, answers.as_ref().map(Object::name), quality_gate.background());
     let blocked = |why: Blocked| Failure::message(ExitStatus::Findings, why.to_string());
-    let mut edits = vec![(*path, manifest.replace(&edited).map_err(blocked)?)];
+    let mut edited_files = vec![PlannedFile::new(path.as_str(), manifest.replace(&edited).map_err(blocked)?)];
     if let Some((path, text)) = yaml.get_key_value(&TreePath::new(below(directory, "kustomization.yaml"))) {
-        let list =
-            |it: &mut Value| it["resources"] = with_items(&it["resources"], files.iter().map(|file| json!(file.0)));
-        edits.push((path, edit_document(path, text, 0, list).map_err(blocked)?));
+        let list = |document: &mut Value| {
+            document["resources"] = with_items(&document["resources"], files.iter().map(|file| json!(file.path)));
+        };
+        edited_files.push(PlannedFile::new(path.as_str(), edit_document(path, text, 0, list).map_err(blocked)?));
     }
-
-    // 3. Write all of it.
-    write_new(root, &Vec::from_iter(files.into_iter().map(|(name, text)| (below(directory, &name), text))))?;
-    for (path, text) in edits {
-        fs::write(root.join(path.as_str()), text).map_err(Failure::internal)?;
-        print_note(&format!("updated {path}"));
-    }
-    note_gaps(root, directory, &key)?;
-    print_result(
-        "\nNext, review these files, run `serin check`, and push. New steps restart a rollout in progress.\n",
-    )?;
-    Ok(ExitStatus::Ok)
+    Ok(InitPlan {
+        agent: key,
+        directory: directory.to_owned(),
+        new_files: in_directory(directory, files),
+        edited_files,
+        notes: Vec::new(),
+        check: PlannedCheck::ByUser,
+        next_steps: NEXT_STEPS.to_owned(),
+    })
 }
 
 /// The settings of the agent's first test conversations, without their cases.

@@ -1,43 +1,43 @@
-//! `serin init --follow`: writes an agent for a Deployment that another tool keeps applying.
+//! `serin init --follow`: plans an agent for a Deployment that another tool keeps applying.
 
 use std::collections::BTreeSet;
-use std::fs;
 use std::sync::Arc;
 
 use serde_json::{Value, json};
 
+use super::InitArgs;
+use super::advice::{helm_arguments, install_steps, pre_stop_note};
+use super::agent::{SCALED_PODS, agent_files, first_share};
 use super::choice::{choose_deployment, choose_service};
+use super::files::{PlannedFile, in_directory, kinds_in, plain_objects, refuse_existing};
 use super::layout::{OWN_DIRECTORY, below};
-use super::plan::{
-    SCALED_PODS, VALUES_FILE, agent_files, first_share, first_values, helm_arguments, install_steps, notes,
-};
+use super::plan::{InitPlan, PlannedCheck};
 use super::quality_gate::QualityGateArgs;
 use super::revert_paths::TeamRepository;
-use super::{InitArgs, check_source, note_gaps, plain_objects, read_values, refuse_existing, with_origin, write_new};
+use super::source::{FIRST_SOURCE, NewSource};
+use super::values::{SerinValues, SourceNeeds, VALUES_FILE};
 use crate::api::deploy_tool::DeployTool;
 use crate::api::names::WORKLOAD_LABEL;
 use crate::api::workload::{AUTOSCALER_KINDS, account_of, binding_kind, bypass_warning, single_node_warning};
 use crate::cli::common::connect::{cluster_failure, connect, connection, with_cluster_timeout};
 use crate::cli::common::exit::{ExitStatus, Failure};
-use crate::cli::common::output::{print_note, print_result, to_yaml};
+use crate::cli::common::output::to_yaml;
 use crate::cli::common::rendered::read_rendered;
 use crate::cli::common::runtime::single_thread_runtime;
-use crate::cli::common::source::is_same_repository;
 use crate::cluster::ClusterReader;
-use crate::decision::edit::edit_document;
-use crate::ids::{AgentKey, TreePath};
+use crate::ids::AgentKey;
 use crate::manifest::rules::Rules;
 use crate::manifest::workload::DeploymentLinks;
 use crate::manifest::workload::followed::{join, serves_pods_of, used_by_pods};
 use crate::object::{Kind, Object, ObjectKey};
 use crate::settings::{Environment, GivenSettings};
 
-pub(super) fn run(
+pub(super) fn plan(
     args: &InitArgs,
     team: &TeamRepository<'_>,
     given: &GivenSettings,
     environment: &Environment,
-) -> Result<ExitStatus, Failure> {
+) -> Result<InitPlan, Failure> {
     // 1. Find the Deployment, and check that Serin can follow it.
     let here = &environment.current_dir;
     let all = match &args.rendered {
@@ -45,102 +45,157 @@ pub(super) fn run(
         None => read_live(&args.namespace, &args.quality_gate, given, environment)
             .map_err(|failure| failure.hint("without a cluster, pass the manifests with --rendered"))?,
     };
-    let mut objects = Vec::from_iter(all.iter().map(AsRef::as_ref).filter(|it| it.label(WORKLOAD_LABEL).is_none()));
-    let workloads = Vec::from_iter(objects.iter().copied().filter(|it| it.kind().group == "apps"));
-    let deployment = choose_deployment(&workloads, &[], args)?;
-    objects.retain(|it| it.namespace() == deployment.namespace());
-    let (links, agent) = (DeploymentLinks::among(&objects), deployment.agent_key());
-    let (service, port) = choose_service(&agent.name, &links, args)?;
-    let mut manifest = Object::bare(&ObjectKey::agent(&agent));
-    manifest.set(
-        &["spec", "workloadRef"],
-        json!({"kind": "Deployment", "name": agent.name, "service": service, "port": port, "follow": {}}),
-    );
-    let accounts = Vec::from_iter(account_of(&deployment.spec()["template"]).map(str::to_owned));
-    let rules = Rules { service_accounts: accounts.clone(), ..Rules::default() };
-    join(&manifest, deployment, &all, &rules).map_err(|why| Failure::message(ExitStatus::Findings, why))?;
+    let app = FoundApp::find(args, team, &all)?;
+    let agent = app.deployment.agent_key();
 
-    // 2. Find its files and its scale.
-    let keys = DeployTool::of(deployment).map(DeployTool::into_keys).unwrap_or_default();
-    let paths = team.revert_paths(deployment, all.iter().map(AsRef::as_ref).find(|it| keys.contains(&it.key())));
-    let autoscaler = AUTOSCALER_KINDS.into_iter().rev().find_map(|kind| links.linked_to(&agent.name, kind).next());
-    let (runtime, pods) = scale_of(deployment, autoscaler);
-    manifest.merge(&json!({"spec": {"workloadRef": {"follow": {"revertPaths": paths}}, "runtime": runtime}}));
-    manifest.remove_nulls();
+    // 2. Find its source in Serin's values, or add one.
+    let own_values = team.root.join(VALUES_FILE);
+    let has_own_values = own_values.exists();
+    let installed = match &args.extend {
+        Some(file) => Some(here.join(file)),
+        None if has_own_values => Some(own_values),
+        None => None,
+    };
+    let mut values = SerinValues::read_or_new(installed.as_deref())?;
+    let origin = NewSource::of_clone(team.root, &agent.namespace);
+    let existing = values.plain_source_in(&origin.repo);
+    let installation = if existing.is_some() {
+        Installed::WithSource
+    } else if installed.is_some() {
+        Installed::WithoutSource
+    } else {
+        Installed::No
+    };
+    let source = match existing {
+        Some(source) => source,
+        None => values.add_source(NewSource {
+            name: values.free_name(FIRST_SOURCE),
+            path: values.free_path(OWN_DIRECTORY, &origin),
+            service_accounts: app.accounts.clone(),
+            ..origin
+        })?,
+    };
 
-    // 3. Write the agent, and add it to Serin's values.
-    let own_values = Some(team.root.join(VALUES_FILE)).filter(|file| file.exists());
-    let installed = args
-        .extend
-        .as_ref()
-        .map(|file| here.join(file))
-        .or(own_values.clone())
-        .map(|file| read_values(&file))
-        .transpose()?;
-    let mut values = installed.clone().unwrap_or_else(|| first_values(&[]));
-    let new = with_origin(
-        team.root,
-        json!({"defaultNamespace": agent.namespace, "serviceAccounts": accounts, "revertPaths": paths}),
-    );
-    let (source, has_source) = add_source(&mut values, &new, &agent);
-    let (directory, name) =
-        (below(source["path"].as_str().unwrap_or_default(), &agent.namespace), format!("{}.yaml", agent.name));
+    // 3. Generate the agent. A judge costs money, so refuse a second run before it is asked.
+    let directory = below(&source.path, &agent.namespace);
+    let name = format!("{}.yaml", agent.name);
     let file = below(&directory, &name);
     refuse_existing(team.root, [&file])?;
     let mut known = plain_objects(team.yaml, &agent.namespace);
-    known.retain(|it| it.is_of(&Kind::PROVIDER));
-    let quality_gate = args.quality_gate.discover(&agent, deployment, &[known, all.clone()].concat())?;
-    let part = |field: &str| {
-        to_yaml(&json!({field: manifest.spec()[field]})).map(|text| text.trim_end().replace('\n', "\n  "))
-    };
-    let workload = format!("{}\n  {}", part("workloadRef")?, part("runtime")?);
-    let files = agent_files(&name, deployment, &workload, first_share(pods.max(2)), &quality_gate);
-    let mut files = Vec::from_iter(files.into_iter().map(|(name, text)| (below(&directory, &name), text)));
-    files.extend(
-        own_values
-            .is_none()
-            .then_some((VALUES_FILE.to_owned(), format!("# Serin's Helm values.\n{}", to_yaml(&values)?))),
-    );
-    let failure = |why: String| Failure::message(ExitStatus::Internal, format!("cannot update {VALUES_FILE}: {why}"));
-    let edit = |file| {
-        let text = fs::read(file).map_err(|error| failure(error.to_string()))?;
-        edit_document(&TreePath::new(VALUES_FILE), &text, 0, |old| *old = values)
-            .map_err(|why| failure(why.to_string()))
-    };
-    let edited = own_values.as_ref().map(edit).transpose()?;
-    write_new(team.root, &files)?;
-    if let Some((path, text)) = own_values.zip(edited) {
-        fs::write(path, text).map_err(|error| failure(error.to_string()))?;
-        print_note(&format!("updated {VALUES_FILE}"));
+    known.retain(|object| object.is_of(&Kind::PROVIDER));
+    known.extend_from_slice(&all);
+    let quality_gate = args.quality_gate.discover(&agent, app.deployment, &known)?;
+    let manifests = agent_files(&name, app.deployment, &app.workload()?, first_share(app.pods.max(2)), &quality_gate);
+
+    // 4. Let the source apply it.
+    values.allow(&source, &app.needs(&manifests));
+    let mut new_files = in_directory(&directory, manifests);
+    let mut edited_files = Vec::new();
+    if has_own_values {
+        edited_files.push(values.into_edited_file(team.root)?);
+    } else {
+        new_files.push(values.into_new_file("# Serin's Helm values.\n")?);
     }
 
-    findings(deployment, &all, autoscaler, &paths).iter().for_each(|note| print_note(&format!("note: {note}")));
-    note_gaps(team.root, &directory, &agent)?;
-    let status = check_source(team.root, source["name"].as_str().map(str::to_owned), environment)?;
-    let zero = how_to_scale_down(&team.replica_keys(deployment, &paths), autoscaler);
+    let notes = findings(app.deployment, &all, app.autoscaler, &app.paths);
+    let scale_down = how_to_scale_down(&team.replica_keys(app.deployment, &app.paths), app.autoscaler);
+    let next_steps = next_steps(&agent, &file, installation, &scale_down);
+    let check = PlannedCheck::Source { name: source.name };
+    Ok(InitPlan { agent, directory, new_files, edited_files, notes, check, next_steps })
+}
+
+/// A Deployment that Serin can follow, with its files and its scale.
+struct FoundApp<'a> {
+    deployment: &'a Object,
+    autoscaler: Option<&'a Object>,
+    /// An AgentRuntime with `workloadRef` and `runtime`.
+    manifest: Object,
+    /// How many pods the steps assume.
+    pods: u32,
+    /// The ServiceAccount of the pods, if they use one.
+    accounts: Vec<String>,
+    /// `revertPaths`.
+    paths: BTreeSet<String>,
+}
+
+impl<'a> FoundApp<'a> {
+    fn find(args: &InitArgs, team: &TeamRepository<'_>, all: &'a [Arc<Object>]) -> Result<Self, Failure> {
+        let mut objects =
+            Vec::from_iter(all.iter().map(AsRef::as_ref).filter(|object| object.label(WORKLOAD_LABEL).is_none()));
+        let workloads = Vec::from_iter(objects.iter().copied().filter(|object| object.kind().group == "apps"));
+        let deployment = choose_deployment(&workloads, &[], args)?;
+        objects.retain(|object| object.namespace() == deployment.namespace());
+        let links = DeploymentLinks::among(&objects);
+        let agent = deployment.agent_key();
+        let (service, port) = choose_service(&agent.name, &links, args)?;
+        let mut manifest = Object::bare(&ObjectKey::agent(&agent));
+        manifest.set(
+            &["spec", "workloadRef"],
+            json!({"kind": "Deployment", "name": agent.name, "service": service, "port": port, "follow": {}}),
+        );
+        let accounts = Vec::from_iter(account_of(&deployment.spec()["template"]).map(str::to_owned));
+        let rules = Rules { service_accounts: accounts.clone(), ..Rules::default() };
+        join(&manifest, deployment, all, &rules).map_err(|why| Failure::message(ExitStatus::Findings, why))?;
+
+        let keys = DeployTool::of(deployment).map(DeployTool::into_keys).unwrap_or_default();
+        let paths =
+            team.revert_paths(deployment, all.iter().map(AsRef::as_ref).find(|object| keys.contains(&object.key())));
+        let autoscaler = AUTOSCALER_KINDS.into_iter().rev().find_map(|kind| links.linked_to(&agent.name, kind).next());
+        let (runtime, pods) = scale_of(deployment, autoscaler);
+        manifest.merge(&json!({"spec": {"workloadRef": {"follow": {"revertPaths": paths}}, "runtime": runtime}}));
+        manifest.remove_nulls();
+        Ok(Self { deployment, autoscaler, manifest, pods, accounts, paths })
+    }
+
+    /// The first lines of the agent's spec.
+    fn workload(&self) -> Result<String, Failure> {
+        let part = |field: &str| {
+            to_yaml(&json!({field: self.manifest.spec()[field]})).map(|text| text.trim_end().replace('\n', "\n  "))
+        };
+        Ok(format!("{}\n  {}", part("workloadRef")?, part("runtime")?))
+    }
+
+    fn needs(&self, generated: &[PlannedFile]) -> SourceNeeds {
+        SourceNeeds {
+            namespaces: BTreeSet::from([self.deployment.namespace().to_owned()]),
+            kinds: kinds_in(generated),
+            service_accounts: self.accounts.clone(),
+            revert_paths: self.paths.clone(),
+        }
+    }
+}
+
+/// Whether Serin is installed, and has a source for the new agent.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Installed {
+    No,
+    WithoutSource,
+    WithSource,
+}
+
+fn next_steps(agent: &AgentKey, file: &str, installed: Installed, scale_down: &str) -> String {
     let push = format!(
         "Adapt the protocol and the tests in {file} to your agent. Commit the new files, and push.\n   \
          Only Serin may apply that directory."
     );
-    // A running source would refuse the agent until it has the new values.
-    let [first, second] = match has_source {
-        true => [
-            format!(
-                "Allow the new agent. Serin refuses it until its pod has the values, about a minute later:\n     \
-                 helm upgrade {}",
-                helm_arguments()
-            ),
-            push,
-        ],
-        false => [push, install_steps(installed.is_some())],
+    let first_steps = if installed == Installed::WithSource {
+        // A running source would refuse the agent until it has the new values.
+        format!(
+            "1. Allow the new agent. Serin refuses it until its pod has the values, about a minute later:\n     \
+                helm upgrade {}\n\
+             2. {push}",
+            helm_arguments()
+        )
+    } else {
+        format!("1. {push}\n2. {}", install_steps(installed != Installed::No))
     };
-    print_result(&format!(
-        "\nNext, in the root of the repository:\n1. {first}\n2. {second}\n\
+    format!(
+        "Next, in the root of the repository:\n{first_steps}\n\
          3. Wait until Serin's pods serve beside yours. Continue only if this succeeds:\n     \
             serin wait --timeout 10m\n\
-         4. {zero}\n   Push and deploy that. The agent is guarded when it is Healthy:\n     serin status {agent}\n"
-    ))?;
-    Ok(status)
+         4. {scale_down}\n   Push and deploy that. The agent is guarded when it is Healthy:\n     \
+            serin status {agent}\n"
+    )
 }
 
 /// The objects of a namespace that concern its Deployments, and those of the tools that apply them.
@@ -154,8 +209,9 @@ pub(super) fn read_live(
     runtime.block_on(with_cluster_timeout(async {
         let cluster = connect(&connection(given, environment)).await?;
         let mut objects = cluster.list(&Kind::DEPLOYMENT, Some(namespace)).await.map_err(cluster_failure)?;
-        let releases =
-            BTreeSet::from_iter(objects.iter().filter_map(|it| DeployTool::of(it)).flat_map(DeployTool::into_keys));
+        let releases = BTreeSet::from_iter(
+            objects.iter().filter_map(|object| DeployTool::of(object)).flat_map(DeployTool::into_keys),
+        );
         objects.extend(cluster.list(&Kind::SERVICE, Some(namespace)).await.map_err(cluster_failure)?);
         // The others may not be installed, or not readable for this user.
         for kind in
@@ -175,13 +231,13 @@ pub(super) fn read_live(
 
 /// `spec.runtime`, and the number of pods that the steps assume. KEDA's triggers can be secret.
 fn scale_of(deployment: &Object, autoscaler: Option<&Object>) -> (Value, u32) {
-    let Some(hpa) = autoscaler.filter(|it| it.is_of(&Kind::HORIZONTAL_POD_AUTOSCALER)).map(Object::spec) else {
-        let pods = deployment.integer("/spec/replicas").and_then(|it| u32::try_from(it).ok()).unwrap_or(1).max(1);
+    let Some(hpa) = autoscaler.filter(|object| object.is_of(&Kind::HORIZONTAL_POD_AUTOSCALER)).map(Object::spec) else {
+        let pods = deployment.integer("/spec/replicas").and_then(|count| u32::try_from(count).ok()).unwrap_or(1).max(1);
         return (json!({"replicas": pods}), pods);
     };
     let target = |name: &str| {
         let mut resources = hpa["metrics"].as_array()?.iter().map(|metric| &metric["resource"]);
-        Some(&resources.find(|it| it["name"] == name)?["target"]["averageUtilization"])
+        Some(&resources.find(|resource| resource["name"] == name)?["target"]["averageUtilization"])
     };
     let autoscaling = json!({
         "enabled": true,
@@ -192,55 +248,6 @@ fn scale_of(deployment: &Object, autoscaler: Option<&Object>) -> (Value, u32) {
     });
     // Stable starts with the pods that the load needs now.
     (json!({"replicas": deployment.spec()["replicas"], "autoscaling": autoscaling}), SCALED_PODS)
-}
-
-/// Lets a source of plain manifests in the `values` allow what the `new` one needs, or adds one.
-/// Returns that source, and whether it existed.
-fn add_source(values: &mut Value, new: &Value, agent: &AgentKey) -> (Value, bool) {
-    let mut sources = values["settings"]["sources"].as_array().cloned().unwrap_or_default();
-    let is_here = |it: &Value| {
-        it["repo"].as_str().zip(new["repo"].as_str()).is_some_and(|(one, other)| is_same_repository(one, other))
-    };
-    let existing = sources.iter().position(|it| is_here(it) && it["build"].is_null());
-    let index = existing.unwrap_or_else(|| {
-        let free = |field: &str, start: &str| {
-            let names = [start.to_owned()].into_iter().chain((2..).map(|number: usize| format!("{start}-{number}")));
-            names.into_iter().find(|name| sources.iter().all(|it| it[field] != *name))
-        };
-        let source = json!({
-            "name": free("name", "agents"),
-            "path": free("path", OWN_DIRECTORY),
-            "repo": new["repo"],
-            "branch": new["branch"],
-            "defaultNamespace": new["defaultNamespace"],
-        });
-        sources.push(source);
-        sources.len() - 1
-    });
-    for field in ["serviceAccounts", "revertPaths"] {
-        new[field].as_array().into_iter().flatten().for_each(|item| add_item(&mut sources[index][field], item));
-    }
-    // Without such a list, all namespaces are allowed.
-    for list in [sources[index].get_mut("namespaces"), values.pointer_mut("/settings/kubernetes/namespaces")]
-        .into_iter()
-        .flatten()
-    {
-        add_item(list, &json!(agent.namespace));
-    }
-    values["settings"]["sources"] = sources.into();
-    (values["settings"]["sources"][index].clone(), existing.is_some())
-}
-
-fn add_item(list: &mut Value, item: &Value) {
-    let mut items = match list.take() {
-        Value::Array(items) => items,
-        Value::Null => Vec::new(),
-        one => vec![one],
-    };
-    if !items.contains(item) {
-        items.push(item.clone());
-    }
-    *list = items.into();
 }
 
 fn findings(
@@ -261,19 +268,24 @@ fn findings(
              to add files, or to exclude those of other environments, see \"Add an app\" in docs/guides/follow.md"
         ),
     });
-    found.extend(autoscaler.map(|it| match it.is_of(&Kind::SCALED_OBJECT) {
-        true => format!("copy the limits and triggers of {} to `runtime.autoscaling`", it.key()),
+    found.extend(autoscaler.map(|object| match object.is_of(&Kind::SCALED_OBJECT) {
+        true => format!("copy the limits and triggers of {} to `runtime.autoscaling`", object.key()),
         false => format!(
             "`runtime.autoscaling` has the limits and the utilization targets of {}, and no other metric or behavior",
-            it.key()
+            object.key()
         ),
     }));
     let used = used_by_pods(deployment);
-    found.extend(objects.iter().filter(|it| used.contains(&it.key())).filter_map(|claim| single_node_warning(claim)));
     found.extend(
-        objects.iter().filter(|it| serves_pods_of(it, deployment)).filter_map(|it| bypass_warning(it, objects)),
+        objects.iter().filter(|object| used.contains(&object.key())).filter_map(|claim| single_node_warning(claim)),
     );
-    found.extend(notes(&Value::Null, deployment, &BTreeSet::new()));
+    found.extend(
+        objects
+            .iter()
+            .filter(|object| serves_pods_of(object, deployment))
+            .filter_map(|object| bypass_warning(object, objects)),
+    );
+    found.extend(pre_stop_note(deployment));
     found
 }
 
@@ -282,7 +294,7 @@ fn how_to_scale_down(keys: &[String], autoscaler: Option<&Object>) -> String {
         1..=3 => keys.join(" or "),
         _ => "the replicas of the Deployment (in most charts, `replicaCount`)".to_owned(),
     };
-    let autoscaler =
-        autoscaler.map(|it| format!(", and remove {} (in most charts, `autoscaling.enabled: false`)", it.key()));
+    let autoscaler = autoscaler
+        .map(|object| format!(", and remove {} (in most charts, `autoscaling.enabled: false`)", object.key()));
     format!("Set {keys} to 0{}.", autoscaler.unwrap_or_default())
 }

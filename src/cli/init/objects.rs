@@ -5,10 +5,11 @@ use std::path::Path;
 use std::sync::{Arc, LazyLock};
 
 use regex::bytes::Regex;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::InitArgs;
 use super::layout::{Packaging, from_own_directory};
+use super::source::NewChart;
 use crate::cli::common::connect::repository_failure;
 use crate::cli::common::overlay::load_checkout;
 use crate::cli::exit::{ExitStatus, Failure, usage};
@@ -53,9 +54,11 @@ pub(super) struct TeamFiles<'a> {
 #[derive(Default)]
 pub(super) struct TeamObjects {
     pub(super) desired: Desired,
-    /// `skip` and `helm` of the source.
-    pub(super) settings: Value,
-    /// Rules that skip the same objects as the `settings`.
+    /// `skip` of the source.
+    pub(super) skip: BTreeSet<String>,
+    /// `helm` of the source.
+    pub(super) chart: Option<NewChart>,
+    /// Rules that skip the same objects as these settings.
     pub(super) rules: Rules,
     pub(super) note: Option<String>,
 }
@@ -63,10 +66,12 @@ pub(super) struct TeamObjects {
 impl TeamFiles<'_> {
     pub(super) fn load(&self) -> Result<TeamObjects, Failure> {
         let (loaded, set) = self.load_with_placeholders()?;
-        let (desired, mut rules) = (&loaded.desired, Rules::default());
+        let desired = &loaded.desired;
+        let mut rules = Rules::default();
         rules.skip.extend(self.args.skip.iter().cloned().map(SkipRule));
-        let hooks =
-            Vec::from_iter(desired.diagnostics.iter().filter(|it| it.is_about_hook()).flat_map(|it| &it.object));
+        let hooks = Vec::from_iter(
+            desired.diagnostics.iter().filter(|problem| problem.is_about_hook()).flat_map(|problem| &problem.object),
+        );
         if !hooks.is_empty() {
             let why = format!("Serin runs no hook, so nothing was written: {}", some_of(&hooks));
             let skip = rules.how_to_skip(hooks.iter().map(|key| SkipRule::of_object(&key.kind, &key.name)));
@@ -79,26 +84,29 @@ impl TeamFiles<'_> {
         let of_cluster = desired
             .diagnostics
             .iter()
-            .filter(|it| it.rule == CheckRule::Unsupported && it.field == "kind")
-            .flat_map(|it| &it.object);
+            .filter(|problem| problem.rule == CheckRule::Unsupported && problem.field == "kind")
+            .flat_map(|problem| &problem.object);
         let risky = desired.objects.keys().chain(loaded.skipped.0.keys()).filter(|key| !is_safe_to_apply(&key.kind));
         let mut kinds = BTreeSet::from_iter(risky.chain(of_cluster).map(|key| kind_name(&key.kind)));
         let objects = BTreeSet::from_iter(rules.skip.iter().map(|rule| rule.0.clone()));
         rules.skip.extend(kinds.iter().cloned().map(SkipRule));
-        let settings = match loaded.overlay.as_ref().filter(|overlay| overlay.is_chart()) {
-            Some(chart) => {
-                kinds.extend(self.args.helm_skip_kind.iter().cloned().chain([kind_name(&Kind::SECRET)]));
-                json!({"skip": &objects - &kinds, "helm": {
-                    "releaseName": desired.objects.keys().find_map(|key| chart.build.release_of(key)),
-                    "valuesFiles": Vec::from_iter(self.values.iter().map(|file| from_own_directory(file))),
-                    "skipKinds": kinds,
-                    "set": set,
-                    "enforceSchema": loaded.schema_note().is_none(),
-                }})
-            }
-            None => json!({"skip": &objects | &kinds}),
-        };
-        Ok(TeamObjects { desired: desired.clone(), settings, rules, note: release_note(&loaded) })
+        let mut skip = &objects | &kinds;
+        let mut chart = None;
+        if let Some(overlay) = &loaded.overlay
+            && overlay.is_chart()
+        {
+            kinds.extend(self.args.helm_skip_kind.iter().cloned().chain([kind_name(&Kind::SECRET)]));
+            skip = &objects - &kinds;
+            chart = Some(NewChart {
+                chart: from_own_directory(self.directory),
+                release_name: desired.objects.keys().find_map(|key| overlay.build.release_of(key)),
+                values_files: self.values.iter().map(|file| from_own_directory(file)).collect(),
+                skip_kinds: kinds,
+                set,
+                enforce_schema: loaded.schema_note().is_none(),
+            });
+        }
+        Ok(TeamObjects { desired: desired.clone(), skip, chart, rules, note: release_note(&loaded) })
     }
 
     /// Also returns `helm.set`. A value of `--set` is never written, so only skipped objects may

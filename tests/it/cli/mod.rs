@@ -9,6 +9,7 @@ mod demo;
 mod diff;
 pub(crate) mod doctor;
 mod eval;
+mod extend;
 mod follow;
 mod frameworks;
 mod gate;

@@ -4,6 +4,7 @@ use serde_json::{Value, json};
 
 use super::error_rate::RequestCounter;
 use crate::api::Step;
+use crate::cli::init::files::PlannedFile;
 use crate::decision::edit::render_object;
 use crate::ids::{AgentKey, Weight};
 use crate::object::{Kind, Object, ObjectKey};
@@ -58,29 +59,30 @@ impl QualityGate {
         own_object(&self.agent, Kind::ROLLOUT_ANALYSIS, suffix, "spec", json!({"metrics": [metric]}))
     }
 
-    /// The names and the texts of the files beside that of an agent with these `steps`.
-    pub(crate) fn files(&self, steps: &[Step]) -> Vec<(String, String)> {
+    /// The files beside that of an agent with these `steps`.
+    pub(crate) fn files(&self, steps: &[Step]) -> Vec<PlannedFile> {
         let mut files = Vec::new();
         if let Some(QuestionSet { provider, csv, .. }) = &self.questions {
             let map = own_object(&self.agent, Kind::CONFIG_MAP, "questions", "data", json!({QUESTIONS_KEY: csv}));
-            let (name, text) = Self::file(&map);
-            files.push((name, QUESTIONS_HEADER.to_owned() + &text));
+            let file = Self::file(&map);
+            files.push(PlannedFile::new(file.path, [QUESTIONS_HEADER.as_bytes(), &file.text].concat()));
             files.extend(provider.as_ref().map(Self::file));
         }
         if let Some((address, counter)) = &self.errors {
-            let is_split =
-                steps.iter().any(|it| matches!(it, Step::SetWeight(it) if ![Weight::ZERO, Weight::FULL].contains(it)));
+            let is_split = steps
+                .iter()
+                .any(|step| matches!(step, Step::SetWeight(weight) if ![Weight::ZERO, Weight::FULL].contains(weight)));
             let metric = if is_split { counter.comparison(address) } else { counter.threshold(address) };
             files.push(Self::file(&self.template("errors", &metric)));
         }
         files
     }
 
-    pub(crate) fn file(object: &Object) -> (String, String) {
+    pub(crate) fn file(object: &Object) -> PlannedFile {
         let fields = json!(object.fields());
         let ordered = ["apiVersion", "kind", "metadata", "spec", "data"].into_iter();
         let text = ordered.filter_map(|field| Some(render_object(&json!({field: fields.get(field)?}))));
-        (format!("{}.yaml", object.name()), text.collect())
+        PlannedFile::new(format!("{}.yaml", object.name()), String::from_iter(text))
     }
 }
 

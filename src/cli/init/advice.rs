@@ -1,0 +1,38 @@
+//! The notes and next steps that several modes print. Pure.
+
+use super::values::VALUES_FILE;
+use crate::api::workload::main_container;
+use crate::object::Object;
+
+pub(super) fn helm_arguments() -> String {
+    format!("serin SERIN_CLONE/deploy/helm/serin -n serin --values {VALUES_FILE} --wait")
+}
+
+/// How to install Serin with the new values, or to upgrade it.
+pub(super) fn install_steps(is_installed: bool) -> String {
+    let chart = helm_arguments();
+    match is_installed {
+        true => format!(
+            "Let Serin's token push to this repository too, and use the new values from now on:\n     \
+             helm upgrade {chart}"
+        ),
+        false => format!(
+            "Set Serin's image and `repo` in {VALUES_FILE}. Install Serin, with a token that has write access.\n   \
+             SERIN_CLONE is your clone of Serin, and docs/guides/installation.md there shows how to build the image.\n   \
+             If the git server has a private certificate authority, add --from-file=ca.crt=CA_FILE to the Secret:\n     \
+             kubectl create namespace serin\n     \
+             kubectl create secret generic serin-git -n serin --from-file=password=TOKEN_FILE\n     \
+             helm install {chart}"
+        ),
+    }
+}
+
+pub(super) fn pre_stop_note(deployment: &Object) -> Option<String> {
+    let template = &deployment.spec()["template"];
+    if template.pointer(&format!("{}/lifecycle/preStop", main_container(template))).is_some() {
+        return None;
+    }
+    let note = "the pods have no `preStop` hook; so that a replaced pod drops no request, \
+                add `lifecycle: {preStop: {sleep: {seconds: 5}}}` and deploy that first";
+    Some(note.to_owned())
+}

@@ -1,0 +1,72 @@
+//! Fills in `agent.yaml`, which is a text template because its comments guide the user. Pure.
+
+use std::sync::LazyLock;
+
+use regex::{Captures, Regex};
+use serde_json::Value;
+
+use super::files::PlannedFile;
+use super::quality_gate::QualityGate;
+use crate::api::Step;
+use crate::decision::edit::render_object;
+use crate::ids::Weight;
+use crate::object::Object;
+use crate::settings::yaml_string;
+
+static PLACEHOLDER: LazyLock<Regex> = LazyLock::new(|| {
+    Regex::new("NAMESPACE|NAME|WORKLOAD|SMOKE|CONDITION|PROTOCOL|TESTS|BACKGROUND\n|SHARE\n").expect("a valid pattern")
+});
+
+const DEFAULT_PROTOCOL: &str = r#"protocol: openai # POST /v1/chat/completions
+# For another API, see docs/guides/agent-protocols.md in Serin's repository. For example:
+# protocol: http
+# path: /ask
+# http: { body: { question: "{{message}}" }, answerPath: "{.answer}" }"#;
+
+const DEFAULT_TESTS: &str = r"tests:
+  - description: answers at all
+    turns:
+      - message: Hello!
+        assert: [{ type: regex, value: '\S' }]";
+
+/// How many pods the steps of an autoscaled agent assume.
+pub(super) const SCALED_PODS: u32 = 4;
+
+/// The file `name` with the AgentRuntime of a `deployment` and its tests, and the files of the
+/// `quality_gate`. `workload` has the first lines of the spec.
+pub(super) fn agent_files(
+    name: &str,
+    deployment: &Object,
+    workload: &str,
+    share: Option<Weight>,
+    quality_gate: &QualityGate,
+) -> Vec<PlannedFile> {
+    let of_conversation = |fields: Option<&Value>, default: &str| {
+        fields.map_or_else(|| default.to_owned(), render_object).trim_end().replace('\n', "\n          ")
+    };
+    let filled = PLACEHOLDER.replace_all(include_str!("agent.yaml"), |found: &Captures<'_>| match &found[0] {
+        "NAMESPACE" => yaml_string(deployment.namespace()),
+        "NAME" => yaml_string(deployment.name()),
+        "WORKLOAD" => workload.to_owned(),
+        "SMOKE" => format!("{}-smoke", deployment.name()),
+        "CONDITION" => quality_gate.condition().to_owned(),
+        "PROTOCOL" => of_conversation(quality_gate.protocol.as_ref(), DEFAULT_PROTOCOL),
+        "TESTS" => of_conversation(quality_gate.tests().as_ref(), DEFAULT_TESTS),
+        "BACKGROUND\n" => quality_gate
+            .background()
+            .map(|template| format!("    backgroundAnalysis: [{{ templateName: {template} }}]\n"))
+            .unwrap_or_default(),
+        _ => share
+            .map(|weight| format!("      - setWeight: {weight}\n      - pause: {{ duration: 10m }}\n"))
+            .unwrap_or_default(),
+    });
+    let mut files = vec![PlannedFile::new(name, filled.into_owned())];
+    files.extend(quality_gate.files(share.map(Step::SetWeight).as_slice()));
+    files
+}
+
+/// The weight of a quarter of the pods, rounded up to a whole pod. `None`: there is only one pod.
+pub(super) fn first_share(pods: u32) -> Option<Weight> {
+    let candidate = pods.div_ceil(4);
+    (pods > 1).then(|| Weight::from_pods(candidate, pods - candidate))
+}
