@@ -37,7 +37,9 @@ mod released {
     pub(crate) mod apply;
     pub mod condition;
     pub(crate) mod decision;
+    pub mod fact;
     pub(crate) mod manifest;
+    pub(crate) mod measurements;
     pub(crate) mod rollout;
     pub(crate) mod routing;
     pub(crate) mod state;

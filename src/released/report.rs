@@ -13,7 +13,7 @@ use crate::report::{
     AgentCondition, AgentHealth, AgentPods, DecisionView, FormatVersion, LastOutcome, MetricHistory, NextEvent,
     RolloutHistory, RolloutStatus, StepView, UnreadyPod, status, view,
 };
-use crate::rollout::{Fact, PhaseName, RolloutReport, RolloutState};
+use crate::rollout::{PhaseName, RolloutReport, RolloutState};
 use crate::status_branch::{Overview, render_files};
 
 /// The status of an agent: `<namespace>/<agent>/status.yaml` on the status branch.
@@ -155,7 +155,8 @@ impl AgentView {
 
     /// Adds the steps and decisions of past rollouts.
     pub fn add_histories(&mut self, histories: &[RolloutHistory]) {
-        self.change(|view| view.add_histories(histories));
+        let histories = Vec::from_iter(histories.iter().map(RolloutHistory::to_successor));
+        self.change(|view| view.add_histories(&histories));
     }
 
     /// Adds the messages and dates of the commits.
@@ -165,14 +166,16 @@ impl AgentView {
 
     fn of(view: &view::AgentView) -> Self {
         convert!(view into Self {
-            health, next, pods, unready_pods, steps, metrics, decisions, has_history;
+            health, next, pods, unready_pods, steps, decisions, has_history;
+            metrics: view.metrics.iter().map(MetricHistory::of).collect(),
             status: AgentStatus::of(&view.status)
         })
     }
 
     fn change(&mut self, change: impl FnOnce(&mut view::AgentView)) {
         let mut view = convert!(self into view::AgentView {
-            health, next, pods, unready_pods, steps, metrics, decisions, has_history;
+            health, next, pods, unready_pods, steps, decisions, has_history;
+            metrics: self.metrics.iter().map(MetricHistory::to_successor).collect(),
             status: self.status.to_successor(), pause_ends_at: None
         });
         change(&mut view);
@@ -183,13 +186,6 @@ impl AgentView {
 /// All agents, sorted by namespace and name. `objects` has their AgentRollouts and Deployments.
 pub fn agent_views(agents: &[Arc<Object>], objects: &[Arc<Object>], now: Timestamp) -> Vec<AgentView> {
     view::agent_views(agents, objects, now).iter().map(AgentView::of).collect()
-}
-
-impl RolloutHistory {
-    /// Adds a fact. `config_commit` is the commit that Serin has applied.
-    pub fn add(&mut self, fact: &Fact, config_commit: Option<&CommitSha>, report: &RolloutReport, now: Timestamp) {
-        self.add_fact(fact, config_commit, &report.to_successor(), now);
-    }
 }
 
 impl Overview {
@@ -206,5 +202,7 @@ pub fn render(
     statuses: &[AgentStatus],
     histories: &[RolloutHistory],
 ) -> BTreeMap<TreePath, Vec<u8>> {
-    render_files(cluster, overview, &Vec::from_iter(statuses.iter().map(AgentStatus::to_successor)), histories)
+    let statuses = Vec::from_iter(statuses.iter().map(AgentStatus::to_successor));
+    let histories = Vec::from_iter(histories.iter().map(RolloutHistory::to_successor));
+    render_files(cluster, overview, &statuses, &histories)
 }

@@ -75,6 +75,7 @@ pub fn evaluate(world: &World, now: Timestamp) -> Evaluation {
         phase, step, desired_weight, delivered_weight, message, waiting_for, awaited;
         state: RolloutState::of(&report.state)
     });
+    let facts = facts.into_iter().map(Fact::of).collect();
     Evaluation { plan, facts, decision, wake_at, measurements, report }
 }
 
@@ -145,11 +146,12 @@ pub mod freeze {
 
 /// Requests for measurements, and their results.
 pub mod measurement {
+    pub use crate::released::measurements::{MetricRecord, TakenMeasurement};
     pub use crate::rollout::input::measurement::{
         AnalysisRun, MeasuredDetails, MeasuredQuantity, MeasuredValue, Measurement, MeasurementRequest,
         MeasurementTarget,
     };
-    pub use crate::rollout::state::measurements::{MetricRecord, TakenMeasurement, TemplateVersion};
+    pub use crate::rollout::state::measurements::TemplateVersion;
 }
 
 /// Agents whose edits are rolled out.

@@ -97,7 +97,11 @@ impl RolloutState {
 
     /// The commits that the state refers to.
     pub fn commits(&self) -> impl Iterator<Item = &CommitSha> {
-        recorded::commits_of(&self.rejected, self.active.as_ref().map(|rollout| &rollout.phase))
+        let awaited = match self.active.as_ref().map(|rollout| &rollout.phase) {
+            Some(Phase::AwaitingPromotion { commit, .. }) => commit.as_ref(),
+            _ => None,
+        };
+        recorded::commits_of(&self.rejected, awaited)
     }
 
     /// The status to write: the state, and a summary for `kubectl get` that Serin never reads.
@@ -183,14 +187,16 @@ impl ActiveRollout {
 
     fn of(rollout: &active::ActiveRollout) -> Self {
         convert!(rollout into Self {
-            id, started_at, candidate, stable, steps, completed_at, metrics, phase;
+            id, started_at, candidate, stable, steps, completed_at, metrics;
+            phase: Phase::of(&rollout.phase),
             baseline: json!(rollout.baseline), routing: through_json(&rollout.routing).unwrap_or(RoutingMode::Unrouted)
         })
     }
 
     fn to_successor(&self) -> active::ActiveRollout {
         convert!(self into active::ActiveRollout {
-            id, started_at, candidate, stable, steps, completed_at, metrics, phase;
+            id, started_at, candidate, stable, steps, completed_at, metrics;
+            phase: self.phase.to_successor(),
             baseline: through_json(&self.baseline), routing: through_json(&self.routing).unwrap_or(Routing::Unrouted)
         })
     }

@@ -10,7 +10,7 @@ use crate::api::duration::render_duration;
 use crate::decision::{AnalysisPlace, RollbackReason};
 use crate::ids::{AgentKey, CommitSha, RolloutId, Weight};
 use crate::report::{FormatVersion, RolloutStart, StepState, StepView};
-use crate::rollout::Fact;
+use crate::rollout::facts::Fact;
 use crate::rollout::state::measurements::MetricRecord;
 use crate::rollout::state::pairwise::{ComparedCase, PairwiseResult};
 use crate::rollout::state::side_records::MetricRecords;
@@ -62,57 +62,57 @@ impl fmt::Display for RolloutOutcome {
 /// The history of a rollout: `<namespace>/<agent>/history/<rollout>.yaml` on the status branch.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct RolloutHistory {
+pub(crate) struct RolloutHistory {
     /// The version of this format.
-    pub version: FormatVersion,
+    pub(crate) version: FormatVersion,
     /// The agent.
-    pub agent: AgentKey,
+    pub(crate) agent: AgentKey,
     /// The rollout.
-    pub rollout: RolloutId,
+    pub(crate) rollout: RolloutId,
     /// Pack and version of the candidate.
-    pub candidate: String,
+    pub(crate) candidate: String,
     /// The commit of the config branch that started the rollout.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub config_commit: Option<CommitSha>,
+    pub(crate) config_commit: Option<CommitSha>,
     /// The pack version that stable ran.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub stable_version: Option<String>,
+    pub(crate) stable_version: Option<String>,
     /// The version of the candidate.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub candidate_version: Option<String>,
+    pub(crate) candidate_version: Option<String>,
     /// Its two versions and its steps. `None`: Serin 0.1.0 has started it, or Serin has ended
     /// before it wrote them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub start: Option<RolloutStart>,
+    pub(crate) start: Option<RolloutStart>,
     /// When the rollout started.
-    pub started_at: Timestamp,
+    pub(crate) started_at: Timestamp,
     /// When it was promoted, or when its rollback started.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub ended_at: Option<Timestamp>,
+    pub(crate) ended_at: Option<Timestamp>,
     /// `None` while the rollout is in progress.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub outcome: Option<RolloutOutcome>,
+    pub(crate) outcome: Option<RolloutOutcome>,
     /// Why it was rolled back.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub reason: Option<String>,
+    pub(crate) reason: Option<String>,
     /// More about a failure, such as the metric. For a promotion, what was not checked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub detail: Option<String>,
+    pub(crate) detail: Option<String>,
     /// The commit of the decision. For a promoted edit, the commit that started the rollout.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub decision_commit: Option<CommitSha>,
+    pub(crate) decision_commit: Option<CommitSha>,
     /// The revert of the promotion, if a person reverted it later.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub revert: Option<PromotionRevert>,
+    pub(crate) revert: Option<PromotionRevert>,
     /// The completed steps, in order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub steps: Vec<StepHistory>,
+    pub(crate) steps: Vec<StepHistory>,
     /// The metrics that `analysis` steps have measured.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub metrics: Vec<MetricHistory>,
+    pub(crate) metrics: Vec<MetricHistory>,
     /// Everything else that happened, in order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub events: Vec<HistoryEvent>,
+    pub(crate) events: Vec<HistoryEvent>,
 }
 
 /// The revert of a promotion.
@@ -155,16 +155,16 @@ impl From<&StepHistory> for StepView {
 
 /// The measurements of one metric in an `analysis` step.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct MetricHistory {
+pub(crate) struct MetricHistory {
     /// The number of the step, from 1. The background analysis has 0.
-    pub step: usize,
+    pub(crate) step: usize,
     /// The metric and its measurements.
     #[serde(flatten)]
-    pub record: MetricRecord,
+    pub(crate) record: MetricRecord,
 }
 
 /// Adds the measurements of `newer` that `known` does not have.
-pub fn add_measurements(known: &mut Vec<MetricHistory>, newer: &[MetricHistory]) {
+pub(crate) fn add_measurements(known: &mut Vec<MetricHistory>, newer: &[MetricHistory]) {
     for new in newer {
         let MetricRecord { name, query, condition, last, .. } = &new.record;
         let is_same = |metric: &MetricHistory| {
@@ -203,7 +203,7 @@ impl MetricHistory {
 
 impl RolloutHistory {
     /// An empty history. `candidate` is its pack and version.
-    pub fn new(
+    pub(crate) fn new(
         agent: &AgentKey,
         rollout: &RolloutId,
         candidate: &str,
@@ -302,14 +302,14 @@ impl RolloutHistory {
     }
 
     /// Ends the rollout, if it is in progress.
-    pub fn end(&mut self, outcome: RolloutOutcome, now: Timestamp) {
+    pub(crate) fn end(&mut self, outcome: RolloutOutcome, now: Timestamp) {
         if self.outcome.is_none() {
             (self.outcome, self.ended_at) = (Some(outcome), Some(now));
         }
     }
 
     /// Adds the commit of a decision of Serin.
-    pub fn add_commit(&mut self, commit: &CommitSha) {
+    pub(crate) fn add_commit(&mut self, commit: &CommitSha) {
         match &mut self.revert {
             Some(revert) => revert.commit = Some(commit.clone()),
             None => self.decision_commit = Some(commit.clone()),
@@ -317,7 +317,7 @@ impl RolloutHistory {
     }
 
     /// The commit that led to this outcome.
-    pub fn commit_of(&self, outcome: RolloutOutcome) -> Option<&CommitSha> {
+    pub(crate) fn commit_of(&self, outcome: RolloutOutcome) -> Option<&CommitSha> {
         match &self.revert {
             Some(revert) if outcome == RolloutOutcome::RolledBack => revert.commit.as_ref(),
             _ => self.decision_commit.as_ref(),
@@ -325,7 +325,7 @@ impl RolloutHistory {
     }
 
     /// Adds what the status branch has from before a restart.
-    pub fn continue_from(&mut self, mut before: Self) {
+    pub(crate) fn continue_from(&mut self, mut before: Self) {
         let id = |entry: &StepHistory| (entry.step, entry.entered_at);
         before.steps.retain(|old| !self.steps.iter().any(|new| id(new) == id(old)));
         before.events.retain(|old| !self.events.contains(old));
@@ -371,7 +371,7 @@ impl RolloutHistory {
 
     /// The completed steps, and what the servers said about the last values, one line each. For the
     /// message of a decision commit.
-    pub fn completed_steps(&self) -> Vec<String> {
+    pub(crate) fn completed_steps(&self) -> Vec<String> {
         let line = |entry: &StepHistory| {
             let StepHistory { step, of, what, delivered_weight, .. } = entry;
             let took = render_duration(entry.completed_at.duration_since(entry.entered_at));

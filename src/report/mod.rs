@@ -19,7 +19,7 @@ pub(crate) mod commit_page;
 pub(crate) mod commit_result;
 pub(crate) mod deprecated;
 mod health;
-mod history;
+pub(crate) mod history;
 mod next;
 mod old_messages;
 pub(crate) mod outlook;
@@ -35,9 +35,7 @@ use serde::{Deserialize, Serialize};
 
 pub use cluster::{ClusterRecord, DecidedDirectory, rival_clusters};
 pub use health::AgentHealth;
-pub use history::{
-    HistoryEvent, MetricHistory, PromotionRevert, RolloutHistory, RolloutOutcome, StepHistory, add_measurements,
-};
+pub use history::{HistoryEvent, PromotionRevert, RolloutOutcome, StepHistory};
 pub use next::NextEvent;
 pub(crate) use pods::restarted_pods;
 pub use pods::{AgentPods, PodCounts, UnreadyPod};
@@ -47,6 +45,7 @@ pub use start::RolloutStart;
 pub use status::{AgentCondition, LastOutcome, RolloutStatus};
 pub use view::{DecisionView, StepState, StepView};
 
+pub use crate::released::history::{MetricHistory, RolloutHistory, add_measurements};
 pub use crate::released::report::{AgentStatus, AgentView, agent_views};
 
 /// The field `version` of a file on the status branch: always 1.

@@ -9,10 +9,11 @@ use crate::api::workload::Isolation;
 use crate::api::{AgentRuntime, Pause, RollbackMode, Step};
 use crate::object::Object;
 use crate::rollout::rules::waiting::WaitCause;
+use crate::rollout::state::PodProgress;
+use crate::rollout::state::active::{Phase, StepProgress};
 use crate::rollout::state::recorded::RolloutState;
-use crate::rollout::state::{PodProgress, StepProgress};
 use crate::rollout::status::waits_for::WaitsFor;
-use crate::rollout::{Deployment, Phase, progress_deadline};
+use crate::rollout::{Deployment, progress_deadline};
 use crate::workload::AgentSide;
 
 /// What happens next to an agent.

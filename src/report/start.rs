@@ -6,7 +6,7 @@ use serde_json::Value;
 use crate::api::version::Edit;
 use crate::api::{Step, Version};
 use crate::object::Object;
-use crate::rollout::Phase;
+use crate::rollout::state::active::Phase;
 use crate::rollout::state::recorded::RolloutState;
 
 /// The key for the images, beside the references of a version.

@@ -16,21 +16,19 @@ use crate::decision::{AnalysisPlace, RollbackReason};
 use crate::git::CommitInfo;
 use crate::ids::{CommitSha, RolloutId};
 use crate::object::{Kind, Object, ObjectKey};
+use crate::report::history::{MetricHistory, RolloutHistory, add_measurements};
 use crate::report::next::{NextEvent, end_of_pause, next_event};
 use crate::report::pods::{AgentPods, PodCounts, UnreadyPod, unready_pods};
 use crate::report::status::AgentStatus;
-use crate::report::{
-    AgentHealth, LastOutcome, MetricHistory, RolloutHistory, RolloutOutcome, RolloutStatus, add_measurements,
-    old_messages,
-};
-use crate::rollout::state::active::ActiveRollout;
+use crate::report::{AgentHealth, LastOutcome, RolloutOutcome, RolloutStatus, old_messages};
+use crate::rollout::state::active::{ActiveRollout, Phase};
 use crate::rollout::state::background::BackgroundProgress;
 use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::status::BEING_DELETED;
 use crate::rollout::status::report::RolloutReport;
 use crate::rollout::status::waits_for::WaitsFor;
 use crate::rollout::{
-    Deployment, Phase, PhaseName, RoutedAgent, RouterKind, SeenRoutes, hides_candidate, own_deployments, reaching_users,
+    Deployment, PhaseName, RoutedAgent, RouterKind, SeenRoutes, hides_candidate, own_deployments, reaching_users,
 };
 
 /// The status of one agent. Scripts read it with `-o json`.

@@ -10,7 +10,7 @@ use crate::api::switches::{emergency_abort, is_suspended, suspension};
 use crate::api::{FieldError, preset};
 use crate::decision::Decision;
 use crate::ids::CommitSha;
-use crate::rollout::fact::Fact;
+use crate::rollout::facts::Fact;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::deployment::own_deployments;
 use crate::rollout::input::git::{AgentOrigin, GitView};

@@ -19,7 +19,7 @@
 //! | Module | Contents |
 //! |---|---|
 //! | [`state`] | what is stored, and from which Serin continues after a crash |
-//! | [`plan`], [`fact`] | the output: writes in a safe order, and what has happened |
+//! | [`plan`], `facts` | the output: writes in a safe order, and what has happened |
 //! | `input` | what was observed: the agent, its manifest in git, and the live objects |
 //! | [`routing`] | the routers: Istio and Gateway API |
 //! | `rules` | the next state, and the pods and the traffic of each version |
@@ -31,7 +31,7 @@
 //! state and changes the pods for the new weight.
 
 pub(crate) mod engine;
-pub mod fact;
+pub(crate) mod facts;
 pub(crate) mod input;
 pub mod plan;
 pub mod routing;
@@ -42,12 +42,13 @@ pub(crate) mod status;
 mod tests;
 pub(crate) mod writes;
 
+pub use crate::released::fact::{self, Fact};
+pub use crate::released::measurements::Phase;
 pub use crate::released::rollout::{
     Evaluation, RolloutReport, after, background, conversations, evaluate, freeze, measurement, on_edit, report, untold,
 };
 pub use crate::released::state::{ActiveRollout, RolloutState, RoutingMode};
 pub use crate::released::world::{self, World};
-pub use fact::Fact;
 pub(crate) use input::context::progress_deadline;
 pub(crate) use input::deployment::{Deployment, own_deployments};
 pub use input::git::{
@@ -67,6 +68,6 @@ pub(crate) use rules::steps::analysis::beyond_limit;
 pub(crate) use rules::transition::WATCH_RETRY;
 pub use rules::waiting::Awaited;
 pub use state::active::PhaseName;
-pub use state::{Phase, RejectedCandidate, StepPosition};
+pub use state::{RejectedCandidate, StepPosition};
 pub(crate) use status::with_failure;
 pub(crate) use writes::omnia_operator::is_contested;

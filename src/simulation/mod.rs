@@ -42,7 +42,7 @@ use crate::reconcile::sources::Source;
 use crate::reconcile::sources::host::SourceHost;
 use crate::reconcile::{Controller, ControllerOptions, PassError, Task};
 use crate::render::{BuiltCommits, Overlay};
-use crate::rollout::Phase;
+use crate::rollout::state::active::Phase;
 use crate::rollout::state::recorded::RolloutState;
 use crate::settings::SourceOptions;
 use crate::telemetry::Metrics;

@@ -3,7 +3,7 @@
 //! | Path | Contents |
 //! |---|---|
 //! | `<namespace>/<agent>/status.yaml` | [`AgentStatus`](crate::report::AgentStatus) |
-//! | `<namespace>/<agent>/history/<rollout>.yaml` | [`RolloutHistory`] |
+//! | `<namespace>/<agent>/history/<rollout>.yaml` | [`RolloutHistory`](crate::report::RolloutHistory) |
 //! | `cluster.yaml` | [`ClusterRecord`] |
 //! | `_sources/<source>.yaml` | the commit that the statuses are about, and what is refused |
 //! | `README.md` | a table of all agents, which git hosts show as a page |
@@ -25,8 +25,9 @@ use sha2::{Digest as _, Sha256};
 
 use crate::ids::{AgentKey, ClusterName, RolloutId, SourceName, TreePath};
 use crate::report::applied::SourceRecord;
+use crate::report::history::RolloutHistory;
 use crate::report::status::AgentStatus;
-use crate::report::{ClusterRecord, RolloutHistory, deprecated};
+use crate::report::{ClusterRecord, deprecated};
 use crate::text::one_line;
 
 pub use self::dashboard::Overview;
@@ -88,7 +89,8 @@ fn to_yaml<T: Serialize>(value: &T) -> String {
 #[error("{0}")]
 pub struct InvalidStatusFile(String);
 
-/// Reads an [`AgentStatus`](crate::report::AgentStatus) or a [`RolloutHistory`] from its file.
+/// Reads an [`AgentStatus`](crate::report::AgentStatus) or a
+/// [`RolloutHistory`](crate::report::RolloutHistory) from its file.
 ///
 /// # Errors
 /// If the file is invalid or has a later version.

@@ -28,10 +28,11 @@ use crate::reconcile::daemon::serve::workload_settings;
 use crate::reconcile::sources::LoadedCommit;
 use crate::reconcile::sync::synced_kinds;
 use crate::rollout::engine::{Evaluation, evaluate};
+use crate::rollout::facts::Fact;
 use crate::rollout::input::world::World;
 use crate::rollout::routing::istio::mesh::is_mesh;
 use crate::rollout::state::recorded::RolloutState;
-use crate::rollout::{AgentOrigin, ClusterManifest, DecisionProgress, Fact, GitView, ManifestStatus, Write};
+use crate::rollout::{AgentOrigin, ClusterManifest, DecisionProgress, GitView, ManifestStatus, Write};
 use crate::text::counted;
 use crate::workload::MeshUse;
 

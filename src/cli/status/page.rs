@@ -5,9 +5,10 @@ use std::fmt::Write as _;
 use jiff::Timestamp;
 
 use crate::api::conditions::Reason;
+use crate::report::history::MetricHistory;
 use crate::report::times::{absolute, moment, span};
 use crate::report::view::AgentView;
-use crate::report::{DecisionView, MetricHistory, PodCounts, RolloutOutcome, StepState, StepView};
+use crate::report::{DecisionView, PodCounts, RolloutOutcome, StepState, StepView};
 use crate::rollout::PhaseName;
 use crate::rollout::state::cases::QuotedAnswers;
 use crate::rollout::state::followed::DeployRecord;

@@ -16,7 +16,7 @@ use crate::cli::status::Shown;
 use crate::git::checkout::{Checkout, MAIN_BRANCH};
 use crate::git::{CommitInfo, Repository, RepositoryError};
 use crate::ids::{AgentKey, BlobId, BranchName, CommitSha, TreePath};
-use crate::report::RolloutHistory;
+use crate::report::history::RolloutHistory;
 use crate::report::status::AgentStatus;
 use crate::report::times::moment;
 use crate::report::view::AgentView;

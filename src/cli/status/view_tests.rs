@@ -11,11 +11,11 @@ use crate::decision::RollbackReason;
 use crate::git::CommitInfo;
 use crate::ids::{AgentKey, CommitSha, Digest, RolloutId, Weight};
 use crate::object::Object;
+use crate::report::history::RolloutHistory;
 use crate::report::status::AgentStatus;
 use crate::report::view::AgentView;
 use crate::report::{
-    FormatVersion, HistoryEvent, LastOutcome, PromotionRevert, RolloutHistory, RolloutOutcome, RolloutStatus,
-    StepHistory,
+    FormatVersion, HistoryEvent, LastOutcome, PromotionRevert, RolloutOutcome, RolloutStatus, StepHistory,
 };
 use crate::rollout::PhaseName;
 use crate::rollout::state::recorded::RolloutState;

@@ -17,7 +17,7 @@ use crate::reconcile::sources::{LoadedCommit, Source};
 use crate::reconcile::sync::apply_manifest::why_refused;
 use crate::reconcile::{Controller, NextTasks, PassError, Task};
 use crate::rollout::engine::Evaluation;
-use crate::rollout::fact::Fact;
+use crate::rollout::facts::Fact;
 use crate::rollout::input::deployed::VersionOrigin;
 use crate::rollout::input::world::World;
 use crate::rollout::{Stage, Write};

@@ -8,7 +8,8 @@ use crate::ids::{AgentKey, CommitSha};
 use crate::object::Object;
 use crate::reconcile::Controller;
 use crate::reconcile::sources::{Source, manifest_history};
-use crate::rollout::{Fact, Veto};
+use crate::rollout::Veto;
+use crate::rollout::facts::Fact;
 
 impl Controller {
     /// The commit that has last changed the spec of the agent `live`. Its manifest was applied from

@@ -19,7 +19,7 @@ use crate::reconcile::sync::live_reader::live_object;
 use crate::reconcile::{Controller, PassError};
 use crate::render::blame::FileText;
 use crate::render::{BuiltEdit, Overlay, StableVersions, WriteFailure, blocking};
-use crate::rollout::Phase;
+use crate::rollout::state::active::Phase;
 use crate::rollout::state::recorded::RolloutState;
 
 /// The new contents of files.

@@ -5,7 +5,7 @@ use jiff::Timestamp;
 use crate::reconcile::Controller;
 use crate::reconcile::news::{News, Receiver};
 use crate::report::RolloutStart;
-use crate::rollout::Fact;
+use crate::rollout::facts::Fact;
 
 pub(super) struct Histories;
 

@@ -6,8 +6,9 @@ use crate::ids::AgentKey;
 use crate::reconcile::Controller;
 use crate::reconcile::news::{News, Receiver};
 use crate::rollout::engine::Evaluation;
+use crate::rollout::facts::Fact;
 use crate::rollout::status::report::RolloutReport;
-use crate::rollout::{Fact, PhaseName, StepPosition};
+use crate::rollout::{PhaseName, StepPosition};
 use crate::telemetry::{Metrics, event};
 
 pub(super) struct LogAndMetrics;

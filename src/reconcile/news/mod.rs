@@ -16,7 +16,7 @@ use crate::decision::Decision;
 use crate::ids::{CommitSha, SourceName};
 use crate::reconcile::leader::Leading;
 use crate::reconcile::{Controller, PassError};
-use crate::rollout::Fact;
+use crate::rollout::facts::Fact;
 use crate::rollout::input::world::World;
 use crate::rollout::status::report::RolloutReport;
 

@@ -4,7 +4,7 @@ use jiff::Timestamp;
 
 use crate::reconcile::Controller;
 use crate::reconcile::news::{News, Receiver};
-use crate::rollout::Fact;
+use crate::rollout::facts::Fact;
 
 pub(super) struct StartNotifications;
 

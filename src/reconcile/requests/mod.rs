@@ -30,7 +30,7 @@ use crate::reconcile::sources::host::SourceHost;
 use crate::reconcile::sources::request_book::{RequestStage, TrackedRequest};
 use crate::reconcile::sources::{LoadedCommit, Source};
 use crate::reconcile::{Controller, NextTasks, PassError, Task};
-use crate::rollout::Phase;
+use crate::rollout::state::active::Phase;
 
 /// After how many calls a pass ends, so that a new rollback comes first in the next one.
 const MAX_CALLS: usize = 20;

@@ -1,7 +1,8 @@
 //! The status branch, and what a restart reads back from it.
 
 use super::*;
-use crate::report::{RolloutHistory, RolloutOutcome, UnappliedManifest};
+use crate::report::history::RolloutHistory;
+use crate::report::{RolloutOutcome, UnappliedManifest};
 
 const PAUSING: &str = "[{setWeight: 50}, {pause: {duration: 30s}}, {setWeight: 100}]";
 

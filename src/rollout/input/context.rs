@@ -17,10 +17,10 @@ use crate::rollout::input::pod::{Pod, read_pods};
 use crate::rollout::input::routes::{LiveRoutes, hides_candidate, reaching_users};
 use crate::rollout::input::version::{AgentVersion, read_versions};
 use crate::rollout::input::world::World;
-use crate::rollout::state::active::ActiveRollout;
+use crate::rollout::state::ObservedRoutes;
+use crate::rollout::state::active::{ActiveRollout, Phase};
 use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::state::routing::{RouteRecord, Routing};
-use crate::rollout::state::{ObservedRoutes, Phase};
 use crate::workload::AgentSide;
 
 /// The default of `progressDeadlineSeconds` in Kubernetes.

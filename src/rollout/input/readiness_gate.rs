@@ -6,8 +6,7 @@ use crate::api::names::TRAFFIC_GATE;
 use crate::api::workload::{Isolation, deployment_keys, has_traffic_gate};
 use crate::ids::Weight;
 use crate::object::Kind;
-use crate::rollout::state::Phase;
-use crate::rollout::state::active::ActiveRollout;
+use crate::rollout::state::active::{ActiveRollout, Phase};
 use crate::workload::AgentSide;
 
 impl Pod<'_> {

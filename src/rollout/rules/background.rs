@@ -18,7 +18,7 @@ use crate::api::{AnalysisStep, Evidence, Metric, Standing, Step};
 use crate::decision::{AnalysisPlace, RollbackReason};
 use crate::ids::Weight;
 use crate::object::Object;
-use crate::rollout::fact::Fact;
+use crate::rollout::facts::Fact;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::measurement::AnalysisRun;
 use crate::rollout::rules::hotfix::is_hotfix;

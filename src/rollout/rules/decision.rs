@@ -13,8 +13,9 @@ use crate::rollout::rules::transition::Transition;
 use crate::rollout::rules::trigger::TriggerWait;
 use crate::rollout::rules::waiting::WaitReason;
 use crate::rollout::rules::{on_edit, settled};
+use crate::rollout::state::CandidateVersion;
+use crate::rollout::state::active::Phase;
 use crate::rollout::state::recorded::RolloutState;
-use crate::rollout::state::{CandidateVersion, Phase};
 
 /// The decision that is due.
 ///

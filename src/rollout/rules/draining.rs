@@ -10,7 +10,7 @@ use jiff::{SignedDuration, Timestamp};
 use crate::api::duration::{after, parse_duration};
 use crate::api::names::DRAIN_TIMEOUT_ANNOTATION;
 use crate::object::{EventRecord, EventType};
-use crate::rollout::fact::Fact;
+use crate::rollout::facts::Fact;
 use crate::rollout::input::context::{AgentContext, PROPAGATION_TIME};
 use crate::rollout::input::measurement::{MeasuredQuantity, MeasurementRequest, MeasurementTarget};
 use crate::rollout::input::world::World;

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use crate::api::{AgentRuntime, AnalysisStep};
 use crate::object::Object;
 use crate::rollout::input::world::World;
-use crate::rollout::state::Phase;
+use crate::rollout::state::active::Phase;
 use crate::rollout::state::measurements::TemplateVersion;
 
 /// The `live` template as it is in git, if the rollout has begun to measure with it.

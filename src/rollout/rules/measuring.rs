@@ -12,7 +12,7 @@ use crate::api::names::CREDENTIALS_ANNOTATION;
 use crate::api::{AnalysisStep, FieldError, Metric, MetricQuery, RolloutAnalysis};
 use crate::ids::{AgentKey, RolloutId};
 use crate::object::Object;
-use crate::rollout::fact::Fact;
+use crate::rollout::facts::Fact;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::measurement::{
     AnalysisRun, ConversationRequest, MeasuredQuantity, MeasurementRequest, MeasurementTarget, UpcomingMeasurement,

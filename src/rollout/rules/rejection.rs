@@ -23,16 +23,16 @@
 use crate::api::names::RETRY_ANNOTATION;
 use crate::decision::RollbackReason;
 use crate::ids::CommitSha;
-use crate::rollout::fact::Fact;
+use crate::rollout::facts::Fact;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::deployed::VersionOrigin;
 use crate::rollout::input::git::{AgentOrigin, GitView};
 use crate::rollout::input::version::AgentVersion;
 use crate::rollout::rules::transition::Transition;
 use crate::rollout::rules::{after, on_edit};
-use crate::rollout::state::active::ActiveRollout;
+use crate::rollout::state::active::{ActiveRollout, Phase};
 use crate::rollout::state::known_versions::RejectionUpdate;
-use crate::rollout::state::{Phase, Promotion, RejectedCandidate, RolloutResult};
+use crate::rollout::state::{Promotion, RejectedCandidate, RolloutResult};
 
 /// Starts the rollback of a rollout, and rejects the candidate if it failed or its promotion was
 /// reverted.

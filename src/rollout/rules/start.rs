@@ -6,7 +6,7 @@ use super::holds;
 use crate::api::{Version, names};
 use crate::ids::RolloutId;
 use crate::object::{Kind, ObjectKey};
-use crate::rollout::fact::Fact;
+use crate::rollout::facts::Fact;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::deployed::ToolObjects;
 use crate::rollout::input::git::{AgentOrigin, DecisionProgress, EditStage, GitReach};

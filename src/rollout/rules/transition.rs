@@ -12,7 +12,7 @@ use crate::api::duration::{after, elapsed};
 use crate::decision::{MetricSummary, RollbackReason};
 use crate::ids::{CommitSha, Weight};
 use crate::object::ObjectKey;
-use crate::rollout::fact::Fact;
+use crate::rollout::facts::Fact;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::deployed::VersionOrigin;
 use crate::rollout::input::measurement::{MeasurementRequest, UpcomingMeasurement};
@@ -26,11 +26,11 @@ use crate::rollout::rules::waiting::{Wait, WaitReason};
 use crate::rollout::rules::{
     background, hotfix, on_edit, rejection, replicas, rollback, routes, settled, start, trigger, unmeasured, untold,
 };
-use crate::rollout::state::active::ActiveRollout;
+use crate::rollout::state::active::{ActiveRollout, Phase, StepProgress};
 use crate::rollout::state::pods::PodRecord;
 use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::state::routing::Routing;
-use crate::rollout::state::{Phase, PodProgress, Promotion, RolloutResult, StepProgress};
+use crate::rollout::state::{PodProgress, Promotion, RolloutResult};
 use crate::workload::AgentSide;
 
 /// The interval of evaluations while the Deployment watch is failing. Its recovery changes no

@@ -15,7 +15,7 @@ use crate::api::duration::after;
 use crate::ids::Weight;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::rules::waiting::Lack;
-use crate::rollout::state::Phase;
+use crate::rollout::state::active::Phase;
 use crate::rollout::state::pods::Unmeasured;
 use crate::rollout::state::recorded::RolloutState;
 

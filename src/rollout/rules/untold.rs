@@ -3,7 +3,7 @@
 //! An outcome enters the state with the same write as the rollback or the promotion, and leaves it
 //! after its delivery. So it is delivered at least once, whenever Serin crashes.
 
-use crate::rollout::fact::Fact;
+use crate::rollout::facts::Fact;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::world::Audience;
 use crate::rollout::rules::transition::Transition;

@@ -156,7 +156,7 @@ pub struct CandidateVersion {
 /// The phase of a rollout. `rules/transition.rs` has the rules of each phase.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "phase", rename_all_fields = "camelCase")]
-pub enum Phase {
+pub(crate) enum Phase {
     /// A step is in progress. Ends after the last step, or with a rollback.
     Stepping(StepProgress),
     /// All steps are done, and the promotion is due. Ends when the spec has the candidate's
@@ -185,21 +185,21 @@ pub enum Phase {
 /// The progress of the current step.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct StepProgress {
+pub(crate) struct StepProgress {
     /// How many steps are done: the index of the current step.
-    pub steps_done: usize,
+    pub(crate) steps_done: usize,
     /// When the current step started. For a pause, plus the time in which its weight was not
     /// delivered.
-    pub step_started_at: Timestamp,
+    pub(crate) step_started_at: Timestamp,
     /// The availability of the candidate's pods.
     #[serde(default, skip_serializing_if = "PodProgress::is_starting")]
-    pub pods: PodProgress,
+    pub(crate) pods: PodProgress,
     /// The measurements of an `analysis`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub analysis: Option<AnalysisProgress>,
+    pub(crate) analysis: Option<AnalysisProgress>,
     /// Why an `analysis` cannot measure.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub problem: Option<AnalysisProblem>,
+    pub(crate) problem: Option<AnalysisProblem>,
 }
 
 impl StepProgress {
@@ -215,7 +215,7 @@ impl StepProgress {
     }
 
     /// The number of the step in progress, from 1.
-    pub fn number(&self) -> usize {
+    pub(crate) fn number(&self) -> usize {
         self.steps_done.saturating_add(1)
     }
 }
@@ -223,26 +223,26 @@ impl StepProgress {
 /// The measurements of an `analysis` step.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct AnalysisProgress {
+pub(crate) struct AnalysisProgress {
     /// The template. After a change of its spec, the measurements start again.
-    pub template: TemplateVersion,
+    pub(crate) template: TemplateVersion,
     /// How many runs have failed.
     #[serde(default)]
-    pub failed_runs: u32,
+    pub(crate) failed_runs: u32,
     /// When the current run started, or starts.
-    pub started_at: Timestamp,
+    pub(crate) started_at: Timestamp,
     /// The metrics that the current run has measured.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub metrics: Vec<MetricRecord>,
+    pub(crate) metrics: Vec<MetricRecord>,
     /// The measurements of earlier runs, and the number of series in all runs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub earlier: Vec<MetricSummary>,
+    pub(crate) earlier: Vec<MetricSummary>,
     /// Why earlier runs have failed, without repetitions. The last run is at the end.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub failures: Vec<String>,
+    pub(crate) failures: Vec<String>,
     /// Set if no run follows until the spec changes: `metadata.generation` of the AgentRuntime.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub stopped_generation: Option<i64>,
+    pub(crate) stopped_generation: Option<i64>,
 }
 
 /// Why an `analysis` cannot measure.
@@ -268,7 +268,7 @@ impl AnalysisProgress {
     }
 
     /// The measurements of a metric in the current run.
-    pub fn metric(&self, name: &str) -> Option<&MetricRecord> {
+    pub(crate) fn metric(&self, name: &str) -> Option<&MetricRecord> {
         self.metrics.iter().find(|metric| metric.name == name)
     }
 }
@@ -310,7 +310,7 @@ impl PodProgress {
         }
     }
 
-    fn is_starting(&self) -> bool {
+    pub(crate) fn is_starting(&self) -> bool {
         *self == Self::Starting
     }
 }
@@ -322,14 +322,14 @@ pub enum PhaseName {
     /// No rollout is in progress.
     #[default]
     Idle,
-    /// See [`Phase::Stepping`].
+    /// See [`Phase::Stepping`](super::Phase::Stepping).
     Stepping,
-    /// See [`Phase::AwaitingPromotion`].
+    /// See [`Phase::AwaitingPromotion`](super::Phase::AwaitingPromotion).
     #[serde(rename = "awaiting promotion")]
     AwaitingPromotion,
-    /// See [`Phase::Promoting`].
+    /// See [`Phase::Promoting`](super::Phase::Promoting).
     Promoting,
-    /// See [`Phase::RollingBack`].
+    /// See [`Phase::RollingBack`](super::Phase::RollingBack).
     #[serde(rename = "rolling back")]
     RollingBack,
 }

@@ -47,51 +47,51 @@ impl TemplateVersion {
 
 /// A measurement with a value, and whether it met the condition of its metric.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct TakenMeasurement {
+pub(crate) struct TakenMeasurement {
     /// When it was requested.
-    pub at: Timestamp,
+    pub(crate) at: Timestamp,
     /// The value.
-    pub value: MetricValue,
+    pub(crate) value: MetricValue,
     /// Whether the value met the condition. With a `verdict`, whether the metric has not failed.
-    pub passed: bool,
+    pub(crate) passed: bool,
     /// What the server said about a doubtful result.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub warnings: Vec<String>,
+    pub(crate) warnings: Vec<String>,
     /// With a `verdict`, what all samples so far show.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub evidence: Option<Evidence>,
+    pub(crate) evidence: Option<Evidence>,
     /// The results of test conversations.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub cases: Option<TestedCases>,
+    pub(crate) cases: Option<TestedCases>,
 }
 
 /// The measurements of one metric.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct MetricRecord {
+pub(crate) struct MetricRecord {
     /// The name of the metric.
-    pub name: String,
+    pub(crate) name: String,
     /// The query or the URL.
-    pub query: String,
+    pub(crate) query: String,
     /// `successCondition`.
-    pub condition: String,
+    pub(crate) condition: String,
     /// How many measurements have passed.
-    pub passed: u32,
+    pub(crate) passed: u32,
     /// How many measurements have failed.
-    pub failed: u32,
+    pub(crate) failed: u32,
     /// The last measurements, oldest first.
-    pub last: Vec<TakenMeasurement>,
+    pub(crate) last: Vec<TakenMeasurement>,
 }
 
 impl MetricRecord {
     /// A metric without measurements. A long query is cut.
-    pub fn new(name: &str, query: &str, condition: &str) -> Self {
+    pub(crate) fn new(name: &str, query: &str, condition: &str) -> Self {
         let (name, condition) = (name.to_owned(), condition.to_owned());
         Self { name, query: shorten(query, MAX_QUERY), condition, passed: 0, failed: 0, last: Vec::new() }
     }
 
     /// Adds a measurement. Keeps only the last `max`, but counts all. A failed case stays only with
     /// the last measurement that has it.
-    pub fn add(&mut self, measurement: TakenMeasurement, max: usize) {
+    pub(crate) fn add(&mut self, measurement: TakenMeasurement, max: usize) {
         let count = if measurement.passed { &mut self.passed } else { &mut self.failed };
         *count = count.saturating_add(1);
         self.last.push(measurement);
@@ -141,7 +141,7 @@ impl MetricRecord {
     }
 
     /// How many measurements were taken.
-    pub fn taken(&self) -> u32 {
+    pub(crate) fn taken(&self) -> u32 {
         self.passed.saturating_add(self.failed)
     }
 }

@@ -32,9 +32,10 @@ use serde_json::Value;
 use crate::decision::{MetricSummary, RollbackReason};
 use crate::ids::{CommitSha, Digest, RolloutId};
 
+pub use crate::released::measurements::{AnalysisProgress, Phase, StepProgress};
 pub use crate::released::state::{ActiveRollout, RolloutState};
 pub(crate) use active::PhaseName;
-pub use active::{AnalysisProblem, AnalysisProgress, CandidateVersion, Phase, PodProgress, StepPosition, StepProgress};
+pub use active::{AnalysisProblem, CandidateVersion, PodProgress, StepPosition};
 
 /// The routes of an agent.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

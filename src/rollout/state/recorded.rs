@@ -165,7 +165,11 @@ impl RolloutState {
     /// The commits that the state refers to. The engine needs to know which of them are ancestors
     /// of the newest commit.
     pub(crate) fn commits(&self) -> impl Iterator<Item = &CommitSha> {
-        commits_of(&self.rejected, self.active.as_ref().map(|rollout| &rollout.phase))
+        let awaited = match self.active.as_ref().map(|rollout| &rollout.phase) {
+            Some(Phase::AwaitingPromotion { commit, .. }) => commit.as_ref(),
+            _ => None,
+        };
+        commits_of(&self.rejected, awaited)
     }
 
     /// The rollouts for which the engine needs to know whether their candidate was removed, each
@@ -197,12 +201,11 @@ impl RolloutState {
     }
 }
 
-/// The commits that these parts of a state refer to.
+/// The commits of the `rejected` candidates, and that of an `awaited` promotion.
 pub(crate) fn commits_of<'a>(
     rejected: &'a [RejectedCandidate],
-    phase: Option<&'a Phase>,
+    awaited: Option<&'a CommitSha>,
 ) -> impl Iterator<Item = &'a CommitSha> {
-    let awaited = if let Some(Phase::AwaitingPromotion { commit, .. }) = phase { commit.as_ref() } else { None };
     rejected.iter().flat_map(|rejected| rejected.commit.iter().chain(&rejected.removed_by)).chain(awaited)
 }
 

@@ -19,7 +19,7 @@ use crate::rollout::rules::pods::{missing, room};
 use crate::rollout::rules::transition::Transition;
 use crate::rollout::rules::waiting::WaitReason;
 use crate::rollout::rules::{on_edit, pack_content};
-use crate::rollout::state::Phase;
+use crate::rollout::state::active::Phase;
 use crate::rollout::status::report::{RolloutReport, reverting};
 use crate::rollout::status::unsupported::unsupported_fields;
 use crate::rollout::writes::autoscaler;

@@ -10,7 +10,7 @@ use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::deployed::ToolObjects;
 use crate::rollout::input::deployment::Deployment;
 use crate::rollout::rules::replicas;
-use crate::rollout::state::Phase;
+use crate::rollout::state::active::Phase;
 use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::state::routing::{Replicas, Routing};
 use crate::text::{counted, some_of};

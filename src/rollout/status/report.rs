@@ -4,7 +4,7 @@ use super::guarded;
 use crate::api::conditions::Reason;
 use crate::decision::{Decision, Outcome};
 use crate::ids::{RolloutId, Weight};
-use crate::rollout::fact::Fact;
+use crate::rollout::facts::Fact;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::deployed::VersionOrigin;
 use crate::rollout::input::deployment::{Deployment, delivered_weight};

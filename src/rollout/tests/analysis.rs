@@ -5,8 +5,8 @@ use crate::api::analysis::several_series::SeveralSeries;
 use crate::decision::{RollbackReason, commit_message};
 use crate::ids::{ClusterName, MetricValue};
 use crate::report::status::AgentStatus;
-use crate::rollout::Phase;
 use crate::rollout::input::measurement::{MeasuredQuantity, MeasuredValue, Measurement};
+use crate::rollout::state::active::Phase;
 use crate::rollout::status::report::RolloutReport;
 
 /// A bench whose metrics can be measured.

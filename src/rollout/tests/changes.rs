@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::{Bench, step};
 use crate::decision::{Outcome, RollbackReason};
 use crate::ids::CommitSha;
-use crate::rollout::Fact;
+use crate::rollout::facts::Fact;
 use crate::rollout::input::git::{AgentOrigin, ManifestStatus};
 
 fn paused() -> Bench {

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::{Bench, step};
 use crate::decision::{Outcome, RollbackReason};
-use crate::rollout::Fact;
+use crate::rollout::facts::Fact;
 use crate::rollout::input::freeze::{Freeze, FreezeWindow};
 
 const END: &str = "2026-01-02T00:00:00Z";

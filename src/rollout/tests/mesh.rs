@@ -9,7 +9,8 @@ use super::Bench;
 use crate::decision::{Outcome, RollbackReason};
 use crate::ids::MetricValue;
 use crate::object::{Kind, Object, ObjectKey};
-use crate::rollout::{Fact, MeasuredValue, Measurement};
+use crate::rollout::facts::Fact;
+use crate::rollout::{MeasuredValue, Measurement};
 use crate::workload::MeshUse;
 
 const STEPS: [&str; 4] = [r#"{"setWeight": 10}"#, r#"{"pause": {}}"#, r#"{"setWeight": 50}"#, r#"{"setWeight": 100}"#];

@@ -38,10 +38,11 @@ use crate::decision::Decision;
 use crate::ids::CommitSha;
 use crate::object::{Apply, Kind, Object, ObjectKey, Part};
 use crate::rollout::engine::{Evaluation, evaluate};
+use crate::rollout::facts::Fact;
 use crate::rollout::input::git::{AgentOrigin, DecisionProgress, GitView, ManifestStatus};
 use crate::rollout::input::world::World;
 use crate::rollout::state::recorded::RolloutState;
-use crate::rollout::{Fact, StepPosition, Write};
+use crate::rollout::{StepPosition, Write};
 use crate::workload::WorkloadSettings;
 
 /// An agent, the objects around it, and a clock.

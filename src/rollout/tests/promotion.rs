@@ -6,8 +6,10 @@ use super::{Bench, step};
 use crate::decision::Outcome;
 use crate::ids::RolloutId;
 use crate::object::Kind;
+use crate::rollout::PhaseName;
+use crate::rollout::facts::Fact;
 use crate::rollout::input::git::{AgentOrigin, DecisionProgress};
-use crate::rollout::{Fact, Phase, PhaseName};
+use crate::rollout::state::active::Phase;
 
 fn at_the_end(steps: Value) -> Bench {
     let mut bench = Bench::with_candidate(json!({"steps": steps, "trafficRouting": {}}));

@@ -9,8 +9,9 @@ use crate::api::names;
 use crate::decision::{Outcome, RollbackReason};
 use crate::object::{Kind, Object, ObjectKey};
 use crate::rollout::engine::{Evaluation, evaluate};
+use crate::rollout::facts::Fact;
 use crate::rollout::input::git::DecisionProgress;
-use crate::rollout::{CandidateRemoval, Fact, PhaseName, Write, WriteRefusal};
+use crate::rollout::{CandidateRemoval, PhaseName, Write, WriteRefusal};
 
 fn automatic(cooldown: &str) -> Bench {
     Bench::with_candidate(json!({

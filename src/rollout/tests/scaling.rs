@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::Bench;
 use crate::object::{Kind, Object, ObjectKey};
-use crate::rollout::Fact;
+use crate::rollout::facts::Fact;
 
 const AUTOSCALERS: [Kind; 2] = [Kind::HORIZONTAL_POD_AUTOSCALER, Kind::SCALED_OBJECT];
 

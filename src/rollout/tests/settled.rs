@@ -2,7 +2,7 @@ use serde_json::{Value, json};
 
 use super::Bench;
 use crate::decision::Outcome;
-use crate::rollout::Fact;
+use crate::rollout::facts::Fact;
 
 fn with_pause() -> Bench {
     Bench::with_candidate(json!({"steps": [{"setWeight": 50}, {"pause": {}}], "trafficRouting": {}}))

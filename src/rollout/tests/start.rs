@@ -5,7 +5,8 @@ use serde_json::json;
 use super::Bench;
 use crate::api::names;
 use crate::object::{Kind, Object, ObjectKey};
-use crate::rollout::{Fact, WriteRefusal};
+use crate::rollout::WriteRefusal;
+use crate::rollout::facts::Fact;
 
 #[test]
 fn an_agent_without_a_rollout_block_only_gets_its_pods() {

@@ -4,7 +4,8 @@ use serde_json::{Value, json};
 
 use super::{Bench, step};
 use crate::api::names;
-use crate::rollout::{AgentOrigin, Fact, PhaseName, StepPosition};
+use crate::rollout::facts::Fact;
+use crate::rollout::{AgentOrigin, PhaseName, StepPosition};
 
 fn weighted(steps: Value) -> Bench {
     Bench::with_candidate(json!({"steps": steps, "trafficRouting": {"mode": "replicaWeighted"}}))

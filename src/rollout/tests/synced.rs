@@ -3,8 +3,9 @@
 use serde_json::{Value, json};
 
 use super::Bench;
+use crate::rollout::Plan;
+use crate::rollout::facts::Fact;
 use crate::rollout::input::git::{AgentOrigin, ManifestStatus};
-use crate::rollout::{Fact, Plan};
 
 const WHY: &str = "agent.yaml:14:9: spec.rollout.steps[0].setWeight: must be at most 100";
 

@@ -7,9 +7,10 @@ use crate::api::PackTrack;
 use crate::api::names::LAST_ROLLED_BACK_ANNOTATION;
 use crate::decision::{Decision, Outcome};
 use crate::object::{Kind, Object};
+use crate::rollout::Awaited;
+use crate::rollout::facts::Fact;
 use crate::rollout::input::freeze::Freeze;
 use crate::rollout::input::git::DecisionProgress;
-use crate::rollout::{Awaited, Fact};
 
 /// An agent on version 1.0.0 that watches the channel `stable`, which has these versions.
 fn watching(versions: &[&str]) -> Bench {

@@ -6,7 +6,8 @@ use serde_json::{Value, json};
 
 use super::Bench;
 use crate::decision::RollbackReason;
-use crate::rollout::{Fact, PhaseName};
+use crate::rollout::PhaseName;
+use crate::rollout::facts::Fact;
 
 const WORDS: &str = "pod status unknown: the Deployment watch is failing";
 

@@ -7,7 +7,8 @@ use serde_json::{Value, json};
 use super::Bench;
 use crate::object::{Expect, Kind, Object, ObjectKey, Part};
 use crate::rollout::engine::{Evaluation, evaluate};
-use crate::rollout::{Fact, Stage, Write, WriteRefusal};
+use crate::rollout::facts::Fact;
+use crate::rollout::{Stage, Write, WriteRefusal};
 
 fn weighted(steps: Value) -> Bench {
     Bench::with_candidate(json!({"steps": steps, "trafficRouting": {"mode": "replicaWeighted"}}))
@@ -170,7 +171,10 @@ fn the_released_world_gives_the_same_evaluation() {
     let evaluation = crate::rollout::evaluate(&released, bench.now);
     assert!(!evaluation.plan.is_empty());
     let working = evaluate(&bench.world, bench.now);
-    assert_eq!((evaluation.plan, evaluation.facts, evaluation.wake_at), (working.plan, working.facts, working.wake_at));
+    assert_eq!(evaluation.plan, working.plan);
+    assert_eq!(evaluation.wake_at, working.wake_at);
+    // The released facts have another type with the same names.
+    assert_eq!(format!("{:?}", evaluation.facts), format!("{:?}", working.facts));
     assert_eq!(
         (json!(evaluation.report.state), evaluation.report.message),
         (json!(working.report.state), working.report.message)

@@ -8,7 +8,7 @@ use crate::api::switches::is_suspended;
 use crate::apply::owned_fields;
 use crate::decision::{Decision, PlannedObject, plan_object};
 use crate::object::{FieldManager, Kind, MergePatch, Object, ObjectKey, Part, merge_patch_between};
-use crate::rollout::fact::Fact;
+use crate::rollout::facts::Fact;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::git::AgentOrigin;
 use crate::rollout::input::world::World;

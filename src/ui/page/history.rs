@@ -3,8 +3,9 @@
 use askama::Template;
 
 use crate::ids::AgentKey;
+use crate::report::AgentHealth;
+use crate::report::history::RolloutHistory;
 use crate::report::times::span;
-use crate::report::{AgentHealth, RolloutHistory};
 use crate::ui::page::links::{TextPiece, agent_path, message_pieces, rollout_path};
 use crate::ui::page::{PageFrame, Paging, StateBadge, cause};
 

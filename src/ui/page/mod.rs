@@ -20,8 +20,9 @@ use std::sync::Arc;
 use askama::Template;
 use jiff::Timestamp;
 
+use crate::report::history::RolloutHistory;
 use crate::report::times::{absolute, distance};
-use crate::report::{AgentHealth, RolloutHistory, RolloutOutcome};
+use crate::report::{AgentHealth, RolloutOutcome};
 
 pub(crate) use agent::{AgentDetails, AgentPage};
 pub(crate) use history::{AgentPast, HistoryPage};

@@ -8,9 +8,10 @@ use jiff::Timestamp;
 
 use crate::api::names::SOURCE_LABEL;
 use crate::ids::{AgentKey, BranchName, RolloutId, SourceName};
+use crate::report::history::{RolloutHistory, add_measurements};
 use crate::report::outlook::AgentOutlook;
 use crate::report::view::AgentView;
-use crate::report::{RolloutHistory, RolloutOutcome, RolloutStart, add_measurements};
+use crate::report::{RolloutOutcome, RolloutStart};
 use crate::ui::page::RepositoryLinks;
 
 /// All agents, and what is wrong apart from them.

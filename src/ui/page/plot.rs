@@ -4,7 +4,7 @@ use jiff::Timestamp;
 
 use crate::api::{Evidence, Standing, SuccessCondition};
 use crate::decision::AnalysisPlace;
-use crate::report::MetricHistory;
+use crate::report::history::MetricHistory;
 use crate::report::view::AgentView;
 use crate::rollout::state::measurements::{MetricRecord, TakenMeasurement};
 use crate::ui::page::StateBadge;

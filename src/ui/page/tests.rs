@@ -5,8 +5,8 @@ use super::links::{TextPiece, message_pieces};
 use super::plot::MetricPlot;
 use super::*;
 use crate::ids::{AgentKey, BranchName, CommitSha, RolloutId};
-use crate::report::MetricHistory;
 use crate::report::change::{ChangedText, VersionPart, WordRun};
+use crate::report::history::MetricHistory;
 use crate::report::view::AgentView;
 
 fn metric(condition: &str, values: &[f64]) -> MetricHistory {

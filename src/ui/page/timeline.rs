@@ -2,9 +2,10 @@
 
 use jiff::Timestamp;
 
+use crate::report::history::RolloutHistory;
 use crate::report::times::span;
 use crate::report::view::AgentView;
-use crate::report::{AgentHealth, RolloutHistory, StepState, StepView};
+use crate::report::{AgentHealth, StepState, StepView};
 use crate::rollout::PhaseName;
 use crate::ui::page::StateBadge;
 

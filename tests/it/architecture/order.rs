@@ -56,7 +56,7 @@ const CLI: &[&str] = &[
     "command",
 ];
 
-const ROLLOUT: &[&str] = &["state", "plan", "fact", "input", "routing", "rules", "writes", "status", "engine"];
+const ROLLOUT: &[&str] = &["state", "plan", "facts", "input", "routing", "rules", "writes", "status", "engine"];
 
 const RECONCILE: &[&str] = &[
     "leader",

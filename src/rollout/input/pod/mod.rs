@@ -12,8 +12,9 @@ use crate::api::names::{self, TRACK_LABEL};
 use crate::api::workload::has_traffic_gate;
 use crate::object::{Kind, Object};
 use crate::rollout::input::world::World;
+use crate::rollout::state::PodProgress;
+use crate::rollout::state::active::Phase;
 use crate::rollout::state::recorded::RolloutState;
-use crate::rollout::state::{Phase, PodProgress};
 use crate::text::one_line;
 use crate::workload::AgentSide;
 

@@ -15,7 +15,7 @@ use crate::api::names::resume_value;
 use crate::api::{AnalysisStep, Metric, Standing};
 use crate::decision::{AnalysisPlace, MetricSummary, RollbackReason};
 use crate::object::Object;
-use crate::rollout::fact::Fact;
+use crate::rollout::facts::Fact;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::measurement::AnalysisRun;
 use crate::rollout::rules::judging;

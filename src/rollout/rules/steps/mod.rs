@@ -19,7 +19,7 @@ mod set_weight;
 
 use crate::api::{Pause, Step};
 use crate::decision::RollbackReason;
-use crate::rollout::fact::Fact;
+use crate::rollout::facts::Fact;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::rules::pods::registration;
 use crate::rollout::rules::waiting::{Wait, WaitReason};

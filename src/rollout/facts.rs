@@ -11,7 +11,7 @@ use crate::rollout::state::measurements::TakenMeasurement;
 
 /// Something that happened to a rollout. The engine reports each fact once.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Fact {
+pub(crate) enum Fact {
     /// The rollout started.
     Started {
         /// The rollout.
@@ -87,7 +87,7 @@ pub enum Fact {
 
 impl Fact {
     /// The rollout.
-    pub fn rollout(&self) -> &RolloutId {
+    pub(crate) fn rollout(&self) -> &RolloutId {
         match self {
             Self::Started { rollout, .. }
             | Self::StepCompleted { rollout, .. }
@@ -100,7 +100,7 @@ impl Fact {
     }
 
     /// The name of the fact, as Kubernetes Events and the history show it.
-    pub fn reason(&self) -> &'static str {
+    pub(crate) fn reason(&self) -> &'static str {
         match self {
             Self::Started { .. } => "RolloutStarted",
             Self::StepCompleted { step: Step::Analysis(_), .. } => "RolloutAnalysisPassed",
@@ -114,7 +114,7 @@ impl Fact {
     }
 
     /// What happened, in words.
-    pub fn message(&self) -> String {
+    pub(crate) fn message(&self) -> String {
         match self {
             Self::Started { title, .. } => format!("started the rollout of {title}"),
             Self::StepCompleted { position, step, .. } => {
@@ -136,7 +136,7 @@ impl Fact {
 
     /// The Kubernetes Event. The start has none, because each Event is a write to etcd: the first
     /// step follows soon.
-    pub fn event(&self, about: ObjectKey, uid: Uid) -> Option<EventRecord> {
+    pub(crate) fn event(&self, about: ObjectKey, uid: Uid) -> Option<EventRecord> {
         let event_type = match self {
             Self::Started { .. } | Self::Measured { .. } | Self::AnalysisFailed { is_event: false, .. } => return None,
             Self::StepCompleted { .. } | Self::PromotionStarted { .. } | Self::Promoted { .. } => EventType::Normal,
