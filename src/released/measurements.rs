@@ -36,7 +36,9 @@ impl TakenMeasurement {
     }
 
     pub(super) fn to_successor(&self) -> measurements::TakenMeasurement {
-        convert!(self into measurements::TakenMeasurement { at, value, passed, warnings, evidence, cases })
+        convert!(self into measurements::TakenMeasurement {
+            at, value, passed, warnings, evidence, cases; pairwise: None
+        })
     }
 }
 

@@ -5,7 +5,7 @@
 
 use std::fmt;
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use crate::text::counted;
 
@@ -19,7 +19,7 @@ const POWER: f64 = 0.8;
 pub(crate) const MIN_CASES: usize = 7;
 
 /// The result of one case for the candidate, in the order in which people want to read them.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) enum PairOutcome {
     Loss,
@@ -28,7 +28,7 @@ pub(crate) enum PairOutcome {
 }
 
 /// The results of all compared cases.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct PairTally {
     pub(crate) losses: u32,
     pub(crate) wins: u32,
@@ -37,7 +37,7 @@ pub(crate) struct PairTally {
 
 impl PairTally {
     pub(crate) fn total(self) -> u32 {
-        self.losses + self.wins + self.ties
+        self.losses.saturating_add(self.wins).saturating_add(self.ties)
     }
 
     pub(crate) fn is_worse(self) -> bool {

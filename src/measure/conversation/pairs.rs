@@ -115,7 +115,7 @@ pub(crate) fn sum_up_pairs(pairs: Vec<JudgedPair>, answers: FailedAnswers) -> Pa
         PairTally { losses: count(PairOutcome::Loss), wins: count(PairOutcome::Win), ties: count(PairOutcome::Tie) };
     let listed = pairs.into_iter().filter(|pair| pair.outcome != PairOutcome::Tie).map(|pair| ComparedCase {
         name: pair.case,
-        is_lost: pair.outcome == PairOutcome::Loss,
+        outcome: pair.outcome,
         answers: (answers == FailedAnswers::Quoted).then_some(pair.quoted),
     });
     PairwiseResult { tally, cases: listed.collect() }

@@ -84,3 +84,24 @@ fn a_promotion_by_hand_names_the_comparison_that_it_has_skipped() {
     test.run_for(300);
     assert!(test.last_history().contains("measured: smoke (pairwise)"), "{}", test.last_history());
 }
+
+#[test]
+fn the_history_names_the_losses_and_keeps_the_earlier_keys() {
+    let (test, ..) = rolled_out(&format!("{STEPS}\n    rollback: {{mode: manual}}"), "");
+    let history: Value = serde_saphyr::from_str(&test.last_history()).unwrap();
+    let metrics = history["metrics"].as_array().unwrap();
+    let taken = &metrics.iter().find(|metric| metric["name"] == "smoke (pairwise)").unwrap()["last"][0];
+    assert_eq!(taken["pairwise"]["losses"], 8);
+    assert_eq!(taken["pairwise"]["cases"][0]["outcome"], "loss");
+    assert_eq!(taken["pairwise"]["cases"][0]["answers"]["stable"], OF_STABLE);
+    assert_eq!(taken["cases"]["failed"][0]["stable"], "passed");
+}
+
+#[test]
+fn the_cluster_names_the_losses_without_their_answers() {
+    let steps = "[{setWeight: 50}, {pause: {}}]\n    preset: safe\n    rollback: {mode: manual}";
+    let (test, ..) = rolled_out(&format!("{steps}\n    backgroundAnalysis: [{{templateName: smoke}}]"), "");
+    let cluster = Value::from_iter(test.cluster.all_objects().iter().map(|object| json!(object.fields()))).to_string();
+    assert!(cluster.contains(r#""outcome":"loss""#), "{cluster}");
+    assert!(!cluster.contains("skip ci"), "{cluster}");
+}

@@ -112,7 +112,15 @@ fn plain(
     value: MetricValue,
     cases: Option<TestedCases>,
 ) -> TakenMeasurement {
-    TakenMeasurement { at, value, passed: condition.is_met_by(value), warnings: Vec::new(), evidence: None, cases }
+    TakenMeasurement {
+        at,
+        value,
+        passed: condition.is_met_by(value),
+        warnings: Vec::new(),
+        evidence: None,
+        cases,
+        pairwise: None,
+    }
 }
 
 fn of_stable(metric: &Metric, at: Timestamp, samples: &ComparedSamples) -> Option<JudgedValue> {

@@ -22,7 +22,6 @@ use crate::rollout::rules::hotfix::has_active_hotfix;
 use crate::rollout::rules::judging::{JudgedValue, MeasuredVersions, judge};
 use crate::rollout::rules::waiting::{Lack, Wait, WaitReason};
 use crate::rollout::state::AnalysisProblem;
-use crate::rollout::state::cases::TestedCases;
 use crate::rollout::state::measurements::{MetricRecord, TakenMeasurement, TemplateVersion};
 use crate::rollout::state::side_records::{MetricRecords, SideRecord};
 use crate::text::has_same_words;
@@ -215,16 +214,17 @@ impl<'a> Measuring<'a> {
         (own, others): (&mut MetricRecord, &mut Vec<MetricRecord>),
     ) {
         let taken = TakenMeasurement { at: taken.at.min(self.agent.now), ..taken };
-        let of_stable = metric.query_of_stable().filter(|_| side == Some(SideRecord::Stable));
+        let of_stable = if side == Some(SideRecord::Stable) { metric.query_of_stable() } else { None };
         let query = of_stable.unwrap_or(&metric.query).describe();
         let record = side.map(|side| side.name(&metric.name)).map_or(own, |name| {
             let index = others.iter().position(|record| record.name == name).unwrap_or(others.len());
             others.extend((index == others.len()).then(|| MetricRecord::new(&name, &query, &condition.to_string())));
             &mut others[index]
         });
-        let cases = taken.cases.clone().map(TestedCases::without_answers);
-        record.add(TakenMeasurement { warnings: Vec::new(), cases, ..taken.clone() }, MAX_SHOWN);
-        let (rollout, template, metric) = (self.rollout.clone(), template.name().to_owned(), record.name.clone());
+        record.add(taken.for_cluster(), MAX_SHOWN);
+        let rollout = self.rollout.clone();
+        let template = template.name().to_owned();
+        let metric = record.name.clone();
         self.facts.push(Fact::Measured { rollout, template, step, metric, query, condition, measurement: taken });
     }
 

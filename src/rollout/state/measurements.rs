@@ -63,6 +63,21 @@ pub(crate) struct TakenMeasurement {
     /// The results of test conversations.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) cases: Option<TestedCases>,
+    /// The result of `pairwise`. Stored data can lack it, so read it with [`PairwiseResult::of`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) pairwise: Option<PairwiseResult>,
+}
+
+impl TakenMeasurement {
+    /// The part that the cluster stores. Only the history has warnings and answers.
+    pub(crate) fn for_cluster(&self) -> Self {
+        Self {
+            warnings: Vec::new(),
+            cases: self.cases.clone().map(TestedCases::without_answers),
+            pairwise: self.pairwise.clone().map(PairwiseResult::without_answers),
+            ..*self
+        }
+    }
 }
 
 /// The measurements of one metric.
@@ -97,10 +112,22 @@ impl MetricRecord {
         self.last.push(measurement);
         let surplus = self.last.len().saturating_sub(max);
         self.last.drain(..surplus);
-        let mut kept = BTreeSet::new();
-        for cases in self.last.iter_mut().rev().filter_map(|taken| taken.cases.as_mut()) {
-            cases.failed.retain(|failed| kept.len() < max.min(MAX_FAILED_CASES) && kept.insert(failed.case.clone()));
+        let max_cases = max.min(MAX_FAILED_CASES);
+        let mut failed = BTreeSet::new();
+        let mut compared = BTreeSet::new();
+        for taken in self.last.iter_mut().rev() {
+            if let Some(cases) = &mut taken.cases {
+                cases.failed.retain(|case| failed.len() < max_cases && failed.insert(case.case.clone()));
+            }
+            if let Some(result) = &mut taken.pairwise {
+                result.cases.retain(|case| compared.len() < max_cases && compared.insert(case.name.clone()));
+            }
         }
+    }
+
+    /// Whether it has results of `pairwise`. Without that field, only the condition shows it.
+    pub(crate) fn is_pairwise(&self) -> bool {
+        self.last.iter().any(|taken| taken.pairwise.is_some()) || self.condition == NOT_WORSE
     }
 
     /// What all samples so far show, if the metric has a `verdict`.
@@ -111,11 +138,14 @@ impl MetricRecord {
     /// The failed cases behind the last value. With a verdict, these are the cases of all
     /// measurements. The cases of a [`PairwiseResult`] are not among them.
     pub(crate) fn failed_cases(&self) -> impl Iterator<Item = &FailedCase> {
-        let measurements = self.last.iter().rev().take(if self.evidence().is_some() { usize::MAX } else { 1 });
-        measurements
-            .filter(|_| self.condition != NOT_WORSE)
-            .flat_map(|taken| &taken.cases)
-            .flat_map(|cases| &cases.failed)
+        let count = if self.is_pairwise() {
+            0
+        } else if self.evidence().is_some() {
+            self.last.len()
+        } else {
+            1
+        };
+        self.last.iter().rev().take(count).flat_map(|taken| &taken.cases).flat_map(|cases| &cases.failed)
     }
 
     /// The samples or the cases behind the last value, for a status or a commit message.

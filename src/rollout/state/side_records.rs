@@ -6,7 +6,6 @@
 use crate::api::analysis::verdict::comparison::{PairCounts, STABLE_SUFFIX};
 use crate::ids::MetricValue;
 use crate::rollout::state::measurements::MetricRecord;
-use crate::rollout::state::pairwise::NOT_WORSE;
 
 /// A record beside that of a metric.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,7 +50,7 @@ impl<'a> MetricRecords<'a> {
             own,
             required: find(SideRecord::RequiredCases),
             stable: find(SideRecord::Stable),
-            pairwise: find(SideRecord::Pairwise).filter(|it| it.condition == NOT_WORSE),
+            pairwise: find(SideRecord::Pairwise).filter(|record| record.is_pairwise()),
         }
     }
 

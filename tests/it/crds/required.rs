@@ -462,6 +462,10 @@ async fn the_crd_has_all_fields_of_a_rollout_state() {
         }))
         .unwrap();
         let mut status = state.to_status();
+        // The public type lacks this field.
+        if let Some(taken) = status.pointer_mut("/active/analysis/metrics/0/last/0") {
+            taken["pairwise"] = json!({"losses": 1, "wins": 2, "ties": 3, "cases": [{"name": "a", "outcome": "loss"}]});
+        }
         (status["replicas"], status["selector"]) = (4.into(), "a=b".into());
         let patch = kube::api::Patch::Merge(json!({"status": status}));
         let request = kube::core::Request::new(collection("agentrollouts"));

@@ -15,8 +15,13 @@ const FILES: [&str; 5] =
 const DERIVED: [&str; 3] = ["summary", "replicas", "selector"];
 
 /// The fields that are emptied before a state is stored. Only histories and annotations have them.
-const NEVER_STORED: [&str; 4] =
-    ["FailedCase.answers", "TakenMeasurement.warnings", "VersionContent.applied", "VersionContent.unknown"];
+const NEVER_STORED: [&str; 5] = [
+    "ComparedCase.answers",
+    "FailedCase.answers",
+    "TakenMeasurement.warnings",
+    "VersionContent.applied",
+    "VersionContent.unknown",
+];
 
 /// The `Debug` output of the values that a missing field gets.
 const DEFAULTS: [&str; 7] = ["None,", "0,", "[],", "{},", "Null,", "\"\",", "false,"];
