@@ -50,7 +50,8 @@ rbac:
   # Allow Serin to write HTTPRoutes and read EndpointSlices. Required for agents with `trafficRouting.gateway`.
   gateway: true
   # Allow Serin to set readiness gates and read the status of Flux and Argo CD resources. Required for `workloadRef.follow`.
-  follow: true
+  # If unset, a new release gets this role, but `helm upgrade` only adds it if a source without a `build` has `revertPaths`.
+  # follow: true
   # Additional RBAC rules for Serin, to cover the resource kinds that you allow with the `kinds` setting.
   rules: []
 

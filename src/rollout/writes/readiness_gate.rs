@@ -73,7 +73,7 @@ pub(super) fn plan(agent: &AgentContext<'_>, rollout: Option<&ActiveRollout>, pl
             plan.add(stage, apply(object, Some(pod.object), Part::Status));
         }
         problem = problem.or(refused.map(|it| {
-            format!("cannot set the readiness gate, which needs `rbac.follow` in Serin's Helm values: {}", it.why)
+            format!("cannot set the readiness gate, which needs `rbac.follow: true` in Serin's Helm values: {}", it.why)
         }));
     }
     problem

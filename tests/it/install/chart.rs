@@ -142,7 +142,7 @@ fn an_installation_for_some_namespaces_has_no_right_in_the_others() {
     assert_eq!(rules(&some, "Role", Some("tools")), everywhere);
 }
 
-fn copy_of_chart() -> PathBuf {
+pub(super) fn copy_of_chart() -> PathBuf {
     let copy = scratch("chart").join("serin");
     let copied = std::process::Command::new("cp").arg("-r").args([chart(), copy.clone()]).status().unwrap();
     assert!(copied.success());

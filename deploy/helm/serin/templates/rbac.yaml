@@ -150,7 +150,7 @@
 {{- if .Values.rbac.watchSecrets }}{{ $_ := set $features "secrets" $watched }}{{ end }}
 {{- if ne (dig "mesh" "detect" .Values.settings) "never" }}{{ $_ := set $features "routes" $watched }}{{ end }}
 {{- if dig "gateway" true .Values.rbac }}{{ $_ := set $features "gateway" $watched }}{{ end }}
-{{- if dig "follow" true .Values.rbac }}{{ $_ := set $features "follow" $watched }}{{ end }}
+{{- if include "serin.hasFollowRole" . }}{{ $_ := set $features "follow" $watched }}{{ end }}
 {{- if .Values.rbac.rules }}{{ $_ := set $features "more" $watched }}{{ end }}
 {{- if .Values.rbac.writeSecrets }}{{ $_ := set $features "oidc" $watched }}{{ end }}
 {{- if .Values.workspaces }}{{ $_ := set $features "workspaces" (list "") }}{{ end }}

@@ -180,7 +180,7 @@ fn a_gate_that_serin_may_not_open_holds_the_rollout_and_fails_no_version() {
         (key.kind == Kind::POD).then(|| ClusterError::Invalid { key: key.clone(), why: "forbidden".into() })
     });
     test.release("1.0.0", "2.0.0", 900);
-    assert!(test.message().contains("needs `rbac.follow`"), "{}", test.message());
+    assert!(test.message().contains("needs `rbac.follow: true`"), "{}", test.message());
     test.cluster.clear_faults();
     test.run_for(900);
     assert_eq!((test.health().0, test.message().as_str()), (Healthy, "promoted"));
