@@ -22,7 +22,7 @@ use crate::clock::{Clock as _, SystemClock};
 use crate::measure::conversation::{CaseLog, CaseRunner, Comparison, Judge, Respondent};
 use crate::measure::{HttpMetricSource, MetadataServices};
 
-use report::{CaseReport, EvalReport, MetricReport};
+use report::{CaseReport, EvalReport, MetricReport, check_stream_ends};
 use template::{FoundTests, MetricTests};
 
 pub(crate) const EXAMPLES: &str = "\
@@ -160,5 +160,11 @@ async fn run_cases(
     let mut results: Vec<(usize, CaseReport)> = results.collect().await;
     results.sort_by_key(|(number, _)| *number);
     let cases = results.into_iter().map(|(number, case)| case.blamed_for(log.refusals.blame(&id_of(number))));
-    MetricReport::new(&tests.metric, cases.collect())
+    let mut cases = Vec::from_iter(cases);
+    if runner.stable.is_none()
+        && let Some(note) = check_stream_ends(&mut cases)
+    {
+        print_note(note);
+    }
+    MetricReport::new(&tests.metric, cases)
 }

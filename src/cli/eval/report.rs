@@ -15,7 +15,7 @@ use crate::api::analysis::verdict::rounded;
 use crate::cli::common::paint::Paint;
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::ids::MetricValue;
-use crate::measure::conversation::{CaseAttempt, CaseResult, JudgedPair, without_shared_errors};
+use crate::measure::conversation::{CUT_OFF, CaseAttempt, CaseResult, JudgedPair, without_shared_errors};
 use crate::text::{counted, one_line, render_columns, shorten, without_controls};
 
 /// How many characters of a message or an answer the text has. JSON has all.
@@ -104,6 +104,8 @@ struct AttemptReport {
     judge: Option<String>,
     answers: Vec<String>,
     seconds: f64,
+    #[serde(skip)]
+    lacks_end: bool,
 }
 
 impl AttemptReport {
@@ -120,6 +122,7 @@ impl AttemptReport {
             failure: error.or(failure.map(|failure| failure.what)),
             seconds: answers.iter().map(|answer| answer.latency.as_millis() as f64).fold(0.0, |sum, it| sum + it)
                 / 1000.0,
+            lacks_end: answers.iter().any(|answer| answer.lacks_end),
             answers: answers.into_iter().map(|answer| answer.text).collect(),
         }
     }
@@ -139,6 +142,23 @@ impl AttemptReport {
             format!("{} in {:.1}s", self.word(), self.seconds)
         }
     }
+}
+
+/// Without a baseline, only the other cases show whether the agent sends an end marker. If it does,
+/// a case without one becomes an error. Otherwise, returns a note.
+pub(super) fn check_stream_ends(cases: &mut [CaseReport]) -> Option<&'static str> {
+    if !cases.iter().any(|case| case.agent.lacks_end) {
+        return None;
+    }
+    if cases.iter().all(|case| case.agent.lacks_end || case.agent.answers.is_empty()) {
+        return Some(
+            "note: the agent's streams lack an end marker, so they may be cut off; compare with --baseline-url",
+        );
+    }
+    for case in cases.iter_mut().filter(|case| case.agent.lacks_end) {
+        case.agent = AttemptReport::new(Err(CUT_OFF.to_owned()));
+    }
+    None
 }
 
 impl CaseReport {

@@ -12,6 +12,7 @@ use rustls::ClientConfig;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::cookies::Cookies;
+use super::events::CUT_OFF;
 use super::protocols;
 use super::reasoning::after_reasoning;
 use super::throttling::{RequestCounts, is_throttled, wait_after};
@@ -142,6 +143,10 @@ impl AgentEndpoint {
             let cost = self.settings.pricing.and_then(|pricing| pricing.cost(answer.tokens));
             let text =
                 if turn.shows_thinking || turn.names_tags { &answer.text } else { after_reasoning(&answer.text) };
+            let lacks_tokens = turn.needs_prices() && answer.tokens.output.is_none();
+            if answer.lacks_end && (text.trim().is_empty() || lacks_tokens) {
+                return Err(CUT_OFF.to_owned());
+            }
             answers.push(Answer { cost, text: within_limit(text.to_owned())?, latency, ..answer });
         }
         session.close().await;

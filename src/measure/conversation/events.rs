@@ -2,6 +2,9 @@
 
 use serde_json::{Value, json};
 
+/// The error for a stream that was cut off.
+pub(crate) const CUT_OFF: &str = "the stream ends before its last event";
+
 /// The types of events that end a run without its answer.
 const FAILURES: [&str; 8] =
     ["error", "abort", "RUN_ERROR", "RunError", "RunCancelled", "TeamRunError", "response.error", "response.failed"];
@@ -117,7 +120,11 @@ impl StreamProgress {
         }
     }
 
-    pub(super) fn is_cut_off(&self) -> bool {
+    pub(super) fn finish(&mut self) {
+        self.awaited = None;
+    }
+
+    pub(super) fn lacks_end(&self) -> bool {
         self.awaited.is_some()
     }
 }

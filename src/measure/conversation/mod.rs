@@ -45,6 +45,7 @@ pub use batch::FinishedConversations;
 use batch::cases_of;
 pub(super) use batch::hold;
 pub(crate) use endpoint::{AgentEndpoint, EndpointSettings, Respondent};
+pub(crate) use events::CUT_OFF;
 pub(crate) use judge::{Judge, JudgeTask};
 pub(crate) use pairs::{JudgedPair, check_stable, sum_up_pairs, without_shared_errors};
 pub(crate) use preference::{QUALIFYING_CALLS, Qualifications};

@@ -91,14 +91,17 @@ impl EventStream {
         Box::new(Self { response, decoder, chunk, received: 0, has_lines, progress })
     }
 
-    /// The next event. `None` at the end of a complete stream.
+    /// The next event. `None` at the end of the stream.
     pub(super) async fn next(&mut self) -> Result<Option<StreamEvent>, String> {
         loop {
             let mut rest = &self.chunk.0[self.chunk.1..];
             let event = self.decoder.next(&mut rest);
             self.chunk.1 = self.chunk.0.len() - rest.len();
             match event.transpose().map_err(|_| "an event is larger than 1 MiB")? {
-                Some(SseEvent::Message(event)) if event.data == LAST_EVENT => return Ok(None),
+                Some(SseEvent::Message(event)) if event.data == LAST_EVENT => {
+                    self.progress.finish();
+                    return Ok(None);
+                }
                 Some(SseEvent::Message(event)) => {
                     let event = StreamEvent::new(&event.event, event.data);
                     self.progress.add(&event);
@@ -110,10 +113,14 @@ impl EventStream {
                 }
                 Some(SseEvent::Retry(_)) => {}
                 None if self.receive().await? => {}
-                None if self.progress.is_cut_off() => return Err("the stream ends before its last event".to_owned()),
                 None => return Ok(None),
             }
         }
+    }
+
+    /// Whether the events so far lack the end marker of their format.
+    pub(super) fn lacks_end(&self) -> bool {
+        self.progress.lacks_end()
     }
 
     /// Waits for the next chunk. Returns whether there is one.

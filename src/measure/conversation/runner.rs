@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use parking_lot::Mutex;
 
 use super::throttling::{RefusalLog, RequestCounts};
-use super::{FailedAnswers, Judge, JudgedPair, Qualifications, Respondent};
+use super::{CUT_OFF, FailedAnswers, Judge, JudgedPair, Qualifications, Respondent};
 use crate::api::analysis::conversation::{Answer, Grade, TestCase};
 use crate::rollout::input::measurement::ConversationRequest;
 use crate::rollout::state::cases::{FailedCase, QuotedAnswers, StableResult};
@@ -83,6 +83,8 @@ pub(crate) struct CaseLog {
     unfinished: Mutex<BTreeMap<String, Transcript>>,
     qualifications: Qualifications,
     pub(super) skips_stable: AtomicBool,
+    /// Whether both versions have answered a case without an end marker.
+    both_omit_end: AtomicBool,
     pub(crate) refusals: RefusalLog,
 }
 
@@ -112,20 +114,16 @@ impl CaseRunner<'_> {
     /// If the result says nothing about the candidate.
     pub(crate) async fn run(&self, id: &str, case: &TestCase, log: &CaseLog) -> Result<CaseResult, String> {
         let is_inconclusive = |side| log.refusals.get(id, side).is_some_and(RequestCounts::is_inconclusive);
-        let candidate = match self.attempt((self.candidate, AgentSide::Candidate), id, case, log).await {
+        let mut candidate = match self.attempt((self.candidate, AgentSide::Candidate), id, case, log).await {
             Err(AttemptError::Grading(why)) => return Err(why),
             Err(AttemptError::Agent(why)) if is_inconclusive(AgentSide::Candidate) => return Err(why),
             Err(AttemptError::Agent(why)) => Err(why),
             Ok(attempt) => Ok(attempt),
         };
-        let has_passed = candidate.as_ref().is_ok_and(|attempt| attempt.failure.is_none());
-        let stable = match self.stable.filter(|_| !has_passed || self.comparison != Comparison::OfFailures) {
-            Some(_) if log.skips_stable.load(Ordering::Relaxed) => {
-                Some(Err(AttemptError::Agent("it has answered no earlier case".to_owned())))
-            }
-            Some(stable) => Some(self.attempt((stable, AgentSide::Stable), id, case, log).await),
-            None => None,
-        };
+        let mut stable = self.ask_stable(candidate.as_ref().ok(), id, case, log).await?;
+        if let Some(stable) = &mut stable {
+            reject_cut_off_streams(&mut candidate, stable, id, log);
+        }
         let candidate = match (candidate, &stable) {
             (Ok(attempt), _) => attempt,
             (Err(why), None) => return Err(why),
@@ -141,11 +139,8 @@ impl CaseRunner<'_> {
                 CaseAttempt { answers: Vec::new(), failure: Some(TurnFailure { turn: 0, what, reason: None }) }
             }
         };
-        let stable_decides = matches!(self.comparison, Comparison::Paired | Comparison::Pairwise(_));
-        if let Some(Err(AttemptError::Grading(why))) = stable.as_ref().filter(|_| stable_decides) {
-            return Err(format!("stable: {why}"));
-        }
-        let stable = stable.map(|it| it.map_err(|(AttemptError::Agent(why) | AttemptError::Grading(why))| why));
+        let stable =
+            stable.map(|attempt| attempt.map_err(|(AttemptError::Agent(why) | AttemptError::Grading(why))| why));
         let mut result = CaseResult { candidate, stable, judged: None };
         if let Comparison::Pairwise(purpose) = self.comparison {
             result.judged = Some(JudgedPair::of(self.judge.as_ref(), purpose, case, &result).await?);
@@ -158,6 +153,33 @@ impl CaseRunner<'_> {
             return Err("both versions fail this required case".to_owned());
         }
         Ok(result)
+    }
+
+    /// Runs a case with stable. `None`: the result of the `candidate` needs no comparison.
+    ///
+    /// # Errors
+    /// If the result depends on answers of stable that cannot be graded.
+    async fn ask_stable(
+        &self,
+        candidate: Option<&CaseAttempt>,
+        id: &str,
+        case: &TestCase,
+        log: &CaseLog,
+    ) -> Result<Option<Result<CaseAttempt, AttemptError>>, String> {
+        let Some(stable) = self.stable else { return Ok(None) };
+        let has_passed = candidate.is_some_and(|attempt| attempt.failure.is_none());
+        let is_in_doubt = candidate.is_some_and(CaseAttempt::lacks_end);
+        if has_passed && !is_in_doubt && self.comparison == Comparison::OfFailures {
+            return Ok(None);
+        }
+        if log.skips_stable.load(Ordering::Relaxed) {
+            return Ok(Some(Err(AttemptError::Agent("it has answered no earlier case".to_owned()))));
+        }
+        let stable_decides = is_in_doubt || matches!(self.comparison, Comparison::Paired | Comparison::Pairwise(_));
+        match self.attempt((stable, AgentSide::Stable), id, case, log).await {
+            Err(AttemptError::Grading(why)) if stable_decides => Err(format!("stable: {why}")),
+            attempt => Ok(Some(attempt)),
+        }
     }
 
     /// Sends a case to stable if the refusals of the candidate need a comparison.
@@ -226,6 +248,32 @@ impl CaseRunner<'_> {
     }
 }
 
+/// Replaces an attempt whose stream was cut off with an error. Some agents never send an end
+/// marker, so a stream without one is complete if the other version omits it too.
+fn reject_cut_off_streams(
+    candidate: &mut Result<CaseAttempt, String>,
+    stable: &mut Result<CaseAttempt, AttemptError>,
+    id: &str,
+    log: &CaseLog,
+) {
+    let Ok(of_candidate) = candidate else { return };
+    let candidate_is_cut_off = match stable {
+        Ok(of_stable) => of_candidate.is_cut_off(of_stable),
+        Err(_) => of_candidate.lacks_end() && !log.both_omit_end.load(Ordering::Relaxed),
+    };
+    let stable_is_cut_off = stable.as_ref().is_ok_and(|of_stable| of_stable.is_cut_off(of_candidate));
+    if candidate_is_cut_off {
+        *candidate = Err(CUT_OFF.to_owned());
+        log.unfinished.lock().remove(&conversation_name(id, AgentSide::Candidate));
+    } else if of_candidate.lacks_end() {
+        log.both_omit_end.store(true, Ordering::Relaxed);
+    }
+    if stable_is_cut_off {
+        *stable = Err(AttemptError::Agent(CUT_OFF.to_owned()));
+        log.unfinished.lock().remove(&conversation_name(id, AgentSide::Stable));
+    }
+}
+
 async fn converse(
     (agent, side): (&dyn Respondent, AgentSide),
     id: &str,
@@ -249,6 +297,17 @@ pub(super) fn quote(text: &str) -> String {
 
 fn masked(agent: &dyn Respondent, answers: &[Answer]) -> Vec<Answer> {
     answers.iter().map(|answer| Answer { text: agent.mask(&answer.text), ..answer.clone() }).collect()
+}
+
+impl CaseAttempt {
+    fn lacks_end(&self) -> bool {
+        self.answers.iter().any(|answer| answer.lacks_end)
+    }
+
+    /// Whether an answer lacks its end marker, although that of the `other` version does not.
+    fn is_cut_off(&self, other: &Self) -> bool {
+        self.answers.iter().zip(&other.answers).any(|(own, other)| own.lacks_end && !other.lacks_end)
+    }
 }
 
 impl CaseResult {

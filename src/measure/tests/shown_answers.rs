@@ -2,6 +2,7 @@
 
 use serde_json::Value;
 
+use super::conversation::Agent;
 use super::protocols::{equals, events, failure, ok};
 use super::{Reply, TestServer, response};
 
@@ -90,26 +91,21 @@ async fn a_filter_can_test_the_event_itself() {
 }
 
 #[tokio::test]
-async fn an_error_event_or_a_missing_end_is_no_answer() {
-    let (error, cut_off) = ("reports an error", "ends before its last event");
-    for (reply, expected) in [
-        (stream("{delta: a}, {type: error, errorText: limit}"), error),
-        (stream("{delta: a}, {event: error, message: limit}"), error),
-        (stream("{delta: a}, {type: RUN_ERROR, message: limit}"), error),
-        (stream("{delta: a}, {event: workflow_finished, data: {status: failed}}"), error),
-        (stream("{delta: a}, {choices: [{finish_reason: error}]}"), error),
-        (lines("application/json", "{delta: a}, {type: error}"), error),
-        (ok(yaml("[{delta: a}, {author: bot, errorCode: SAFETY}]")), error),
-        (ok(yaml("{__error__: {error: a}}")), error),
-        (stream("{choices: [{delta: {content: a}, finish_reason: null}]}"), cut_off),
-        (stream("{type: RUN_STARTED}, {delta: a}, {type: TEXT_MESSAGE_END}"), cut_off),
-        (stream("{type: text-start}, {delta: a}"), cut_off),
-        (lines("application/x-ndjson", "{delta: a, done: false}"), cut_off),
+async fn an_error_event_is_no_answer() {
+    for reply in [
+        stream("{delta: a}, {type: error, errorText: limit}"),
+        stream("{delta: a}, {event: error, message: limit}"),
+        stream("{delta: a}, {type: RUN_ERROR, message: limit}"),
+        stream("{delta: a}, {event: workflow_finished, data: {status: failed}}"),
+        stream("{delta: a}, {choices: [{finish_reason: error}]}"),
+        lines("application/json", "{delta: a}, {type: error}"),
+        ok(yaml("[{delta: a}, {author: bot, errorCode: SAFETY}]")),
+        ok(yaml("{__error__: {error: a}}")),
     ] {
         let server = TestServer::always(reply).await;
         for what in ["{.delta}", "", "openai"] {
             let found = failure(&server, &settings(what), "{message: a}").await.unwrap_err();
-            assert!(found.ends_with(expected), "{found}");
+            assert!(found.ends_with("reports an error"), "{found}");
         }
     }
 }
@@ -132,4 +128,57 @@ async fn each_tool_call_counts_once_also_if_its_id_repeats() {
         let server = TestServer::start(None, move |it| replies[usize::from(it.contains("second"))].clone()).await;
         assert_eq!(failure(&server, &format!("{fields} {path}}}"), &turns).await, Ok(None), "{path}");
     }
+}
+
+const CUT_OFF: &str = "the stream ends before its last event";
+
+const WITHOUT_END: &str = "{choices: [{delta: {content: 5 d}}]}, {choices: [{delta: {content: ays}}]}";
+const WITH_END: &str = "{delta: a, choices: [{delta: {content: a}, finish_reason: stop}]}";
+
+#[tokio::test]
+async fn a_stream_needs_no_end_marker_if_stable_sends_none() {
+    each_says_five_days([
+        ("openai", stream(WITHOUT_END)),
+        ("", stream(WITHOUT_END)),
+        ("{.choices[0].delta.content}", stream(WITHOUT_END)),
+        ("{.delta}", stream("{type: text-start}, {delta: 5 days}")),
+    ])
+    .await;
+}
+
+#[tokio::test]
+async fn a_missing_end_is_no_answer_if_stable_sends_one_or_is_down() {
+    let stable = TestServer::always(stream(WITH_END)).await;
+    let down = TestServer::always(Reply::Close).await;
+    for reply in [
+        stream("{choices: [{delta: {content: a}, finish_reason: null}]}"),
+        stream("{type: RUN_STARTED}, {delta: a}, {type: TEXT_MESSAGE_END}"),
+        stream("{type: text-start}, {delta: a}"),
+        lines("application/x-ndjson", "{delta: a, done: false}"),
+    ] {
+        let candidate = TestServer::always(reply).await;
+        for what in ["{.delta}", "", "openai"] {
+            let fields = format!("{}, tests: [{{turns: [{{message: a}}]}}]", settings(what));
+            let cases = Agent::new(&candidate.url, &stable.url, &fields).measure().await.unwrap();
+            assert!(cases.failed[0].assertion.ends_with(CUT_OFF), "{cases:?}");
+            let error = Agent::new(&candidate.url, &down.url, &fields).measure().await.unwrap_err();
+            assert!(error.contains("neither version answers") && error.contains(CUT_OFF), "{error}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn two_streams_that_end_before_any_text_are_an_outage() {
+    let server = TestServer::always(stream("{choices: [{delta: {role: assistant}}]}")).await;
+    assert_eq!(failure(&server, "protocol: openai", "{message: a}").await, Err(CUT_OFF.to_owned()));
+}
+
+#[tokio::test]
+async fn an_earlier_case_can_show_that_stable_sends_no_end_marker() {
+    let candidate = TestServer::always(stream(WITHOUT_END)).await;
+    let stable =
+        TestServer::start(None, |request| if request.contains("crash") { Reply::Close } else { stream(WITHOUT_END) })
+            .await;
+    let fields = "concurrency: 1, tests: [{turns: [{message: a}]}, {turns: [{message: crash}]}]";
+    assert_eq!(Agent::new(&candidate.url, &stable.url, fields).measure().await.unwrap().passed, 2);
 }

@@ -3,6 +3,8 @@
 use std::fs;
 use std::path::Path;
 use std::process::Command;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use axum::Router;
 use axum::http::{HeaderMap, StatusCode};
@@ -243,4 +245,22 @@ fn a_comparison_needs_queries_that_select_the_version_and_preview_estimates_its_
     let estimate =
         "result[0] <= stable + 0.05: if stable has 0.05 and as many samples, a mean of 0.05 passes after about";
     assert!(shown.contains(estimate) && shown.trim_end().ends_with(": promoted"), "{shown}");
+}
+
+#[test]
+fn without_a_baseline_a_stream_needs_an_end_marker_only_if_another_case_has_one() {
+    for (complete_streams, code, text) in [(0, 0, "lack an end marker"), (3, 4, "ends before its last event")] {
+        let requests = Arc::new(AtomicUsize::new(0));
+        let reply = move || async move {
+            let chunk = json!({"choices": [{"delta": {"content": "Ann: 5 days"}}]});
+            let is_complete = requests.fetch_add(1, Ordering::SeqCst) < complete_streams;
+            let end = if is_complete { "data: [DONE]\n\n" } else { "" };
+            ([("content-type", "text/event-stream")], format!("data: {chunk}\n\n{end}"))
+        };
+        let server = HttpServer::start(0, None, Router::new().route("/v1/chat/completions", post(reply)));
+        let output = eval(&manifests(), &["smoke", "--url", &format!("http://127.0.0.1:{}", server.port)]);
+        let printed = output.stdout + &output.stderr;
+        assert_eq!(output.code, code, "{printed}");
+        assert!(printed.contains(text), "{printed}");
+    }
 }

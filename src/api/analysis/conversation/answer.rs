@@ -20,6 +20,9 @@ pub(crate) struct Answer {
     pub(crate) tokens: TokenCounts,
     /// What the tokens cost. `None` without their counts or their prices.
     pub(crate) cost: Option<f64>,
+    /// Whether its stream has ended without the end marker of its format. Either the stream was cut
+    /// off, or the agent sends no marker.
+    pub(crate) lacks_end: bool,
 }
 
 /// The tokens that an agent reports for one turn.

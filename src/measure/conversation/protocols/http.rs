@@ -12,6 +12,7 @@ use crate::api::analysis::conversation::http_api::{HttpApi, HttpTemplate, TurnVa
 use crate::api::analysis::conversation::{Answer, TestTurn};
 use crate::api::analysis::json_path;
 use crate::measure::conversation::endpoint::Line;
+use crate::measure::conversation::events::CUT_OFF;
 use crate::measure::conversation::response::AgentResponse;
 
 /// One conversation.
@@ -62,11 +63,16 @@ impl ChatSession for HttpSession<'_> {
         let response = self.send(line, &self.api.turn, &turn.message).await?;
         let SelectedAnswer { answer, has_answer, id, .. } =
             SelectedAnswer::read(self.api, response, &mut self.known_calls).await?;
-        if let Some(path) = self.api.answer_path.as_ref().filter(|_| !has_answer) {
-            return Err(selects_nothing("answerPath", path));
+        if let Some(path) = &self.api.answer_path
+            && !has_answer
+        {
+            let why = selects_nothing("answerPath", path);
+            return Err(if answer.lacks_end { format!("{why}, and {CUT_OFF}") } else { why });
         }
         self.id = id.or(self.id.take());
-        if let Some(path) = self.api.id_path.as_ref().filter(|_| self.id.is_none()) {
+        if let Some(path) = &self.api.id_path
+            && self.id.is_none()
+        {
             return Err(selects_nothing("idPath", path));
         }
         self.history.push(json!({"role": "user", "content": turn.message}));

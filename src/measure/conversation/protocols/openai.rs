@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 use super::ChatSession;
 use crate::api::analysis::conversation::{Answer, TestTurn, TokenCounts};
 use crate::measure::conversation::endpoint::{Line, within_limit};
+use crate::measure::conversation::events::CUT_OFF;
 use crate::measure::conversation::reasoning::is_reasoning;
 use crate::measure::conversation::response::{AgentResponse, EventStream};
 
@@ -38,22 +39,32 @@ impl ChatSession for ChatHistory {
         if self.asks_for_stream && turn.needs_prices() {
             request["stream_options"] = json!({"include_usage": true});
         }
+        let mut lacks_end = false;
         // Some servers send a stream although the request asks for none.
         let response = match AgentResponse::to(line, line.post(request.to_string())).await? {
             AgentResponse::Whole(response) => response.json()?,
-            AgentResponse::Events(mut events) => completion_of(&mut events, turn).await?,
+            AgentResponse::Events(mut events) => {
+                let completion = completion_of(&mut events, turn).await?;
+                lacks_end = events.lacks_end();
+                completion
+            }
         };
-        let answer = content(&response).ok_or("the response is not a chat completion; check the protocol")?;
+        let answer = match content(&response) {
+            Some(answer) => answer,
+            None if lacks_end => return Err(CUT_OFF.to_owned()),
+            None => return Err("the response is not a chat completion; check the protocol".to_owned()),
+        };
         let message = &response["choices"][0]["message"];
         if answer.trim().is_empty() && !message["tool_calls"][0].is_null() {
             return Err("the agent asks its caller to run a tool, and Serin runs none".to_owned());
         }
         self.messages.push(json!({"role": "assistant", "content": answer}));
         let is_shown = |thinking: &&str| turn.shows_thinking && !thinking.is_empty() && !answer.trim().is_empty();
-        let thinking = THINKING.into_iter().filter_map(|it| message[it].as_str()).filter(is_shown);
+        let thinking = THINKING.into_iter().filter_map(|field| message[field].as_str()).filter(is_shown);
         let text = thinking.fold(answer.clone(), |answer, thinking| format!("Thinking: {thinking}\n\n{answer}"));
-        let [input, output] = ["prompt_tokens", "completion_tokens"].map(|field| response["usage"][field].as_u64());
-        Ok(Answer { tokens: TokenCounts { input, output }, ..text.into() })
+        let input = response["usage"]["prompt_tokens"].as_u64();
+        let output = response["usage"]["completion_tokens"].as_u64();
+        Ok(Answer { tokens: TokenCounts { input, output }, lacks_end, ..text.into() })
     }
 }
 

@@ -108,6 +108,7 @@ impl SelectedAnswer {
                     found.add_event(api.answer_path.as_ref(), &event, &document)?;
                     found.add_details(api, &document, known)?;
                 }
+                found.answer.lacks_end = events.lacks_end();
             }
         }
         // In the JSON of the events, an assertion would miss a word that two of them share.
