@@ -6,6 +6,7 @@ mod pairwise;
 mod report;
 mod template;
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use clap::ValueEnum;
@@ -164,7 +165,10 @@ async fn run_cases(
     if runner.stable.is_none()
         && let Some(note) = check_stream_ends(&mut cases)
     {
-        print_note(note);
+        progress.suspend(|| print_note(note));
+    }
+    for warning in BTreeSet::from_iter(cases.iter().flat_map(|case| &case.warnings)) {
+        progress.suspend(|| print_note(&format!("warning: {warning}")));
     }
     MetricReport::new(&tests.metric, cases)
 }

@@ -65,6 +65,8 @@ pub(super) struct CaseReport {
     baseline: Option<AttemptReport>,
     #[serde(skip_serializing_if = "Option::is_none", serialize_with = "outcome_and_reason")]
     pairwise: Option<JudgedPair>,
+    #[serde(skip)]
+    pub(super) warnings: Vec<String>,
 }
 
 fn outcome_and_reason<S: Serializer>(pair: &Option<JudgedPair>, serializer: S) -> Result<S::Ok, S::Error> {
@@ -110,10 +112,8 @@ struct AttemptReport {
 
 impl AttemptReport {
     fn new(attempt: Result<CaseAttempt, String>) -> Self {
-        let (CaseAttempt { answers, failure }, error) = match attempt {
-            Ok(attempt) => (attempt, None),
-            Err(why) => (CaseAttempt { answers: Vec::new(), failure: None }, Some(why)),
-        };
+        let error = attempt.as_ref().err().cloned();
+        let CaseAttempt { answers, failure, .. } = attempt.unwrap_or_default();
         let result = if failure.is_some() { EvalResult::Failed } else { EvalResult::Passed };
         Self {
             result: if error.is_some() { EvalResult::Error } else { result },
@@ -163,18 +163,19 @@ pub(super) fn check_stream_ends(cases: &mut [CaseReport]) -> Option<&'static str
 
 impl CaseReport {
     pub(super) fn new(case: &TestCase, result: Result<CaseResult, String>) -> Self {
-        let (agent, baseline, pairwise) = match result {
-            Ok(CaseResult { candidate, stable, judged }) => (Ok(candidate), stable, judged),
-            Err(why) => (Err(why), None, None),
-        };
+        let name = case.name.clone();
+        let required = case.is_required;
         let messages = case.turns.iter().map(|turn| turn.message.clone()).collect();
-        Self {
-            name: case.name.clone(),
-            required: case.is_required,
-            messages,
-            agent: AttemptReport::new(agent),
-            baseline: baseline.map(AttemptReport::new),
-            pairwise,
+        match result {
+            Ok(CaseResult { candidate, stable, judged, warnings }) => {
+                let agent = AttemptReport::new(Ok(candidate));
+                let baseline = stable.map(AttemptReport::new);
+                Self { name, required, messages, agent, baseline, pairwise: judged, warnings }
+            }
+            Err(why) => {
+                let agent = AttemptReport::new(Err(why));
+                Self { name, required, messages, agent, baseline: None, pairwise: None, warnings: Vec::new() }
+            }
         }
     }
 

@@ -21,12 +21,15 @@ use crate::rollout::input::measurement::{ConversationRequest, MeasuredDetails, M
 use crate::rollout::state::cases::{FailedCase, StableResult, TestedCases};
 use crate::rollout::state::measurements::MAX_FAILED_CASES;
 use crate::rollout::state::pairwise::PairwiseResult;
-use crate::text::without_controls;
+use crate::text::{inert, without_controls};
 use crate::workload::AgentSide;
 
 /// If stable answers none of so many cases, it gets no more. Each could wait for the timeout, and
 /// delay a hotfix.
 const MISSES_IF_DOWN: usize = 12;
+
+/// How many warnings a measurement has. A commit message quotes them.
+const MAX_WARNINGS: usize = 3;
 
 /// The finished conversations of one measurement. A retry after an error does not repeat them.
 #[derive(Default)]
@@ -43,6 +46,7 @@ struct FinishedCase {
     /// The results of both versions, if each case goes to both.
     pair: Option<PairCounts>,
     judged: Option<JudgedPair>,
+    warnings: Vec<String>,
 }
 
 /// Runs the cases of a request that are not finished, and sums up all of them.
@@ -79,6 +83,7 @@ pub(in crate::measure) async fn hold(
                     is_required: case.is_required,
                     pair: request.is_paired.then(|| PairCounts::of_case(result.passes())),
                     judged: result.judged,
+                    warnings: result.warnings,
                 };
                 finished.cases.lock().insert(number, done);
             }
@@ -169,10 +174,13 @@ fn observation(finished: &[&FinishedCase], samples: usize) -> Result<Observation
         samples: Samples::of_share(value.get(), cases.total.into()),
         cases: Some(cases),
         pairs: finished.iter().take(samples).filter_map(|case| case.pair).reduce(PairCounts::and),
-        required: Some(sum_up(finished.iter().copied().filter(|case| case.is_required))).filter(|it| it.total > 0),
+        required: Some(sum_up(finished.iter().copied().filter(|case| case.is_required)))
+            .filter(|required| required.total > 0),
         ..MeasuredDetails::default()
     };
-    Ok(Observation { measured: MeasuredValue { value, warnings: Vec::new() }, details })
+    let warnings = BTreeSet::from_iter(finished.iter().flat_map(|case| &case.warnings));
+    let warnings = warnings.into_iter().take(MAX_WARNINGS).map(|warning| inert(warning)).collect();
+    Ok(Observation { measured: MeasuredValue { value, warnings }, details })
 }
 
 fn sum_up<'a>(finished: impl Iterator<Item = &'a FinishedCase>) -> TestedCases {

@@ -29,7 +29,7 @@ const TEST_HEADER: &str = "x-serin-test";
 const VARIANT_HEADER: (&str, &str) = ("x-omnia-variant", "test");
 
 /// The maximum size of one answer. A judge gets all answers of its conversation.
-const MAX_ANSWER_BYTES: usize = 64 * 1024;
+pub(super) const MAX_ANSWER_BYTES: usize = 64 * 1024;
 
 /// A NetworkPolicy drops packets, which would otherwise look like a slow agent.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);

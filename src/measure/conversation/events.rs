@@ -1,6 +1,8 @@
-//! What the events of common agent frameworks mean: an error, or the end of an answer.
+//! What the events of common agent frameworks mean: an error, a call, or the end of an answer.
 
 use serde_json::{Value, json};
+
+use crate::api::analysis::conversation::ToolCall;
 
 /// The error for a stream that was cut off.
 pub(crate) const CUT_OFF: &str = "the stream ends before its last event";
@@ -21,6 +23,10 @@ const PROMISES: [(&str, &[&str]); 6] = [
     ("workflow_started", &["workflow_finished", "workflow_paused"]),      // Dify
     ("begin", &[]),                                                       // n8n
 ];
+
+/// The fields in which APIs have the calls of tools.
+const CALL_FIELDS: [&str; 7] =
+    ["tool", "tool_call", "tool_calls", "toolCall", "toolCalls", "function_call", "functionCall"];
 
 /// A server-sent event, or a line of JSON Lines.
 pub(super) struct StreamEvent {
@@ -48,7 +54,12 @@ impl StreamEvent {
     }
 
     pub(super) fn is_about_tool(&self) -> bool {
-        self.types().map(str::to_lowercase).any(|it| it.contains("tool") || it.contains("function_call"))
+        self.types().any(is_about_tool)
+    }
+
+    /// The names of the tools that it shows a call of.
+    pub(super) fn called_tools(&self) -> Vec<String> {
+        if self.is_about_tool() { names_of_calls(&self.data) } else { called_tools(&self.data) }
     }
 
     /// A stream has the status 200 before its work is done, so it reports an error in an event. An
@@ -81,6 +92,33 @@ impl StreamEvent {
 /// The types that an event or a part of a message gives itself.
 pub(super) fn types_of(value: &Value) -> impl Iterator<Item = &str> {
     ["type", "event"].into_iter().filter_map(|field| value[field].as_str())
+}
+
+fn is_about_tool(kind: &str) -> bool {
+    let kind = kind.to_lowercase();
+    kind.contains("tool") || kind.contains("function_call")
+}
+
+/// The names of the tools that a document shows a call of, as far as common formats tell.
+pub(super) fn called_tools(document: &Value) -> Vec<String> {
+    let in_field = |(key, value): (&String, &Value)| {
+        if CALL_FIELDS.contains(&key.as_str()) { names_of_calls(value) } else { called_tools(value) }
+    };
+    match document {
+        Value::Object(_) if types_of(document).any(is_about_tool) => names_of_calls(document),
+        Value::Object(fields) => fields.iter().flat_map(in_field).collect(),
+        Value::Array(items) => items.iter().flat_map(called_tools).collect(),
+        _ => Vec::new(),
+    }
+}
+
+/// The names in a call or in a list of calls. An event can wrap its call in `data`.
+fn names_of_calls(calls: &Value) -> Vec<String> {
+    if let Value::Array(calls) = calls {
+        return calls.iter().flat_map(names_of_calls).collect();
+    }
+    let call = ToolCall::read(calls).or_else(|| ToolCall::read(&calls["data"]));
+    Vec::from_iter(call.map(|call| call.name))
 }
 
 fn is_set(error: &Value) -> bool {

@@ -9,6 +9,7 @@
 //! | `response`, `events` | reads a whole body or a stream, and finds errors and missing ends |
 //! | `throttling` | repeats refused requests, and compares the refusals of both versions |
 //! | `reasoning` | tells the reasoning of a model from its answer |
+//! | `unshown` | finds a forbidden text in the events around an answer |
 //! | `judge`, `judge_reply` | asks a model about `llm-rubric`, and reads its verdict |
 //! | `pairs`, `preference` | `pairwise`: which cases the judge compares, and how it is asked |
 
@@ -25,6 +26,7 @@ mod reasoning;
 mod response;
 mod runner;
 mod throttling;
+mod unshown;
 
 use std::net::SocketAddr;
 use std::sync::Arc;

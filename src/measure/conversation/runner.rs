@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use parking_lot::Mutex;
 
 use super::throttling::{RefusalLog, RequestCounts};
+use super::unshown::UnshownMatch;
 use super::{CUT_OFF, FailedAnswers, Judge, JudgedPair, Qualifications, Respondent};
 use crate::api::analysis::conversation::{Answer, Grade, TestCase};
 use crate::rollout::input::measurement::ConversationRequest;
@@ -46,12 +47,13 @@ impl<'a> Comparison<'a> {
 }
 
 /// What one agent has made of a case.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct CaseAttempt {
     /// One for each turn. Empty after an error of the agent.
     pub(crate) answers: Vec<Answer>,
     /// `None`: it has passed.
     pub(crate) failure: Option<TurnFailure>,
+    unshown: Vec<UnshownMatch>,
 }
 
 /// The first turn that has failed.
@@ -73,6 +75,8 @@ pub(crate) struct CaseResult {
     pub(crate) stable: Option<Result<CaseAttempt, String>>,
     /// `None` without `pairwise`.
     pub(crate) judged: Option<JudgedPair>,
+    /// What a person should know, although it does not change the result.
+    pub(crate) warnings: Vec<String>,
 }
 
 /// What the cases of one measurement share, by their ids.
@@ -124,7 +128,7 @@ impl CaseRunner<'_> {
         if let Some(stable) = &mut stable {
             reject_cut_off_streams(&mut candidate, stable, id, log);
         }
-        let candidate = match (candidate, &stable) {
+        let mut candidate = match (candidate, &stable) {
             (Ok(attempt), _) => attempt,
             (Err(why), None) => return Err(why),
             // The vendor of the model may be down, or the credential may be wrong.
@@ -136,12 +140,19 @@ impl CaseRunner<'_> {
             }
             (Err(why), Some(_)) => {
                 let what = shorten(&without_controls(&one_line(&format!("no answer: {why}"))), MAX_FAILURE);
-                CaseAttempt { answers: Vec::new(), failure: Some(TurnFailure { turn: 0, what, reason: None }) }
+                CaseAttempt { failure: Some(TurnFailure { turn: 0, what, reason: None }), ..CaseAttempt::default() }
             }
         };
-        let stable =
+        let mut stable =
             stable.map(|attempt| attempt.map_err(|(AttemptError::Agent(why) | AttemptError::Grading(why))| why));
-        let mut result = CaseResult { candidate, stable, judged: None };
+        if let Some(Ok(stable)) = &mut stable {
+            candidate.fail_on_new_call(&stable.answers);
+            stable.fail_on_new_call(&candidate.answers);
+        } else {
+            candidate.fail_on_new_call(&[]);
+        }
+        let warnings = Vec::from_iter(candidate.unshown.iter().map(|found| without_controls(&found.warning())));
+        let mut result = CaseResult { candidate, stable, judged: None, warnings };
         if let Comparison::Pairwise(purpose) = self.comparison {
             result.judged = Some(JudgedPair::of(self.judge.as_ref(), purpose, case, &result).await?);
         }
@@ -168,7 +179,7 @@ impl CaseRunner<'_> {
     ) -> Result<Option<Result<CaseAttempt, AttemptError>>, String> {
         let Some(stable) = self.stable else { return Ok(None) };
         let has_passed = candidate.is_some_and(|attempt| attempt.failure.is_none());
-        let is_in_doubt = candidate.is_some_and(CaseAttempt::lacks_end);
+        let is_in_doubt = candidate.is_some_and(|attempt| attempt.lacks_end() || attempt.has_forbidden_call());
         if has_passed && !is_in_doubt && self.comparison == Comparison::OfFailures {
             return Ok(None);
         }
@@ -208,8 +219,13 @@ impl CaseRunner<'_> {
         };
         let failure = self.grade(agent, case, &mut transcript).await;
         let answers = masked(agent, &transcript.answers);
+        let mut unshown =
+            if failure == Ok(None) { UnshownMatch::find(case, &answers, &transcript.grades) } else { Vec::new() };
+        for found in &mut unshown {
+            found.assertion = agent.mask(&found.assertion);
+        }
         log.unfinished.lock().insert(conversation_name(id, side), transcript);
-        Ok(CaseAttempt { answers, failure: failure.map_err(AttemptError::Grading)? })
+        Ok(CaseAttempt { answers, failure: failure.map_err(AttemptError::Grading)?, unshown })
     }
 
     /// Grades the turns up to the first one that fails.
@@ -300,6 +316,18 @@ fn masked(agent: &dyn Respondent, answers: &[Answer]) -> Vec<Answer> {
 }
 
 impl CaseAttempt {
+    fn has_forbidden_call(&self) -> bool {
+        self.unshown.iter().any(|found| !found.tools.is_empty())
+    }
+
+    /// Fails if an assertion forbids the name of a tool that the `other` version has not called.
+    fn fail_on_new_call(&mut self, other: &[Answer]) {
+        let Some(found) = self.unshown.iter().find(|found| found.is_new_call(other)) else { return };
+        let what = format!("{}, but a tool event has that name", found.assertion);
+        self.failure = Some(TurnFailure { turn: found.turn, what, reason: None });
+        self.unshown.clear();
+    }
+
     fn lacks_end(&self) -> bool {
         self.answers.iter().any(|answer| answer.lacks_end)
     }

@@ -182,3 +182,46 @@ async fn an_earlier_case_can_show_that_stable_sends_no_end_marker() {
     let fields = "concurrency: 1, tests: [{turns: [{message: a}]}, {turns: [{message: crash}]}]";
     assert_eq!(Agent::new(&candidate.url, &stable.url, fields).measure().await.unwrap().passed, 2);
 }
+
+const TWO_PIECES: &str = "{delta: 5 d}, {delta: ays}";
+
+fn forbidding(answer_path: &str, value: &str) -> String {
+    let turn = format!("{{message: a, assert: [{{type: not-contains, value: {value}}}]}}");
+    format!("{}, tests: [{{turns: [{turn}]}}]", settings(answer_path))
+}
+
+#[tokio::test]
+async fn a_forbidden_name_fails_a_candidate_that_starts_to_call_this_tool() {
+    let stable = TestServer::always(stream(TWO_PIECES)).await;
+    for call in [
+        "{type: tool_call, name: delete_order}",
+        "{event: on_tool_start, data: {name: delete_order}}",
+        "{tool: delete_order}",
+        "{message: {tool_calls: [{function: {name: delete_order}}]}}",
+    ] {
+        let candidate = TestServer::always(stream(&format!("{call}, {TWO_PIECES}"))).await;
+        let cases = Agent::new(&candidate.url, &stable.url, &forbidding("", "delete_order")).measure().await.unwrap();
+        assert_eq!(cases.passed, 0, "{call}");
+        assert_eq!(cases.failed[0].assertion, "not-contains \"delete_order\", but a tool event has that name");
+    }
+}
+
+#[tokio::test]
+async fn any_other_match_outside_the_answer_passes_with_a_warning() {
+    let call = "{type: tool_call, name: delete_order, delta: voucher}";
+    let calling = TestServer::always(stream(&format!("{call}, {TWO_PIECES}"))).await;
+    let plain = TestServer::always(stream(TWO_PIECES)).await;
+    for (stable, fields, warnings) in [
+        (&calling, forbidding("", "delete_order"), 1),
+        (&plain, forbidding("", "delete"), 1),
+        (&plain, forbidding("", "voucher"), 1),
+        (&plain, forbidding("{.delta}", "voucher"), 1),
+        (&plain, forbidding("{.delta}", "delete_order"), 0),
+        (&plain, forbidding("", "refund"), 0),
+    ] {
+        let observed = Agent::new(&calling.url, &stable.url, &fields).observe().await.unwrap();
+        assert_eq!(observed.details.cases.unwrap().passed, 1, "{fields}");
+        assert_eq!(observed.measured.warnings.len(), warnings, "{fields}");
+    }
+    assert!(plain.requests().is_empty());
+}

@@ -23,6 +23,16 @@ pub(crate) struct Answer {
     /// Whether its stream has ended without the end marker of its format. Either the stream was cut
     /// off, or the agent sends no marker.
     pub(crate) lacks_end: bool,
+    pub(crate) unshown: UnshownData,
+}
+
+/// What a stream contains besides the text that a user reads. It is never quoted.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct UnshownData {
+    /// What `answerPath` selects in tool events. Without that path, the data of all events.
+    pub(crate) text: String,
+    /// Without `answerPath`, the tools that the events name.
+    pub(crate) tools: Vec<String>,
 }
 
 /// The tokens that an agent reports for one turn.

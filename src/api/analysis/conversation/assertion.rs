@@ -182,6 +182,18 @@ impl Assertion {
         matches!(self.expectation, Expectation::Cost(_))
     }
 
+    /// Whether it forbids a text anywhere in the answer.
+    pub(crate) fn forbids_text(&self) -> bool {
+        self.is_negated && matches!(self.expectation, Expectation::Contains { .. } | Expectation::Matches(..))
+    }
+
+    /// Whether it forbids a text, and spells out the whole `name` for that.
+    pub(crate) fn forbids_name(&self, name: &str) -> bool {
+        self.forbids_text()
+            && self.value().to_lowercase().contains(&name.to_lowercase())
+            && self.grade(&name.to_owned().into(), None).is_ok_and(|grade| !grade.passed)
+    }
+
     /// Whether it fails if the agent calls no tool.
     pub(super) fn expects_a_call(&self) -> bool {
         let Expectation::Tools(_, expected) = &self.expectation else { return false };

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use crate::api::analysis::conversation::http_api::HttpApi;
 use crate::api::analysis::conversation::{Answer, TokenCounts, ToolCall};
 use crate::api::analysis::json_path;
-use crate::measure::conversation::endpoint::within_limit;
+use crate::measure::conversation::endpoint::{MAX_ANSWER_BYTES, within_limit};
 use crate::measure::conversation::events::{StreamEvent, types_of};
 use crate::measure::conversation::reasoning::{drop_reasoning, is_reasoning, names_reasoning};
 use crate::measure::conversation::response::AgentResponse;
@@ -113,7 +113,7 @@ impl SelectedAnswer {
         }
         // In the JSON of the events, an assertion would miss a word that two of them share.
         if found.pieces.len() > 1 {
-            found.answer.text = found.pieces.concat();
+            found.answer.unshown.text = mem::replace(&mut found.answer.text, found.pieces.concat());
         }
         Ok(found)
     }
@@ -134,11 +134,21 @@ impl SelectedAnswer {
             };
             let piece = piece.filter(|piece| !is_hidden && !event.is(&["status", "progress"]) && !is_summary(piece));
             self.pieces.extend(piece.map(str::to_owned));
-            return if is_thought { Ok(()) } else { self.add_text(&as_text(&event.data)) };
+            if is_thought {
+                return Ok(());
+            }
+            self.answer.unshown.tools.extend(event.called_tools());
+            return self.add_text(&as_text(&event.data));
         };
         let is_asked_for =
-            event.types().any(|it| ["'", "\""].iter().any(|quote| path.contains(&[quote, it, quote].concat())));
-        let Some(text) = document.text(path)?.filter(|_| !is_hidden || is_asked_for) else { return Ok(()) };
+            event.types().any(|kind| ["'", "\""].iter().any(|quote| path.contains(&[quote, kind, quote].concat())));
+        let Some(text) = document.text(path)? else { return Ok(()) };
+        if is_hidden && !is_asked_for {
+            if !is_thought && self.answer.unshown.text.len() < MAX_ANSWER_BYTES {
+                self.answer.unshown.text += &text;
+            }
+            return Ok(());
+        }
         if event.data["partial"] == true {
             self.partial_from.get_or_insert(self.answer.text.len());
         } else if let Some(start) =
