@@ -12,7 +12,7 @@ use rustls::ClientConfig;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::cookies::Cookies;
-use super::events::CUT_OFF;
+use super::events::{CUT_OFF, called_tools};
 use super::protocols;
 use super::reasoning::after_reasoning;
 use super::throttling::{RequestCounts, is_throttled, wait_after};
@@ -212,8 +212,8 @@ impl Line<'_> {
             }
             attempts += 1;
             self.counts.lock().refused += 1;
-            let wait =
-                wait_after(attempts, http::retry_after(response.headers(), None)).ok_or_else(|| refusal(status))?;
+            let retry_after = http::retry_after(response.headers(), None);
+            let wait = wait_after(attempts, retry_after).ok_or_else(|| refusal(status))?;
             if self.has_acted(response).await {
                 return Err(format!("HTTP status {status}; not repeated, because a tool may have run"));
             }
@@ -222,22 +222,27 @@ impl Line<'_> {
                 return Err(format!("HTTP status {status}; the wait for a retry exceeds `timeout`"));
             }
             sleep(wait).await;
+            if status == StatusCode::SERVICE_UNAVAILABLE && retry_after.is_none() {
+                self.counts.lock().has_unasked_retry = true;
+            }
             *self.delay.lock() += start.elapsed();
         }
     }
 
     /// Whether a refusal forbids a retry, as in the APIs of OpenAI and Anthropic, or shows a call.
     async fn has_acted(&self, refusal: Response) -> bool {
-        if refusal.headers().get("x-should-retry").is_some_and(|it| it == "false") {
+        if refusal.headers().get("x-should-retry").is_some_and(|value| value == "false") {
             return true;
         }
-        let ChatProtocol::Http(api) = &self.endpoint.settings.protocol else { return false };
-        let Some(path) = &api.tool_calls_path else { return false };
-        let body = read(refusal).await.and_then(|it| it.json()).unwrap_or_default();
-        json_path::select(&body, path)
-            .into_iter()
-            .flatten()
-            .any(|it| !it.is_null() && it.as_array().is_none_or(|all| !all.is_empty()))
+        let is_unavailable = refusal.status() == StatusCode::SERVICE_UNAVAILABLE;
+        let body = read(refusal).await.and_then(|response| response.json()).unwrap_or_default();
+        if let ChatProtocol::Http(api) = &self.endpoint.settings.protocol
+            && let Some(path) = &api.tool_calls_path
+        {
+            let found = json_path::select(&body, path).unwrap_or_default();
+            return found.iter().any(|calls| !calls.is_null() && calls.as_array().is_none_or(|all| !all.is_empty()));
+        }
+        is_unavailable && !called_tools(&body).is_empty()
     }
 
     async fn send_once(&self, request: RequestBuilder) -> Result<Response, String> {

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
 
-use super::throttling::{RefusalLog, RequestCounts};
+use super::throttling::{RefusalLog, RequestCounts, UNASKED_RETRY};
 use super::unshown::UnshownMatch;
 use super::{CUT_OFF, FailedAnswers, Judge, JudgedPair, Qualifications, Respondent};
 use crate::api::analysis::conversation::{Answer, Grade, TestCase};
@@ -151,7 +151,11 @@ impl CaseRunner<'_> {
         } else {
             candidate.fail_on_new_call(&[]);
         }
-        let warnings = Vec::from_iter(candidate.unshown.iter().map(|found| without_controls(&found.warning())));
+        let mut warnings = Vec::from_iter(candidate.unshown.iter().map(|found| without_controls(&found.warning())));
+        let has_unasked_retry = |side| log.refusals.get(id, side).is_some_and(|counts| counts.has_unasked_retry);
+        if has_unasked_retry(AgentSide::Candidate) || has_unasked_retry(AgentSide::Stable) {
+            warnings.push(UNASKED_RETRY.to_owned());
+        }
         let mut result = CaseResult { candidate, stable, judged: None, warnings };
         if let Comparison::Pairwise(purpose) = self.comparison {
             result.judged = Some(JudgedPair::of(self.judge.as_ref(), purpose, case, &result).await?);

@@ -17,6 +17,10 @@ const FIRST_WAIT: Duration = Duration::from_millis(500);
 /// The chance of blaming a candidate that is refused as often as stable.
 const RISK: f64 = 0.01;
 
+/// A 503 without `Retry-After` can also come from an agent that has failed halfway through a turn.
+pub(super) const UNASKED_RETRY: &str = "a request was repeated after HTTP status 503, so a tool may have run again; \
+    respond with `x-should-retry: false` to prevent that, or with `Retry-After` if it is safe";
+
 /// Whether a server has declined to work. After any other error, it may have run a tool.
 pub(super) fn is_throttled(status: StatusCode) -> bool {
     matches!(status, StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE)
@@ -34,6 +38,8 @@ pub(crate) struct RequestCounts {
     pub(super) refused: u32,
     /// Whether the last attempt had no time left to repeat a request.
     pub(super) is_postponed: bool,
+    /// Whether a request was repeated after a 503 without `Retry-After`.
+    pub(super) has_unasked_retry: bool,
 }
 
 impl RequestCounts {
@@ -103,7 +109,7 @@ mod tests {
 
     #[test]
     fn the_chance_is_that_of_the_tea_tasting_experiment() {
-        let counts = |refused| RequestCounts { accepted: 4 - refused, refused, is_postponed: false };
+        let counts = |refused| RequestCounts { accepted: 4 - refused, refused, ..RequestCounts::default() };
         assert_eq!([4, 3, 0].map(|it| (70.0 * chance(counts(it), counts(4 - it))).round() as u32), [1, 17, 70]);
     }
 }

@@ -81,3 +81,22 @@ async fn the_judge_is_asked_again_too() {
     }
     assert_eq!(judge.requests().len(), 3);
 }
+
+#[tokio::test]
+async fn a_refusal_that_shows_a_call_is_not_repeated_even_without_tool_calls_path() {
+    let pod = TestServer::always(json_response("503 Busy", &json!({"tool_calls": [{"name": "refund"}]}))).await;
+    let stable = saying("a").await;
+    assert_eq!(Agent::new(&pod.url, &stable.url, ONE_CASE).measure().await.unwrap().passed, 0);
+    assert_eq!(pod.requests().len(), 1);
+}
+
+#[tokio::test]
+async fn a_retry_after_503_has_a_warning_unless_the_agent_has_asked_for_it() {
+    for (reply, warnings) in [(json_response("503 Busy", &json!({})), 1), (refusal(503, 0), 0)] {
+        let pod = busy(2, reply).await;
+        let agent = Agent::new(&pod.url, &pod.url, "tests: [{turns: [{message: a}, {message: b}]}]");
+        let observed = agent.observe().await.unwrap();
+        assert_eq!(observed.details.cases.unwrap().passed, 1);
+        assert_eq!(observed.measured.warnings.len(), warnings);
+    }
+}
