@@ -12,6 +12,7 @@ use super::report::DoctorCheck;
 use super::{conversations, crds, rights, routers, sessions};
 use crate::api;
 use crate::api::names::sources_config;
+use crate::api::workload::followed_deployment;
 use crate::clock::{Clock, SystemClock};
 use crate::cluster::api_server::{AccessRight, ApiServer, ApiServerOptions, Connection};
 use crate::cluster::{ClusterError, ClusterReader as _};
@@ -122,7 +123,11 @@ async fn examine(
     }
     let unused = routers::check(server, &agents, checks).await?;
     checks.extend(super::gateways::check(server, &agents).await);
-    for (tenant, needed) in rights::needed_rights(settings, server.default_namespace(), &added, &unused) {
+    let follows_any = agents.iter().any(|agent| followed_deployment(agent).is_some());
+    for (tenant, mut needed) in rights::needed_rights(settings, server.default_namespace(), &added, &unused) {
+        if !follows_any {
+            needed.retain(|right| !rights::is_for_following(right, &added));
+        }
         let missing = match &tenant {
             Some(tenant) => missing(&server.as_user(tenant), &needed).await,
             None => missing(server, &needed).await,

@@ -153,6 +153,20 @@ pub(super) fn needed_rights(
     needed
 }
 
+/// Whether a right belongs to the role for followed Deployments, which a release can lack.
+pub(super) fn is_for_following(right: &AccessRight, added: &AddedKinds) -> bool {
+    let resources = [
+        "pods/status",
+        "persistentvolumeclaims",
+        "targetgroupbindings",
+        "kustomizations",
+        "helmreleases",
+        "applications",
+    ];
+    let is_in_git = added.values().any(|(group, plural)| *group == right.group && *plural == right.resource);
+    resources.contains(&right.resource.as_str()) && !is_in_git
+}
+
 /// Whether a right is only needed to adopt objects after a restore from a backup. Only some
 /// clusters require it.
 fn is_for_adoption(right: &AccessRight) -> bool {

@@ -144,3 +144,33 @@ async fn the_images_of_omnia_are_not_reported_if_all_agents_are_own_containers()
     site.apply("agentruntimes", &with_omnia, "kubectl").await;
     assert!(reports_images());
 }
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs a control plane"]
+async fn the_role_for_following_is_required_only_with_a_followed_deployment() {
+    let site = Site::empty().await;
+    site.take_all_rights(&[
+        "/pods/status",
+        "/persistentvolumeclaims",
+        "elbv2.k8s.aws/targetgroupbindings",
+        "kustomize.toolkit.fluxcd.io/kustomizations",
+        "helm.toolkit.fluxcd.io/helmreleases",
+        "argoproj.io/applications",
+    ])
+    .await;
+    let permissions = || results(&doctor(&site, User::Serin, &["-o", "json"]), "permissions").remove(0);
+    let (result, message) = permissions();
+    assert_eq!(result, "ok", "{message}");
+
+    let agent = json!({
+        "apiVersion": "omnia.altairalabs.ai/v1alpha1",
+        "kind": "AgentRuntime",
+        "metadata": {"name": "bot"},
+        "spec": {"workloadRef": {"kind": "Deployment", "name": "bot", "follow": {}}},
+    });
+    let agents = format!("/apis/omnia.altairalabs.ai/v1alpha1/namespaces/{}/agentruntimes", site.namespace);
+    site.plane.create(&agents, &agent).await;
+    let (result, message) = permissions();
+    assert_eq!(result, "failed");
+    assert!(message.contains("patch pods/status"), "{message}");
+}
