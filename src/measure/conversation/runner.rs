@@ -87,8 +87,6 @@ pub(crate) struct CaseLog {
     unfinished: Mutex<BTreeMap<String, Transcript>>,
     qualifications: Qualifications,
     pub(super) skips_stable: AtomicBool,
-    /// Whether both versions have answered a case without an end marker.
-    both_omit_end: AtomicBool,
     pub(crate) refusals: RefusalLog,
 }
 
@@ -155,6 +153,10 @@ impl CaseRunner<'_> {
         let has_unasked_retry = |side| log.refusals.get(id, side).is_some_and(|counts| counts.has_unasked_retry);
         if has_unasked_retry(AgentSide::Candidate) || has_unasked_retry(AgentSide::Stable) {
             warnings.push(UNASKED_RETRY.to_owned());
+        }
+        if candidate.lacks_end() && matches!(stable, Some(Err(_))) {
+            warnings
+                .push("a stream has no end marker and stable gives no answer, so it may have been cut off".to_owned());
         }
         let mut result = CaseResult { candidate, stable, judged: None, warnings };
         if let Comparison::Pairwise(purpose) = self.comparison {
@@ -279,14 +281,13 @@ fn reject_cut_off_streams(
     let Ok(of_candidate) = candidate else { return };
     let candidate_is_cut_off = match stable {
         Ok(of_stable) => of_candidate.is_cut_off(of_stable),
-        Err(_) => of_candidate.lacks_end() && !log.both_omit_end.load(Ordering::Relaxed),
+        // A pass counts, so that a hotfix does not wait for a broken stable version.
+        Err(_) => of_candidate.lacks_end() && of_candidate.failure.is_some(),
     };
     let stable_is_cut_off = stable.as_ref().is_ok_and(|of_stable| of_stable.is_cut_off(of_candidate));
     if candidate_is_cut_off {
         *candidate = Err(CUT_OFF.to_owned());
         log.unfinished.lock().remove(&conversation_name(id, AgentSide::Candidate));
-    } else if of_candidate.lacks_end() {
-        log.both_omit_end.store(true, Ordering::Relaxed);
     }
     if stable_is_cut_off {
         *stable = Err(AttemptError::Agent(CUT_OFF.to_owned()));

@@ -161,7 +161,8 @@ async fn a_missing_end_is_no_answer_if_stable_sends_one_or_is_down() {
             let fields = format!("{}, tests: [{{turns: [{{message: a}}]}}]", settings(what));
             let cases = Agent::new(&candidate.url, &stable.url, &fields).measure().await.unwrap();
             assert!(cases.failed[0].assertion.ends_with(CUT_OFF), "{cases:?}");
-            let error = Agent::new(&candidate.url, &down.url, &fields).measure().await.unwrap_err();
+            let failing = fields.replace("message: a", "message: a, assert: [{type: contains, value: 5 days}]");
+            let error = Agent::new(&candidate.url, &down.url, &failing).measure().await.unwrap_err();
             assert!(error.contains("neither version answers") && error.contains(CUT_OFF), "{error}");
         }
     }
@@ -174,13 +175,13 @@ async fn two_streams_that_end_before_any_text_are_an_outage() {
 }
 
 #[tokio::test]
-async fn an_earlier_case_can_show_that_stable_sends_no_end_marker() {
+async fn a_hotfix_without_an_end_marker_passes_with_a_warning_while_stable_is_down() {
     let candidate = TestServer::always(stream(WITHOUT_END)).await;
-    let stable =
-        TestServer::start(None, |request| if request.contains("crash") { Reply::Close } else { stream(WITHOUT_END) })
-            .await;
-    let fields = "concurrency: 1, tests: [{turns: [{message: a}]}, {turns: [{message: crash}]}]";
-    assert_eq!(Agent::new(&candidate.url, &stable.url, fields).measure().await.unwrap().passed, 2);
+    let down = TestServer::always(Reply::Close).await;
+    let fields = "tests: [{turns: [{message: a, assert: [{type: contains, value: 5 days}]}]}]";
+    let observed = Agent::new(&candidate.url, &down.url, fields).observe().await.unwrap();
+    assert_eq!(observed.details.cases.unwrap().passed, 1);
+    assert!(observed.measured.warnings[0].contains("may have been cut off"));
 }
 
 const TWO_PIECES: &str = "{delta: 5 d}, {delta: ays}";
