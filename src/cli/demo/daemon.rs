@@ -10,6 +10,7 @@ use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
 use crate::api::names::candidate_deployment;
+use crate::cli::common::runtime::multi_thread_runtime;
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::cli::run::{serve_failure, stop_signal};
 use crate::clock::SystemClock;
@@ -56,7 +57,7 @@ impl DemoDaemon {
     pub(super) fn start(config: &str, given: GivenSettings) -> Result<Self, Failure> {
         let loaded = load(Some(config), given, &Environment::of_process(), SettingsUse::Daemon);
         let LoadedSettings { settings, .. } = loaded.map_err(Failure::usage)?;
-        let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().map_err(Failure::internal)?;
+        let runtime = multi_thread_runtime()?;
         let scores = Arc::new(SimulatedMetrics::new());
         let process = DaemonProcess::open(&settings, scores.clone(), Metrics::new(), Arc::new(SystemClock));
         let process = runtime.block_on(process).map_err(serve_failure)?;

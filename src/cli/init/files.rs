@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use super::layout::{YamlFiles, below};
 use crate::cli::exit::{Failure, usage};
-use crate::decision::edit::read_documents;
+use crate::decision::edit::read_objects;
 use crate::git::working_tree::{WorkingTree, WorkingTreeFiles, read_file};
 use crate::ids::TreePath;
 use crate::manifest::{DEFAULT_MAX_FILE_BYTES, is_manifest};
@@ -37,14 +37,8 @@ pub(super) fn kinds_in(files: &[PlannedFile]) -> BTreeSet<Kind> {
 
 /// The objects of the files that need no rendering.
 pub(super) fn plain_objects(yaml: &YamlFiles, default_namespace: &str) -> Vec<Arc<Object>> {
-    let documents = yaml.iter().filter_map(|(path, text)| read_documents(path, text).ok()).flatten();
-    let with_namespace = |mut object: Object| {
-        if object.namespace().is_empty() {
-            object.set(&["metadata", "namespace"], default_namespace);
-        }
-        Arc::new(object)
-    };
-    documents.filter_map(|document| Object::from_value(document.into_value()).ok()).map(with_namespace).collect()
+    let files = yaml.iter().filter_map(|(path, text)| read_objects(path, text, default_namespace).ok());
+    files.flatten().map(Arc::new).collect()
 }
 
 pub(super) fn yaml_files(root: &Path, directory: &str) -> Result<YamlFiles, Failure> {
