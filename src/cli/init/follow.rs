@@ -89,6 +89,10 @@ pub(super) fn plan(
 
     // 4. Let the source apply it.
     values.allow(&source, &app.needs(&manifests));
+    // The chart adds the role by itself to a new release, and for `revertPaths`.
+    if installed.is_some() && app.paths.is_empty() {
+        values.request_follow_role();
+    }
     let mut new_files = in_directory(&directory, manifests);
     let mut edited_files = Vec::new();
     if has_own_values {

@@ -135,6 +135,14 @@ impl SerinValues {
         add_items(slot(&mut self.0, "/rbac/rules"), kinds.map(rule_for));
     }
 
+    /// Asks for the role that followed Deployments need, unless the values decide about it.
+    pub(super) fn request_follow_role(&mut self) {
+        let setting = slot(&mut self.0, "/rbac/follow");
+        if setting.is_null() {
+            *setting = true.into();
+        }
+    }
+
     /// A new [`VALUES_FILE`] that begins with the comment `header`.
     pub(super) fn into_new_file(self, header: &str) -> Result<PlannedFile, Failure> {
         Ok(PlannedFile::new(VALUES_FILE, format!("{header}{}", to_yaml(&self.0)?)))

@@ -96,3 +96,13 @@ fn nothing_is_written_if_two_sources_would_have_the_same_files() {
         assert!(output.stderr.contains("source \"ours\" already contains files"), "{}", output.stderr);
     }
 }
+
+#[test]
+fn an_app_without_files_in_the_repository_gets_the_follow_role_in_an_upgrade() {
+    let installed = json!({"settings": {"sources": [other_source()]}}).to_string();
+    let files = [(".git/HEAD", "ref: refs/heads/main\n"), ("rendered", DEPLOYMENT), ("installed", &installed)];
+    let directory = repository(&files);
+    serin_in(directory.path(), &["init", "--follow", "--rendered=rendered", "--extend=installed"]);
+    let values = fs::read_to_string(directory.path().join(".serin-values.yaml")).unwrap();
+    assert!(values.contains("follow: true") && !values.contains("revertPaths"), "{values}");
+}
