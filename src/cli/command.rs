@@ -23,7 +23,7 @@ pub(crate) struct Cli {
 /// The commands, in the order of use.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Show three example rollouts in about 30 seconds, without a cluster
+    /// Show three example rollouts in about a minute, without a cluster
     Demo(demo::DemoArgs),
     /// Set up canary rollouts for an existing Deployment, kustomization or Helm chart
     #[command(before_help = init::EXAMPLES)]
