@@ -123,7 +123,7 @@ impl Controller {
             synced = self.sync_agent(leading, source, loaded, &manifest.object, pass.live.clone()).await?;
         }
         if is_left_alone {
-            followed.update.record = None;
+            followed.update = DeployUpdate::Nothing;
         }
         // Watches do not report a new namespace or a new role, so a refused manifest is retried.
         let retry = synced.is_none().then(|| self.later(Task::Agent(pass.agent.clone()), REFUSED_RETRY));

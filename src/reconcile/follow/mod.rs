@@ -32,7 +32,6 @@ use crate::reconcile::memory::reference_index::Referent;
 use crate::render::blame::LiveChange;
 use crate::rollout::Deployment;
 use crate::rollout::input::deployed::DeployUpdate;
-use crate::rollout::state::followed::DeployRecord;
 use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::writes::adoption::is_earlier_stable;
 use assess::{DeployState, HistoryFinding, HistorySearch, JoinedAgent, Sighting, ToolReport, assess};
@@ -51,17 +50,6 @@ pub(super) struct Followed {
     pub(super) next: NextTasks,
 }
 
-impl Followed {
-    fn keeping_record(manifest: Arc<Object>, next: NextTasks) -> Self {
-        Self { manifest, refusal: None, update: DeployUpdate::default(), next }
-    }
-
-    fn recording(manifest: Arc<Object>, record: DeployRecord, next: NextTasks) -> Self {
-        let update = DeployUpdate { record: Some(Box::new(record)), is_retried: false };
-        Self { manifest, refusal: None, update, next }
-    }
-}
-
 impl Controller {
     /// Joins the `manifest` of an agent with the Deployment that it follows, if it has one.
     pub(super) async fn follow(
@@ -73,7 +61,7 @@ impl Controller {
         state: &RolloutState,
     ) -> Result<Followed, PassError> {
         let Some(key) = followed_deployment(&manifest) else {
-            return Ok(Followed::keeping_record(manifest, NextTasks::default()));
+            return Ok(Followed { manifest, refusal: None, update: DeployUpdate::Nothing, next: NextTasks::default() });
         };
         let agent = manifest.agent_key();
         let memory = &self.agents.followed;
@@ -129,25 +117,26 @@ impl Controller {
         }
         match deploy_state {
             DeployState::Settling { manifest, until } => {
-                // The tool may have fetched a commit before Serin.
-                if seen.is_new() {
-                    next.now.push(Task::Fetch(source.options.name.clone()));
-                }
                 next.later.push((again, until));
-                Followed::keeping_record(manifest, next)
+                if !seen.is_new() {
+                    return Followed { manifest, refusal: None, update: DeployUpdate::Nothing, next };
+                }
+                // The tool may have fetched a commit before Serin.
+                next.now.push(Task::Fetch(source.options.name.clone()));
+                Followed { manifest, refusal: None, update: DeployUpdate::Settling, next }
             }
             DeployState::Refused { why, record } => {
+                let update = DeployUpdate::Record { record: Box::new(record), is_retried: false };
                 // The pass retries each manifest that it has not applied.
-                let followed = Followed::recording(Arc::clone(seen.manifest), record, NextTasks::default());
-                Followed { refusal: Some(why), ..followed }
+                Followed { manifest: Arc::clone(seen.manifest), refusal: Some(why), update, next: NextTasks::default() }
             }
             DeployState::OnTrial { manifest, record, is_retried } => {
-                let mut followed = Followed::recording(manifest, record, next);
-                followed.update.is_retried = is_retried;
-                followed
+                let update = DeployUpdate::Record { record: Box::new(record), is_retried };
+                Followed { manifest, refusal: None, update, next }
             }
             DeployState::Stable { manifest, record } | DeployState::Reverted { manifest, record } => {
-                Followed::recording(manifest, record, next)
+                let update = DeployUpdate::Record { record: Box::new(record), is_retried: false };
+                Followed { manifest, refusal: None, update, next }
             }
         }
     }

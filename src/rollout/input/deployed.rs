@@ -27,11 +27,17 @@ impl VersionOrigin {
 
 /// What this pass has found out about the commits behind a live Deployment.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct DeployUpdate {
-    /// What to record. `None`: the record stays.
-    pub(crate) record: Option<Box<DeployRecord>>,
-    /// Whether a person has reverted the commit that rolled back the live version.
-    pub(crate) is_retried: bool,
+pub(crate) enum DeployUpdate {
+    /// The record stays.
+    #[default]
+    Nothing,
+    /// The record and the spec stay for a moment, although the Deployment has another version.
+    Settling,
+    Record {
+        record: Box<DeployRecord>,
+        /// Whether a person has reverted the commit that rolled back the live version.
+        is_retried: bool,
+    },
 }
 
 /// The live objects of the other tool. Serin never writes to them.

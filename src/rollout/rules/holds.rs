@@ -1,6 +1,7 @@
 //! What keeps a rollout from going on although its step is done.
 
 use crate::rollout::input::context::AgentContext;
+use crate::rollout::input::deployed::{DeployUpdate, VersionOrigin};
 use crate::rollout::input::git::GitReach;
 use crate::rollout::rules::transition::{PhaseOutcome, Transition, at_step};
 use crate::rollout::rules::waiting::{Wait, WaitReason};
@@ -32,11 +33,16 @@ pub(super) fn held_by(
         .or_else(|| wait_for_git(agent, rollout, outcome))
         .or_else(|| {
             let goes_on = matches!(outcome, PhaseOutcome::StartStep(_) | PhaseOutcome::ProveEdit);
-            if goes_on { wait_for_revert(agent, state).map(Wait::from) } else { None }
+            if goes_on { wait_for_tool(agent, state).map(Wait::from) } else { None }
         })
 }
 
-/// A version that git has undone does not move forward while another tool has yet to deploy that.
+/// A version does not move forward if git has undone it, or if another tool has just replaced it.
+pub(super) fn wait_for_tool(agent: &AgentContext<'_>, state: &RolloutState) -> Option<WaitReason> {
+    let is_settling = matches!(agent.world.version_origin, VersionOrigin::Cluster(DeployUpdate::Settling));
+    wait_for_revert(agent, state).or(is_settling.then_some(WaitReason::Settling))
+}
+
 pub(super) fn wait_for_revert(agent: &AgentContext<'_>, state: &RolloutState) -> Option<WaitReason> {
     let objects = agent.world.other_tool.as_ref()?;
     state.has_undeployed_revert().then(|| WaitReason::RevertNotDeployed(objects.tool_name()))

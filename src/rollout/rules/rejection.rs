@@ -25,7 +25,7 @@ use crate::decision::RollbackReason;
 use crate::ids::CommitSha;
 use crate::rollout::facts::Fact;
 use crate::rollout::input::context::AgentContext;
-use crate::rollout::input::deployed::VersionOrigin;
+use crate::rollout::input::deployed::{DeployUpdate, VersionOrigin};
 use crate::rollout::input::git::{AgentOrigin, GitView};
 use crate::rollout::input::version::AgentVersion;
 use crate::rollout::rules::transition::Transition;
@@ -117,7 +117,10 @@ fn update_from_commit(
         let is_retried =
             agent.state.active.is_none() && agent.steering(RETRY_ANNOTATION) == Some(rejected.rollout.as_str());
         let is_added_again = match &agent.world.version_origin {
-            VersionOrigin::Cluster(update) => update.is_retried && agent.state.active.is_none(),
+            VersionOrigin::Cluster(DeployUpdate::Record { is_retried, .. }) => {
+                *is_retried && agent.state.active.is_none()
+            }
+            VersionOrigin::Cluster(DeployUpdate::Nothing | DeployUpdate::Settling) => false,
             VersionOrigin::Git => removal.is_some_and(|commit| commit != synced),
         };
         if is_retried || is_added_again {

@@ -150,7 +150,7 @@ fn why_not_started(agent: &AgentContext<'_>, state: &RolloutState, candidate: &A
         return Some(WaitReason::Git { suggests_abort: false });
     }
     // 13. Git still has it, and only Serin scales its pods.
-    if let Some(reason) = holds::wait_for_revert(agent, state) {
+    if let Some(reason) = holds::wait_for_tool(agent, state) {
         return Some(reason);
     }
     if let Some(why) = agent.world.other_tool.as_ref().and_then(ToolObjects::rival_autoscaler) {

@@ -14,7 +14,7 @@ use crate::ids::{CommitSha, Weight};
 use crate::object::ObjectKey;
 use crate::rollout::facts::Fact;
 use crate::rollout::input::context::AgentContext;
-use crate::rollout::input::deployed::VersionOrigin;
+use crate::rollout::input::deployed::{DeployUpdate, VersionOrigin};
 use crate::rollout::input::measurement::{MeasurementRequest, UpcomingMeasurement};
 use crate::rollout::routing::istio::replaced_load_balancer;
 use crate::rollout::rules::holds::held_by;
@@ -152,9 +152,7 @@ fn without_record(agent: &AgentContext<'_>, next: Transition, why: &str) -> Tran
 fn decide(agent: &AgentContext<'_>) -> Transition {
     let mut next = Transition::to(agent.state.clone(), None);
     next.state.pods.room = room::measure(agent);
-    if let VersionOrigin::Cluster(update) = &agent.world.version_origin
-        && let Some(record) = &update.record
-    {
+    if let VersionOrigin::Cluster(DeployUpdate::Record { record, .. }) = &agent.world.version_origin {
         next.state.record_deploy(record);
     }
     rejection::update_rejections(agent, &mut next);

@@ -146,6 +146,8 @@ pub(crate) enum WaitReason {
     EarlierCandidate,
     /// Git has undone the version of a followed Deployment, and this tool has not applied that.
     RevertNotDeployed(&'static str),
+    /// Another tool has just changed the version again. This also holds the next step.
+    Settling,
     /// The CRD of AgentRollouts is not installed.
     CrdMissing,
     /// The AgentRollout does not exist yet, or the API server refuses its state. A rollout in
@@ -265,6 +267,7 @@ impl WaitReason {
             | Self::DecidedElsewhere
             | Self::EarlierCandidate
             | Self::RevertNotDeployed(_)
+            | Self::Settling
             | Self::NotRecorded(None)
             | Self::Trigger(_) => None,
         }
@@ -291,6 +294,7 @@ impl WaitReason {
             Self::Git { .. } => (WaitCause::Git, "the git server to answer".to_owned()),
             Self::Routes => (Routes, "the routes to change".to_owned()),
             Self::RevertNotDeployed(tool) => (Commit, format!("{tool} to deploy the revert that git has")),
+            Self::Settling => (Commit, "a change of the Deployment or its ConfigMaps to settle".to_owned()),
             Self::Service { hides: true } => (Routes, "the Service to select only the pods of stable".to_owned()),
             Self::Service { hides: false } => (Routes, "the Service to select the pods of the candidate".to_owned()),
             Self::Connections(side) => {
@@ -334,6 +338,7 @@ impl fmt::Display for WaitReason {
             | Self::FirstMeasurement(_)
             | Self::EarlierCandidate
             | Self::RevertNotDeployed(_)
+            | Self::Settling
             | Self::SwitchedOff
             | Self::Registration
             | Self::NotRecorded(None) => write!(f, "waiting for {what}"),

@@ -100,6 +100,20 @@ fn a_version_that_git_has_reverted_is_not_promoted_while_the_tool_lags() {
 }
 
 #[test]
+fn a_version_that_the_tool_has_just_withdrawn_is_not_promoted() {
+    let mut test = guarded("replicas: 2", "steps: [{setWeight: 50}, {pause: {duration: 2m}}]");
+    test.release("1.0.0", "2.0.0", 60);
+    let state = test.live(Kind::AGENT_ROLLOUT, "agent").unwrap();
+    let pause_start: jiff::Timestamp = state.text("/status/active/stepStartedAt").unwrap().parse().unwrap();
+    test.run_until(pause_start + SignedDuration::from_secs(119));
+
+    test.release("2.0.0", "1.0.0", 2);
+    assert_eq!(test.live_agent().unwrap().text("/spec/workload/image"), Some("bot:1.0.0"));
+    test.run_looking(60, |test| assert!(test.pods_of("agent-stable").contains("bot:1.0.0")));
+    assert_eq!(test.versions(), ["2 bot:1.0.0 brief", "none"]);
+}
+
+#[test]
 fn a_chart_version_is_only_a_suspect_until_the_pipeline_names_its_commit() {
     let mut test = guarded("replicas: 2", STEPS);
     let commit = test.release("chart: 7", "chart: 8", 60);
