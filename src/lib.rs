@@ -5,14 +5,15 @@
 //! # After a push
 //!
 //! In the recommended setup, another tool such as Argo CD, Flux or Helm deploys the app, and Serin
-//! follows its Deployment. This is the path of a bad prompt in a ConfigMap:
+//! follows its Deployment. This is the path of a bad prompt in a ConfigMap, for an agent with
+//! `preset: safe` and `follow.revertPaths`:
 //!
 //! ```text
 //!   config branch ──the other tool──► live Deployment (0 replicas) and ConfigMaps
 //!     ▲      │                                    │
 //!     │      └──fetch──► AgentRuntime ─────────► join ──► apply ──► observe
 //!     │                                                               │
-//!     │                                                       rollout::evaluate    pure
+//!     │                                                        engine::evaluate    pure
 //!     │                                                          │         │
 //!     └──push── revert ◄── blame ◄── decision ◄──────────────────┘         └──► Plan
 //!                                                                      state, status, pods
@@ -21,25 +22,28 @@
 //! 1. The tool applies the ConfigMap. A watch wakes each agent that reads it
 //!    (`reconcile/daemon/wake.rs`), and `Controller::agent` runs one pass (`reconcile/agent`).
 //! 2. `Controller::follow` joins the AgentRuntime from git with the live template and the digests
-//!    of the live ConfigMaps (`manifest/workload/followed.rs`). `reconcile/follow/assess.rs` waits
-//!    until the tool has finished, and then notes the new version and the commit behind it.
-//! 3. `ClusterManifest::of` keeps the proven version in the spec, and makes the new one the
-//!    candidate (`rollout/rules/on_edit.rs`). That manifest is applied, after a copy of the
-//!    ConfigMap (`reconcile/sync/copies.rs`). Stable pods keep reading their earlier copy.
-//! 4. Everything about the agent is read into a `World`. `rollout::evaluate` answers with a
+//!    of the live ConfigMaps (`manifest/workload/followed.rs`). Once these have not changed for 3
+//!    seconds, `reconcile/follow/assess.rs` finds the version `OnTrial`, and notes its commit.
+//! 3. `ClusterManifest::of` keeps the proven version in the spec, and puts the new one into an
+//!    annotation, as the candidate (`rollout/rules/on_edit.rs`). `reconcile/agent/apply.rs` applies
+//!    that, after a copy of the ConfigMap (`reconcile/sync/copies.rs`). Stable keeps its own copy.
+//! 4. Everything about the agent is read into a `World`. `rollout::engine::evaluate` answers with a
 //!    [`rollout::Plan`], with the decision and the measurements that are due, and with the time of
-//!    the next evaluation. The pass carries out the plan in the order of [`rollout::Stage`], the
-//!    state first. An error ends the plan, and the next pass starts anew.
+//!    the next evaluation. `reconcile/agent/carry_out.rs` writes the plan in the order of
+//!    [`rollout::Stage`]: first the state, with the commit of step 2. Each pass plans anew.
 //! 5. Over several passes, the candidate starts (`rollout/rules/start.rs`) behind a closed
-//!    readiness gate (`rollout/rules/isolation`), and fails its test (`rollout/rules/steps`).
+//!    readiness gate (`rollout/rules/isolation`). Its test runs beside the passes, and the result
+//!    wakes the agent (`reconcile/agent/measurements.rs`). The step fails (`rollout/rules/steps`),
 //!    `rollout/rules/rejection.rs` records the rejection, and the plan removes the candidate.
-//! 6. In the next pass, `rollout/rules/decision.rs` returns `Outcome::Reverted`, and
-//!    `reconcile/agent/carry_out.rs` puts that decision into the outbox of the source.
-//! 7. `Task::Publish` takes it from there (`reconcile/decisions`). `followed.rs` in that directory
-//!    lets `render/revert/followed` blame edits in `revertPaths`, and undoes them. The commit is
-//!    pushed. If the evidence is unclear, the status lists the suspects instead.
-//! 8. After the fetch of that commit, `assess` finds the version `Reverted`, so no decision is due.
-//!    The tool deploys the revert, and `assess` finds the Deployment `Stable` again.
+//! 6. In the next pass, `rollout/rules/decision.rs` returns `Outcome::Reverted`, and `carry_out`
+//!    puts that decision into the outbox of the source.
+//! 7. `Task::Publish` takes it from there, through `commit.rs` to `followed.rs` in
+//!    `reconcile/decisions`. That repeats the search of step 2 on the current tip
+//!    (`render/revert/followed`, imported as `render::blame`), and undoes the edits that it finds.
+//!    The commit is pushed. If the evidence is unclear, the status lists the suspects instead.
+//! 8. With that commit, `assess` finds the version `Reverted`: no decision is due, and the agent is
+//!    `Progressing`. The tool deploys the revert, `assess` finds the Deployment `Stable`, and the
+//!    agent is `Healthy` (`rollout/status/conditions.rs`, `report/health.rs`). The rejection stays.
 //!
 //! A candidate that passes all steps becomes the proven version, so step 3 puts it into the spec.
 //! That needs no commit. `tests/scenarios/followed-*.timeline` show both ends.
@@ -47,7 +51,7 @@
 //! In the other setups, the version is in Serin's own manifests. [`reconcile`] fetches the config
 //! branch, [`manifest`] turns its files into valid objects, and [`apply`] finds out which of them
 //! differ from the cluster. Nothing is joined or blamed: [`decision`] turns a promotion or a
-//! rollback into an edit of the manifest. That commit is fetched like any other, and only then
+//! rollback into an edit of the manifest. That commit is loaded like any other, and only then
 //! changes the live spec. `api/workload/properties.rs` compares the setups.
 //!
 //! # Glossary
@@ -58,12 +62,13 @@
 //! | version | the references of an agent, and with `on-edit: rollout-all` also the fields of its pods. With `preset: safe`, it includes its content |
 //! | content, copy | what pods get from ConfigMaps, Providers and ToolRegistries in git; an object with one such content, which pods read instead of the original |
 //! | followed Deployment | a Deployment with 0 replicas that another tool applies. Its live template and ConfigMaps take the place of those in git |
+//! | `revertPaths` | the files in git that the other tool renders, and that a rollback may restore |
 //! | gate | the readiness gate that keeps a candidate pod out of all Services. The analyses that `serin init` writes are the *quality gate* |
 //! | stable, candidate | the two versions of an agent: the one in the live `spec`, and the one on trial, from `spec.rollout.candidate` or from an edit in git |
 //! | step, phase | a step is an entry of `spec.rollout.steps`; a phase says where a rollout stands, such as `Promoting` |
 //! | promotion, rollback | the two ends of a rollout. A promotion is a commit that gives stable the candidate's version, and the change of the pods that follows. An edit of the spec is already in git, and needs no commit |
 //! | unstable | a version whose pods have restarted or lost their readiness, and have not stayed ready long enough since |
-//! | rejected | a candidate that failed, or whose promotion was reverted. It starts again only after a person changes it, or removes it and adds it again |
+//! | rejected | a candidate that failed, or whose promotion was reverted. It starts again only after a person changes it, retries it, or reverts its rollback (`rollout/rules/rejection.rs`) |
 //! | settled | a candidate that has nothing to roll out, because the spec has or had the same version. Serin removes it with a commit |
 //! | proven | a version that stable has run with all its pods, or that has passed a rollout. An edit to a proven version needs no rollout |
 //! | trigger | makes a new version on a release channel the candidate |
@@ -155,7 +160,8 @@
 //!   cluster, and Serin never writes to the objects of its tool.
 //! * **The state of a rollout has one home**, the status of its AgentRollout. Everything else in
 //!   memory or in a status is derived. If the state is lost, the rollout starts again, and the
-//!   status branch supplies the proven and rejected versions (`rollout/rules/remembered.rs`).
+//!   status branch supplies the proven and rejected versions (`rollout/rules/remembered.rs`). A
+//!   followed agent takes its proven version from its stable Deployment instead.
 //! * **Traffic only reaches available pods**, and a version loses pods only after its traffic. In
 //!   a rollback, the candidate gives up pods earlier if stable needs their room.
 //! * **A fault stops only its own object, and is shown** after a minute. `Healthy` means that the

@@ -102,7 +102,8 @@ pub(super) enum DeployState {
     Refused { why: String, record: DeployRecord },
     /// It has the last proven version, or the first one. Ends when the tool applies another.
     Stable { manifest: Arc<Object>, record: DeployRecord },
-    /// It has another version, which may have been rejected. Ends with a promotion or a revert.
+    /// It has another version, which may have been rejected. Ends with a promotion, with a revert
+    /// in git, or when the tool applies another version.
     OnTrial { manifest: Arc<Object>, record: DeployRecord, is_retried: bool },
     /// It has another version, which git has undone. Ends when the tool applies that revert.
     Reverted { manifest: Arc<Object>, record: DeployRecord },
@@ -171,7 +172,8 @@ impl Sighting<'_> {
         self.state.rejection(self.digest()?)
     }
 
-    /// The history is searched only if the version, the branch or the tool's report has changed.
+    /// The history is searched only while the version, the branch or the tool's report differs from
+    /// the record.
     pub(super) fn history_search(&self) -> HistorySearch<'_> {
         let Ok(joined) = &self.joined else { return HistorySearch::Nothing };
         if self.settling().is_some() {

@@ -82,7 +82,7 @@ impl<'a> RevertPaths<'a> {
         Ok(reverts_rollback && !self.repository.contains(rejected_at, commit).await?)
     }
 
-    /// The recent changes. If the `record` has the commit of its version, no later one is blamed.
+    /// The recent changes. If the commit in the `record` is among them, no later one is blamed.
     pub(crate) async fn history(&self, record: &DeployRecord) -> Result<PathHistory, RepositoryError> {
         let mut commits = Vec::new();
         let mut from = Some(self.tip.clone());

@@ -2,7 +2,21 @@
 //!
 //! A *change* is a commit that changes the `revertPaths` of the agent. The *tool* is whatever
 //! applies the Deployment. Flux, Argo CD and the annotation `serin.dev/revision` report its commit;
-//! plain `helm upgrade` does not. `reconcile/follow/assess.rs` decides each field.
+//! plain `helm upgrade` does not. `reconcile/follow/assess.rs` decides each field. The record
+//! stays as it is while a change settles, and while the agent is suspended.
+//!
+//! For example, with a tool that reports commits, the change A is promoted, B fails, and R reverts
+//! B. The names in parentheses are the JSON keys:
+//!
+//! | Field | A is stable | B is deployed | R is pushed | R is deployed |
+//! |---|---|---|---|---|
+//! | `version.revision` (`revision`) | A | B | B | R |
+//! | `version.commit` (`commit`) | A | B | B | none |
+//! | `version.revert` (`isReverted`, `revert`) | none | none | committed | deployed R |
+//! | `changes.pushed` (`searched`) | A | B | R | R |
+//! | `changes.applied` (`applied`) | A | B | B | R |
+//! | `stable.origin` (`stable`) | A | A | A | R |
+//! | `stable.applied` (`good`) | A | A | A | R |
 
 use serde::{Deserialize, Serialize};
 
@@ -26,10 +40,11 @@ pub(crate) struct DeployRecord {
 pub(crate) struct DeployedVersion {
     pub(crate) digest: Digest,
     /// The commit that the tool was applying when this version appeared. `None`: it reported none.
+    /// While `commit` is unknown, the annotation of a pipeline can still replace it.
     pub(crate) revision: Option<CommitSha>,
-    /// The change that has made this version, which stays after a promotion. `None`: the evidence
-    /// is unclear, or the version was stable when it appeared. Without `revertPaths`, it is the
-    /// first `revision`.
+    /// The newest change that has made this version, by the last clear search. It stays after a
+    /// promotion. `None`: no search was clear, or the version was stable when it appeared. Without
+    /// `revertPaths`, it is the first `revision`.
     pub(crate) commit: Option<CommitSha>,
     pub(crate) revert: RevertProgress,
 }
@@ -58,8 +73,8 @@ pub(crate) struct LastChanges {
 /// Where the search for the cause of a later version ends.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct StableCommits {
-    /// Stable is from this commit or an earlier one, so none of them is blamed. `None`: no change
-    /// and no revision was known.
+    /// Stable is from this commit or an earlier one, so none of them is blamed. It is the first
+    /// that is known of: the version's `commit`, its `revision`, the previous value, and `pushed`.
     pub(crate) origin: Option<CommitSha>,
     /// The last value of [`LastChanges::applied`] with which the Deployment was still stable.
     pub(crate) applied: Option<CommitSha>,
