@@ -10,6 +10,7 @@ use crate::cluster::simulated::SimulatedCluster;
 use crate::decision::edit::read_objects;
 use crate::ids::CommitSha;
 use crate::object::{Kind, Object, ObjectKey};
+use crate::spelling::did_you_mean;
 
 const FIELD_MANAGER: &str = "deployment-tool";
 
@@ -32,7 +33,10 @@ impl SimulatedTool {
     ) -> Result<(), String> {
         let mut objects = Vec::new();
         for (path, text) in files {
-            objects.extend(read_objects(path, text, default_namespace).map_err(|error| error.to_string())?);
+            for object in read_objects(path, text, default_namespace).map_err(|error| error.to_string())? {
+                check_kind(&object.kind()).map_err(|why| format!("{path}: {why}"))?;
+                objects.push(object);
+            }
         }
         if objects.is_empty() && self.applied.is_empty() {
             return Err(
@@ -52,6 +56,16 @@ impl SimulatedTool {
         }
         self.applied = applied;
         Ok(())
+    }
+}
+
+/// The simulated cluster accepts any kind, so Serin would silently miss a misspelt object.
+fn check_kind(kind: &Kind) -> Result<(), String> {
+    let read_by_serin = [Kind::DEPLOYMENT, Kind::SERVICE, Kind::CONFIG_MAP];
+    let of_group = read_by_serin.iter().filter(|known| known.group == kind.group);
+    match did_you_mean(&kind.kind, of_group.map(|known| &*known.kind)) {
+        Some(hint) => Err(format!("unknown kind {:?}; {hint}", kind.kind)),
+        None => Ok(()),
     }
 }
 

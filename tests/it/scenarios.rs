@@ -158,6 +158,8 @@ fn a_deploy_event_accepts_a_service_account_prunes_and_locates_an_invalid_file()
 
     let invalid = run("{write: {path: app/prompt.yaml, text: 'a: ]'}}, {deploy: app}");
     assert!(invalid.contains("event 2: cannot deploy \"app\": app/prompt.yaml:1:"), "{invalid}");
+    let misspelt = run("{edit: {path: app/prompt.yaml, from: ConfigMap, to: Configmap}}, {deploy: app}");
+    assert!(misspelt.contains("app/prompt.yaml: unknown kind \"Configmap\"; did you mean `ConfigMap`?"), "{misspelt}");
     let missing = run("{deploy: other}");
     assert!(missing.contains("cannot deploy \"other\": no Kubernetes objects found"), "{missing}");
 }
