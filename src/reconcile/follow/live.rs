@@ -72,12 +72,13 @@ pub(crate) async fn tool_objects(
     agent: &Object,
 ) -> Result<Option<ToolObjects>, ClusterError> {
     let Some(key) = followed_deployment(agent) else { return Ok(None) };
-    let mut objects = ToolObjects::default();
-    objects.deployment = foreign(cluster, &key).await?;
-    objects.service = foreign(cluster, &ObjectKey::new(Kind::SERVICE, &key.namespace, service_name(agent))).await?;
-    objects.bindings =
-        list_if_readable(of_others(cluster), &binding_kind(), &key.namespace, (BOUND_SERVICE, service_name(agent)))
-            .await?;
+    let name = service_name(agent);
+    let mut objects = ToolObjects {
+        deployment: foreign(cluster, &key).await?,
+        service: foreign(cluster, &ObjectKey::new(Kind::SERVICE, &key.namespace, name)).await?,
+        bindings: list_if_readable(of_others(cluster), &binding_kind(), &key.namespace, (BOUND_SERVICE, name)).await?,
+        ..ToolObjects::default()
+    };
     // A ScaledObject is last, and so is named instead of the autoscaler that KEDA makes for it.
     for kind in AUTOSCALER_KINDS {
         let found = list_if_readable(cluster, &kind, &key.namespace, (SCALED_NAME, &key.name)).await?;
