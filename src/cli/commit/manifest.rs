@@ -375,10 +375,17 @@ impl AgentManifest {
     /// The same for an agent that an edit of another object changes too, up to the first other
     /// version.
     async fn earlier_versions_with_content(&self) -> Result<Vec<Object>, RepositoryError> {
-        let (current, mut earlier) = (Version::of(&self.as_loaded()), Vec::new());
+        let current = Version::of(&self.as_loaded());
+        let mut earlier = Vec::new();
         let mut commit = self.loaded.commit.clone();
-        while let Some(parent) = last_change(&self.source, &self.agent, &commit).await?.and_then(|it| it.parent) {
-            let Some(manifest) = self.source.load(&parent).await?.manifest(&self.agent) else { break };
+        while let Some(parent) = last_change(&self.source, &self.agent, &commit).await?.and_then(|change| change.parent)
+        {
+            let loaded = match self.source.load(&parent).await {
+                // The directory of the source came with the agent.
+                Err(RepositoryError::NotFound { .. }) => break,
+                loaded => loaded?,
+            };
+            let Some(manifest) = loaded.manifest(&self.agent) else { break };
             earlier.push(Object::clone(&manifest));
             if title(&manifest).is_some() || !Version::of(&manifest).is_same(&current, &self.agent.namespace) {
                 break;

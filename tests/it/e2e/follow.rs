@@ -43,7 +43,7 @@ async fn a_pipeline_waits_for_its_commits_and_people_abort_retry_and_promote() {
          rollout: {{preset: safe, steps: [{{setWeight: 50}}, {{pause: {{}}}}]}}\n",
         site.namespace
     );
-    site.clone.write(VALUES, "tag: 1.0.0\nhost: shop\n");
+    site.clone.push_file(VALUES, "tag: 1.0.0\nhost: shop\n", "add the app");
     site.clone.write(
         "serin/notes.yaml",
         &format!("{{apiVersion: v1, kind: ConfigMap, metadata: {{name: notes, namespace: {}}}}}", site.namespace),
@@ -61,6 +61,7 @@ async fn a_pipeline_waits_for_its_commits_and_people_abort_retry_and_promote() {
     wait("HEAD", 0, "is live");
     wait(&release("1.0.0", "store").await, 0, "is live");
     steer("promote", 3, "only while Serin can reach git");
+    steer("retry", 3, "run git revert");
 
     let aborted = release("2.0.0", "store").await;
     site.until_step(1).await;
