@@ -224,7 +224,8 @@ impl Sighting<'_> {
                 // A pipeline can annotate the Deployment after it has changed the template.
                 let is_unexplained =
                     known.commit.is_none() && self.before.changes.applied == self.before.stable.applied;
-                if self.tool.is_annotation && is_unexplained { DeployedVersion { revision, ..known } } else { known }
+                let is_new_annotation = self.tool.is_annotation && self.tool.applied != self.before.changes.applied;
+                if is_new_annotation && is_unexplained { DeployedVersion { revision, ..known } } else { known }
             }
             Some(_) | None => {
                 let commit = if revert_paths(self.manifest).is_empty() { revision.clone() } else { None };
@@ -246,6 +247,10 @@ impl Sighting<'_> {
         // After a promotion by a person, a revert in git is a new version.
         if version.revert == RevertProgress::Committed {
             version.revert = RevertProgress::None;
+        }
+        // `helm rollback` keeps the annotation, so the tool still names the version that it undid.
+        if self.is_new() && version.revision.as_ref() == self.before.revision() {
+            version.revision = None;
         }
         let best_first = [&version.commit, &version.revision, &self.before.stable.origin, &self.pushed];
         let origin = best_first.into_iter().find_map(Clone::clone);

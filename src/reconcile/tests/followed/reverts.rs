@@ -52,6 +52,23 @@ fn after_a_rollback_of_the_tool_a_later_edit_is_not_known_as_deployed() {
 }
 
 #[test]
+fn a_commit_that_is_deployed_again_after_a_rollback_of_the_tool_is_reverted() {
+    let mut test = guarded("replicas: 2", STEPS);
+    let commit = test.release("brief", "rude", 0);
+    test.patch(Kind::DEPLOYMENT, &json!({"metadata": {"annotations": {REVISION_ANNOTATION: commit}}}));
+    let restore = |live: &mut Object| live.set(&["data", "PROMPT"], "brief");
+    test.cluster.edit("helm", &key(Kind::CONFIG_MAP, "prompt"), restore).unwrap();
+    test.run_for(60);
+    test.set("host: shop", "host: store");
+    test.run_for(10);
+    assert_eq!(test.commits("roll back"), 0);
+
+    test.deploy();
+    test.run_for(60);
+    assert_eq!(test.in_git(VALUES), FIRST.replace("shop", "store"), "{}", test.message());
+}
+
+#[test]
 fn a_version_that_an_automation_pushes_again_is_neither_started_nor_reverted_again() {
     for is_revert_deployed in [true, false] {
         let mut test = guarded("replicas: 2", STEPS);
