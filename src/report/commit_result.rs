@@ -54,6 +54,19 @@ pub(crate) struct LaterState<'a> {
     pub(crate) rollouts: Vec<(RolloutHistory, Option<Object>)>,
 }
 
+impl LaterState<'_> {
+    /// How many of the first rollouts were rolled back, and then started again for the same commit.
+    pub(crate) fn repeated_rollouts(&self) -> usize {
+        let histories = self.rollouts.iter().map(|(history, _)| history);
+        let pairs = histories.clone().zip(histories.skip(1));
+        pairs
+            .take_while(|(first, next)| {
+                first.outcome == Some(RolloutOutcome::RolledBack) && first.config_commit == next.config_commit
+            })
+            .count()
+    }
+}
+
 /// What a commit has changed in the version of an agent.
 #[derive(Default)]
 struct ChangedParts {
@@ -174,7 +187,7 @@ pub(crate) fn result_of_deployment(
     let (status, manifest) = later.status.as_ref().zip(later.manifest.as_ref())?;
     let record = status.state.as_ref()?.followed.as_ref()?;
     let message = status.message.clone();
-    for (history, _) in &later.rollouts {
+    for (history, _) in later.rollouts.iter().skip(later.repeated_rollouts()) {
         match history_result(history, status) {
             Some(result) => return Some(with_state_of_revert(result, status)),
             None if history.config_commit.as_ref() != record.commit() => return Some(ChangeResult::Replaced),

@@ -115,12 +115,14 @@ impl AwaitedSource {
 
     /// Reads the new commits of the status branch. Returns each change with its name.
     pub(super) async fn results(&mut self, clone: &UserClone) -> Result<Vec<(String, ChangeResult)>, Failure> {
-        for at in self.unread(clone).await? {
-            if !self.changes.iter().any(|(_, result)| self.may_change(result)) {
-                break;
+        let unread = self.unread(clone).await?;
+        for at in &unread {
+            // The last commit shows whether a tool has deployed a failed change again.
+            let is_last = Some(at) == unread.last();
+            if is_last || self.changes.iter().any(|(_, result)| self.may_change(result)) {
+                self.read_commit(at).await.map_err(repository_failure)?;
+                self.read = Some(at.clone());
             }
-            self.read_commit(&at).await.map_err(repository_failure)?;
-            self.read = Some(at);
         }
         let name = |key: &ObjectKey| key.as_agent().map_or_else(|| key.to_string(), |agent| agent.to_string());
         let changes = self.changes.iter().map(|(change, result)| (name(&change.key), result.clone()));
@@ -182,10 +184,18 @@ impl AwaitedSource {
         self.is_latest = record.commit.as_ref() == Some(&self.commit);
         for index in 0..self.changes.len() {
             let (change, result) = &self.changes[index];
-            if !self.may_change(result) {
+            let key = change.key.clone();
+            let mut is_open = self.may_change(result);
+            if !is_open
+                && matches!(result, ChangeResult::Failed(_))
+                && self.deployed.contains_key(&key)
+                && let Some(applied) = applied
+            {
+                is_open = self.later_state(at, &record, applied, &key).await?.repeated_rollouts() > 0;
+            }
+            if !is_open {
                 continue;
             }
-            let key = change.key.clone();
             self.changes[index].1 = match (applied, &record.refused) {
                 (Some(applied), _) => {
                     let later = self.later_state(at, &record, applied, &key).await?;

@@ -80,6 +80,22 @@ async fn a_pipeline_waits_for_its_commits_and_people_abort_retry_and_promote() {
     site.until_step(1).await;
     steer("promote", 0, "gets all traffic");
     wait(&site.tip(), 0, "promoted image bot:2.0.0");
+
+    // As `helm rollback`, and a second run of the pipeline. Both keep the annotation.
+    let deploy = async |tag: &str| {
+        let [(_, deployment), ..] = app(&site.namespace, AGENT, tag);
+        site.edit("deployments", AGENT, &deployment).await;
+    };
+    let repeated = release("3.0.0", "store").await;
+    site.until_step(1).await;
+    deploy("2.0.0").await;
+    wait(&repeated, 1, "rolled back");
+    deploy("3.0.0").await;
+    site.until_step(1).await;
+    steer("promote", 0, "gets all traffic");
+    wait(&site.tip(), 0, "promoted image bot:3.0.0");
+    wait(&repeated, 0, "promoted image bot:3.0.0");
+
     site.clone.pull();
     site.push_file("serin/agent.yaml", "", "remove the agent too early");
     until("wait says what holds the deletion", || async {
