@@ -161,7 +161,9 @@ fn a_deploy_event_accepts_a_service_account_prunes_and_locates_an_invalid_file()
     let misspelt = run("{edit: {path: app/prompt.yaml, from: ConfigMap, to: Configmap}}, {deploy: app}");
     assert!(misspelt.contains("app/prompt.yaml: unknown kind \"Configmap\"; did you mean `ConfigMap`?"), "{misspelt}");
     let missing = run("{deploy: other}");
-    assert!(missing.contains("cannot deploy \"other\": no Kubernetes objects found"), "{missing}");
+    assert!(missing.contains("cannot deploy \"other\": file or directory not found"), "{missing}");
+    let undeployed = run("{wait: 1m}");
+    assert!(undeployed.contains("was not created: followed Deployment shop/bot not found"), "{undeployed}");
 }
 
 #[test]

@@ -36,6 +36,9 @@ impl Run {
         }
         let mut files = simulation.files();
         files.retain(|file, _| path.overlaps(file) && is_manifest(file));
+        if files.is_empty() && !self.tools.contains_key(&path) {
+            return Err(format!("cannot deploy {written:?}: file or directory not found"));
+        }
         let commit = simulation.repository.tip(&simulation.branch).ok_or("the config branch has no commit")?;
         let tool = self.tools.entry(path).or_default();
         let deployed = tool.deploy(&simulation.cluster, &files, &commit, &self.agent.namespace);
@@ -43,6 +46,20 @@ impl Run {
         self.timeline.add_commits(simulation);
         self.timeline.add(simulation.clock.now(), &format!("the deployment tool applies {written}"));
         Ok(())
+    }
+
+    /// Fails if Serin still refuses the agent of a scenario with a `path`, which then has tested
+    /// nothing.
+    pub(super) fn check_agent_was_created(&self) -> Result<(), String> {
+        let key = ObjectKey::agent(&self.agent);
+        let has_path = self.directory != self.simulation.sources[0].root;
+        if !has_path || self.simulation.cluster.live(&key).is_some() {
+            return Ok(());
+        }
+        match self.simulation.controller.sources.iter().find_map(|source| source.unapplied.refusal(&key)) {
+            Some(why) => Err(format!("{key} was not created: {why}")),
+            None => Ok(()),
+        }
     }
 
     pub(super) fn restart(&mut self, deployment: &str) -> Result<(), String> {

@@ -175,6 +175,7 @@ impl Run {
         for (index, event) in events.iter().enumerate() {
             self.apply(event).map_err(|why| ScenarioError::Event { number: index + 1, why })?;
         }
+        self.check_agent_was_created().map_err(ScenarioError::NoAgent)?;
         Ok(self.timeline.into_text())
     }
 
