@@ -93,6 +93,12 @@ pub(super) fn plan(
     if installed.is_some() && app.paths.is_empty() {
         values.request_follow_role();
     }
+    let mut notes = findings(app.deployment, &all, app.autoscaler, &app.paths);
+    if values.refuses_follow_role() {
+        notes.push(format!(
+            "following needs the permissions of the role serin-follow; set `rbac.follow: true` in {VALUES_FILE}"
+        ));
+    }
     let mut new_files = in_directory(&directory, manifests);
     let mut edited_files = Vec::new();
     if has_own_values {
@@ -101,7 +107,6 @@ pub(super) fn plan(
         new_files.push(values.into_new_file("# Serin's Helm values.\n")?);
     }
 
-    let notes = findings(app.deployment, &all, app.autoscaler, &app.paths);
     let scale_down = how_to_scale_down(&team.replica_keys(app.deployment, &app.paths), app.autoscaler);
     let next_steps = next_steps(&agent, &file, installation, &scale_down);
     let check = PlannedCheck::Source { name: source.name };

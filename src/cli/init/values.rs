@@ -143,6 +143,10 @@ impl SerinValues {
         }
     }
 
+    pub(super) fn refuses_follow_role(&self) -> bool {
+        self.0["rbac"]["follow"] == false
+    }
+
     /// A new [`VALUES_FILE`] that begins with the comment `header`.
     pub(super) fn into_new_file(self, header: &str) -> Result<PlannedFile, Failure> {
         Ok(PlannedFile::new(VALUES_FILE, format!("{header}{}", to_yaml(&self.0)?)))

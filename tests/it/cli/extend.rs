@@ -106,3 +106,12 @@ fn an_app_without_files_in_the_repository_gets_the_follow_role_in_an_upgrade() {
     let values = fs::read_to_string(directory.path().join(".serin-values.yaml")).unwrap();
     assert!(values.contains("follow: true") && !values.contains("revertPaths"), "{values}");
 }
+
+#[test]
+fn values_that_turn_the_follow_role_off_get_a_note() {
+    let installed = json!({"rbac": {"follow": false}, "settings": {"sources": [other_source()]}}).to_string();
+    let files = [(".git/HEAD", "ref: refs/heads/main\n"), ("app/bot.yaml", DEPLOYMENT), ("installed", &installed)];
+    let output = serin_in(repository(&files).path(), &[&["init", "--extend=installed"], FOLLOW].concat());
+    assert_eq!(output.code, 0, "{}", output.stderr);
+    assert!(output.stderr.contains("set `rbac.follow: true`"), "{}", output.stderr);
+}
