@@ -343,7 +343,8 @@ mod tests {
     fn a_revert_waits_for_the_tool_even_without_a_known_revision() {
         let record =
             serde_json::from_value(serde_json::json!({"version": 1, "path": "", "defaultNamespace": "a"})).unwrap();
-        let status = "{version: 1, agent: {namespace: shop, name: bot}, phase: idle, state: {startedRollouts: 1, followed: {isReverted: true}}}";
+        let status = "{version: 1, agent: {namespace: shop, name: bot}, phase: idle, \
+                      state: {startedRollouts: 1, followed: {digest: a516ec6f35f57551, isReverted: true}}}";
         let status: AgentStatus = serde_saphyr::from_str(status).unwrap();
         let manifest = Some(Object::bare(&ObjectKey::agent(&status.agent)));
         let later =
