@@ -145,6 +145,8 @@ pub(crate) const METRICS_PATH_ANNOTATION: &str = "prometheus.io/path";
 pub(crate) const WORKLOAD_LABEL: &str = "serin.dev/agent";
 /// Annotation on the pods of a `workloadRef`: the port that users call.
 pub(crate) const PORT_ANNOTATION: &str = "serin.dev/port";
+/// Annotation on the pods of a followed Deployment: identifies its last restart.
+pub(crate) const RESTART_ANNOTATION: &str = "serin.dev/restart";
 /// Annotation on the manifests of the objects of a `workloadRef`: the name of the agent. A sync
 /// leaves them to this agent.
 pub(crate) const APPLIED_BY_ANNOTATION: &str = "serin.dev/applied-by";

@@ -45,6 +45,9 @@ pub(crate) struct Safeguards {
     pub(crate) names_gaps: bool,
     /// How long a load balancer gets to register a pod of a `workloadRef` after its isolation.
     pub(crate) registration_delay: SignedDuration,
+    /// Whether Serin answers for the stable version that it holds back from another tool's release:
+    /// it restarts, pins and tests that version, and replaces it if it cannot serve.
+    pub(crate) maintains_stable: bool,
 }
 
 impl Preset {
@@ -85,6 +88,7 @@ impl Preset {
                 needs_git: true,
                 names_gaps: true,
                 registration_delay: REGISTRATION_DELAY,
+                maintains_stable: true,
             },
         }
     }

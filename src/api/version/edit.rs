@@ -12,6 +12,7 @@ use crate::api::names::{
     EDIT_ANNOTATION, ON_EDIT_ANNOTATION, ON_EDIT_APPLY, ON_EDIT_ROLLOUT, ON_EDIT_ROLLOUT_ALL, PODS_ANNOTATION,
 };
 use crate::api::preset::Preset;
+use crate::api::workload::WorkloadOwner;
 use crate::object::{Kind, Object, non_null};
 
 /// What an edit of the versions in the spec of an agent does.
@@ -68,6 +69,14 @@ impl OnEdit {
 pub(crate) fn has_steps(agent: &Object) -> bool {
     let steps = agent.at("/spec/rollout/steps").and_then(Value::as_array);
     agent.is_of(&Kind::AGENT_RUNTIME) && steps.map_or(Preset::of(agent) != Preset::None, |steps| !steps.is_empty())
+}
+
+/// Whether Serin holds the stable version of an agent back from the releases of another tool, and
+/// its preset has `Safeguards::maintains_stable`.
+pub(crate) fn maintains_stable(agent: &Object) -> bool {
+    WorkloadOwner::of(agent) == WorkloadOwner::OtherTool
+        && OnEdit::of(agent) == OnEdit::RolloutAll
+        && Preset::of(agent).safeguards().maintains_stable
 }
 
 /// The version in git, while stable runs another one.

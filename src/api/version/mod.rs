@@ -7,6 +7,7 @@
 pub(crate) mod content;
 mod edit;
 mod fields;
+mod pod_template;
 mod secrecy;
 #[cfg(test)]
 mod tests;
@@ -26,7 +27,7 @@ use crate::ids::Digest;
 use crate::object::{Object, short_hash};
 
 pub use edit::OnEdit;
-pub(crate) use edit::{Edit, SkippedEdit, annotate_pods, has_steps, skipped_edit};
+pub(crate) use edit::{Edit, SkippedEdit, annotate_pods, has_steps, maintains_stable, skipped_edit};
 pub(crate) use fields::{ACCOUNT, FIELDS, PACK, PROVIDERS, REGISTRY, VersionField, WORKLOAD_IMAGE, WORKLOAD_TEMPLATE};
 pub(crate) use secrecy::{without_data, without_pod_values};
 

@@ -120,11 +120,7 @@ impl<'a> Workload<'a> {
 
     /// The template of the pods, as the Deployment in git has it.
     pub(crate) fn template(self) -> Value {
-        let mut template = self.0["template"].clone();
-        if let Some(Value::Object(main)) = template.pointer_mut(&main_container(&self.0["template"])) {
-            main.extend(self.image().map(|image| ("image".to_owned(), image.into())));
-        }
-        template
+        join_image(self.0["template"].clone(), self.image())
     }
 
     /// The spec of the Deployment, without its template.
@@ -182,11 +178,25 @@ impl<'a> Workload<'a> {
 /// `agent` with the pods of `deployment`. The image has a field of its own, so that titles show it.
 pub(crate) fn with_pods_of(agent: &Object, deployment: &Object) -> Object {
     let (mut agent, mut template) = (agent.clone(), deployment.spec()["template"].clone());
-    let main = main_container(&template);
-    let image = template.pointer_mut(&main).and_then(|main| main.as_object_mut()?.remove("image"));
+    let image = take_image(&mut template);
     agent.set(&["spec", WORKLOAD, "image"], image);
     agent.set(&["spec", WORKLOAD, "template"], template);
     agent
+}
+
+/// Removes the image of the [`main_container`] from a template.
+pub(crate) fn take_image(template: &mut Value) -> Option<Value> {
+    let main = main_container(template);
+    template.pointer_mut(&main)?.as_object_mut()?.remove("image")
+}
+
+/// Undoes [`take_image`].
+pub(crate) fn join_image(mut template: Value, image: Option<&str>) -> Value {
+    let main = main_container(&template);
+    if let Some(Value::Object(main)) = template.pointer_mut(&main) {
+        main.extend(image.map(|image| ("image".to_owned(), image.into())));
+    }
+    template
 }
 
 /// An agent that has only the pods of a Deployment.

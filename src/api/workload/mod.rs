@@ -7,10 +7,12 @@
 pub mod autoscaling;
 pub(crate) mod facade;
 mod deployment;
+mod floating_tags;
 mod followed;
 mod omnia;
 mod pod_template;
 mod properties;
+mod restart_markers;
 mod standalone;
 mod strategy;
 
@@ -23,8 +25,9 @@ use crate::object::{Kind, Object, ObjectKey, non_null};
 
 pub(crate) use deployment::{
     AGENT_OF_PART, AUTOSCALER_KINDS, MANAGER_OF_PODS, SCALED_NAME, SCALING_KINDS, WORKLOAD, WORKLOAD_KINDS, Workload,
-    as_agent, scaled_deployment, with_pods_of, with_template_of,
+    as_agent, join_image, scaled_deployment, take_image, with_pods_of, with_template_of,
 };
+pub(crate) use floating_tags::{ImagePins, floating_tags, has_pulled, unpinnable_images};
 pub(crate) use followed::{
     BOUND_SERVICE, STABLE_SUFFIX, binding_kind, bypass_warning, followed_deployment, has_traffic_gate, revert_paths,
     single_node_warning,
@@ -34,6 +37,7 @@ pub(crate) use pod_template::{
     rights_on_node, template_in,
 };
 pub(crate) use properties::{Isolation, VersionSource, WorkloadOwner};
+pub(crate) use restart_markers::RestartMarkers;
 pub(crate) use standalone::Standalone;
 pub(crate) use strategy::UpdateLimits;
 

@@ -12,7 +12,7 @@ use super::apply::seconds;
 use super::store::ClusterState;
 use crate::api::duration::after;
 use crate::api::names::TRAFFIC_GATE;
-use crate::object::{Kind, Object, ObjectKey};
+use crate::object::{ImageRef, Kind, Object, ObjectKey};
 
 /// The delay of the kubelet before the second restart. It doubles for each further one.
 const FIRST_BACK_OFF: SignedDuration = SignedDuration::from_secs(10);
@@ -38,6 +38,8 @@ pub(super) struct PodFault {
     down_for: u32,
     /// How often each pod fails. `None`: again and again.
     times: Option<u32>,
+    /// The digest that each image tag points to. `None`: the pods report none.
+    image_digest: Option<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
@@ -259,12 +261,19 @@ impl SimulatedPod {
                 false => json!({"ready": true, "restartCount": 0, "state": {"running": {}}}),
             };
             (status["name"], status["image"]) = (container["name"].clone(), container["image"].clone());
+            status["imageID"] = container["image"].as_str().and_then(|image| self.image_id(image)).into();
             status
         };
         let statuses: Value = containers.iter().enumerate().map(status).collect();
         pod.set(&["status"], json!({"phase": "Running", "conditions": conditions, "containerStatuses": statuses}));
         pod.remove_nulls();
         pod
+    }
+
+    fn image_id(&self, image: &str) -> Option<String> {
+        let ImageRef { repository, digest, .. } = ImageRef::parse(image);
+        let of_tag = self.fault.image_digest.as_deref()?;
+        Some(format!("{repository}@{}", if digest.is_empty() { of_tag } else { digest }))
     }
 
     fn container_status(&self, scheduled: Timestamp, now: Timestamp) -> Value {

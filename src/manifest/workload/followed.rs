@@ -8,13 +8,14 @@ use serde_json::{Value, json};
 use super::rules::check_part;
 use super::{WorkloadError, choose_service, complete};
 use crate::api::names::{
-    ON_EDIT_ANNOTATION, ON_EDIT_APPLY, PORT_ANNOTATION, STANDALONE_LABEL, TRACK_LABEL, WORKLOAD_LABEL,
+    ON_EDIT_ANNOTATION, ON_EDIT_APPLY, PORT_ANNOTATION, RESTART_ANNOTATION, STANDALONE_LABEL, TRACK_LABEL,
+    WORKLOAD_LABEL,
 };
 use crate::api::other_tools::untracked_labels;
 use crate::api::references::read_by_pods;
 use crate::api::version::content::{ContentItem, VersionContent, original_of, references_to_content};
-use crate::api::version::{Edit, OnEdit, Version, annotate_pods};
-use crate::api::workload::{WORKLOAD, as_agent};
+use crate::api::version::{Edit, OnEdit, Version, annotate_pods, maintains_stable};
+use crate::api::workload::{RestartMarkers, WORKLOAD, as_agent};
 use crate::manifest::rules::Rules;
 use crate::manifest::syntax::node::{Content, Node};
 use crate::manifest::syntax::source_text::Position;
@@ -50,7 +51,12 @@ pub(crate) fn join(
             claim.key()
         ));
     }
-    let template = as_template(deployment);
+    let mut template = as_template(deployment);
+    if maintains_stable(manifest) {
+        let mut pods = template.spec()["template"].clone();
+        RestartMarkers::remove_from(&mut pods);
+        template.set(&["spec", "template"], pods);
+    }
     let no_file = Node { at: Position::START, content: Content::Null };
     if let Some(error) = check_part(&template, &no_file, rules).into_iter().next() {
         let hint = error.hint.as_deref().unwrap_or("remove it");
@@ -116,7 +122,7 @@ fn as_template(deployment: &Object) -> Object {
     template.set(&["metadata", "labels"], untracked_labels(deployment));
     template.set(&["spec", "selector", "matchLabels", WORKLOAD_LABEL], deployment.name());
     let labels = json!({WORKLOAD_LABEL: null, TRACK_LABEL: null, STANDALONE_LABEL.0: null});
-    let own = json!({"labels": labels, "annotations": {PORT_ANNOTATION: null}});
+    let own = json!({"labels": labels, "annotations": {PORT_ANNOTATION: null, RESTART_ANNOTATION: null}});
     template.merge(&json!({"spec": {"template": {"metadata": own}}}));
     if template.at("/spec/template/metadata/annotations") == Some(&json!({})) {
         template.merge(&json!({"spec": {"template": {"metadata": {"annotations": null}}}}));

@@ -22,11 +22,17 @@ impl EditedFiles<'_> {
     ) -> Result<Result<CommitEdits, String>, PassError> {
         let agent = &decision.agent;
         let paths = RevertPaths::new(self.source, self.loaded, revert_paths(manifest));
+        let [stable, failed] = decision.reverted_versions();
+        let state = self.state_of(agent).await?.unwrap_or_default();
+        if let Some(tag) = state.pods.images.moved_tag(&stable, &failed, &agent.namespace) {
+            return Ok(Err(format!(
+                "{tag} points to another image than stable runs, which no revert can undo; \
+                 push a good image to that tag and restart Deployment {agent}, or revert the change yourself"
+            )));
+        }
         if paths.paths.is_empty() {
             return Ok(Err("the agent has no `follow.revertPaths`; revert the change yourself".to_owned()));
         }
-        let [stable, failed] = decision.reverted_versions();
-        let state = self.state_of(agent).await?.unwrap_or_default();
         let digest = failed.digest(&agent.namespace);
         let record = state.followed.as_deref().filter(|record| record.digest() == Some(&digest));
         // The Deployment has moved on, or a person has retried the version.

@@ -8,10 +8,12 @@
 //! | `live` | reads the Deployment, its ConfigMaps and the objects of the tool |
 //! | `history` | reads the commits to `revertPaths` |
 //! | `memory` | keeps what the next pass need not read again, and times the settling |
-//! | `assess` | decides |
+//! | `identity` | decides which version the template is, whatever restarts it has had |
+//! | `assess` | decides what that version means |
 
 mod assess;
 pub(crate) mod history;
+mod identity;
 pub(crate) mod live;
 pub(super) mod memory;
 
@@ -73,6 +75,10 @@ impl Controller {
         self.reference_index.add(&agent, config_maps.into_iter().map(Referent::Object));
         let joined =
             live::joined(&*self.cluster, &manifest, live, deployment.as_deref(), &source.options.rules).await?;
+        let joined = match &deployment {
+            Some(deployment) => joined.map(|joined| identity::identified(joined, deployment, live, state)),
+            None => joined,
+        };
         let mut seen = Sighting {
             manifest: &manifest,
             live,
@@ -178,6 +184,8 @@ impl Controller {
     /// What differs between two versions. A version has only digests of its ConfigMaps, so their
     /// texts are read from the copies, or from the original until a copy exists.
     pub(super) async fn live_change(&self, before: &Version, after: &Version) -> Result<LiveChange, PassError> {
+        // No commit has removed the digest that Serin has added to a tag.
+        let before = &before.with_tags_of(&after.pod_template());
         let versions = [before, after];
         let items = versions.iter().filter_map(|version| version.content()).flat_map(|content| &content.items);
         let keys = items.flat_map(|item| [item.copy_key(), item.key()]).collect();

@@ -6,6 +6,7 @@ use serde_json::Value;
 use crate::api::duration::{after, parse_duration};
 use crate::api::preset::{Preset, Safeguards};
 use crate::api::switches::is_suspended;
+use crate::api::version::maintains_stable;
 use crate::api::workload::{Isolation, has_workload_ref, pod_source, service_key};
 use crate::api::{AgentRuntime, AutoscalerKind, Autoscaling, FieldError, Rollout, Step, Version, names};
 use crate::ids::{AgentKey, Uid, Weight};
@@ -99,7 +100,7 @@ impl<'a> AgentContext<'a> {
         Ok(Self {
             world,
             now,
-            safeguards: Preset::of(agent).safeguards(),
+            safeguards: Safeguards { maintains_stable: maintains_stable(agent), ..Preset::of(agent).safeguards() },
             isolation: Isolation::of(agent),
             candidate,
             stable,

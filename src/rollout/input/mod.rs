@@ -10,5 +10,6 @@ pub(crate) mod measurement;
 pub(crate) mod pod;
 mod readiness_gate;
 pub(crate) mod routes;
+mod templates;
 pub(crate) mod version;
 pub(crate) mod world;

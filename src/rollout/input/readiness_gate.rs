@@ -48,7 +48,10 @@ impl AgentContext<'_> {
             Some(_) => pods().all(Pod::is_gated),
             None => self.candidate_deployment.as_ref().is_none_or(|deployment| deployment.ready == 0),
         };
-        let ready = pods().filter(|pod| pod.state == PodState::Ready).fold(0, |count, _| count + 1);
+        let ready = self
+            .current_pods(AgentSide::Candidate)
+            .filter(|pod| pod.state == PodState::Ready)
+            .fold(0, |count, _| count + 1);
         self.is_candidate_hidden = (is_wanted || cannot_open) && is_closed;
         if self.is_candidate_hidden
             && let Some(deployment) = &mut self.candidate_deployment

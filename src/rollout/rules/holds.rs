@@ -1,7 +1,6 @@
 //! What keeps a rollout from going on although its step is done.
 
 use crate::rollout::input::context::AgentContext;
-use crate::rollout::input::deployed::{DeployUpdate, VersionOrigin};
 use crate::rollout::input::git::GitReach;
 use crate::rollout::rules::transition::{PhaseOutcome, Transition, at_step};
 use crate::rollout::rules::waiting::{Wait, WaitReason};
@@ -39,8 +38,7 @@ pub(super) fn held_by(
 
 /// A version does not move forward if git has undone it, or if another tool has just replaced it.
 pub(super) fn wait_for_tool(agent: &AgentContext<'_>, state: &RolloutState) -> Option<WaitReason> {
-    let is_settling = matches!(agent.world.version_origin, VersionOrigin::Cluster(DeployUpdate::Settling));
-    wait_for_revert(agent, state).or(is_settling.then_some(WaitReason::Settling))
+    wait_for_revert(agent, state).or(agent.is_settling().then_some(WaitReason::Settling))
 }
 
 pub(super) fn wait_for_revert(agent: &AgentContext<'_>, state: &RolloutState) -> Option<WaitReason> {

@@ -9,6 +9,7 @@
 //! | What does a freeze, an outage of git or an undeployed revert hold? | `start`, `holds` |
 //! | How does an emergency abort work? | `veto` |
 //! | Which steps does a hotfix skip? | `hotfix` |
+//! | Which image does a tag such as `latest` stand for? | `floating_tags` |
 //! | When is a step done? | `steps`, with one file for each kind |
 //! | When does an analysis pass? | `steps/analysis`, `background`, `measuring`, `judging`, `conversations` |
 //! | What has no analysis checked? | `gaps` |
@@ -29,6 +30,7 @@ mod background;
 pub(crate) mod conversations;
 pub(crate) mod decision;
 pub(crate) mod draining;
+pub(crate) mod floating_tags;
 pub(crate) mod gaps;
 pub(crate) mod holds;
 pub(crate) mod hotfix;

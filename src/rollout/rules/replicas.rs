@@ -7,7 +7,7 @@
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::deployment::Deployment;
 use crate::rollout::rules::pods::{registration, room, surge};
-use crate::rollout::rules::{isolation, rollback, routes};
+use crate::rollout::rules::{floating_tags, isolation, rollback, routes};
 use crate::rollout::state::active::{ActiveRollout, Phase};
 use crate::rollout::state::pods::PodRecord;
 use crate::rollout::state::routing::Replicas;
@@ -93,6 +93,11 @@ fn targets_without_rollout(agent: &AgentContext<'_>, record: &PodRecord) -> Depl
     let running = agent.stable_deployment.as_ref().and_then(|stable| stable.digest.as_ref());
     if !agent.is_synced() && running.is_some_and(|running| *running != agent.stable.digest) {
         targets.stable = DeploymentTarget::Scale { replicas: agent.total_replicas() };
+    }
+    if floating_tags::due_pull(agent, &record.images).is_some() {
+        targets.candidate = DeploymentTarget::Update { replicas: 1 };
+    } else if floating_tags::has_pull(agent) {
+        targets.candidate = DeploymentTarget::Delete;
     }
     targets
 }

@@ -13,6 +13,7 @@ pub(crate) mod background;
 pub(crate) mod cases;
 pub(crate) mod followed;
 mod format;
+pub(crate) mod images;
 pub(crate) mod known_versions;
 pub(crate) mod measurements;
 pub(crate) mod pairwise;

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::api::duration::elapsed;
 use crate::rollout::state::format::is_default;
+use crate::rollout::state::images::ImageRecord;
 use crate::rollout::state::stability::{Instability, Stability};
 
 /// What Serin remembers about the pods of an agent.
@@ -49,6 +50,8 @@ pub(crate) struct PodRecord {
     /// The end of the last suspension. Times that Kubernetes has recorded count from then.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) unsuspended_at: Option<Timestamp>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) images: ImageRecord,
 }
 
 /// When a candidate that was isolated has joined the Service.

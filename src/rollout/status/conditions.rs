@@ -5,7 +5,7 @@ use std::fmt;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::guarded;
+use super::{guarded, images};
 use crate::api::conditions::{ConditionType, Reason};
 use crate::api::workload::workload_kind;
 use crate::object::Object;
@@ -233,7 +233,9 @@ fn summary(agent: &AgentContext<'_>, next: &Transition, conditions: &[Condition]
     let message = (!is_on_trial && lacks_pods).then(|| "waiting for all pods of the stable version".to_owned());
     let undeployed =
         next.waiting.as_ref().filter(|it| matches!(it, WaitReason::RevertNotDeployed(_))).map(ToString::to_string);
-    let message = message.or_else(|| reverting(agent, next)).or(undeployed)?;
+    let message = message.or_else(|| reverting(agent, next)).or(undeployed);
+    let check = if is_on_trial { None } else { images::pending_pull(agent, &next.state) };
+    let message = message.or(check)?;
     Some(Condition::is_true(ConditionType::Reconciling, Reason::Progressing, message))
 }
 

@@ -1,6 +1,7 @@
 //! What the status says about a followed Deployment.
 
 use super::conditions::Condition;
+use super::images;
 use crate::api::conditions::{ConditionType, Reason};
 use crate::api::version::{OnEdit, WORKLOAD_TEMPLATE};
 use crate::api::workload::{Workload, bypass_warning, pod_source, revert_paths, single_node_warning};
@@ -24,7 +25,10 @@ pub(super) fn condition(agent: &AgentContext<'_>, state: &RolloutState) -> Optio
     objects.deployment.as_ref()?;
     let scope = "the pod template and its ConfigMaps are guarded; \
                  Secrets, Services, database migrations and other workloads are not";
-    let message = Vec::from_iter([scope.to_owned()].into_iter().chain(warnings(agent, objects))).join("; warning: ");
+    let message = Vec::from_iter(
+        [scope.to_owned()].into_iter().chain(images::warnings(agent, state)).chain(warnings(agent, objects)),
+    )
+    .join("; warning: ");
     Some(Condition::is_true(ConditionType::Guarded, Reason::Following, message))
 }
 

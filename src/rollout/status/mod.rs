@@ -4,6 +4,7 @@
 mod conditions;
 mod endpoints;
 mod guarded;
+mod images;
 pub(crate) mod report;
 mod unsupported;
 pub(crate) mod waits_for;

@@ -1,6 +1,6 @@
 //! The state of an agent in words: for `status.rollout`, the log, metrics and the status branch.
 
-use super::guarded;
+use super::{guarded, images};
 use crate::api::conditions::Reason;
 use crate::decision::{Decision, Outcome};
 use crate::ids::{RolloutId, Weight};
@@ -241,6 +241,7 @@ fn message(agent: &AgentContext<'_>, next: &Transition, waiting: Option<&str>) -
     let sentences = [
         Some(message).filter(|message| !message.is_empty()),
         guarded::real_share(agent, &next.state),
+        images::pending_pull(agent, &next.state),
         room,
         refused,
         hidden,

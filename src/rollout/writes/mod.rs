@@ -8,6 +8,7 @@
 //! | How are routes of the user changed? | `user_objects` |
 //! | Why does an upgrade of Serin replace no pod? | `earlier_template` |
 //! | When do the pods of the candidate restart? | `restart` |
+//! | How do a restart and the digests of floating tags reach the pods? | `pod_template` |
 //! | When does the readiness gate of a candidate open? | `readiness_gate` |
 //! | What does the deletion of an agent with a `workloadRef` wait for? | `release`, `leave` |
 //! | What happens after a restore? | `adoption` |
@@ -18,6 +19,7 @@ pub(crate) mod autoscaler;
 mod earlier_template;
 mod leave;
 pub(crate) mod omnia_operator;
+mod pod_template;
 mod readiness_gate;
 pub(crate) mod record;
 pub(crate) mod release;

@@ -9,32 +9,33 @@ use serde_json::json;
 use super::workloads::{apply, without_surge};
 use crate::api::names::{TRAFFIC_GATE, VERSION_ANNOTATION};
 use crate::api::workload::{Isolation, has_traffic_gate};
+use crate::ids::Digest;
 use crate::object::{Object, Part};
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::pod::{Pod, PodState};
 use crate::rollout::plan::{Plan, Stage};
-use crate::rollout::rules::{isolation, rollback};
+use crate::rollout::rules::{floating_tags, isolation, rollback};
 use crate::rollout::state::active::ActiveRollout;
+use crate::rollout::state::recorded::RolloutState;
 use crate::workload::AgentSide;
 
-/// Adds the gate to the Deployment of the `candidate`, if it needs one.
-pub(super) fn add(agent: &AgentContext<'_>, rollout: Option<&ActiveRollout>, candidate: &mut Object) {
-    let (Isolation::ReadinessGate, Some(rollout)) = (agent.isolation, rollout) else { return };
+/// Adds the gate to the Deployment of the `candidate`, if it needs one. Without a rollout, the
+/// pod only pulls its images.
+pub(super) fn add(agent: &AgentContext<'_>, rollout: Option<&ActiveRollout>, version: &Digest, candidate: &mut Object) {
+    if agent.isolation != Isolation::ReadinessGate {
+        return;
+    }
+    let has_routes = rollout.is_some_and(|rollout| rollout.routing.has_routes());
     // This value turns the deadline off. Kubernetes would count a closed gate as no progress.
     candidate.set(&["spec", "progressDeadlineSeconds"], i32::MAX);
-    if !rollout.routing.has_routes() || isolation::is_due(agent, rollout) {
+    if !has_routes || rollout.is_some_and(|rollout| isolation::is_due(agent, rollout)) {
         let mut gates = candidate.spec()["template"]["spec"]["readinessGates"].as_array().cloned().unwrap_or_default();
         gates.push(json!({"conditionType": TRAFFIC_GATE}));
         candidate.set(&["spec", "template", "spec", "readinessGates"], gates);
-        candidate.set(
-            &["spec", "template", "metadata", "annotations", VERSION_ANNOTATION],
-            rollout.candidate.digest.as_str(),
-        );
+        candidate.set(&["spec", "template", "metadata", "annotations", VERSION_ANNOTATION], version.as_str());
     }
     // No gated pod becomes available, so a rolling update must not wait for one.
-    if agent.is_candidate_hidden
-        || rollout.routing.has_routes() && agent.pods_of(AgentSide::Candidate).any(Pod::is_gated)
-    {
+    if agent.is_candidate_hidden || has_routes && agent.pods_of(AgentSide::Candidate).any(Pod::is_gated) {
         without_surge(candidate);
     }
 }
@@ -48,10 +49,11 @@ fn may_open(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> bool {
 }
 
 /// Plans the conditions of the gates. Returns why a write is refused.
-pub(super) fn plan(agent: &AgentContext<'_>, rollout: Option<&ActiveRollout>, plan: &mut Plan) -> Option<String> {
+pub(super) fn plan(agent: &AgentContext<'_>, state: &RolloutState, plan: &mut Plan) -> Option<String> {
     if agent.isolation != Isolation::ReadinessGate {
         return None;
     }
+    let rollout = state.active.as_ref();
     let closes = isolation::must_hide(agent, rollout);
     let serving = rollout.filter(|rollout| !closes && may_open(agent, rollout));
     let mut problem = None;
@@ -60,7 +62,11 @@ pub(super) fn plan(agent: &AgentContext<'_>, rollout: Option<&ActiveRollout>, pl
             continue;
         }
         let version = pod.object.annotation(VERSION_ANNOTATION);
-        let opens = serving.is_some_and(|rollout| version == Some(rollout.candidate.digest.as_str()));
+        let opens = serving.is_some_and(|rollout| {
+            let tested = &rollout.candidate.digest;
+            version == Some(tested.as_str())
+                && floating_tags::runs_pinned_images(agent, pod, &state.pods.images.pins_of(tested))
+        });
         let (stage, status) = match pod.is_gated() {
             true if opens => (Stage::GiveWeight, "True"),
             false if closes => (Stage::TakeWeight, "False"),

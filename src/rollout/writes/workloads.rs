@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Map, Value, json};
 
-use super::readiness_gate;
+use super::{pod_template, readiness_gate};
 use crate::api::conditions::{ConditionType, Reason};
 use crate::api::names;
 use crate::api::other_tools::is_kept;
@@ -19,7 +19,7 @@ use crate::rollout::input::git::{AgentOrigin, GitView, ManifestStatus};
 use crate::rollout::plan::{Plan, PlannedWrite, Stage, Write};
 use crate::rollout::routing::{ROUTERS, RouteChanges, bypasses_service};
 use crate::rollout::rules::replicas::{DeploymentTarget, DeploymentTargets};
-use crate::rollout::rules::{isolation, routes};
+use crate::rollout::rules::{floating_tags, isolation, routes};
 use crate::rollout::state::active::{ActiveRollout, Phase};
 use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::writes::autoscaler::{self, ScalingObjects};
@@ -53,8 +53,8 @@ pub(crate) fn plan(
     workloads.routes(state);
     workloads.signing_keys();
     workloads.stable(state, targets.stable);
-    workloads.candidate(rollout, targets.candidate);
-    workloads.errors.candidate = readiness_gate::plan(agent, rollout, workloads.plan).or(workloads.errors.candidate);
+    workloads.candidate(state, targets.candidate);
+    workloads.errors.candidate = readiness_gate::plan(agent, state, workloads.plan).or(workloads.errors.candidate);
     workloads.scaling(rollout);
     workloads.eval_worker();
     workloads.errors
@@ -152,9 +152,17 @@ impl Workloads<'_> {
         };
         match render(self.agent, AgentSide::Stable, &self.agent.stable, replicas) {
             Ok(mut objects) => {
-                if rollout.is_some_and(|rollout| routes::replaces_in_place(self.agent, rollout)) {
-                    let deployments = objects.iter_mut().filter(|object| object.is_of(&Kind::DEPLOYMENT));
-                    deployments.for_each(without_surge);
+                for deployment in objects.iter_mut().filter(|object| object.is_of(&Kind::DEPLOYMENT)) {
+                    pod_template::complete(
+                        self.agent,
+                        AgentSide::Stable,
+                        &self.agent.stable,
+                        &state.pods.images,
+                        deployment,
+                    );
+                    if rollout.is_some_and(|rollout| routes::replaces_in_place(self.agent, rollout)) {
+                        without_surge(deployment);
+                    }
                 }
                 let services = objects.iter_mut().filter(|it| it.is_of(&Kind::SERVICE));
                 let hides = isolation::must_hide(self.agent, rollout);
@@ -208,10 +216,10 @@ impl Workloads<'_> {
     }
 
     /// Plans the objects of the candidate.
-    fn candidate(&mut self, rollout: Option<&ActiveRollout>, target: DeploymentTarget) {
+    fn candidate(&mut self, state: &RolloutState, target: DeploymentTarget) {
         let name = names::candidate_deployment(&self.agent.key.name);
         let needed = match target {
-            DeploymentTarget::Update { replicas } => self.update_candidate(rollout, &name, replicas),
+            DeploymentTarget::Update { replicas } => self.update_candidate(state, &name, replicas),
             DeploymentTarget::Scale { replicas } => {
                 self.scale(&name, replicas);
                 Needed::All
@@ -223,13 +231,16 @@ impl Workloads<'_> {
         }
     }
 
-    fn update_candidate(&mut self, rollout: Option<&ActiveRollout>, name: &str, replicas: u32) -> Needed {
+    fn update_candidate(&mut self, state: &RolloutState, name: &str, replicas: u32) -> Needed {
+        let rollout = state.active.as_ref();
+        let pull = floating_tags::due_pull(self.agent, &state.pods.images);
         let version = match rollout.map(|rollout| &rollout.phase) {
             // The commit of the promotion has moved the candidate into the spec.
             Some(Phase::Promoting) => Some(&self.agent.stable),
-            Some(Phase::Stepping(_) | Phase::AwaitingPromotion { .. } | Phase::RollingBack { .. }) | None => {
+            Some(Phase::Stepping(_) | Phase::AwaitingPromotion { .. } | Phase::RollingBack { .. }) => {
                 self.agent.candidate.as_ref()
             }
+            None => pull.as_ref(),
         };
         let Some(version) = version.filter(|_| self.agent.name_conflict(name).is_none()) else {
             return Needed::Only(Vec::new());
@@ -238,7 +249,8 @@ impl Workloads<'_> {
             Ok(mut objects) => {
                 for deployment in objects.iter_mut().filter(|it| it.is_of(&Kind::DEPLOYMENT)) {
                     annotate_restart(self.agent, deployment);
-                    readiness_gate::add(self.agent, rollout, deployment);
+                    readiness_gate::add(self.agent, rollout, &version.digest, deployment);
+                    pod_template::complete(self.agent, AgentSide::Candidate, version, &state.pods.images, deployment);
                 }
                 let needed = objects.iter().map(Object::key).collect();
                 for object in objects {

@@ -19,6 +19,7 @@ pub(crate) mod surge;
 use jiff::Timestamp;
 
 use crate::api::duration::after;
+use crate::api::workload::floating_tags;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::deployment::{Deployment, own_deployments};
 use crate::rollout::input::pod::Pod;
@@ -46,11 +47,14 @@ pub(crate) fn next_change(agent: &AgentContext<'_>, record: &PodRecord) -> Optio
         .min()
 }
 
-/// Whether the engine needs [`World::pods`]. It does not for an agent at rest with all its pods.
+/// Whether the engine needs [`World::pods`]. It does not for an agent at rest with all its pods,
+/// unless they have floating tags.
 pub(crate) fn are_needed(world: &World) -> bool {
     let [stable, candidate] = own_deployments(&world.agent, &world.live);
     let recorded = world.agent_rollout();
+    let deployed = world.other_tool.as_ref().and_then(|objects| objects.deployment.as_ref());
     candidate.is_some()
+        || deployed.is_some_and(|deployment| !floating_tags(&deployment.spec()["template"]).is_empty())
         || stable.as_ref().is_some_and(Deployment::lacks_pods)
         || missing::were_failing(&world.agent)
         || recorded.is_some_and(|it| it.at("/status/active").or(it.at("/status/pods")).is_some())

@@ -27,6 +27,7 @@ use crate::rollout::rules::waiting::{Wait, WaitReason};
 use crate::rollout::state::active::{ActiveRollout, AnalysisProgress, StepProgress};
 use crate::rollout::state::measurements::{MetricRecord, TemplateVersion};
 use crate::rollout::state::side_records::MetricRecords;
+use crate::workload::AgentSide;
 
 /// How many metrics with a verdict the status names.
 const MAX_NAMED: usize = 3;
@@ -46,6 +47,12 @@ pub(super) fn run(
             measuring.wake_at(after(agent.now, RETRY));
             return StepOutcome::Waiting(measuring.finish(&mut progress.problem));
         }
+    };
+    // A restart ends the conversations in progress, which is no failure of the candidate.
+    let has_conversations = metrics.iter().any(|metric| metric.query.conversation().is_some());
+    let version = match agent.last_restart(AgentSide::Candidate) {
+        Some(restart) if has_conversations && agent.rolls_back_automatically() => version.with(restart),
+        Some(_) | None => version,
     };
     let analysis = continue_run(agent, version, &metrics, progress.analysis.take());
     let mut pass = Pass { agent, rollout, template, number: progress.number(), analysis };

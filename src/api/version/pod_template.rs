@@ -1,0 +1,44 @@
+//! The part of a [`Version`] that is the pod template of a Deployment.
+
+use serde_json::Value;
+
+use super::{Pods, Version, WORKLOAD_IMAGE, WORKLOAD_TEMPLATE};
+use crate::api::workload::{ImagePins, RestartMarkers, floating_tags, join_image, take_image};
+use crate::ids::Digest;
+
+impl Version {
+    /// Null without a `workloadRef`, or if only the digest of the pods is known.
+    pub(crate) fn pod_template(&self) -> Value {
+        let template = self.get(WORKLOAD_TEMPLATE).cloned().unwrap_or_default();
+        join_image(template, self.get(WORKLOAD_IMAGE).and_then(Value::as_str))
+    }
+
+    /// This version with a `change` of its template.
+    pub(crate) fn with_pod_template(&self, change: impl FnOnce(&mut Value)) -> Self {
+        let mut version = self.clone();
+        let mut template = self.pod_template();
+        if let Pods::Fields(fields) = &mut version.pods
+            && template.is_object()
+        {
+            change(&mut template);
+            fields.extend(take_image(&mut template).map(|image| (WORKLOAD_IMAGE.path.to_owned(), image)));
+            fields.insert(WORKLOAD_TEMPLATE.path.to_owned(), template);
+        }
+        version
+    }
+
+    /// This version without the digests of the tags that float in another `template`.
+    pub(crate) fn with_tags_of(&self, template: &Value) -> Self {
+        let tags = floating_tags(template);
+        self.with_pod_template(|own| ImagePins::written_in(own).filtered(|tag| tags.contains(tag)).unpin(own))
+    }
+
+    /// A digest that neither a restart nor a moved tag changes.
+    pub(crate) fn unresolved_digest(&self, namespace: &str) -> Digest {
+        let unresolved = self.with_pod_template(|template| {
+            RestartMarkers::remove_from(template);
+            ImagePins::written_in(template).unpin(template);
+        });
+        unresolved.digest(namespace)
+    }
+}

@@ -1,0 +1,160 @@
+//! Images whose tag can move, and the digests that they have resolved to.
+//!
+//! A tag floats if each new pod resolves it again, which `imagePullPolicy: Always` does. With
+//! another policy, the image may exist only on the node, where a digest may not find it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::pod_template::{CONTAINER_LISTS, containers};
+use crate::object::{ImageRef, Object};
+
+/// The digest of each tag, such as `sha256:1f` for `bot:latest`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ImagePins(BTreeMap<String, String>);
+
+impl ImagePins {
+    /// The digests in the image references of a template.
+    pub(crate) fn written_in(template: &Value) -> Self {
+        let pinned = containers(template).filter_map(|(_, container)| pulled_image(container)?.split_once('@'));
+        Self(pinned.map(|(tag, digest)| (tag.to_owned(), digest.to_owned())).collect())
+    }
+
+    /// The digests that a `pod` of this template reports for its floating tags.
+    pub(crate) fn reported_by(pod: &Object, template: &Value) -> Self {
+        let reported = |container: &Value| {
+            let tag = floating_tag(container)?;
+            let id = ImageRef::parse(image_id(pod, container)?);
+            // A node that has one image under several names reports any of them. The registry of
+            // the tag may not know that digest.
+            let is_of_tag = short_repository(id) == short_repository(ImageRef::parse(tag));
+            (is_of_tag && !id.digest.is_empty()).then(|| (tag.to_owned(), id.digest.to_owned()))
+        };
+        Self(containers(template).filter_map(|(_, container)| reported(container)).collect())
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub(crate) fn has(&self, tag: &str) -> bool {
+        self.0.contains_key(tag)
+    }
+
+    /// These digests, and those of `other` for the remaining tags.
+    pub(crate) fn or(self, mut other: Self) -> Self {
+        other.0.extend(self.0);
+        other
+    }
+
+    pub(crate) fn filtered(mut self, keeps_tag: impl Fn(&str) -> bool) -> Self {
+        self.0.retain(|tag, _| keeps_tag(tag));
+        self
+    }
+
+    /// The first tag for which `other` has another digest.
+    pub(crate) fn moved_in(&self, other: &Self) -> Option<&str> {
+        let moved = self.0.iter().find(|(tag, digest)| other.0.get(*tag).is_some_and(|found| found != *digest));
+        moved.map(|(tag, _)| tag.as_str())
+    }
+
+    /// Adds the digests to the floating tags of a template.
+    pub(crate) fn pin(&self, template: &mut Value) {
+        replace_images(template, |image| Some(format!("{image}@{}", self.0.get(image)?)));
+    }
+
+    /// Removes any digest from these tags in a template.
+    pub(crate) fn unpin(&self, template: &mut Value) {
+        replace_images(template, |image| {
+            let (tag, _) = image.split_once('@')?;
+            self.has(tag).then(|| tag.to_owned())
+        });
+    }
+}
+
+pub(crate) fn floating_tags(template: &Value) -> BTreeSet<&str> {
+    containers(template).filter_map(|(_, container)| floating_tag(container)).collect()
+}
+
+/// Whether a `pod` of this template has pulled all floating tags.
+pub(crate) fn has_pulled(pod: &Object, template: &Value) -> bool {
+    containers(template).all(|(_, container)| floating_tag(container).is_none() || image_id(pod, container).is_some())
+}
+
+/// A warning for each `latest` that nodes take from their cache.
+pub(crate) fn unpinnable_images(template: &Value) -> Vec<String> {
+    let cached = containers(template).filter(|(_, container)| pulled_image(container).is_none());
+    let images = BTreeSet::from_iter(cached.filter_map(|(_, container)| container["image"].as_str()));
+    let warning = |image| {
+        format!(
+            "image {image} is not guarded, because each node can have another one with this tag; \
+             use a fixed tag, or set `imagePullPolicy: Always`"
+        )
+    };
+    images.into_iter().filter(|image| ImageRef::parse(image).is_latest()).map(warning).collect()
+}
+
+/// The image of a container, if the kubelet asks the registry at each start.
+fn pulled_image(container: &Value) -> Option<&str> {
+    let image = container["image"].as_str()?;
+    let is_pulled = match container["imagePullPolicy"].as_str() {
+        Some(policy) => policy == "Always",
+        None => ImageRef::parse(image).is_latest(),
+    };
+    is_pulled.then_some(image)
+}
+
+fn floating_tag(container: &Value) -> Option<&str> {
+    pulled_image(container).filter(|image| !image.contains('@'))
+}
+
+fn image_id<'a>(pod: &'a Object, container: &Value) -> Option<&'a str> {
+    let lists = ["/status/initContainerStatuses", "/status/containerStatuses"];
+    let mut statuses = lists.into_iter().filter_map(|list| pod.at(list)?.as_array()).flatten();
+    let id = statuses.find(|status| status["name"] == container["name"])?["imageID"].as_str()?;
+    Some(id.trim_start_matches("docker-pullable://")).filter(|id| !id.is_empty())
+}
+
+/// A repository without the defaults that container runtimes add.
+fn short_repository(image: ImageRef<'_>) -> &str {
+    image.repository.trim_start_matches("docker.io/").trim_start_matches("library/")
+}
+
+fn replace_images(template: &mut Value, replacement: impl Fn(&str) -> Option<String>) {
+    for list in CONTAINER_LISTS {
+        let list = template.pointer_mut(&format!("/spec/{list}")).and_then(Value::as_array_mut);
+        for container in list.into_iter().flatten() {
+            if let Some(image) = pulled_image(container).and_then(&replacement) {
+                container["image"] = image.into();
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::object::{Kind, ObjectKey};
+
+    #[test]
+    fn only_a_digest_of_the_same_repository_pins_a_tag() {
+        for (image, id, pinned) in [
+            ("bot", "docker.io/library/bot@sha256:1f", "bot@sha256:1f"),
+            ("team/bot:latest", "docker-pullable://team/bot@sha256:1f", "team/bot:latest@sha256:1f"),
+            ("host:5000/bot", "host:5000/bot@sha256:1f", "host:5000/bot@sha256:1f"),
+            ("host:5000/bot", "mirror/bot@sha256:1f", "host:5000/bot"),
+            ("bot", "sha256:1f", "bot"),
+            ("bot:1.4", "bot@sha256:1f", "bot:1.4"),
+        ] {
+            let mut template = json!({"spec": {"initContainers": [{"name": "main", "image": image}]}});
+            let mut pod = Object::bare(&ObjectKey::new(Kind::POD, "shop", "bot"));
+            pod.set(&["status", "initContainerStatuses"], json!([{"name": "main", "imageID": id}]));
+            ImagePins::reported_by(&pod, &template).pin(&mut template);
+            assert_eq!(template["spec"]["initContainers"][0]["image"], pinned);
+        }
+    }
+}

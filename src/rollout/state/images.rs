@@ -1,0 +1,56 @@
+//! The images behind the floating tags of an agent. `rules/floating_tags.rs` decides each field.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use super::format::is_default;
+use crate::api::Version;
+use crate::api::workload::ImagePins;
+use crate::ids::Digest;
+
+/// `status.pods.images` of an AgentRollout.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(crate) struct ImageRecord {
+    /// What the pods of each known version have run for its floating tags.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) pins: BTreeMap<Digest, ImagePins>,
+    /// The last restart after which a pod has pulled the tags.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) restart: String,
+    /// Dropped when the Deployment gets another template.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) pulled: Option<PulledTags>,
+}
+
+/// Where the tags pointed after a restart.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct PulledTags {
+    /// The [`Version::unresolved_digest`] of the Deployment.
+    pub(crate) version: Digest,
+    pub(crate) digests: ImagePins,
+}
+
+impl ImageRecord {
+    pub(crate) fn pins_of(&self, version: &Digest) -> ImagePins {
+        self.pins.get(version).cloned().unwrap_or_default()
+    }
+
+    /// All digests of a version: those in its template, and those of its pods.
+    pub(crate) fn run_by(&self, version: &Version, namespace: &str) -> ImagePins {
+        ImagePins::written_in(&version.pod_template()).or(self.pins_of(&version.digest(namespace)))
+    }
+
+    /// Where the tags of a version pointed after its last restart.
+    pub(crate) fn pulled_for(&self, version: &Version, namespace: &str) -> ImagePins {
+        let pulled = self.pulled.as_ref().filter(|pulled| pulled.version == version.unresolved_digest(namespace));
+        pulled.map(|pulled| pulled.digests.clone()).unwrap_or_default()
+    }
+
+    /// A floating tag that gives the `candidate` another image than `stable`.
+    pub(crate) fn moved_tag(&self, stable: &Version, candidate: &Version, namespace: &str) -> Option<String> {
+        let of_candidate = self.pins_of(&candidate.digest(namespace)).or(self.pulled_for(candidate, namespace));
+        of_candidate.moved_in(&self.run_by(stable, namespace)).map(str::to_owned)
+    }
+}

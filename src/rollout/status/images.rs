@@ -1,0 +1,36 @@
+//! What the status says about floating tags.
+
+use crate::api::workload::{floating_tags, unpinnable_images};
+use crate::rollout::input::context::AgentContext;
+use crate::rollout::rules::floating_tags::{awaits_pull, due_pull};
+use crate::rollout::state::recorded::RolloutState;
+use crate::workload::AgentSide;
+
+/// The images with which a new stable pod can run untested code.
+pub(super) fn warnings(agent: &AgentContext<'_>, state: &RolloutState) -> Vec<String> {
+    let template = agent.live_template(AgentSide::Stable);
+    let version = agent.stable_deployment.as_ref().and_then(|stable| stable.digest.as_ref());
+    let pins = version.map(|version| state.pods.images.pins_of(version)).unwrap_or_default();
+    let mut warnings = unpinnable_images(template);
+    for tag in floating_tags(template) {
+        warnings.push(if pins.has(tag) {
+            format!("the next restart or release pins {tag} to its digest; until then, a new stable pod pulls the tag")
+        } else if agent.safeguards.maintains_stable {
+            format!(
+                "image {tag} is not guarded if its tag moves, because no stable pod reports a digest of that repository"
+            )
+        } else {
+            format!("image {tag} is not guarded if its tag moves; set `rollout.preset: safe`")
+        });
+    }
+    warnings
+}
+
+/// What becomes of a restart whose tags are not pulled yet.
+pub(super) fn pending_pull(agent: &AgentContext<'_>, state: &RolloutState) -> Option<String> {
+    let images = &state.pods.images;
+    if state.active.is_some() {
+        return awaits_pull(agent, images).then(|| "Serin checks the image tags again after this rollout".to_owned());
+    }
+    due_pull(agent, images).map(|_| "checking whether an image tag has moved".to_owned())
+}
