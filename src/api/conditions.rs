@@ -119,6 +119,7 @@ pub(crate) enum Reason {
     RejectedVersion,
     RevertWithoutEffect,
     StableCutOff,
+    StableNotAnswering,
     ReferenceLost,
     Suspended,
 }

@@ -13,10 +13,12 @@ use crate::api::analysis::verdict::Samples;
 use crate::api::analysis::verdict::comparison::PairCounts;
 use crate::ids::MetricValue;
 use crate::measure::access::credentials;
-use crate::measure::conversation::{CaseRunner, Comparison, RequestCounts, Respondent, hold};
+use crate::measure::conversation::{ConversationParties, RequestCounts, Respondent, stable_check};
 use crate::measure::source::{MeasurementAttempt, MetricSource, into_attempt};
 use crate::measure::{FailedAnswers, MeasurementAccess, Observation, Places};
-use crate::rollout::input::measurement::{MeasuredDetails, MeasuredQuantity, MeasuredValue, MeasurementRequest};
+use crate::rollout::input::measurement::{
+    ConversationPurpose, MeasuredDetails, MeasuredQuantity, MeasuredValue, MeasurementRequest, StableReply,
+};
 use crate::workload::AgentSide;
 
 /// Decides the result of each measurement.
@@ -75,14 +77,13 @@ impl SimulatedMetrics {
             (MeasuredQuantity::Conversations(cases), Some(answers)) => {
                 let [candidate, stable] =
                     [AgentSide::Candidate, AgentSide::Stable].map(|side| ScriptedAgent(answers.clone(), side));
-                let runner = CaseRunner {
-                    candidate: &candidate,
-                    stable: Some(&stable),
-                    judge: None,
-                    comparison: Comparison::of(cases),
-                };
+                let parties = ConversationParties { candidate: &candidate, stable: &stable, judge: None };
                 let limits = (&Places::new(1), FailedAnswers::Quoted);
-                return hold(&runner, &request.target, cases, access.finished(), limits).await;
+                return parties.converse(&request.target, cases, access.finished(), limits).await;
+            }
+            // The values of the script are those of candidates.
+            (MeasuredQuantity::Conversations(cases), None) if cases.purpose != ConversationPurpose::Candidate => {
+                return Ok(stable_check::observation(StableReply::Answered));
             }
             (MeasuredQuantity::Conversations(cases), None) => cases.draws,
             (MeasuredQuantity::Connections(side), _) => {

@@ -154,18 +154,25 @@ impl<'a> Workload<'a> {
 
     /// Whether its Service selects its pods.
     pub(crate) fn is_selected(self) -> bool {
+        self.selects(&self.0["template"])
+    }
+
+    pub(super) fn selects(self, template: &Value) -> bool {
         let selector = self.part(&Kind::SERVICE).and_then(|it| LabelSelector::of_labels(&it["spec"]["selector"]));
-        selector.is_none_or(|selector| selector.selects_pods_of(&self.0["template"]))
+        selector.is_none_or(|selector| selector.selects_pods_of(template))
     }
 
     /// The port of the pods behind [`Self::port`].
     pub(crate) fn target_port(self) -> Option<u64> {
+        let target = self.written_target_port()?;
+        target.as_str().map_or(target.as_u64(), |name| self.port_named(name))
+    }
+
+    /// The name or the number of [`Self::target_port`].
+    pub(super) fn written_target_port(self) -> Option<&'a Value> {
         let ports = self.part(&Kind::SERVICE)?["spec"]["ports"].as_array()?;
         let port = ports.iter().find(|port| port["port"] == self.0["port"])?;
-        let Some(name) = port["targetPort"].as_str() else {
-            return port["targetPort"].as_u64().or(port["port"].as_u64());
-        };
-        self.port_named(name)
+        non_null(port, "/targetPort").or(port.get("port"))
     }
 
     /// The number of a named port of the pods.

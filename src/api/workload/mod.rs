@@ -6,6 +6,7 @@
 
 pub mod autoscaling;
 pub(crate) mod facade;
+mod cut_off;
 mod deployment;
 mod floating_tags;
 mod followed;
@@ -23,6 +24,7 @@ use crate::api::reader::SpecReader;
 use crate::ids::AgentKey;
 use crate::object::{Kind, Object, ObjectKey, non_null};
 
+pub(crate) use cut_off::CutOff;
 pub(crate) use deployment::{
     AGENT_OF_PART, AUTOSCALER_KINDS, MANAGER_OF_PODS, SCALED_NAME, SCALING_KINDS, WORKLOAD, WORKLOAD_KINDS, Workload,
     as_agent, join_image, scaled_deployment, take_image, with_pods_of, with_template_of,

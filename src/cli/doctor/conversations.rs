@@ -14,7 +14,7 @@ use crate::cluster::ClusterReader;
 use crate::measure::{FinishedConversations, HttpMetricSource, MeasurementAccess as _, MetadataServices, conversation};
 use crate::object::{Kind, Object, ObjectKey};
 use crate::reconcile::agent::access::AgentAccess;
-use crate::rollout::input::measurement::ConversationRequest;
+use crate::rollout::input::measurement::{ConversationPurpose, ConversationRequest};
 use crate::rollout::input::pod::is_unready;
 use crate::rollout::rules::conversations::queries_of;
 use crate::settings::Environment;
@@ -95,6 +95,7 @@ async fn examine(cluster: &dyn ClusterReader, live: &Object, query: Conversation
         draws: None,
         is_paired: false,
         is_hotfix: false,
+        purpose: ConversationPurpose::Candidate,
         agent: agent.clone(),
         query,
     };

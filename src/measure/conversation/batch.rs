@@ -50,7 +50,7 @@ struct FinishedCase {
 }
 
 /// Runs the cases of a request that are not finished, and sums up all of them.
-pub(in crate::measure) async fn hold(
+pub(super) async fn hold(
     runner: &CaseRunner<'_>,
     target: &MeasurementTarget,
     request: &ConversationRequest,

@@ -15,7 +15,7 @@ use super::cookies::Cookies;
 use super::events::{CUT_OFF, called_tools};
 use super::protocols;
 use super::reasoning::after_reasoning;
-use super::throttling::{RequestCounts, is_throttled, wait_after};
+use super::throttling::{LastResponse, RequestCounts, is_throttled, wait_after};
 use crate::api::analysis::conversation::{Answer, ChatProtocol, ConversationQuery, Pricing, TestTurn};
 use crate::api::analysis::json_path;
 use crate::measure::Credentials;
@@ -207,12 +207,13 @@ impl Line<'_> {
             let start = Instant::now();
             let response = self.send_once(request.try_clone().ok_or("the request is invalid")?).await?;
             let status = response.status();
+            let retry_after = http::retry_after(response.headers(), None);
+            self.counts.lock().last_response = LastResponse::of(status, retry_after);
             if !is_throttled(status) {
                 return Ok(response);
             }
             attempts += 1;
             self.counts.lock().refused += 1;
-            let retry_after = http::retry_after(response.headers(), None);
             let wait = wait_after(attempts, retry_after).ok_or_else(|| refusal(status))?;
             if self.has_acted(response).await {
                 return Err(format!("HTTP status {status}; not repeated, because a tool may have run"));

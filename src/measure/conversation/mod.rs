@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `batch` | chooses the cases of one measurement, and sums up their results |
 //! | `runner` | runs one case with the candidate, and a failed case also with stable |
+//! | `stable_check` | asks whether stable answers at all |
 //! | `endpoint`, `cookies` | the addresses of an agent, and what all protocols share |
 //! | `protocols` | the messages of each protocol, and how to add one |
 //! | `response`, `events` | reads a whole body or a stream, and finds errors and missing ends |
@@ -25,6 +26,7 @@ mod protocols;
 mod reasoning;
 mod response;
 mod runner;
+pub(super) mod stable_check;
 mod throttling;
 mod unshown;
 
@@ -35,17 +37,17 @@ use reqwest::Url;
 
 use super::access::pod_address;
 use super::credentials::field;
-use super::{Credentials, HttpMetricSource, MeasurementAccess, Observation};
+use super::{Credentials, HttpMetricSource, MeasurementAccess, Observation, Places};
 use crate::api::analysis::conversation::JudgeModel;
 use crate::api::names::PORT_ANNOTATION;
 use crate::object::Object;
-use crate::rollout::input::measurement::{ConversationRequest, MeasurementTarget};
+use crate::rollout::input::measurement::{ConversationPurpose, ConversationRequest, MeasurementTarget};
 use crate::rollout::input::pod::is_unready;
 use crate::workload::{AgentSide, credential_secret, secret_key};
 
 pub use batch::FinishedConversations;
 use batch::cases_of;
-pub(super) use batch::hold;
+use batch::hold;
 pub(crate) use endpoint::{AgentEndpoint, EndpointSettings, Respondent};
 pub(crate) use events::CUT_OFF;
 pub(crate) use judge::{Judge, JudgeTask};
@@ -78,7 +80,8 @@ pub(super) async fn measure(
 ) -> Result<Observation, String> {
     let settings = endpoint_settings(request, access).await?;
     let candidate = pods(request, access, AgentSide::Candidate, &settings).await?;
-    if candidate.is_empty() {
+    let is_of_candidate = request.purpose == ConversationPurpose::Candidate;
+    if is_of_candidate && candidate.is_empty() {
         return Err("the candidate has no ready pod".to_owned());
     }
     let stable = pods(request, access, AgentSide::Stable, &settings).await?;
@@ -92,9 +95,39 @@ pub(super) async fn measure(
         Some(provider) => Some(judge(source, provider, access).await?),
         None => None,
     };
-    let runner =
-        CaseRunner { candidate: &candidate, stable: Some(&stable), judge, comparison: Comparison::of(request) };
-    hold(&runner, target, request, access.finished(), (&source.conversations, source.answers)).await
+    let parties = ConversationParties { candidate: &candidate, stable: &stable, judge };
+    parties.converse(target, request, access.finished(), (&source.conversations, source.answers)).await
+}
+
+/// Who can take part in the conversations of a measurement.
+pub(super) struct ConversationParties<'a> {
+    pub(super) candidate: &'a dyn Respondent,
+    pub(super) stable: &'a dyn Respondent,
+    pub(super) judge: Option<Judge<'a>>,
+}
+
+impl ConversationParties<'_> {
+    pub(super) async fn converse(
+        self,
+        target: &MeasurementTarget,
+        request: &ConversationRequest,
+        finished: &FinishedConversations,
+        limits: (&Places, FailedAnswers),
+    ) -> Result<Observation, String> {
+        let Self { candidate, stable, judge } = self;
+        match request.purpose {
+            ConversationPurpose::Candidate => {
+                let runner = CaseRunner { candidate, stable: Some(stable), judge, comparison: Comparison::of(request) };
+                hold(&runner, target, request, finished, limits).await
+            }
+            ConversationPurpose::StableBesideCandidate { messages } => {
+                stable_check::ask(stable, Some(candidate), messages, target, request).await
+            }
+            ConversationPurpose::StableAlone { messages } => {
+                stable_check::ask(stable, None, messages, target, request).await
+            }
+        }
+    }
 }
 
 /// Checks the tests, the judge and the credential, without holding a conversation. The inner error

@@ -137,7 +137,7 @@ impl CaseRunner<'_> {
                 return Err(format!("neither version answers: {why}; stable: {other}"));
             }
             (Err(why), Some(_)) => {
-                let what = shorten(&without_controls(&one_line(&format!("no answer: {why}"))), MAX_FAILURE);
+                let what = failure_name(&format!("no answer: {why}"));
                 CaseAttempt { failure: Some(TurnFailure { turn: 0, what, reason: None }), ..CaseAttempt::default() }
             }
         };
@@ -309,6 +309,11 @@ async fn converse(
 
 fn conversation_name(id: &str, side: AgentSide) -> String {
     if side == AgentSide::Stable { format!("{id}-{}", side.label()) } else { id.to_owned() }
+}
+
+/// An error as the state has it.
+pub(super) fn failure_name(why: &str) -> String {
+    shorten(&without_controls(&one_line(why)), MAX_FAILURE)
 }
 
 /// A text as the history has it.

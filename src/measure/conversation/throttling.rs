@@ -40,6 +40,29 @@ pub(crate) struct RequestCounts {
     pub(super) is_postponed: bool,
     /// Whether a request was repeated after a 503 without `Retry-After`.
     pub(super) has_unasked_retry: bool,
+    pub(super) last_response: LastResponse,
+}
+
+/// What the status of a response says about the agent.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum LastResponse {
+    /// Any other status, or no response.
+    #[default]
+    Other,
+    RateLimit,
+    ServerError,
+}
+
+impl LastResponse {
+    pub(super) fn of(status: StatusCode, retry_after: Option<Duration>) -> Self {
+        if status == StatusCode::TOO_MANY_REQUESTS || is_throttled(status) && retry_after.is_some() {
+            Self::RateLimit
+        } else if status.is_server_error() && status != StatusCode::NOT_IMPLEMENTED {
+            Self::ServerError
+        } else {
+            Self::Other
+        }
+    }
 }
 
 impl RequestCounts {

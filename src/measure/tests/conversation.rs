@@ -20,6 +20,7 @@ use crate::measure::{
     Credentials, FailedAnswers, FinishedConversations, MeasurementAccess, MetricSource, Observation, SessionApi,
 };
 use crate::object::{Kind, Object, ObjectKey};
+use crate::rollout::input::measurement::ConversationPurpose;
 use crate::rollout::input::measurement::{
     ConversationRequest, MeasuredQuantity, MeasuredValue, MeasurementRequest, MeasurementTarget,
 };
@@ -93,6 +94,7 @@ impl Agent {
                 draws: None,
                 is_paired: false,
                 is_hotfix: false,
+                purpose: ConversationPurpose::Candidate,
                 prices: [(); 2].map(|()| Err("no prices".to_owned())),
             },
             answers: FailedAnswers::Quoted,

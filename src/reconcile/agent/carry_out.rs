@@ -76,7 +76,7 @@ impl Controller {
         if evaluation.facts.iter().any(|fact| matches!(fact, Fact::Started { .. })) {
             self.status.drift.forget(&world.agent.key());
         }
-        if evaluation.report.state.active.is_none() {
+        if evaluation.report.state.active.is_none() && evaluation.measurements.is_empty() {
             self.agents.measurements.forget(agent);
         }
         self.agents.measurements.request(agent, evaluation.measurements.clone());

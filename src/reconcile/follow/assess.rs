@@ -8,7 +8,7 @@ use std::sync::Arc;
 use jiff::Timestamp;
 
 use crate::api::version::Version;
-use crate::api::workload::revert_paths;
+use crate::api::workload::{pod_source, revert_paths};
 use crate::ids::{CommitSha, Digest};
 use crate::manifest::workload::followed::rejoin;
 use crate::object::Object;
@@ -165,6 +165,15 @@ impl Sighting<'_> {
             return None;
         }
         Some(UnrecordedChange { digest: self.digest().cloned(), applied })
+    }
+
+    /// Whether the live Service cuts off one of Serin's `running` Deployments, and a new template
+    /// has arrived. Tools apply the ConfigMaps before it, so it need not settle.
+    pub(super) fn ends_outage(&self, running: &[Arc<Object>]) -> bool {
+        let (Ok(joined), Some(live)) = (&self.joined, self.live) else { return false };
+        let Some(workload) = pod_source(&joined.manifest).template() else { return false };
+        let has_new_template = !joined.version.has_pods_of(&Version::of(&rejoin(self.manifest, live)));
+        has_new_template && running.iter().any(|deployment| workload.cuts_off(&deployment.spec()["template"]).is_some())
     }
 
     /// The rejection of the live version.

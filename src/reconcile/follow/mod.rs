@@ -96,6 +96,11 @@ impl Controller {
             seen.tool = self.tool_report(deployment, &paths).await?;
         }
         seen.settles_at = memory.settles_at(&agent, seen.unrecorded_change(), self.clock.now());
+        if seen.settles_at.is_some()
+            && seen.ends_outage(&all_of(&*self.cluster, &deployment_keys(&manifest).into()).await?)
+        {
+            seen.settles_at = None;
+        }
         if let Some(pushed) = &seen.pushed
             && let Some(rejected) = seen.rejection()
             && let Some(rejected_at) = &rejected.commit

@@ -16,6 +16,7 @@ use crate::rollout::input::freeze::{ActiveFreeze, active_freeze};
 use crate::rollout::input::git::{AgentOrigin, DecisionProgress, GitReach, GitView};
 use crate::rollout::input::pod::{Pod, read_pods};
 use crate::rollout::input::routes::{LiveRoutes, hides_candidate, reaching_users};
+use crate::rollout::input::takeover::Takeover;
 use crate::rollout::input::version::{AgentVersion, read_versions};
 use crate::rollout::input::world::World;
 use crate::rollout::state::ObservedRoutes;
@@ -79,6 +80,8 @@ pub(crate) struct AgentContext<'a> {
     /// Whether the proxies can reach all available pods.
     pub(crate) routers_know_pods: bool,
     pub(crate) route_record: RouteRecord,
+    /// Set if stable cannot serve, and the candidate can.
+    pub(crate) takeover: Option<Takeover>,
 }
 
 impl<'a> AgentContext<'a> {
@@ -113,12 +116,14 @@ impl<'a> AgentContext<'a> {
             observed_routes: None,
             routers_know_pods: true,
             route_record: RouteRecord::default(),
+            takeover: None,
             state,
             key,
             service: service_key(agent),
             uid,
             spec,
         }
+        .with_takeover()
         .with_gate())
     }
 
@@ -238,15 +243,17 @@ impl<'a> AgentContext<'a> {
             ))
     }
 
-    /// The weight that the candidate is to get: that of its step, unless its traffic is withheld.
+    /// The weight that the candidate is to get: that of its step, unless it takes over or its
+    /// traffic is withheld.
     pub(crate) fn granted_weight(&self, rollout: &ActiveRollout) -> Option<Weight> {
-        let desired = rollout.desired_weight(self.total_replicas());
+        let desired = self.takeover_weight(rollout).or(rollout.desired_weight(self.total_replicas()));
         if self.withholds_traffic(rollout) { Some(Weight::ZERO) } else { desired }
     }
 
     /// Whether the candidate is on trial, and has no traffic because it cannot be measured.
     pub(crate) fn withholds_traffic(&self, rollout: &ActiveRollout) -> bool {
         self.state.pods.withholds_traffic()
+            && self.takeover.is_none()
             && self.state.rollout() == Some(&rollout.id)
             && matches!(rollout.phase, Phase::Stepping(_) | Phase::AwaitingPromotion { .. })
     }

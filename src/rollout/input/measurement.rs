@@ -99,6 +99,7 @@ pub enum MeasuredQuantity {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConversationRequest {
     pub(crate) agent: AgentKey,
+    pub(crate) purpose: ConversationPurpose,
     pub(crate) query: ConversationQuery,
     pub(crate) protocol: ChatProtocol,
     /// The ConfigMap with the tests.
@@ -113,6 +114,27 @@ pub struct ConversationRequest {
     pub(crate) is_hotfix: bool,
     /// The prices of the candidate and of stable, or why `cost` cannot be graded.
     pub(crate) prices: [Result<Pricing, String>; 2],
+}
+
+/// What conversations are to find out.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ConversationPurpose {
+    /// Whether the candidate passes the cases.
+    Candidate,
+    /// Whether stable answers any of so many messages, while the candidate answers all.
+    StableBesideCandidate { messages: usize },
+    /// Whether stable answers any of so many messages.
+    StableAlone { messages: usize },
+}
+
+/// The result of a question to stable.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum StableReply {
+    Answered,
+    /// It has given no answer, for this reason.
+    Missed(String),
+    /// It has given no answer, and the fault may not be its own.
+    Unclear,
 }
 
 impl ConversationRequest {
@@ -146,6 +168,7 @@ pub struct MeasuredDetails {
     /// The results of both versions, if each case has gone to both.
     pub(crate) pairs: Option<PairCounts>,
     pub(crate) pairwise: Option<PairwiseResult>,
+    pub(crate) stable_reply: Option<StableReply>,
     /// The sessions of both versions that `arenaEval` has found since the start of the rollout.
     pub(crate) sessions: Vec<ScoredSession>,
     /// Whether there is no value because the server has no data, as without requests.

@@ -5,10 +5,14 @@ use std::sync::Arc;
 
 use crate::api::analysis::conversation::Pricing;
 use crate::api::analysis::placeholders::BuiltInArguments;
+use crate::api::version::maintains_stable;
 use crate::api::{AgentRuntime, ConversationQuery, Evidence, Metric, Rollout, RolloutAnalysis};
-use crate::object::{Object, ObjectKey};
+use crate::ids::RolloutId;
+use crate::object::{Object, ObjectKey, short_hash};
 use crate::rollout::input::context::AgentContext;
-use crate::rollout::input::measurement::ConversationRequest;
+use crate::rollout::input::measurement::{
+    ConversationPurpose, ConversationRequest, MeasuredQuantity, Measurement, MeasurementRequest, MeasurementTarget,
+};
 use crate::rollout::input::version::{AgentVersion, read_versions};
 use crate::rollout::input::world::World;
 use crate::rollout::rules::hotfix::has_active_hotfix;
@@ -44,6 +48,7 @@ impl ConversationRequest {
         let drawn = before.map_or(0, |evidence| u32::try_from(evidence.samples).unwrap_or(u32::MAX));
         Ok(Self {
             agent: agent.key.clone(),
+            purpose: ConversationPurpose::Candidate,
             query: query.clone(),
             protocol: query.protocol_of(&agent.world.agent)?,
             config_map: query.config_map(&agent.key.namespace).map(find).transpose()?,
@@ -56,12 +61,58 @@ impl ConversationRequest {
     }
 }
 
+/// Conversations with stable, which belong to no step.
+pub(super) struct StableQuestion<'a> {
+    pub(super) metric: &'a Metric,
+    pub(super) purpose: ConversationPurpose,
+    /// The name of the measurement.
+    pub(super) name: String,
+    /// Differs for each attempt, so that no session and no result is used twice.
+    pub(super) attempt: String,
+}
+
+impl StableQuestion<'_> {
+    /// The result, if there is one. Otherwise adds the request to `requests`.
+    pub(super) fn ask<'a>(
+        self,
+        agent: &AgentContext<'a>,
+        requests: &mut Vec<MeasurementRequest>,
+    ) -> Option<&'a Measurement> {
+        let id = short_hash(format!("{}/{}/{}", agent.uid, agent.stable.digest, self.attempt).as_bytes());
+        let target =
+            MeasurementTarget { rollout: RolloutId::new(format!("stable-{id}")), metric: self.name, run: None };
+        if let Some(result) = agent.world.analysis.measurements.iter().find(|result| result.target == target) {
+            return Some(result);
+        }
+        let of_candidate =
+            ConversationRequest::new(agent, self.metric, self.metric.query.conversation()?, None).ok()?;
+        let request = ConversationRequest {
+            purpose: self.purpose,
+            draws: None,
+            is_paired: false,
+            is_hotfix: true,
+            ..of_candidate
+        };
+        requests.push(MeasurementRequest {
+            target,
+            repeats: None,
+            quantity: MeasuredQuantity::Conversations(Box::new(request)),
+        });
+        None
+    }
+}
+
+/// Whether a metric consists of conversations, and can fail a version.
+pub(super) fn is_test(metric: &Metric) -> bool {
+    metric.query.conversation().is_some() && !metric.is_dry_run
+}
+
 fn pricing(version: &AgentVersion) -> Result<Pricing, String> {
     let provider = Pricing::provider_among(version.providers.iter().flatten().cloned())?;
     Pricing::read(&*provider.ok_or("`cost` needs the CRD of Providers")?)
 }
 
-/// The ConfigMaps and Providers that the conversations of a candidate need. None at rest.
+/// The ConfigMaps and Providers that the conversations need. At rest, only those with stable do.
 pub(crate) fn needed_inputs(world: &World) -> BTreeSet<ObjectKey> {
     let template = |name: &str| world.analysis.templates.as_ref()?.get(name)?.clone().ok();
     let mut templates = world.analysis.templates.iter().flat_map(|all| all.values()).flatten();
@@ -69,8 +120,10 @@ pub(crate) fn needed_inputs(world: &World) -> BTreeSet<ObjectKey> {
         return BTreeSet::new();
     }
     let (key, (stable, candidate)) = (world.agent.agent_key(), read_versions(world));
-    let inputs = |candidate| inputs_of(&world.agent, template, built_in_arguments(&key, &stable, Some(candidate)));
-    candidate.as_ref().map(inputs).unwrap_or_default()
+    if candidate.is_none() && !maintains_stable(&world.agent) {
+        return BTreeSet::new();
+    }
+    inputs_of(&world.agent, template, built_in_arguments(&key, &stable, candidate.as_ref()))
 }
 
 /// The ConfigMaps and Providers that the conversations of `agent` name. `template` finds a

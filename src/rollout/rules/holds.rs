@@ -50,7 +50,7 @@ pub(super) fn wait_for_revert(agent: &AgentContext<'_>, state: &RolloutState) ->
 fn wait_for_git(agent: &AgentContext<'_>, rollout: &ActiveRollout, outcome: &PhaseOutcome) -> Option<Wait> {
     let (git, total) = (agent.world.blockers.git, agent.total_replicas());
     let needs_git = match outcome {
-        PhaseOutcome::StartStep(index) if agent.safeguards.needs_git => {
+        PhaseOutcome::StartStep(index) if agent.safeguards.needs_git && agent.takeover.is_none() => {
             let next = ActiveRollout { phase: at_step(agent, *index), ..rollout.clone() };
             next.desired_weight(total) > rollout.desired_weight(total)
         }

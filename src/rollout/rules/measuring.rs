@@ -17,6 +17,7 @@ use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::measurement::{
     AnalysisRun, ConversationRequest, MeasuredQuantity, MeasurementRequest, MeasurementTarget, UpcomingMeasurement,
 };
+use crate::rollout::input::takeover::Takeover;
 use crate::rollout::input::version::AgentVersion;
 use crate::rollout::rules::hotfix::has_active_hotfix;
 use crate::rollout::rules::judging::{JudgedValue, MeasuredVersions, judge};
@@ -154,8 +155,10 @@ impl<'a> Measuring<'a> {
                 let backs_off = metric.query.conversation().is_some() && !has_active_hotfix(self.agent);
                 let lasted = self.problem_since.filter(|_| backs_off);
                 let retry = lasted.map_or(retry, |since| at.duration_since(since).min(MAX_RETRY).max(retry));
+                // A comparison with stable can succeed now, because a hotfix does not need it.
+                let precedes_takeover = matches!(self.agent.takeover, Some(Takeover::NoAnswer { since }) if at < since);
                 // If the clock was set back, the retry is due.
-                if at > now { now } else { after(at, retry) }
+                if at > now || precedes_takeover { now } else { after(at, retry) }
             }
             None => {
                 // A share has no samples at the start.
@@ -299,9 +302,11 @@ pub(super) fn built_in_arguments<'a>(
     stable: &'a AgentVersion,
     candidate: Option<&'a AgentVersion>,
 ) -> BuiltInArguments<'a> {
+    // Without a candidate, the tests are for stable.
+    let tested = candidate.unwrap_or(stable);
     BuiltInArguments {
         agent: Some(agent),
-        candidate_version: candidate.and_then(|candidate| candidate.release.as_deref()),
+        candidate_version: tested.release.as_deref(),
         stable_version: stable.release.as_deref(),
     }
 }

@@ -8,7 +8,8 @@
 //! | When does a new pack version become the candidate? | `trigger` |
 //! | What does a freeze, an outage of git or an undeployed revert hold? | `start`, `holds` |
 //! | How does an emergency abort work? | `veto` |
-//! | Which steps does a hotfix skip? | `hotfix` |
+//! | Which steps does a hotfix or a takeover skip? | `hotfix` |
+//! | Does stable still answer? | `stable_check` |
 //! | Which image does a tag such as `latest` stand for? | `floating_tags` |
 //! | When is a step done? | `steps`, with one file for each kind |
 //! | When does an analysis pass? | `steps/analysis`, `background`, `measuring`, `judging`, `conversations` |
@@ -47,6 +48,7 @@ pub(crate) mod replicas;
 pub(crate) mod rollback;
 pub(crate) mod routes;
 mod settled;
+mod stable_check;
 mod start;
 pub(crate) mod steps;
 pub(crate) mod transition;

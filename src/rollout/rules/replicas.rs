@@ -4,6 +4,7 @@
 //! versions share the pods of an agent, stable gives up one pod for each available candidate pod,
 //! and gets it back at once if that pod fails. `rollback` has the rules for the way back.
 
+use crate::ids::Weight;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::deployment::Deployment;
 use crate::rollout::rules::pods::{registration, room, surge};
@@ -67,7 +68,21 @@ pub(crate) fn needed(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> Repli
     if isolation::is_due(agent, rollout) {
         return Replicas { candidate: 1, stable: total };
     }
-    isolation::rules(agent).replicas(&rollout.routing, total, agent.granted_weight(rollout))
+    let weight = agent.granted_weight(rollout);
+    if let Some(takeover) = &agent.takeover
+        && (weight == Some(Weight::FULL) || rollback::stands_in(agent, rollout))
+    {
+        let stable = if rollout.routing.has_routes() {
+            total
+        } else if takeover.reaches_stable() {
+            0
+        } else {
+            // Tests can still compare the candidate with this pod.
+            total.min(1)
+        };
+        return Replicas { candidate: total.max(1), stable };
+    }
+    isolation::rules(agent).replicas(&rollout.routing, total, weight)
 }
 
 /// Decides what happens to the Deployments of an agent.
@@ -109,6 +124,7 @@ fn targets_of_rollout(agent: &AgentContext<'_>, rollout: &ActiveRollout, record:
         Phase::Stepping(_) | Phase::AwaitingPromotion { .. } => stepping(agent, rollout, record),
         Phase::Promoting if has_routes => routes::promoting(agent, rollout),
         Phase::Promoting => promoting(agent, rollout),
+        Phase::RollingBack { .. } if rollback::stands_in(agent, rollout) => standing_in(agent, rollout),
         Phase::RollingBack { .. } if rollback::takes_traffic(agent, rollout) => back_to_stable(agent, 0),
         Phase::RollingBack { .. } => back_to_stable(agent, rollback::room_for_candidate(agent, record)),
     };
@@ -152,7 +168,7 @@ fn stepping(agent: &AgentContext<'_>, rollout: &ActiveRollout, record: &PodRecor
     DeploymentTargets {
         stable: DeploymentTarget::Update { replicas: stable },
         candidate: DeploymentTarget::Update { replicas: candidate },
-        scale_down_can_wait: available < needed.candidate,
+        scale_down_can_wait: available < needed.candidate && agent.takeover.is_none(),
     }
 }
 
@@ -188,14 +204,14 @@ fn promoting(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> DeploymentTar
         return DeploymentTargets {
             stable: DeploymentTarget::Scale { replicas: stable_replicas(agent, needed, total) },
             candidate: DeploymentTarget::Update { replicas: needed.candidate },
-            scale_down_can_wait: available < needed.candidate,
+            scale_down_can_wait: available < needed.candidate && agent.takeover.is_none(),
         };
     }
     let is_known = agent.world.deployments_are_current && stable.is_none_or(|stable| stable.is_observed);
     let candidate = match &agent.candidate_deployment {
         Some(candidate) if !is_known => candidate.desired,
         // It keeps a pod until stable is complete.
-        _ => needed.candidate.min(total.saturating_sub(new_stable_pods(agent)).max(1)),
+        _ => needed.candidate.max(available).min(total.saturating_sub(new_stable_pods(agent)).max(1)),
     };
     let is_delayed = isolation::rules(agent).delays_scale_up(agent);
     let stable = if is_delayed { stable_replicas(agent, needed, total) } else { total };
@@ -203,6 +219,20 @@ fn promoting(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> DeploymentTar
         stable: DeploymentTarget::Update { replicas: stable },
         candidate: DeploymentTarget::Update { replicas: candidate },
         scale_down_can_wait: true,
+    }
+}
+
+fn standing_in(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> DeploymentTargets {
+    let Replicas { candidate: replicas, stable } = needed(agent, rollout);
+    let is_in_spec = agent.candidate.as_ref().is_some_and(|candidate| candidate.digest == rollout.candidate.digest);
+    DeploymentTargets {
+        stable: DeploymentTarget::Update { replicas: stable },
+        candidate: if is_in_spec {
+            DeploymentTarget::Update { replicas }
+        } else {
+            DeploymentTarget::Scale { replicas }
+        },
+        scale_down_can_wait: false,
     }
 }
 

@@ -75,6 +75,10 @@ pub(crate) fn record_stable(agent: &AgentContext<'_>, state: &mut RolloutState) 
     after::record_release(agent, state);
 }
 
+pub(super) fn can_start(agent: &AgentContext<'_>, state: &RolloutState) -> bool {
+    agent.candidate.as_ref().is_some_and(|candidate| why_not_started(agent, state, candidate).is_none())
+}
+
 /// Why the candidate does not start. `None` if it does.
 fn why_not_started(agent: &AgentContext<'_>, state: &RolloutState, candidate: &AgentVersion) -> Option<WaitReason> {
     // 1. The state of the rollout can be recorded.
@@ -129,8 +133,9 @@ fn why_not_started(agent: &AgentContext<'_>, state: &RolloutState, candidate: &A
         let candidate = missing.map(|_| candidate.title());
         return Some(WaitReason::FirstDeployment { candidate, is_in_git: agent.is_in_git() });
     }
-    // 8. The Deployment of an earlier rollout is deleted, so all traffic is on stable.
-    if agent.candidate_deployment.is_some() {
+    // 8. The Deployment of an earlier rollout is deleted, so all traffic is on stable. Or it serves
+    //    in place of stable, and gets a rolling update.
+    if agent.candidate_deployment.is_some() && !(agent.is_stable_cut_off() && agent.candidate_available() > 0) {
         return Some(WaitReason::EarlierCandidate);
     }
     // 9. The runtime can answer with the pack.
@@ -145,8 +150,8 @@ fn why_not_started(agent: &AgentContext<'_>, state: &RolloutState, candidate: &A
     if agent.is_switched_off() {
         return Some(WaitReason::SwitchedOff);
     }
-    // 12. People could revert it.
-    if agent.safeguards.needs_git && agent.world.blockers.git == GitReach::Unreachable {
+    // 12. People could revert it, or it ends an outage.
+    if agent.safeguards.needs_git && agent.world.blockers.git == GitReach::Unreachable && !agent.is_stable_cut_off() {
         return Some(WaitReason::Git { suggests_abort: false });
     }
     // 13. Git still has it, and only Serin scales its pods.

@@ -24,8 +24,8 @@ use crate::rollout::rules::steps::{self, CandidateFailure, StepOutcome};
 use crate::rollout::rules::veto::{is_emergency, veto};
 use crate::rollout::rules::waiting::{Wait, WaitReason};
 use crate::rollout::rules::{
-    background, floating_tags, hotfix, on_edit, rejection, replicas, rollback, routes, settled, start, trigger,
-    unmeasured, untold,
+    background, floating_tags, hotfix, on_edit, rejection, replicas, rollback, routes, settled, stable_check, start,
+    trigger, unmeasured, untold,
 };
 use crate::rollout::state::active::{ActiveRollout, Phase, StepProgress};
 use crate::rollout::state::pods::PodRecord;
@@ -68,6 +68,11 @@ impl Transition {
             facts: Vec::new(),
         }
     }
+
+    /// Evaluates again at this time at the latest.
+    pub(super) fn wake_by(&mut self, at: Timestamp) {
+        self.wake_at = Some(self.wake_at.map_or(at, |known| known.min(at)));
+    }
 }
 
 /// What follows from the rules of a phase.
@@ -103,6 +108,7 @@ pub(crate) fn next(agent: &AgentContext<'_>) -> Transition {
     }
     next.state.pods = remembered_pods(agent, &next);
     next.state.pods.images = floating_tags::next(agent, &next.state);
+    stable_check::update(agent, &mut next);
     untold::update(agent, &mut next);
     next.state.routes.clone_from(&agent.observed_routes);
     next.state.objections.clone_from(&agent.route_record);
@@ -182,7 +188,7 @@ fn decide(agent: &AgentContext<'_>) -> Transition {
             awaiting_promotion(agent, &mut rollout, since, commit, pods, &mut next.state.pods)
         }
         Phase::Promoting => promoting(agent, &rollout),
-        Phase::RollingBack { .. } => rolling_back(agent, &rollout, &next.state.pods),
+        Phase::RollingBack { .. } => rolling_back(agent, &rollout, &next.state),
     };
     let (outcome, watch) = background::watch(agent, &rollout, outcome, &mut next);
     let outcome = held_by(agent, &next.state, &rollout, &outcome).map_or(outcome, PhaseOutcome::Stay);
@@ -232,6 +238,11 @@ fn decide(agent: &AgentContext<'_>) -> Transition {
         PhaseOutcome::Vetoed(reason, words) => {
             let detail = format!("{}: {words}", place(&rollout));
             rejection::roll_back(agent, &mut next, rollout, reason, detail);
+        }
+        // Without a rollout, the routes would return to stable.
+        PhaseOutcome::Finish if rollback::stands_in(agent, &rollout) => {
+            finish(agent, &mut next, rollout);
+            start::start_unchecked(agent, &mut next, None);
         }
         PhaseOutcome::Finish => finish(agent, &mut next, rollout),
     }
@@ -383,11 +394,11 @@ fn promoting(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> PhaseOutcome 
 }
 
 /// Traffic and pods go back to stable.
-fn rolling_back(agent: &AgentContext<'_>, rollout: &ActiveRollout, record: &PodRecord) -> PhaseOutcome {
-    if agent.is_candidate_gone() {
+fn rolling_back(agent: &AgentContext<'_>, rollout: &ActiveRollout, state: &RolloutState) -> PhaseOutcome {
+    if agent.is_candidate_gone() || rollback::stands_in(agent, rollout) && start::can_start(agent, state) {
         return PhaseOutcome::Finish;
     }
-    PhaseOutcome::Stay(rollback::wait(agent, rollout, record).unwrap_or_default())
+    PhaseOutcome::Stay(rollback::wait(agent, rollout, &state.pods).unwrap_or_default())
 }
 
 /// The routing mode of the spec, if the spec still has the candidate. Otherwise the error says what

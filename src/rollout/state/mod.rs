@@ -23,6 +23,7 @@ pub(crate) mod releases;
 pub(crate) mod routing;
 pub(crate) mod side_records;
 pub(crate) mod stability;
+pub(crate) mod stable_check;
 mod suspension;
 pub(crate) mod untold;
 

@@ -9,6 +9,7 @@ use crate::api::duration::elapsed;
 use crate::rollout::state::format::is_default;
 use crate::rollout::state::images::ImageRecord;
 use crate::rollout::state::stability::{Instability, Stability};
+use crate::rollout::state::stable_check::StableCheck;
 
 /// What Serin remembers about the pods of an agent.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -52,6 +53,8 @@ pub(crate) struct PodRecord {
     pub(crate) unsuspended_at: Option<Timestamp>,
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) images: ImageRecord,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) stable_check: Option<Box<StableCheck>>,
 }
 
 /// When a candidate that was isolated has joined the Service.

@@ -1,10 +1,10 @@
 //! What the status says about a followed Deployment.
 
 use super::conditions::Condition;
-use super::images;
+use super::{images, outage};
 use crate::api::conditions::{ConditionType, Reason};
 use crate::api::version::{OnEdit, WORKLOAD_TEMPLATE};
-use crate::api::workload::{Workload, bypass_warning, pod_source, revert_paths, single_node_warning};
+use crate::api::workload::{bypass_warning, revert_paths, single_node_warning};
 use crate::ids::Weight;
 use crate::object::fields::changed_leaves;
 use crate::rollout::input::context::AgentContext;
@@ -44,6 +44,9 @@ fn problem(agent: &AgentContext<'_>, objects: &ToolObjects, state: &RolloutState
             format!("{lost} not found, so no request reaches the pods; deploy the app again, or remove the agent"),
         ));
     }
+    if let Some(outage) = outage::problem(agent, state) {
+        return Some(outage);
+    }
     if !objects.lost.is_empty() {
         let lost = some_of(&objects.lost);
         return Some((
@@ -55,14 +58,7 @@ fn problem(agent: &AgentContext<'_>, objects: &ToolObjects, state: &RolloutState
         ));
     }
     let pods = Deployment::read(objects.deployment.as_ref()?).desired;
-    Some(if !pod_source(live).template().is_none_or(Workload::is_selected) {
-        (
-            Reason::StableCutOff,
-            format!(
-                "the Service no longer selects the stable pods; restore its selector, or run `serin promote {key}`"
-            ),
-        )
-    } else if let Some(rejected) = state.rejection(&agent.stable.digest) {
+    Some(if let Some(rejected) = state.rejection(&agent.stable.digest) {
         (
             Reason::RejectedVersion,
             format!(
@@ -130,6 +126,9 @@ pub(super) fn real_share(agent: &AgentContext<'_>, state: &RolloutState) -> Opti
         return load_balancer(objects);
     }
     if rollout.routing != Routing::ReplicaWeighted || !matches!(rollout.phase, Phase::Stepping(_)) {
+        return None;
+    }
+    if agent.is_stable_cut_off() {
         return None;
     }
     let Replicas { candidate, stable } = replicas::needed(agent, rollout);

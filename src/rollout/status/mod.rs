@@ -5,6 +5,7 @@ mod conditions;
 mod endpoints;
 mod guarded;
 mod images;
+mod outage;
 pub(crate) mod report;
 mod unsupported;
 pub(crate) mod waits_for;

@@ -10,6 +10,7 @@ use crate::rollout::input::deployed::VersionOrigin;
 use crate::rollout::input::deployment::{Deployment, delivered_weight};
 use crate::rollout::input::git::{AgentOrigin, DecisionProgress, GitView, OverlayView};
 use crate::rollout::input::routes::{LiveRoutes, reaching_users};
+use crate::rollout::input::takeover::Takeover;
 use crate::rollout::rules::gaps;
 use crate::rollout::rules::on_edit;
 use crate::rollout::rules::pods::room;
@@ -86,7 +87,9 @@ pub(crate) fn report(
     decision: Option<&Decision>,
     problem: Option<&String>,
 ) -> RolloutReport {
-    let deployments = [agent.stable_deployment.as_ref(), agent.candidate_deployment.as_ref()];
+    let is_reached = agent.takeover.as_ref().is_none_or(Takeover::reaches_stable);
+    let stable = if is_reached { agent.stable_deployment.as_ref() } else { None };
+    let deployments = [stable, agent.candidate_deployment.as_ref()];
     let waiting_for = waiting_for(agent, next, decision);
     let message = message(agent, next, waiting_for.as_deref());
     let routes = reaching_users(agent.routes, agent.is_candidate_hidden);

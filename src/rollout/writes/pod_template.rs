@@ -28,6 +28,10 @@ pub(super) fn complete(
     if let Some(restart) = restart(agent, side) {
         template["metadata"]["annotations"][RESTART_ANNOTATION] = restart.into();
     }
+    if keeps_version && agent.cut_off(side).is_some() {
+        // The pods still listen on their own port.
+        template["metadata"]["annotations"][PORT_ANNOTATION] = live["metadata"]["annotations"][PORT_ANNOTATION].clone();
+    }
     let pins = images.pins_of(&version.digest);
     if !keeps_version || replaces_pods(live, &template) || has_moved(agent, side, images, &pins) {
         pins.pin(&mut template);

@@ -55,7 +55,7 @@ pub(crate) fn may_have_ended(agent: &AgentContext<'_>) -> bool {
 }
 
 /// `None`: the template cannot be read.
-fn has_conversations(agent: &AgentContext<'_>, step: &Step) -> Option<bool> {
+pub(super) fn has_conversations(agent: &AgentContext<'_>, step: &Step) -> Option<bool> {
     let Step::Analysis(analysis) = step else { return Some(false) };
     let template = agent.world.analysis.templates.as_ref()?.get(&analysis.template)?.as_ref().ok()?;
     Some(ConversationQuery::is_in(template))
@@ -70,7 +70,8 @@ pub(crate) fn must_hide(agent: &AgentContext<'_>, rollout: Option<&ActiveRollout
     let total = agent.total_replicas();
     if agent.is_candidate_hidden {
         let gets_traffic = |rollout: &ActiveRollout| {
-            !matches!(rollout.phase, Phase::RollingBack { .. }) && rollout.desired_weight(total) != Some(Weight::ZERO)
+            let weight = agent.takeover_weight(rollout).or(rollout.desired_weight(total));
+            !matches!(rollout.phase, Phase::RollingBack { .. }) && weight != Some(Weight::ZERO)
         };
         let may_have_pods = !agent.is_candidate_gone() || !agent.world.deployments_are_current;
         let is_needed = agent.depends_on_candidate() && rollout.is_some_and(|rollout| agent.withholds_traffic(rollout));

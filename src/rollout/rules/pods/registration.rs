@@ -31,6 +31,10 @@ pub(crate) fn exposure(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> Opt
     if delay(agent).is_zero() || rollout.routing.has_routes() || matches!(rollout.phase, Phase::RollingBack { .. }) {
         return None;
     }
+    // Keeping a pod that cannot serve helps no load balancer.
+    if agent.takeover.is_some() {
+        return None;
+    }
     match agent.state.pods.exposure {
         before if agent.is_candidate_hidden => Some(Exposure { since: None, ..before.unwrap_or_default() }),
         Some(Exposure { since: None, .. }) => {

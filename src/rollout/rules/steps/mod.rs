@@ -77,7 +77,10 @@ pub(crate) fn run(
         Step::SetWeight(_) if registration::unregistered(agent, record, AgentSide::Candidate) > 0 => {
             StepOutcome::Waiting(WaitReason::Registration.into())
         }
-        Step::SetWeight(weight) => set_weight::run(agent, rollout, needed, *weight, progress.step_started_at),
+        Step::SetWeight(weight) => {
+            let weight = agent.takeover_weight(rollout).unwrap_or(*weight);
+            set_weight::run(agent, rollout, needed, weight, progress.step_started_at)
+        }
         Step::Pause(pause) => {
             // A first step begins without pods.
             if !had_pods && !record.pause_stopped.is_stopped() && *pause != Pause::Indefinite {

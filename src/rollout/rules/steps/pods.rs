@@ -36,10 +36,17 @@ pub(crate) fn check(
     }
     let deployment = agent.candidate_deployment.as_ref();
     let deployment = deployment.filter(|deployment| deployment.digest.as_ref() == Some(&rollout.candidate.digest));
+    // Tests must not reach the pods of an earlier candidate that has stood in for stable.
+    let is_replacing =
+        agent.is_stable_cut_off() && deployment.is_some_and(|live| !live.is_observed || live.pods > live.updated);
     // After a restart for readiness gates, the earlier pods do not count.
     let is_restarted = record.exposure.is_some_and(|exposure| exposure.restarted_at.is_some());
-    let available =
-        deployment.map_or(0, |it| if is_restarted { it.available_of(&rollout.candidate.digest) } else { it.available });
+    let available = match deployment {
+        None => 0,
+        Some(_) if is_replacing => 0,
+        Some(deployment) if is_restarted => deployment.available_of(&rollout.candidate.digest),
+        Some(deployment) => deployment.available,
+    };
     let allowed = agent.progress_deadline();
     // If Serin was down since the start of the step, these pods may not be requested yet.
     let is_requested = deployment.is_some_and(|deployment| deployment.desired >= needed);

@@ -1,0 +1,89 @@
+//! Finds out whether stable answers at all. No answer is graded.
+
+use futures::future::join_all;
+
+use super::Respondent;
+use super::batch::cases_of;
+use super::runner::failure_name;
+use super::throttling::{LastResponse, RequestCounts};
+use crate::api::analysis::conversation::TestCase;
+use crate::ids::MetricValue;
+use crate::measure::Observation;
+use crate::rollout::input::measurement::{
+    ConversationRequest, MeasuredDetails, MeasuredValue, MeasurementTarget, StableReply,
+};
+
+/// How errors within a stream name a rate limit, in lower case.
+const RATE_LIMIT_WORDS: [&str; 5] =
+    ["rate limit", "rate_limit", "ratelimit", "too many requests", "resource_exhausted"];
+
+struct MissingAnswer {
+    why: String,
+    response: LastResponse,
+}
+
+impl MissingAnswer {
+    fn is_rate_limit(&self) -> bool {
+        let why = self.why.to_lowercase();
+        self.response == LastResponse::RateLimit || RATE_LIMIT_WORDS.iter().any(|words| why.contains(words))
+    }
+}
+
+/// Sends the first message of some cases to stable. If it answers none, the candidate gets them too.
+pub(super) async fn ask(
+    stable: &dyn Respondent,
+    candidate: Option<&dyn Respondent>,
+    messages: usize,
+    target: &MeasurementTarget,
+    request: &ConversationRequest,
+) -> Result<Observation, String> {
+    let cases = cases_of(request)?;
+    let cases = Vec::from_iter(cases.iter().cycle().take(messages));
+    Ok(observation(reply(stable, candidate, &cases, target.rollout.as_str()).await))
+}
+
+pub(in crate::measure) fn observation(reply: StableReply) -> Observation {
+    Observation {
+        measured: MeasuredValue { value: MetricValue::ZERO, warnings: Vec::new() },
+        details: MeasuredDetails { stable_reply: Some(reply), ..MeasuredDetails::default() },
+    }
+}
+
+async fn reply(
+    stable: &dyn Respondent,
+    candidate: Option<&dyn Respondent>,
+    cases: &[&TestCase],
+    id: &str,
+) -> StableReply {
+    // At the same time, because each may wait for the timeout.
+    let mut questions = Vec::new();
+    for (number, case) in cases.iter().enumerate() {
+        questions.push(missing_answer(stable, format!("{id}-{number}"), case));
+    }
+    let Some(misses) = join_all(questions).await.into_iter().collect::<Option<Vec<_>>>() else {
+        return StableReply::Answered;
+    };
+    if misses.iter().any(MissingAnswer::is_rate_limit) {
+        return StableReply::Unclear;
+    }
+    if let Some(candidate) = candidate {
+        for (number, case) in cases.iter().enumerate() {
+            if missing_answer(candidate, format!("{id}-{number}-candidate"), case).await.is_some() {
+                return StableReply::Unclear;
+            }
+        }
+    } else if misses.iter().any(|miss| miss.response != LastResponse::ServerError) {
+        // The path or the credential of the test may be wrong.
+        return StableReply::Unclear;
+    }
+    misses.first().map_or(StableReply::Unclear, |miss| StableReply::Missed(failure_name(&miss.why)))
+}
+
+async fn missing_answer(agent: &dyn Respondent, id: String, case: &TestCase) -> Option<MissingAnswer> {
+    let mut counts = RequestCounts::default();
+    match agent.converse(&id, case.turns.get(..1)?, &mut counts).await {
+        Ok(answers) if answers.iter().any(|answer| !answer.text.trim().is_empty()) => None,
+        Ok(_) => Some(MissingAnswer { why: "empty answer".to_owned(), response: LastResponse::ServerError }),
+        Err(why) => Some(MissingAnswer { why, response: counts.last_response }),
+    }
+}

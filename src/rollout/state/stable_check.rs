@@ -1,0 +1,46 @@
+//! Whether stable still answers. `rules/stable_check.rs` decides each field.
+
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+
+use crate::ids::Digest;
+
+/// `status.pods.stableCheck` of an AgentRollout: the last question to stable.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct StableCheck {
+    /// The record ends when the stable Deployment gets another version.
+    pub(crate) version: Digest,
+    /// The rollout or the waiting candidate, and the last restart. With another one, Serin asks
+    /// again at once.
+    pub(crate) occasion: String,
+    pub(crate) at: Timestamp,
+    pub(crate) finding: StableFinding,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "state", rename_all = "camelCase")]
+pub(crate) enum StableFinding {
+    Answers,
+    /// Stable was rate limited, or the candidate has not answered either.
+    Unclear,
+    /// It has missed one answer. Ends with the next question, a few seconds later.
+    Missed,
+    /// It has missed all answers of that question too. Ends with an answer.
+    Down {
+        since: Timestamp,
+        why: String,
+    },
+}
+
+impl StableCheck {
+    pub(crate) fn down_since(&self) -> Option<Timestamp> {
+        match self.finding {
+            StableFinding::Down { since, .. } => Some(since),
+            StableFinding::Answers | StableFinding::Unclear | StableFinding::Missed => None,
+        }
+    }
+
+    pub(crate) fn has_missed(&self) -> bool {
+        matches!(self.finding, StableFinding::Missed | StableFinding::Down { .. })
+    }
+}

@@ -1,0 +1,69 @@
+//! What the status says about a stable version that cannot serve. Notifications quote it, so each
+//! message has the command that ends the outage.
+
+use crate::api::conditions::Reason;
+use crate::api::workload::CutOff;
+use crate::rollout::input::context::AgentContext;
+use crate::rollout::rules::rollback;
+use crate::rollout::state::active::{ActiveRollout, Phase};
+use crate::rollout::state::recorded::RolloutState;
+use crate::rollout::state::stable_check::StableFinding;
+use crate::workload::AgentSide;
+
+pub(super) fn problem(agent: &AgentContext<'_>, state: &RolloutState) -> Option<(Reason, String)> {
+    // Otherwise Serin is replacing these pods.
+    if agent.stable_deployment.as_ref()?.digest.as_ref() != Some(&agent.stable.digest) {
+        return None;
+    }
+    let deployment = format!("deployment/{} -n {}", agent.key.name, agent.key.namespace);
+    if let Some(cut_off) = agent.cut_off(AgentSide::Stable) {
+        let cause = match cut_off {
+            CutOff::Selector => "the Service no longer selects the stable pods".to_owned(),
+            CutOff::PortName(name) => format!("the Service targets port {name}, which the stable pods lack"),
+            CutOff::PortNumber(number) => format!("the Service targets port {number}, which the stable pods lack"),
+        };
+        let advice = match &state.active {
+            _ if agent.candidate.is_none() || agent.cut_off(AgentSide::Candidate).is_some() => {
+                "restore the Service, or deploy pods that fit it".to_owned()
+            }
+            Some(rollout) if rollback::stands_in(agent, rollout) => {
+                "the rolled-back candidate keeps serving until you deploy the previous Service or a new version"
+                    .to_owned()
+            }
+            rollout => rollout.as_ref().and_then(|rollout| by_candidate(agent, rollout)).unwrap_or_else(|| {
+                format!(
+                    "to end the outage, deploy the previous Service, or start the new version without a rollout: \
+                     `kubectl scale {deployment} --replicas={}`",
+                    agent.total_replicas().max(1)
+                )
+            }),
+        };
+        return Some((Reason::StableCutOff, format!("{cause}; {advice}")));
+    }
+    let StableFinding::Down { why, .. } = &state.pods.stable_check.as_ref()?.finding else { return None };
+    let restart = format!("if a Secret has changed, run `kubectl rollout restart {deployment}`");
+    let advice = match state.active.as_ref().and_then(|rollout| by_candidate(agent, rollout)) {
+        Some(advice) => format!("{advice}; {restart}"),
+        None => restart,
+    };
+    Some((Reason::StableNotAnswering, format!("stable does not answer test messages ({why}); {advice}")))
+}
+
+/// How the candidate of a rollout ends the outage. `None`: it is not on trial.
+fn by_candidate(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> Option<String> {
+    if !matches!(rollout.phase, Phase::Stepping(_) | Phase::AwaitingPromotion { .. }) {
+        return None;
+    }
+    let promote = format!("run `serin promote {}`", agent.key);
+    Some(if !agent.safeguards.maintains_stable {
+        format!("to end the outage, {promote}")
+    } else if agent.next_approval(rollout).is_some() {
+        format!("Serin does not skip a manual approval; to end the outage, {promote}")
+    } else if agent.takeover_weight(rollout).is_some() {
+        "the candidate takes the traffic before its tests have ended".to_owned()
+    } else if agent.freeze().is_some() {
+        format!("a freeze holds the candidate; to end the outage, {promote}")
+    } else {
+        format!("the candidate takes all traffic if it passes its tests; to skip them, {promote}")
+    })
+}
