@@ -117,6 +117,7 @@ pub(crate) enum Reason {
     OtherAutoscaler,
     NotRolledOut,
     RejectedVersion,
+    FirstVersionFailed,
     RevertWithoutEffect,
     StableCutOff,
     StableNotAnswering,

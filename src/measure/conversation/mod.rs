@@ -120,6 +120,10 @@ impl ConversationParties<'_> {
                 let runner = CaseRunner { candidate, stable: Some(stable), judge, comparison: Comparison::of(request) };
                 hold(&runner, target, request, finished, limits).await
             }
+            ConversationPurpose::FirstVersion => {
+                let runner = CaseRunner { candidate: stable, stable: None, judge, comparison: Comparison::None };
+                hold(&runner, target, request, finished, limits).await
+            }
             ConversationPurpose::StableBesideCandidate { messages } => {
                 stable_check::ask(stable, Some(candidate), messages, target, request).await
             }

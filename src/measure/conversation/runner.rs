@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
 
-use super::throttling::{RefusalLog, RequestCounts, UNASKED_RETRY};
+use super::throttling::{LastResponse, RefusalLog, RequestCounts, UNASKED_RETRY};
 use super::unshown::UnshownMatch;
 use super::{CUT_OFF, FailedAnswers, Judge, JudgedPair, Qualifications, Respondent};
 use crate::api::analysis::conversation::{Answer, Grade, TestCase};
@@ -31,6 +31,8 @@ pub(crate) struct CaseRunner<'a> {
 /// Which cases stable gets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Comparison<'a> {
+    /// There is no other version, so a server error is a failure.
+    None,
     OfFailures,
     OfAll,
     /// All, and the results of stable decide too.
@@ -126,9 +128,11 @@ impl CaseRunner<'_> {
         if let Some(stable) = &mut stable {
             reject_cut_off_streams(&mut candidate, stable, id, log);
         }
+        let counts = log.refusals.get(id, AgentSide::Candidate).unwrap_or_default();
+        let has_server_error = counts.last_response == LastResponse::ServerError;
         let mut candidate = match (candidate, &stable) {
             (Ok(attempt), _) => attempt,
-            (Err(why), None) => return Err(why),
+            (Err(why), None) if !(self.comparison == Comparison::None && has_server_error) => return Err(why),
             // The vendor of the model may be down, or the credential may be wrong.
             (Err(why), Some(Err(AttemptError::Agent(other)))) if why == *other => {
                 return Err(format!("neither version answers: {why}"));
@@ -136,7 +140,7 @@ impl CaseRunner<'_> {
             (Err(why), Some(Err(AttemptError::Agent(other)))) => {
                 return Err(format!("neither version answers: {why}; stable: {other}"));
             }
-            (Err(why), Some(_)) => {
+            (Err(why), _) => {
                 let what = failure_name(&format!("no answer: {why}"));
                 CaseAttempt { failure: Some(TurnFailure { turn: 0, what, reason: None }), ..CaseAttempt::default() }
             }

@@ -121,6 +121,8 @@ pub struct ConversationRequest {
 pub(crate) enum ConversationPurpose {
     /// Whether the candidate passes the cases.
     Candidate,
+    /// Whether stable passes them, without a version to compare it with.
+    FirstVersion,
     /// Whether stable answers any of so many messages, while the candidate answers all.
     StableBesideCandidate { messages: usize },
     /// Whether stable answers any of so many messages.

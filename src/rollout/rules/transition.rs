@@ -24,8 +24,8 @@ use crate::rollout::rules::steps::{self, CandidateFailure, StepOutcome};
 use crate::rollout::rules::veto::{is_emergency, veto};
 use crate::rollout::rules::waiting::{Wait, WaitReason};
 use crate::rollout::rules::{
-    background, floating_tags, hotfix, on_edit, rejection, replicas, rollback, routes, settled, stable_check, start,
-    trigger, unmeasured, untold,
+    background, first_test, floating_tags, hotfix, on_edit, rejection, replicas, rollback, routes, settled,
+    stable_check, start, trigger, unmeasured, untold,
 };
 use crate::rollout::state::active::{ActiveRollout, Phase, StepProgress};
 use crate::rollout::state::pods::PodRecord;
@@ -109,6 +109,7 @@ pub(crate) fn next(agent: &AgentContext<'_>) -> Transition {
     next.state.pods = remembered_pods(agent, &next);
     next.state.pods.images = floating_tags::next(agent, &next.state);
     stable_check::update(agent, &mut next);
+    first_test::update(agent, &mut next);
     untold::update(agent, &mut next);
     next.state.routes.clone_from(&agent.observed_routes);
     next.state.objections.clone_from(&agent.route_record);

@@ -11,6 +11,7 @@
 pub(crate) mod active;
 pub(crate) mod background;
 pub(crate) mod cases;
+pub(crate) mod first_test;
 pub(crate) mod followed;
 mod format;
 pub(crate) mod images;

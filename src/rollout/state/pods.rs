@@ -6,6 +6,7 @@ use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use crate::api::duration::elapsed;
+use crate::rollout::state::first_test::FirstTest;
 use crate::rollout::state::format::is_default;
 use crate::rollout::state::images::ImageRecord;
 use crate::rollout::state::stability::{Instability, Stability};
@@ -55,6 +56,8 @@ pub(crate) struct PodRecord {
     pub(crate) images: ImageRecord,
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) stable_check: Option<Box<StableCheck>>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) first_test: Option<Box<FirstTest>>,
 }
 
 /// When a candidate that was isolated has joined the Service.

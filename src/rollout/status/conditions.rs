@@ -5,7 +5,7 @@ use std::fmt;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::{guarded, images};
+use super::{first_version, guarded, images};
 use crate::api::conditions::{ConditionType, Reason};
 use crate::api::workload::workload_kind;
 use crate::object::Object;
@@ -235,7 +235,7 @@ fn summary(agent: &AgentContext<'_>, next: &Transition, conditions: &[Condition]
         next.waiting.as_ref().filter(|it| matches!(it, WaitReason::RevertNotDeployed(_))).map(ToString::to_string);
     let message = message.or_else(|| reverting(agent, next)).or(undeployed);
     let check = if is_on_trial { None } else { images::pending_pull(agent, &next.state) };
-    let message = message.or(check)?;
+    let message = message.or(check).or_else(|| first_version::pending_test(agent, &next.state))?;
     Some(Condition::is_true(ConditionType::Reconciling, Reason::Progressing, message))
 }
 

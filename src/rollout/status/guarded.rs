@@ -1,7 +1,7 @@
 //! What the status says about a followed Deployment.
 
 use super::conditions::Condition;
-use super::{images, outage};
+use super::{first_version, images, outage};
 use crate::api::conditions::{ConditionType, Reason};
 use crate::api::version::{OnEdit, WORKLOAD_TEMPLATE};
 use crate::api::workload::{bypass_warning, revert_paths, single_node_warning};
@@ -26,7 +26,11 @@ pub(super) fn condition(agent: &AgentContext<'_>, state: &RolloutState) -> Optio
     let scope = "the pod template and its ConfigMaps are guarded; \
                  Secrets, Services, database migrations and other workloads are not";
     let message = Vec::from_iter(
-        [scope.to_owned()].into_iter().chain(images::warnings(agent, state)).chain(warnings(agent, objects)),
+        [scope.to_owned()]
+            .into_iter()
+            .chain(first_version::warning(state))
+            .chain(images::warnings(agent, state))
+            .chain(warnings(agent, objects)),
     )
     .join("; warning: ");
     Some(Condition::is_true(ConditionType::Guarded, Reason::Following, message))
@@ -58,15 +62,8 @@ fn problem(agent: &AgentContext<'_>, objects: &ToolObjects, state: &RolloutState
         ));
     }
     let pods = Deployment::read(objects.deployment.as_ref()?).desired;
-    Some(if let Some(rejected) = state.rejection(&agent.stable.digest) {
-        (
-            Reason::RejectedVersion,
-            format!(
-                "stable runs {}, which rollout {} has rolled back, \
-                 because this cluster has no other version; deploy a good one",
-                rejected.candidate.title, rejected.rollout
-            ),
-        )
+    Some(if let Some(problem) = first_version::problem(agent, state) {
+        problem
     } else if state.has_futile_revert() {
         (
             Reason::RevertWithoutEffect,

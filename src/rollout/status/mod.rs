@@ -3,6 +3,7 @@
 
 mod conditions;
 mod endpoints;
+mod first_version;
 mod guarded;
 mod images;
 mod outage;

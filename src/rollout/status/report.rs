@@ -1,6 +1,6 @@
 //! The state of an agent in words: for `status.rollout`, the log, metrics and the status branch.
 
-use super::{guarded, images};
+use super::{first_version, guarded, images};
 use crate::api::conditions::Reason;
 use crate::decision::{Decision, Outcome};
 use crate::ids::{RolloutId, Weight};
@@ -245,6 +245,7 @@ fn message(agent: &AgentContext<'_>, next: &Transition, waiting: Option<&str>) -
         Some(message).filter(|message| !message.is_empty()),
         guarded::real_share(agent, &next.state),
         images::pending_pull(agent, &next.state),
+        first_version::pending_test(agent, &next.state),
         room,
         refused,
         hidden,

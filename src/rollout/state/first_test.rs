@@ -1,0 +1,29 @@
+//! The test of a version that became stable without a rollout.
+
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+
+use crate::ids::Digest;
+
+/// `status.pods.firstTest` of an AgentRollout. Ends when stable gets another version.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct FirstTest {
+    pub(crate) version: Digest,
+    /// A hash of the tests and the last restart. With another one, the attempts start anew.
+    pub(crate) inputs: String,
+    pub(crate) attempts: u32,
+    /// The end of the last attempt.
+    pub(crate) at: Timestamp,
+    pub(crate) result: FirstTestResult,
+}
+
+/// From good to bad.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(tag = "state", content = "why", rename_all = "camelCase")]
+pub(crate) enum FirstTestResult {
+    /// The version has passed, or the agent has no test conversations. This is final.
+    Passed,
+    NotRun(String),
+    Pending,
+    Failed(String),
+}

@@ -1,0 +1,58 @@
+//! What the status says about a version that became stable without a rollout.
+
+use crate::api::conditions::Reason;
+use crate::rollout::input::context::AgentContext;
+use crate::rollout::state::first_test::FirstTestResult;
+use crate::rollout::state::recorded::RolloutState;
+use crate::rollout::state::{CandidateVersion, RejectedCandidate};
+
+pub(super) fn problem(agent: &AgentContext<'_>, state: &RolloutState) -> Option<(Reason, String)> {
+    let rejection = state.rejection(&agent.stable.digest).map(|rejected| (rejected.candidate.title.clone(), rejected));
+    if let Some((title, rejected)) = rejection.or_else(|| rejected_image(agent, state)) {
+        let message = format!(
+            "stable runs {title}, which rollout {} has rolled back, \
+             because this cluster has no other version; deploy a good one",
+            rejected.rollout
+        );
+        return Some((Reason::RejectedVersion, message));
+    }
+    let FirstTestResult::Failed(why) = result(state)? else { return None };
+    let message = format!(
+        "the first version fails its tests ({why}), and serves because there is no other; \
+         deploy a good version, or correct the tests"
+    );
+    Some((Reason::FirstVersionFailed, message))
+}
+
+pub(super) fn warning(state: &RolloutState) -> Option<String> {
+    let FirstTestResult::NotRun(why) = result(state)? else { return None };
+    Some(format!("the first version could not be tested ({why})"))
+}
+
+pub(super) fn pending_test(agent: &AgentContext<'_>, state: &RolloutState) -> Option<String> {
+    let is_due = *result(state)? == FirstTestResult::Pending && state.active.is_none() && agent.total_replicas() > 0;
+    is_due.then(|| "testing the first version".to_owned())
+}
+
+fn result(state: &RolloutState) -> Option<&FirstTestResult> {
+    state.pods.first_test.as_ref().map(|test| &test.result)
+}
+
+/// The image of a first version, if a rejected version has brought it, and no promoted one.
+fn rejected_image<'a>(agent: &AgentContext<'_>, state: &'a RolloutState) -> Option<(String, &'a RejectedCandidate)> {
+    let pins = state.pods.images.pins_of(&state.pods.first_test.as_ref()?.version);
+    let pinned = agent.stable.written.with_pod_template(|template| pins.pin(template));
+    [pinned.workload_image(), agent.stable.release.clone()].into_iter().flatten().find_map(|image| {
+        if state.promotions.iter().any(|promotion| has_brought(&promotion.candidate, &image)) {
+            return None;
+        }
+        let rejected = state.rejected.iter().rfind(|rejected| has_brought(&rejected.candidate, &image))?;
+        Some((format!("image {image}"), rejected))
+    })
+}
+
+/// Whether a candidate had this image, and its stable version another one. Of a version, the status
+/// branch has only the names.
+fn has_brought(candidate: &CandidateVersion, image: &str) -> bool {
+    candidate.version == image && candidate.title.contains(&format!("{image} (was "))
+}
