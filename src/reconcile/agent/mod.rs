@@ -66,7 +66,11 @@ impl Controller {
         let refusal_before = pass.refusal();
         let applied = self.apply_agent(leading, &pass).await?;
         let Some(live) = self.agent_to_evaluate(&pass, &applied).await? else {
-            return Ok(self.forget_agent(&pass, applied, refusal_before));
+            let is_deleted = pass.live.is_none() && pass.managing.is_none();
+            let orphan_check = if is_deleted { self.delete_orphan(leading, agent).await? } else { None };
+            let mut next = self.forget_agent(&pass, applied, refusal_before);
+            next.later.extend(orphan_check);
+            return Ok(next);
         };
 
         // 2. Read the objects around the agent, and evaluate its rollout.

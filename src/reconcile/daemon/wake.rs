@@ -11,6 +11,7 @@ use crate::apply::is_of_source;
 use crate::ids::AgentKey;
 use crate::object::{Kind, ObjectKey};
 use crate::reconcile::fetch::agents_of;
+use crate::reconcile::follow::orphan::agent_of_stable;
 use crate::reconcile::memory::reference_index::Referent;
 use crate::reconcile::sources::Source;
 use crate::reconcile::{Controller, PassError, Task, sync};
@@ -110,7 +111,8 @@ impl Controller {
         let live = self.keys(&Kind::AGENT_RUNTIME).await?;
         let live = live.iter().map(|agent| AgentKey::new(&agent.namespace, &agent.name));
         // The event that an agent was deleted may have been lost.
-        let agents: BTreeSet<AgentKey> = live.chain(self.status.cache.keys()).collect();
+        let mut agents: BTreeSet<AgentKey> = live.chain(self.status.cache.keys()).collect();
+        agents.extend(self.keys(&Kind::DEPLOYMENT).await?.iter().filter_map(agent_of_stable));
         tasks.extend(agents.into_iter().map(Task::Agent));
         for source in self.sources.iter() {
             let name = &source.options.name;

@@ -19,7 +19,7 @@ use crate::rollout::input::deployed::ToolObjects;
 /// A HelmRelease and its Kustomization, or an Application and its parent.
 const MAX_TOOL_CHAIN: usize = 2;
 
-fn of_others(cluster: &dyn ClusterReader) -> &dyn ClusterReader {
+pub(super) fn of_others(cluster: &dyn ClusterReader) -> &dyn ClusterReader {
     cluster.of_other_tools().unwrap_or(cluster)
 }
 

@@ -10,12 +10,14 @@
 //! | `memory` | keeps what the next pass need not read again, and times the settling |
 //! | `identity` | decides which version the template is, whatever restarts it has had |
 //! | `assess` | decides what that version means |
+//! | `orphan` | deletes a stable Deployment without an agent. This is the only write |
 
 mod assess;
 pub(crate) mod history;
 mod identity;
 pub(crate) mod live;
 pub(super) mod memory;
+pub(super) mod orphan;
 
 use std::sync::Arc;
 

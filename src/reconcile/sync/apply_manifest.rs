@@ -24,6 +24,7 @@ use crate::reconcile::sync::live_reader::live_object;
 use crate::reconcile::sync::policies::PolicyReview;
 use crate::reconcile::{Controller, NextTasks, PassError, Task};
 use crate::rollout::routing::owned_fields::RoutedFields;
+use crate::rollout::writes::user_objects::before_prune;
 use crate::telemetry::{SyncVerb, event};
 
 /// How many applies are in flight at once. More would hit the flow control of the API server.
@@ -223,7 +224,15 @@ impl Controller {
                 continue;
             }
             let writer = source.options.writer(&key.namespace);
-            let Err(error) = self.cluster.as_writer(leading, writer.as_deref())?.delete(key, uid).await else {
+            let cluster = self.cluster.as_writer(leading, writer.as_deref())?;
+            let agent = if key.as_agent().is_some() { self.get(key).await? } else { None };
+            let deleted = async {
+                if let Some(patch) = agent.as_deref().and_then(before_prune) {
+                    cluster.patch(&patch).await?;
+                }
+                cluster.delete(key, uid).await
+            };
+            let Err(error) = deleted.await else {
                 event::source::applied(&self.metrics, name, key, SyncVerb::Prune, &loaded.commit);
                 continue;
             };

@@ -11,11 +11,11 @@ use jiff::SignedDuration;
 use crate::api::names::{CONTENT_ANNOTATION, COPY_LABEL};
 use crate::api::version::content::{CONTENT_KINDS, ContentItem, VersionContent, original_of};
 use crate::api::version::without_data;
-use crate::api::workload::STABLE_SUFFIX;
 use crate::cluster::ClusterError;
-use crate::ids::{AgentKey, SourceName};
+use crate::ids::SourceName;
 use crate::manifest::workload::followed::used_by_pods;
 use crate::object::{Apply, Expect, FieldManager, Kind, Object, ObjectKey, Part};
+use crate::reconcile::follow::orphan::agent_of_stable;
 use crate::reconcile::leader::Leading;
 use crate::reconcile::sources::{LoadedCommit, Source};
 use crate::reconcile::sync::apply_manifest::{Sending, is_transient};
@@ -183,8 +183,7 @@ impl Controller {
     /// Whether the stable Deployment of a followed agent has outlived it, and reads this `copy`.
     async fn is_used_without_agent(&self, copy: &ObjectKey) -> Result<bool, PassError> {
         for key in self.cluster.keys(&Kind::DEPLOYMENT, Some(&copy.namespace)).await? {
-            let agent = key.name.strip_suffix(STABLE_SUFFIX).map(|name| AgentKey::new(&key.namespace, name));
-            if agent.is_some_and(|agent| !self.reference_index.has(&agent))
+            if agent_of_stable(&key).is_some_and(|agent| !self.reference_index.has(&agent))
                 && self.get(&key).await?.is_some_and(|it| used_by_pods(&it).contains(copy))
             {
                 return Ok(true);

@@ -79,6 +79,11 @@ impl Deployment {
         self.available < self.desired || self.updated < self.desired || self.available < self.pods
     }
 
+    /// Whether it has pods, and all of them are available.
+    pub(crate) fn has_all_pods(&self) -> bool {
+        self.desired > 0 && self.is_observed && !self.lacks_pods()
+    }
+
     /// How many available pods run `digest` for certain. During a rolling update, each pod of an
     /// old template may be an available one.
     pub(crate) fn available_of(&self, digest: &Digest) -> u32 {

@@ -1,31 +1,58 @@
 //! Writes to routes and other objects that belong to the user.
 //!
 //! While they are changed, the agent has a finalizer. If somebody deletes it, all traffic goes back
-//! to stable first.
+//! to stable first. An idle agent that follows a Deployment without routes has changed nothing, so
+//! its namespace can be deleted without Serin.
 
 use jiff::Timestamp;
 use serde_json::json;
 
 use crate::api::AgentRuntime;
 use crate::api::names::ROUTING_FINALIZER;
-use crate::api::workload::has_workload_ref;
+use crate::api::workload::WorkloadOwner;
 use crate::object::{MergePatch, Object, Part, merge_patch_between};
+use crate::rollout::input::context::AgentContext;
+use crate::rollout::input::git::{AgentOrigin, GitView};
 use crate::rollout::input::world::World;
 use crate::rollout::plan::{Plan, Stage, Write};
 use crate::rollout::routing::{ROUTERS, RoutedAgent};
 use crate::rollout::state::recorded::RolloutState;
+use crate::rollout::state::routing::Routing;
 use crate::rollout::writes::release;
 
 /// Plans the writes of the `edited` objects for the next `state`. Returns why a write is refused.
 pub(crate) fn plan(
-    world: &World,
+    agent: &AgentContext<'_>,
     state: &RolloutState,
     edited: Vec<(Stage, Object)>,
     plan: &mut Plan,
 ) -> Option<String> {
     let edits_routes = ROUTERS.iter().any(|router| router.edits_user_objects(state));
-    plan_finalizer(&world.agent, edits_routes || has_workload_ref(&world.agent), plan);
-    plan_patches(world, edited, plan)
+    plan_finalizer(&agent.world.agent, edits_routes || has_to_return_pods(agent, state), plan);
+    plan_patches(agent.world, edited, plan)
+}
+
+/// Whether a deletion without Serin would leave the app with too few pods, or with wrong routes.
+fn has_to_return_pods(agent: &AgentContext<'_>, state: &RolloutState) -> bool {
+    let live = &agent.world.agent;
+    match WorkloadOwner::of(live) {
+        WorkloadOwner::Agent => false,
+        WorkloadOwner::Source => true,
+        WorkloadOwner::OtherTool => {
+            let has_routes = agent.routes.is_some() || agent.routing.as_ref().is_ok_and(Routing::has_routes);
+            let may_be_leaving = matches!(agent.world.origin, AgentOrigin::Git(GitView { manifest: None, .. }));
+            state.active.is_some() || has_routes || may_be_leaving && has_finalizer(live)
+        }
+    }
+}
+
+/// The patch that a sync needs before it deletes `object`. It keeps the status and the autoscaler of
+/// an agent until the other tool's Deployment has pods (`leave`).
+pub(crate) fn before_prune(object: &Object) -> Option<MergePatch> {
+    if WorkloadOwner::of(object) != WorkloadOwner::OtherTool || object.is_terminating() {
+        return None;
+    }
+    finalizer_patch(object, true)
 }
 
 /// Plans the last writes for an agent that is being deleted. Returns what holds the deletion.
@@ -72,12 +99,16 @@ pub(crate) fn has_finalizer(agent: &Object) -> bool {
 
 /// Adds or removes the finalizer. It is added before any other write.
 fn plan_finalizer(agent: &Object, is_needed: bool, plan: &mut Plan) {
+    if let Some(patch) = finalizer_patch(agent, is_needed) {
+        plan.add(Stage::Record, Write::Patch(Box::new(patch)));
+    }
+}
+
+fn finalizer_patch(agent: &Object, is_needed: bool) -> Option<MergePatch> {
     if has_finalizer(agent) == is_needed {
-        return;
+        return None;
     }
     let others = agent.finalizers().filter(|finalizer| *finalizer != ROUTING_FINALIZER);
     let finalizers: Vec<&str> = others.chain(is_needed.then_some(ROUTING_FINALIZER)).collect();
-    if let Some(patch) = MergePatch::of(agent, Part::Main, json!({"metadata": {"finalizers": finalizers}})) {
-        plan.add(Stage::Record, Write::Patch(Box::new(patch)));
-    }
+    MergePatch::of(agent, Part::Main, json!({"metadata": {"finalizers": finalizers}}))
 }

@@ -105,7 +105,7 @@ impl Workloads<'_> {
             obsolete.into_iter().for_each(|key| self.delete_if_own(key));
             of_user.extend(edited);
         }
-        let refused = user_objects::plan(agent.world, state, of_user, self.plan);
+        let refused = user_objects::plan(agent, state, of_user, self.plan);
         self.errors.routes = self.errors.routes.take().or(refused);
     }
 

@@ -20,6 +20,10 @@ pub(crate) fn started(metrics: &Metrics, agent: &AgentKey, rollout: &RolloutId, 
     info!(%agent, %rollout, candidate, stable, "rollout started");
 }
 
+pub(crate) fn stable_without_agent(agent: &AgentKey) {
+    warn!(%agent, "the stable pods of a deleted agent serve without updates; set the replicas of its Deployment above 0");
+}
+
 pub(crate) fn namespace_not_allowed(agent: &AgentKey) {
     warn!(%agent, "ignoring agent: it is not in git, and no source lists its namespace in `namespaces`");
 }
