@@ -97,3 +97,40 @@ spec:
             summary: The cluster is not as source {{ $labels.source }} says.
             description: >-
               Run `serin status` to see which manifests are not applied, or what fails.
+
+    # A followed Deployment always has 0 of 0 pods, so these alerts replace those on its replicas. They need only
+    # kube-state-metrics, and also fire while Serin is down.
+    - name: serin-followed-deployments
+      rules:
+        - alert: SerinAppUnavailable
+          # The app has no available pod, has had a stable Deployment within a day, and was not scaled to 0 on purpose.
+          expr: |
+            sum by (namespace, deployment) (label_replace(
+              label_replace(kube_deployment_status_replicas_available, "part", "$1", "deployment", "(.+)"),
+              "deployment", "$1", "part", "(.+)-(stable|canary)")) == 0
+            and on (namespace, deployment) kube_deployment_spec_replicas == 0
+            and on (namespace, deployment) label_replace(
+              max_over_time(kube_deployment_spec_replicas{deployment=~".+-stable"}[1d]), "deployment", "$1", "deployment", "(.+)-stable")
+            unless on (namespace, deployment) (
+              label_replace(kube_deployment_spec_replicas{deployment=~".+-stable"} == 0, "deployment", "$1", "deployment", "(.+)-stable")
+              unless on (namespace, deployment)
+              label_replace(kube_deployment_spec_replicas{deployment=~".+-canary"} > 0, "deployment", "$1", "deployment", "(.+)-canary"))
+          for: 2m
+          labels: { severity: critical }
+          annotations:
+            runbook_url: docs/guides/runbook.md#a-followed-app-has-no-pods
+            summary: "{{ $labels.namespace }}/{{ $labels.deployment }} has no available pod of any version."
+            description: Run `serin status {{ $labels.deployment }} -n {{ $labels.namespace }}`, and check that Serin is running.
+
+        - alert: SerinAppReplicasMissing
+          expr: |
+            max by (namespace, deployment) (label_replace(
+              kube_deployment_spec_replicas{deployment=~".+-stable"} - kube_deployment_status_replicas_available,
+              "deployment", "$1", "deployment", "(.+)-stable")) > 0
+            and on (namespace, deployment) kube_deployment_spec_replicas == 0
+          for: 15m
+          labels: { severity: warning }
+          annotations:
+            runbook_url: docs/guides/runbook.md#a-followed-app-has-no-pods
+            summary: "{{ $labels.namespace }}/{{ $labels.deployment }} has lacked stable pods for 15 minutes."
+            description: Run `kubectl describe deployment {{ $labels.deployment }}-stable -n {{ $labels.namespace }}`.

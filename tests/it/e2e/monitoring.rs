@@ -123,3 +123,42 @@ async fn invalid_settings_fire_an_alert() {
     site.write_settings(&(settings + "workers: many\n"));
     site.until("the alert", || prometheus.returns_data(alert)).await;
 }
+
+#[test]
+#[ignore = "needs promtool"]
+fn the_alerts_on_followed_deployments_fire_only_for_apps_that_lack_pods() {
+    // The desired and the available replicas, minute by minute.
+    let deployments = [
+        ("testing-stable", "2x30", "2x30"),
+        ("testing-canary", "1x30", "0x30"),
+        ("taken-over-stable", "0x30", "0x30"),
+        ("taken-over-canary", "2x30", "2x30"),
+        ("stopped-stable", "2 0x29", "2 0x29"),
+        ("crashing-stable", "2x30", "0x30"),
+        ("short-stable", "2x30", "1x30"),
+        ("rebuilt-stable", "2 stale", "2 stale"),
+    ];
+    let originals = ["testing", "taken-over", "stopped", "crashing", "short", "rebuilt", "not-followed"];
+    let mut series = Vec::new();
+    for (name, desired, available) in deployments.into_iter().chain(originals.map(|name| (name, "0x30", "0x30"))) {
+        for (metric, values) in [("spec_replicas", desired), ("status_replicas_available", available)] {
+            let labelled = format!("kube_deployment_{metric}{{namespace='shop', deployment='{name}'}}");
+            series.push(serde_json::json!({"series": labelled, "values": values}));
+        }
+    }
+    let expected =
+        [("SerinAppUnavailable", ["crashing", "rebuilt"]), ("SerinAppReplicasMissing", ["crashing", "short"])];
+    let checks = expected.map(|(alert, apps)| {
+        let samples = apps.map(|app| serde_json::json!({"labels": format!("{{deployment='{app}'}}"), "value": 1}));
+        let firing = format!("count by (deployment) (ALERTS{{alertname='{alert}', alertstate='firing'}})");
+        serde_json::json!({"expr": firing, "eval_time": "20m", "exp_samples": samples})
+    });
+    let test = serde_json::json!({"interval": "1m", "input_series": series, "promql_expr_test": checks});
+    let rule: Value = serde_saphyr::from_str(&read("deploy/monitoring/alerts.yaml")).expect("YAML");
+    let directory = process::scratch("followed-alerts");
+    fs::write(directory.join("rules.yaml"), rule["spec"].to_string()).expect("a file");
+    let file = directory.join("test.yaml");
+    fs::write(&file, serde_json::json!({"rule_files": ["rules.yaml"], "tests": [test]}).to_string()).expect("a file");
+    let tested = Command::new("promtool").args(["test", "rules"]).arg(file).output().expect("promtool");
+    assert!(tested.status.success(), "{tested:?}");
+}
