@@ -9,6 +9,7 @@ use sse_core::{SseDecoder, SseEvent};
 
 use super::endpoint::{Line, refusal};
 use super::events::{StreamEvent, StreamProgress, is_failed_run};
+use super::throttling::rate_limit_note;
 use crate::measure::client::{HttpResponse, cause, read};
 
 /// The size of one event, as that of a whole body.
@@ -57,7 +58,7 @@ impl AgentResponse {
         }
         let whole = read(response).await?;
         match whole.json() {
-            Ok(body) if is_failed_run(&body) => Err("the response reports an error".to_owned()),
+            Ok(body) if is_failed_run(&body) => Err(format!("the response reports an error{}", rate_limit_note(&body))),
             // n8n sends JSON Lines as `application/json`.
             Err(_) if is_json_lines(&whole.body) => {
                 let mut events = EventStream::new(None, true);
@@ -106,7 +107,7 @@ impl EventStream {
                     let event = StreamEvent::new(&event.event, event.data);
                     self.progress.add(&event);
                     return if event.is_failure() {
-                        Err("the stream reports an error".to_owned())
+                        Err(format!("the stream reports an error{}", rate_limit_note(&event.data)))
                     } else {
                         Ok(Some(event))
                     };

@@ -5,17 +5,13 @@ use futures::future::join_all;
 use super::Respondent;
 use super::batch::cases_of;
 use super::runner::failure_name;
-use super::throttling::{LastResponse, RequestCounts};
+use super::throttling::{LastResponse, RequestCounts, names_rate_limit};
 use crate::api::analysis::conversation::TestCase;
 use crate::ids::MetricValue;
 use crate::measure::Observation;
 use crate::rollout::input::measurement::{
     ConversationRequest, MeasuredDetails, MeasuredValue, MeasurementTarget, StableReply,
 };
-
-/// How errors within a stream name a rate limit, in lower case.
-const RATE_LIMIT_WORDS: [&str; 5] =
-    ["rate limit", "rate_limit", "ratelimit", "too many requests", "resource_exhausted"];
 
 struct MissingAnswer {
     why: String,
@@ -24,8 +20,7 @@ struct MissingAnswer {
 
 impl MissingAnswer {
     fn is_rate_limit(&self) -> bool {
-        let why = self.why.to_lowercase();
-        self.response == LastResponse::RateLimit || RATE_LIMIT_WORDS.iter().any(|words| why.contains(words))
+        self.response == LastResponse::RateLimit || names_rate_limit(&self.why)
     }
 }
 

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use reqwest::StatusCode;
+use serde_json::Value;
 
 use crate::workload::AgentSide;
 
@@ -24,6 +25,19 @@ pub(super) const UNASKED_RETRY: &str = "a request was repeated after HTTP status
 /// Whether a server has declined to work. After any other error, it may have run a tool.
 pub(super) fn is_throttled(status: StatusCode) -> bool {
     matches!(status, StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE)
+}
+
+/// Whether an error in a response with the status 200 is about a rate limit.
+pub(super) fn names_rate_limit(error: &str) -> bool {
+    let error = error.to_lowercase();
+    ["rate limit", "rate_limit", "ratelimit", "too many requests", "resource_exhausted"]
+        .iter()
+        .any(|words| error.contains(words))
+}
+
+/// The only detail of such an `error` that a message may show.
+pub(super) fn rate_limit_note(error: &Value) -> &'static str {
+    if names_rate_limit(&error.to_string()) { " (rate limit)" } else { "" }
 }
 
 /// How long to wait after so many `attempts` were refused. `None`: they are enough.

@@ -6,7 +6,6 @@
 use jiff::SignedDuration;
 
 use crate::api::duration::after;
-use crate::api::version::without_pod_values;
 use crate::api::{Metric, Step};
 use crate::object::short_hash;
 use crate::rollout::input::context::AgentContext;
@@ -86,7 +85,7 @@ fn run(agent: &AgentContext<'_>, templates: &[FoundTemplate<'_>], test: &mut Fir
         let attempt = format!("{}/{}", test.inputs, test.at);
         let question = StableQuestion { metric, purpose: ConversationPurpose::FirstVersion, name, attempt };
         let measurement = question.ask(agent, &mut next.measurements);
-        results.push(measurement.map(|measurement| judge(agent, metric, measurement, test.attempts)));
+        results.push(measurement.map(|measurement| judge(metric, measurement, test.attempts)));
     }
     let Some(results) = results.into_iter().collect::<Option<Vec<_>>>() else { return };
     match results.into_iter().max().unwrap_or(FirstTestResult::Passed) {
@@ -99,13 +98,8 @@ fn run(agent: &AgentContext<'_>, templates: &[FoundTemplate<'_>], test: &mut Fir
     next.wake_by(agent.now);
 }
 
-fn judge(
-    agent: &AgentContext<'_>,
-    metric: &Metric,
-    measurement: &Measurement,
-    earlier_attempts: u32,
-) -> FirstTestResult {
-    let shown = |text: &str| format!("{}: {}", metric.name, without_pod_values(&agent.world.agent, text));
+fn judge(metric: &Metric, measurement: &Measurement, earlier_attempts: u32) -> FirstTestResult {
+    let shown = |text: &str| format!("{}: {text}", metric.name);
     let value = match &measurement.result {
         Ok(measured) => measured.value,
         Err(why) => return FirstTestResult::NotRun(shown(why)),

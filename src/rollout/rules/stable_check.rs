@@ -12,7 +12,6 @@
 use jiff::{SignedDuration, Timestamp};
 
 use crate::api::duration::{after, elapsed};
-use crate::api::version::without_pod_values;
 use crate::api::{Metric, Pause, Step};
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::measurement::{ConversationPurpose, StableReply};
@@ -73,7 +72,7 @@ pub(super) fn update(agent: &AgentContext<'_>, next: &mut Transition) {
         (Some(StableReply::Answered), _) => StableFinding::Answers,
         (Some(StableReply::Missed(_)), Some(down @ StableFinding::Down { .. })) if is_confirmed => down.clone(),
         (Some(StableReply::Missed(why)), Some(StableFinding::Missed | StableFinding::Down { .. })) => {
-            StableFinding::Down { since: agent.now, why: without_pod_values(&agent.world.agent, why) }
+            StableFinding::Down { since: agent.now, why: why.clone() }
         }
         (Some(StableReply::Missed(_)), _) => StableFinding::Missed,
         // A new candidate takes over only with answers of its own.

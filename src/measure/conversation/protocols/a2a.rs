@@ -14,6 +14,7 @@ use crate::api::analysis::conversation::{Answer, TestTurn};
 use crate::measure::conversation::endpoint::Line;
 use crate::measure::conversation::reasoning::is_reasoning;
 use crate::measure::conversation::response::AgentResponse;
+use crate::measure::conversation::throttling::rate_limit_note;
 use crate::object::short_hash;
 use crate::text::shorten;
 
@@ -56,7 +57,7 @@ impl A2aContext {
         let response = AgentResponse::to(line, request).await?.json()?;
         if let Some(code) = response["error"]["code"].as_i64() {
             let advice = if OF_OTHER_VERSION.contains(&code) { "; check `a2a.version`" } else { "" };
-            return Err(format!("JSON-RPC error {code}{advice}"));
+            return Err(format!("JSON-RPC error {code}{}{advice}", rate_limit_note(&response["error"])));
         }
         let result = &response["result"];
         let found = [&result["task"], &result["message"], result].into_iter().find(|it| it.is_object());
