@@ -65,6 +65,7 @@
 //! | `revertPaths` | the files in git that the other tool renders, and that a rollback may restore |
 //! | gate | the readiness gate that keeps a candidate pod out of all Services. The analyses that `serin init` writes are the *quality gate* |
 //! | stable, candidate | the two versions of an agent: the one in the live `spec`, and the one on trial, from `spec.rollout.candidate` or from an edit in git |
+//! | takeover | the candidate replaces a stable version that cannot serve, and skips the timed pauses (`rollout/input/takeover.rs`) |
 //! | step, phase | a step is an entry of `spec.rollout.steps`; a phase says where a rollout stands, such as `Promoting` |
 //! | promotion, rollback | the two ends of a rollout. A promotion is a commit that gives stable the candidate's version, and the change of the pods that follows. An edit of the spec is already in git, and needs no commit |
 //! | unstable | a version whose pods have restarted or lost their readiness, and have not stayed ready long enough since |
@@ -134,6 +135,7 @@
 //! | How do people stop Serin without git? | `api/switches.rs`, then `rollout/rules/veto.rs` and `suspended` in `rollout/engine.rs` |
 //! | What does `preset: safe` mean? | `api/preset.rs` |
 //! | What does a `workloadRef` add to an agent? | `api/workload/deployment.rs` |
+//! | What do a restart and a floating tag mean for a followed Deployment? | `reconcile/follow/identity.rs`, `rollout/rules/floating_tags.rs` and `rollout/writes/pod_template.rs` |
 //! | Which commits does Serin remember for a followed Deployment? | `rollout/state/followed.rs` |
 //! | How does stable keep its content, and how is that reverted? | `api/version/content.rs` and `reconcile/sync/copies.rs`; `decision/content.rs` |
 //! | Where does Serin continue after a crash? | `rollout/state` |
@@ -164,6 +166,8 @@
 //!   followed agent takes its proven version from its stable Deployment instead.
 //! * **Traffic only reaches available pods**, and a version loses pods only after its traffic. In
 //!   a rollback, the candidate gives up pods earlier if stable needs their room.
+//! * **Following is never worse than not following.** If the live template could serve, then a pod
+//!   serves, or the agent is `Degraded` with the cause.
 //! * **A fault stops only its own object, and is shown** after a minute. `Healthy` means that the
 //!   agent runs the version of its manifest, or of the Deployment that it follows.
 //! * **Each write is safe to repeat.** When nothing changes, Serin writes nothing.
