@@ -1,6 +1,6 @@
 apiVersion: serin.dev/v1alpha1
 kind: Scenario
-description: A restart of the Deployment is rolled out like a new version, and the next deployment does not undo it.
+description: A restart of the Deployment replaces the stable pods at once, and the next deployment does not repeat it.
 manifests: followed
 path: serin
 agent: shop/bot

@@ -20,9 +20,8 @@ use crate::measure::{
     Credentials, FailedAnswers, FinishedConversations, MeasurementAccess, MetricSource, Observation, SessionApi,
 };
 use crate::object::{Kind, Object, ObjectKey};
-use crate::rollout::input::measurement::ConversationPurpose;
 use crate::rollout::input::measurement::{
-    ConversationRequest, MeasuredQuantity, MeasuredValue, MeasurementRequest, MeasurementTarget,
+    ConversationPurpose, ConversationRequest, MeasuredQuantity, MeasuredValue, MeasurementRequest, MeasurementTarget,
 };
 use crate::rollout::state::cases::TestedCases;
 use crate::workload::AgentSide;

@@ -6,6 +6,7 @@ mod promptfoo;
 mod protocols;
 mod server;
 mod shown_answers;
+mod stable_alone;
 mod throttling;
 
 use std::collections::BTreeMap;

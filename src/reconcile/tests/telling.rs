@@ -12,10 +12,10 @@ use crate::reconcile::telling::Recipient;
 const TIMED: &str = "[{setWeight: 50}, {pause: {duration: 20m}}]\n    rollback: {mode: automatic, cooldown: 1s}";
 
 #[derive(Default)]
-struct Inbox {
+pub(super) struct Inbox {
     is_down: AtomicBool,
     /// All attempts, and whether each has arrived.
-    attempts: Mutex<Vec<(Notification, bool)>>,
+    pub(super) attempts: Mutex<Vec<(Notification, bool)>>,
 }
 
 #[async_trait]
@@ -34,7 +34,7 @@ impl Inbox {
 }
 
 impl AgentTest {
-    fn tell(&mut self, name: &str, filter: NotificationFilter, inbox: &Arc<Inbox>) {
+    pub(super) fn tell(&mut self, name: &str, filter: NotificationFilter, inbox: &Arc<Inbox>) {
         self.controller.telling.recipients.push(Recipient::with_sender(name, filter, Arc::clone(inbox) as _));
     }
 

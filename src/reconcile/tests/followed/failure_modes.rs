@@ -94,10 +94,7 @@ fn stable_serves_on_without_the_original_and_goes_with_the_agent_after_an_uninst
 fn a_new_cluster_says_that_its_only_version_was_rejected() {
     let mut test = guarded("replicas: 2", STEPS);
     test.release("chart: 7", "chart: 8", 60);
-    test.cluster.lose_everything();
-    test.restart();
-    test.run_for(30);
-    test.deploy();
+    test.rebuild();
     test.run_for(60);
     test.assert_status(Degraded, "because this cluster has no other version; deploy a good one");
     test.release("chart: 8", "chart: 7", 600);

@@ -2,12 +2,16 @@
 
 mod failure_modes;
 mod fault_search;
+mod first_version;
+mod floating_tags;
+mod restarts;
 mod reverts;
+mod takeover;
 
 use super::conversations::template;
 use super::workload_ref::{SERVICE, deployment, empty, prompt, referring};
 use super::*;
-use crate::api::names::REVISION_ANNOTATION;
+use crate::api::names::{RESTARTED_AT_ANNOTATION, REVISION_ANNOTATION};
 use crate::workload::AgentSide;
 
 const VALUES: &str = "app/values.yaml";
@@ -48,20 +52,33 @@ fn installed() -> AgentTest {
 }
 
 fn guarded(runtime: &str, rollout: &str) -> AgentTest {
-    let mut test = installed();
+    joined(installed(), runtime, rollout)
+}
+
+fn joined(mut test: AgentTest, runtime: &str, rollout: &str) -> AgentTest {
     test.push_files(&[(AGENT, following(runtime, rollout))]);
     assert_eq!(test.health().0, AgentHealth::Healthy, "{:?}", test.health());
     test
 }
 
 impl AgentTest {
-    /// Renders the values in git, and applies them. Chart 8 has a rude prompt.
+    /// Renders the values in git, and applies them. Chart 8 has a rude prompt. The values `port`
+    /// and `tier` are optional, and change both the pods and the Service.
     fn deploy(&self) {
         let values: Value = serde_saphyr::from_str(&self.in_git(VALUES)).unwrap();
         let text = if values["chart"] == 8 { "rude" } else { values["prompt"].as_str().unwrap() };
         let all = deployment(&format!("bot:{}", values["tag"].as_str().unwrap()))
             .replace("replicas: 4", &format!("replicas: {}", values["replicas"]));
-        for document in format!("{all}---\n{SERVICE}{}", prompt(text)).split("---\n") {
+        let mut all = format!("{all}---\n{SERVICE}{}", prompt(text));
+        if let Some(port) = values["port"].as_u64() {
+            all = all.replace("8000", &port.to_string()).replace("targetPort: http", &format!("targetPort: {port}"));
+        }
+        if let Some(tier) = values["tier"].as_str() {
+            for field in ["labels", "selector"] {
+                all = all.replace(&format!("{field}: {{app: bot"), &format!("{field}: {{tier: {tier}, app: bot"));
+            }
+        }
+        for document in all.split("---\n") {
             let mut object = Object::from_value(serde_saphyr::from_str(document).unwrap()).unwrap();
             let labels = json!({"app.kubernetes.io/instance": "bot", "team": "shop"});
             object.merge(&json!({"metadata": {"namespace": "prod", "labels": labels, "annotations": {"meta.helm.sh/release-name": "bot"}}}));
@@ -90,6 +107,40 @@ impl AgentTest {
     fn patch(&mut self, kind: Kind, patch: &Value) {
         self.cluster.edit("helm", &key(kind, "agent"), |live| live.merge(patch)).unwrap();
         self.run_for(10);
+    }
+
+    /// `kubectl rollout restart`.
+    fn restart_app(&self) {
+        let path = ["spec", "template", "metadata", "annotations", RESTARTED_AT_ANNOTATION];
+        let restart = |live: &mut Object| live.set(&path, self.clock.now().to_string());
+        self.cluster.edit("kubectl", &key(Kind::DEPLOYMENT, "agent"), restart).unwrap();
+    }
+
+    fn templates(&self) -> [Value; 2] {
+        let template = |name| self.live(Kind::DEPLOYMENT, name).map(|live| live.spec()["template"].clone());
+        ["agent-stable", "agent-canary"].map(|name| template(name).unwrap_or_default())
+    }
+
+    fn started_rollouts(&self) -> i64 {
+        self.live(Kind::AGENT_ROLLOUT, "agent").unwrap().integer("/status/startedRollouts").unwrap()
+    }
+
+    fn abort_in_cluster(&mut self) {
+        let rollout = self.live(Kind::AGENT_ROLLOUT, "agent").unwrap();
+        let annotations = json!({"serin.dev/abort": rollout.text("/status/active/id").unwrap()});
+        self.patch(Kind::AGENT_RUNTIME, &json!({"metadata": {"annotations": annotations}}));
+    }
+
+    /// The namespace is deleted, and the tool deploys what git has.
+    fn rebuild(&mut self) {
+        self.cluster.lose_everything();
+        self.restart();
+        self.run_for(30);
+        self.deploy();
+    }
+
+    fn guard_message(&self) -> String {
+        self.condition("Guarded").unwrap()["message"].as_str().unwrap().to_owned()
     }
 
     fn versions(&self) -> [String; 2] {
@@ -235,6 +286,42 @@ fn stable_keeps_its_pods_and_its_prompt_if_the_finalizer_is_removed_by_hand() {
     test.restart();
     test.run_for(600);
     assert_eq!((test.live_agent(), test.pods_of("agent-stable").as_str()), (None, "2 bot:1.0.0 brief"));
+}
+
+#[test]
+fn an_agent_without_routes_has_a_finalizer_only_during_a_rollout() {
+    let mut test = guarded("replicas: 2", STEPS);
+    let finalizers = |test: &AgentTest| test.live_agent().unwrap().finalizers().count();
+    assert_eq!(finalizers(&test), 0);
+    test.release("1.0.0", "2.0.0", 60);
+    assert_eq!(finalizers(&test), 1);
+    test.run_for(400);
+    assert_eq!((finalizers(&test), test.message().as_str()), (0, "promoted"));
+}
+
+#[test]
+fn an_agent_that_is_deleted_while_serin_is_down_leaves_nothing_once_stable_is_not_needed() {
+    for is_uninstalled in [false, true] {
+        let mut test = guarded("replicas: 2", STEPS);
+        test.remove(&[AGENT]);
+        test.cluster.delete_by_hand("kubectl", &key(Kind::AGENT_RUNTIME, "agent"));
+        assert_eq!(test.live_agent(), None);
+        test.restart();
+        test.run_for(300);
+        if is_uninstalled {
+            test.cluster.delete_by_hand("helm", &key(Kind::DEPLOYMENT, "agent"));
+            test.run_for(300);
+        }
+        assert_eq!(test.versions(), ["2 bot:1.0.0 brief", "none"]);
+        if is_uninstalled {
+            test.cluster.delete_by_hand("helm", &key(Kind::SERVICE, "agent"));
+        } else {
+            test.release("replicas: 0", "replicas: 2", 0);
+        }
+        test.run_for(180);
+        assert_eq!(test.versions(), ["none", "none"]);
+        assert!(test.cluster.all_objects().iter().all(|object| !object.name().contains("-serin-")));
+    }
 }
 
 #[test]

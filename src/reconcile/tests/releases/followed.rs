@@ -188,18 +188,23 @@ fn the_files_of_this_version_are_what_it_writes() {
     fixtures::check_or_update(OF_OTHERS, &documents.join("---\n"));
 }
 
+fn restored(release: &Path) -> AgentTest {
+    let snapshot = Snapshot::read(&release.join(DIRECTORY));
+    let test = simulation(snapshot.stopped_at());
+    snapshot.restore(&test);
+    for object in objects_in(&std::fs::read_to_string(release.join(OF_OTHERS)).unwrap()) {
+        kubectl_apply(&test, &object);
+    }
+    refuse_two_reverts(&test);
+    test
+}
+
 #[test]
 fn an_upgrade_keeps_the_pods_and_the_records_of_followed_agents_and_finishes_their_rollouts() {
     let releases = Vec::from_iter(fixtures::releases_with(DIRECTORY));
     assert!(releases.iter().any(|release| release.ends_with("0.4.0")));
     for release in releases {
-        let snapshot = Snapshot::read(&release.join(DIRECTORY));
-        let mut test = simulation(snapshot.stopped_at());
-        snapshot.restore(&test);
-        for object in objects_in(&std::fs::read_to_string(release.join(OF_OTHERS)).unwrap()) {
-            kubectl_apply(&test, &object);
-        }
-        refuse_two_reverts(&test);
+        let mut test = restored(&release);
         let started = AGENTS.map(|(name, _)| state(&test, name).started_rollouts);
         test.upgrade_from(&release);
 
@@ -225,5 +230,33 @@ fn an_upgrade_keeps_the_pods_and_the_records_of_followed_agents_and_finishes_the
             let state = state(&test, name);
             assert_eq!((state.active, state.started_rollouts), (None, started), "{name}");
         }
+    }
+}
+
+#[test]
+fn a_restart_after_an_upgrade_keeps_each_version_and_rejection() {
+    for release in fixtures::releases_with(DIRECTORY) {
+        let mut test = restored(&release);
+        test.upgrade_from(&release);
+        for name in ["stepping", "restarted", "restarting", "rejected", "aborted"] {
+            let template = |test: &AgentTest| {
+                test.live(Kind::DEPLOYMENT, &format!("{name}-stable")).unwrap().spec()["template"].clone()
+            };
+            let before = state(&test, name);
+            let old_template = template(&test);
+            restart_pods(&test, name);
+            test.run_for(10);
+            let after = state(&test, name);
+            assert_ne!(template(&test), old_template, "{name}");
+            assert_eq!((after.rollout(), &after.followed), (before.rollout(), &before.followed), "{name}");
+        }
+
+        // In 0.4.0, the stable version of this agent includes a marker.
+        push_and_deploy(&mut test, "restarted", BAD);
+        test.run_for(200);
+        deploy(&mut test, "restarted");
+        test.run_for(10);
+        let state = state(&test, "restarted");
+        assert_eq!(state.followed.unwrap().digest(), Some(&state.stable.unwrap().digest));
     }
 }

@@ -2,12 +2,14 @@
 //!
 //! It belongs to `tests/it/fault_search`, but the setting `revertPaths` is not public.
 
-#[path = "../../../../tests/it/fault_search/faults.rs"]
+#[path = "../../../../../tests/it/fault_search/faults.rs"]
 mod faults;
-#[path = "../../../../tests/it/support/random.rs"]
+#[path = "../../../../../tests/it/support/random.rs"]
 mod random;
-#[path = "../../../../tests/it/fault_search/trial.rs"]
+#[path = "../../../../../tests/it/fault_search/trial.rs"]
 mod trial;
+
+mod outages;
 
 use random::SeededRandom;
 use trial::{Search, Trial, pick, seeds};
