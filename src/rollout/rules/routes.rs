@@ -140,7 +140,9 @@ pub(crate) fn wait_for_connections(agent: &AgentContext<'_>, rollout: &ActiveRol
         return None;
     }
     match agent.effective_weight()? {
-        Weight::FULL if has_old_template(agent) => draining::wait(agent, rollout, AgentSide::Stable),
+        Weight::FULL if has_old_template(agent) && agent.takeover.is_none() => {
+            draining::wait(agent, rollout, AgentSide::Stable)
+        }
         Weight::ZERO if agent.candidate_deployment.is_some() => draining::wait(agent, rollout, AgentSide::Candidate),
         _ => None,
     }

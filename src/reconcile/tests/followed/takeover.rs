@@ -53,7 +53,7 @@ fn a_candidate_serves_at_once_if_the_service_cuts_stable_off_and_is_promoted_aft
 fn routes_send_all_requests_to_the_candidate_if_stable_is_cut_off() {
     for routing in ["{gateway: {parentRefs: [{name: edge}]}}", "{mode: mesh}"] {
         let mut test = with_port(&format!("{STEPS}, trafficRouting: {routing}"));
-        test.release("8000", "9000", 24);
+        test.release("8000\ntier: web", "9000\ntier: api", 24);
         assert!(test.published("prod/agent/status.yaml").contains("deliveredWeight: 100"), "{}", test.message());
         test.run_for(1500);
         assert_eq!((test.health().0, test.message().as_str()), (Healthy, "promoted"));

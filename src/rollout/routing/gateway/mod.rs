@@ -157,7 +157,9 @@ impl Router for GatewayApi {
             endpoints.any(|endpoint| endpoint["conditions"]["ready"] != false)
         };
         let is_known = |(side, service): &(AgentSide, String)| {
-            agent.deployment(*side).is_none_or(|deployment| deployment.available == 0) || has_endpoint(service)
+            let has_pods = agent.deployment(*side).is_some_and(|deployment| deployment.available > 0);
+            let is_cut_off = *side == AgentSide::Stable && agent.is_stable_cut_off();
+            !has_pods || is_cut_off || has_endpoint(service)
         };
         in_use(&agent.state, None).is_none() || track_services(&agent.service.name).iter().all(is_known)
     }
