@@ -52,10 +52,17 @@ impl AgentStatus {
         self.conditions.iter().filter(|condition| condition.is_problem())
     }
 
-    /// The reason of the first problem that does not end by itself, or has lasted for a minute.
+    /// The reason of the first problem that does not end by itself, or has lasted for a minute. An
+    /// outage comes first, so that it gets a notification of its own.
     pub(crate) fn lasting_problem(&self) -> Option<&str> {
         let is_lasting = |problem: &&AgentCondition| known(&problem.reason) != Some(Reason::RuntimeNotReady);
-        self.problems().find(is_lasting).map(|problem| problem.reason.as_str())
+        let is_outage = |problem: &&AgentCondition| {
+            matches!(known(&problem.reason), Some(Reason::StableCutOff | Reason::StableNotAnswering))
+        };
+        self.problems()
+            .find(is_outage)
+            .or_else(|| self.problems().find(is_lasting))
+            .map(|problem| problem.reason.as_str())
     }
 }
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use crate::api::deploy_tool::DeployTool;
 use crate::api::workload::{VersionSource, WorkloadOwner};
 use crate::object::{Object, ObjectKey};
+use crate::rollout::input::deployment::Deployment;
 use crate::rollout::state::followed::DeployRecord;
 
 /// Where the version of an agent comes from. Either way, the engine finds it in the spec.
@@ -59,6 +60,11 @@ impl ToolObjects {
     /// The objects of `agent` in an empty cluster. `None`: no other tool owns them.
     pub(super) fn empty_for(agent: &Object) -> Option<Self> {
         (WorkloadOwner::of(agent) == WorkloadOwner::OtherTool).then(Self::default)
+    }
+
+    /// Whether the tool's Deployment has pods, and all of them are available.
+    pub(crate) fn has_pods(&self) -> bool {
+        self.deployment.as_ref().is_some_and(|live| Deployment::read(live).has_all_pods())
     }
 
     pub(crate) fn tool_name(&self) -> &'static str {

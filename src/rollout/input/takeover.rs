@@ -86,8 +86,7 @@ impl AgentContext<'_> {
         let check = self.state.pods.stable_check.as_ref()?;
         let rollout = self.state.active.as_ref()?;
         let running = self.stable_deployment.as_ref()?.digest.as_ref()?;
-        let since = check.down_since()?;
-        (check.version == *running && check.occasion == self.occasion(Some(rollout)))
-            .then_some(Takeover::NoAnswer { since })
+        let since = check.down_since(&self.occasion(Some(rollout)))?;
+        (check.version == *running).then_some(Takeover::NoAnswer { since })
     }
 }

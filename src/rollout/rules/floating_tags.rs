@@ -73,6 +73,11 @@ pub(crate) fn due_pull(agent: &AgentContext<'_>, record: &ImageRecord) -> Option
         return None;
     }
     let mut version = deployed(agent).clone();
+    // The rollout of a retried version pulls the tags itself.
+    let may_start = agent.candidate.is_some() && agent.state.rejection(&version.digest).is_none();
+    if may_start && !floating_tags(&version.written.pod_template()).is_empty() {
+        return None;
+    }
     let id = short_hash(format!("{}/{}", version.digest, last_restart(agent)).as_bytes());
     version.digest = Digest::new(format!("{PULL_PREFIX}{id}"));
     version.written = version.written.with_tags_of(agent.deployed_template());

@@ -21,5 +21,13 @@ pub(crate) fn of_rollout(agent: &AgentContext<'_>) -> Option<String> {
     };
     let skipped = Vec::from_iter(metrics.iter().filter(|it| !it.is_dry_run).filter_map(missing));
     let skipped = (!skipped.is_empty()).then(|| format!("not measured: {}", some_of(skipped)));
-    not_checked(&metrics).into_iter().chain(skipped).reduce(|gaps, skipped| format!("{gaps}; {skipped}"))
+    let takeover = agent
+        .takeover
+        .as_ref()
+        .map(|_| "stable could not serve, so any remaining timed pauses were skipped".to_owned());
+    takeover
+        .into_iter()
+        .chain(not_checked(&metrics))
+        .chain(skipped)
+        .reduce(|gaps, skipped| format!("{gaps}; {skipped}"))
 }

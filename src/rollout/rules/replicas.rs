@@ -6,7 +6,9 @@
 
 use crate::ids::Weight;
 use crate::rollout::input::context::AgentContext;
+use crate::rollout::input::deployed::ToolObjects;
 use crate::rollout::input::deployment::Deployment;
+use crate::rollout::input::takeover::Takeover;
 use crate::rollout::rules::pods::{registration, room, surge};
 use crate::rollout::rules::{floating_tags, isolation, rollback, routes};
 use crate::rollout::state::active::{ActiveRollout, Phase};
@@ -108,6 +110,12 @@ fn targets_without_rollout(agent: &AgentContext<'_>, record: &PodRecord) -> Depl
     let running = agent.stable_deployment.as_ref().and_then(|stable| stable.digest.as_ref());
     if !agent.is_synced() && running.is_some_and(|running| *running != agent.stable.digest) {
         targets.stable = DeploymentTarget::Scale { replicas: agent.total_replicas() };
+    }
+    // A person has started the new version by hand. Stable pods would fail their share of requests.
+    if agent.takeover.as_ref().is_some_and(Takeover::reaches_stable)
+        && agent.world.other_tool.as_ref().is_some_and(ToolObjects::has_pods)
+    {
+        targets.stable = targets.stable.at_most(0);
     }
     if floating_tags::due_pull(agent, &record.images).is_some() {
         targets.candidate = DeploymentTarget::Update { replicas: 1 };

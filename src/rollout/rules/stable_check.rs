@@ -6,6 +6,7 @@
 //! | in a timed pause, and in an analysis with traffic | once a minute |
 //! | stable has missed an answer | three messages, after 5 seconds |
 //! | stable is down, or the result during a test was unclear | once a minute |
+//! | in any other wait, such as an approval or a freeze | every 10 minutes |
 //!
 //! `input/takeover.rs` says what a finding means for the rollout.
 
@@ -26,6 +27,10 @@ use crate::workload::AgentSide;
 
 const INTERVAL: SignedDuration = SignedDuration::from_mins(1);
 
+/// People revoke an old key some time after its rotation. A wait can last for weeks, though, and
+/// each message costs money.
+const INTERVAL_IN_WAIT: SignedDuration = SignedDuration::from_mins(10);
+
 /// Longer than a dropped connection, and short enough to end an outage within 30 seconds.
 const CONFIRMATION_DELAY: SignedDuration = SignedDuration::from_secs(5);
 
@@ -34,22 +39,28 @@ const CONFIRMING_MESSAGES: usize = 3;
 
 /// Requests the question that is due, or records its result.
 pub(super) fn update(agent: &AgentContext<'_>, next: &mut Transition) {
+    if !agent.safeguards.maintains_stable || agent.total_replicas() == 0 {
+        next.state.pods.stable_check = None;
+        return;
+    }
     let running = agent.stable_deployment.as_ref().and_then(|stable| stable.digest.as_ref());
     let is_held_back = agent.candidate.is_some() || next.state.active.is_some();
-    let before = agent.state.pods.stable_check.as_deref().filter(|check| {
-        agent.safeguards.maintains_stable && Some(&check.version) == running && (is_held_back || check.has_missed())
-    });
+    let before = agent
+        .state
+        .pods
+        .stable_check
+        .as_deref()
+        .filter(|check| Some(&check.version) == running && (is_held_back || check.has_missed()));
     next.state.pods.stable_check = before.cloned().map(Box::new);
-    if !agent.safeguards.maintains_stable || !is_held_back && before.is_none() || !can_ask(agent, next) {
+    if !is_held_back && before.is_none() || !can_ask(agent, next) {
         return;
     }
     let rollout = next.state.active.as_ref();
     let occasion = agent.occasion(rollout);
     let due = match before {
         Some(check) if check.occasion == occasion => next_question(agent, rollout, check),
-        Some(_) | None => Some(agent.now),
+        Some(_) | None => agent.now,
     };
-    let Some(due) = due else { return };
     if due > agent.now {
         return next.wake_by(due);
     }
@@ -58,8 +69,8 @@ pub(super) fn update(agent: &AgentContext<'_>, next: &mut Transition) {
         next.state.pods.stable_check.take_if(|_| agent.is_synced());
         return;
     };
-    let is_confirmed = before.is_some_and(|check| check.down_since().is_some() && check.occasion == occasion);
-    let messages = if before.is_some_and(StableCheck::has_missed) && !is_confirmed { CONFIRMING_MESSAGES } else { 1 };
+    let needs_confirmation = before.is_some_and(|check| check.has_missed() && check.down_since(&occasion).is_none());
+    let messages = if needs_confirmation { CONFIRMING_MESSAGES } else { 1 };
     let purpose = match rollout {
         Some(_) => ConversationPurpose::StableBesideCandidate { messages },
         None => ConversationPurpose::StableAlone { messages },
@@ -68,27 +79,37 @@ pub(super) fn update(agent: &AgentContext<'_>, next: &mut Transition) {
     let question = StableQuestion { metric: &metric, purpose, name: "stable-check".to_owned(), attempt };
     let Some(result) = question.ask(agent, &mut next.measurements) else { return };
 
-    let finding = match (&result.details.stable_reply, before.map(|check| &check.finding)) {
-        (Some(StableReply::Answered), _) => StableFinding::Answers,
-        (Some(StableReply::Missed(_)), Some(down @ StableFinding::Down { .. })) if is_confirmed => down.clone(),
-        (Some(StableReply::Missed(why)), Some(StableFinding::Missed | StableFinding::Down { .. })) => {
-            StableFinding::Down { since: agent.now, why: why.clone() }
-        }
-        (Some(StableReply::Missed(_)), _) => StableFinding::Missed,
-        // A new candidate takes over only with answers of its own.
-        (_, Some(down @ StableFinding::Down { .. })) if is_confirmed || rollout.is_none() => down.clone(),
-        (Some(StableReply::Unclear) | None, _) => StableFinding::Unclear,
-    };
+    let finding = finding(result.details.stable_reply.as_ref(), before, &occasion, rollout, agent.now);
     let check = StableCheck { version: agent.stable.digest.clone(), occasion, at: result.at, finding };
     next.state.pods.stable_check = Some(Box::new(check));
     next.wake_by(agent.now);
 }
 
-/// When the question after `check` is due. `None`: not before something changes.
-fn next_question(agent: &AgentContext<'_>, rollout: Option<&ActiveRollout>, check: &StableCheck) -> Option<Timestamp> {
+fn finding(
+    reply: Option<&StableReply>,
+    before: Option<&StableCheck>,
+    occasion: &str,
+    rollout: Option<&ActiveRollout>,
+    now: Timestamp,
+) -> StableFinding {
+    let is_confirmed = before.is_some_and(|check| check.down_since(occasion).is_some());
+    match (reply, before.map(|check| &check.finding)) {
+        (Some(StableReply::Answered), _) => StableFinding::Answers,
+        (Some(StableReply::Missed(_)), Some(down @ StableFinding::Down { .. })) if is_confirmed => down.clone(),
+        (Some(StableReply::Missed(why)), Some(StableFinding::Missed | StableFinding::Down { .. })) => {
+            StableFinding::Down { since: now, why: why.clone() }
+        }
+        (Some(StableReply::Missed(_)), _) => StableFinding::Missed,
+        // A new candidate takes over only with answers of its own.
+        (_, Some(down @ StableFinding::Down { .. })) if is_confirmed || rollout.is_none() => down.clone(),
+        (Some(StableReply::Unclear) | None, _) => StableFinding::Unclear,
+    }
+}
+
+/// When the question after `check` is due.
+fn next_question(agent: &AgentContext<'_>, rollout: Option<&ActiveRollout>, check: &StableCheck) -> Timestamp {
     let step = rollout.and_then(|rollout| agent.steps().get(rollout.steps_done()?));
     let is_routine = match step {
-        // A freeze can last for weeks, and each message costs money.
         _ if agent.freeze().is_some() => false,
         Some(Step::Pause(Pause::For(_))) => true,
         Some(Step::Analysis(_)) => !agent.is_candidate_hidden || check.finding == StableFinding::Unclear,
@@ -97,10 +118,11 @@ fn next_question(agent: &AgentContext<'_>, rollout: Option<&ActiveRollout>, chec
     let wait = match check.finding {
         StableFinding::Missed => CONFIRMATION_DELAY,
         StableFinding::Down { .. } => INTERVAL,
-        StableFinding::Answers | StableFinding::Unclear => is_routine.then_some(INTERVAL)?,
+        StableFinding::Answers | StableFinding::Unclear if is_routine => INTERVAL,
+        StableFinding::Answers | StableFinding::Unclear => INTERVAL_IN_WAIT,
     };
     // If the clock was set back, the question is due.
-    Some(if check.at > agent.now { agent.now } else { after(check.at, wait) })
+    if check.at > agent.now { agent.now } else { after(check.at, wait) }
 }
 
 /// Whether an answer would say something about the stable version.

@@ -33,11 +33,10 @@ pub(crate) enum StableFinding {
 }
 
 impl StableCheck {
-    pub(crate) fn down_since(&self) -> Option<Timestamp> {
-        match self.finding {
-            StableFinding::Down { since, .. } => Some(since),
-            StableFinding::Answers | StableFinding::Unclear | StableFinding::Missed => None,
-        }
+    /// Since when stable is down, if that was found on this `occasion`.
+    pub(crate) fn down_since(&self, occasion: &str) -> Option<Timestamp> {
+        let StableFinding::Down { since, .. } = self.finding else { return None };
+        (self.occasion == occasion).then_some(since)
     }
 
     pub(crate) fn has_missed(&self) -> bool {

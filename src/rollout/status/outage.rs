@@ -22,22 +22,15 @@ pub(super) fn problem(agent: &AgentContext<'_>, state: &RolloutState) -> Option<
             CutOff::PortName(name) => format!("the Service targets port {name}, which the stable pods lack"),
             CutOff::PortNumber(number) => format!("the Service targets port {number}, which the stable pods lack"),
         };
-        let advice = match &state.active {
-            _ if agent.candidate.is_none() || agent.cut_off(AgentSide::Candidate).is_some() => {
-                "restore the Service, or deploy pods that fit it".to_owned()
-            }
-            Some(rollout) if rollback::stands_in(agent, rollout) => {
-                "the rolled-back candidate keeps serving until you deploy the previous Service or a new version"
-                    .to_owned()
-            }
-            rollout => rollout.as_ref().and_then(|rollout| by_candidate(agent, rollout)).unwrap_or_else(|| {
-                format!(
-                    "to end the outage, deploy the previous Service, or start the new version without a rollout: \
-                     `kubectl scale {deployment} --replicas={}`",
-                    agent.total_replicas().max(1)
-                )
-            }),
-        };
+        let rollout = if agent.cut_off(AgentSide::Candidate).is_none() { state.active.as_ref() } else { None };
+        // Only one notification is sent, and the Service arrives before the template.
+        let advice = rollout.and_then(|rollout| by_candidate(agent, rollout)).unwrap_or_else(|| {
+            format!(
+                "to end the outage, deploy the previous Service, or a template that fits this one; \
+                 if Serin holds that template back, run `kubectl scale {deployment} --replicas={}`",
+                agent.total_replicas().max(1)
+            )
+        });
         return Some((Reason::StableCutOff, format!("{cause}; {advice}")));
     }
     let StableFinding::Down { why, .. } = &state.pods.stable_check.as_ref()?.finding else { return None };
@@ -49,8 +42,12 @@ pub(super) fn problem(agent: &AgentContext<'_>, state: &RolloutState) -> Option<
     Some((Reason::StableNotAnswering, format!("stable does not answer test messages ({why}); {advice}")))
 }
 
-/// How the candidate of a rollout ends the outage. `None`: it is not on trial.
+/// How the candidate of a rollout ends the outage. `None`: it does not.
 fn by_candidate(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> Option<String> {
+    if rollback::stands_in(agent, rollout) {
+        let advice = "the rolled-back candidate keeps serving until you deploy the previous Service or a new version";
+        return Some(advice.to_owned());
+    }
     if !matches!(rollout.phase, Phase::Stepping(_) | Phase::AwaitingPromotion { .. }) {
         return None;
     }

@@ -41,9 +41,8 @@ pub(super) fn plan(world: &World, objects: &ToolObjects, now: Timestamp, plan: &
 
 /// Why requests still depend on stable. None do after the app was uninstalled.
 fn why_needed(world: &World, objects: &ToolObjects) -> Option<String> {
-    let original = objects.deployment.as_ref();
-    original.or(objects.service.as_ref())?;
-    if !original.map(Deployment::read).is_some_and(|live| live.has_all_pods()) {
+    objects.deployment.as_ref().or(objects.service.as_ref())?;
+    if !objects.has_pods() {
         return Some(format!("until Deployment {} has ready pods; set its replicas above 0", world.agent.name()));
     }
     let rule = world.routers.user_objects.iter().find(|live| {

@@ -46,6 +46,10 @@ fn a_candidate_serves_at_once_if_the_service_cuts_stable_off_and_is_promoted_aft
         assert_eq!(test.templates()[0], stable);
         test.run_looking(30, |test| assert!(test.serving().iter().sum::<i64>() >= 2));
         assert_eq!((test.health().0, test.message().as_str(), test.serving()), (Healthy, "promoted", [2, 0]));
+        let rollout = test.live(Kind::AGENT_ROLLOUT, "agent").unwrap();
+        let history =
+            test.published(&format!("prod/agent/history/{}.yaml", rollout.text("/status/lastResult/rollout").unwrap()));
+        assert!(history.contains("stable could not serve"), "{history}");
     }
 }
 
@@ -172,6 +176,43 @@ fn a_service_that_fits_neither_version_skips_no_step() {
     test.release("brief", "kind", 70);
     test.patch(Kind::SERVICE, &json!({"spec": {"ports": [{"port": 80, "targetPort": 1}]}}));
     test.run_for(300);
-    test.assert_status(Degraded, "restore the Service, or deploy pods that fit it");
+    test.assert_status(Degraded, "deploy the previous Service, or a template that fits this one");
     assert!(test.message().starts_with("step 4"), "{}", test.message());
+}
+
+#[test]
+fn a_key_that_is_revoked_during_an_approval_is_noticed_within_ten_minutes() {
+    let mut test = with_port(&APPROVAL.replace("1h", "1s"));
+    let questions = answer(&test, "hello", "hello");
+    test.release("brief", "kind", 3500);
+    assert_eq!(questions.load(Ordering::Relaxed), 6);
+    answer(&test, "", "hello");
+    test.run_for(610);
+    test.assert_status(Degraded, "Serin does not skip a manual approval");
+}
+
+#[test]
+fn stable_pods_with_the_old_port_leave_the_service_while_the_original_has_pods() {
+    let mut test = with_port(STEPS);
+    test.write(".serin/freeze", "reason: holidays\n");
+    test.release("8000", "9000", 10);
+    test.patch(Kind::DEPLOYMENT, &json!({"spec": {"replicas": 2}}));
+    assert_eq!(test.serving(), [0, 0]);
+    test.remove(&[".serin/freeze"]);
+    test.fetch();
+    test.run_for(60);
+    assert_eq!((test.message().as_str(), test.serving()), ("promoted", [2, 0]));
+}
+
+#[test]
+fn an_outage_is_announced_although_the_agent_already_has_another_problem() {
+    let mut test = with_port(STEPS);
+    let inbox = Arc::new(Inbox::default());
+    test.tell("chat", NotificationFilter::default(), &inbox);
+    test.repository.refuse_changes_of(VALUES);
+    test.release("brief", "rude", 120);
+    assert_eq!(test.health().0, Degraded);
+    answer(&test, "", "");
+    test.run_for(610);
+    assert!(inbox.attempts.lock().iter().any(|(sent, _)| sent.detail.contains("stable does not answer")));
 }
