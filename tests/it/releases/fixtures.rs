@@ -65,7 +65,7 @@ pub(super) fn is_writable(version: &str, changelog: &str) -> bool {
 }
 
 /// Compares a file of the current version with what this version writes, or writes it.
-pub(super) fn check_or_update(name: &str, written: &str) {
+pub(crate) fn check_or_update(name: &str, written: &str) {
     let file = releases().join(VERSION).join(name);
     if std::env::var_os(UPDATE).is_some() {
         let changelog = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/CHANGELOG.md")).unwrap();

@@ -3,6 +3,7 @@
 use AgentHealth::{Degraded, Healthy};
 
 use super::*;
+use crate::reconcile::tests::releases::fixtures;
 
 /// From now on, new pods of a tag get this digest.
 fn push_image(test: &AgentTest, digest: &str) {
@@ -123,4 +124,15 @@ fn an_image_without_a_reported_digest_is_not_called_guarded() {
     test.release("1.0.0", "latest", 0);
     let test = joined(test, "replicas: 1", STEPS);
     assert!(test.guard_message().contains("image bot:latest is not guarded"), "{}", test.guard_message());
+}
+
+#[test]
+fn the_fixture_for_later_releases_has_the_records_about_images_and_about_stable() {
+    let mut test = with_latest();
+    test.metrics.set_answers(Arc::new(|side, _| if side == AgentSide::Stable { "" } else { "hello" }.to_owned()));
+    push_and_restart(&mut test, "02", 18);
+    let status = test.live(Kind::AGENT_ROLLOUT, "agent").unwrap().at("/status").cloned();
+    let stored = json!({"kind": "AgentRollout", "status": status});
+    assert_eq!(stored["status"]["pods"]["stableCheck"]["finding"]["state"], "down");
+    fixtures::check_or_update("states.yaml", &serde_saphyr::to_string(&stored).unwrap());
 }

@@ -3,7 +3,7 @@
 //! These tests belong to `tests/it/releases`, but a simulated Helm source is not public.
 
 #[path = "../../../../tests/it/releases/fixtures.rs"]
-mod fixtures;
+pub(super) mod fixtures;
 #[path = "../../../../tests/it/releases/snapshot.rs"]
 mod snapshot;
 
