@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 
-use crate::api::version::Version;
+use crate::api::version::{Version, maintains_stable};
 use crate::api::workload::{pod_source, revert_paths};
 use crate::ids::{CommitSha, Digest};
 use crate::manifest::workload::followed::rejoin;
@@ -167,13 +167,16 @@ impl Sighting<'_> {
         Some(UnrecordedChange { digest: self.digest().cloned(), applied })
     }
 
-    /// Whether the live Service cuts off one of Serin's `running` Deployments, and a new template
-    /// has arrived. Tools apply the ConfigMaps before it, so it need not settle.
-    pub(super) fn ends_outage(&self, running: &[Arc<Object>]) -> bool {
+    /// Whether a new template probably ends an outage: it returns to the previous version, or the
+    /// Service cuts off one of Serin's `running` Deployments. Tools apply ConfigMaps before it.
+    pub(super) fn is_urgent(&self, running: &[Arc<Object>]) -> bool {
         let (Ok(joined), Some(live)) = (&self.joined, self.live) else { return false };
         let Some(workload) = pod_source(&joined.manifest).template() else { return false };
         let has_new_template = !joined.version.has_pods_of(&Version::of(&rejoin(self.manifest, live)));
-        has_new_template && running.iter().any(|deployment| workload.cuts_off(&deployment.spec()["template"]).is_some())
+        let is_cut_off = running.iter().any(|deployment| workload.cuts_off(&deployment.spec()["template"]).is_some());
+        let is_return = self.other_stable_version(joined).is_some()
+            && self.state.is_proven(&joined.version, self.manifest.namespace());
+        maintains_stable(self.manifest) && has_new_template && (is_cut_off || is_return)
     }
 
     /// The rejection of the live version.

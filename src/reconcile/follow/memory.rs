@@ -1,6 +1,7 @@
 //! What the passes over followed agents remember, to wait and to search less.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use jiff::{SignedDuration, Timestamp};
 use parking_lot::Mutex;
@@ -31,19 +32,19 @@ struct PathSearch {
 }
 
 impl FollowMemory {
-    /// When a `change` has lasted long enough. `None`: it has, or there is none.
-    pub(super) fn settles_at(
+    /// The time in which a `change` settles. `None`: that is over, or there is no change.
+    pub(super) fn settling(
         &self,
         agent: &AgentKey,
         change: Option<UnrecordedChange>,
         now: Timestamp,
-    ) -> Option<Timestamp> {
+    ) -> Option<Range<Timestamp>> {
         let mut changes = self.changes.lock();
         let before = changes.remove(agent);
         let change = change?;
         let since = before.filter(|(seen, _)| *seen == change).map_or(now, |(_, since)| since.min(now));
         changes.insert(agent.clone(), (change, since));
-        Some(after(since, SETTLING_TIME)).filter(|end| now < *end)
+        Some(since..after(since, SETTLING_TIME)).filter(|settling| now < settling.end)
     }
 
     /// The last commit that has changed the `paths` of an agent. Reads only the new commits.

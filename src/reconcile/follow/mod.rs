@@ -21,7 +21,7 @@ pub(super) mod orphan;
 
 use std::sync::Arc;
 
-use jiff::SignedDuration;
+use jiff::{SignedDuration, Timestamp};
 
 use super::sources::{LoadedCommit, Source};
 use super::{Controller, NextTasks, PassError, Task, all_of};
@@ -97,12 +97,7 @@ impl Controller {
         {
             seen.tool = self.tool_report(deployment, &paths).await?;
         }
-        seen.settles_at = memory.settles_at(&agent, seen.unrecorded_change(), self.clock.now());
-        if seen.settles_at.is_some()
-            && seen.ends_outage(&all_of(&*self.cluster, &deployment_keys(&manifest).into()).await?)
-        {
-            seen.settles_at = None;
-        }
+        seen.settles_at = self.settles_at(&seen, source, loaded).await?;
         if let Some(pushed) = &seen.pushed
             && let Some(rejected) = seen.rejection()
             && let Some(rejected_at) = &rejected.commit
@@ -118,6 +113,29 @@ impl Controller {
         // 2. Decide.
         let deploy_state = assess(&seen, finding);
         Ok(self.go_on_with(deploy_state, &seen, source))
+    }
+
+    /// See [`Sighting::settles_at`]. An urgent change waits only for the fetch of its commit.
+    async fn settles_at(
+        &self,
+        seen: &Sighting<'_>,
+        source: &Source,
+        loaded: &LoadedCommit,
+    ) -> Result<Option<Timestamp>, PassError> {
+        let agent = seen.manifest.agent_key();
+        let Some(settling) = self.agents.followed.settling(&agent, seen.unrecorded_change(), self.clock.now()) else {
+            return Ok(None);
+        };
+        if !seen.is_urgent(&all_of(&*self.cluster, &deployment_keys(seen.manifest).into()).await?) {
+            return Ok(Some(settling.end));
+        }
+        let is_fetched = source.remote.has_answered_since(settling.start)
+            && source.loaded().is_some_and(|newest| newest.commit == loaded.commit);
+        if is_fetched || source.remote.fetch_failure().is_some() {
+            return Ok(None);
+        }
+        source.remote.wait_for_fetch(&agent);
+        Ok(Some(settling.end))
     }
 
     /// What the rest of the pass gets in each state, and which tasks come after it.

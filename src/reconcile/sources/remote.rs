@@ -97,6 +97,10 @@ impl RemoteState {
         state.waiting.values_mut().for_each(|is_answered| *is_answered = true);
     }
 
+    pub(crate) fn has_answered_since(&self, time: Timestamp) -> bool {
+        self.0.lock().answered_at >= Some(time)
+    }
+
     /// Ends the wait of an agent. The fetch that it has waited for counts even after a long queue.
     pub(crate) fn take_reach(&self, agent: &AgentKey, now: Timestamp) -> GitReach {
         let mut state = self.0.lock();

@@ -55,11 +55,15 @@ fn a_restart_reaches_stable_and_does_not_revive_a_rejected_version() {
 }
 
 #[test]
-fn a_restart_does_not_hide_the_return_to_a_proven_version() {
+fn a_restart_neither_hides_nor_delays_the_return_to_a_proven_version() {
     let mut test = guarded("replicas: 2", STEPS);
     test.release("1.0.0", "2.0.0", 400);
     test.restart_app();
-    test.release("2.0.0", "1.0.0", 10);
+    test.write(VALUES, FIRST);
+    test.deploy();
+    test.run_for(1);
+    let revert = test.repository.tip(&test.branch).unwrap();
+    assert_eq!(test.live(Kind::AGENT_ROLLOUT, "agent").unwrap().text("/status/followed/commit"), Some(revert.as_str()));
     assert_eq!(test.versions(), ["2 bot:1.0.0 brief", "none"]);
     assert_eq!(test.started_rollouts(), 1);
 }
