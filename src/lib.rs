@@ -136,6 +136,7 @@
 //! | What does `preset: safe` mean? | `api/preset.rs` |
 //! | What does a `workloadRef` add to an agent? | `api/workload/deployment.rs` |
 //! | What do a restart and a floating tag mean for a followed Deployment? | `reconcile/follow/identity.rs`, `rollout/rules/floating_tags.rs` and `rollout/writes/pod_template.rs` |
+//! | Which objects around a Deployment cause a warning? | `api/neighbours` |
 //! | Which commits does Serin remember for a followed Deployment? | `rollout/state/followed.rs` |
 //! | How does stable keep its content, and how is that reverted? | `api/version/content.rs` and `reconcile/sync/copies.rs`; `decision/content.rs` |
 //! | Where does Serin continue after a crash? | `rollout/state` |

@@ -220,6 +220,41 @@ rules:
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
+  name: serin-neighbours
+  labels:
+    app.kubernetes.io/name: serin
+    app.kubernetes.io/instance: serin
+rules:
+  # The objects around an adopted or a followed Deployment. Only warnings in the status depend on them.
+  - apiGroups: [networking.k8s.io]
+    resources: [networkpolicies]
+    verbs: [list, watch]
+  - apiGroups: [cilium.io]
+    resources: [ciliumnetworkpolicies]
+    verbs: [list, watch]
+  - apiGroups: [security.istio.io]
+    resources: [authorizationpolicies, peerauthentications]
+    verbs: [list, watch]
+  - apiGroups: [monitoring.coreos.com]
+    resources: [podmonitors]
+    verbs: [list, watch]
+  - apiGroups: [autoscaling.k8s.io]
+    resources: [verticalpodautoscalers]
+    verbs: [list, watch]
+  - apiGroups: [flagger.app]
+    resources: [canaries]
+    verbs: [list, watch]
+  - apiGroups: [argoproj.io]
+    resources: [rollouts]
+    verbs: [list, watch]
+  - apiGroups: [eks.amazonaws.com]
+    resources: [targetgroupbindings]
+    verbs: [list, watch]
+---
+# Source: serin/templates/rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
   name: serin-routes
   labels:
     app.kubernetes.io/name: serin
@@ -290,6 +325,23 @@ roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
   name: serin-gateway
+subjects:
+  - kind: ServiceAccount
+    name: serin
+    namespace: serin
+---
+# Source: serin/templates/rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: serin-neighbours
+  labels:
+    app.kubernetes.io/name: serin
+    app.kubernetes.io/instance: serin
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: serin-neighbours
 subjects:
   - kind: ServiceAccount
     name: serin

@@ -47,7 +47,8 @@ pub(crate) enum ConditionType {
     DriftCorrected,
     /// `True` while the agent is suspended. The message says what its end would overwrite.
     Suspended,
-    /// Whether a change of a followed Deployment reaches users only through a rollout.
+    /// Whether a change of a followed Deployment reaches users only through a rollout. An adopted
+    /// Deployment has it only with warnings.
     Guarded,
 }
 
@@ -60,6 +61,7 @@ impl fmt::Display for ConditionType {
 /// The reason of a condition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
 pub(crate) enum Reason {
+    Adopted,
     AnalysisError,
     AnalysisFailed,
     CandidateNotStarted,

@@ -15,6 +15,7 @@
 //! | `references` | the objects that an agent names |
 //! | `preset` | what `preset: safe` means |
 //! | `version` | which fields make a version, and when two are the same |
+//! | `neighbours` | what a rollout means for the objects around a Deployment |
 //! | `agent` | AgentRuntime |
 //! | `analysis` | RolloutAnalysis |
 
@@ -25,6 +26,7 @@ pub mod crds;
 pub(crate) mod deploy_tool;
 pub mod duration;
 pub mod names;
+pub(crate) mod neighbours;
 pub(crate) mod other_tools;
 pub(crate) mod preset;
 pub(crate) mod reader;

@@ -106,10 +106,13 @@ impl Timeline {
         }
     }
 
-    /// Adds a change of the condition `Guarded`, which only a followed Deployment has.
+    /// Adds a change of the condition `Guarded` of a followed Deployment.
     fn add_guard(&mut self, simulation: &Simulation) {
         let Some(live) = simulation.cluster.live(&ObjectKey::agent(&self.agent)) else { return };
         let Some(condition) = live.condition("Guarded") else { return };
+        if condition["reason"] == "Adopted" {
+            return;
+        }
         let text = |field: &str| condition[field].as_str().unwrap_or_default();
         let guard = format!("Guarded: {} ({})", text("status"), text("reason"));
         if guard != self.guard {

@@ -3,8 +3,6 @@
 //! Each pass copies the live Deployment into `spec.workload` of the manifest. From there on, a
 //! change of the template is an edit like any other.
 
-use std::sync::Arc;
-
 use serde_json::Value;
 
 use super::deployment::AdoptedDeployment;
@@ -76,35 +74,4 @@ pub(crate) fn revert_paths(agent: &Object) -> Vec<TreePath> {
 /// Whether the spec of a pod has Serin's readiness gate.
 pub(crate) fn has_traffic_gate(pod_spec: &Value) -> bool {
     pod_spec["readinessGates"].as_array().into_iter().flatten().any(|gate| gate["conditionType"] == TRAFFIC_GATE)
-}
-
-/// The warning for a `claim` that only one node can mount.
-pub(crate) fn single_node_warning(claim: &Object) -> Option<String> {
-    let is_single = claim.texts("/spec/accessModes").eq(["ReadWriteOnce"]);
-    is_single.then(|| {
-        format!("{} is ReadWriteOnce, so a second pod starts only on the same node, and shares the data", claim.key())
-    })
-}
-
-/// The kind with which the AWS Load Balancer Controller connects a Service to a load balancer.
-pub(crate) fn binding_kind() -> Kind {
-    Kind::from_api_version("elbv2.k8s.aws/v1beta1", "TargetGroupBinding")
-}
-
-/// The JSON pointer to the Service of a [`binding_kind`]. The watch indexes it.
-pub(crate) const BOUND_SERVICE: &str = "/spec/serviceRef/name";
-
-/// The warning for a `service` whose pods get requests directly from a load balancer of AWS or GKE.
-/// Both register a pod that is not ready, and rely on their own health check.
-pub(crate) fn bypass_warning(service: &Object, bindings: &[Arc<Object>]) -> Option<String> {
-    let is_bound = bindings
-        .iter()
-        .any(|it| it.text(BOUND_SERVICE) == Some(service.name()) && it.text("/spec/targetType") == Some("ip"));
-    (is_bound || service.annotation("cloud.google.com/neg-status").is_some()).then(|| {
-        format!(
-            "the load balancer of {} ignores the readiness gate, so users can reach an untested candidate; \
-             let it target nodes or an ingress proxy instead of pods",
-            service.key()
-        )
-    })
 }

@@ -30,10 +30,7 @@ pub(crate) use deployment::{
     as_agent, join_image, scaled_deployment, take_image, with_pods_of, with_template_of,
 };
 pub(crate) use floating_tags::{ImagePins, floating_tags, has_pulled, unpinnable_images};
-pub(crate) use followed::{
-    BOUND_SERVICE, STABLE_SUFFIX, binding_kind, bypass_warning, followed_deployment, has_traffic_gate, revert_paths,
-    single_node_warning,
-};
+pub(crate) use followed::{STABLE_SUFFIX, followed_deployment, has_traffic_gate, revert_paths};
 pub(crate) use pod_template::{
     CONTAINER_LISTS, ISTIO_VOLUMES, NO_NODE_FILES, account_of, below_baseline, images_of, main_container,
     rights_on_node, template_in,

@@ -32,6 +32,7 @@ struct RbacDocument {
 
 #[derive(Deserialize)]
 struct RbacMetadata {
+    name: String,
     #[serde(default)]
     labels: BTreeMap<String, String>,
 }
@@ -56,6 +57,8 @@ fn rights_in(file: &str, kind: &str, namespace: Option<&str>) -> BTreeSet<Access
     let documents: Vec<RbacDocument> = serde_saphyr::from_multiple(file).expect("a test reads the file");
     let mut rights = BTreeSet::new();
     let documents = documents.iter().filter(|document| document.kind == kind && !document.is_for_people());
+    // Only warnings depend on this role, and the status names the kinds that Serin cannot read.
+    let documents = documents.filter(|document| document.metadata.name != "serin-neighbours");
     for rule in documents.flat_map(|document| &document.rules) {
         for group in &rule.api_groups {
             for resource in &rule.resources {

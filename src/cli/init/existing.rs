@@ -76,7 +76,7 @@ pub(super) fn plan(
     let mut owner = deployment(&objects, name);
     if owner.is_none() && args.quality_gate.searches_prompt() && agent.at("/spec/workloadRef").is_some() {
         let live = read_live(namespace, &args.quality_gate, given, environment);
-        objects.extend(live.map_err(|failure| failure.hint("without a cluster, use --purpose or --prompt"))?);
+        objects.extend(live.map_err(|failure| failure.hint("without a cluster, use --purpose or --prompt"))?.objects);
         owner = deployment(&objects, &workload_kind(&agent).stable_name(name)).or_else(|| deployment(&objects, name));
     }
 

@@ -18,7 +18,8 @@ use super::source::{FIRST_SOURCE, NewSource};
 use super::values::{SerinValues, SourceNeeds, VALUES_FILE};
 use crate::api::deploy_tool::DeployTool;
 use crate::api::names::WORKLOAD_LABEL;
-use crate::api::workload::{AUTOSCALER_KINDS, account_of, binding_kind, bypass_warning, single_node_warning};
+use crate::api::neighbours::{Neighbours, TestTraffic, kinds_for_init};
+use crate::api::workload::{AUTOSCALER_KINDS, account_of};
 use crate::cli::common::connect::{cluster_failure, connect, connection, with_cluster_timeout};
 use crate::cli::common::exit::{ExitStatus, Failure};
 use crate::cli::common::output::to_yaml;
@@ -28,8 +29,9 @@ use crate::cluster::ClusterReader;
 use crate::ids::AgentKey;
 use crate::manifest::rules::Rules;
 use crate::manifest::workload::DeploymentLinks;
-use crate::manifest::workload::followed::{join, serves_pods_of, used_by_pods};
+use crate::manifest::workload::followed::join;
 use crate::object::{Kind, Object, ObjectKey};
+use crate::reconcile::agent::neighbours::add_listed;
 use crate::settings::{Environment, GivenSettings};
 
 pub(super) fn plan(
@@ -40,12 +42,12 @@ pub(super) fn plan(
 ) -> Result<InitPlan, Failure> {
     // 1. Find the Deployment, and check that Serin can follow it.
     let here = &environment.current_dir;
-    let all = match &args.rendered {
-        Some(file) => read_rendered(here, file, &args.namespace)?,
+    let neighbours = match &args.rendered {
+        Some(file) => Neighbours { objects: read_rendered(here, file, &args.namespace)?, ..Neighbours::default() },
         None => read_live(&args.namespace, &args.quality_gate, given, environment)
             .map_err(|failure| failure.hint("without a cluster, pass the manifests with --rendered"))?,
     };
-    let app = FoundApp::find(args, team, &all)?;
+    let app = FoundApp::find(args, team, &neighbours.objects)?;
     let agent = app.deployment.agent_key();
 
     // 2. Find its source in Serin's values, or add one.
@@ -83,7 +85,7 @@ pub(super) fn plan(
     refuse_existing(team.root, [&file])?;
     let mut known = plain_objects(team.yaml, &agent.namespace);
     known.retain(|object| object.is_of(&Kind::PROVIDER));
-    known.extend_from_slice(&all);
+    known.extend_from_slice(&neighbours.objects);
     let quality_gate = args.quality_gate.discover(&agent, app.deployment, &known)?;
     let manifests = agent_files(&name, app.deployment, &app.workload()?, first_share(app.pods.max(2)), &quality_gate);
 
@@ -93,7 +95,8 @@ pub(super) fn plan(
     if installed.is_some() && app.paths.is_empty() {
         values.request_follow_role();
     }
-    let mut notes = findings(app.deployment, &all, app.autoscaler, &app.paths);
+    let mut notes = findings(app.deployment, app.autoscaler, &app.paths);
+    notes.extend(neighbours.check(&app.joined, TestTraffic::From(&Rules::default().own_namespace)).warnings);
     if values.refuses_follow_role() {
         notes.push(format!(
             "following needs the permissions of the role serin-follow; set `rbac.follow: true` in {VALUES_FILE}"
@@ -119,6 +122,8 @@ struct FoundApp<'a> {
     autoscaler: Option<&'a Object>,
     /// An AgentRuntime with `workloadRef` and `runtime`.
     manifest: Object,
+    /// The agent with the template of the Deployment.
+    joined: Object,
     /// How many pods the steps assume.
     pods: u32,
     /// The ServiceAccount of the pods, if they use one.
@@ -131,7 +136,11 @@ impl<'a> FoundApp<'a> {
     fn find(args: &InitArgs, team: &TeamRepository<'_>, all: &'a [Arc<Object>]) -> Result<Self, Failure> {
         let mut objects =
             Vec::from_iter(all.iter().map(AsRef::as_ref).filter(|object| object.label(WORKLOAD_LABEL).is_none()));
-        let workloads = Vec::from_iter(objects.iter().copied().filter(|object| object.kind().group == "apps"));
+        let mut workloads = Vec::from_iter(objects.iter().copied().filter(|object| object.kind().group == "apps"));
+        if args.rendered.is_none() {
+            // A database in the namespace must not make the choice ambiguous.
+            workloads.retain(|object| object.is_of(&Kind::DEPLOYMENT));
+        }
         let deployment = choose_deployment(&workloads, &[], args)?;
         objects.retain(|object| object.namespace() == deployment.namespace());
         let links = DeploymentLinks::among(&objects);
@@ -144,7 +153,8 @@ impl<'a> FoundApp<'a> {
         );
         let accounts = Vec::from_iter(account_of(&deployment.spec()["template"]).map(str::to_owned));
         let rules = Rules { service_accounts: accounts.clone(), ..Rules::default() };
-        join(&manifest, deployment, all, &rules).map_err(|why| Failure::message(ExitStatus::Findings, why))?;
+        let joined =
+            join(&manifest, deployment, all, &rules).map_err(|why| Failure::message(ExitStatus::Findings, why))?;
 
         let keys = DeployTool::of(deployment).map(DeployTool::into_keys).unwrap_or_default();
         let paths =
@@ -153,7 +163,7 @@ impl<'a> FoundApp<'a> {
         let (runtime, pods) = scale_of(deployment, autoscaler);
         manifest.merge(&json!({"spec": {"workloadRef": {"follow": {"revertPaths": paths}}, "runtime": runtime}}));
         manifest.remove_nulls();
-        Ok(Self { deployment, autoscaler, manifest, pods, accounts, paths })
+        Ok(Self { deployment, autoscaler, manifest, joined, pods, accounts, paths })
     }
 
     /// The first lines of the agent's spec.
@@ -213,7 +223,7 @@ pub(super) fn read_live(
     quality_gate: &QualityGateArgs,
     given: &GivenSettings,
     environment: &Environment,
-) -> Result<Vec<Arc<Object>>, Failure> {
+) -> Result<Neighbours, Failure> {
     let runtime = single_thread_runtime()?;
     runtime.block_on(with_cluster_timeout(async {
         let cluster = connect(&connection(given, environment)).await?;
@@ -222,19 +232,19 @@ pub(super) fn read_live(
             objects.iter().filter_map(|object| DeployTool::of(object)).flat_map(DeployTool::into_keys),
         );
         objects.extend(cluster.list(&Kind::SERVICE, Some(namespace)).await.map_err(cluster_failure)?);
-        // The others may not be installed, or not readable for this user.
-        for kind in
-            AUTOSCALER_KINDS.iter().chain([&Kind::from_api_version("v1", "PersistentVolumeClaim"), &binding_kind()])
-        {
-            objects.extend(cluster.list(kind, Some(namespace)).await.unwrap_or_default());
-        }
         if quality_gate.searches_prompt() {
             objects.extend(cluster.list(&Kind::CONFIG_MAP, Some(namespace)).await.unwrap_or_default());
         }
         for key in releases {
             objects.extend(cluster.get(&key).await.unwrap_or_default());
         }
-        Ok(objects)
+        // The others may not be installed, or not readable for this user.
+        let mut neighbours = Neighbours { objects, ..Neighbours::default() };
+        for kind in kinds_for_init().filter(|kind| *kind != Kind::SERVICE) {
+            let listed = cluster.list(&kind, Some(namespace)).await;
+            add_listed(&mut neighbours, kind, listed);
+        }
+        Ok(neighbours)
     }))
 }
 
@@ -259,12 +269,7 @@ fn scale_of(deployment: &Object, autoscaler: Option<&Object>) -> (Value, u32) {
     (json!({"replicas": deployment.spec()["replicas"], "autoscaling": autoscaling}), SCALED_PODS)
 }
 
-fn findings(
-    deployment: &Object,
-    objects: &[Arc<Object>],
-    autoscaler: Option<&Object>,
-    paths: &BTreeSet<String>,
-) -> Vec<String> {
+fn findings(deployment: &Object, autoscaler: Option<&Object>, paths: &BTreeSet<String>) -> Vec<String> {
     let tool = DeployTool::of(deployment).map_or("your tool", |tool| tool.name());
     let mut found = vec![format!("{tool} keeps applying {}", deployment.key())];
     found.push(match Vec::from_iter(paths.iter().map(String::as_str)).join(", ").as_str() {
@@ -284,16 +289,6 @@ fn findings(
             object.key()
         ),
     }));
-    let used = used_by_pods(deployment);
-    found.extend(
-        objects.iter().filter(|object| used.contains(&object.key())).filter_map(|claim| single_node_warning(claim)),
-    );
-    found.extend(
-        objects
-            .iter()
-            .filter(|object| serves_pods_of(object, deployment))
-            .filter_map(|object| bypass_warning(object, objects)),
-    );
     found.extend(pre_stop_note(deployment));
     found
 }

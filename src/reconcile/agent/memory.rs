@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use super::credential_digests::CredentialDigests;
 use super::measurements::Measurements;
+use super::neighbours::NeighbourLists;
 use super::own_writes::OwnWrites;
 use super::refused_writes::RefusedWrites;
 use super::signing_keys::SigningKeys;
@@ -21,6 +22,7 @@ pub(crate) struct AgentMemory {
     pub(crate) upcoming: UpcomingMeasurements,
     pub(crate) own_writes: OwnWrites,
     pub(crate) followed: FollowMemory,
+    pub(crate) neighbours: NeighbourLists,
     pub(super) credential_digests: CredentialDigests,
     pub(super) refused_writes: RefusedWrites,
     pub(super) signing_keys: SigningKeys,
@@ -38,6 +40,7 @@ impl AgentMemory {
             upcoming: UpcomingMeasurements::default(),
             own_writes: OwnWrites::default(),
             followed: FollowMemory::default(),
+            neighbours: NeighbourLists::default(),
             credential_digests: CredentialDigests::default(),
             refused_writes: RefusedWrites::default(),
             signing_keys: SigningKeys::default(),

@@ -10,6 +10,7 @@ pub(super) mod evidence;
 mod last_change;
 mod measurements;
 mod memory;
+pub(crate) mod neighbours;
 pub(crate) mod observe;
 mod origin;
 mod own_writes;

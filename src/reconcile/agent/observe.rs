@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use crate::api::neighbours::NeighbourFindings;
 use crate::api::prompt_pack::PACK_NAME;
 use crate::api::workload::{AGENT_OF_PART, SCALING_KINDS, deployment_keys, has_workload_ref, service_key};
 use crate::api::{names, preset};
@@ -79,6 +80,10 @@ impl Controller {
         world.references.signing_keys = signing_keys;
         world.analysis.measurements = self.agents.measurements.results(agent);
         let (source, refused) = (source.map(AsRef::as_ref), &self.agents.refused_writes);
+        let neighbours = match source {
+            Some(source) => self.check_neighbours(&world, source).await,
+            None => NeighbourFindings::default(),
+        };
         Ok(World {
             remembered,
             blockers: Blockers {
@@ -95,6 +100,7 @@ impl Controller {
             },
             telling: ForPeople {
                 spared: Vec::new(),
+                neighbours,
                 drift: self.status.drift.of(&ObjectKey::agent(agent), now),
                 is_unwritable: source.is_some_and(|source| source.outbox.is_unwritable(agent)),
                 audience: self.audience(&world.agent, source),

@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use crate::api::neighbours::is_network_policy;
 use crate::api::prompt_pack::PACK_NAME;
 use crate::api::workload::{AUTOSCALER_KINDS, agent_of_pod, scaled_deployment};
 use crate::apply::is_of_source;
@@ -23,7 +24,11 @@ impl Controller {
     /// # Errors
     /// If the object cannot be read.
     pub async fn tasks_after_change(&self, changed: &ObjectKey) -> Result<Vec<Task>, PassError> {
+        self.agents.neighbours.invalidate(changed);
         let mut agents = match &changed.kind {
+            kind if is_network_policy(kind) => {
+                self.reference_index.to(&Referent::NetworkPolicies(changed.namespace.clone()))
+            }
             kind if *kind == Kind::PROMPT_PACK => self.agents_with_pack(changed).await?,
             kind if *kind == Kind::WORKSPACE => self.agents_in_workspace(changed).await?,
             kind if *kind == Kind::POD => {
@@ -107,6 +112,7 @@ impl Controller {
     /// # Errors
     /// If the agents cannot be listed.
     pub async fn all_tasks(&self) -> Result<Vec<Task>, PassError> {
+        self.agents.neighbours.clear();
         let mut tasks: Vec<Task> = self.sources.iter().map(|source| Task::Fetch(source.options.name.clone())).collect();
         let live = self.keys(&Kind::AGENT_RUNTIME).await?;
         let live = live.iter().map(|agent| AgentKey::new(&agent.namespace, &agent.name));

@@ -6,9 +6,7 @@ use std::sync::Arc;
 use crate::api::deploy_tool::{DeployTool, ToolRevisions};
 use crate::api::references::read_by_pods;
 use crate::api::version::content::{ContentItem, VersionContent};
-use crate::api::workload::{
-    AUTOSCALER_KINDS, BOUND_SERVICE, SCALED_NAME, binding_kind, followed_deployment, scaled_deployment, service_name,
-};
+use crate::api::workload::{AUTOSCALER_KINDS, SCALED_NAME, followed_deployment, scaled_deployment, service_name};
 use crate::cluster::{ClusterError, ClusterReader};
 use crate::manifest::rules::Rules;
 use crate::manifest::workload::followed::{PUBLISHES_UNREADY, join, serves_pods_of, used_by_pods};
@@ -19,7 +17,7 @@ use crate::rollout::input::deployed::ToolObjects;
 /// A HelmRelease and its Kustomization, or an Application and its parent.
 const MAX_TOOL_CHAIN: usize = 2;
 
-pub(super) fn of_others(cluster: &dyn ClusterReader) -> &dyn ClusterReader {
+pub(crate) fn of_others(cluster: &dyn ClusterReader) -> &dyn ClusterReader {
     cluster.of_other_tools().unwrap_or(cluster)
 }
 
@@ -76,7 +74,6 @@ pub(crate) async fn tool_objects(
     let mut objects = ToolObjects {
         deployment: foreign(cluster, &key).await?,
         service: foreign(cluster, &ObjectKey::new(Kind::SERVICE, &key.namespace, name)).await?,
-        bindings: list_if_readable(of_others(cluster), &binding_kind(), &key.namespace, (BOUND_SERVICE, name)).await?,
         ..ToolObjects::default()
     };
     // A ScaledObject is last, and so is named instead of the autoscaler that KEDA makes for it.

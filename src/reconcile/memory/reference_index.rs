@@ -31,6 +31,8 @@ pub(crate) enum Referent {
     Pods(AgentKey),
     /// The end of any pod of an agent in this namespace, which frees room in its quota.
     DeletedPods(String),
+    /// All NetworkPolicies of a namespace. A new one can admit what another blocks.
+    NetworkPolicies(String),
 }
 
 /// The references of all agents.

@@ -46,8 +46,6 @@ pub(crate) enum DeployUpdate {
 pub(crate) struct ToolObjects {
     pub(crate) deployment: Option<Arc<Object>>,
     pub(crate) service: Option<Arc<Object>>,
-    /// The TargetGroupBindings of that Service.
-    pub(crate) bindings: Vec<Arc<Object>>,
     /// An autoscaler of that Deployment.
     pub(crate) autoscaler: Option<ObjectKey>,
     /// The claims that stable pods mount.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 
+use crate::api::neighbours::NeighbourFindings;
 use crate::apply::drift::overwritten;
 use crate::ids::{AgentKey, Digest};
 use crate::object::{Kind, Object, ObjectKey, Part};
@@ -136,6 +137,8 @@ pub(crate) struct ForPeople {
     pub(crate) spared: Vec<String>,
     /// The completed steps, one line each, for the commit message.
     pub(crate) step_log: Vec<String>,
+    /// The warnings about the objects around its Deployment.
+    pub(crate) neighbours: NeighbourFindings,
     /// Who has to learn how its rollouts end.
     pub(crate) audience: Audience,
 }

@@ -1,10 +1,10 @@
-//! What the status says about a followed Deployment.
+//! What the status says about a followed Deployment, and its warnings for an adopted one.
 
 use super::conditions::Condition;
 use super::{first_version, images, outage};
 use crate::api::conditions::{ConditionType, Reason};
 use crate::api::version::{OnEdit, WORKLOAD_TEMPLATE};
-use crate::api::workload::{bypass_warning, revert_paths, single_node_warning};
+use crate::api::workload::revert_paths;
 use crate::ids::Weight;
 use crate::object::fields::changed_leaves;
 use crate::rollout::input::context::AgentContext;
@@ -16,23 +16,20 @@ use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::state::routing::{Replicas, Routing};
 use crate::text::{counted, some_of};
 
-/// The condition `Guarded`. `None`: the agent is not followed, or `Synced` has the problem.
+/// The condition `Guarded`. `None`: there is nothing to say, or `Synced` has the problem.
 pub(super) fn condition(agent: &AgentContext<'_>, state: &RolloutState) -> Option<Condition> {
-    let objects = agent.world.other_tool.as_ref()?;
+    let Some(objects) = &agent.world.other_tool else { return of_adopted(agent) };
     if let Some((reason, why)) = problem(agent, objects, state) {
         return Some(Condition::is_false(ConditionType::Guarded, reason, why));
     }
     objects.deployment.as_ref()?;
     let scope = "the pod template and its ConfigMaps are guarded; \
                  Secrets, Services, database migrations and other workloads are not";
-    let message = Vec::from_iter(
-        [scope.to_owned()]
-            .into_iter()
-            .chain(first_version::warning(state))
-            .chain(images::warnings(agent, state))
-            .chain(warnings(agent, objects)),
-    )
-    .join("; warning: ");
+    let mut sentences = vec![scope.to_owned()];
+    sentences.extend(first_version::warning(state));
+    sentences.extend(images::warnings(agent, state));
+    sentences.extend(warnings(agent));
+    let message = sentences.join("; warning: ");
     Some(Condition::is_true(ConditionType::Guarded, Reason::Following, message))
 }
 
@@ -96,9 +93,8 @@ fn problem(agent: &AgentContext<'_>, objects: &ToolObjects, state: &RolloutState
     })
 }
 
-fn warnings(agent: &AgentContext<'_>, objects: &ToolObjects) -> Vec<String> {
-    let mut warnings = Vec::from_iter(objects.claims.iter().filter_map(|claim| single_node_warning(claim)));
-    warnings.extend(load_balancer(objects));
+fn warnings(agent: &AgentContext<'_>) -> Vec<String> {
+    let mut warnings = agent.world.telling.neighbours.warnings.clone();
     if agent.routing.as_ref().is_ok_and(Routing::bypasses_service) {
         warnings.push("from the first weight on, callers that bypass the gateway also reach the candidate".to_owned());
     }
@@ -111,16 +107,22 @@ fn warnings(agent: &AgentContext<'_>, objects: &ToolObjects) -> Vec<String> {
     warnings
 }
 
-fn load_balancer(objects: &ToolObjects) -> Option<String> {
-    bypass_warning(objects.service.as_ref()?, &objects.bindings)
+/// An adopted Deployment has the condition only for its warnings.
+fn of_adopted(agent: &AgentContext<'_>) -> Option<Condition> {
+    let warnings = &agent.world.telling.neighbours.warnings;
+    if warnings.is_empty() || OnEdit::of(&agent.world.agent) != OnEdit::RolloutAll {
+        return None;
+    }
+    let message = format!("warning: {}", warnings.join("; warning: "));
+    Some(Condition::is_true(ConditionType::Guarded, Reason::Adopted, message))
 }
 
 /// The candidate's share of requests, if that is not the weight of its step.
 pub(super) fn real_share(agent: &AgentContext<'_>, state: &RolloutState) -> Option<String> {
-    let objects = agent.world.other_tool.as_ref()?;
+    agent.world.other_tool.as_ref()?;
     let rollout = state.active.as_ref()?;
     if agent.lacks_weight(rollout) {
-        return load_balancer(objects);
+        return agent.world.telling.neighbours.gate_bypass.clone();
     }
     if rollout.routing != Routing::ReplicaWeighted || !matches!(rollout.phase, Phase::Stepping(_)) {
         return None;

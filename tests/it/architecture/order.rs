@@ -22,6 +22,7 @@ const API: &[&str] = &[
     "references",
     "preset",
     "version",
+    "neighbours",
     "agent",
     "analysis",
 ];

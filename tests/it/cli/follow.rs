@@ -105,6 +105,19 @@ fn init_writes_nothing_for_input_that_serin_cannot_follow() {
 }
 
 #[test]
+fn init_warns_of_the_objects_around_the_deployment_and_of_dapr() {
+    let others = "---\n{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: deny}, spec: {podSelector: {}}}\n\
+                  ---\n{apiVersion: autoscaling.k8s.io/v1, kind: VerticalPodAutoscaler, metadata: {name: size}, \
+                  spec: {targetRef: {kind: Deployment, name: assistant}}}\n";
+    let with_dapr =
+        DEPLOYMENT.replace("    metadata:\n", "    metadata:\n      annotations: {dapr.io/enabled: 'true'}\n");
+    let text = init(&repository(&[]), &(with_dapr + others));
+    for words in ["\"deny\" may block the test conversations", "let it target assistant-stable", "`dapr.io/enabled`"] {
+        assert!(text.contains(words), "{words}: {text}");
+    }
+}
+
+#[test]
 fn init_suggests_the_flag_beside_flux_or_argo_cd() {
     for text in [RELEASE, APPLICATION] {
         assert!(

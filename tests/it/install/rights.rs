@@ -49,6 +49,19 @@ const UNOBSERVED: [(&str, &str, &str); 10] = [
 /// The resources around a followed Deployment that Serin reads by name only.
 const NEVER_WATCHED: [&str; 4] = ["persistentvolumeclaims", "applications", "helmreleases", "kustomizations"];
 
+/// The resources around a Deployment that Serin never reads by name.
+const ONLY_WATCHED: [&str; 9] = [
+    "networkpolicies",
+    "ciliumnetworkpolicies",
+    "authorizationpolicies",
+    "peerauthentications",
+    "podmonitors",
+    "verticalpodautoscalers",
+    "canaries",
+    "rollouts",
+    "targetgroupbindings",
+];
+
 fn permission(group: &str, resource: &str, verb: &str) -> Permission {
     (group.to_owned(), resource.to_owned(), verb.to_owned())
 }
@@ -85,7 +98,7 @@ fn used(event: &AuditEvent) -> Vec<Permission> {
     let verbs: &[&str] = match event.verb() {
         // Without their watch, pods are listed.
         "list" | "watch" if event.resource() == "pods" => &["list", "watch"],
-        "list" | "watch" if event.resource() == "targetgroupbindings" => &["list", "watch"],
+        "list" | "watch" if ONLY_WATCHED.contains(&event.resource().as_str()) => &["list", "watch"],
         "get" if NEVER_WATCHED.contains(&event.resource().as_str()) => &["get"],
         // After a failed watch or deletion, Serin reads single objects.
         "get" | "list" | "watch" => &["get", "list", "watch"],
@@ -98,13 +111,13 @@ fn used(event: &AuditEvent) -> Vec<Permission> {
 /// Installs a CRD without a schema.
 async fn install_open_crd(plane: &ControlPlane, api_version: &str, kind: &str) {
     let (group, version) = api_version.split_once('/').unwrap();
-    let plural = kind.to_lowercase() + "s";
+    let plural = kind.strip_suffix('y').map_or_else(|| format!("{kind}s"), |stem| format!("{stem}ies")).to_lowercase();
     let schema = json!({"type": "object", "x-kubernetes-preserve-unknown-fields": true});
     let version = json!({"name": version, "served": true, "storage": true, "schema": {"openAPIV3Schema": schema}});
     let crd = json!({
         "apiVersion": "apiextensions.k8s.io/v1",
         "kind": "CustomResourceDefinition",
-        "metadata": {"name": format!("{plural}.{group}")},
+        "metadata": {"name": format!("{plural}.{group}"), "annotations": {"api-approved.kubernetes.io": "unapproved"}},
         "spec": {
             "group": group,
             "scope": "Namespaced",
@@ -221,6 +234,14 @@ async fn the_role_has_exactly_the_permissions_that_serin_uses() {
     for (api_version, kind) in [
         ("keda.sh/v1alpha1", "ScaledObject"),
         ("elbv2.k8s.aws/v1beta1", "TargetGroupBinding"),
+        ("eks.amazonaws.com/v1", "TargetGroupBinding"),
+        ("cilium.io/v2", "CiliumNetworkPolicy"),
+        ("security.istio.io/v1beta1", "AuthorizationPolicy"),
+        ("security.istio.io/v1beta1", "PeerAuthentication"),
+        ("monitoring.coreos.com/v1", "PodMonitor"),
+        ("autoscaling.k8s.io/v1", "VerticalPodAutoscaler"),
+        ("flagger.app/v1beta1", "Canary"),
+        ("argoproj.io/v1alpha1", "Rollout"),
         ("argoproj.io/v1alpha1", "Application"),
         ("kustomize.toolkit.fluxcd.io/v1", "Kustomization"),
         ("helm.toolkit.fluxcd.io/v2", "HelmRelease"),

@@ -115,6 +115,34 @@
   verbs: [get]
 {{- end }}
 
+{{- define "serin.rules.neighbours" -}}
+# The objects around an adopted or a followed Deployment. Only warnings in the status depend on them.
+- apiGroups: [networking.k8s.io]
+  resources: [networkpolicies]
+  verbs: [list, watch]
+- apiGroups: [cilium.io]
+  resources: [ciliumnetworkpolicies]
+  verbs: [list, watch]
+- apiGroups: [security.istio.io]
+  resources: [authorizationpolicies, peerauthentications]
+  verbs: [list, watch]
+- apiGroups: [monitoring.coreos.com]
+  resources: [podmonitors]
+  verbs: [list, watch]
+- apiGroups: [autoscaling.k8s.io]
+  resources: [verticalpodautoscalers]
+  verbs: [list, watch]
+- apiGroups: [flagger.app]
+  resources: [canaries]
+  verbs: [list, watch]
+- apiGroups: [argoproj.io]
+  resources: [rollouts]
+  verbs: [list, watch]
+- apiGroups: [eks.amazonaws.com]
+  resources: [targetgroupbindings]
+  verbs: [list, watch]
+{{- end }}
+
 {{- define "serin.rules.workspaces" -}}
 # The Workspaces of Omnia say where agents record their sessions.
 - apiGroups: [omnia.altairalabs.ai]
@@ -151,6 +179,10 @@
 {{- if ne (dig "mesh" "detect" .Values.settings) "never" }}{{ $_ := set $features "routes" $watched }}{{ end }}
 {{- if dig "gateway" true .Values.rbac }}{{ $_ := set $features "gateway" $watched }}{{ end }}
 {{- if include "serin.hasFollowRole" . }}{{ $_ := set $features "follow" $watched }}{{ end }}
+{{- /* An upgrade never adds this role, because the installer may lack its permissions. */}}
+{{- if and (hasKey $features "follow") (or .Release.IsInstall (include "serin.roleExists" (dict "root" . "feature" "neighbours"))) }}
+{{- $_ := set $features "neighbours" $watched }}
+{{- end }}
 {{- if .Values.rbac.rules }}{{ $_ := set $features "more" $watched }}{{ end }}
 {{- if .Values.rbac.writeSecrets }}{{ $_ := set $features "oidc" $watched }}{{ end }}
 {{- if .Values.workspaces }}{{ $_ := set $features "workspaces" (list "") }}{{ end }}

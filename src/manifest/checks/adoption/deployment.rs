@@ -63,13 +63,6 @@ fn claims(desired: &Desired, agent: &Object) -> impl Iterator<Item = (ObjectKey,
     })
 }
 
-pub(super) fn shared_claims(desired: &Desired, agent: &Object) -> impl Iterator<Item = String> {
-    claims(desired, agent).filter(|(_, modes)| *modes != ["ReadOnlyMany"] && *modes != ["ReadWriteOncePod"]).map(|(key, modes)| {
-        let node = if modes.iter().any(|it| it == "ReadWriteMany") { "" } else { "; with ReadWriteOnce, it starts only on the node of stable" };
-        format!("both versions mount PersistentVolumeClaim {:?}, so an untested candidate has access to its live data{node}", key.name)
-    })
-}
-
 /// Warns of claims with which no rollout can succeed.
 pub(in crate::manifest::checks) fn exclusive_claims(desired: &Desired, agent: &Object) -> Vec<Diagnostic> {
     let exclusive = guarded_workload(agent)

@@ -3,23 +3,19 @@
 //! | File | Contents |
 //! |---|---|
 //! | `deployment` | the fields of the Deployment that Serin does not honour, and its volumes |
-//! | `neighbours` | objects that select or target the pods, or share their image |
-//! | `network_policy` | whether test conversations can reach the pods |
 //! | `placeholders` | values that the previous tool has substituted |
 
 mod deployment;
-mod neighbours;
-mod network_policy;
 pub(crate) mod placeholders;
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 pub(super) use deployment::exclusive_claims;
 
 use super::references::of_kind;
 use crate::api::ConversationQuery;
 use crate::api::names::APPLIED_BY_ANNOTATION;
+use crate::api::neighbours::{Neighbours, TestTraffic};
 use crate::api::references::references;
 use crate::api::version::OnEdit;
 use crate::api::workload::{Workload, pod_source};
@@ -45,21 +41,20 @@ pub(crate) fn adoption_notes(desired: &Desired, rules: &Rules, is_checked: impl 
             templates.any(|it| desired.objects.get(&it.key).is_some_and(|it| ConversationQuery::is_in(&it.object())));
 
         let mut found = deployment::unhonoured_fields(&agent, workload);
-        found.extend(deployment::shared_claims(desired, &agent));
-        found.extend(neighbours::notes(&agent, workload, beside));
-        found.extend(network_policy::why_unreachable(workload, beside, &rules.own_namespace).filter(|_| has_tests));
+        let tests = if has_tests { TestTraffic::From(&rules.own_namespace) } else { TestTraffic::None };
+        found.extend(beside.check(&agent, tests).warnings);
         notes.extend(found.into_iter().map(|note| format!("{key}: {note}")));
     }
     notes
 }
 
 /// By namespace, the objects with a spec that belong to no agent.
-fn other_objects(desired: &Desired) -> BTreeMap<&str, Vec<Arc<Object>>> {
-    let mut found = BTreeMap::<_, Vec<_>>::new();
+fn other_objects(desired: &Desired) -> BTreeMap<&str, Neighbours> {
+    let mut found = BTreeMap::<_, Neighbours>::new();
     for (key, manifest) in desired.objects.iter().filter(|(key, _)| key.kind.group != Kind::AGENT_RUNTIME.group) {
         let object = Some(manifest.object())
             .filter(|it| it.spec().is_object() && it.annotation(APPLIED_BY_ANNOTATION).is_none());
-        found.entry(key.namespace.as_str()).or_default().extend(object);
+        found.entry(key.namespace.as_str()).or_default().objects.extend(object);
     }
     found
 }

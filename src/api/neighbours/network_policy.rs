@@ -1,27 +1,32 @@
-//! Whether the NetworkPolicies in git let Serin call the pods of an agent.
-
-use std::sync::Arc;
+//! Whether the NetworkPolicies let Serin call the pods of an agent.
 
 use serde_json::{Value, json};
 
-use crate::api::workload::Workload;
-use crate::object::{LabelSelector, Object};
+use super::selectors::pod_selector;
+use super::{CheckedApp, TestTraffic};
+use crate::object::{Kind, LabelSelector, Object};
 use crate::text::some_of;
 
 /// The labels of Serin's pods, if its Helm release has the usual name.
 const OWN_LABELS: [(&str, &str); 2] = [("app.kubernetes.io/name", "serin"), ("app.kubernetes.io/instance", "serin")];
 const NAMESPACE_LABEL: &str = "kubernetes.io/metadata.name";
 
-/// Names the policies that keep out a Serin in `namespace`, and the rule that would admit it.
-pub(super) fn why_unreachable(workload: Workload<'_>, beside: &[Arc<Object>], namespace: &str) -> Option<String> {
-    let (template, port) = (workload.template(), workload.target_port()?);
-    let isolates = |it: &&Arc<Object>| {
-        it.text("/apiVersion") == Some("networking.k8s.io/v1")
-            && it.kind().kind == "NetworkPolicy"
-            && is_empty_or(&it.spec()["policyTypes"], |kind| kind == "Ingress")
-            && LabelSelector::read(&it.spec()["podSelector"]).unwrap_or_default().selects_pods_of(&template)
+/// Calico has another kind with this name.
+pub(crate) fn is_network_policy(kind: &Kind) -> bool {
+    kind.group == "networking.k8s.io" && kind.kind == "NetworkPolicy"
+}
+
+/// Names the policies that keep Serin out, and the rule that would admit it.
+pub(super) fn why_unreachable(app: &CheckedApp<'_>) -> Option<String> {
+    let TestTraffic::From(namespace) = app.tests else { return None };
+    let workload = app.newest.workload;
+    let port = workload.target_port()?;
+    let isolates = |policy: &&Object| {
+        is_network_policy(&policy.kind())
+            && is_empty_or(&policy.spec()["policyTypes"], |kind| kind == "Ingress")
+            && pod_selector(policy).is_some_and(|selector| selector.selects_pods_of(&app.newest.template))
     };
-    let policies = Vec::from_iter(beside.iter().filter(isolates));
+    let policies = Vec::from_iter(app.others.iter().copied().filter(isolates));
     let is_beside = policies.first()?.namespace() == namespace;
     let is_serin = |peer: &Value| match peer["ipBlock"]["cidr"].as_str() {
         Some(addresses) => addresses.ends_with("/0"),

@@ -1,0 +1,40 @@
+//! The kinds that the checks read from a cluster.
+
+use crate::api::workload::AUTOSCALER_KINDS;
+use crate::object::Kind;
+
+/// The chart's roles must allow `list` and `watch` for each of them.
+const WATCHED: [(&str, &str); 12] = [
+    ("v1", "Service"),
+    ("policy/v1", "PodDisruptionBudget"),
+    ("networking.k8s.io/v1", "NetworkPolicy"),
+    ("cilium.io/v2", "CiliumNetworkPolicy"),
+    ("security.istio.io/v1beta1", "AuthorizationPolicy"),
+    ("security.istio.io/v1beta1", "PeerAuthentication"),
+    ("monitoring.coreos.com/v1", "PodMonitor"),
+    ("autoscaling.k8s.io/v1", "VerticalPodAutoscaler"),
+    ("flagger.app/v1beta1", "Canary"),
+    ("argoproj.io/v1alpha1", "Rollout"),
+    ("elbv2.k8s.aws/v1beta1", "TargetGroupBinding"),
+    ("eks.amazonaws.com/v1", "TargetGroupBinding"),
+];
+
+/// Advice about these is needed once, and does not justify more permissions for the daemon.
+const ONLY_FOR_INIT: [(&str, &str); 5] = [
+    ("v1", "PersistentVolumeClaim"),
+    ("apps/v1", "StatefulSet"),
+    ("apps/v1", "DaemonSet"),
+    ("batch/v1", "CronJob"),
+    ("keda.sh/v1alpha1", "TriggerAuthentication"),
+];
+
+/// The kinds that the daemon watches for the status.
+pub(crate) fn watched_neighbours() -> impl Iterator<Item = Kind> {
+    WATCHED.into_iter().map(|(version, kind)| Kind::from_api_version(version, kind))
+}
+
+/// The kinds that `serin init` lists, apart from Deployments.
+pub(crate) fn kinds_for_init() -> impl Iterator<Item = Kind> {
+    let others = ONLY_FOR_INIT.into_iter().map(|(version, kind)| Kind::from_api_version(version, kind));
+    watched_neighbours().chain(AUTOSCALER_KINDS).chain(others)
+}

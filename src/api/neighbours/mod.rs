@@ -1,0 +1,156 @@
+//! Checks the objects around an adopted or a followed Deployment.
+//!
+//! `serin init`, `serin check` and the status pass the objects that they can read. Each of these
+//! setups can work, so no decision depends on a finding.
+//!
+//! | File | Checks |
+//! |---|---|
+//! | `kinds` | which kinds to read from a cluster |
+//! | `selectors` | Services, budgets, monitors and mesh policies, which select the pods |
+//! | `network_policy` | whether test conversations can reach the pods |
+//! | `load_balancer` | load balancers that ignore the readiness gate |
+//! | `targets` | autoscalers and rollout controllers, which name the Deployment |
+//! | `sharing` | volumes, and other workloads with the same image or ConfigMap |
+//! | `queues` | Dapr, and pods that pull jobs |
+
+mod kinds;
+mod load_balancer;
+mod network_policy;
+mod queues;
+mod selectors;
+mod sharing;
+mod targets;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use serde_json::Value;
+
+use crate::api::names::WORKLOAD_LABEL;
+use crate::api::version::Edit;
+use crate::api::workload::{Isolation, Workload, pod_source, scaled_deployment};
+use crate::object::{Kind, Object, ObjectKey};
+
+pub(crate) use kinds::{kinds_for_init, watched_neighbours};
+pub(crate) use network_policy::is_network_policy;
+
+/// What was read around a Deployment.
+#[derive(Default)]
+pub(crate) struct Neighbours {
+    pub(crate) objects: Vec<Arc<Object>>,
+    /// The kinds that the cluster has, and that could not be listed.
+    pub(crate) unread: BTreeSet<Kind>,
+}
+
+/// Where the test conversations of an agent come from.
+#[derive(Clone, Copy)]
+pub(crate) enum TestTraffic<'a> {
+    None,
+    /// From Serin's pods in this namespace.
+    From(&'a str),
+}
+
+/// The result of [`Neighbours::check`].
+#[derive(Clone, Debug, Default)]
+pub(crate) struct NeighbourFindings {
+    /// They reach git, so they have names, and no value of the pod template but its port.
+    pub(crate) warnings: Vec<String>,
+    /// The objects whose change can end a warning.
+    pub(crate) causes: BTreeSet<ObjectKey>,
+    /// The one of the `warnings` that says that users reach a candidate at weight 0.
+    pub(crate) gate_bypass: Option<String>,
+}
+
+impl Neighbours {
+    /// Checks an `agent` that has its Deployment in `spec.workload`.
+    pub(crate) fn check(&self, agent: &Object, tests: TestTraffic<'_>) -> NeighbourFindings {
+        let mut findings = NeighbourFindings::default();
+        let edited = Edit::with_edited_pods(agent);
+        let Some(stable) = CheckedPods::of(agent) else { return findings };
+        let Some(newest) = CheckedPods::of(&edited) else { return findings };
+        let others = self.objects.iter().map(AsRef::as_ref).filter(|object| is_neighbour(object, agent)).collect();
+        let app = CheckedApp { agent, isolation: Isolation::of(agent), stable, newest, others, tests };
+
+        findings.warnings.extend(sharing::claims(&app));
+        for other in &app.others {
+            let effect = selectors::effect(&app, other)
+                .or_else(|| targets::effect(&app, other))
+                .or_else(|| sharing::effect(&app, other));
+            if let Some(effect) = effect {
+                findings.warnings.push(format!("{} {:?} {effect}", other.kind().kind, other.name()));
+                findings.causes.insert(other.key());
+            }
+            if let Some(warning) = load_balancer::bypass(&app, other) {
+                findings.gate_bypass.get_or_insert(warning);
+                findings.causes.insert(other.key());
+            }
+        }
+        findings.warnings.extend(findings.gate_bypass.clone());
+        findings.warnings.extend(network_policy::why_unreachable(&app));
+        findings.warnings.extend(queues::dapr(&app));
+        findings.warnings.extend(queues::jobs(&app));
+        if !self.unread.is_empty() {
+            let kinds = Vec::from_iter(self.unread.iter().map(|kind| &*kind.kind)).join(", ");
+            findings.warnings.push(format!("not checked: {kinds}; cannot list them, so check the permissions"));
+        }
+        findings
+    }
+}
+
+/// Whether an object is in the namespace of the agent, and Serin does not manage it for an agent.
+fn is_neighbour(object: &Object, agent: &Object) -> bool {
+    object.namespace() == agent.namespace()
+        && object.label(WORKLOAD_LABEL).is_none()
+        && agent.uid().is_none_or(|uid| !object.is_controlled_by(&uid))
+}
+
+/// The input of each check.
+struct CheckedApp<'a> {
+    agent: &'a Object,
+    isolation: Isolation,
+    stable: CheckedPods<'a>,
+    /// The pods of the candidate. Without one, those of stable.
+    newest: CheckedPods<'a>,
+    others: Vec<&'a Object>,
+    tests: TestTraffic<'a>,
+}
+
+impl CheckedApp<'_> {
+    /// The triggers with which KEDA scales the pods.
+    fn keda_triggers(&self) -> Vec<&Value> {
+        let mut specs = vec![&self.agent.spec()["runtime"]["autoscaling"]["keda"]];
+        specs.extend(self.newest.workload.part(&Kind::SCALED_OBJECT).map(|part| &part["spec"]));
+        let of_tool = self.others.iter().filter(|other| scaled_deployment(other) == Some(self.agent.name()));
+        specs.extend(of_tool.map(|autoscaler| autoscaler.spec()));
+        specs.into_iter().flat_map(|spec| items(&spec["triggers"])).collect()
+    }
+}
+
+/// The pods of one version.
+struct CheckedPods<'a> {
+    workload: Workload<'a>,
+    /// With the label that Serin adds to both versions.
+    template: Value,
+}
+
+impl<'a> CheckedPods<'a> {
+    fn of(agent: &'a Object) -> Option<Self> {
+        let workload = pod_source(agent).template()?;
+        let mut template = workload.template();
+        if let Some(Value::Object(labels)) = template.pointer_mut("/metadata/labels") {
+            labels.insert(WORKLOAD_LABEL.to_owned(), agent.name().into());
+        }
+        Some(Self { workload, template })
+    }
+
+    /// The entries of a list, such as `env`, in all containers.
+    fn of_containers(&self, list: &'static str) -> impl Iterator<Item = &Value> {
+        items(&self.template["spec"]["containers"]).flat_map(move |container| items(&container[list]))
+    }
+}
+
+fn items(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
+}
