@@ -1,6 +1,6 @@
 //! The annotations and labels that Helm, Argo CD and Flux define.
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::api::names::{ON_DELETE_ANNOTATION, ON_DELETE_RELEASE};
 use crate::object::Object;
@@ -81,4 +81,13 @@ pub(crate) fn untracked_labels(object: &Object) -> Value {
     };
     let labels = object.at("/metadata/labels").and_then(Value::as_object).cloned().unwrap_or_default();
     labels.into_iter().filter(|(name, _)| !is_mark(name)).collect()
+}
+
+/// The merge patch that protects an ownerless object with [`untracked_labels`]. Argo CD can track
+/// by a label with any name, and would then prune the object, or report its app as out of sync.
+pub(crate) fn prune_protection() -> Value {
+    json!({"metadata": {"annotations": {
+        "argocd.argoproj.io/sync-options": "Prune=false",
+        "argocd.argoproj.io/compare-options": "IgnoreExtraneous",
+    }}})
 }

@@ -11,6 +11,7 @@ use crate::api::names::{
     MANAGED_BY_LABEL, PORT_ANNOTATION, STANDALONE_LABEL, TRACK_LABEL, VERSION_ANNOTATION, WORKLOAD_LABEL,
     candidate_deployment,
 };
+use crate::api::other_tools::prune_protection;
 use crate::api::workload::{
     MANAGER_OF_PODS, Workload, WorkloadOwner, account_of, adopts_objects, pod_source, stable_name,
 };
@@ -69,6 +70,7 @@ pub(crate) fn render_workload(
     if inputs.side == AgentSide::Stable && WorkloadOwner::of(agent) == WorkloadOwner::OtherTool {
         // It has no owner, so that its pods serve on if the agent is deleted too early.
         deployment.set(&["metadata", "name"], stable_name(agent));
+        deployment.merge(&prune_protection());
         deployment.set(&["spec", "selector", "matchLabels", TRACK_LABEL], inputs.side.label());
         return Ok(vec![deployment]);
     }

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use super::stored;
 use crate::api::names::{CONTENT_ANNOTATION, COPY_LABEL, SOURCE_LABEL};
-use crate::api::other_tools::untracked_labels;
+use crate::api::other_tools::{prune_protection, untracked_labels};
 use crate::api::references::of_version::{PackTrack, PromptPackRef, pack_refs};
 use crate::api::references::prompt_pack::{is_newer_version, is_same_version, parse_version};
 use crate::api::references::{Reference, read_by_pods};
@@ -176,6 +176,9 @@ impl ContentItem {
         let labels = original.at("/metadata/labels").filter(|_| self.is_from_git()).cloned();
         copy.set(&["metadata", "labels"], labels.unwrap_or_else(|| untracked_labels(original)));
         copy.merge(&json!({"metadata": {"labels": {SOURCE_LABEL: null, COPY_LABEL: source.as_str()}}}));
+        if !self.is_from_git() {
+            copy.merge(&prune_protection());
+        }
         if self.kind == ContentKind::ConfigMap {
             copy.set(&["immutable"], true);
         }
@@ -195,6 +198,12 @@ impl ContentItem {
     pub(super) fn identity(&self) -> (&str, &str) {
         (self.pack.as_ref().map_or(&self.name, |pack| &pack.version), &self.digest)
     }
+}
+
+/// The name of the annotation at this `path` of a pod template, if it is a checksum. Charts use
+/// one to replace the pods when a ConfigMap or a Secret changes.
+pub(crate) fn checksum_at(path: &str) -> Option<&str> {
+    path.strip_prefix("metadata.annotations.").filter(|name| name.contains("checksum") || name.contains("hash"))
 }
 
 /// The object that a copy with this key was made of. `None`: no copy has such a key.

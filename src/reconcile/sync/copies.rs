@@ -9,13 +9,13 @@ use std::sync::Arc;
 use jiff::SignedDuration;
 
 use crate::api::names::{CONTENT_ANNOTATION, COPY_LABEL};
+use crate::api::other_tools::{is_kept, prune_protection};
 use crate::api::version::content::{CONTENT_KINDS, ContentItem, VersionContent, original_of};
 use crate::api::version::without_data;
 use crate::cluster::ClusterError;
 use crate::ids::SourceName;
 use crate::manifest::workload::followed::used_by_pods;
-use crate::object::{Apply, Expect, FieldManager, Kind, Object, ObjectKey, Part};
-use crate::reconcile::follow::orphan::agent_of_stable;
+use crate::object::{Apply, Expect, FieldManager, Kind, MergePatch, Object, ObjectKey, Part};
 use crate::reconcile::leader::Leading;
 use crate::reconcile::sources::{LoadedCommit, Source};
 use crate::reconcile::sync::apply_manifest::{Sending, is_transient};
@@ -37,7 +37,10 @@ impl Controller {
         let items = VersionContent::of_all_versions(manifest);
         self.copies.hold(&manifest.agent_key(), items.iter().map(ContentItem::copy_key));
         for item in &items {
-            if self.intact_copy(item).await?.is_some() {
+            if let Some(copy) = self.intact_copy(item).await? {
+                if !item.is_from_git() && !is_kept(&copy) {
+                    self.protect_copy(leading, source, &copy).await?;
+                }
                 continue;
             }
             // Agents share copies. The passes that waited find the copy in the cache of the writer.
@@ -49,6 +52,16 @@ impl Controller {
             }
         }
         Ok(None)
+    }
+
+    /// Annotates a copy that 0.4.0 has made. Pods can read it as it is, so a refusal stops nothing.
+    async fn protect_copy(&self, leading: &Leading, source: &Source, copy: &Object) -> Result<(), PassError> {
+        let Some(patch) = MergePatch::of(copy, Part::Main, prune_protection()) else { return Ok(()) };
+        let writer = source.options.writer(copy.namespace());
+        match self.cluster.as_writer(leading, writer.as_deref())?.patch(&patch).await {
+            Err(error) if is_transient(&error) => Err(error.into()),
+            Ok(_) | Err(_) => Ok(()),
+        }
     }
 
     async fn intact_copy(&self, item: &ContentItem) -> Result<Option<Arc<Object>>, ClusterError> {

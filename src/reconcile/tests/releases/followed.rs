@@ -157,6 +157,16 @@ fn stop_in_each_state() -> AgentTest {
     test
 }
 
+/// Argo CD must keep the stable Deployment of an agent, and the copy that its pods read.
+fn assert_not_prunable(test: &AgentTest, name: &str) {
+    let stable = test.live(Kind::DEPLOYMENT, &format!("{name}-stable")).unwrap();
+    let copy = stable.text("/spec/template/spec/containers/0/envFrom/0/configMapRef/name").unwrap();
+    for object in [test.live(Kind::CONFIG_MAP, copy).unwrap(), stable] {
+        assert_eq!(object.annotation("argocd.argoproj.io/sync-options"), Some("Prune=false"), "{}", object.key());
+        assert_eq!(object.annotation("argocd.argoproj.io/compare-options"), Some("IgnoreExtraneous"));
+    }
+}
+
 /// The fields of a live object that Serin has not written.
 fn written_by_others(live: &Object) -> Option<Object> {
     let bare = Object::bare(&live.key());
@@ -207,6 +217,9 @@ fn an_upgrade_keeps_the_pods_and_the_records_of_followed_agents_and_finishes_the
         let mut test = restored(&release);
         let started = AGENTS.map(|(name, _)| state(&test, name).started_rollouts);
         test.upgrade_from(&release);
+        for name in ["stepping", "returned", "rejected"] {
+            assert_not_prunable(&test, name);
+        }
 
         let background = state(&test, "compared").background.unwrap();
         let tally = background.records().find_map(PairwiseResult::of).unwrap().tally;
