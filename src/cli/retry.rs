@@ -29,7 +29,7 @@ fn plan(agent: &AgentInGit) -> Result<PlannedCommit, Failure> {
     let key = &agent.key;
     let in_git = agent.candidate().ok().map(|candidate| retry_in_place(agent, &candidate)).transpose()?;
     if in_git.is_none() && VersionSource::of(&agent.manifest) == VersionSource::Cluster {
-        let why = format!("{key} follows a Deployment, and git has no rejected version of it");
+        let why = format!("{key} follows a Deployment, and has no rejected version to retry");
         return Err(
             nothing_to_do(&why).hint("run git revert on the commit of the rollback; that starts the version again")
         );

@@ -10,16 +10,28 @@ use super::{AnalysisPlace, Decision, MetricSummary, Outcome};
 
 /// The commit message of `decision`.
 pub fn commit_message(decision: &Decision, cluster: &ClusterName) -> String {
+    with_subject(&decision.outcome.kind().subject(&decision.agent, &decision.title), decision, cluster)
+}
+
+impl Decision {
+    /// The commit message for the revert of a followed Deployment. Its subject names what returns.
+    pub(crate) fn restoring_message(&self, cluster: &ClusterName) -> String {
+        let [stable, failed] = self.reverted_versions();
+        let restored = stable.restored_from(&failed, &self.agent.namespace);
+        with_subject(&format!("roll back {} to {restored}", self.agent), self, cluster)
+    }
+}
+
+fn with_subject(subject: &str, decision: &Decision, cluster: &ClusterName) -> String {
     let Decision { agent, rollout, outcome, title, step_log, metrics, .. } = decision;
     let kind = outcome.kind();
     let stable = PromptPackRef::read(&decision.baseline["promptPackRef"]).map(|stable| stable.to_string());
     let stable = stable.or_else(|| Some(format!("image {}", Version::read(&decision.baseline).workload_image()?)));
-    let subject = kind.subject(agent, title);
     let mut message = match &stable {
         Some(stable) if *outcome == Outcome::Promoted => {
-            CommitMessage::with_detail(&subject, &format!("was {}", without_same_name(stable, title)))
+            CommitMessage::with_detail(subject, &format!("was {}", without_same_name(stable, title)))
         }
-        Some(_) | None => CommitMessage::new(&subject),
+        Some(_) | None => CommitMessage::new(subject),
     };
     if let Some(reason) = kind.reason() {
         message = message.paragraph(&format!("Reason: {reason}."));

@@ -18,7 +18,7 @@ use crate::report::status::AgentStatus;
 use crate::report::{AgentHealth, RolloutOutcome};
 use crate::rollout::PhaseName;
 use crate::rollout::status::BEING_DELETED;
-use crate::rollout::status::report::REVERTING;
+use crate::rollout::status::report::{DEPLOYMENT_HAS, REVERTING, SEARCHING};
 
 /// The start of the result of a refused manifest.
 pub(crate) const NOT_APPLIED: &str = "not applied: ";
@@ -228,9 +228,11 @@ fn history_result(history: &RolloutHistory, status: &AgentStatus) -> Option<Chan
 /// Waits for the revert of a failed edit, or says that git still has the edit.
 fn with_state_of_revert(result: ChangeResult, status: &AgentStatus) -> ChangeResult {
     let has_edit = status.conditions.iter().any(|condition| condition.reason == Reason::NotPromoted.to_string());
-    let obstacle = ["git still has", "the rollback is not in git"].iter().find_map(|words| status.message.find(words));
+    let obstacle = ["git still has", DEPLOYMENT_HAS, "the rollback is not in git"]
+        .iter()
+        .find_map(|words| status.message.find(words));
     match (result, obstacle.filter(|_| has_edit).map(|start| &status.message[start..])) {
-        (ChangeResult::Failed(why), Some(rest)) if rest.contains(REVERTING) => {
+        (ChangeResult::Failed(why), Some(rest)) if rest.contains(REVERTING) || rest.contains(SEARCHING) => {
             ChangeResult::Pending(format!("{why}; {rest}"))
         }
         (ChangeResult::Failed(why), Some(rest)) => ChangeResult::Failed(format!("{why}; {rest}")),

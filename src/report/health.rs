@@ -95,6 +95,6 @@ impl AgentCondition {
 }
 
 /// The variant with this name. `None`: a later version of Serin or another controller wrote it.
-fn known<T: DeserializeOwned>(name: &str) -> Option<T> {
+pub(super) fn known<T: DeserializeOwned>(name: &str) -> Option<T> {
     serde_json::from_value(name.into()).ok()
 }

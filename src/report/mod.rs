@@ -25,6 +25,7 @@ mod old_messages;
 pub(crate) mod outlook;
 mod pods;
 pub(crate) mod preset;
+mod shown;
 mod sources;
 mod start;
 pub(crate) mod status;

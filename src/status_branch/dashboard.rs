@@ -99,7 +99,7 @@ fn row(status: &AgentStatus) -> String {
         rollout.and_then(RolloutStatus::position).unwrap_or_else(|| NONE.to_owned()),
         rollout.map_or_else(|| NONE.to_owned(), weight),
         text(&status.stable_version),
-        rollout.map_or_else(|| NONE.to_owned(), |rollout| escape(&rollout.candidate_version)),
+        status.candidate_label().map_or_else(|| NONE.to_owned(), |label| escape(&label)),
         if status.message.is_empty() { NONE.to_owned() } else { escape(&status.message) },
         status.last_outcome.as_ref().map_or_else(|| NONE.to_owned(), |outcome| last_outcome(status, outcome)),
     ];

@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-use super::content::{ContentChange, without_hash};
+use super::content::{ContentChange, checksum_at, without_hash};
 use super::fields::FieldKind;
-use super::{PACK, Version, VersionField, WORKLOAD_IMAGE};
+use super::{PACK, Version, VersionField, WORKLOAD_IMAGE, WORKLOAD_TEMPLATE};
+use crate::object::fields::changed_leaves;
 use crate::object::{ImageRef, ObjectKey};
 use crate::text::{counted, one_line, shorten};
 
@@ -38,13 +39,21 @@ impl Version {
     /// `prompt.md edited` or `support 1.0.0 with other providers and variables`.
     pub(crate) fn title(&self, stable: &Self, namespace: &str) -> String {
         let content = self.content_changes(stable, namespace);
-        let changes = self.changes(&stable.with_names_after(&content), namespace);
+        let renamed = stable.with_names_after(&content);
+        let mut changes = self.changes(&renamed, namespace);
+        let mut checksums = self.only_checksums(&renamed).unwrap_or_default();
+        if !checksums.is_empty() {
+            changes.retain(|field| *field != WORKLOAD_TEMPLATE);
+        }
+        // An edited ConfigMap explains its checksum. Nothing else shows that a Secret has changed.
+        checksums.retain(|name| content.is_empty() || name.contains("secret"));
         let has_other_pack = changes.contains(&PACK);
         let mut parts: Vec<String> = images(&changes).map(|field| self.image_change(stable, field)).collect();
         let more = content.len().saturating_sub(MAX_OBJECTS);
         parts.extend(content.iter().take(MAX_OBJECTS).map(ContentChange::describe));
         parts.extend((more > 0).then(|| counted(more, "other edit")));
         let head = if has_other_pack || parts.is_empty() { self.name() } else { parts.remove(0) };
+        parts.extend(checksums.iter().take(MAX_OBJECTS).map(|name| format!("a new {name}")));
         let is_named = |field: &&&VersionField| match field.kind {
             FieldKind::Reference { .. } => !has_other_pack,
             FieldKind::Image => false,
@@ -54,6 +63,26 @@ impl Version {
         nouns.dedup();
         parts.extend((!nouns.is_empty()).then(|| format!("other {}", list(&nouns))));
         if parts.is_empty() { head } else { format!("{head} with {}", list(&parts)) }
+    }
+
+    /// The checksum annotations that differ from `other`. `None`: more of the pod template differs.
+    fn only_checksums(&self, other: &Self) -> Option<Vec<String>> {
+        let leaves = changed_leaves(other.get(WORKLOAD_TEMPLATE)?, self.get(WORKLOAD_TEMPLATE)?);
+        leaves.keys().map(|path| checksum_at(path).map(|name| shorten(name, MAX_NAME))).collect()
+    }
+
+    /// What a Deployment gets back when it returns from `failed` to this version, such as
+    /// `image bot:1.3`. It has to fit into the subject of a commit.
+    pub(crate) fn restored_from(&self, failed: &Self, namespace: &str) -> String {
+        let content = failed.content_changes(self, namespace);
+        let names = Vec::from_iter(content.iter().map(|change| without_hash(&change.before.name)));
+        match (self.other_image(failed), &names[..]) {
+            (None, []) => "the previous pod settings".to_owned(),
+            (None, [name]) => format!("the previous ConfigMap {name}"),
+            (None, names) => format!("the previous {}", list(names)),
+            (Some(image), []) => format!("image {image}"),
+            (Some(image), names) => format!("{image} and the previous {}", list(names)),
+        }
     }
 
     /// This version as stable beside `candidate`, such as `support 1.0.0` or `image bot:1.3`.

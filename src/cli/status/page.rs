@@ -68,10 +68,10 @@ pub(super) fn render_page(view: &AgentView, now: Timestamp) -> String {
         last.zip(view.status.state.as_ref()).is_none_or(|(it, state)| state.rejection_by(&it.rollout).is_some());
     let is_in_git = view.status.conditions.iter().any(|it| it.reason == Reason::NotPromoted.to_string());
     // Serin's revert of a followed Deployment is undone with `git revert`.
-    let can_retry = retry_starts_rejected && !is_in_git && deploy_record(view).is_none();
+    let can_retry = retry_starts_rejected && !is_in_git && view.status.deploy_record().is_none();
     let hint = if can_retry { " (serin retry starts the last one again)" } else { "" };
     section(&format!("REJECTED CANDIDATES{hint}"), render_columns(&rejected.collect::<Vec<_>>()));
-    let conditions = view.status.conditions.iter().map(|condition| {
+    let conditions = view.status.relevant_conditions().map(|condition| {
         [
             "  ".to_owned() + &condition.kind,
             condition.status.clone(),
@@ -102,10 +102,6 @@ pub(super) fn render_line(view: &AgentView) -> String {
     without_controls(line.trim_end())
 }
 
-fn deploy_record(view: &AgentView) -> Option<&DeployRecord> {
-    view.status.state.as_ref()?.followed.as_deref()
-}
-
 fn head(view: &AgentView, now: Timestamp) -> Vec<[String; 2]> {
     let status = &view.status;
     let mut head = vec![["agent".to_owned(), status.agent.to_string()], ["status".to_owned(), view.health.to_string()]];
@@ -127,7 +123,7 @@ fn head(view: &AgentView, now: Timestamp) -> Vec<[String; 2]> {
         let pods = pods.map(|pods| format!(", {} pods ready", ready(pods))).unwrap_or_default();
         line(name, Some(format!("{version}{pods}{available}{connections}")));
     }
-    let deployed = if status.rollout.is_some() { deploy_record(view).and_then(DeployRecord::commit) } else { None };
+    let deployed = if status.rollout.is_some() { status.deploy_record().and_then(DeployRecord::commit) } else { None };
     line("deployed", deployed.map(|commit| format!("the version from commit {}", commit.short())));
     line("weight", weight(view));
     if let Some(rollout) = &status.rollout {
@@ -142,7 +138,7 @@ fn head(view: &AgentView, now: Timestamp) -> Vec<[String; 2]> {
 /// The label, version and pods of the stable version and of the candidate.
 fn versions(view: &AgentView) -> Vec<(&'static str, String, Option<PodCounts>)> {
     let pods = view.pods.unwrap_or_default();
-    let candidate = view.status.rollout.as_ref().map(|rollout| rollout.candidate_version.clone());
+    let candidate = view.status.candidate_label();
     [("stable", view.status.stable_version.clone(), pods.stable), ("candidate", candidate, pods.candidate)]
         .into_iter()
         .filter(|(_, version, pods)| version.is_some() || pods.is_some())

@@ -34,6 +34,7 @@ impl EditedFiles<'_> {
     /// Makes the commit of a decision, with the time `at`. The next one builds on it.
     pub(crate) async fn commit(&mut self, decision: &Decision, at: Timestamp) -> Result<Made, PassError> {
         let (source, tip) = (self.source, &self.loaded.commit);
+        let cluster = &self.controller.options.cluster_name;
         let set = |state, made| {
             source.outbox.set_state(from_ref(decision), &state);
             Ok(made)
@@ -60,7 +61,7 @@ impl EditedFiles<'_> {
                     source.outbox.remove(decision);
                     Ok(Made::Nothing)
                 }
-                Ok(edits) => Ok(self.new_commit(&noted, at, edits)),
+                Ok(edits) => Ok(self.new_commit(&noted.restoring_message(cluster), at, edits)),
                 Err(why) => blocked(why),
             };
         }
@@ -110,13 +111,12 @@ impl EditedFiles<'_> {
             Err(why) => return blocked(why.to_string()),
         };
         noted.step_log.extend(self.left_with_failed_image(decision).await?);
-        Ok(self.new_commit(&noted, at, edits))
+        Ok(self.new_commit(&commit_message(&noted, cluster), at, edits))
     }
 
-    fn new_commit(&self, decision: &Decision, at: Timestamp, edits: CommitEdits) -> Made {
+    fn new_commit(&self, message: &str, at: Timestamp, edits: CommitEdits) -> Made {
         let SourceOptions { commit_prefix, author, .. } = &self.source.options;
-        let message =
-            with_prefix(commit_prefix.as_deref(), &commit_message(decision, &self.controller.options.cluster_name));
+        let message = with_prefix(commit_prefix.as_deref(), message);
         Made::Commit(NewCommit { message, author: author.clone(), at, edits })
     }
 

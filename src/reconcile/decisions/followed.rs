@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::edits::{CommitEdits, EditedFiles};
+use crate::api::Version;
 use crate::api::workload::revert_paths;
 use crate::decision::Decision;
 use crate::git::RepositoryError;
@@ -11,6 +12,8 @@ use crate::object::Object;
 use crate::reconcile::PassError;
 use crate::reconcile::follow::history::RevertPaths;
 use crate::render::blame::{FileText, GuiltyEdits};
+use crate::rollout::state::recorded::RolloutState;
+use crate::rollout::status::report::DEPLOYMENT_HAS;
 use crate::text::some_of;
 
 impl EditedFiles<'_> {
@@ -30,10 +33,11 @@ impl EditedFiles<'_> {
                  push a good image to that tag and restart Deployment {agent}, or revert the change yourself"
             )));
         }
-        if paths.paths.is_empty() {
+        let digest = failed.digest(&agent.namespace);
+        let has_returned = state.rejection(&digest).is_some_and(|rejected| rejected.removed_by.is_some());
+        if paths.paths.is_empty() && !has_returned {
             return Ok(Err("the agent has no `follow.revertPaths`; revert the change yourself".to_owned()));
         }
-        let digest = failed.digest(&agent.namespace);
         let record = state.followed.as_deref().filter(|record| record.digest() == Some(&digest));
         // The Deployment has moved on, or a person has retried the version.
         let Some((record, rejected)) = record.zip(state.rejection(&digest)) else { return Ok(Ok(CommitEdits::new())) };
@@ -44,7 +48,10 @@ impl EditedFiles<'_> {
         };
         let change = self.controller.live_change(&stable, &failed).await?;
         let guilty = paths.blame(&history, record, &change).await?;
-        if rejected.removed_by.is_some() || guilty.as_ref().is_ok_and(|edits| history.have_returned(edits)) {
+        if has_returned && guilty.is_err() {
+            return Ok(Err(returned_without_commit(&rejected.candidate.title, &stable, &state, &agent.namespace)));
+        }
+        if has_returned || guilty.as_ref().is_ok_and(|edits| history.have_returned(edits)) {
             return Ok(Err(format!(
                 "this version has come back, and Serin does not revert it again; \
                  exclude it from any image automation and revert it, or run `serin retry {agent}`"
@@ -103,4 +110,16 @@ impl EditedFiles<'_> {
         }
         Ok(None)
     }
+}
+
+/// The advice after `helm rollback` to a rejected version. The person probably wants to get away
+/// from stable, and a retry would start a version that is known to be bad.
+fn returned_without_commit(title: &str, stable: &Version, state: &RolloutState, namespace: &str) -> String {
+    let advice = format!(
+        "{DEPLOYMENT_HAS} again, {title}, so stable still runs {}; to keep stable, deploy its version again",
+        stable.name()
+    );
+    let [previous, _] = &state.proven_versions()[..] else { return advice };
+    let restored = previous.restored_from(stable, namespace);
+    format!("{advice}; to roll back, deploy the previous stable version, with {restored}")
 }

@@ -16,6 +16,7 @@ use crate::cluster::ClusterError;
 use crate::ids::SourceName;
 use crate::manifest::workload::followed::used_by_pods;
 use crate::object::{Apply, Expect, FieldManager, Kind, MergePatch, Object, ObjectKey, Part};
+use crate::reconcile::follow::orphan::agent_of_stable;
 use crate::reconcile::leader::Leading;
 use crate::reconcile::sources::{LoadedCommit, Source};
 use crate::reconcile::sync::apply_manifest::{Sending, is_transient};

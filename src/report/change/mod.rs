@@ -52,7 +52,7 @@ pub(crate) enum VersionPart {
     Image,
 }
 
-type Texts = BTreeMap<(VersionPart, String), String>;
+pub(crate) type Texts = BTreeMap<(VersionPart, String), String>;
 
 /// Reads the texts behind one reference of a version. The error is the object that is missing.
 type TextReader = fn(&Lookup<'_>, &Version) -> Result<Texts, String>;
@@ -76,7 +76,8 @@ impl VersionChange {
         change
     }
 
-    fn add(&mut self, old: &Texts, new: &Texts) {
+    /// Adds the texts that differ.
+    pub(crate) fn add(&mut self, old: &Texts, new: &Texts) {
         for key @ (part, name) in old.keys().chain(new.keys()).collect::<BTreeSet<_>>() {
             let [old, new] = [old, new].map(|texts| texts.get(key).map_or("", String::as_str));
             if old != new {

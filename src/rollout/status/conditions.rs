@@ -5,7 +5,7 @@ use std::fmt;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::{first_version, guarded, images};
+use super::{NO_PROVIDERS, first_version, guarded, images};
 use crate::api::conditions::{ConditionType, Reason};
 use crate::api::workload::workload_kind;
 use crate::object::Object;
@@ -205,7 +205,7 @@ fn found_providers(agent: &AgentContext<'_>) -> String {
         Some(other) => {
             format!("all Providers found; the pods need a Role in namespace {other} to get theirs and its Secret")
         }
-        None if agent.spec.providers.is_empty() => "the agent has no Providers".to_owned(),
+        None if agent.spec.providers.is_empty() => NO_PROVIDERS.to_owned(),
         None => "all Providers found".to_owned(),
     }
 }

@@ -186,6 +186,9 @@ pub(crate) fn render_contested(world: &World, message: &str, now: Timestamp) -> 
 /// The start of the message of an agent whose deletion waits.
 pub(crate) const BEING_DELETED: &str = "being deleted";
 
+/// The message of `ProviderReady` if the condition does not apply.
+pub(crate) const NO_PROVIDERS: &str = "the agent has no Providers";
+
 /// The status of an agent whose deletion waits. Its rollout has ended.
 pub(crate) fn render_deleted(agent: &Object, message: &str) -> Object {
     let mut status = owned_fields(agent, FieldManager::Rollout, Part::Status);

@@ -25,6 +25,12 @@ use crate::text::counted;
 /// The message has these words until the revert of a rejected edit is in git, or has failed.
 pub(crate) const REVERTING: &str = "Serin is reverting it";
 
+/// The same for a followed Deployment. Only the search shows whether Serin will commit anything.
+pub(crate) const SEARCHING: &str = "Serin is looking for a commit to revert";
+
+/// How a message about the rejected version of a followed Deployment begins. Git may not have it.
+pub(crate) const DEPLOYMENT_HAS: &str = "the Deployment has the rejected version";
+
 /// The state of an agent in words.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct RolloutReport {
@@ -164,7 +170,9 @@ fn waiting_for(agent: &AgentContext<'_>, next: &Transition, decision: Option<&De
     let waiting = next.waiting.as_ref().map(ToString::to_string);
     let push = |decision: &str, rollout: Option<&RolloutId>| match &agent.world.origin {
         AgentOrigin::Git(git) => {
-            git.decision.obstacle(rollout).map(|why| format!("the {decision} is not in git yet: {why}"))
+            let why = git.decision.obstacle(rollout)?;
+            let is_about_cluster = why.starts_with(DEPLOYMENT_HAS);
+            Some(if is_about_cluster { why.to_owned() } else { format!("the {decision} is not in git yet: {why}") })
         }
         AgentOrigin::ByHand => None,
     };
@@ -197,12 +205,18 @@ fn waiting_for(agent: &AgentContext<'_>, next: &Transition, decision: Option<&De
     }
 }
 
-/// Says that git still has a rejected edit, if nothing keeps Serin from reverting it.
+/// Says where a rejected edit still is, if nothing keeps Serin from reverting it.
 pub(super) fn reverting(agent: &AgentContext<'_>, next: &Transition) -> Option<String> {
     let rejected =
         next.state.rejection(&agent.candidate.as_ref().filter(|_| on_edit::is_candidate_edit(agent))?.digest)?;
-    (agent.world.origin.will_push(Some(&rejected.rollout)) && !next.state.has_undeployed_revert())
-        .then(|| format!("git still has {}; {REVERTING}", rejected.candidate.title))
+    if !agent.world.origin.will_push(Some(&rejected.rollout)) || next.state.has_undeployed_revert() {
+        return None;
+    }
+    let title = &rejected.candidate.title;
+    Some(match agent.world.version_origin {
+        VersionOrigin::Git => format!("git still has {title}; {REVERTING}"),
+        VersionOrigin::Cluster(_) => format!("{DEPLOYMENT_HAS}, {title}; {SEARCHING}"),
+    })
 }
 
 fn joined(first: Option<String>, second: Option<String>) -> Option<String> {

@@ -4,9 +4,11 @@ mod failure_modes;
 mod fault_search;
 mod first_version;
 mod floating_tags;
+mod neighbours;
 mod restarts;
 mod reverts;
 mod takeover;
+mod wording;
 
 use super::conversations::template;
 use super::workload_ref::{SERVICE, deployment, empty, prompt, referring};

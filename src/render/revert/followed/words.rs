@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
-use crate::api::version::content::without_hash;
+use crate::api::version::content::{checksum_at, without_hash};
 use crate::api::version::{Version, WORKLOAD_IMAGE, WORKLOAD_TEMPLATE};
 use crate::object::Object;
 use crate::object::fields::changed_leaves;
@@ -78,7 +78,7 @@ impl LiveChange {
         });
         let (mut leaves, has_content) = (changed_leaves(&old, &new), old["data"] != new["data"]);
         let changes_with_content = |path: &str| {
-            path.starts_with("template.metadata.annotations") && ["checksum", "hash"].iter().any(|it| path.contains(it))
+            path.strip_prefix("template.").and_then(checksum_at).is_some()
                 || ["configMap.name", "configMapRef.name", "configMapKeyRef.name"].iter().any(|it| path.ends_with(it))
         };
         leaves.retain(|path, _| !(has_content && changes_with_content(path)));

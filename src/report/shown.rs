@@ -1,0 +1,43 @@
+//! Where the status for people differs from the JSON, whose values programs read.
+
+use crate::api::conditions::ConditionType;
+use crate::report::AgentCondition;
+use crate::report::health::known;
+use crate::report::status::AgentStatus;
+use crate::rollout::PhaseName;
+use crate::rollout::state::followed::DeployRecord;
+use crate::rollout::status::NO_PROVIDERS;
+
+impl AgentStatus {
+    /// The version of the candidate. It never equals the label of stable.
+    pub(crate) fn candidate_label(&self) -> Option<String> {
+        let version = &self.rollout.as_ref()?.candidate_version;
+        if self.stable_version.as_ref() != Some(version) {
+            return Some(version.clone());
+        }
+        let note = if self.phase == PhaseName::Promoting { "promoted" } else { "changed" };
+        Some(format!("{version} ({note})"))
+    }
+
+    /// The conditions, without those about parts that the agent lacks. Omnia's tools expect them.
+    pub(crate) fn relevant_conditions(&self) -> impl Iterator<Item = &AgentCondition> {
+        self.conditions.iter().filter(|condition| match known(&condition.kind) {
+            _ if condition.status != "True" => true,
+            Some(ConditionType::ProviderReady) => condition.message != NO_PROVIDERS,
+            Some(ConditionType::FrameworkReady) => !self.lacks_pack(),
+            Some(ConditionType::ServiceReady) => self.deploy_record().is_none(),
+            _ => true,
+        })
+    }
+
+    /// Whether the agent is known to run without a PromptPack.
+    pub(crate) fn lacks_pack(&self) -> bool {
+        let has = |kind: ConditionType| self.conditions.iter().any(|condition| known(&condition.kind) == Some(kind));
+        self.deploy_record().is_some() || has(ConditionType::FrameworkReady) && !has(ConditionType::PromptPackReady)
+    }
+
+    /// `None`: the agent follows no Deployment.
+    pub(crate) fn deploy_record(&self) -> Option<&DeployRecord> {
+        self.state.as_ref()?.followed.as_deref()
+    }
+}
