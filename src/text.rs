@@ -109,6 +109,18 @@ pub(crate) fn some_of<T: Display>(all: impl IntoIterator<Item = T>) -> String {
     }
 }
 
+/// Whether the name of a key, a file or an object says that it holds a prompt.
+pub(crate) fn names_prompt(name: &str) -> bool {
+    ["prompt", "instruction", "system_message"].iter().any(|word| name.to_lowercase().contains(word))
+}
+
+/// Whether a value reads like a sentence. Not all scripts have spaces between their words.
+pub(crate) fn is_prose(text: &str) -> bool {
+    /// A shorter value is rather a name or a path.
+    const MIN_WORDS: usize = 4;
+    text.split_whitespace().count() >= MIN_WORDS || !text.is_ascii()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

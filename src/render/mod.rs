@@ -16,11 +16,13 @@
 //! | `output`, `builder` | the built files, and the builds that are kept |
 //! | `history` | the built files of earlier commits |
 //! | `tree`, `file_walk` | the manifests of any source, built or not; the history of one file |
+//! | `changed_paths` | what a commit changes in the files that another tool renders |
 //! | `overlay`, `write` | a build that can be edited, and how an edit reaches git |
 //! | `revert` | undoes a failed version in the files that have made it, also if another tool renders them |
 //! | `kustomize`, `helm` | what is particular to each program |
 
 mod builder;
+mod changed_paths;
 mod file_walk;
 mod helm;
 mod history;
@@ -34,12 +36,14 @@ mod tree;
 mod write;
 
 pub(crate) use builder::blocking;
+pub(crate) use changed_paths::ChangedPaths;
 pub(crate) use file_walk::FileWalk;
 pub(crate) use helm::CHART_FILE;
 pub(crate) use history::BuiltCommits;
 pub(crate) use inputs::resolve;
 pub(crate) use kustomize::kustomization::FILE_NAMES as KUSTOMIZATION_FILES;
 pub(crate) use kustomize::no_effect::StaleReference;
+pub(crate) use output::values as yaml_values;
 pub(crate) use overlay::{Overlay, WriteFailure};
 pub(crate) use revert::{StableVersions, followed as blame};
 pub(crate) use tree::ManifestTree;

@@ -124,6 +124,6 @@ pub(super) fn objects(path: &TreePath, text: &[u8]) -> Vec<Object> {
 }
 
 /// The documents of a file. Empty if it has an error.
-pub(super) fn values(path: &TreePath, text: &[u8]) -> Vec<Value> {
+pub(crate) fn values(path: &TreePath, text: &[u8]) -> Vec<Value> {
     read_documents(path, text).unwrap_or_default().into_iter().map(|document| document.into_value()).collect()
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use askama::Template;
 
+use crate::api::conditions::Reason;
 use crate::git::CommitInfo;
 use crate::git::checkout::MAIN_BRANCH;
 use crate::ids::{AgentKey, BranchName, CommitSha, RolloutId};
@@ -166,6 +167,12 @@ impl<'a> AgentPage<'a> {
         metrics.flat_map(|metric| metric.record.failed_cases()).collect()
     }
 
+    /// The commit with which Serin has rolled the rollout back.
+    fn rollback_commit(&self) -> Option<&CommitSha> {
+        let commit = self.details.rollout.as_ref()?.decision_commit.as_ref()?;
+        self.commit(commit)?.subject.contains("roll back ").then_some(commit)
+    }
+
     /// What a person can do now: each action, and the command that makes its commit.
     fn commands(&self, view: &AgentView) -> Vec<(&'static str, String)> {
         // People paste these into a shell, and anybody who can push may write a status branch.
@@ -182,19 +189,26 @@ impl<'a> AgentPage<'a> {
         }
         let flag = branch.map(|branch| format!(" --branch={branch}")).unwrap_or_default();
         let serin = |command: &str, argument: &str| format!("serin {command} {argument}{flag}");
-        let undo = self.details.undo().filter(|(_, commit)| {
-            status.phase == PhaseName::Idle && commit.short().chars().all(|c| c.is_ascii_hexdigit())
-        });
+        let is_idle = status.phase == PhaseName::Idle;
+        let revert = |commit: &CommitSha| {
+            let is_hash = commit.short().chars().all(|c| c.is_ascii_hexdigit());
+            (is_idle && is_hash).then(|| format!("git revert {}", commit.short()))
+        };
+        let is_deployed = status.conditions.iter().any(|condition| condition.reason == Reason::NotPromoted.to_string());
+        let retry = match status.deploy_record() {
+            _ if !is_rejected => None,
+            // `serin retry` cannot edit the files of another tool.
+            Some(record) if record.is_reverted() || !is_deployed => self.rollback_commit().and_then(revert),
+            Some(_) | None => Some(serin("retry", &agent)),
+        };
+        let can_publish = is_idle && !self.details.is_in_chart && !status.lacks_pack();
         let all = [
             is_paused.then(|| ("Go on to the next step", serin("resume", &agent))),
             is_open.then(|| ("Skip the remaining steps", serin("promote", &agent))),
             is_open.then(|| ("Return to the stable version", serin("abort", &agent))),
-            is_rejected.then(|| ("Try the last candidate again", serin("retry", &agent))),
-            undo.map(|(action, commit)| (action, format!("git revert {}", commit.short()))),
-            (status.phase == PhaseName::Idle
-                && !self.details.is_in_chart
-                && status.state.as_ref().is_none_or(|it| it.followed.is_none()))
-            .then(|| ("Roll out the prompts that are in DIRECTORY", serin("pack publish", "DIRECTORY"))),
+            retry.map(|command| ("Try the last candidate again", command)),
+            self.details.undo().and_then(|(action, commit)| Some((action, revert(commit)?))),
+            can_publish.then(|| ("Roll out the prompts that are in DIRECTORY", serin("pack publish", "DIRECTORY"))),
         ];
         all.into_iter().flatten().collect()
     }

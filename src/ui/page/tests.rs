@@ -139,3 +139,15 @@ fn a_comparison_shows_both_answers_as_text() {
     assert!(texts.map(|text| page.find(text).unwrap()).is_sorted(), "{page}");
     assert!(!page.contains("<b>Go") && !page.contains("Failed test conversations"));
 }
+
+#[test]
+fn an_agent_without_a_prompt_pack_is_not_told_to_publish_one() {
+    let agent = AgentKey::new("shop", "bot");
+    let conditions = json!([{"type": "FrameworkReady", "status": "True", "reason": "FrameworkImageResolved"}]);
+    let status = json!({"version": 1, "agent": agent, "phase": "idle", "conditions": conditions});
+    let view = Some(AgentView::of_branch(&serde_json::from_value(status).unwrap()));
+    let now = Timestamp::UNIX_EPOCH;
+    let frame = PageFrame { root: String::new(), place: String::new(), now, overview: None, outdated: None };
+    let page = AgentPage::new(&frame, &agent, None, &AgentDetails { view, ..Default::default() }).render().unwrap();
+    assert!(!page.contains("pack publish"), "{page}");
+}

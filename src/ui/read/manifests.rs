@@ -29,9 +29,8 @@ pub(super) async fn references(
     start: &RolloutStart,
     namespace: &str,
 ) -> Result<Vec<Arc<Object>>, RepositoryError> {
-    let rules = source.rules(Rules { own_namespace: String::new(), ..Rules::default() });
-    let tree = ManifestTree::new(Arc::clone(repository), &source.path, &rules);
-    let files = Vec::from_iter(tree.list(commit).await?.files.into_iter().filter(|(path, _)| is_manifest(path)));
+    let tree = tree_of(repository, source);
+    let files = manifest_files(&tree, commit).await?;
     let mut objects = with_names(&tree, &files, &referenced_names(start)).await?;
     let contents = pack_contents(start, namespace, &objects).into_iter();
     let missing = contents.filter(|key| !objects.iter().any(|object| object.is_named_by(key)));
@@ -45,8 +44,20 @@ pub(super) async fn references(
     Ok(objects)
 }
 
+pub(super) fn tree_of(repository: &Arc<dyn Repository>, source: &SourceRecord) -> ManifestTree {
+    let rules = source.rules(Rules { own_namespace: String::new(), ..Rules::default() });
+    ManifestTree::new(Arc::clone(repository), &source.path, &rules)
+}
+
+pub(super) async fn manifest_files(
+    tree: &ManifestTree,
+    commit: &CommitSha,
+) -> Result<Vec<(TreePath, BlobId)>, RepositoryError> {
+    Ok(tree.list(commit).await?.files.into_iter().filter(|(path, _)| is_manifest(path)).collect())
+}
+
 /// The objects of the `files` that have one of `names` as a word. Other files are not parsed.
-async fn with_names(
+pub(super) async fn with_names(
     tree: &ManifestTree,
     files: &[(TreePath, BlobId)],
     names: &BTreeSet<String>,

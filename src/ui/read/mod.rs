@@ -3,6 +3,7 @@
 mod branch;
 mod cluster;
 mod manifests;
+mod prompts;
 mod recent;
 mod rollouts;
 

@@ -16,8 +16,9 @@ use crate::report::history::RolloutHistory;
 use crate::status_branch::history_path;
 use crate::ui::page::{AgentDetails, AgentOverview, AgentPast, ListQuery, ListedAgent};
 use crate::ui::read::branch::{BranchFiles, GIT_PATIENCE};
+use crate::ui::read::prompts::EditedConfigMap;
 use crate::ui::read::recent::{LastRead, Recent};
-use crate::ui::read::{PageReader, manifests};
+use crate::ui::read::{PageReader, manifests, prompts};
 
 /// How many rollouts the `decisions` of an agent come from.
 const LAST_ROLLOUTS: usize = 5;
@@ -170,8 +171,39 @@ impl PageReader {
         let recent = self.changes.add(key, Arc::new(Recent::new(GIT_PATIENCE)));
         let is_complete = recent.last().is_some_and(|change| change.missing.is_empty() && !change.texts.is_empty());
         let (reader, rollout) = (Arc::clone(self), rollout.clone());
-        let read = async move { reader.compare(&rollout, start, listed.as_deref(), found).await };
+        let read = async move {
+            let _searching = reader.searching.lock().await;
+            let mut change = reader.compare_prompts(&rollout, &start, found.as_ref()).await;
+            let others = reader.compare(&rollout, start, listed.as_deref(), found).await?;
+            change.texts.extend(others.texts);
+            change.missing.extend(others.missing);
+            Ok(change)
+        };
         recent.get(if is_complete { KEEP_CHANGE } else { RETRY_CHANGE }, read).await
+    }
+
+    /// Compares the prompts in the ConfigMaps of a Deployment.
+    async fn compare_prompts(
+        &self,
+        rollout: &RolloutHistory,
+        start: &RolloutStart,
+        found: Option<&FoundBranch>,
+    ) -> VersionChange {
+        let edited: Arc<[_]> = EditedConfigMap::all_of(start, &rollout.agent.namespace).into();
+        if !edited.is_empty()
+            && let Some((index, files)) = found
+            && let Some(commit) = &rollout.config_commit
+        {
+            let repository = &self.branches[*index].repository;
+            for (_, source) in &files.records {
+                // Another source can follow another branch, and an error must not hide the image.
+                if let Ok(Some(change)) = prompts::read(repository, source, commit, &rollout.agent, &edited).await {
+                    return change;
+                }
+            }
+        }
+        let missing = edited.iter().map(|config_map| format!("Edit of ConfigMap {} in git", config_map.name()));
+        VersionChange { missing: missing.collect(), ..VersionChange::default() }
     }
 
     /// Compares the versions of a rollout. For a rollout in progress, the objects in the cluster
@@ -184,7 +216,6 @@ impl PageReader {
         listed: Option<&ListedAgent>,
         found: Option<FoundBranch>,
     ) -> Result<VersionChange, String> {
-        let _searching = self.searching.lock().await;
         let namespace = &rollout.agent.namespace;
         // The namespace of a deleted agent may not be watched.
         let mut live = match self.cluster.as_ref().zip(listed) {

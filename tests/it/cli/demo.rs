@@ -93,10 +93,10 @@ fn the_demo_reverts_two_edits_of_a_prompt_and_promotes_one() {
     let repository = dir.path().join("serin-demo/config.git");
     assert_eq!(
         git(&repository, &["log", "--format=%an: %s", "main"]),
-        "Serin: roll back quickstart/support-agent from ConfigMap prompt edited\n\
+        "Serin: roll back quickstart/support-agent to the previous ConfigMap prompt\n\
          You: sell more\n\
          You: answer briefly\n\
-         Serin: roll back quickstart/support-agent from ConfigMap prompt edited\n\
+         Serin: roll back quickstart/support-agent to the previous ConfigMap prompt\n\
          You: make the prompt friendlier\n\
          You: add the support agent\n"
     );
@@ -228,6 +228,10 @@ async fn an_earlier_demo_is_replaced_and_a_running_demo_accepts_pushes() {
         output.rsplit_once("http://127.0.0.1:").and_then(|(_, rest)| rest.split_once('/')).expect("an address");
     let rollouts = crate::ui::get_json(port.parse().expect("a port"), "/api/agents/quickstart/support-agent/rollouts");
     assert_eq!(rollouts.as_array().map(Vec::len), Some(3), "{rollouts}");
+    let port = port.parse().expect("a port");
+    crate::ui::until_page(port, "/agents/quickstart/support-agent", "upsell.</ins>").await;
+    let page = crate::ui::until_page(port, "/agents/quickstart/support-agent", "<code>git revert ").await;
+    assert!(!page.contains("pack publish") && !page.contains("serin retry"), "{page}");
     let clone = directory.join("clone");
     assert!(!clone.join("left-over.yaml").exists());
     let other = run(&mut demo(dir.path(), &["--dir", "here"]));

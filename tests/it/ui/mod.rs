@@ -1,5 +1,6 @@
 //! The web page: over HTTP, in a browser, and on a control plane.
 
+mod adopted;
 mod browser;
 mod cluster;
 mod http;

@@ -6,9 +6,7 @@ use crate::api::PromptPackRef;
 use crate::api::references::prompt_pack::{PromptPack, resolve_pack};
 use crate::manifest::workload::followed::used_by_pods;
 use crate::object::{Kind, Object};
-
-/// A shorter value is rather a name or a path.
-const MIN_WORDS: usize = 4;
+use crate::text::{is_prose, names_prompt};
 
 /// The texts that look like prompts, each after its place. `owner` is a Deployment, or an agent
 /// with a PromptPack.
@@ -29,9 +27,5 @@ pub(super) fn prompts_of(owner: &Object, objects: &[Arc<Object>]) -> Vec<(String
         found.extend(name.map(|name| (format!("the variable {name}"), &variable["value"])));
     }
     let texts = found.into_iter().filter_map(|(place, text)| Some((place, text.as_str()?.to_owned())));
-    texts.filter(|(_, text)| text.split_whitespace().count() >= MIN_WORDS || !text.is_ascii()).collect()
-}
-
-fn names_prompt(name: &str) -> bool {
-    ["prompt", "instruction", "system_message"].iter().any(|word| name.to_lowercase().contains(word))
+    texts.filter(|(_, text)| is_prose(text)).collect()
 }

@@ -81,7 +81,7 @@ fn documents_of<const N: usize>(file: &TreePath, texts: [&[u8]; N]) -> Option<[V
 }
 
 /// SOPS authenticates the whole file, so a mix of two versions cannot be decrypted.
-fn is_encrypted(text: &[u8]) -> bool {
+pub(crate) fn is_encrypted(text: &[u8]) -> bool {
     const MARK: &[u8] = b"ENC[AES256_GCM,";
     text.windows(MARK.len()).any(|it| it == MARK)
 }

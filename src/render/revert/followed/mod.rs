@@ -21,7 +21,7 @@ use super::parts::with_keys;
 use crate::ids::{CommitSha, TreePath};
 use crate::text::some_of;
 use edits::{CommitEdit, undo};
-pub(crate) use edits::{FileText, PathCommit};
+pub(crate) use edits::{FileText, PathCommit, is_encrypted};
 pub(crate) use words::LiveChange;
 use words::WordChange;
 

@@ -1,0 +1,71 @@
+//! Reads the prompts of a Deployment from git. The cluster may have decrypted values instead.
+
+mod texts;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use super::manifests::{manifest_files, tree_of, with_names};
+use crate::api::workload::{followed_deployment, revert_paths};
+use crate::git::{LastChange, Repository, RepositoryError};
+use crate::ids::{AgentKey, CommitSha, TreePath};
+use crate::object::ObjectKey;
+use crate::render::{ChangedPaths, blocking};
+use crate::report::applied::SourceRecord;
+use crate::report::change::VersionChange;
+
+pub(super) use texts::EditedConfigMap;
+
+/// The prompts that differ in the `edited` ConfigMaps. `commit` has started the rollout. `None`:
+/// the source lacks the agent, or its files are not known.
+pub(super) async fn read(
+    repository: &Arc<dyn Repository>,
+    source: &SourceRecord,
+    commit: &CommitSha,
+    agent: &AgentKey,
+    edited: &Arc<[EditedConfigMap]>,
+) -> Result<Option<VersionChange>, RepositoryError> {
+    let tree = tree_of(repository, source);
+    let files = manifest_files(&tree, commit).await?;
+    let named = with_names(&tree, &files, &BTreeSet::from([agent.name.clone()])).await?;
+    let Some(manifest) = named.iter().find(|object| object.is_named_by(&ObjectKey::agent(agent))) else {
+        return Ok(None);
+    };
+    if followed_deployment(manifest).is_some() {
+        return of_commit(&**repository, &revert_paths(manifest), commit, Arc::clone(edited)).await;
+    }
+    let mut change = VersionChange::default();
+    for config_map in edited.iter() {
+        let Some(before) = tree.find_content(commit, &config_map.before).await? else { return Ok(None) };
+        let Some(after) = tree.find_content(commit, &config_map.after).await? else { return Ok(None) };
+        change = blocking(move || {
+            change.add_config_map(&before, &after);
+            change
+        })
+        .await;
+    }
+    Ok(Some(change))
+}
+
+/// Serin cannot render the files of another tool, so it shows what the commit has changed in them.
+async fn of_commit(
+    repository: &dyn Repository,
+    paths: &[TreePath],
+    commit: &CommitSha,
+    edited: Arc<[EditedConfigMap]>,
+) -> Result<Option<VersionChange>, RepositoryError> {
+    let Some(LastChange { parent: Some(parent), .. }) = repository.last_change(commit, &TreePath::new("")).await?
+    else {
+        return Ok(None);
+    };
+    let changes = ChangedPaths { repository, paths }.between(&parent, commit, |_| true).await?;
+    if changes.files.as_ref().is_none_or(|files| files.is_empty()) {
+        return Ok(None);
+    }
+    let compare = move || {
+        let mut change = VersionChange::default();
+        change.add_commit(&changes, &edited);
+        change
+    };
+    Ok(Some(blocking(compare).await))
+}
