@@ -53,7 +53,7 @@ fn a_rollback_of_the_tool_to_a_rejected_version_is_not_blamed_on_git() {
     let mut test = guarded("replicas: 2", STEPS);
     let set_bad_image = |test: &AgentTest| {
         let edit = |live: &mut Object| {
-            live.fields_mut()["spec"]["template"]["spec"]["containers"][0]["image"] = "bot:bad".into()
+            live.fields_mut()["spec"]["template"]["spec"]["containers"][0]["image"] = "bot:bad".into();
         };
         test.cluster.edit("helm", &key(Kind::DEPLOYMENT, "agent"), edit).unwrap();
     };
