@@ -38,6 +38,7 @@ impl Version {
     /// What this version changes in `stable`, such as `support 2.0.0`, `image bot:1.4 (was 1.3)`,
     /// `prompt.md edited` or `support 1.0.0 with other providers and variables`.
     pub(crate) fn title(&self, stable: &Self, namespace: &str) -> String {
+        let stable = &stable.with_tags_of(&self.pod_template());
         let content = self.content_changes(stable, namespace);
         let renamed = stable.with_names_after(&content);
         let mut changes = self.changes(&renamed, namespace);
@@ -76,7 +77,7 @@ impl Version {
     pub(crate) fn restored_from(&self, failed: &Self, namespace: &str) -> String {
         let content = failed.content_changes(self, namespace);
         let names = Vec::from_iter(content.iter().map(|change| without_hash(&change.before.name)));
-        match (self.other_image(failed), &names[..]) {
+        match (self.with_tags_of(&failed.pod_template()).other_image(failed), &names[..]) {
             (None, []) => "the previous pod settings".to_owned(),
             (None, [name]) => format!("the previous ConfigMap {name}"),
             (None, names) => format!("the previous {}", list(names)),
@@ -117,7 +118,7 @@ impl Version {
 
     /// The first image or content that differs from `stable`, such as `bot:1.4` or `small-2`.
     pub(crate) fn first_difference(&self, stable: &Self, namespace: &str) -> Option<String> {
-        self.other_image(stable).or_else(|| {
+        self.other_image(&stable.with_tags_of(&self.pod_template())).or_else(|| {
             let change = self.content_changes(stable, namespace).into_iter().next()?;
             Some(change.models().map_or_else(|| change.describe(), |[_, new]| new))
         })

@@ -19,7 +19,7 @@ use super::values::{SerinValues, SourceNeeds, VALUES_FILE};
 use crate::api::deploy_tool::DeployTool;
 use crate::api::names::WORKLOAD_LABEL;
 use crate::api::neighbours::{Neighbours, TestTraffic, kinds_for_init};
-use crate::api::workload::{AUTOSCALER_KINDS, account_of};
+use crate::api::workload::{AUTOSCALER_KINDS, account_of, floating_tags, unpinnable_images};
 use crate::cli::common::connect::{cluster_failure, connect, connection, with_cluster_timeout};
 use crate::cli::common::exit::{ExitStatus, Failure};
 use crate::cli::common::output::to_yaml;
@@ -289,6 +289,14 @@ fn findings(deployment: &Object, autoscaler: Option<&Object>, paths: &BTreeSet<S
             object.key()
         ),
     }));
+    let template = &deployment.spec()["template"];
+    found.extend(unpinnable_images(template));
+    for tag in floating_tags(template) {
+        found.push(format!(
+            "each new pod pulls {tag}; it is not guarded against a moved tag until the first restart or release, \
+             when Serin pins stable to its digest"
+        ));
+    }
     found.extend(pre_stop_note(deployment));
     found
 }

@@ -29,8 +29,8 @@ impl EditedFiles<'_> {
         let state = self.state_of(agent).await?.unwrap_or_default();
         if let Some(tag) = state.pods.images.moved_tag(&stable, &failed, &agent.namespace) {
             return Ok(Err(format!(
-                "{tag} points to another image than stable runs, which no revert can undo; \
-                 push a good image to that tag and restart Deployment {agent}, or revert the change yourself"
+                "{DEPLOYMENT_HAS}; {tag} points to another image than stable runs, so Serin reverts no commit; \
+                 push a good image to that tag and restart the Deployment, or revert a bad commit yourself"
             )));
         }
         let digest = failed.digest(&agent.namespace);
