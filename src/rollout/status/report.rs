@@ -2,6 +2,7 @@
 
 use super::{first_version, guarded, images};
 use crate::api::conditions::Reason;
+use crate::api::workload::revert_paths;
 use crate::decision::{Decision, Outcome};
 use crate::ids::{RolloutId, Weight};
 use crate::rollout::facts::Fact;
@@ -16,6 +17,7 @@ use crate::rollout::rules::on_edit;
 use crate::rollout::rules::pods::room;
 use crate::rollout::rules::transition::Transition;
 use crate::rollout::rules::waiting::{Awaited, WaitCause, WaitReason};
+use crate::rollout::state::RejectedCandidate;
 use crate::rollout::state::active::{ActiveRollout, Phase, PhaseName, StepPosition};
 use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::status::waits_for::WaitsFor;
@@ -25,7 +27,7 @@ use crate::text::counted;
 /// The message has these words until the revert of a rejected edit is in git, or has failed.
 pub(crate) const REVERTING: &str = "Serin is reverting it";
 
-/// The same for a followed Deployment. Only the search shows whether Serin will commit anything.
+/// The same for a followed Deployment, while Serin does not know that it will commit anything.
 pub(crate) const SEARCHING: &str = "Serin is looking for a commit to revert";
 
 /// How a message about the rejected version of a followed Deployment begins. Git may not have it.
@@ -215,8 +217,23 @@ pub(super) fn reverting(agent: &AgentContext<'_>, next: &Transition) -> Option<S
     let title = &rejected.candidate.title;
     Some(match agent.world.version_origin {
         VersionOrigin::Git => format!("git still has {title}; {REVERTING}"),
+        // `serin wait` of 0.4.0 waits for the revert only with these words.
+        VersionOrigin::Cluster(_) if has_commit_to_revert(agent, &next.state, rejected) => {
+            format!("{DEPLOYMENT_HAS}, {title}; the rollback is not in git yet, and {REVERTING}")
+        }
         VersionOrigin::Cluster(_) => format!("{DEPLOYMENT_HAS}, {title}; {SEARCHING}"),
     })
+}
+
+/// Whether the commit behind the rejected version of a Deployment is known, and may be reverted.
+fn has_commit_to_revert(agent: &AgentContext<'_>, state: &RolloutState, rejected: &RejectedCandidate) -> bool {
+    let moved_tag = agent.candidate.as_ref().and_then(|candidate| {
+        state.pods.images.moved_tag(&agent.stable.written, &candidate.written, &agent.key.namespace)
+    });
+    state.deployed_commit().is_some()
+        && !revert_paths(&agent.world.agent).is_empty()
+        && rejected.removed_by.is_none()
+        && moved_tag.is_none()
 }
 
 fn joined(first: Option<String>, second: Option<String>) -> Option<String> {
