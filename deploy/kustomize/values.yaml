@@ -4,3 +4,5 @@ settings:
   sources:
     - name: agents
       repo: https://git.example.com/team/agents.git
+rbac:
+  neighbours: true

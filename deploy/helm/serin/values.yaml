@@ -52,6 +52,8 @@ rbac:
   # Allow Serin to set readiness gates and read the status of Flux and Argo CD resources. Required for `workloadRef.follow`.
   # If unset, a new release gets this role, but `helm upgrade` only adds it if a source without a `build` has `revertPaths`.
   # follow: true
+  # Allow Serin to watch NetworkPolicies and other objects around a Deployment. Only warnings in the status depend on this.
+  neighbours: false
   # Additional RBAC rules for Serin, to cover the resource kinds that you allow with the `kinds` setting.
   rules: []
 

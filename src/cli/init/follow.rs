@@ -95,6 +95,9 @@ pub(super) fn plan(
     if installed.is_some() && app.paths.is_empty() {
         values.request_follow_role();
     }
+    if installed.is_none() {
+        values.request_neighbours_role();
+    }
     let mut notes = findings(app.deployment, app.autoscaler, &app.paths);
     notes.extend(neighbours.check(&app.joined, TestTraffic::From(&Rules::default().own_namespace)).warnings);
     if values.refuses_follow_role() {

@@ -143,6 +143,11 @@ impl SerinValues {
         }
     }
 
+    /// Asks for the role that the warnings about related objects need.
+    pub(super) fn request_neighbours_role(&mut self) {
+        *slot(&mut self.0, "/rbac/neighbours") = true.into();
+    }
+
     pub(super) fn refuses_follow_role(&self) -> bool {
         self.0["rbac"]["follow"] == false
     }

@@ -80,7 +80,8 @@ impl Controller {
         world.references.signing_keys = signing_keys;
         world.analysis.measurements = self.agents.measurements.results(agent);
         let (source, refused) = (source.map(AsRef::as_ref), &self.agents.refused_writes);
-        let neighbours = match source {
+        // The owner is known before its source is loaded, so the warnings outlast a restart.
+        let neighbours = match source.or_else(|| self.sources.owner_of(&world.agent).map(AsRef::as_ref)) {
             Some(source) => self.check_neighbours(&world, source).await,
             None => NeighbourFindings::default(),
         };

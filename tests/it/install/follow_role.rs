@@ -38,12 +38,12 @@ fn has_role(plane: &ControlPlane) -> bool {
     helm(plane, &["get", "manifest", "serin"]).contains("name: serin-follow")
 }
 
-/// Lets `user` manage a release in one namespace, and grant the roles that it has with `flag`.
-async fn allow_installing(plane: &ControlPlane, user: User, flag: &str) {
+/// Lets `user` manage a release in one namespace, and grant all its roles but `serin-follow`.
+async fn allow_installing(plane: &ControlPlane, user: User) {
     let mut rules = vec![json!({
         "apiGroups": ["", "networking.k8s.io"], "resources": ["secrets", "networkpolicies"], "verbs": ["*"],
     })];
-    for object in objects(&render(&[ONE_NAMESPACE, flag]).unwrap()) {
+    for object in objects(&render(&[ONE_NAMESPACE, "--set=rbac.follow=false"]).unwrap()) {
         rules.extend(object["rules"].as_array().cloned().unwrap_or_default());
     }
     let role = json!({"metadata": {"name": "installer"}, "rules": rules});
@@ -65,7 +65,7 @@ async fn an_upgrade_adds_the_role_only_if_the_values_ask_for_it() {
     let plane = ControlPlane::start_private();
     let installer = User::Serin;
     plane.create("/api/v1/namespaces", &json!({"metadata": {"name": "serin"}})).await;
-    allow_installing(&plane, installer, "--set=rbac.follow=false").await;
+    allow_installing(&plane, installer).await;
     let like_0_3_0 = edited_chart("templates/rbac.yaml", r#"include "serin.hasFollowRole" ."#, "false");
     deploy(&plane, installer, &like_0_3_0, &[ONE_NAMESPACE]).unwrap();
 
@@ -111,19 +111,10 @@ fn the_role_is_rendered_without_a_cluster() {
     }
 }
 
-#[tokio::test]
-#[ignore = "needs Helm and a control plane"]
-async fn an_upgrade_keeps_the_role_for_warnings_and_never_adds_it() {
-    let plane = ControlPlane::start_private();
-    let has_role = || helm(&plane, &["get", "manifest", "serin"]).contains("name: serin-neighbours");
-    plane.create("/api/v1/namespaces", &json!({"metadata": {"name": "serin"}})).await;
-    allow_installing(&plane, User::Serin, "--is-upgrade").await;
-    let flags = [ONE_NAMESPACE, REVERT_PATHS, "--set=rbac.follow=true"];
-    deploy(&plane, User::Serin, &edited_chart("templates/rbac.yaml", ".Release.IsInstall", "false"), &flags).unwrap();
-    deploy(&plane, User::Serin, &chart(), &flags).unwrap();
-    assert!(!has_role());
-
-    deploy(&plane, User::Admin, &edited_chart("templates/rbac.yaml", ".Release.IsInstall", "true"), &flags).unwrap();
-    deploy(&plane, User::Admin, &chart(), &flags).unwrap();
-    assert!(has_role());
+#[test]
+#[ignore = "needs Helm"]
+fn the_role_for_warnings_is_rendered_only_if_the_values_ask_for_it() {
+    let has_role = |flags: &[&str]| render(flags).unwrap().contains("name: serin-neighbours");
+    assert!(!has_role(&[REVERT_PATHS, "--set=rbac.follow=true"]));
+    assert!(has_role(&["--set=rbac.neighbours=true"]));
 }

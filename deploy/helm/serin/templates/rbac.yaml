@@ -179,10 +179,7 @@
 {{- if ne (dig "mesh" "detect" .Values.settings) "never" }}{{ $_ := set $features "routes" $watched }}{{ end }}
 {{- if dig "gateway" true .Values.rbac }}{{ $_ := set $features "gateway" $watched }}{{ end }}
 {{- if include "serin.hasFollowRole" . }}{{ $_ := set $features "follow" $watched }}{{ end }}
-{{- /* An upgrade never adds this role, because the installer may lack its permissions. */}}
-{{- if and (hasKey $features "follow") (or .Release.IsInstall (include "serin.roleExists" (dict "root" . "feature" "neighbours"))) }}
-{{- $_ := set $features "neighbours" $watched }}
-{{- end }}
+{{- if .Values.rbac.neighbours }}{{ $_ := set $features "neighbours" $watched }}{{ end }}
 {{- if .Values.rbac.rules }}{{ $_ := set $features "more" $watched }}{{ end }}
 {{- if .Values.rbac.writeSecrets }}{{ $_ := set $features "oidc" $watched }}{{ end }}
 {{- if .Values.workspaces }}{{ $_ := set $features "workspaces" (list "") }}{{ end }}
