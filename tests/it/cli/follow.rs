@@ -118,6 +118,18 @@ fn init_warns_of_the_objects_around_the_deployment_and_of_dapr() {
 }
 
 #[test]
+fn init_says_when_a_tag_is_not_guarded() {
+    let image = regex::Regex::new(r"(?m)^( +)image: .*$").unwrap();
+    for (policy, words) in
+        [("Always", "until the first restart or release"), ("IfNotPresent", "image bot:latest is not guarded")]
+    {
+        let deployment = image.replace(DEPLOYMENT, format!("${{1}}image: bot:latest\n${{1}}imagePullPolicy: {policy}"));
+        let text = init(&repository(&[]), &deployment);
+        assert!(text.contains(words), "{text}");
+    }
+}
+
+#[test]
 fn init_suggests_the_flag_beside_flux_or_argo_cd() {
     for text in [RELEASE, APPLICATION] {
         assert!(
