@@ -39,6 +39,8 @@ askers: dict[int, str] = {}
 questions: set[str] = set()
 metric: dict[str, float | None] = {"value": 0, "failedAt": None}
 outage = threading.Event()
+# The keys and the model names that the model refuses.
+revoked: set[str] = set()
 contenders = threading.Barrier(2)
 # The address of a Service stays, and each search of the DNS takes several requests.
 resolve = functools.cache(socket.gethostbyname)
@@ -49,8 +51,11 @@ def send(request: Json) -> Json:
     number, sent, pod = next(chat_numbers), time.time(), None
     host, port = request["address"].split(":")
     source = ("", SOURCE_PORTS[number % len(SOURCE_PORTS)])
+    connect_timeout = request.get("connectTimeout", request["timeout"])
     try:
-        with closing(HTTPConnection(resolve(host), int(port), request["timeout"], source)) as connection:
+        with closing(HTTPConnection(resolve(host), int(port), connect_timeout, source)) as connection:
+            connection.connect()
+            connection.sock.settimeout(request["timeout"])
             connection.request("POST", request["path"], json.dumps({**request["body"], "user": number}).encode())
             answer = connection.getresponse()
             pod = answer.headers["X-Pod"]
@@ -175,6 +180,7 @@ ROUTES = {
     "/traffic/finish": lambda number: traffic[number].finish(),
     "/questions": lambda _: [json.loads(question) for question in list(questions)],
     "/outage": lambda is_on: outage.set() if is_on else outage.clear(),
+    "/revoke": revoked.add,
     "/metric": measure,
     "/metric/fail": lambda _: metric.update(value=1),
     "/metric/failed-at": lambda _: metric["failedAt"],
@@ -218,6 +224,9 @@ class Handler(BaseHTTPRequestHandler):
         questions.add(question)
         if chat["model"] == "broken" or outage.is_set():
             self.answer(500, {"error": {"message": "the model is broken", "type": "server_error"}})
+            return
+        if key in revoked or chat["model"] in revoked:
+            self.answer(403, {"error": {"message": "access is revoked", "type": "invalid_request_error"}})
             return
         word, _, rest = chat["messages"][-1]["content"].partition(" ")
         seconds = int(rest) if word == "wait" else 0

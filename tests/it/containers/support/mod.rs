@@ -6,11 +6,12 @@
 //! | `faulty` | an agent whose faults a variable turns on |
 //! | `installation` | Serin with its repository, and a person's clone |
 //! | `outside` | the pod with the git server, the callers, the model and admission webhooks |
-//! | `prometheus`, `traefik` | these programs in a pod |
+//! | `prometheus`, `registry`, `traefik` | these programs in a pod |
 
 pub(crate) mod cluster;
 pub(crate) mod faulty;
 pub(crate) mod installation;
 pub(crate) mod outside;
 pub(crate) mod prometheus;
+pub(crate) mod registry;
 pub(crate) mod traefik;

@@ -142,6 +142,18 @@ impl Outside {
         let is_reached = || async { self.send(CHAT, &invalid).await.response.is_ok() };
         self.home.until("the Service leads to a pod", is_reached).await;
         let requests = Vec::from_iter(bodies.iter().map(|body| request(&self.service, CHAT, body)));
+        self.start_traffic(&requests, interval).await
+    }
+
+    /// Sends `body` to `address` at each `interval`, and gives up on a connection after 2 seconds.
+    /// Otherwise, the retransmissions of TCP would hide a part of each outage.
+    pub(crate) async fn keep_probing(&self, address: &str, body: &Value, interval: Duration) -> Traffic<'_> {
+        let mut request = request(address, CHAT, body);
+        request["connectTimeout"] = 2.into();
+        self.start_traffic(&[request], interval).await
+    }
+
+    async fn start_traffic(&self, requests: &[Value], interval: Duration) -> Traffic<'_> {
         let order = json!({"requests": requests, "interval": interval.as_secs_f64()});
         Traffic { outside: self, number: self.call("/traffic/start", order).await }
     }
@@ -162,6 +174,11 @@ impl Outside {
     /// Lets each request to the model fail, or ends that.
     pub(crate) async fn set_outage(&self, is_on: bool) {
         self.call::<()>("/outage", is_on.into()).await;
+    }
+
+    /// Lets the model refuse each request with this key or model name.
+    pub(crate) async fn revoke(&self, key_or_model: &str) {
+        self.call::<()>("/revoke", key_or_model.into()).await;
     }
 
     /// All different questions to the model so far.

@@ -1,0 +1,65 @@
+"""Usage: push_image.py TAG BUILD
+
+Pushes an image of twin_agent.py, with the variable BUILD, to the registry in this pod.
+"""
+
+import hashlib
+import json
+import os
+import platform
+import re
+import subprocess
+import sys
+import sysconfig
+from pathlib import Path
+from urllib.request import Request, urlopen
+
+REPOSITORY = f"http://{os.environ['REGISTRY_HTTP_ADDR']}/v2/assistant"
+AGENT = "/app/twin_agent.py"
+OCI = "application/vnd.oci.image"
+PUSHED_LAYER = Path("/tmp/layer.json")
+
+Descriptor = dict[str, str | int]
+
+
+def create_layer() -> bytes:
+    """Contains only the agent and Python, so that the kubelet pulls it quickly."""
+    libraries = re.findall(r"/\S+", subprocess.check_output(["ldd", sys.executable], text=True))
+    paths = [os.path.normpath(path)[1:] for path in [AGENT, sys.executable, sysconfig.get_path("stdlib"), *libraries]]
+    return subprocess.check_output(["tar", "--create", "--dereference", "--directory=/", *paths])
+
+
+def put(url: str, media_type: str, content: bytes) -> None:
+    urlopen(Request(url, content, {"Content-Type": media_type}, method="PUT")).close()
+
+
+def push_blob(media_type: str, content: bytes) -> Descriptor:
+    digest = f"sha256:{hashlib.sha256(content).hexdigest()}"
+    with urlopen(f"{REPOSITORY}/blobs/uploads/", b"") as upload:
+        put(f"{upload.headers['Location']}&digest={digest}", "application/octet-stream", content)
+    return {"mediaType": media_type, "digest": digest, "size": len(content)}
+
+
+def push_image(tag: str, build: str, layer: Descriptor) -> None:
+    config = {
+        "os": "linux",
+        "architecture": {"x86_64": "amd64", "aarch64": "arm64"}[platform.machine()],
+        # If two tests pushed the same image, a pod could report its digest in the other test's registry.
+        "author": REPOSITORY,
+        "config": {"Entrypoint": [sys.executable, AGENT], "Env": [f"BUILD={build}"], "User": "65532"},
+        "rootfs": {"type": "layers", "diff_ids": [layer["digest"]]},
+    }
+    media_type = f"{OCI}.manifest.v1+json"
+    pushed_config = push_blob(f"{OCI}.config.v1+json", json.dumps(config).encode())
+    manifest = {"schemaVersion": 2, "mediaType": media_type, "config": pushed_config, "layers": [layer]}
+    put(f"{REPOSITORY}/manifests/{tag}", media_type, json.dumps(manifest).encode())
+
+
+def main() -> None:
+    if not PUSHED_LAYER.exists():
+        PUSHED_LAYER.write_text(json.dumps(push_blob(f"{OCI}.layer.v1.tar", create_layer())))
+    tag, build = sys.argv[1:]
+    push_image(tag, build, json.loads(PUSHED_LAYER.read_text()))
+
+
+main()
