@@ -18,3 +18,4 @@ mod pods;
 mod promotion;
 mod rollback;
 mod simulated_pods;
+mod twin;

@@ -1,0 +1,15 @@
+replicas: 1
+repository: assistant
+tag: 1.0.0
+port: 8000
+modelUrl: https://model.example.com/v1
+prompt: Be brief.
+promptName: prompt
+secretName: model-key
+# A pod label that the Service selects.
+component: ""
+# A pod label that the Deployment selects.
+instance: ""
+# The pipeline sets these two.
+key: ""
+clusterIP: ""

@@ -1,0 +1,21 @@
+//! A guarded app is never worse off than a plain one. Each test installs one chart twice, performs
+//! the same operations on both under the same traffic, and compares their failed requests.
+//!
+//! | File | Has |
+//! |---|---|
+//! | `app` | one installation of the chart |
+//! | `twins` | both installations, and what a team does to them |
+//! | `comparison` | the traffic, and how many requests may fail |
+//! | `state` | the state after an operation, in the pods and in `serin status` |
+//! | `keys`, `lifecycle`, `releases`, `services`, `tags` | the tests |
+
+mod app;
+mod comparison;
+mod state;
+mod twins;
+
+mod keys;
+mod lifecycle;
+mod releases;
+mod services;
+mod tags;

@@ -1,0 +1,27 @@
+//! A release changes the Service or a selector, which Serin cannot hold back.
+
+use super::comparison::Limit;
+use super::state::State;
+use super::twins::{FIRST, Pace, Twins};
+use crate::support::site::AGENT;
+
+#[tokio::test]
+#[ignore = "needs a node"]
+async fn the_guarded_app_keeps_up_with_its_service() {
+    let twins = Twins::start("twin-services", FIRST).await;
+    let healthy = State::Healthy(FIRST);
+    twins.compare("moved port", Limit::PodRace, healthy, async { twins.release(&[("port", "9000")]) }).await;
+
+    twins.set_pace(Pace::NoRegistrationDelay).await;
+    let relabel = async { twins.release(&[("component", "api")]) };
+    twins.compare("new selector label", Limit::PodRace, healthy, relabel).await;
+
+    // cryostatio/cryostat-operator#433: selectors are immutable, so an upgrade deletes the Deployment.
+    twins.set_pace(Pace::Quick).await;
+    let recreate = async {
+        twins.both(|app| app.kubectl(&["delete", "deployment", AGENT]));
+        twins.registry.push("1.1.0", "1.1.0");
+        twins.release(&[("instance", "shop"), ("tag", "1.1.0")]);
+    };
+    twins.compare("Deployment recreated with a new selector", Limit::Plain, State::Healthy("1.1.0"), recreate).await;
+}
