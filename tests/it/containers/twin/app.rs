@@ -41,7 +41,15 @@ impl App {
         let chart = self.chart.display().to_string();
         let values = format!("--set=replicas={},key={key},clusterIP={}", self.replicas, self.cluster_ip);
         // Without validation, Helm does not have to parse the cluster's OpenAPI schema.
-        self.helm(&["upgrade", "--install", "--create-namespace", "--disable-openapi-validation", AGENT, &chart, &values])
+        self.helm(&[
+            "upgrade",
+            "--install",
+            "--create-namespace",
+            "--disable-openapi-validation",
+            AGENT,
+            &chart,
+            &values,
+        ])
     }
 
     /// Evicts the oldest plain or stable pod, as a drain does.

@@ -110,7 +110,7 @@ impl Twins {
         println!("twin: {counts} (pod start {pod_start:?}, lag {command_lag:.0?}, took {:.0?})", started.elapsed());
         if guarded_failures > most {
             print_failures(&guarded, began);
-            self.violations.borrow_mut().push(counts);
+            self.violations.borrow_mut().push(format!("too many failed requests: {counts}"));
         }
         if let Err(panic) = result {
             resume_unwind(panic);

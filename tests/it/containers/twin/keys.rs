@@ -34,7 +34,7 @@ async fn a_new_key_reaches_the_guarded_app_in_time() {
     };
     twins.compare("key rotation with Reloader during a rollout", Limit::PodRace, paused, reload).await;
 
-    let rolled_back = State::RolledBack(FIRST);
+    let rolled_back = State::Rejected(FIRST);
     let release = async { twins.release_build(BROKEN_MODEL) };
     twins.compare("bad release during a rollout", Limit::Zero, rolled_back, release).await;
 

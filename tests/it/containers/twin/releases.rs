@@ -15,9 +15,9 @@ async fn a_long_rollout_does_not_harm_the_guarded_app() {
     let paused = State::Paused { stable: FIRST, candidate: FIRST };
     let rename = async { twins.release(&[("promptName", "prompt-7c9f"), ("prompt", "Be kind.")]) };
     twins.compare("renamed ConfigMap", Limit::Plain, paused, rename).await;
-    twins
-        .compare("eviction after the ConfigMap is pruned", Limit::Plain, paused, async { twins.both(App::evict) })
-        .await;
+    twins.check_labels_differ();
+    let evict = async { twins.both(App::evict) };
+    twins.compare("eviction after the ConfigMap is pruned", Limit::Plain, paused, evict).await;
 
     // argoproj/argo-rollouts#1372: a second release arrives during a pause, and the rollout is stuck.
     let paused = State::Paused { stable: FIRST, candidate: "1.1.0" };

@@ -20,7 +20,8 @@ pub(super) enum State {
     /// A rollout is in its pause, and the candidate answers like the plain app.
     Paused { stable: &'static str, candidate: &'static str },
     /// The plain app fails. Serin has rolled that version back, and the only pod runs this build.
-    RolledBack(&'static str),
+    /// The agent is `Degraded`, because Serin cannot revert the version in git.
+    Rejected(&'static str),
     /// The agent is gone, and the only pod answers like the plain app.
     Unguarded(&'static str),
 }
@@ -33,7 +34,7 @@ struct Pod {
     name: String,
     /// The digest of its image, as the kubelet reports it.
     image_id: String,
-    /// What it answers at the target port of the Service. `None` if the request fails.
+    /// What it answers at the target port of the Service. `None` if it fails or is not selected.
     answer: Option<Question>,
 }
 
@@ -57,6 +58,16 @@ impl Twins {
         }
     }
 
+    /// The table of `serin status` must tell the versions apart, even if they have the same image.
+    pub(super) fn check_labels_differ(&self) {
+        let table = self.serin(&["status"]).stdout;
+        let (header, row) = table.split_once('\n').unwrap();
+        let cell = |column: &str| row[header.find(column).unwrap()..].split("  ").next();
+        if cell("STABLE") == cell("CANDIDATE") {
+            self.violations.borrow_mut().push(format!("both versions have the same label: {row}"));
+        }
+    }
+
     async fn check(&self, expected: State) -> Check {
         let count = if matches!(expected, State::Paused { .. }) { 2 } else { 1 };
         let plain = self.settled_pods(&self.plain_namespace, 1).await;
@@ -64,14 +75,14 @@ impl Twins {
         let plain = self.ask(&self.plain_namespace, &plain?[0]).await;
         // Lists are sorted by name, so `-canary` comes before `-stable`.
         let newest = self.ask(&self.site, &guarded[0]).await;
-        let plain_answer = if matches!(expected, State::RolledBack(_)) { &None } else { &newest.answer };
+        let plain_answer = if matches!(expected, State::Rejected(_)) { &None } else { &newest.answer };
         require(plain.answer == *plain_answer, format!("the plain app has {plain:?}, the guarded one {newest:?}"))?;
 
         let stable_name = format!("{AGENT}-stable");
         match expected {
             State::Healthy(build) => {
                 newest.runs(&stable_name, build)?;
-                let status = self.status(&["Healthy"])?;
+                let status = self.status("Healthy")?;
                 require(status["rollout"].is_null(), format!("the rollout is {}", status["rollout"]))?;
                 newest.is_named_by(&status["stableVersion"])
             }
@@ -79,16 +90,13 @@ impl Twins {
                 let oldest = self.ask(&self.site, &guarded[1]).await;
                 oldest.runs(&stable_name, stable)?;
                 newest.runs(CANDIDATE, candidate)?;
-                let status = self.status(&["Paused"])?;
-                let label = &status["rollout"]["candidateVersion"];
-                require(*label != status["stableVersion"], format!("both versions have the label {label}"))?;
+                let status = self.status("Paused")?;
                 oldest.is_named_by(&status["stableVersion"])?;
-                newest.is_named_by(label)
+                newest.is_named_by(&status["rollout"]["candidateVersion"])
             }
-            State::RolledBack(build) => {
+            State::Rejected(build) => {
                 newest.runs(&stable_name, build)?;
-                // It is `Progressing` until a revert is deployed, and `Degraded` if git has nothing to revert.
-                let status = self.status(&["Progressing", "Degraded"])?;
+                let status = self.status("Degraded")?;
                 let is_rejected = status["rollout"].is_null() && status["rejectedCandidates"].is_array();
                 require(is_rejected, format!("no version is rejected: {}", status["message"]))?;
                 newest.is_named_by(&status["stableVersion"])
@@ -126,12 +134,12 @@ impl Twins {
         Pod { name: text(&pod["metadata"]["name"]), image_id, answer }
     }
 
-    /// The output of `serin status`, if it has one of the `expected` values in `status`.
-    fn status(&self, expected: &[&str]) -> Check<Value> {
+    /// The output of `serin status`, if the agent has the `expected` health.
+    pub(super) fn status(&self, expected: &str) -> Check<Value> {
         let output = self.serin(&["status", AGENT, "--output=json"]);
         let status: Value = serde_json::from_str(&output.stdout).map_err(|_| output.stderr)?;
         let health = status["status"].as_str().unwrap();
-        require(expected.contains(&health), format!("the agent is {health}: {}", status["message"]))?;
+        require(health == expected, format!("the agent is {health}: {}", status["message"]))?;
         Ok(status)
     }
 }

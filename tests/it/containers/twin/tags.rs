@@ -15,7 +15,7 @@ async fn a_floating_tag_is_guarded() {
         twins.restart().await;
     };
 
-    let rolled_back = State::RolledBack(FIRST);
+    let rolled_back = State::Rejected(FIRST);
     twins.compare("floating tag, bad push", Limit::Zero, rolled_back, push_and_restart(BROKEN_MODEL)).await;
     let evict = async { twins.both(App::evict) };
     twins.compare("floating tag, eviction after a bad push", Limit::Recovery, rolled_back, evict).await;

@@ -41,7 +41,7 @@ pub(super) struct Twins {
     manifests: String,
     key_rotations: Cell<u32>,
     pub(super) delays: RefCell<Delays>,
-    /// The operations in which too many requests failed. They fail the test at its end.
+    /// These fail the test at its end, so that the later operations still print their counts.
     pub(super) violations: RefCell<Vec<String>>,
 }
 
@@ -182,7 +182,7 @@ impl Drop for Twins {
     fn drop(&mut self) {
         let violations = self.violations.get_mut();
         if !std::thread::panicking() {
-            assert!(violations.is_empty(), "the guarded app failed too many requests: {violations:#?}");
+            assert!(violations.is_empty(), "{violations:#?}");
         }
     }
 }
