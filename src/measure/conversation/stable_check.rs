@@ -24,7 +24,8 @@ impl MissingAnswer {
     }
 }
 
-/// Sends the first message of some cases to stable. If it answers none, the candidate gets them too.
+/// Sends the first message of some cases to stable. If it answers none, the candidate gets them
+/// too.
 pub(super) async fn ask(
     stable: &dyn Respondent,
     candidate: Option<&dyn Respondent>,

@@ -25,8 +25,8 @@ pub(crate) fn agent_of_stable(key: &ObjectKey) -> Option<AgentKey> {
 }
 
 impl Controller {
-    /// Deletes the stable Deployment of an `agent` that neither git nor the cluster has. Returns the
-    /// next try if it is still needed.
+    /// Deletes the stable Deployment of an `agent` that neither git nor the cluster has. Returns
+    /// the next try if it is still needed.
     pub(crate) async fn delete_orphan(
         &self,
         leading: &Leading,

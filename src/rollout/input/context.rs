@@ -16,7 +16,7 @@ use crate::rollout::input::freeze::{ActiveFreeze, active_freeze};
 use crate::rollout::input::git::{AgentOrigin, DecisionProgress, GitReach, GitView};
 use crate::rollout::input::pod::{Pod, read_pods};
 use crate::rollout::input::routes::{LiveRoutes, hides_candidate, reaching_users};
-use crate::rollout::input::takeover::Takeover;
+use crate::rollout::input::takeover::TakeoverCause;
 use crate::rollout::input::version::{AgentVersion, read_versions};
 use crate::rollout::input::world::World;
 use crate::rollout::state::ObservedRoutes;
@@ -81,7 +81,7 @@ pub(crate) struct AgentContext<'a> {
     pub(crate) routers_know_pods: bool,
     pub(crate) route_record: RouteRecord,
     /// Set if stable cannot serve, and the candidate can.
-    pub(crate) takeover: Option<Takeover>,
+    pub(crate) takeover: Option<TakeoverCause>,
 }
 
 impl<'a> AgentContext<'a> {

@@ -7,7 +7,8 @@
 //! | is cut off from its Service | as soon as its containers are ready, and keeps it if it fails |
 //! | gives no answer (`rules/stable_check.rs`) | when it has passed its tests |
 //!
-//! It never gets more than the weight of the next approval. `rules/hotfix.rs` skips the other steps.
+//! It never gets more than the weight of the next approval. `rules/hotfix.rs` skips the other
+//! steps.
 
 use jiff::Timestamp;
 
@@ -20,12 +21,12 @@ use crate::workload::AgentSide;
 
 /// Why the candidate takes over.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Takeover {
+pub(crate) enum TakeoverCause {
     CutOff(CutOff),
     NoAnswer { since: Timestamp },
 }
 
-impl Takeover {
+impl TakeoverCause {
     /// Whether the Service still sends requests to the stable pods.
     pub(crate) fn reaches_stable(&self) -> bool {
         match self {
@@ -42,7 +43,7 @@ impl AgentContext<'_> {
     }
 
     pub(crate) fn is_stable_cut_off(&self) -> bool {
-        matches!(self.takeover, Some(Takeover::CutOff(_)))
+        matches!(self.takeover, Some(TakeoverCause::CutOff(_)))
     }
 
     /// The value of `StableCheck::occasion` with this rollout in progress.
@@ -76,17 +77,18 @@ impl AgentContext<'_> {
 
     pub(super) fn with_takeover(mut self) -> Self {
         if self.safeguards.maintains_stable && self.cut_off(AgentSide::Candidate).is_none() {
-            self.takeover = self.cut_off(AgentSide::Stable).map(Takeover::CutOff).or_else(|| self.lack_of_answers());
+            self.takeover =
+                self.cut_off(AgentSide::Stable).map(TakeoverCause::CutOff).or_else(|| self.lack_of_answers());
         }
         self
     }
 
     /// Only a finding of this rollout counts, because its candidate has answered in between.
-    fn lack_of_answers(&self) -> Option<Takeover> {
+    fn lack_of_answers(&self) -> Option<TakeoverCause> {
         let check = self.state.pods.stable_check.as_ref()?;
         let rollout = self.state.active.as_ref()?;
         let running = self.stable_deployment.as_ref()?.digest.as_ref()?;
         let since = check.down_since(&self.occasion(Some(rollout)))?;
-        (check.version == *running).then_some(Takeover::NoAnswer { since })
+        (check.version == *running).then_some(TakeoverCause::NoAnswer { since })
     }
 }

@@ -1,7 +1,8 @@
 //! Runs the test conversations of the steps with a first version, which no rollout has tested.
 //!
-//! The result changes only the status, because no other version could serve. In a rebuilt namespace,
-//! a backend may start later than the app. So the test is repeated until it passes, ever more rarely.
+//! The result changes only the status, because no other version could serve. In a rebuilt
+//! namespace, a backend may start later than the app. So the test is repeated until it passes, ever
+//! more rarely.
 
 use jiff::SignedDuration;
 

@@ -1,7 +1,8 @@
 //! Rollouts that run only their tests.
 //!
-//! After `serin promote --after-tests`, these are the analyses at weight 0. In a takeover, no person
-//! has decided. So it also keeps the test conversations at any weight, and whatever needs a person.
+//! After `serin promote --after-tests`, these are the analyses at weight 0. In a takeover, no
+//! person has decided. So it also keeps the test conversations at any weight, and whatever needs a
+//! person.
 
 use crate::api::names::AFTER_TESTS_ANNOTATION;
 use crate::api::{Pause, Step};

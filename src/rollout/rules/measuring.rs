@@ -17,7 +17,7 @@ use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::measurement::{
     AnalysisRun, ConversationRequest, MeasuredQuantity, MeasurementRequest, MeasurementTarget, UpcomingMeasurement,
 };
-use crate::rollout::input::takeover::Takeover;
+use crate::rollout::input::takeover::TakeoverCause;
 use crate::rollout::input::version::AgentVersion;
 use crate::rollout::rules::hotfix::has_active_hotfix;
 use crate::rollout::rules::judging::{JudgedValue, MeasuredVersions, judge};
@@ -156,7 +156,8 @@ impl<'a> Measuring<'a> {
                 let lasted = self.problem_since.filter(|_| backs_off);
                 let retry = lasted.map_or(retry, |since| at.duration_since(since).min(MAX_RETRY).max(retry));
                 // A comparison with stable can succeed now, because a hotfix does not need it.
-                let precedes_takeover = matches!(self.agent.takeover, Some(Takeover::NoAnswer { since }) if at < since);
+                let precedes_takeover =
+                    matches!(self.agent.takeover, Some(TakeoverCause::NoAnswer { since }) if at < since);
                 // If the clock was set back, the retry is due.
                 if at > now || precedes_takeover { now } else { after(at, retry) }
             }

@@ -8,7 +8,7 @@ use crate::ids::Weight;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::deployed::ToolObjects;
 use crate::rollout::input::deployment::Deployment;
-use crate::rollout::input::takeover::Takeover;
+use crate::rollout::input::takeover::TakeoverCause;
 use crate::rollout::rules::pods::{registration, room, surge};
 use crate::rollout::rules::{floating_tags, isolation, rollback, routes};
 use crate::rollout::state::active::{ActiveRollout, Phase};
@@ -112,7 +112,7 @@ fn targets_without_rollout(agent: &AgentContext<'_>, record: &PodRecord) -> Depl
         targets.stable = DeploymentTarget::Scale { replicas: agent.total_replicas() };
     }
     // A person has started the new version by hand. Stable pods would fail their share of requests.
-    if agent.takeover.as_ref().is_some_and(Takeover::reaches_stable)
+    if agent.takeover.as_ref().is_some_and(TakeoverCause::reaches_stable)
         && agent.world.other_tool.as_ref().is_some_and(ToolObjects::has_pods)
     {
         targets.stable = targets.stable.at_most(0);

@@ -46,8 +46,8 @@ fn has_to_return_pods(agent: &AgentContext<'_>, state: &RolloutState) -> bool {
     }
 }
 
-/// The patch that a sync needs before it deletes `object`. It keeps the status and the autoscaler of
-/// an agent until the other tool's Deployment has pods (`leave`).
+/// The patch that a sync needs before it deletes `object`. It keeps the status and the autoscaler
+/// of an agent until the other tool's Deployment has pods (`leave`).
 pub(crate) fn before_prune(object: &Object) -> Option<MergePatch> {
     if WorkloadOwner::of(object) != WorkloadOwner::OtherTool || object.is_terminating() {
         return None;
