@@ -15,7 +15,7 @@ use crate::api::other_tools::untracked_labels;
 use crate::api::references::read_by_pods;
 use crate::api::version::content::{ContentItem, VersionContent, original_of, references_to_content};
 use crate::api::version::{Edit, OnEdit, Version, annotate_pods, maintains_stable};
-use crate::api::workload::{RestartMarkers, WORKLOAD, as_agent};
+use crate::api::workload::{RestartMarkers, WORKLOAD, as_agent, pod_source};
 use crate::manifest::rules::Rules;
 use crate::manifest::syntax::node::{Content, Node};
 use crate::manifest::syntax::source_text::Position;
@@ -74,6 +74,29 @@ pub(crate) fn join(
             .annotate(&mut agent);
     }
     Ok(agent)
+}
+
+/// The Service that replaces the one in `workloadRef.service`, if a release has removed that. It is
+/// the only one with a cluster IP and the port of the `live` agent that selects the pods.
+pub(crate) fn renamed_service<'a>(
+    manifest: &Object,
+    live: Option<&Object>,
+    deployment: &Object,
+    around: &'a [Arc<Object>],
+) -> Option<&'a str> {
+    let named = ObjectKey::new(Kind::SERVICE, manifest.namespace(), manifest.text("/spec/workloadRef/service")?);
+    if !maintains_stable(manifest) || around.iter().any(|object| object.is_named_by(&named)) {
+        return None;
+    }
+    let port = live.and_then(|live| pod_source(live).template()?.port());
+    let mut fitting = around.iter().filter(|service| {
+        let mut ports = service.spec()["ports"].as_array().into_iter().flatten();
+        serves_pods_of(service, deployment)
+            && service.spec()["clusterIP"] != "None"
+            && port.is_none_or(|port| ports.any(|found| found["port"] == port))
+    });
+    let only = fitting.next()?;
+    fitting.next().is_none().then(|| only.name())
 }
 
 /// The `manifest` with the template that the `live` agent was last joined with.

@@ -9,7 +9,7 @@ use crate::api::version::content::{ContentItem, VersionContent};
 use crate::api::workload::{AUTOSCALER_KINDS, SCALED_NAME, followed_deployment, scaled_deployment, service_name};
 use crate::cluster::{ClusterError, ClusterReader};
 use crate::manifest::rules::Rules;
-use crate::manifest::workload::followed::{PUBLISHES_UNREADY, join, serves_pods_of, used_by_pods};
+use crate::manifest::workload::followed::{PUBLISHES_UNREADY, join, renamed_service, serves_pods_of, used_by_pods};
 use crate::object::{Kind, Object, ObjectKey};
 use crate::reconcile::list_if_readable;
 use crate::rollout::input::deployed::ToolObjects;
@@ -56,7 +56,15 @@ pub(crate) async fn joined(
     for key in used_by_pods(deployment) {
         around.extend(if key.kind == Kind::CONFIG_MAP { cluster.get(&key).await? } else { claim(cluster, &key).await });
     }
-    Ok(join(manifest, deployment, &around, rules))
+    let Some(renamed) = renamed_service(manifest, live, deployment, &around) else {
+        return Ok(join(manifest, deployment, &around, rules));
+    };
+    let with_service = |mut agent: Object, name: &str| {
+        agent.set(&["spec", "workloadRef", "service"], name);
+        agent
+    };
+    let joined = join(&with_service(manifest.clone(), renamed), deployment, &around, rules);
+    Ok(joined.map(|agent| with_service(agent, known)))
 }
 
 /// Only advice depends on a claim, so an error counts as none.

@@ -36,13 +36,17 @@ pub(super) fn condition(agent: &AgentContext<'_>, state: &RolloutState) -> Optio
 fn problem(agent: &AgentContext<'_>, objects: &ToolObjects, state: &RolloutState) -> Option<(Reason, String)> {
     let live = &agent.world.agent;
     let key = &agent.key;
-    if objects.service.is_none() {
+    // While a change settles, the spec still has the previous Service.
+    if objects.service.is_none() && !agent.is_settling() {
         let lost = some_of(
             [format!("Service {}", agent.service)].into_iter().chain(objects.lost.iter().map(ToString::to_string)),
         );
         return Some((
             Reason::StableCutOff,
-            format!("{lost} not found, so no request reaches the pods; deploy the app again, or remove the agent"),
+            format!(
+                "{lost} not found, so no request reaches the pods through it; \
+                 deploy the app again, correct `workloadRef.service`, or remove the agent"
+            ),
         ));
     }
     if let Some(outage) = outage::problem(agent, state) {
@@ -95,6 +99,13 @@ fn problem(agent: &AgentContext<'_>, objects: &ToolObjects, state: &RolloutState
 
 fn warnings(agent: &AgentContext<'_>) -> Vec<String> {
     let mut warnings = agent.world.telling.neighbours.warnings.clone();
+    let used = &agent.service.name;
+    if let Some(named) = agent.world.agent.text("/spec/workloadRef/service")
+        && named != used
+        && !agent.is_settling()
+    {
+        warnings.push(format!("Service {named:?} not found, so Serin uses {used:?}; update `workloadRef.service`"));
+    }
     if agent.routing.as_ref().is_ok_and(Routing::bypasses_service) {
         warnings.push("from the first weight on, callers that bypass the gateway also reach the candidate".to_owned());
     }

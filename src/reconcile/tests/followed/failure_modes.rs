@@ -225,3 +225,24 @@ fn callers_of_the_service_beside_a_gateway_are_a_warning() {
         test.published("prod/agent/status.yaml")
     );
 }
+
+#[test]
+fn a_renamed_service_is_followed_with_a_warning_unless_it_has_another_port() {
+    for (port, health, stable) in [("80", Healthy, "2 bot:2.0.0 brief"), ("9090", Invalid, "2 bot:1.0.0 brief")] {
+        let mut test = installed();
+        let naming =
+            |name: &str| following("replicas: 2", STEPS).replace("follow:", &format!("service: {name}, follow:"));
+        test.push_files(&[(AGENT, naming("agent"))]);
+        test.install(&SERVICE.replace("name: agent", "name: chat").replace("80", port), &json!({}));
+        test.release("1.0.0", "2.0.0", 0);
+        test.cluster.delete_by_hand("helm", &key(Kind::SERVICE, "agent"));
+        test.run_for(400);
+        assert_eq!((test.health().0, test.pods_of("agent-stable").as_str()), (health, stable));
+        assert!(test.guard_message().contains("`workloadRef.service`"), "{}", test.guard_message());
+
+        test.write(AGENT, &naming("chat"));
+        test.fetch();
+        test.run_for(1);
+        assert!(!test.guard_message().contains("not found"), "{}", test.guard_message());
+    }
+}
