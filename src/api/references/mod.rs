@@ -48,9 +48,24 @@ pub(crate) struct Reference {
 }
 
 impl Reference {
+    /// The JSON pointer to its field, within the spec.
+    fn pointer(&self) -> String {
+        self.place.trim_start_matches("spec").replace(['.', '['], "/").replace(']', "")
+    }
+
+    /// The keys of the data that it selects in `object`. Empty if it takes all of them.
+    pub(crate) fn data_keys<'a>(&self, object: &'a Object) -> Vec<&'a str> {
+        let pointer = self.pointer();
+        let Some(selector) = pointer.rsplit_once('/').and_then(|(parent, _)| object.spec().pointer(parent)) else {
+            return Vec::new();
+        };
+        let items = selector["items"].as_array().into_iter().flatten();
+        items.chain([selector]).filter_map(|item| item["key"].as_str()).collect()
+    }
+
     /// Writes another name into its field of `object`.
     pub(crate) fn rename(&self, object: &mut Object, name: String) {
-        let pointer = self.place.trim_start_matches("spec").replace(['.', '['], "/").replace(']', "");
+        let pointer = self.pointer();
         if let Some(field) = object.fields_mut().get_mut("spec").and_then(|spec| spec.pointer_mut(&pointer)) {
             *field = name.into();
         }

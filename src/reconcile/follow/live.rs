@@ -1,12 +1,14 @@
 //! Reads the objects of the tool that applies a followed Deployment.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::api::deploy_tool::{DeployTool, ToolRevisions};
 use crate::api::references::read_by_pods;
 use crate::api::version::content::{ContentItem, VersionContent};
-use crate::api::workload::{AUTOSCALER_KINDS, SCALED_NAME, followed_deployment, scaled_deployment, service_name};
+use crate::api::workload::{
+    AUTOSCALER_KINDS, SCALED_NAME, as_agent, followed_deployment, scaled_deployment, service_name,
+};
 use crate::cluster::{ClusterError, ClusterReader};
 use crate::manifest::rules::Rules;
 use crate::manifest::workload::followed::{PUBLISHES_UNREADY, join, renamed_service, serves_pods_of, used_by_pods};
@@ -91,20 +93,41 @@ pub(crate) async fn tool_objects(
             objects.autoscaler = Some(autoscaler.key());
         }
     }
-    let still_used = objects.deployment.as_deref().map(used_by_pods).unwrap_or_default();
-    let content = VersionContent::of(agent).unwrap_or_default();
     for reference in read_by_pods(agent, &key.namespace).filter(|reference| !reference.is_optional) {
         objects.claims.extend(claim(cluster, &reference.key).await);
-        // Reading a Secret costs a request, and the tool prunes only what its template has dropped.
-        let read = content.of_object(&reference.key).map_or(reference.key, ContentItem::copy_key);
-        if !still_used.contains(&read)
-            && !objects.lost.contains(&read)
-            && cluster.get_unfiltered(&read).await == Ok(None)
-        {
-            objects.lost.push(read);
+    }
+    objects.lost = lost_references(cluster, agent, objects.deployment.as_deref()).await;
+    Ok(Some(objects))
+}
+
+/// The objects, and the keys of Secrets, that stable pods need and that no longer exist.
+async fn lost_references(cluster: &dyn ClusterReader, agent: &Object, deployment: Option<&Object>) -> BTreeSet<String> {
+    let mut still_used = BTreeMap::<ObjectKey, Vec<&str>>::new();
+    let deployed = deployment.map(as_agent);
+    if let Some(deployed) = &deployed {
+        for reference in read_by_pods(deployed, agent.namespace()) {
+            still_used.entry(reference.key.clone()).or_default().extend(reference.data_keys(deployed));
         }
     }
-    Ok(Some(objects))
+    let content = VersionContent::of(agent).unwrap_or_default();
+    let mut lost = BTreeSet::new();
+    for reference in read_by_pods(agent, agent.namespace()).filter(|reference| !reference.is_optional) {
+        let mut needed = if reference.key.kind == Kind::SECRET { reference.data_keys(agent) } else { Vec::new() };
+        let read = content.of_object(&reference.key).map_or(reference.key, ContentItem::copy_key);
+        // Reading a Secret costs a request, and the tool prunes only what its template has dropped.
+        if still_used.get(&read).is_some_and(|used| needed.iter().all(|key| used.contains(key))) {
+            continue;
+        }
+        match cluster.get_unfiltered(&read).await {
+            Ok(None) => lost.extend([read.to_string()]),
+            Ok(Some(found)) => {
+                needed.retain(|key| found.at("/data").is_none_or(|data| data.get(key).is_none()));
+                lost.extend(needed.iter().map(|key| format!("key {key} of {read}")));
+            }
+            Err(_) => {}
+        }
+    }
+    lost
 }
 
 /// What Flux or Argo CD says about a Deployment. Their objects may be unreadable, or elsewhere.

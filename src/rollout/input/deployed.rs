@@ -1,5 +1,6 @@
 //! What another tool has deployed: the version of an agent, and the objects around its pods.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::api::deploy_tool::DeployTool;
@@ -50,8 +51,8 @@ pub(crate) struct ToolObjects {
     pub(crate) autoscaler: Option<ObjectKey>,
     /// The claims that stable pods mount.
     pub(crate) claims: Vec<Arc<Object>>,
-    /// The objects that stable pods need, and that were deleted.
-    pub(crate) lost: Vec<ObjectKey>,
+    /// The objects and keys that stable pods need, and that were deleted.
+    pub(crate) lost: BTreeSet<String>,
 }
 
 impl ToolObjects {

@@ -38,9 +38,7 @@ fn problem(agent: &AgentContext<'_>, objects: &ToolObjects, state: &RolloutState
     let key = &agent.key;
     // While a change settles, the spec still has the previous Service.
     if objects.service.is_none() && !agent.is_settling() {
-        let lost = some_of(
-            [format!("Service {}", agent.service)].into_iter().chain(objects.lost.iter().map(ToString::to_string)),
-        );
+        let lost = some_of([format!("Service {}", agent.service)].into_iter().chain(objects.lost.iter().cloned()));
         return Some((
             Reason::StableCutOff,
             format!(

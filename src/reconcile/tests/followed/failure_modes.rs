@@ -246,3 +246,20 @@ fn a_renamed_service_is_followed_with_a_warning_unless_it_has_another_port() {
         assert!(!test.guard_message().contains("not found"), "{}", test.guard_message());
     }
 }
+
+#[test]
+fn a_key_that_a_release_has_renamed_is_reported_while_stable_needs_it() {
+    let mut test = installed();
+    let mounting = |key: &str| {
+        let secret = json!({"secretName": "agent", "items": [{"key": key, "path": "key"}]});
+        pod(json!({"volumes": [{"name": "key", "secret": secret}]}))
+    };
+    test.install("{apiVersion: v1, kind: Secret, metadata: {name: agent}, data: {old: eA==, new: eA==}}", &json!({}));
+    test.patch(Kind::DEPLOYMENT, &mounting("old"));
+    let mut test = joined(test, "replicas: 2", STEPS);
+    test.patch(Kind::DEPLOYMENT, &mounting("new"));
+    assert_eq!(test.health().0, AgentHealth::Progressing);
+    test.patch(Kind::SECRET, &json!({"data": {"old": null}}));
+    test.run_for(60);
+    test.assert_status(Degraded, "key old of Secret prod/agent not found, so new stable pods cannot start");
+}
