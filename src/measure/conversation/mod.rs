@@ -127,7 +127,7 @@ impl ConversationParties<'_> {
             ConversationPurpose::StableBesideCandidate { messages } => {
                 stable_check::ask(stable, Some(candidate), messages, target, request).await
             }
-            ConversationPurpose::StableAlone { messages } => {
+            ConversationPurpose::StableAlone { messages, .. } => {
                 stable_check::ask(stable, None, messages, target, request).await
             }
         }

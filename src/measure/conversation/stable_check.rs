@@ -10,7 +10,7 @@ use crate::api::analysis::conversation::TestCase;
 use crate::ids::MetricValue;
 use crate::measure::Observation;
 use crate::rollout::input::measurement::{
-    ConversationRequest, MeasuredDetails, MeasuredValue, MeasurementTarget, StableReply,
+    ConversationPurpose, ConversationRequest, MeasuredDetails, MeasuredValue, MeasurementTarget, StableReply,
 };
 
 struct MissingAnswer {
@@ -35,7 +35,7 @@ pub(super) async fn ask(
 ) -> Result<Observation, String> {
     let cases = cases_of(request)?;
     let cases = Vec::from_iter(cases.iter().cycle().take(messages));
-    Ok(observation(reply(stable, candidate, &cases, target.rollout.as_str()).await))
+    Ok(observation(reply(stable, candidate, &cases, request.purpose, target.rollout.as_str()).await))
 }
 
 pub(in crate::measure) fn observation(reply: StableReply) -> Observation {
@@ -49,6 +49,7 @@ async fn reply(
     stable: &dyn Respondent,
     candidate: Option<&dyn Respondent>,
     cases: &[&TestCase],
+    purpose: ConversationPurpose,
     id: &str,
 ) -> StableReply {
     // At the same time, because each may wait for the timeout.
@@ -62,13 +63,14 @@ async fn reply(
     if misses.iter().any(MissingAnswer::is_rate_limit) {
         return StableReply::Unclear;
     }
+    let was_tested = matches!(purpose, ConversationPurpose::StableAlone { was_tested: true, .. });
     if let Some(candidate) = candidate {
         for (number, case) in cases.iter().enumerate() {
             if missing_answer(candidate, format!("{id}-{number}-candidate"), case).await.is_some() {
                 return StableReply::Unclear;
             }
         }
-    } else if misses.iter().any(|miss| miss.response != LastResponse::ServerError) {
+    } else if !was_tested && misses.iter().any(|miss| miss.response != LastResponse::ServerError) {
         // The path or the credential of the test may be wrong.
         return StableReply::Unclear;
     }

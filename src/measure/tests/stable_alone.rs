@@ -24,7 +24,8 @@ async fn observe(purpose: ConversationPurpose, stable: Reply, candidate: Reply) 
 #[tokio::test]
 async fn stable_misses_an_answer_only_if_the_fault_is_its_own() {
     let beside = ConversationPurpose::StableBesideCandidate { messages: 3 };
-    let alone = ConversationPurpose::StableAlone { messages: 1 };
+    let alone = ConversationPurpose::StableAlone { messages: 1, was_tested: false };
+    let tested = ConversationPurpose::StableAlone { messages: 1, was_tested: true };
     let good = || completion("hello");
     let limit_in_body = json_response("200 OK", &json!({"__error__": {"message": "Rate limit reached"}}));
     for (row, (purpose, stable, candidate, expected)) in [
@@ -37,6 +38,7 @@ async fn stable_misses_an_answer_only_if_the_fault_is_its_own() {
         (beside, error("503 Busy\r\nretry-after: 0"), good(), "unclear"),
         (beside, limit_in_body, good(), "unclear"),
         (alone, error("500 Error"), good(), "missed"),
+        (tested, error("401 Unauthorized"), good(), "missed"),
         (alone, error("404 Not Found"), good(), "unclear"),
     ]
     .into_iter()

@@ -125,8 +125,8 @@ pub(crate) enum ConversationPurpose {
     FirstVersion,
     /// Whether stable answers any of so many messages, while the candidate answers all.
     StableBesideCandidate { messages: usize },
-    /// Whether stable answers any of so many messages.
-    StableAlone { messages: usize },
+    /// Whether stable answers any of so many messages. `was_tested`: they have worked with it.
+    StableAlone { messages: usize, was_tested: bool },
 }
 
 /// The result of a question to stable.

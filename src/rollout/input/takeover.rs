@@ -13,6 +13,7 @@
 use jiff::Timestamp;
 
 use super::context::AgentContext;
+use super::deployed::ToolObjects;
 use crate::api::workload::{CutOff, pod_source};
 use crate::api::{Pause, Step};
 use crate::ids::Weight;
@@ -44,6 +45,14 @@ impl AgentContext<'_> {
 
     pub(crate) fn is_stable_cut_off(&self) -> bool {
         matches!(self.takeover, Some(TakeoverCause::CutOff(_)))
+    }
+
+    /// Whether a person has ended the outage of a cut-off stable by scaling up the tool's
+    /// Deployment.
+    pub(crate) fn is_served_by_original(&self) -> bool {
+        self.is_stable_cut_off()
+            && self.candidate.is_some()
+            && self.world.other_tool.as_ref().is_some_and(ToolObjects::has_pods)
     }
 
     /// The value of `StableCheck::occasion` with this rollout in progress.

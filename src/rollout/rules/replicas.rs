@@ -6,7 +6,6 @@
 
 use crate::ids::Weight;
 use crate::rollout::input::context::AgentContext;
-use crate::rollout::input::deployed::ToolObjects;
 use crate::rollout::input::deployment::Deployment;
 use crate::rollout::input::takeover::TakeoverCause;
 use crate::rollout::rules::pods::{registration, room, surge};
@@ -111,10 +110,8 @@ fn targets_without_rollout(agent: &AgentContext<'_>, record: &PodRecord) -> Depl
     if !agent.is_synced() && running.is_some_and(|running| *running != agent.stable.digest) {
         targets.stable = DeploymentTarget::Scale { replicas: agent.total_replicas() };
     }
-    // A person has started the new version by hand. Stable pods would fail their share of requests.
-    if agent.takeover.as_ref().is_some_and(TakeoverCause::reaches_stable)
-        && agent.world.other_tool.as_ref().is_some_and(ToolObjects::has_pods)
-    {
+    // Stable pods would fail their share of the requests.
+    if agent.takeover.as_ref().is_some_and(TakeoverCause::reaches_stable) && agent.is_served_by_original() {
         targets.stable = targets.stable.at_most(0);
     }
     if floating_tags::due_pull(agent, &record.images).is_some() {

@@ -6,7 +6,8 @@
 //! | in a timed pause, and in an analysis with traffic | once a minute |
 //! | stable has missed an answer | three messages, after 5 seconds |
 //! | stable is down, or the result during a test was unclear | once a minute |
-//! | in any other wait, such as an approval or a freeze | every 10 minutes |
+//! | an approval or a freeze holds the candidate | once a minute, for an hour |
+//! | in any other wait | every 10 minutes |
 //!
 //! `input/takeover.rs` says what a finding means for the rollout.
 
@@ -22,6 +23,7 @@ use crate::rollout::rules::measuring::find_template;
 use crate::rollout::rules::transition::Transition;
 use crate::rollout::rules::waiting::WaitReason;
 use crate::rollout::state::active::{ActiveRollout, Phase};
+use crate::rollout::state::first_test::FirstTestResult;
 use crate::rollout::state::stable_check::{StableCheck, StableFinding};
 use crate::workload::AgentSide;
 
@@ -30,6 +32,7 @@ const INTERVAL: SignedDuration = SignedDuration::from_mins(1);
 /// People revoke an old key some time after its rotation. A wait can last for weeks, though, and
 /// each message costs money.
 const INTERVAL_IN_WAIT: SignedDuration = SignedDuration::from_mins(10);
+const START_OF_WAIT: SignedDuration = SignedDuration::from_hours(1);
 
 /// Longer than a dropped connection, and short enough to end an outage within 30 seconds.
 const CONFIRMATION_DELAY: SignedDuration = SignedDuration::from_secs(5);
@@ -64,7 +67,7 @@ pub(super) fn update(agent: &AgentContext<'_>, next: &mut Transition) {
     if due > agent.now {
         return next.wake_by(due);
     }
-    let Some(metric) = first_test(agent) else {
+    let Some(metric) = first_conversation_metric(agent) else {
         // Nothing could end the finding.
         next.state.pods.stable_check.take_if(|_| agent.is_synced());
         return;
@@ -73,14 +76,15 @@ pub(super) fn update(agent: &AgentContext<'_>, next: &mut Transition) {
     let messages = if needs_confirmation { CONFIRMING_MESSAGES } else { 1 };
     let purpose = match rollout {
         Some(_) => ConversationPurpose::StableBesideCandidate { messages },
-        None => ConversationPurpose::StableAlone { messages },
+        None => ConversationPurpose::StableAlone { messages, was_tested: was_tested(agent) },
     };
     let attempt = format!("{occasion}/{:?}", before.map(|check| check.at));
     let question = StableQuestion { metric: &metric, purpose, name: "stable-check".to_owned(), attempt };
     let Some(result) = question.ask(agent, &mut next.measurements) else { return };
 
     let finding = finding(result.details.stable_reply.as_ref(), before, &occasion, rollout, agent.now);
-    let check = StableCheck { version: agent.stable.digest.clone(), occasion, at: result.at, finding };
+    let since = before.filter(|check| check.occasion == occasion).map_or(result.at, |check| check.since);
+    let check = StableCheck { version: agent.stable.digest.clone(), occasion, since, at: result.at, finding };
     next.state.pods.stable_check = Some(Box::new(check));
     next.wake_by(agent.now);
 }
@@ -109,11 +113,13 @@ fn finding(
 /// When the question after `check` is due.
 fn next_question(agent: &AgentContext<'_>, rollout: Option<&ActiveRollout>, check: &StableCheck) -> Timestamp {
     let step = rollout.and_then(|rollout| agent.steps().get(rollout.steps_done()?));
+    let is_recent = elapsed(check.since, check.at) < START_OF_WAIT;
     let is_routine = match step {
-        _ if agent.freeze().is_some() => false,
+        _ if agent.freeze().is_some() => is_recent,
         Some(Step::Pause(Pause::For(_))) => true,
         Some(Step::Analysis(_)) => !agent.is_candidate_hidden || check.finding == StableFinding::Unclear,
-        Some(Step::Pause(Pause::Indefinite) | Step::SetWeight(_)) | None => false,
+        Some(Step::Pause(Pause::Indefinite)) => is_recent,
+        Some(Step::SetWeight(_)) | None => false,
     };
     let wait = match check.finding {
         StableFinding::Missed => CONFIRMATION_DELAY,
@@ -161,7 +167,12 @@ fn has_settled_pods(agent: &AgentContext<'_>) -> bool {
     stable.available > 0 && !agent.has_old_stable_pods() || agent.current_pods(AgentSide::Stable).any(is_failing)
 }
 
-fn first_test(agent: &AgentContext<'_>) -> Option<Metric> {
+fn was_tested(agent: &AgentContext<'_>) -> bool {
+    let has_passed = agent.state.pods.first_test.as_ref().is_some_and(|test| test.result == FirstTestResult::Passed);
+    has_passed || agent.state.promotions.iter().any(|promotion| promotion.candidate.digest == agent.stable.digest)
+}
+
+fn first_conversation_metric(agent: &AgentContext<'_>) -> Option<Metric> {
     let templates = agent.rollout_spec()?.analyses().filter_map(|(_, step)| find_template(agent, step).ok());
     templates.flat_map(|template| template.metrics).find(is_test)
 }

@@ -13,6 +13,8 @@ pub(crate) struct StableCheck {
     /// The rollout or the waiting candidate, and the last restart. With another one, Serin asks
     /// again at once.
     pub(crate) occasion: String,
+    /// The time of the first question on this occasion.
+    pub(crate) since: Timestamp,
     pub(crate) at: Timestamp,
     pub(crate) finding: StableFinding,
 }

@@ -174,7 +174,7 @@ pub(super) fn conditions(
         conditions.push(Condition::is_false(ConditionType::Supported, Reason::FieldsNotSupported, message));
     }
     // Pods of either version count: at full weight, stable has none.
-    conditions.push(if ready > 0 {
+    conditions.push(if ready > 0 || agent.is_served_by_original() {
         Condition::is_true(ConditionType::Ready, Reason::RuntimeReady, "at least one pod is ready")
     } else if agent.total_replicas() == 0 {
         Condition::is_true(ConditionType::Ready, Reason::RuntimeReady, "scaled to 0 pods")

@@ -22,6 +22,13 @@ pub(super) fn problem(agent: &AgentContext<'_>, state: &RolloutState) -> Option<
             CutOff::PortName(name) => format!("the Service targets port {name}, which the stable pods lack"),
             CutOff::PortNumber(number) => format!("the Service targets port {number}, which the stable pods lack"),
         };
+        if agent.is_served_by_original() {
+            let advice = format!(
+                "the pods of your Deployment serve instead; when their version is promoted, and before the next \
+                 `helm upgrade`, run `kubectl scale {deployment} --replicas=0`"
+            );
+            return Some((Reason::StableCutOff, format!("{cause}; {advice}")));
+        }
         let rollout = if agent.cut_off(AgentSide::Candidate).is_none() { state.active.as_ref() } else { None };
         // Only one notification is sent, and the Service arrives before the template.
         let advice = rollout.and_then(|rollout| by_candidate(agent, rollout)).unwrap_or_else(|| {
@@ -32,6 +39,10 @@ pub(super) fn problem(agent: &AgentContext<'_>, state: &RolloutState) -> Option<
             )
         });
         return Some((Reason::StableCutOff, format!("{cause}; {advice}")));
+    }
+    // `ReferenceLost` has the cause, and a restart would not help.
+    if agent.world.other_tool.as_ref().is_some_and(|objects| !objects.lost.is_empty()) && state.active.is_none() {
+        return None;
     }
     let StableFinding::Down { why, .. } = &state.pods.stable_check.as_ref()?.finding else { return None };
     let restart = format!("if a Secret has changed, run `kubectl rollout restart {deployment}`");

@@ -181,11 +181,13 @@ fn a_service_that_fits_neither_version_skips_no_step() {
 }
 
 #[test]
-fn a_key_that_is_revoked_during_an_approval_is_noticed_within_ten_minutes() {
+fn a_key_that_is_revoked_during_an_approval_is_noticed_although_the_questions_become_rare() {
     let mut test = with_port(&APPROVAL.replace("1h", "1s"));
     let questions = answer(&test, "hello", "hello");
-    test.release("brief", "kind", 3500);
-    assert_eq!(questions.load(Ordering::Relaxed), 6);
+    test.release("brief", "kind", 3630);
+    assert_eq!(questions.load(Ordering::Relaxed), 61);
+    test.run_for(3600);
+    assert_eq!(questions.load(Ordering::Relaxed), 67);
     answer(&test, "", "hello");
     test.run_for(610);
     test.assert_status(Degraded, "Serin does not skip a manual approval");
@@ -198,6 +200,8 @@ fn stable_pods_with_the_old_port_leave_the_service_while_the_original_has_pods()
     test.release("8000", "9000", 10);
     test.patch(Kind::DEPLOYMENT, &json!({"spec": {"replicas": 2}}));
     assert_eq!(test.serving(), [0, 0]);
+    test.assert_status(Degraded, "the pods of your Deployment serve instead");
+    assert_eq!(test.condition("Ready").unwrap()["status"], "True");
     test.remove(&[".serin/freeze"]);
     test.fetch();
     test.run_for(60);
