@@ -7,6 +7,7 @@ use super::deployed::{DeployUpdate, VersionOrigin};
 use super::pod::{Pod, PodState};
 use crate::api::names::{RESTART_ANNOTATION, VERSION_ANNOTATION};
 use crate::api::workload::deployment_keys;
+use crate::rollout::state::pods::OriginalIdentity;
 use crate::workload::AgentSide;
 
 impl<'a> AgentContext<'a> {
@@ -22,6 +23,18 @@ impl<'a> AgentContext<'a> {
     pub(crate) fn deployed_template(&self) -> &'a Value {
         let deployment = self.world.other_tool.as_ref().and_then(|objects| objects.deployment.as_ref());
         deployment.map_or(&Value::Null, |live| &live.spec()["template"])
+    }
+
+    /// The next value of `PodRecord::original`.
+    pub(crate) fn original_identity(&self) -> Option<OriginalIdentity> {
+        if !self.safeguards.maintains_stable {
+            return None;
+        }
+        let before = self.state.pods.original.clone();
+        let Some(live) = &self.world.other_tool.as_ref()?.deployment else { return before };
+        let uid = live.text("/metadata/uid")?.to_owned();
+        let is_recreated = before.is_some_and(|before| before.is_recreated || before.uid != uid);
+        Some(OriginalIdentity { uid, is_recreated })
     }
 
     /// Whether the other tool has just applied a version that the spec does not have yet.

@@ -107,6 +107,7 @@ pub(crate) fn next(agent: &AgentContext<'_>) -> Transition {
         next.state.background = None;
     }
     next.state.pods = remembered_pods(agent, &next);
+    next.state.pods.original = agent.original_identity();
     next.state.pods.images = floating_tags::next(agent, &next.state);
     stable_check::update(agent, &mut next);
     first_test::update(agent, &mut next);

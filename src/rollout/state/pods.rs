@@ -58,6 +58,17 @@ pub(crate) struct PodRecord {
     pub(crate) stable_check: Option<Box<StableCheck>>,
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) first_test: Option<Box<FirstTest>>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) original: Option<OriginalIdentity>,
+}
+
+/// The Deployment of the other tool. A reinstallation would replace its pods, so it is a restart.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct OriginalIdentity {
+    pub(crate) uid: String,
+    /// Whether Serin has seen it with another uid.
+    pub(crate) is_recreated: bool,
 }
 
 /// When a candidate that was isolated has joined the Service.

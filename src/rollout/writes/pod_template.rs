@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use crate::api::names::{PORT_ANNOTATION, RESTART_ANNOTATION};
 use crate::api::workload::{ImagePins, RestartMarkers, Workload, has_traffic_gate, pod_source};
-use crate::object::Object;
+use crate::object::{Object, short_hash};
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::version::AgentVersion;
 use crate::rollout::state::images::ImageRecord;
@@ -46,9 +46,16 @@ pub(super) fn complete(
 /// The value of [`RESTART_ANNOTATION`]. It stays if a tool removes the markers again, as Flux does.
 fn restart(agent: &AgentContext<'_>, side: AgentSide) -> Option<String> {
     let before = agent.last_restart(side);
-    let Some(restart) = RestartMarkers::of(agent.deployed_template()).digest() else {
-        return before.map(str::to_owned);
-    };
+    let markers = RestartMarkers::of(agent.deployed_template()).digest();
+    if let Some(original) = agent.original_identity().filter(|original| original.is_recreated) {
+        let installation = short_hash(original.uid.as_bytes());
+        return Some(match (markers, before) {
+            (Some(markers), _) => format!("{installation}-{markers}"),
+            (None, Some(before)) if before.starts_with(&installation) => before.to_owned(),
+            (None, _) => installation,
+        });
+    }
+    let Some(restart) = markers else { return before.map(str::to_owned) };
     // Serin 0.4.0 has made this restart a version, and an upgrade must replace no pod.
     let of_stable = pod_source(&agent.world.agent).template().map(Workload::template);
     let of_candidate = agent.candidate.as_ref().map(|candidate| candidate.written.pod_template());

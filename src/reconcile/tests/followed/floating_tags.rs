@@ -130,6 +130,8 @@ fn an_image_without_a_reported_digest_is_not_called_guarded() {
 fn the_fixture_for_later_releases_has_the_records_about_images_and_about_stable() {
     let mut test = with_latest();
     test.metrics.set_answers(Arc::new(|side, _| if side == AgentSide::Stable { "" } else { "hello" }.to_owned()));
+    test.cluster.delete_by_hand("helm", &key(Kind::DEPLOYMENT, "agent"));
+    test.deploy();
     push_and_restart(&mut test, "02", 18);
     let status = test.live(Kind::AGENT_ROLLOUT, "agent").unwrap().at("/status").cloned();
     let stored = json!({"kind": "AgentRollout", "status": status});

@@ -12,6 +12,12 @@ fn reload(test: &AgentTest) {
     test.cluster.edit("reloader", &key(Kind::DEPLOYMENT, "agent"), add_variable).unwrap();
 }
 
+/// `helm uninstall` and `helm install`.
+fn reinstall(test: &AgentTest) {
+    test.cluster.delete_by_hand("helm", &key(Kind::DEPLOYMENT, "agent"));
+    test.deploy();
+}
+
 /// Whether `restart` gives stable and the candidate new pods within a second.
 fn restarted(test: &mut AgentTest, restart: fn(&AgentTest)) -> [bool; 2] {
     let before = test.templates();
@@ -23,7 +29,7 @@ fn restarted(test: &mut AgentTest, restart: fn(&AgentTest)) -> [bool; 2] {
 
 #[test]
 fn a_restart_reaches_each_version_at_once_and_starts_no_rollout() {
-    for restart in [AgentTest::restart_app, reload] {
+    for restart in [AgentTest::restart_app, reload, reinstall] {
         let mut test = guarded("replicas: 2", STEPS);
         assert_eq!(restarted(&mut test, restart), [true, false]);
         test.run_for(60);

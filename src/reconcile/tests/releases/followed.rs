@@ -205,6 +205,16 @@ fn restored(release: &Path) -> AgentTest {
     for object in objects_in(&std::fs::read_to_string(release.join(OF_OTHERS)).unwrap()) {
         kubectl_apply(&test, &object);
     }
+    // The tool has not recreated its Deployments.
+    for (name, _) in AGENTS {
+        if let Some(original) = state(&test, name).pods.original {
+            test.cluster.set_identity(
+                &ObjectKey::new(Kind::DEPLOYMENT, "prod", name),
+                &crate::ids::Uid::new(original.uid),
+                1,
+            );
+        }
+    }
     refuse_two_reverts(&test);
     test
 }
