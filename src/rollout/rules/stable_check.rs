@@ -2,7 +2,8 @@
 //!
 //! | When | Serin asks |
 //! |---|---|
-//! | a candidate has a ready pod, or cannot start | once, and again after a restart |
+//! | a candidate has a ready pod, or cannot start | once |
+//! | stable has been restarted | once |
 //! | in a timed pause, and in an analysis with traffic | once a minute |
 //! | stable has missed an answer | three messages, after 5 seconds |
 //! | stable is down, or the result during a test was unclear | once a minute |
@@ -48,19 +49,21 @@ pub(super) fn update(agent: &AgentContext<'_>, next: &mut Transition) {
     }
     let running = agent.stable_deployment.as_ref().and_then(|stable| stable.digest.as_ref());
     let is_held_back = agent.candidate.is_some() || next.state.active.is_some();
+    let has_occasion = is_held_back || agent.last_restart(AgentSide::Stable).is_some();
     let before = agent
         .state
         .pods
         .stable_check
         .as_deref()
-        .filter(|check| Some(&check.version) == running && (is_held_back || check.has_missed()));
+        .filter(|check| Some(&check.version) == running && (has_occasion || check.has_missed()));
     next.state.pods.stable_check = before.cloned().map(Box::new);
-    if !is_held_back && before.is_none() || !can_ask(agent, next) {
+    if !has_occasion && before.is_none() || !can_ask(agent, next) {
         return;
     }
     let rollout = next.state.active.as_ref();
     let occasion = agent.occasion(rollout);
     let due = match before {
+        Some(check) if check.occasion == occasion && !is_held_back && !check.has_missed() => return,
         Some(check) if check.occasion == occasion => next_question(agent, rollout, check),
         Some(_) | None => agent.now,
     };

@@ -75,7 +75,11 @@ fn problem(agent: &AgentContext<'_>, objects: &ToolObjects, state: &RolloutState
     } else if let Some(why) = objects.rival_autoscaler() {
         (Reason::OtherAutoscaler, format!("not guarded: {why}"))
     } else if pods > 0 {
-        let when = if state.stable.is_some() { "" } else { " once the stable pods are ready" };
+        let when = if state.stable.is_some() {
+            ", or with `kubectl scale` if git has 0"
+        } else {
+            " once the stable pods are ready"
+        };
         (
             Reason::OriginalHasPods,
             format!(

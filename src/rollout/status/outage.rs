@@ -48,7 +48,7 @@ pub(super) fn problem(agent: &AgentContext<'_>, state: &RolloutState) -> Option<
     let restart = format!("if a Secret has changed, run `kubectl rollout restart {deployment}`");
     let advice = match state.active.as_ref().and_then(|rollout| by_candidate(agent, rollout)) {
         Some(advice) => format!("{advice}; {restart}"),
-        None => restart,
+        None => format!("check its Secrets and backends; {restart}"),
     };
     Some((Reason::StableNotAnswering, format!("stable does not answer test messages ({why}); {advice}")))
 }

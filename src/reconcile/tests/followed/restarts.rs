@@ -84,3 +84,12 @@ fn a_lost_state_repeats_no_restart() {
     test.follow();
     test.run_looking(60, |test| assert_eq!(test.templates(), templates));
 }
+
+#[test]
+fn a_restart_that_breaks_stable_degrades_the_agent() {
+    let mut test = guarded("replicas: 2", STEPS);
+    test.metrics.set_answers(Arc::new(|_, _| String::new()));
+    test.restart_app();
+    test.run_for(20);
+    test.assert_status(AgentHealth::Degraded, "stable does not answer test messages");
+}
