@@ -2,9 +2,11 @@
 
 use serde_json::Value;
 
+use super::content::checksum_at;
 use super::{Pods, Version, WORKLOAD_IMAGE, WORKLOAD_TEMPLATE};
 use crate::api::workload::{ImagePins, RestartMarkers, floating_tags, join_image, take_image};
 use crate::ids::Digest;
+use crate::object::fields::changed_leaves;
 
 impl Version {
     /// Null without a `workloadRef`, or if only the digest of the pods is known.
@@ -31,6 +33,12 @@ impl Version {
     pub(crate) fn with_tags_of(&self, template: &Value) -> Self {
         let tags = floating_tags(template);
         self.with_pod_template(|own| ImagePins::written_in(own).filtered(|tag| tags.contains(tag)).unpin(own))
+    }
+
+    /// Whether a checksum annotation shows that a Secret differs from `other`.
+    pub(crate) fn has_other_secrets(&self, other: &Self) -> bool {
+        let changes = changed_leaves(&other.pod_template(), &self.pod_template());
+        changes.keys().filter_map(|path| checksum_at(path)).any(|name| name.contains("secret"))
     }
 
     /// A digest that neither a restart nor a moved tag changes.

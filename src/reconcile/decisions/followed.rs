@@ -67,6 +67,12 @@ impl EditedFiles<'_> {
                 "{other} has promoted what {commits} changed; revert the part that concerns {agent}"
             )));
         }
+        if guilty.may_include_others() && failed.has_other_secrets(&stable) {
+            return Ok(Err(format!(
+                "a Secret has changed too, so a revert of {commits} could restore a revoked key; \
+                 revert the bad part yourself"
+            )));
+        }
         let mut edits = CommitEdits::new();
         for file in guilty.files() {
             let now = self.text_of(file).await?;

@@ -227,13 +227,13 @@ pub(super) fn reverting(agent: &AgentContext<'_>, next: &Transition) -> Option<S
 
 /// Whether the commit behind the rejected version of a Deployment is known, and may be reverted.
 fn has_commit_to_revert(agent: &AgentContext<'_>, state: &RolloutState, rejected: &RejectedCandidate) -> bool {
-    let moved_tag = agent.candidate.as_ref().and_then(|candidate| {
-        state.pods.images.moved_tag(&agent.stable.written, &candidate.written, &agent.key.namespace)
-    });
+    let Some(candidate) = &agent.candidate else { return false };
+    let stable = &agent.stable.written;
     state.deployed_commit().is_some()
         && !revert_paths(&agent.world.agent).is_empty()
         && rejected.removed_by.is_none()
-        && moved_tag.is_none()
+        && state.pods.images.moved_tag(stable, &candidate.written, &agent.key.namespace).is_none()
+        && !candidate.written.has_other_secrets(stable)
 }
 
 fn joined(first: Option<String>, second: Option<String>) -> Option<String> {

@@ -251,3 +251,25 @@ fn a_protected_branch_gets_the_revert_as_a_pull_request() {
     assert_eq!((host.requests().len(), test.in_git(VALUES).as_str()), (1, FIRST));
     test.assert_status(AgentHealth::Progressing, "to deploy the revert");
 }
+
+#[test]
+fn a_revert_never_restores_a_key_that_was_rotated_together_with_a_bad_change() {
+    let rotated = FIRST.replace("host: shop", "host: shop\nkey: new");
+    for (old, new, is_reverted) in [("chart: 7", "chart: 8", false), ("brief", "rude", true)] {
+        let mut test = guarded("replicas: 2", STEPS);
+        let failed = rotated.replace(old, new);
+        let commit = test.release(FIRST, &failed, 0);
+        let template = json!({"metadata": {"annotations": {"checksum/secret": "1f"}}});
+        test.patch(
+            Kind::DEPLOYMENT,
+            &json!({"metadata": {"annotations": {REVISION_ANNOTATION: commit}}, "spec": {"template": template}}),
+        );
+        test.run_for(60);
+        if is_reverted {
+            assert_eq!(test.in_git(VALUES), rotated);
+        } else {
+            assert_eq!(test.in_git(VALUES), failed);
+            test.assert_status(AgentHealth::Degraded, "could restore a revoked key");
+        }
+    }
+}

@@ -210,6 +210,11 @@ impl GuiltyEdits {
         undo(file, now, &self.files[file])
     }
 
+    /// Whether some of them may be unrelated to the failure.
+    pub(crate) fn may_include_others(&self) -> bool {
+        self.is_whole && self.words.len() > 1
+    }
+
     /// Whether only their place in the history links them to a `change`, and none of their values.
     pub(crate) fn are_inferred(&self, change: &LiveChange) -> bool {
         !change.explained_by(&WordChange::union(&self.words)).contains(&true)
