@@ -19,7 +19,8 @@ pub(super) fn problem(agent: &AgentContext<'_>, state: &RolloutState) -> Option<
     let FirstTestResult::Failed(why) = result(state)? else { return None };
     let message = format!(
         "the first version fails its tests ({why}), and serves because there is no other; \
-         deploy a good version, or correct the tests"
+         correct the tests, or deploy a good version and run `serin promote {} --after-tests`",
+        agent.key
     );
     Some((Reason::FirstVersionFailed, message))
 }

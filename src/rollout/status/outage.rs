@@ -67,6 +67,9 @@ fn by_candidate(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> Option<Str
         format!("to end the outage, {promote}")
     } else if agent.next_approval(rollout).is_some() {
         format!("Serin does not skip a manual approval; to end the outage, {promote}")
+    } else if agent.takeover_weight(rollout).is_some() && agent.candidate_available() == 0 {
+        "the candidate takes the traffic once it has a ready pod; if it cannot start, deploy the previous Service"
+            .to_owned()
     } else if agent.takeover_weight(rollout).is_some() {
         "the candidate takes the traffic before its tests have ended".to_owned()
     } else if agent.freeze().is_some() {
