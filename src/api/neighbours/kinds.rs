@@ -33,6 +33,12 @@ pub(crate) fn watched_neighbours() -> impl Iterator<Item = Kind> {
     WATCHED.into_iter().map(|(version, kind)| Kind::from_api_version(version, kind))
 }
 
+/// Whether only the opt-in role `serin-neighbours` allows reading this kind.
+pub(crate) fn needs_neighbours_role(kind: &Kind) -> bool {
+    let is_in_other_role = ["", "policy", "elbv2.k8s.aws"].contains(&&*kind.group);
+    !is_in_other_role && watched_neighbours().any(|watched| watched == *kind)
+}
+
 /// The kinds that `serin init` lists, apart from Deployments.
 pub(crate) fn kinds_for_init() -> impl Iterator<Item = Kind> {
     let others = ONLY_FOR_INIT.into_iter().map(|(version, kind)| Kind::from_api_version(version, kind));

@@ -33,7 +33,7 @@ use crate::api::version::Edit;
 use crate::api::workload::{Isolation, Workload, pod_source, scaled_deployment};
 use crate::object::{Kind, Object, ObjectKey};
 
-pub(crate) use kinds::{kinds_for_init, watched_neighbours};
+pub(crate) use kinds::{kinds_for_init, needs_neighbours_role, watched_neighbours};
 pub(crate) use network_policy::is_network_policy;
 
 /// What was read around a Deployment.

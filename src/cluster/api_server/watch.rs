@@ -21,6 +21,7 @@ use super::informer::Informer;
 use super::list::list;
 use super::parse_object;
 use super::request::{ApiOperation, Http, REQUEST_TIMEOUT, RequestTarget};
+use crate::api::neighbours::needs_neighbours_role;
 use crate::chain::Chain;
 use crate::cluster::ClusterError;
 use crate::object::Object;
@@ -246,7 +247,12 @@ impl Retry {
         // A single lost connection is normal.
         if self.delay.is_some() && self.logged.as_ref() != Some(error) {
             let namespace = informer.namespace.as_deref().unwrap_or("*");
-            tracing::warn!(kind = %informer.watched.kind, namespace, %error, "watch failed, retrying");
+            let kind = &informer.watched.kind;
+            if matches!(error, ClusterError::Forbidden { .. }) && needs_neighbours_role(kind) {
+                tracing::info!(%kind, namespace, "not checking this kind; set the Helm value `rbac.neighbours: true`");
+            } else {
+                tracing::warn!(%kind, namespace, %error, "watch failed, retrying");
+            }
             self.logged = Some(error.clone());
         }
         tokio::time::sleep(self.next_delay(error, recheck)).await;
