@@ -35,7 +35,8 @@ async fn the_guarded_app_keeps_up_with_its_service() {
     let recreate = async {
         twins.both(|app| app.kubectl(&["delete", "deployment", AGENT]));
         twins.registry.push("1.1.0", "1.1.0");
-        twins.release(&[("instance", "shop"), ("tag", "1.1.0")]);
+        // `helm rollback` has left the other port in git.
+        twins.release(&[("instance", "shop"), ("tag", "1.1.0"), ("port", "9000")]);
     };
     twins.compare("Deployment recreated with a new selector", Limit::Plain, State::Healthy("1.1.0"), recreate).await;
 }
