@@ -27,6 +27,7 @@ impl Installation {
             let fields =
                 written["settings"]["sources"][0].as_object().unwrap().iter().filter(|(field, _)| *field != "repo");
             fields.for_each(|(field, value)| values["settings"]["sources"][0][field] = value.clone());
+            values["rbac"]["neighbours"] = (written["rbac"]["neighbours"] == true).into();
         });
     }
 

@@ -1,11 +1,12 @@
 //! Counts the failed requests of both apps during an operation, and compares them.
 
 use std::panic::{AssertUnwindSafe, resume_unwind};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures::FutureExt as _;
 use jiff::Timestamp;
 use serde_json::Value;
+use tokio::time::Instant;
 
 use super::state::{State, question};
 use super::twins::Twins;

@@ -2,9 +2,9 @@
 
 use std::cell::{Cell, RefCell};
 use std::process::Command;
-use std::time::Instant;
 
 use serde_json::json;
+use tokio::time::Instant;
 
 use super::app::App;
 use super::comparison::Delays;

@@ -59,7 +59,7 @@ impl OutageSearch {
         self.run.trial.log(&format!("person: rotates the key, with {annotation}"));
         *self.with_old_key.lock() = self.run.with(|test| {
             let annotate = |live: &mut Object| {
-                live.set(&["spec", "template", "metadata", "annotations", annotation], turn.to_string())
+                live.set(&["spec", "template", "metadata", "annotations", annotation], turn.to_string());
             };
             test.cluster.edit("helm", &key(Kind::DEPLOYMENT, "agent"), annotate).unwrap();
             test.templates().to_vec()
