@@ -83,6 +83,15 @@ async fn a_rollout_of_four_steps_makes_few_requests() {
         .filter(|is_again| *is_again)
         .count();
     *written.entry("patch agentruntimes/status assistant".to_owned()).or_default() -= late;
+    // The last step adds two pods. If a deferral ends between them, stable scales from 2 to 1 to 0.
+    let scales_stable_to_one = |request: &AuditEvent| {
+        request.resource() == "deployments"
+            && request.name() == "assistant"
+            && request.body().is_some_and(|body| body["spec"]["replicas"] == 1)
+    };
+    let late_scale_down = usize::from(requests.iter().any(scales_stable_to_one));
+    *written.entry("patch deployments assistant".to_owned()).or_default() -= late_scale_down;
+    let late = late + late_scale_down;
     let is_counted = |request: &&AuditEvent| request.is_write() && request.resource() != "events";
     let writes = requests.iter().filter(is_counted).count() - late;
     writeln!(std::io::stderr(), "{writes} writes and {late} about late pods, of {} requests:\n{text}", requests.len())
