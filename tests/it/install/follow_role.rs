@@ -114,7 +114,15 @@ fn the_role_is_rendered_without_a_cluster() {
 #[test]
 #[ignore = "needs Helm"]
 fn the_role_for_warnings_is_rendered_only_if_the_values_ask_for_it() {
-    let has_role = |flags: &[&str]| render(flags).unwrap().contains("name: serin-neighbours");
+    // The example values ask for the role.
+    let required =
+        "--set=settings.clusterName=prod,settings.sources[0].name=agents,settings.sources[0].repo=https://a/b";
+    let chart = chart();
+    let has_role = |flags: &[&str]| {
+        let output = run("helm", &[&["template", "serin", chart.to_str().unwrap(), required], flags].concat());
+        assert!(output.status.success(), "{output:?}");
+        String::from_utf8(output.stdout).unwrap().contains("name: serin-neighbours")
+    };
     assert!(!has_role(&[REVERT_PATHS, "--set=rbac.follow=true"]));
     assert!(has_role(&["--set=rbac.neighbours=true"]));
 }
