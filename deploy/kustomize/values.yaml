@@ -1,4 +1,4 @@
-# The required settings, with examples.
+# The required settings, with examples, and the role for warnings.
 settings:
   clusterName: example
   sources:

@@ -286,14 +286,14 @@ async fn the_role_has_exactly_the_permissions_that_serin_uses() {
     clone.commit("run support-pack 1.0.0");
     clone.push();
 
-    let settings = json!({"settings": {
+    let settings = json!({
         "clusterName": namespace,
         "defaults": {"pollInterval": "1s", "namespaces": [namespace]},
         "sources": [{"name": "config", "repo": repository, "revertPaths": ["app"]}],
         "mesh": "always",
-    }});
+    });
     let values = directory.join("values.json");
-    std::fs::write(&values, settings.to_string()).unwrap();
+    std::fs::write(&values, json!({"settings": settings, "rbac": {"neighbours": true}}).to_string()).unwrap();
     plane.create("/api/v1/namespaces", &json!({"metadata": {"name": "serin"}})).await;
     helm(&plane, &["install", "serin", chart().to_str().unwrap(), "--values", values.to_str().unwrap()]);
     let mark = plane.audit_mark();
