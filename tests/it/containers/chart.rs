@@ -158,12 +158,15 @@ async fn a_bad_app_version_is_reverted_with_its_worker_and_the_chart_returns_to_
         ("OMNIA_PROVIDER_DEFAULT_BASE_URL", &site.outside.model_url()),
     ];
     let variables = json!(variables.map(|(name, value)| json!({"name": name, "value": value})));
+    // On a busy node, kube-proxy can take 7 seconds to remove an endpoint.
     let more =
-        format!("env: {variables}\n          lifecycle: {{preStop: {{sleep: {{seconds: 5}} }} }}\n          ports:");
+        format!("env: {variables}\n          lifecycle: {{preStop: {{sleep: {{seconds: 10}} }} }}\n          ports:");
     for template in ["assistant/templates/deployment.yaml", "assistant/templates/more.yaml"] {
         site.clone.write(template, &site.clone.read(template).replace("ports:", &more));
     }
+    // Without a CPU request, the other tests would starve these pods.
     let values = "image: {repository: registry.example.com/own-agent}\nservice: {port: 8080}\nlivenessProbe: null\n\
+        resources: {requests: {cpu: 50m}}\n\
         podSecurityContext: {runAsNonRoot: true, seccompProfile: {type: RuntimeDefault}}\n\
         securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}\n\
         readinessProbe: {httpGet: {path: /healthz}, periodSeconds: 2, timeoutSeconds: 5}\n\
