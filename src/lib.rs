@@ -39,8 +39,8 @@
 //!    puts that decision into the outbox of the source.
 //! 7. `Task::Publish` takes it from there, through `commit.rs` to `followed.rs` in
 //!    `reconcile/decisions`. That repeats the search of step 2 on the current tip
-//!    (`render/revert/followed`, imported as `render::blame`), and undoes the edits that it finds.
-//!    The commit is pushed. If the evidence is unclear, the status lists the suspects instead.
+//!    (`blame/identify.rs`), and pushes the revert of the whole commit. If one of its edits is in
+//!    doubt (`blame/attribute.rs`), a person gets a pull request or a `git revert` command instead.
 //! 8. With that commit, `assess` finds the version `Reverted`: no decision is due, and the agent is
 //!    `Progressing`. The tool deploys the revert, `assess` finds the Deployment `Stable`, and the
 //!    agent is `Healthy` (`rollout/status/conditions.rs`, `report/health.rs`). The rejection stays.
@@ -103,6 +103,7 @@
 //! | [`workload`] | renders the Deployment, the Service and the other objects of an agent |
 //! | [`decision`] | edits the manifest for a promotion, a rollback or a new candidate, and writes the commit message |
 //! | `render` | renders a kustomize overlay or a Helm chart, and writes edits back to it |
+//! | `blame` | finds the commits behind a version that another tool has rendered, and plans their revert |
 //! | [`rollout`] | the engine: decides what happens next in a rollout |
 //! | [`git_host`], [`notification`] | pull requests and commit statuses; messages to chats and webhooks |
 //! | [`report`], [`status_branch`] | what people read about agents, and its files in git |
@@ -137,6 +138,8 @@
 //! | What does a `workloadRef` add to an agent? | `api/workload/deployment.rs` |
 //! | What do a restart and a floating tag mean for a followed Deployment? | `reconcile/follow/identity.rs`, `rollout/rules/floating_tags.rs` and `rollout/writes/pod_template.rs` |
 //! | Which objects around a Deployment cause a warning? | `api/neighbours` |
+//! | Which commit has Flux or Argo CD deployed? | `api/deploy_tool/status.rs`, then `reconcile/follow/tool.rs` |
+//! | How does the other tool learn the verdict? | `rollout/status/released.rs`, then `cli/wait/in_cluster.rs` |
 //! | Which commits does Serin remember for a followed Deployment? | `rollout/state/followed.rs` |
 //! | How does stable keep its content, and how is that reverted? | `api/version/content.rs` and `reconcile/sync/copies.rs`; `decision/content.rs` |
 //! | Where does Serin continue after a crash? | `rollout/state` |
@@ -203,6 +206,7 @@ pub mod apply;
 pub mod workload;
 pub mod decision;
 mod render;
+mod blame;
 pub mod rollout;
 pub mod git_host;
 pub mod notification;

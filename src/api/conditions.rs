@@ -50,6 +50,8 @@ pub(crate) enum ConditionType {
     /// Whether a change of a followed Deployment reaches users only through a rollout. An adopted
     /// Deployment has it only with warnings.
     Guarded,
+    /// Whether the template and the ConfigMaps of a followed Deployment are stable, or rejected.
+    Released,
 }
 
 impl fmt::Display for ConditionType {
@@ -124,6 +126,11 @@ pub(crate) enum Reason {
     StableCutOff,
     StableNotAnswering,
     ReferenceLost,
+    Stable,
+    Reverting,
+    Rejected,
+    Refused,
+    NotObserved,
     Suspended,
 }
 

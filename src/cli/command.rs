@@ -54,7 +54,7 @@ pub(crate) enum Command {
     Doctor(doctor::DoctorArgs),
     /// Wait for the result of a commit: live, rolled back, refused or replaced
     #[command(before_help = wait::EXAMPLES, after_help = wait::HELP)]
-    Wait(wait::WaitArgs),
+    Wait(wait::WaitCommand),
     /// List agents, or show one agent with its steps, pods and decisions
     #[command(before_help = status::EXAMPLES)]
     Status(status::StatusArgs),
@@ -137,7 +137,7 @@ impl Command {
             Self::Diff(args) => diff::run(args, given, environment),
             Self::Status(args) => status::run(&args, &given, environment),
             Self::Ui(args) => ui::run(&args, &given, environment),
-            Self::Wait(args) => wait::run(&args, &given, environment),
+            Self::Wait(args) => args.run(&given, environment),
             Self::Resume(args) => resume::run(&args, &given, environment),
             Self::Promote(args) => args.run(&given, environment),
             Self::Abort(args) => args.run(&given, environment),

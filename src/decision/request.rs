@@ -14,6 +14,10 @@ const ABORTS: &str = "serin/abort";
 /// The last line of a request that Serin has closed. If a person closes one, it is declined.
 pub(crate) const WITHDRAWN: &str = "Serin has closed this request, because it is obsolete.";
 
+/// The [`advice`] for a revert that Serin does not merge itself.
+pub(crate) const ADVICE_IN_DOUBT: &str = "The version has failed and stays rejected. Review this revert before you \
+    merge it: the last item below names the edits that are in doubt.";
+
 /// The title and the description of a pull request, or the subject and the body of its commit.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RequestText {

@@ -62,6 +62,20 @@ pub(super) fn describe(repo: &Repository, commit: &CommitSha) -> Option<CommitIn
     })
 }
 
+/// See [`Repository::commit_messages`](super::Repository::commit_messages).
+pub(super) fn messages(repo: &Repository, commit: &CommitSha) -> Result<Vec<String>, ReadFailure> {
+    let found = objects::find_commit(repo, commit)?;
+    let message = |id| Some(String::from_utf8_lossy(objects::read_commit(repo, id).ok()?.message_bytes()).into_owned());
+    let ids = [found.id()].into_iter().chain(found.parent_ids().skip(1));
+    Ok(ids.map(|id| message(id).unwrap_or_default()).collect())
+}
+
+/// See [`Repository::expand_hash`](super::Repository::expand_hash).
+pub(super) fn expand_hash(repo: &Repository, prefix: &str) -> Option<CommitSha> {
+    let start = objects::oid(&CommitSha::new(format!("{prefix:0<40}")))?;
+    repo.odb().ok()?.exists_prefix(start, prefix.len()).ok().map(objects::sha)
+}
+
 /// See [`Repository::trailer`](super::Repository::trailer).
 pub(super) fn trailer(
     repo: &Repository,

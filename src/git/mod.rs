@@ -233,6 +233,18 @@ pub trait Repository: Send + Sync + 'static {
         Ok(None)
     }
 
+    /// The message of a commit, and for a merge also those of the merged tips.
+    #[doc(hidden)]
+    async fn commit_messages(&self, commit: &CommitSha) -> Result<Vec<String>, RepositoryError> {
+        Ok(Vec::from_iter(self.commit_info(commit).await?.map(|info| info.subject)))
+    }
+
+    /// The fetched object whose hash begins with `prefix`, if there is exactly one.
+    #[doc(hidden)]
+    async fn expand_hash(&self, _prefix: &str) -> Result<Option<CommitSha>, RepositoryError> {
+        Ok(None)
+    }
+
     /// Whether `commit` is `tip` or an ancestor of it. `false` if one of them is unknown.
     async fn contains(&self, tip: &CommitSha, commit: &CommitSha) -> Result<bool, RepositoryError>;
 

@@ -57,7 +57,9 @@ impl Compared {
                     found.extend(self.differences(&pointer_below(pointer, key), old.get(key), new_field));
                 }
             }
-            (Some(Value::Array(old)), Some(Value::Array(new))) if self.is_by_item() && old.len() == new.len() => {
+            (Some(Value::Array(old)), Some(Value::Array(new)))
+                if old.len() == new.len() && self.is_by_item(old, new) =>
+            {
                 for index in 0..old.len() {
                     found.extend(self.differences(&format!("{pointer}/{index}"), old.get(index), new.get(index)));
                 }
@@ -82,10 +84,14 @@ impl Compared {
         }
     }
 
-    fn is_by_item(self) -> bool {
+    /// In a document, a list is one value unless each of its items is still the same map.
+    fn is_by_item(self, old: &[Value], new: &[Value]) -> bool {
         match self {
             Self::Objects(lists) => lists == Lists::ByItem,
-            Self::Documents => true,
+            Self::Documents => old.iter().zip(new).all(|(before, after)| {
+                let has_moved = before != after && new.contains(before);
+                before.is_object() && before["name"] == after["name"] && !has_moved
+            }),
         }
     }
 }

@@ -16,13 +16,11 @@
 //! | `output`, `builder` | the built files, and the builds that are kept |
 //! | `history` | the built files of earlier commits |
 //! | `tree`, `file_walk` | the manifests of any source, built or not; the history of one file |
-//! | `changed_paths` | what a commit changes in the files that another tool renders |
 //! | `overlay`, `write` | a build that can be edited, and how an edit reaches git |
-//! | `revert` | undoes a failed version in the files that have made it, also if another tool renders them |
+//! | `revert` | undoes a failed version in the files that have made it |
 //! | `kustomize`, `helm` | what is particular to each program |
 
 mod builder;
-mod changed_paths;
 mod file_walk;
 mod helm;
 mod history;
@@ -36,7 +34,6 @@ mod tree;
 mod write;
 
 pub(crate) use builder::blocking;
-pub(crate) use changed_paths::ChangedPaths;
 pub(crate) use file_walk::FileWalk;
 pub(crate) use helm::CHART_FILE;
 pub(crate) use history::BuiltCommits;
@@ -45,6 +42,6 @@ pub(crate) use kustomize::kustomization::FILE_NAMES as KUSTOMIZATION_FILES;
 pub(crate) use kustomize::no_effect::StaleReference;
 pub(crate) use output::values as yaml_values;
 pub(crate) use overlay::{Overlay, WriteFailure};
-pub(crate) use revert::{StableVersions, followed as blame};
+pub(crate) use revert::{FileRevert, RevertedTexts, StableVersions};
 pub(crate) use tree::ManifestTree;
 pub(crate) use write::BuiltEdit;

@@ -177,12 +177,21 @@ impl CommittedChange {
     }
 }
 
-/// The result of a `commit` to the `revertPaths` of a followed agent. `is_deployed`: Serin knows
-/// that the Deployment has it.
+/// What Serin knows about the way of a commit to a followed Deployment.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum CommitDelivery {
+    Unconfirmed,
+    /// It is deployed, and may have made the version.
+    Deployed,
+    /// It is deployed, and has started no rollout.
+    Untested,
+}
+
+/// The result of a `commit` to the `revertPaths` of a followed agent.
 pub(crate) fn result_of_deployment(
     later: &LaterState<'_>,
     commit: &CommitSha,
-    is_deployed: bool,
+    delivery: CommitDelivery,
 ) -> Option<ChangeResult> {
     let (status, manifest) = later.status.as_ref().zip(later.manifest.as_ref())?;
     let record = status.state.as_ref()?.followed.as_ref()?;
@@ -196,15 +205,27 @@ pub(crate) fn result_of_deployment(
     }
     let has = |reason: Reason| status.conditions.iter().any(|condition| condition.reason == reason.to_string());
     let is_stuck = has(Reason::DecisionBlocked) || has(Reason::CandidateNotStarted);
+    let why = record.changes.unconfirmed.as_ref().map(|why| format!(": {why}"));
+    let is_deployed = delivery != CommitDelivery::Unconfirmed;
     Some(match is_deployed {
         _ if is_stuck && (is_deployed || message.contains(commit.short())) => ChangeResult::Failed(message),
         true if has(Reason::NotPromoted) => ChangeResult::Pending(message),
-        true => result_of_agent(manifest, status, &ChangedParts::default()),
+        true => match result_of_agent(manifest, status, &ChangedParts::default()) {
+            ChangeResult::Live(text) if delivery == CommitDelivery::Untested => {
+                ChangeResult::Live(format!("{text}; nothing was tested, because the commit started no rollout"))
+            }
+            result => result,
+        },
         false if status.health() == AgentHealth::Invalid || status.suspension().is_some() => {
             ChangeResult::Pending(message)
         }
-        false if record.is_reverted() || record.changes.applied.is_some() || record.revision().is_some() => {
-            ChangeResult::Pending("waiting for your tool to deploy the commit".to_owned())
+        false
+            if record.is_reverted()
+                || record.changes.applied.is_some()
+                || record.revision().is_some()
+                || why.is_some() =>
+        {
+            ChangeResult::Pending(format!("waiting for your tool to deploy the commit{}", why.unwrap_or_default()))
         }
         false => ChangeResult::Pending(format!(
             "waiting for the commit to change the pods, or for the annotation {REVISION_ANNOTATION} on the Deployment"
@@ -228,16 +249,19 @@ fn history_result(history: &RolloutHistory, status: &AgentStatus) -> Option<Chan
 /// Waits for the revert of a failed edit, or says that git still has the edit.
 fn with_state_of_revert(result: ChangeResult, status: &AgentStatus) -> ChangeResult {
     let has_edit = status.conditions.iter().any(|condition| condition.reason == Reason::NotPromoted.to_string());
-    let obstacle = ["git still has", DEPLOYMENT_HAS, "the rollback is not in git"]
-        .iter()
-        .find_map(|words| status.message.find(words));
-    match (result, obstacle.filter(|_| has_edit).map(|start| &status.message[start..])) {
+    match (result, state_of_revert(&status.message).filter(|_| has_edit)) {
         (ChangeResult::Failed(why), Some(rest)) if rest.contains(REVERTING) || rest.contains(SEARCHING) => {
             ChangeResult::Pending(format!("{why}; {rest}"))
         }
         (ChangeResult::Failed(why), Some(rest)) => ChangeResult::Failed(format!("{why}; {rest}")),
         (result, _) => result,
     }
+}
+
+/// The part of an agent's `message` about a revert that is not in git.
+pub(super) fn state_of_revert(message: &str) -> Option<&str> {
+    let starts = ["git still has", DEPLOYMENT_HAS, "the rollback is not in git"];
+    starts.iter().find_map(|words| message.find(words)).map(|start| &message[start..])
 }
 
 /// What the end of a rollout says about its version. `None`: it was replaced.
@@ -352,7 +376,10 @@ mod tests {
         let later =
             LaterState { record: &record, manifest, is_hidden: false, status: Some(status), rollouts: Vec::new() };
         let waiting = ChangeResult::Pending("waiting for your tool to deploy the commit".to_owned());
-        assert_eq!(result_of_deployment(&later, &CommitSha::new("a".repeat(40)), false), Some(waiting));
+        assert_eq!(
+            result_of_deployment(&later, &CommitSha::new("a".repeat(40)), CommitDelivery::Unconfirmed),
+            Some(waiting)
+        );
     }
 
     #[test]

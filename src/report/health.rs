@@ -77,8 +77,8 @@ impl AgentCondition {
         match (known(&self.kind), known(&self.reason)) {
             (Some(ConditionType::Suspended), _) => AgentHealth::Paused,
             (Some(ConditionType::Reconciling), _) => AgentHealth::Progressing,
-            // It repeats what another condition says.
-            (Some(ConditionType::Stalled), _) => AgentHealth::Healthy,
+            // They repeat what other conditions say.
+            (Some(ConditionType::Stalled | ConditionType::Released), _) => AgentHealth::Healthy,
             // The agent runs, and the user may already have created the missing objects.
             (Some(ConditionType::Supported), _) => AgentHealth::Healthy,
             // The version in git is not promoted. `RolloutActive` says whether that needs a

@@ -7,7 +7,7 @@
 //!
 //! | Question | File |
 //! |---|---|
-//! | What is the result of a commit? | `commit_result` |
+//! | What is the result of a commit, or of a release? | `commit_result`, `release_result` |
 //! | What does the first line of the web page say? | `outlook` |
 //! | What does a rollout change? | `change` |
 //! | What still works as in earlier formats? | `deprecated`, `old_messages` |
@@ -17,6 +17,7 @@ pub(crate) mod change;
 mod cluster;
 pub(crate) mod commit_page;
 pub(crate) mod commit_result;
+pub(crate) mod release_result;
 pub(crate) mod deprecated;
 mod health;
 pub(crate) mod history;

@@ -1,4 +1,4 @@
-//! An agent that a command changes in the cluster, without git.
+//! An agent that a command reads or changes in the cluster, without git.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,7 +28,7 @@ const INTERVAL: Duration = Duration::from_millis(250);
 
 pub(crate) struct SwitchedAgent {
     pub(crate) key: AgentKey,
-    server: ApiServer,
+    pub(crate) server: ApiServer,
 }
 
 impl SwitchedAgent {
@@ -56,7 +56,7 @@ impl SwitchedAgent {
         runtime.block_on(async { command(with_cluster_timeout(find).await?).await })
     }
 
-    async fn get(&self, key: &ObjectKey) -> Result<Option<Arc<Object>>, Failure> {
+    pub(crate) async fn get(&self, key: &ObjectKey) -> Result<Option<Arc<Object>>, Failure> {
         with_cluster_timeout(async { self.server.get(key).await.map_err(cluster_failure) }).await
     }
 

@@ -1,6 +1,7 @@
 //! The manifests of a source at any commit of a clone, and what a commit has changed in them.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -124,6 +125,19 @@ impl ManifestReader {
             }
         }
         Ok(found)
+    }
+
+    /// Whether a `later` commit has none of the `awaited` changes to the `revertPaths` of an agent.
+    pub(super) async fn is_replaced(
+        &mut self,
+        agent: &ObjectKey,
+        awaited: Range<&CommitSha>,
+        later: &CommitSha,
+    ) -> Result<bool, RepositoryError> {
+        let loaded = self.load(awaited.end).await?;
+        let Some(manifest) = loaded.desired.objects.get(agent) else { return Ok(false) };
+        let paths = RevertPaths::new(&self.source, &loaded, revert_paths(&manifest.object()));
+        Ok(paths.changes(awaited.end, later).await?.replaces(&paths.changes(awaited.start, awaited.end).await?))
     }
 
     /// Warnings about the skipped objects that differ from the `parent`.

@@ -1,9 +1,10 @@
 //! `serin wait`: follows one commit to its result.
 //!
 //! It reads only git. The history of a status branch has all that Serin has seen, so the answer is
-//! the same during the rollout and long after it.
+//! the same during the rollout and long after it. `in_cluster` reads only the cluster instead.
 
 mod changes;
+mod in_cluster;
 mod replay;
 
 use std::collections::BTreeMap;
@@ -32,10 +33,12 @@ pub(crate) const EXAMPLES: &str = "\
 Examples:
   git push && serin wait                      wait for the current commit
   serin wait support-agent --commit 4f2a1c9   report one agent's result, even for a past rollout
-  serin wait --since HEAD~3 --timeout 2h      wait for three commits in a pipeline";
+  serin wait --since HEAD~3 --timeout 2h      wait for three commits in a pipeline
+  serin wait shop/bot --in-cluster            wait for the verdict on a followed Deployment";
 
 pub(crate) const HELP: &str = "\
 The command reads the status branches with your git binary, and does not need cluster access.
+With --in-cluster, it reads only the cluster.
 
 Exit codes: 0 all changes are live, 1 a change was rolled back or refused, or its agent is degraded,
 5 a newer commit replaced a change before it went live, 6 timed out";
@@ -72,9 +75,26 @@ pub struct WaitArgs {
     #[arg(long, value_name = "DURATION", value_parser = parse_timeout)]
     pub timeout: Option<Duration>,
 
-    /// Has no effect, because this command always reads the status branch
+    /// Has no effect, because the status branch is the default
     #[arg(long)]
     pub from_git: bool,
+}
+
+/// The released [`WaitArgs`], and later flags.
+#[derive(Debug, clap::Args)]
+pub(crate) struct WaitCommand {
+    #[command(flatten)]
+    common: WaitArgs,
+    /// Wait for the verdict on the current state of the agent's followed Deployment, without git
+    #[arg(long, requires = "agent", conflicts_with_all = ["commit", "since", "from_git"])]
+    in_cluster: bool,
+}
+
+impl WaitCommand {
+    pub(super) fn run(&self, given: &GivenSettings, environment: &Environment) -> Result<ExitStatus, Failure> {
+        let command = if self.in_cluster { in_cluster::run } else { run };
+        command(&self.common, given, environment)
+    }
 }
 
 fn parse_timeout(text: &str) -> Result<Duration, String> {

@@ -11,8 +11,11 @@ use crate::cli::output::print_note;
 use crate::git::RepositoryError;
 use crate::ids::{AgentKey, BlobId, BranchName, CommitSha, TreePath};
 use crate::object::ObjectKey;
+use crate::report::RolloutOutcome;
 use crate::report::applied::SourceRecord;
-use crate::report::commit_result::{ChangeResult, CommittedChange, LaterState, NOT_APPLIED, result_of_deployment};
+use crate::report::commit_result::{
+    ChangeResult, CommitDelivery, CommittedChange, LaterState, NOT_APPLIED, result_of_deployment,
+};
 use crate::report::history::RolloutHistory;
 use crate::report::status::AgentStatus;
 use crate::status_branch::{agent_directory, status_path};
@@ -211,7 +214,7 @@ impl AwaitedSource {
     }
 
     async fn deployed_result(
-        &self,
+        &mut self,
         key: &ObjectKey,
         later: &LaterState<'_>,
     ) -> Result<Option<ChangeResult>, RepositoryError> {
@@ -223,7 +226,32 @@ impl AwaitedSource {
         };
         let is_deployed =
             is_applied || record.deployed_revert() == Some(commit) || self.is_after_base(record.commit()).await;
-        Ok(result_of_deployment(later, commit, is_deployed))
+        let appeared_at = record.version.as_ref().and_then(|version| version.appeared_at.as_ref());
+        // Serin 0.4.0 does not record `appeared_at`.
+        let of_rollout =
+            record.commit().or(appeared_at).map(|known| record.revision().or(appeared_at).unwrap_or(known));
+        let delivery = if !is_deployed {
+            CommitDelivery::Unconfirmed
+        } else if self.is_after_base(of_rollout).await || self.is_after_base(record.commit()).await {
+            CommitDelivery::Deployed
+        } else {
+            CommitDelivery::Untested
+        };
+        let result = result_of_deployment(later, commit, delivery);
+        // The tool can skip a commit.
+        let promoted = later.rollouts.iter().find(|(history, _)| history.outcome == Some(RolloutOutcome::Promoted));
+        let running = match promoted {
+            Some((history, _)) => history.config_commit.as_ref(),
+            None => record.changes.applied.as_ref(),
+        };
+        if matches!(result, Some(ChangeResult::Live(_)))
+            && self.is_in(running).await
+            && let Some((base, running)) = self.base.as_ref().zip(running)
+            && self.manifests.is_replaced(key, base..&self.commit, running).await?
+        {
+            return Ok(Some(ChangeResult::Replaced));
+        }
+        Ok(result)
     }
 
     async fn later_state<'a>(

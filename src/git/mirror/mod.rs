@@ -242,6 +242,18 @@ impl Repository for Mirror {
         self.describe(commit).await
     }
 
+    async fn commit_messages(&self, commit: &CommitSha) -> Result<Vec<String>, RepositoryError> {
+        let commit = commit.clone();
+        let messages = self.read_mirror(move |mirror| commit::messages(mirror, &commit)).await?;
+        messages.map_err(|failure| self.read_error(failure))
+    }
+
+    async fn expand_hash(&self, prefix: &str) -> Result<Option<CommitSha>, RepositoryError> {
+        let prefix = prefix.to_owned();
+        let expand = move |mirror: &git2::Repository| Ok(commit::expand_hash(mirror, &prefix));
+        Ok(self.read_mirror(expand).await?.ok().flatten())
+    }
+
     async fn contains(&self, tip: &CommitSha, commit: &CommitSha) -> Result<bool, RepositoryError> {
         let (tip, commit) = (tip.clone(), commit.clone());
         let contains = move |mirror: &git2::Repository| {

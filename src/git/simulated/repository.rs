@@ -423,6 +423,14 @@ impl Repository for SimulatedRepository {
         }))
     }
 
+    async fn commit_messages(&self, commit: &CommitSha) -> Result<Vec<String>, RepositoryError> {
+        Ok(Vec::from_iter(self.remote.state().history.commit(commit).map(|found| found.logged.message.clone())))
+    }
+
+    async fn expand_hash(&self, prefix: &str) -> Result<Option<CommitSha>, RepositoryError> {
+        Ok(self.local.fetched.lock().commits.iter().find(|commit| commit.as_str().starts_with(prefix)).cloned())
+    }
+
     async fn trailer(
         &self,
         commit: &CommitSha,

@@ -65,15 +65,18 @@ pub(crate) fn join(
     let service = with_fields(choose_service(manifest, &services).map_err(explain)?, &["selector", "ports"]);
     let mut agent = complete(manifest, &[&template, &service]).map_err(explain)?;
     if OnEdit::of(&agent) == OnEdit::RolloutAll {
-        let (live, copied): (Vec<_>, Vec<_>) = used
-            .into_iter()
-            .filter(|it| it.is_of(&Kind::CONFIG_MAP))
-            .partition(|it| it.name() == CLUSTER_CA || it.annotation(ON_EDIT_ANNOTATION) == Some(ON_EDIT_APPLY));
+        let (live, copied): (Vec<_>, Vec<_>) =
+            used.into_iter().filter(|it| it.is_of(&Kind::CONFIG_MAP)).partition(|config_map| is_read_live(config_map));
         let content = VersionContent::new(copied.into_iter().map(|it| ContentItem::of_live(it)));
         VersionContent { applied: live.iter().map(|it| it.key().to_string()).collect(), ..content }
             .annotate(&mut agent);
     }
     Ok(agent)
+}
+
+/// Whether pods read this ConfigMap itself, so that it is no part of a version.
+pub(crate) fn is_read_live(config_map: &Object) -> bool {
+    config_map.name() == CLUSTER_CA || config_map.annotation(ON_EDIT_ANNOTATION) == Some(ON_EDIT_APPLY)
 }
 
 /// The Service that replaces the one in `workloadRef.service`, if a release has removed that. It is

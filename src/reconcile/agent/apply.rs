@@ -5,13 +5,15 @@ use std::sync::Arc;
 use jiff::Timestamp;
 
 use crate::api::switches::is_suspended;
+use crate::api::workload::followed_deployment;
 use crate::ids::AgentKey;
 use crate::object::{Object, ObjectKey};
+use crate::reconcile::follow::live::release_id;
 use crate::reconcile::leader::Leading;
 use crate::reconcile::sources::{LoadedCommit, Source};
 use crate::reconcile::sync::REFUSED_RETRY;
 use crate::reconcile::{Controller, NextTasks, PassError, Task};
-use crate::rollout::input::deployed::DeployUpdate;
+use crate::rollout::input::deployed::{DeployUpdate, ReleaseId};
 use crate::rollout::input::git::GitReach;
 use crate::rollout::state::recorded::{RolloutState, recorded_state};
 use crate::rollout::{ClusterManifest, is_contested};
@@ -20,6 +22,8 @@ use crate::rollout::{ClusterManifest, is_contested};
 pub(super) struct AgentPass<'a> {
     pub(super) agent: &'a AgentKey,
     pub(super) live: Option<Arc<Object>>,
+    /// See `ToolObjects::release`.
+    pub(super) release: Option<ReleaseId>,
     /// Its AgentRollout.
     pub(super) recorded: Option<Arc<Object>>,
     /// The state from the status branch, if the AgentRollout has none.
@@ -95,7 +99,11 @@ impl Controller {
         {
             self.forget_unusable_versions(source, loaded, agent, &mut remembered).await?;
         }
-        Ok(Some(AgentPass { agent, live, recorded, remembered, managing, knows_source, reaches }))
+        let release = match live.as_deref().and_then(followed_deployment) {
+            Some(deployment) => release_id(&*self.cluster, &deployment).await?,
+            None => None,
+        };
+        Ok(Some(AgentPass { agent, live, release, recorded, remembered, managing, knows_source, reaches }))
     }
 
     /// Applies the manifest, unless it is refused, or the agent is suspended or contested.

@@ -149,6 +149,9 @@ impl Controller {
         if let VersionOrigin::Cluster(update) = &mut world.version_origin {
             *update = applied.deploy_update.clone();
         }
+        if let Some(objects) = &mut world.other_tool {
+            objects.release.clone_from(&pass.release);
+        }
         self.observe_pods(pass.agent, &mut world).await;
         world.blockers.earlier_stage = self.earlier_stage(&world, pass.source().map(AsRef::as_ref)).await;
         if let Some((source, loaded)) = &pass.managing {

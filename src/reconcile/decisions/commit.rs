@@ -24,6 +24,8 @@ use crate::text::some_of;
 /// What becomes of a decision. Without a commit, the outbox has the reason.
 pub(crate) enum Made {
     Commit(NewCommit),
+    /// Only a person may merge the commit, because of this doubt.
+    InDoubt(NewCommit, String),
     /// It has to wait.
     Held,
     /// It is in git already, does not apply any more, or needs a person.
@@ -57,11 +59,20 @@ impl EditedFiles<'_> {
         {
             let mut noted = decision.clone();
             return match self.revert_followed(&manifest, &mut noted).await? {
-                Ok(edits) if edits.is_empty() => {
+                Ok(revert) if revert.edits.is_empty() => {
                     source.outbox.remove(decision);
                     Ok(Made::Nothing)
                 }
-                Ok(edits) => Ok(self.new_commit(&noted.restoring_message(cluster), at, edits)),
+                Ok(revert) => {
+                    let commit = self.new_commit(&noted.restoring_message(cluster), at, revert.edits);
+                    match revert.doubt {
+                        None => Ok(Made::Commit(commit)),
+                        Some(doubt) if source.fall_back_to_requests(from_ref(decision)) => {
+                            set(QueueState::Pending(doubt.clone()), Made::InDoubt(commit, doubt))
+                        }
+                        Some(doubt) => blocked(doubt),
+                    }
+                }
                 Err(why) => blocked(why),
             };
         }
@@ -111,13 +122,13 @@ impl EditedFiles<'_> {
             Err(why) => return blocked(why.to_string()),
         };
         noted.step_log.extend(self.left_with_failed_image(decision).await?);
-        Ok(self.new_commit(&commit_message(&noted, cluster), at, edits))
+        Ok(Made::Commit(self.new_commit(&commit_message(&noted, cluster), at, edits)))
     }
 
-    fn new_commit(&self, message: &str, at: Timestamp, edits: CommitEdits) -> Made {
+    fn new_commit(&self, message: &str, at: Timestamp, edits: CommitEdits) -> NewCommit {
         let SourceOptions { commit_prefix, author, .. } = &self.source.options;
         let message = with_prefix(commit_prefix.as_deref(), message);
-        Made::Commit(NewCommit { message, author: author.clone(), at, edits })
+        NewCommit { message, author: author.clone(), at, edits }
     }
 
     /// Names the workers that set the failed image themselves, and so keep it after a revert.

@@ -4,25 +4,35 @@ use std::collections::BTreeSet;
 
 use super::edits::{CommitEdits, EditedFiles};
 use crate::api::Version;
-use crate::api::workload::revert_paths;
+use crate::api::deploy_tool::{DeployTool, ToolStatus};
+use crate::api::workload::{revert_paths, service_name};
+use crate::blame::{FailedApp, FileText, GuiltyCommits, LiveChange, PlannedRevert};
 use crate::decision::Decision;
 use crate::git::RepositoryError;
 use crate::ids::{AgentKey, CommitSha, TreePath};
-use crate::object::Object;
+use crate::object::{Kind, Object, ObjectKey};
 use crate::reconcile::PassError;
 use crate::reconcile::follow::history::RevertPaths;
-use crate::render::blame::{FileText, GuiltyEdits};
+use crate::reconcile::follow::live::{applier_of, foreign};
 use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::status::report::DEPLOYMENT_HAS;
 use crate::text::some_of;
 
+#[derive(Default)]
+pub(super) struct FollowedRevert {
+    /// Empty if git needs no change.
+    pub(super) edits: CommitEdits,
+    /// Why Serin must not push them, and how to revert by hand.
+    pub(super) doubt: Option<String>,
+}
+
 impl EditedFiles<'_> {
-    /// The edits for a `decision`, or why a person has to revert. Empty if git needs no change.
+    /// The revert for a `decision`, or why there is none. Adds what it does to the `decision`.
     pub(super) async fn revert_followed(
         &mut self,
         manifest: &Object,
         decision: &mut Decision,
-    ) -> Result<Result<CommitEdits, String>, PassError> {
+    ) -> Result<Result<FollowedRevert, String>, PassError> {
         let agent = &decision.agent;
         let paths = RevertPaths::new(self.source, self.loaded, revert_paths(manifest));
         let [stable, failed] = decision.reverted_versions();
@@ -40,7 +50,9 @@ impl EditedFiles<'_> {
         }
         let record = state.followed.as_deref().filter(|record| record.digest() == Some(&digest));
         // The Deployment has moved on, or a person has retried the version.
-        let Some((record, rejected)) = record.zip(state.rejection(&digest)) else { return Ok(Ok(CommitEdits::new())) };
+        let Some((record, rejected)) = record.zip(state.rejection(&digest)) else {
+            return Ok(Ok(FollowedRevert::default()));
+        };
         // The record has only the commit, so its edits are searched again, on the current tip.
         let history = match paths.history(record).await {
             Err(error @ RepositoryError::TooLarge { .. }) => return Ok(Err(format!("{error}; narrow `revertPaths`"))),
@@ -51,44 +63,92 @@ impl EditedFiles<'_> {
         if has_returned && guilty.is_err() {
             return Ok(Err(returned_without_commit(&rejected.candidate.title, &stable, &state, &agent.namespace)));
         }
-        if has_returned || guilty.as_ref().is_ok_and(|edits| history.have_returned(edits)) {
+        if has_returned || guilty.as_ref().is_ok_and(|guilty| history.has_returned(guilty)) {
             return Ok(Err(format!(
                 "this version has come back, and Serin does not revert it again; \
                  exclude it from any image automation and revert it, or run `serin retry {agent}`"
             )));
         }
-        let guilty = match guilty {
-            Ok(guilty) => guilty,
-            Err(suspects) => return Ok(Err(suspects)),
-        };
+        match guilty {
+            Ok(guilty) => self.revert_commits(&guilty, change, &paths, decision).await,
+            Err(suspects) => Ok(Err(suspects)),
+        }
+    }
+
+    async fn revert_commits(
+        &mut self,
+        guilty: &GuiltyCommits,
+        change: LiveChange,
+        paths: &RevertPaths<'_>,
+        decision: &mut Decision,
+    ) -> Result<Result<FollowedRevert, String>, PassError> {
+        let agent = &decision.agent;
         let commits = some_of(guilty.commits.iter().map(CommitSha::short));
-        if let Some(other) = self.promoter_of(&guilty, agent).await? {
+        let outside = match paths.changed_outside(&guilty.commits).await {
+            Err(RepositoryError::TooLarge { .. }) => BTreeSet::new(),
+            outside => outside?,
+        };
+        let revert = guilty.plan_revert(&self.failed_app(decision, change).await?, &outside);
+        if let Some(other) = self.promoter_of(guilty, &revert, agent).await? {
             return Ok(Err(format!(
                 "{other} has promoted what {commits} changed; revert the part that concerns {agent}"
             )));
         }
-        if guilty.may_include_others() && failed.has_other_secrets(&stable) {
-            return Ok(Err(format!(
-                "a Secret has changed too, so a revert of {commits} could restore a revoked key; \
-                 revert the bad part yourself"
-            )));
-        }
         let mut edits = CommitEdits::new();
-        for file in guilty.files() {
+        for file in revert.files() {
             let now = self.text_of(file).await?;
-            match guilty.undo(file, &now) {
-                None => {
-                    return Ok(Err(format!(
-                        "{file} has changed again since {commits}; deploy that change, or revert both"
-                    )));
-                }
-                Some(good) if good == now => {}
-                Some(good) => drop(edits.insert(file.clone(), good.map(|text| text.to_vec()))),
+            let Some(good) = revert.undo(file, &now) else {
+                return Ok(Err(format!(
+                    "{file} has changed again since {commits}; deploy that change, or revert both"
+                )));
+            };
+            if good != now {
+                edits.insert(file.clone(), good.map(|text| text.to_vec()));
             }
         }
-        self.reverted.extend(edits.iter().map(|(file, text)| (file.clone(), text.as_deref().map(Into::into))));
-        decision.step_log.push(format!("This undoes changes of {commits} in {}.", some_of(edits.keys())));
-        Ok(Ok(edits))
+        let log = &mut decision.step_log;
+        log.push(format!("This undoes changes of {commits} in {}.", some_of(edits.keys())));
+        log.extend(revert.kept.iter().map(|workload| format!("Not reverted: {workload}, which is another workload.")));
+        if !outside.is_empty() {
+            log.push(format!("Not reverted: {}, outside of `revertPaths`.", some_of(&outside)));
+        }
+        let Some(doubt) = revert.doubt else {
+            self.reverted.extend(edits.iter().map(|(file, text)| (file.clone(), text.as_deref().map(Into::into))));
+            return Ok(Ok(FollowedRevert { edits, doubt: None }));
+        };
+        let doubt = format!("{doubt}; to undo everything, run `{}`", self.revert_command(&guilty.commits).await?);
+        log.push(format!("In doubt: {doubt}."));
+        Ok(Ok(FollowedRevert { edits, doubt: Some(doubt) }))
+    }
+
+    async fn failed_app(&self, decision: &Decision, change: LiveChange) -> Result<FailedApp, PassError> {
+        let cluster = &*self.controller.cluster;
+        let agent = &decision.agent;
+        let key = ObjectKey::new(Kind::DEPLOYMENT, &agent.namespace, &agent.name);
+        let [stable, failed] = decision.reverted_versions();
+        let mut app = FailedApp::new(&key, &stable, &failed, change);
+        if let Some(live) = cluster.get(&ObjectKey::agent(agent)).await? {
+            app.objects.insert(ObjectKey::new(Kind::SERVICE, &agent.namespace, service_name(&live)));
+        }
+        if let Some(deployment) = foreign(cluster, &key).await? {
+            app.objects.extend(DeployTool::of(&deployment).into_iter().flat_map(DeployTool::into_keys));
+            let release = applier_of(cluster, &deployment).await;
+            app.is_held = release.is_some_and(|release| ToolStatus(&release).holds_release());
+        }
+        Ok(app)
+    }
+
+    async fn revert_command(&self, commits: &[CommitSha]) -> Result<String, PassError> {
+        let mut words = vec!["git revert"];
+        let mut has_merge = false;
+        for commit in commits {
+            words.push(commit.short());
+            has_merge |= self.source.repository.commit_messages(commit).await?.len() > 1;
+        }
+        if has_merge {
+            words.push("-m 1");
+        }
+        Ok(words.join(" "))
     }
 
     async fn text_of(&self, file: &TreePath) -> Result<FileText, PassError> {
@@ -99,17 +159,22 @@ impl EditedFiles<'_> {
         Ok(self.source.repository.read(blob.as_slice(), u64::MAX).await?.pop().flatten())
     }
 
-    /// Another agent whose stable version the `guilty` edits have made.
-    async fn promoter_of(&self, guilty: &GuiltyEdits, agent: &AgentKey) -> Result<Option<AgentKey>, PassError> {
+    /// Another agent whose stable version the `guilty` commits have made, and the `revert` undoes.
+    async fn promoter_of(
+        &self,
+        guilty: &GuiltyCommits,
+        revert: &PlannedRevert,
+        agent: &AgentKey,
+    ) -> Result<Option<AgentKey>, PassError> {
         let mut others =
-            BTreeSet::from_iter(guilty.files().flat_map(|file| self.controller.agents.followed.sharing(file)));
+            BTreeSet::from_iter(revert.files().flat_map(|file| self.controller.agents.followed.sharing(file)));
         others.remove(agent);
         for other in others {
             let state = self.state_of(&other).await?.unwrap_or_default();
             let origin = state.followed.as_ref().and_then(|record| record.stable.origin.as_ref());
             if origin.is_some_and(|commit| guilty.commits.contains(commit))
                 && let [before, stable] = &state.proven_versions()[..]
-                && guilty.account_for(&self.controller.live_change(before, stable).await?)
+                && (guilty.is_inferred || revert.may_undo(&self.controller.live_change(before, stable).await?))
             {
                 return Ok(Some(other));
             }

@@ -162,7 +162,7 @@ impl PublishPass<'_> {
                     decisions.push(decision);
                 }
                 Ok(Made::Held) => self.retry_in(WATCH_RETRY),
-                Ok(Made::Nothing) => {}
+                Ok(Made::InDoubt(..) | Made::Nothing) => {}
                 Err(error) => {
                     decisions.push(decision);
                     decisions.extend(taken);

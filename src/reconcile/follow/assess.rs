@@ -3,6 +3,7 @@
 //! Reading the tool's objects and the history costs requests. So a [`Sighting`] also says which of
 //! them [`assess`] needs.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use jiff::Timestamp;
@@ -13,7 +14,7 @@ use crate::ids::{CommitSha, Digest};
 use crate::manifest::workload::followed::rejoin;
 use crate::object::Object;
 use crate::rollout::state::RejectedCandidate;
-use crate::rollout::state::followed::{DeployRecord, DeployedVersion, LastChanges, RevertProgress, StableCommits};
+use crate::rollout::state::followed::{DeployRecord, DeployedVersion, LastChanges, RevertProgress};
 use crate::rollout::state::recorded::RolloutState;
 
 /// What one pass has read.
@@ -27,13 +28,17 @@ pub(super) struct Sighting<'a> {
     pub(super) before: DeployRecord,
     /// The live version, or why it cannot be followed.
     pub(super) joined: Result<JoinedAgent, String>,
+    /// The tip of the branch.
+    pub(super) tip: &'a CommitSha,
     /// The last commit on the branch that changes `revertPaths`.
     pub(super) pushed: Option<CommitSha>,
     /// Empty unless [`Self::needs_tool_report`].
     pub(super) tool: ToolReport,
+    /// Those of [`Self::doubted_commits`] that the branch lacks.
+    pub(super) off_branch: Vec<CommitSha>,
     /// When [`Self::unrecorded_change`] has lasted long enough. `None`: it has, or there is none.
     pub(super) settles_at: Option<Timestamp>,
-    /// Whether `pushed` is a `git revert` of the rollback of [`Self::rejection`].
+    /// Whether a person has reverted the rollback of [`Self::rejection`].
     pub(super) is_retried: bool,
 }
 
@@ -59,6 +64,14 @@ pub(super) struct ToolReport {
     pub(super) attempted: Option<CommitSha>,
     /// The last commit to `revertPaths` that it has completely applied.
     pub(super) applied: Option<CommitSha>,
+    /// All revisions that Flux or Argo CD has begun to apply.
+    pub(super) revisions: BTreeSet<String>,
+    /// The attempted revisions that are no commits of the branch.
+    pub(super) foreign: BTreeSet<String>,
+    /// The applied ones.
+    pub(super) foreign_applied: BTreeSet<String>,
+    /// See [`LastChanges::unconfirmed`].
+    pub(super) unconfirmed: Option<String>,
     /// Whether this is from an annotation on the Deployment, and not from Flux or Argo CD.
     pub(super) is_annotation: bool,
 }
@@ -159,6 +172,23 @@ impl Sighting<'_> {
         self.is_new() || self.before.changes.applied != self.pushed
     }
 
+    /// The commits that may be of another repository, or lost in a force push. Stable must not get
+    /// one of them as its origin.
+    pub(super) fn doubted_commits(&self) -> BTreeSet<CommitSha> {
+        let has_moved = self.pushed.is_some() && self.pushed != self.before.changes.pushed;
+        let has_foreign = !self.tool.foreign.is_empty() || self.before.new_foreign_revisions().next().is_some();
+        if !self.has_paths() || !has_moved && !has_foreign {
+            return BTreeSet::new();
+        }
+        let of_version =
+            self.before.version.iter().flat_map(|known| [&known.commit, &known.revision, &known.appeared_at]);
+        of_version.chain([&self.before.stable.origin, &self.tool.attempted]).flatten().cloned().collect()
+    }
+
+    fn has_paths(&self) -> bool {
+        !revert_paths(self.manifest).is_empty()
+    }
+
     pub(super) fn unrecorded_change(&self) -> Option<UnrecordedChange> {
         let applied = self.applied();
         if !self.is_new() && applied == self.before.changes.applied {
@@ -231,25 +261,42 @@ impl Sighting<'_> {
     /// What is known about the live version without a search.
     fn version(&self, joined: &JoinedAgent) -> DeployedVersion {
         let revision = self.tool.attempted.clone();
+        let foreign = self.tool.foreign.clone();
         match self.before.version.clone() {
             Some(known) if known.digest == joined.digest => {
                 // A pipeline can annotate the Deployment after it has changed the template.
                 let is_unexplained =
                     known.commit.is_none() && self.before.changes.applied == self.before.stable.applied;
                 let is_new_annotation = self.tool.is_annotation && self.tool.applied != self.before.changes.applied;
-                if is_new_annotation && is_unexplained { DeployedVersion { revision, ..known } } else { known }
+                // Flux names the commit of an artifact only after its health checks.
+                let is_resolved = foreign.len() < known.foreign.len() && known.foreign.is_subset(&self.tool.revisions);
+                if is_new_annotation && is_unexplained || is_resolved {
+                    DeployedVersion { revision, foreign, ..known }
+                } else {
+                    known
+                }
             }
             Some(_) | None => {
-                let commit = if revert_paths(self.manifest).is_empty() { revision.clone() } else { None };
-                DeployedVersion { digest: joined.digest.clone(), revision, commit, revert: RevertProgress::None }
+                let commit = if self.has_paths() { None } else { revision.clone() };
+                let appeared_at = self.other_stable_version(joined).and(self.pushed.clone());
+                DeployedVersion {
+                    digest: joined.digest.clone(),
+                    revision,
+                    commit,
+                    revert: RevertProgress::None,
+                    appeared_at,
+                    foreign,
+                }
             }
         }
     }
 
     fn record(&self, version: DeployedVersion) -> DeployRecord {
+        let applied = self.applied();
+        let unconfirmed = if applied == self.pushed { None } else { self.tool.unconfirmed.clone() };
         DeployRecord {
             version: Some(version),
-            changes: LastChanges { pushed: self.pushed.clone(), applied: self.applied() },
+            changes: LastChanges { pushed: self.pushed.clone(), applied, unconfirmed },
             stable: self.before.stable.clone(),
         }
     }
@@ -264,8 +311,18 @@ impl Sighting<'_> {
         if self.is_new() && version.revision.as_ref() == self.before.revision() {
             version.revision = None;
         }
-        let best_first = [&version.commit, &version.revision, &self.before.stable.origin, &self.pushed];
-        let origin = best_first.into_iter().find_map(Clone::clone);
-        DeployRecord { stable: StableCommits { origin, applied: self.applied() }, ..self.record(version) }
+        let mut stable = self.before.stable.clone();
+        for commit in [&mut version.commit, &mut version.revision, &mut version.appeared_at, &mut stable.origin] {
+            commit.take_if(|commit| self.off_branch.contains(commit));
+        }
+        // A shallow mirror may lack the last change.
+        let tip = self.has_paths().then(|| self.tip.clone());
+        let best_first = [&version.commit, &version.revision, &version.appeared_at, &stable.origin, &self.pushed, &tip];
+        stable.origin = best_first.iter().copied().find_map(Clone::clone);
+        stable.applied = self.applied();
+        if !self.tool.foreign_applied.is_empty() {
+            stable.foreign.clone_from(&self.tool.foreign_applied);
+        }
+        DeployRecord { stable, ..self.record(version) }
     }
 }

@@ -1,15 +1,26 @@
 //! Reads the commits that have changed the `revertPaths` of an agent.
 
+use std::collections::BTreeSet;
+
+use crate::api::deploy_tool::ToolRevision;
+use crate::blame::{
+    ChangedPaths, GuiltyCommits, LiveChange, PathCommit, PathHistory, cites_rollback, is_documentation,
+};
 use crate::git::{LastChange, Repository, RepositoryError};
-use crate::ids::{CommitSha, TreePath};
+use crate::ids::{AgentKey, CommitSha, TreePath};
 use crate::manifest::Desired;
 use crate::reconcile::sources::{LoadedCommit, Source};
-use crate::render::ChangedPaths;
-use crate::render::blame::{GuiltyEdits, LiveChange, PathCommit, PathHistory};
+use crate::render::CHART_FILE;
 use crate::rollout::state::followed::DeployRecord;
 
 /// How many commits are read. Older ones are not reverted.
 const MAX_COMMITS: usize = 20;
+
+/// A commit to `revertPaths` that can be reverted.
+struct RecentChange {
+    commit: CommitSha,
+    parent: CommitSha,
+}
 
 /// The `revertPaths` of an agent in a repository.
 pub(crate) struct RevertPaths<'a> {
@@ -56,42 +67,81 @@ impl<'a> RevertPaths<'a> {
         }
     }
 
-    /// The first of these `commits` that the branch has. Others are of other repositories.
-    pub(super) async fn first_on_branch<'c>(
-        &self,
-        commits: &'c [CommitSha],
-    ) -> Result<Option<&'c CommitSha>, RepositoryError> {
-        for commit in commits {
-            if self.repository.contains(self.tip, commit).await? {
-                return Ok(Some(commit));
+    /// The commit of the branch that a `revision` stands for.
+    pub(super) async fn commit_of(&self, revision: &ToolRevision) -> Result<Option<CommitSha>, RepositoryError> {
+        let commit = match (revision.commit(), revision.hash()) {
+            (None, Some(prefix)) => self.repository.expand_hash(&prefix).await?,
+            (commit, _) => commit,
+        };
+        let Some(commit) = commit else { return Ok(None) };
+        Ok(self.repository.contains(self.tip, &commit).await?.then_some(commit))
+    }
+
+    /// Whether a person has reverted a rollback of the `agent` from after the commit `rejected_at`.
+    pub(super) async fn has_retry(&self, agent: &AgentKey, rejected_at: &CommitSha) -> Result<bool, RepositoryError> {
+        let mut later: Vec<(RecentChange, String)> = Vec::new();
+        for change in self.recent_changes(Some(rejected_at)).await? {
+            let own_message = self.repository.commit_messages(&change.commit).await?.join("\n");
+            for (retry, message) in &later {
+                if cites_rollback(message, &change.commit, &own_message, agent) {
+                    let rollback = self.changes(&change.parent, &change.commit).await?;
+                    if self.changes(&retry.parent, &retry.commit).await?.undoes(&rollback) {
+                        return Ok(true);
+                    }
+                }
+            }
+            later.push((change, own_message));
+        }
+        Ok(false)
+    }
+
+    /// Newest first.
+    async fn recent_changes(&self, since: Option<&CommitSha>) -> Result<Vec<RecentChange>, RepositoryError> {
+        let mut changes: Vec<RecentChange> = Vec::new();
+        while changes.len() < MAX_COMMITS {
+            let tip = changes.last().map_or(self.tip, |change| &change.parent);
+            let Some(LastChange { commit, parent: Some(parent) }) = self.last_change(tip, since).await? else { break };
+            changes.push(RecentChange { commit, parent });
+        }
+        Ok(changes)
+    }
+
+    /// Whether a `commit` is known, and on the branch.
+    async fn has(&self, commit: Option<&CommitSha>) -> Result<bool, RepositoryError> {
+        let Some(commit) = commit else { return Ok(false) };
+        self.repository.contains(self.tip, commit).await
+    }
+
+    /// The recent changes. Only those after stable can be blamed, up to the commit in the `record`.
+    pub(crate) async fn history(&self, record: &DeployRecord) -> Result<PathHistory, RepositoryError> {
+        let origin = record.stable.origin.as_ref();
+        // This also fetches the history of a shallow mirror.
+        let has_lost_origin = origin.is_some() && !self.has(origin).await?;
+        let mut commits = Vec::new();
+        for change in self.recent_changes(None).await? {
+            commits.push(self.changes(&change.parent, &change.commit).await?);
+        }
+        let too_old = commits.len();
+        let of_version = match self.age_of(record.commit(), &commits).await? {
+            None if self.has(record.commit()).await? => too_old,
+            age => age.unwrap_or(0),
+        };
+        let of_last_good = self.age_of(record.stable.applied.as_ref(), &commits).await?;
+        let of_stable = if has_lost_origin {
+            of_last_good.unwrap_or(0)
+        } else {
+            self.age_of(origin, &commits).await?.unwrap_or(too_old)
+        };
+        let of_revision = self.age_of(record.revision(), &commits).await?.unwrap_or(of_stable);
+        let mut foreign = Vec::new();
+        for revision in record.new_foreign_revisions() {
+            // Serin may have fetched it since.
+            if self.commit_of(&ToolRevision::new(revision)).await?.is_none() {
+                foreign.push(revision.clone());
             }
         }
-        Ok(None)
-    }
-
-    /// Whether `commit` is a `git revert` of a rollback, from after the commit `rejected_at`.
-    pub(super) async fn is_retry(&self, commit: &CommitSha, rejected_at: &CommitSha) -> Result<bool, RepositoryError> {
-        let subject = self.repository.commit_info(commit).await?.map(|info| info.subject).unwrap_or_default();
-        let reverts_rollback = subject.starts_with("Revert \"") && subject.contains("roll back ");
-        Ok(reverts_rollback && !self.repository.contains(rejected_at, commit).await?)
-    }
-
-    /// The recent changes. If the commit in the `record` is among them, no later one is blamed.
-    pub(crate) async fn history(&self, record: &DeployRecord) -> Result<PathHistory, RepositoryError> {
-        let mut commits = Vec::new();
-        let mut from = Some(self.tip.clone());
-        while commits.len() < MAX_COMMITS
-            && let Some(tip) = from.take()
-            && let Some(LastChange { commit, parent: Some(parent) }) = self.last_change(&tip, None).await?
-        {
-            commits.push(self.changes(&parent, &commit).await?);
-            from = Some(parent);
-        }
-        let of_version = self.age_of(record.commit(), &commits).await?.unwrap_or(0);
-        let of_stable = self.age_of(record.stable.origin.as_ref(), &commits).await?.unwrap_or(commits.len());
-        let of_revision = self.age_of(record.revision(), &commits).await?.unwrap_or(of_stable);
-        let of_last_good = self.age_of(record.stable.applied.as_ref(), &commits).await?.unwrap_or(of_stable);
-        Ok(PathHistory { commits, possible: of_version..of_stable, deployed: of_revision..of_last_good.min(of_stable) })
+        let deployed = of_revision..of_last_good.unwrap_or(of_stable).min(of_stable);
+        Ok(PathHistory { commits, possible: of_version..of_stable, deployed, foreign })
     }
 
     /// The index of the newest of the `changes` that `commit` contains.
@@ -108,15 +158,15 @@ impl<'a> RevertPaths<'a> {
         Ok(None)
     }
 
-    /// The edits in the `history` behind a `change`, or a message that lists the suspects.
+    /// The commits in the `history` behind a `change`, or a message that lists the suspects.
     pub(crate) async fn blame(
         &self,
         history: &PathHistory,
         record: &DeployRecord,
         change: &LiveChange,
-    ) -> Result<Result<GuiltyEdits, String>, RepositoryError> {
+    ) -> Result<Result<GuiltyCommits, String>, RepositoryError> {
         let (guilty, revision) = match (history.blame(change), record.revision()) {
-            (Ok(guilty), Some(revision)) if guilty.are_inferred(change) => (guilty, revision),
+            (Ok(guilty), Some(revision)) if guilty.is_inferred => (guilty, revision),
             (result, _) => return Ok(result),
         };
         // The tool may render files that `revertPaths` lacks, such as a shared chart.
@@ -130,7 +180,38 @@ impl<'a> RevertPaths<'a> {
 
     /// The files that differ between two commits.
     pub(crate) async fn changes(&self, before: &CommitSha, commit: &CommitSha) -> Result<PathCommit, RepositoryError> {
-        let is_of_tool = |file: &TreePath| self.own.objects.values().all(|manifest| manifest.file != *file);
-        ChangedPaths { repository: self.repository, paths: &self.paths }.between(before, commit, is_of_tool).await
+        let changed = ChangedPaths { repository: self.repository, paths: &self.paths };
+        changed.between(before, commit, |file| self.is_of_tool(file)).await
+    }
+
+    /// The files that these `commits` change elsewhere, without documentation and Serin's own.
+    pub(crate) async fn changed_outside(&self, commits: &[CommitSha]) -> Result<BTreeSet<TreePath>, RepositoryError> {
+        let everything = ChangedPaths { repository: self.repository, paths: &[TreePath::new("")] };
+        let mut files = BTreeSet::new();
+        for commit in commits {
+            if let Some(LastChange { parent: Some(parent), .. }) = self.last_change(commit, None).await? {
+                files.extend(everything.blobs_between(&parent, commit).await?.into_keys());
+            }
+        }
+        files.retain(|file| {
+            self.is_of_tool(file) && !is_documentation(file) && !self.paths.iter().any(|path| path.overlaps(file))
+        });
+        Ok(files)
+    }
+
+    /// Whether a directory above a `file` is a Helm chart.
+    pub(super) async fn is_in_chart(&self, commit: &CommitSha, file: &TreePath) -> Result<bool, RepositoryError> {
+        let mut directory = String::new();
+        for part in file.as_str().split_inclusive('/') {
+            if self.repository.blob_at(commit, &TreePath::new(format!("{directory}{CHART_FILE}"))).await?.is_some() {
+                return Ok(true);
+            }
+            directory.push_str(part);
+        }
+        Ok(false)
+    }
+
+    fn is_of_tool(&self, file: &TreePath) -> bool {
+        self.own.objects.values().all(|manifest| manifest.file != *file)
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::api::deploy_tool::{DeployTool, ToolRevisions};
+use crate::api::deploy_tool::DeployTool;
 use crate::api::references::read_by_pods;
 use crate::api::version::content::{ContentItem, VersionContent};
 use crate::api::workload::{
@@ -11,13 +11,12 @@ use crate::api::workload::{
 };
 use crate::cluster::{ClusterError, ClusterReader};
 use crate::manifest::rules::Rules;
-use crate::manifest::workload::followed::{PUBLISHES_UNREADY, join, renamed_service, serves_pods_of, used_by_pods};
+use crate::manifest::workload::followed::{
+    PUBLISHES_UNREADY, is_read_live, join, renamed_service, serves_pods_of, used_by_pods,
+};
 use crate::object::{Kind, Object, ObjectKey};
 use crate::reconcile::list_if_readable;
-use crate::rollout::input::deployed::ToolObjects;
-
-/// A HelmRelease and its Kustomization, or an Application and its parent.
-const MAX_TOOL_CHAIN: usize = 2;
+use crate::rollout::input::deployed::{ReleaseId, ToolObjects};
 
 pub(crate) fn of_others(cluster: &dyn ClusterReader) -> &dyn ClusterReader {
     cluster.of_other_tools().unwrap_or(cluster)
@@ -130,18 +129,31 @@ async fn lost_references(cluster: &dyn ClusterReader, agent: &Object, deployment
     lost
 }
 
-/// What Flux or Argo CD says about a Deployment. Their objects may be unreadable, or elsewhere.
-pub(super) async fn tool_revisions(cluster: &dyn ClusterReader, deployment: &Object) -> ToolRevisions {
-    let mut chain: Vec<Arc<Object>> = Vec::new();
-    for depth in 0..MAX_TOOL_CHAIN {
-        let keys = DeployTool::of(chain.last().map_or(deployment, AsRef::as_ref)).map(DeployTool::into_keys);
-        for key in keys.unwrap_or_default() {
-            if chain.len() == depth {
-                chain.extend(cluster.get(&key).await.ok().flatten());
-            }
+/// The Kustomization, HelmRelease or Application that applies an `object`. `None`: there is none,
+/// or it is unreadable or in another cluster.
+pub(crate) async fn applier_of(cluster: &dyn ClusterReader, object: &Object) -> Option<Arc<Object>> {
+    for key in DeployTool::of(object)?.into_keys() {
+        // Flux's first Kustomization applies itself.
+        if !object.is_named_by(&key)
+            && let Ok(Some(found)) = cluster.get(&key).await
+        {
+            return Some(found);
         }
     }
-    ToolRevisions::of(chain.iter().map(AsRef::as_ref))
+    None
+}
+
+/// Identifies what a `deployment` and its ConfigMaps have now. `None`: Deployment not found.
+pub(crate) async fn release_id(
+    cluster: &dyn ClusterReader,
+    deployment: &ObjectKey,
+) -> Result<Option<ReleaseId>, ClusterError> {
+    let Some(deployment) = &foreign(cluster, deployment).await? else { return Ok(None) };
+    let mut config_maps = Vec::new();
+    for key in config_maps_of(deployment) {
+        config_maps.extend(cluster.get(&key).await?.filter(|config_map| !is_read_live(config_map)));
+    }
+    Ok(Some(ReleaseId::new(deployment, &config_maps)))
 }
 
 /// The objects of the other tool whose changes must wake a live `agent`.

@@ -7,6 +7,7 @@
 //! |---|---|
 //! | `live` | reads the Deployment, its ConfigMaps and the objects of the tool |
 //! | `history` | reads the commits to `revertPaths` |
+//! | `tool` | resolves the revisions of Flux and Argo CD to those commits |
 //! | `memory` | keeps what the next pass need not read again, and times the settling |
 //! | `identity` | decides which version the template is, whatever restarts it has had |
 //! | `assess` | decides what that version means |
@@ -18,6 +19,7 @@ mod identity;
 pub(crate) mod live;
 pub(super) mod memory;
 pub(super) mod orphan;
+mod tool;
 
 use std::sync::Arc;
 
@@ -25,21 +27,20 @@ use jiff::{SignedDuration, Timestamp};
 
 use super::sources::{LoadedCommit, Source};
 use super::{Controller, NextTasks, PassError, Task, all_of};
-use crate::api::deploy_tool::{ToolRevisions, commit_in};
-use crate::api::names::REVISION_ANNOTATION;
 use crate::api::version::Version;
 use crate::api::workload::{deployment_keys, followed_deployment, revert_paths};
+use crate::blame::LiveChange;
 use crate::git::RepositoryError;
 use crate::manifest::workload::followed::running_version;
 use crate::object::Object;
 use crate::reconcile::memory::reference_index::Referent;
-use crate::render::blame::LiveChange;
 use crate::rollout::Deployment;
 use crate::rollout::input::deployed::DeployUpdate;
 use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::writes::adoption::is_earlier_stable;
 use assess::{DeployState, HistoryFinding, HistorySearch, JoinedAgent, Sighting, ToolReport, assess};
 use history::RevertPaths;
+use tool::ToolReader;
 
 /// How often Serin asks Flux or Argo CD whether it has applied the last commit to `revertPaths`.
 const TOOL_POLL: SignedDuration = SignedDuration::from_secs(10);
@@ -87,6 +88,8 @@ impl Controller {
             state,
             before: state.followed.as_deref().cloned().unwrap_or_default(),
             joined: joined.map(JoinedAgent::new),
+            tip: &loaded.commit,
+            off_branch: Vec::new(),
             pushed: memory.last_change(&agent, &paths).await?,
             tool: ToolReport::default(),
             settles_at: None,
@@ -95,14 +98,18 @@ impl Controller {
         if seen.needs_tool_report()
             && let Some(deployment) = &deployment
         {
-            seen.tool = self.tool_report(deployment, &paths).await?;
+            seen.tool = ToolReader { cluster: &*self.cluster, paths: &paths }.report(deployment).await?;
+        }
+        for commit in seen.doubted_commits() {
+            if paths.is_in(Some(seen.tip), &commit).await == Ok(false) {
+                seen.off_branch.push(commit);
+            }
         }
         seen.settles_at = self.settles_at(&seen, source, loaded).await?;
-        if let Some(pushed) = &seen.pushed
-            && let Some(rejected) = seen.rejection()
+        if let Some(rejected) = seen.rejection()
             && let Some(rejected_at) = &rejected.commit
         {
-            seen.is_retried = paths.is_retry(pushed, rejected_at).await?;
+            seen.is_retried = paths.has_retry(&agent, rejected_at).await?;
         }
         let finding = match self.search_history(&seen, &paths).await {
             // This must not hold the rollout. A revert reports it.
@@ -143,7 +150,7 @@ impl Controller {
         let again = Task::Agent(seen.manifest.agent_key());
         let mut next = NextTasks::default();
         // No watch shows the objects of Flux and Argo CD.
-        if seen.tool.attempted.is_some() && !seen.tool.is_annotation {
+        if !seen.tool.revisions.is_empty() {
             next.later.push(self.later(again.clone(), TOOL_POLL));
         }
         match deploy_state {
@@ -172,21 +179,6 @@ impl Controller {
         }
     }
 
-    async fn tool_report(&self, deployment: &Object, paths: &RevertPaths<'_>) -> Result<ToolReport, PassError> {
-        let annotated = deployment.annotation(REVISION_ANNOTATION).and_then(commit_in);
-        let revisions = match &annotated {
-            Some(commit) => ToolRevisions { attempted: vec![commit.clone()], applied: vec![commit.clone()] },
-            None => live::tool_revisions(&*self.cluster, deployment).await,
-        };
-        // Serin may not have fetched the commit yet.
-        let attempted = paths.first_on_branch(&revisions.attempted).await?.or(revisions.attempted.first());
-        let applied = match paths.first_on_branch(&revisions.applied).await? {
-            Some(commit) => paths.last_change(commit, None).await?.map(|change| change.commit),
-            None => None,
-        };
-        Ok(ToolReport { attempted: attempted.cloned(), applied, is_annotation: annotated.is_some() })
-    }
-
     async fn search_history(&self, seen: &Sighting<'_>, paths: &RevertPaths<'_>) -> Result<HistoryFinding, PassError> {
         Ok(match seen.history_search() {
             HistorySearch::Nothing => HistoryFinding::NotSearched,
@@ -198,8 +190,8 @@ impl Controller {
                 let change = self.live_change(&stable, live).await?;
                 let history = paths.history(&record).await?;
                 match paths.blame(&history, &record, &change).await? {
-                    Ok(edits) if history.is_undone(&edits) => HistoryFinding::UndoneCause(edits.commits[0].clone()),
-                    Ok(edits) => HistoryFinding::Cause(edits.commits[0].clone()),
+                    Ok(guilty) if history.is_undone(&guilty) => HistoryFinding::UndoneCause(guilty.commits[0].clone()),
+                    Ok(guilty) => HistoryFinding::Cause(guilty.commits[0].clone()),
                     Err(_suspects) => HistoryFinding::NotFound,
                 }
             }
@@ -214,7 +206,7 @@ impl Controller {
         let versions = [before, after];
         let items = versions.iter().filter_map(|version| version.content()).flat_map(|content| &content.items);
         let keys = items.flat_map(|item| [item.copy_key(), item.key()]).collect();
-        Ok(LiveChange::between(versions, &all_of(&*self.cluster, &keys).await?))
+        Ok(LiveChange::between(before, after, &all_of(&*self.cluster, &keys).await?))
     }
 
     /// Gives an agent without a state the version that its stable Deployment still runs. Git has no

@@ -8,7 +8,9 @@ use super::{Interruption, RequestPass};
 use crate::api::duration::elapsed;
 use crate::decision::Decision;
 use crate::decision::content::ContentReturn;
-use crate::decision::request::{RequestKey, WITHDRAWN, advice, request_text, split_message, withdrawal};
+use crate::decision::request::{
+    ADVICE_IN_DOUBT, RequestKey, WITHDRAWN, advice, request_text, split_message, withdrawal,
+};
 use crate::git::{Proposal, ProposedCommit, PublishOutcome};
 use crate::git_host::allowance::{HostCall, Urgency};
 use crate::git_host::{HostFault, MergeMethod, MergeObstacle, RequestState};
@@ -60,7 +62,8 @@ impl RequestPass<'_> {
                         self.again_at(self.now() + WATCH_RETRY);
                         return Ok(());
                     };
-                    match written.message.as_deref().map(|it| request_text(advice(&decision.outcome), it)) {
+                    let advice = if written.doubt.is_some() { ADVICE_IN_DOUBT } else { advice(&decision.outcome) };
+                    match written.message.as_deref().map(|message| request_text(advice, message)) {
                         Some(text) => {
                             // The answer may be lost.
                             entry.stage = RequestStage::Unknown;
@@ -122,26 +125,32 @@ impl RequestPass<'_> {
         self.calls += 1;
         let (found, manifest) = (repository.read_proposal(branch).await?, self.manifest_of(decision));
         if let Some(foreign) = found.as_ref().filter(|found| !self.is_own(found)) {
-            return Ok(Some(CheckedBranch { head: foreign.id.clone(), message: None, manifest }));
+            return Ok(Some(CheckedBranch { head: foreign.id.clone(), message: None, manifest, doubt: None }));
         }
         let at = found.as_ref().map_or_else(|| self.now(), |found| found.commit.at);
         let made = EditedFiles::new(self.controller, self.source, &self.loaded).commit(decision, at).await?;
-        let Made::Commit(commit) = made else {
-            self.next.now.push(Task::Agent(decision.agent.clone()));
-            return Ok(None);
+        let (commit, doubt) = match made {
+            Made::Commit(commit) => (commit, None),
+            Made::InDoubt(commit, doubt) => (commit, Some(doubt)),
+            Made::Held | Made::Nothing => {
+                self.next.now.push(Task::Agent(decision.agent.clone()));
+                return Ok(None);
+            }
         };
         if let Some(ProposedCommit { id, base: Some(base), commit: own, .. }) = &found
             && own.edits == commit.edits
             && (*base == tip || !must_be_on_tip && repository.contains(&tip, base).await?)
         {
-            return Ok(Some(CheckedBranch { head: id.clone(), message: Some(own.message.clone()), manifest }));
+            return Ok(Some(CheckedBranch { head: id.clone(), message: Some(own.message.clone()), manifest, doubt }));
         }
         let message = Some(commit.message.clone());
         self.leading.check()?;
         let proposal =
             Proposal { branch: branch.clone(), expected_tip: found.map(|found| found.id), base: tip, commit };
         match repository.propose(&proposal).await? {
-            PublishOutcome::Published(mut ids) => Ok(ids.pop().map(|head| CheckedBranch { head, message, manifest })),
+            PublishOutcome::Published(mut ids) => {
+                Ok(ids.pop().map(|head| CheckedBranch { head, message, manifest, doubt }))
+            }
             PublishOutcome::RemoteMoved { .. } => Ok(None),
             PublishOutcome::Refused { why } => {
                 Err(Interruption::Refused(format!("{} rejected the push to {branch}: {why}", repository.address())))
@@ -170,7 +179,8 @@ impl RequestPass<'_> {
         open: &mut OpenRequest,
         urgency: Urgency,
     ) -> Result<Option<MergeMethod>, Interruption> {
-        let (name, tip, method) = (open.request.branch.clone(), self.loaded.commit.clone(), self.host.policy.merge);
+        let name = open.request.branch.clone();
+        let tip = self.loaded.commit.clone();
         let last_wait = open.recheck.take().map(|(wait, _)| wait);
         let is_checked = |it: &CheckedBranch| it.head == open.request.head && it.manifest == self.manifest_of(decision);
         // Another agent can promote shared content at any time, and without a commit.
@@ -179,6 +189,8 @@ impl RequestPass<'_> {
             open.branch = self.write_branch(decision, &name, false).await?;
         }
         let is_own = open.branch.as_ref().is_some_and(|branch| branch.message.is_some());
+        let is_in_doubt = open.branch.as_ref().is_some_and(|branch| branch.doubt.is_some());
+        let method = if is_in_doubt { None } else { self.host.policy.merge };
         if !is_own || method.is_none() && open.obstacle.as_ref().is_some_and(|(_, asked_at)| *asked_at == tip) {
             return Ok(None);
         }

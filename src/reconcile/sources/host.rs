@@ -41,7 +41,7 @@ impl Source {
         })
     }
 
-    /// Makes decisions pull requests after their push was refused. Returns whether it may.
+    /// Turns decisions that Serin cannot push into pull requests. Returns whether it may.
     pub(crate) fn fall_back_to_requests(&self, decisions: &[Decision]) -> bool {
         let host = self.host.as_ref().filter(|host| host.policy.when != RequestUse::Never);
         host.inspect(|host| decisions.iter().for_each(|decision| host.book.add(decision))).is_some()

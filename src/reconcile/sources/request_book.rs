@@ -76,6 +76,8 @@ pub(crate) struct CheckedBranch {
     pub(crate) message: Option<String>,
     /// The file of the manifest on the config branch at that time.
     pub(crate) manifest: Option<BlobId>,
+    /// Why only a person may merge it.
+    pub(crate) doubt: Option<String>,
 }
 
 impl RequestStage {
@@ -146,6 +148,9 @@ impl RequestBook {
 impl OpenRequest {
     fn why(&self, attempt: u32) -> String {
         let url = &self.request.url;
+        if let Some(doubt) = self.branch.as_ref().and_then(|branch| branch.doubt.as_ref()) {
+            return format!("waiting for a person to review {url}, because {doubt}");
+        }
         let is_foreign = attempt > 0 && self.branch.as_ref().is_some_and(|branch| branch.message.is_none());
         match &self.obstacle {
             _ if is_foreign => format!("waiting for a person to merge {url}, which has commits of somebody else"),

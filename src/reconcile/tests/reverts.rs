@@ -237,3 +237,16 @@ fn the_commit_names_a_worker_whose_own_image_is_not_reverted() {
     let message = test.repository.log(&test.branch).remove(0).message;
     assert!(message.contains("Not reverted: the image bad:2 in Deployment prod/worker."), "{message}");
 }
+
+#[test]
+#[ignore = "needs helm"]
+fn a_list_is_restored_whole_although_the_pods_get_only_one_item() {
+    let mut test = chart();
+    test.replace(&[
+        (VALUES, "tag:\n", "tags:\n- good\n- bad\n- other\n"),
+        (TEMPLATE, ".Values.tag |", ".Values.tags | first |"),
+    ]);
+    let shift = (VALUES, "- good\n- bad\n- other\n", "- bad\n- other\n- last\n");
+    test.assert_reverted(&[shift], &[]);
+    test.assert_reverted(&[shift, (TEMPLATE, "          ports:", "          args: [bad]\n          ports:")], &[]);
+}

@@ -1,19 +1,22 @@
 //! Undoes the change of a failed commit in one file, as `git revert` does.
 
+use super::parts::{RevertPart, lines, with_keys};
 use crate::git::merge_file;
+use crate::ids::TreePath;
+use crate::render::output::values;
 
 /// The versions of a file that a revert compares.
 #[derive(Clone, Copy)]
-pub(super) struct RevertedTexts<Text> {
+pub(crate) struct RevertedTexts<Text> {
     /// Before the failed commit.
-    pub(super) good: Text,
+    pub(crate) good: Text,
     /// After the failed commit.
-    pub(super) failed: Text,
-    pub(super) now: Text,
+    pub(crate) failed: Text,
+    pub(crate) now: Text,
 }
 
 /// What it takes to revert a file.
-pub(super) enum FileRevert<'a> {
+pub(crate) enum FileRevert<'a> {
     /// The file has no later edit to keep, so it gets its good version.
     Restore,
     /// A later edit has to be kept.
@@ -24,7 +27,7 @@ pub(super) enum FileRevert<'a> {
 
 impl<'a> FileRevert<'a> {
     /// A text is `None` if the file does not exist in that version.
-    pub(super) fn of(texts: RevertedTexts<Option<&'a [u8]>>) -> Self {
+    pub(crate) fn of(texts: RevertedTexts<Option<&'a [u8]>>) -> Self {
         if texts.now == texts.failed || texts.now == texts.good {
             return Self::Restore;
         }
@@ -37,7 +40,39 @@ impl<'a> FileRevert<'a> {
 
 impl RevertedTexts<&[u8]> {
     /// Git's three-way merge. `None`: the edits touch the same or neighbouring lines.
-    pub(super) fn merge(self) -> Option<Vec<u8>> {
+    pub(crate) fn merge(self) -> Option<Vec<u8>> {
         merge_file(self.failed, self.now, self.good)
+    }
+
+    /// Restores the changed lines, if no version has added a line or changed one of them again.
+    pub(crate) fn merge_by_lines(self) -> Option<Vec<u8>> {
+        let mut merged = lines(self.now);
+        let good = lines(self.good);
+        let failed = lines(self.failed);
+        if merged.len() != good.len() || merged.len() != failed.len() {
+            return None;
+        }
+        let changed = Vec::from_iter((0..good.len()).filter(|index| good[*index] != failed[*index]));
+        let has_lines_of = |version: &[&[u8]]| changed.iter().all(|index| merged[*index] == version[*index]);
+        if !has_lines_of(&failed) && !has_lines_of(&good) {
+            return None;
+        }
+        for index in changed {
+            merged[index] = good[index];
+        }
+        Some(merged.concat())
+    }
+
+    /// Restores the changed keys of a YAML `file`, unless a later edit has changed one too.
+    pub(crate) fn merge_by_keys(self, file: &TreePath) -> Option<Vec<u8>> {
+        let now = values(file, self.now);
+        let good = values(file, self.good);
+        let failed = values(file, self.failed);
+        let mut keys = RevertPart::keys(file, self.failed, self.good);
+        keys.retain(|key| key.value_in(&now) != key.value_in(&good));
+        if now.len() != failed.len() || keys.iter().any(|key| key.value_in(&now) != key.value_in(&failed)) {
+            return None;
+        }
+        with_keys(file, self.now, self.good, &keys)
     }
 }

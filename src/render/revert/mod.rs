@@ -7,7 +7,6 @@
 //! Invariant: the agent renders as its last good version, each other field that changes returns to
 //! its value before the failed commits if it had one, and no other agent loses a promoted version.
 
-pub(crate) mod followed;
 mod goal;
 mod merge;
 mod parts;
@@ -17,8 +16,8 @@ use std::sync::Arc;
 
 pub(super) use goal::RevertGoal;
 pub(crate) use goal::StableVersions;
-use merge::{FileRevert, RevertedTexts};
-use parts::{RevertPart, apply_parts};
+pub(crate) use merge::{FileRevert, RevertedTexts};
+use parts::{RevertPart, apply_parts, splits_list};
 
 use super::history::BuiltVersion;
 use super::inputs::{BuildInputs, is_below};
@@ -168,6 +167,7 @@ impl RevertSearch {
     /// As few of the `parts` as meet the goal. Tries to drop them by halves.
     fn smallest(&self, parts: Vec<RevertPart>, failed: &FailedSteps<'_>) -> Result<Option<RevertTrial>, WriteFailure> {
         let Some(mut best) = self.try_parts(parts.clone(), failed)? else { return Ok(None) };
+        let whole = best.result.build.inputs.clone();
         let mut groups = vec![parts.as_slice()];
         for _ in 0..MAX_TRIALS {
             let Some(group) = groups.pop() else { break };
@@ -178,6 +178,8 @@ impl RevertSearch {
                 (None, [one]) => self.try_parts(without(&|it| it.is_twin_of(one)), failed)?,
                 (fewer, _) => fewer,
             };
+            let now = &self.overlay.build.inputs;
+            let fewer = fewer.filter(|trial| !splits_list(now, &trial.result.build.inputs, &whole));
             match fewer.filter(|it| it.side_effect.is_none() || best.side_effect.is_some()) {
                 Some(fewer) => best = fewer,
                 None if group.len() > 1 => groups.extend(group.chunks(group.len().div_ceil(2))),

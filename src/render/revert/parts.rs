@@ -80,14 +80,10 @@ impl RevertPart {
         parts
     }
 
-    /// The document and the JSON pointer of its key.
-    pub(super) fn place(&self) -> Option<(usize, &str)> {
-        if let PartEdit::Key { document, pointer, .. } = &self.edit { Some((*document, pointer)) } else { None }
-    }
-
     /// The value of its key in a version of its file.
     pub(super) fn value_in<'a>(&self, documents: &'a [Value]) -> Option<&'a Value> {
-        self.place().and_then(|(document, pointer)| documents.get(document)?.pointer(pointer))
+        let PartEdit::Key { document, pointer, .. } = &self.edit else { return None };
+        documents.get(*document)?.pointer(pointer)
     }
 
     pub(super) fn is_key(&self) -> bool {
@@ -117,6 +113,21 @@ pub(super) fn apply_parts(now: &BuildInputs, good: &BuildInputs, parts: &[Revert
         inputs.files = inputs.files.alter(|_| edited, file.clone());
     }
     Some(inputs)
+}
+
+/// Whether a `partial` revert has a list that is neither as it is `now`, nor as in the `whole` one.
+pub(super) fn splits_list(now: &BuildInputs, partial: &BuildInputs, whole: &BuildInputs) -> bool {
+    whole.files.iter().any(|(file, whole)| {
+        let Some((now, partial)) = now.files.get(file).zip(partial.files.get(file)) else { return false };
+        if partial == now || partial == whole {
+            return false;
+        }
+        let versions = [now, partial, whole].map(|text| values(file, text));
+        RevertPart::keys(file, now, whole).iter().any(|key| {
+            let [now, partial, whole] = versions.each_ref().map(|documents| key.value_in(documents));
+            partial.is_some_and(Value::is_array) && partial != now && partial != whole
+        })
+    })
 }
 
 fn with_lines(now: &[u8], parts: &[RevertPart]) -> Vec<u8> {

@@ -3,9 +3,12 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use serde_json::json;
+
 use crate::api::deploy_tool::DeployTool;
-use crate::api::workload::{VersionSource, WorkloadOwner};
-use crate::object::{Object, ObjectKey};
+use crate::api::version::content::digest_of;
+use crate::api::workload::{RestartMarkers, VersionSource, WorkloadOwner};
+use crate::object::{Object, ObjectKey, short_hash};
 use crate::rollout::input::deployment::Deployment;
 use crate::rollout::state::followed::DeployRecord;
 
@@ -42,10 +45,38 @@ pub(crate) enum DeployUpdate {
     },
 }
 
+/// Identifies one state of a Deployment and its ConfigMaps. ConfigMaps have no generation, so the
+/// message of `Released` ends with this. Other versions of the CLI compute it too: never change it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct ReleaseId {
+    /// Stays the same in a restart.
+    pub(crate) version: String,
+    restart: Option<String>,
+}
+
+impl ReleaseId {
+    pub(crate) fn new(deployment: &Object, config_maps: &[Arc<Object>]) -> Self {
+        let mut template = deployment.spec()["template"].clone();
+        let restart = RestartMarkers::of(&template).digest();
+        RestartMarkers::remove_from(&mut template);
+        template.sort_all_objects();
+        let content = Vec::from_iter(config_maps.iter().map(|config_map| digest_of(config_map)));
+        Self { version: short_hash(json!([template, content]).to_string().as_bytes()), restart }
+    }
+
+    /// How a message about this release ends.
+    pub(crate) fn suffix(&self) -> String {
+        let restart = self.restart.as_ref().map(|restart| format!("-{restart}")).unwrap_or_default();
+        format!(" (release {}{restart})", self.version)
+    }
+}
+
 /// The live objects of the other tool. Serin never writes to them.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ToolObjects {
     pub(crate) deployment: Option<Arc<Object>>,
+    /// What it had at the start of this pass, before its version was read.
+    pub(crate) release: Option<ReleaseId>,
     pub(crate) service: Option<Arc<Object>>,
     /// An autoscaler of that Deployment.
     pub(crate) autoscaler: Option<ObjectKey>,

@@ -18,6 +18,8 @@
 //! | `stable.origin` (`stable`) | A | A | A | R |
 //! | `stable.applied` (`good`) | A | A | A | R |
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 
 use super::recorded::RolloutState;
@@ -48,6 +50,10 @@ pub(crate) struct DeployedVersion {
     /// `revertPaths`, it is the first `revision`.
     pub(crate) commit: Option<CommitSha>,
     pub(crate) revert: RevertProgress,
+    /// The last change on the branch when this version appeared. `None`: it appeared as stable.
+    pub(crate) appeared_at: Option<CommitSha>,
+    /// The revisions that the tool was applying then, and that are no commits of the branch.
+    pub(crate) foreign: BTreeSet<String>,
 }
 
 /// How far a revert in git has come, whether Serin or a person has committed it.
@@ -62,23 +68,28 @@ pub(crate) enum RevertProgress {
     Deployed(CommitSha),
 }
 
-/// How far git and the tool have come. Both are `None` without `revertPaths`.
+/// How far git and the tool have come. All are `None` without `revertPaths`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct LastChanges {
     /// The last change on the branch.
     pub(crate) pushed: Option<CommitSha>,
     /// The last change that the tool has completely applied. `None`: it has never reported one.
     pub(crate) applied: Option<CommitSha>,
+    /// Why `applied` is not `pushed`, unless the tool only has to fetch that commit.
+    pub(crate) unconfirmed: Option<String>,
 }
 
 /// Where the search for the cause of a later version ends.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct StableCommits {
     /// Stable is from this commit or an earlier one, so none of them is blamed. It is the first
-    /// that is known of: the version's `commit`, its `revision`, the previous value, and `pushed`.
+    /// on the branch of: the version's `commit`, `revision` and `appeared_at`, the previous value,
+    /// `pushed`, and the tip.
     pub(crate) origin: Option<CommitSha>,
     /// The last value of [`LastChanges::applied`] with which the Deployment was still stable.
     pub(crate) applied: Option<CommitSha>,
+    /// The last known revisions of other sources with which the Deployment was still stable.
+    pub(crate) foreign: BTreeSet<String>,
 }
 
 impl DeployRecord {
@@ -101,6 +112,11 @@ impl DeployRecord {
         self.version.as_ref().is_some_and(|version| version.revert == RevertProgress::Committed)
     }
 
+    /// The revisions of other sources that came with the version.
+    pub(crate) fn new_foreign_revisions(&self) -> impl Iterator<Item = &String> {
+        self.version.iter().flat_map(|version| version.foreign.difference(&self.stable.foreign))
+    }
+
     /// The change that has returned the Deployment to stable.
     pub(crate) fn deployed_revert(&self) -> Option<&CommitSha> {
         match &self.version.as_ref()?.revert {
@@ -111,7 +127,7 @@ impl DeployRecord {
 
     /// Whether the tool is known to lack the last change.
     pub(crate) fn lags(&self) -> bool {
-        let LastChanges { pushed, applied } = &self.changes;
+        let LastChanges { pushed, applied, .. } = &self.changes;
         applied.is_some() && pushed != applied && pushed.as_ref() != self.commit()
     }
 }
@@ -160,20 +176,42 @@ struct StoredRecord {
     #[serde(skip_serializing_if = "Option::is_none")]
     revert: Option<CommitSha>,
     is_reverted: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    appeared_at: Option<CommitSha>,
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    foreign: BTreeSet<String>,
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    good_foreign: BTreeSet<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    unconfirmed: Option<String>,
 }
 
 impl From<StoredRecord> for DeployRecord {
     fn from(stored: StoredRecord) -> Self {
-        let StoredRecord { digest, revision, commit, searched, applied, good, stable, revert, is_reverted } = stored;
+        let StoredRecord {
+            digest,
+            revision,
+            commit,
+            searched,
+            applied,
+            good,
+            stable,
+            revert,
+            is_reverted,
+            appeared_at,
+            foreign,
+            good_foreign,
+            unconfirmed,
+        } = stored;
         let revert = if is_reverted {
             RevertProgress::Committed
         } else {
             revert.map_or(RevertProgress::None, RevertProgress::Deployed)
         };
         Self {
-            version: digest.map(|digest| DeployedVersion { digest, revision, commit, revert }),
-            changes: LastChanges { pushed: searched, applied },
-            stable: StableCommits { origin: stable, applied: good },
+            version: digest.map(|digest| DeployedVersion { digest, revision, commit, revert, appeared_at, foreign }),
+            changes: LastChanges { pushed: searched, applied, unconfirmed },
+            stable: StableCommits { origin: stable, applied: good, foreign: good_foreign },
         }
     }
 }
@@ -190,6 +228,10 @@ impl From<DeployRecord> for StoredRecord {
             applied: record.changes.applied,
             good: record.stable.applied,
             stable: record.stable.origin,
+            appeared_at: record.version.as_ref().and_then(|version| version.appeared_at.clone()),
+            foreign: record.version.map(|version| version.foreign).unwrap_or_default(),
+            good_foreign: record.stable.foreign,
+            unconfirmed: record.changes.unconfirmed,
         }
     }
 }

@@ -5,7 +5,7 @@ use std::fmt;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::{NO_PROVIDERS, first_version, guarded, images};
+use super::{NO_PROVIDERS, first_version, guarded, images, released};
 use crate::api::conditions::{ConditionType, Reason};
 use crate::api::workload::workload_kind;
 use crate::object::Object;
@@ -58,9 +58,13 @@ impl Condition {
         Self { status: ConditionStatus::False, ..Self::is_true(kind, reason, message) }
     }
 
+    pub(super) fn is_unknown(kind: ConditionType, reason: Reason, message: impl Into<String>) -> Self {
+        Self { status: ConditionStatus::Unknown, ..Self::is_true(kind, reason, message) }
+    }
+
     fn not_checked(kind: ConditionType, what: &str) -> Self {
         let message = format!("references not checked: the CRD of {what} is not installed");
-        Self { status: ConditionStatus::Unknown, ..Self::is_true(kind, Reason::NotChecked, message) }
+        Self::is_unknown(kind, Reason::NotChecked, message)
     }
 
     /// Whether it makes `status.phase` `Failed`.
@@ -166,6 +170,7 @@ pub(super) fn conditions(
         Condition::is_false(kind, missing.reason, missing.message(before))
     }));
     conditions.extend(guarded::condition(agent, &next.state));
+    conditions.extend(released::condition(agent, next));
     let drift = agent.world.telling.drift.iter();
     conditions.extend(drift.map(|it| Condition::is_true(ConditionType::DriftCorrected, Reason::ManualChange, it)));
     let unsupported = unsupported_fields(agent.world);

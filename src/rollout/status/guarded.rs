@@ -29,6 +29,9 @@ pub(super) fn condition(agent: &AgentContext<'_>, state: &RolloutState) -> Optio
     sentences.extend(first_version::warning(state));
     sentences.extend(images::warnings(agent, state));
     sentences.extend(warnings(agent));
+    if let Some(why) = state.followed.as_ref().and_then(|record| record.changes.unconfirmed.as_ref()) {
+        sentences.push(format!("the last commit to `revertPaths` may not be deployed, because {why}"));
+    }
     let message = sentences.join("; warning: ");
     Some(Condition::is_true(ConditionType::Guarded, Reason::Following, message))
 }

@@ -19,7 +19,7 @@ pub(crate) mod autoscaler;
 mod earlier_template;
 mod leave;
 pub(crate) mod omnia_operator;
-mod pod_template;
+pub(super) mod pod_template;
 mod readiness_gate;
 pub(crate) mod record;
 pub(crate) mod release;

@@ -43,6 +43,12 @@ pub(super) fn complete(
     deployment.set(&["spec", "template"], template);
 }
 
+/// Whether stable has yet to get the last restart of the other tool's Deployment.
+pub(crate) fn is_restart_due(agent: &AgentContext<'_>) -> bool {
+    let side = AgentSide::Stable;
+    agent.safeguards.maintains_stable && restart(agent, side).as_deref() != agent.last_restart(side)
+}
+
 /// The value of [`RESTART_ANNOTATION`]. It stays if a tool removes the markers again, as Flux does.
 fn restart(agent: &AgentContext<'_>, side: AgentSide) -> Option<String> {
     let before = agent.last_restart(side);

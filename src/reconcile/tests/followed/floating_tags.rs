@@ -6,7 +6,7 @@ use super::*;
 use crate::reconcile::tests::releases::fixtures;
 
 /// From now on, new pods of a tag get this digest.
-fn push_image(test: &AgentTest, digest: &str) {
+pub(super) fn push_image(test: &AgentTest, digest: &str) {
     set_fault(test, "registry", &json!({"imageDigest": format!("sha256:{digest}")}));
 }
 
@@ -16,7 +16,7 @@ fn set_fault(test: &AgentTest, name: &str, spec: &Value) {
     test.cluster.apply_as("registry", &fault).unwrap();
 }
 
-fn with_latest() -> AgentTest {
+pub(super) fn with_latest() -> AgentTest {
     let mut test = installed();
     test.release("1.0.0", "latest", 0);
     push_image(&test, "01");
@@ -127,7 +127,7 @@ fn an_image_without_a_reported_digest_is_not_called_guarded() {
 }
 
 #[test]
-fn the_fixture_for_later_releases_has_the_records_about_images_and_about_stable() {
+fn the_fixture_for_later_releases_has_the_records_about_images_stable_and_other_sources() {
     let mut test = with_latest();
     test.metrics.set_answers(Arc::new(|side, _| if side == AgentSide::Stable { "" } else { "hello" }.to_owned()));
     test.cluster.delete_by_hand("helm", &key(Kind::DEPLOYMENT, "agent"));
@@ -136,5 +136,10 @@ fn the_fixture_for_later_releases_has_the_records_about_images_and_about_stable(
     let status = test.live(Kind::AGENT_ROLLOUT, "agent").unwrap().at("/status").cloned();
     let stored = json!({"kind": "AgentRollout", "status": status});
     assert_eq!(stored["status"]["pods"]["stableCheck"]["finding"]["state"], "down");
-    fixtures::check_or_update("states.yaml", &serde_saphyr::to_string(&stored).unwrap());
+    let of_tool = super::tools::with_change_from_elsewhere().live(Kind::AGENT_ROLLOUT, "agent").unwrap();
+    let states = [stored, json!({"kind": "AgentRollout", "status": of_tool.at("/status")})];
+    fixtures::check_or_update(
+        "states.yaml",
+        &states.map(|state| serde_saphyr::to_string(&state).unwrap()).join("---\n"),
+    );
 }

@@ -5,9 +5,11 @@ mod fault_search;
 mod first_version;
 mod floating_tags;
 mod neighbours;
+mod released;
 mod restarts;
 mod reverts;
 mod takeover;
+mod tools;
 mod wording;
 
 use super::conversations::template;

@@ -1,7 +1,7 @@
 //! Which commit is reverted, and what happens afterwards.
 
 use super::*;
-use crate::git_host::{CommitState, RequestPolicy, RequestUse};
+use crate::git_host::{CommitState, MergeMethod, RequestPolicy, RequestUse};
 
 const SECRET: &str = "decrypted4711";
 
@@ -255,7 +255,7 @@ fn a_protected_branch_gets_the_revert_as_a_pull_request() {
 #[test]
 fn a_revert_never_restores_a_key_that_was_rotated_together_with_a_bad_change() {
     let rotated = FIRST.replace("host: shop", "host: shop\nkey: new");
-    for (old, new, is_reverted) in [("chart: 7", "chart: 8", false), ("brief", "rude", true)] {
+    for (old, new) in [("chart: 7", "chart: 8"), ("brief", "rude")] {
         let mut test = guarded("replicas: 2", STEPS);
         let failed = rotated.replace(old, new);
         let commit = test.release(FIRST, &failed, 0);
@@ -265,11 +265,64 @@ fn a_revert_never_restores_a_key_that_was_rotated_together_with_a_bad_change() {
             &json!({"metadata": {"annotations": {REVISION_ANNOTATION: commit}}, "spec": {"template": template}}),
         );
         test.run_for(60);
-        if is_reverted {
-            assert_eq!(test.in_git(VALUES), rotated);
-        } else {
-            assert_eq!(test.in_git(VALUES), failed);
-            test.assert_status(AgentHealth::Degraded, "could restore a revoked key");
+        assert_eq!(test.in_git(VALUES), failed);
+        test.assert_status(AgentHealth::Degraded, "could restore a revoked key");
+        test.assert_status(AgentHealth::Degraded, &format!("run `git revert {}`", commit.short()));
+    }
+}
+
+#[test]
+fn a_revert_in_doubt_becomes_a_pull_request_that_only_a_person_merges() {
+    for when in [RequestUse::WhenRefused, RequestUse::Always] {
+        let mut test = guarded("replicas: 2", STEPS);
+        let host = test.use_host(RequestPolicy { when, merge: Some(MergeMethod::Squash) });
+        test.run_for(20);
+        let failed = FIRST.replace("brief", "rude").replace("shop", "store");
+        test.release(FIRST, &failed, 90);
+        host.approve(1);
+        test.restart();
+        test.run_for(600);
+        assert_eq!((host.requests().len(), test.in_git(VALUES), test.serving()), (1, failed, [2, 0]));
+        for text in [test.message(), host.requests()[0].text.body.replace("\n ", "")] {
+            assert!(text.contains("`host` in app/values.yaml"), "{text}");
         }
+        host.squash(1, "A Person", None).unwrap();
+        assert_eq!(test.in_git(VALUES), FIRST);
+    }
+}
+
+#[test]
+fn a_person_may_revert_only_the_failed_value() {
+    let mut test = guarded("replicas: 2", STEPS);
+    test.release(FIRST, &FIRST.replace("brief", "rude").replace("shop", "store"), 60);
+    test.set("rude", "brief");
+    test.run_for(10);
+    test.assert_status(AgentHealth::Progressing, "to deploy the revert");
+}
+
+#[test]
+fn documentation_goes_with_the_revert_and_the_message_names_what_stays() {
+    let mut test = guarded("replicas: 2", STEPS);
+    test.push_files(&[("app/README.md", "old".to_owned())]);
+    let failed = FIRST.replace("brief", "rude # shorter");
+    test.push_files(&[(VALUES, failed), ("app/README.md", "new".to_owned()), ("llm/model.yaml", "a: 1".to_owned())]);
+    test.deploy();
+    test.run_for(60);
+    assert_eq!([test.in_git(VALUES), test.in_git("app/README.md")], [FIRST, "old"]);
+    let message = test.repository.log(&test.branch).remove(0).message;
+    assert!(message.contains("Not reverted: llm/model.yaml, outside of `revertPaths`"), "{message}");
+}
+
+#[test]
+fn a_retry_needs_the_content_of_the_failed_commit_and_may_have_any_subject() {
+    for (text, rollouts) in [(FIRST.replace("brief", "rude"), 2), (FIRST.replace("shop", "store"), 1)] {
+        let mut test = guarded("replicas: 2", STEPS);
+        test.release("brief", "rude", 60);
+        let message = format!("fix: noch einmal\n\nRefs: {}", test.repository.tip(&test.branch).unwrap().short());
+        let edits = [(TreePath::new(VALUES), Some(text.into_bytes()))].into();
+        test.repository.person("A Person").commit(&test.branch, edits, message);
+        test.set("host: s", "host: my-s");
+        test.run_for(120);
+        assert_eq!(test.started_rollouts(), rollouts, "{}", test.message());
     }
 }

@@ -44,7 +44,7 @@ fn people_see_two_labels_and_only_relevant_conditions_while_the_json_stays() {
     assert_eq!(status.candidate_label().unwrap(), "bot:1.0.0 (changed)");
     assert_eq!(status.rollout.as_ref().unwrap().candidate_version, "bot:1.0.0");
     let shown = Vec::from_iter(status.relevant_conditions().map(|condition| condition.kind.as_str()));
-    assert_eq!(shown, ["RolloutActive", "Synced", "DeploymentReady", "Guarded", "Ready"]);
+    assert_eq!(shown, ["RolloutActive", "Synced", "DeploymentReady", "Guarded", "Released", "Ready"]);
     assert!(test.condition("ProviderReady").is_some());
 }
 

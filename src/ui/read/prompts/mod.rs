@@ -7,10 +7,11 @@ use std::sync::Arc;
 
 use super::manifests::{manifest_files, tree_of, with_names};
 use crate::api::workload::{followed_deployment, revert_paths};
+use crate::blame::ChangedPaths;
 use crate::git::{LastChange, Repository, RepositoryError};
 use crate::ids::{AgentKey, CommitSha, TreePath};
 use crate::object::ObjectKey;
-use crate::render::{ChangedPaths, blocking};
+use crate::render::blocking;
 use crate::report::applied::SourceRecord;
 use crate::report::change::VersionChange;
 

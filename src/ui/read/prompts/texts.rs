@@ -7,12 +7,12 @@ use serde_json::Value;
 
 use crate::api::version::PACK;
 use crate::api::version::content::{ContentItem, without_hash};
+use crate::blame::{FileChange, FileText, PathCommit, is_encrypted};
 use crate::encoding::decode_lossy;
 use crate::ids::TreePath;
 use crate::manifest::is_manifest;
 use crate::object::fields::changed_leaves;
 use crate::object::{Kind, Object};
-use crate::render::blame::{FileText, PathCommit, is_encrypted};
 use crate::render::yaml_values;
 use crate::report::RolloutStart;
 use crate::report::change::{Texts, VersionChange, VersionPart};
@@ -62,7 +62,7 @@ impl VersionChange {
     /// Adds the prompts that a `commit` changes in the files behind the `edited` ConfigMaps.
     pub(crate) fn add_commit(&mut self, commit: &PathCommit, edited: &[EditedConfigMap]) {
         let names = Vec::from_iter(edited.iter().map(EditedConfigMap::name));
-        for (file, [before, after]) in commit.files.iter().flatten() {
+        for (file, FileChange { before, after }) in commit.files.iter().flatten() {
             if !before.iter().chain(after).any(|text| is_encrypted(text)) {
                 self.add(&in_file(file, before, &names), &in_file(file, after, &names));
             }
@@ -166,8 +166,9 @@ mod tests {
             ("prompts/.env", "TEXT", ""),
             ("secrets/prompt.md", "TEXT", ""),
         ] {
-            let texts = ["Be brief and kind", "Be brief and rude"]
+            let [before, after] = ["Be brief and kind", "Be brief and rude"]
                 .map(|prompt| Some(text.replace("TEXT", prompt).into_bytes().into()));
+            let texts = FileChange { before, after };
             let commit = PathCommit { commit: CommitSha::new("a"), files: Some([(TreePath::new(file), texts)].into()) };
             let mut change = VersionChange::default();
             change.add_commit(&commit, &edited);

@@ -4,14 +4,12 @@
 
 #[path = "../../../../../tests/it/fault_search/faults.rs"]
 mod faults;
-#[path = "../../../../../tests/it/support/random.rs"]
-mod random;
 #[path = "../../../../../tests/it/fault_search/trial.rs"]
 mod trial;
 
 mod outages;
 
-use random::SeededRandom;
+use crate::blame::tests::random::{self, SeededRandom};
 use trial::{Search, Trial, pick, seeds};
 
 use super::*;

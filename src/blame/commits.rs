@@ -1,8 +1,8 @@
 //! Reads what a commit changes in some files and directories.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use super::revert::followed::PathCommit;
+use super::edits::{FileChange, PathCommit};
 use crate::git::{Repository, RepositoryError};
 use crate::ids::{BlobId, CommitSha, TreePath};
 
@@ -24,25 +24,40 @@ impl ChangedPaths<'_> {
         commit: &CommitSha,
         is_wanted: impl Fn(&TreePath) -> bool,
     ) -> Result<PathCommit, RepositoryError> {
-        let blobs = [self.files(before).await?, self.files(commit).await?];
-        let mut changed = BTreeSet::from_iter(blobs.iter().flat_map(BTreeMap::keys));
-        changed.retain(|file| blobs[0].get(*file) != blobs[1].get(*file) && is_wanted(file));
+        let mut changed = self.blobs_between(before, commit).await?;
+        changed.retain(|file, _| is_wanted(file));
         let unread = PathCommit { commit: commit.clone(), files: None };
+        if changed.len() > MAX_FILES {
+            return Ok(unread);
+        }
         let mut files = BTreeMap::new();
         let mut bytes = 0;
-        for &file in &changed {
-            let mut texts = [None, None];
-            for (text, blobs) in texts.iter_mut().zip(&blobs) {
-                let Some(blob) = blobs.get(file) else { continue };
-                *text = self.repository.read(std::slice::from_ref(blob), MAX_FILE_BYTES).await?.pop().flatten();
+        for (file, blobs) in changed {
+            let mut change = FileChange::default();
+            for (text, blob) in [(&mut change.before, blobs.before), (&mut change.after, blobs.after)] {
+                let Some(blob) = blob else { continue };
+                *text = self.repository.read(&[blob], MAX_FILE_BYTES).await?.pop().flatten();
                 bytes += text.as_ref().map_or(MAX_COMMIT_BYTES, |text| text.len());
             }
-            if bytes >= MAX_COMMIT_BYTES || changed.len() > MAX_FILES {
+            if bytes >= MAX_COMMIT_BYTES {
                 return Ok(unread);
             }
-            files.insert(file.clone(), texts);
+            files.insert(file, change);
         }
         Ok(PathCommit { files: Some(files), ..unread })
+    }
+
+    /// All files that differ between two commits, without their content.
+    pub(crate) async fn blobs_between(
+        &self,
+        before: &CommitSha,
+        commit: &CommitSha,
+    ) -> Result<BTreeMap<TreePath, FileChange<Option<BlobId>>>, RepositoryError> {
+        let before = self.files(before).await?;
+        let after = self.files(commit).await?;
+        let changed = before.keys().chain(after.keys()).filter(|file| before.get(*file) != after.get(*file));
+        let blobs = |file| FileChange { before: before.get(file).cloned(), after: after.get(file).cloned() };
+        Ok(changed.map(|file| (file.clone(), blobs(file))).collect())
     }
 
     async fn files(&self, commit: &CommitSha) -> Result<BTreeMap<TreePath, BlobId>, RepositoryError> {

@@ -1,0 +1,265 @@
+//! Decides whose each edit of the guilty commits is. The first rule that applies counts:
+//!
+//! | Rule | The edit |
+//! |---|---|
+//! | [`EditRules::is_of_other_workload`] | stays |
+//! | [`EditRules::is_risky`] | is in doubt |
+//! | [`EditRules::shows_in_pods`], [`EditRules::is_of_own_object`], [`is_description`] | is reverted |
+//! | none | is in doubt |
+//!
+//! The only edit of a commit needs no rule. With one edit in doubt, nothing stays, and a person
+//! decides about the whole revert. So does a person if the edits that would stay can do harm:
+//! [`PlannedRevert::breaks_references`], [`PlannedRevert::releases_dependents`].
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::edits::{CommitEdit, DocumentName, EditPlace, FileChange, FileText, documents, edits_in, is_encrypted};
+use super::identify::GuiltyCommits;
+use super::undo::undo;
+use super::words::{LiveChange, without_comments};
+use crate::api::Version;
+use crate::ids::TreePath;
+use crate::manifest::is_manifest;
+use crate::manifest::workload::followed::used_by_pods;
+use crate::object::{Object, ObjectKey};
+use crate::render::CHART_FILE;
+use crate::text::{names_prompt, some_of};
+
+const WORKLOAD_KINDS: [&str; 5] = ["CronJob", "DaemonSet", "Deployment", "Job", "StatefulSet"];
+
+/// The kinds with which a tool deploys an app.
+const RELEASE_KINDS: [&str; 2] = ["Application", "HelmRelease"];
+
+/// A revert could delete or downgrade their data.
+const DATA_KINDS: [&str; 3] = ["PersistentVolume", "PersistentVolumeClaim", "StatefulSet"];
+
+/// An added or deleted object has more.
+const MAX_NAMED_KEYS: usize = 3;
+
+/// What the cluster shows about the app whose version has failed.
+pub(crate) struct FailedApp {
+    pub(super) change: LiveChange,
+    /// Its Deployment, its Service, its release, and the objects that either version uses.
+    pub(crate) objects: BTreeSet<ObjectKey>,
+    /// Whether its tool waits for the verdict, or has seen the failure.
+    pub(crate) is_held: bool,
+    /// Whether a checksum shows that a Secret has changed too.
+    has_other_secrets: bool,
+}
+
+impl FailedApp {
+    /// What the two versions of a `deployment` show.
+    pub(crate) fn new(deployment: &ObjectKey, stable: &Version, failed: &Version, change: LiveChange) -> Self {
+        let mut objects = BTreeSet::from([deployment.clone()]);
+        for version in [stable, failed] {
+            let mut object = Object::bare(deployment);
+            object.set(&["spec", "template"], version.pod_template());
+            objects.extend(used_by_pods(&object));
+        }
+        Self { change, objects, is_held: false, has_other_secrets: failed.has_other_secrets(stable) }
+    }
+}
+
+/// The revert of the guilty commits within `revertPaths`.
+pub(crate) struct PlannedRevert {
+    files: BTreeMap<TreePath, FileChange>,
+    /// The other workloads whose edits stay, with their files.
+    pub(crate) kept: Vec<String>,
+    /// Why a person has to review it.
+    pub(crate) doubt: Option<String>,
+}
+
+impl GuiltyCommits {
+    /// `outside` has the files that they change outside of `revertPaths`.
+    pub(crate) fn plan_revert(&self, app: &FailedApp, outside: &BTreeSet<TreePath>) -> PlannedRevert {
+        let outside = Vec::from_iter(outside.iter().filter(|file| is_manifest(file)));
+        let doubt = match self.attribute(app) {
+            Ok(revert) => {
+                match revert.breaks_references(&outside).or_else(|| revert.releases_dependents(app, &outside)) {
+                    Some(doubt) => doubt,
+                    None => return revert,
+                }
+            }
+            Err(doubt) if app.has_other_secrets => format!("{doubt}, which could restore a revoked key"),
+            Err(doubt) => doubt,
+        };
+        PlannedRevert { files: self.files.clone(), kept: Vec::new(), doubt: Some(doubt) }
+    }
+
+    /// The revert without the edits of other workloads, or the edits in doubt.
+    fn attribute(&self, app: &FailedApp) -> Result<PlannedRevert, String> {
+        let edits = edits_in(&self.files);
+        let shown = edits.iter().filter(|edit| app.change.overlap(edit) > 0).map(|edit| &edit.place).collect();
+        let rules = EditRules { app, files: &self.files, edits: &edits, shown };
+        let mut revert = PlannedRevert { files: self.files.clone(), kept: Vec::new(), doubt: None };
+        let mut undone = Vec::new();
+        for of_document in edits.chunk_by(|one, other| one.place.is_in_document_of(&other.place)) {
+            let place = &of_document[0].place;
+            let stays = rules.is_of_other_workload(place) && revert.keep(place).is_some();
+            if !stays {
+                undone.extend(of_document.iter().filter(|edit| rules.shows_in_pods(edit) || !is_description(edit)));
+            }
+        }
+        if matches!(undone[..], [only] if !only.has_several_parts()) {
+            return Ok(revert);
+        }
+        let doubted = if undone.is_empty() && !revert.kept.is_empty() {
+            Vec::from_iter(&edits)
+        } else {
+            undone.into_iter().filter(|edit| !rules.is_of_app(edit)).collect()
+        };
+        if doubted.is_empty() {
+            return Ok(revert);
+        }
+        let by_document = doubted.chunk_by(|one, other| one.place.is_in_document_of(&other.place));
+        let places = some_of(by_document.flat_map(describe));
+        Err(format!("Serin cannot tell whether to undo the edit of {places}"))
+    }
+}
+
+struct EditRules<'a> {
+    app: &'a FailedApp,
+    files: &'a BTreeMap<TreePath, FileChange>,
+    edits: &'a [CommitEdit],
+    /// The edits whose words differ between stable and the failed version.
+    shown: BTreeSet<&'a EditPlace>,
+}
+
+impl EditRules<'_> {
+    fn is_of_app(&self, edit: &CommitEdit) -> bool {
+        !self.is_risky(edit) && (self.shows_in_pods(edit) || self.is_of_own_object(edit))
+    }
+
+    /// The manifest is that of a workload with another name. It shares no changed value with the
+    /// app, as a worker does its image, and it names no object of the app that the revert changes.
+    fn is_of_other_workload(&self, place: &EditPlace) -> bool {
+        let DocumentName { kind, name, .. } = &place.document;
+        let is_release =
+            RELEASE_KINDS.contains(&kind.as_str()) && self.app.objects.iter().any(|own| own.kind.kind == *kind);
+        let has_fixed_name = !name.is_empty() && !name.contains(['$', '{']);
+        if !(is_release || WORKLOAD_KINDS.contains(&kind.as_str())) || !has_fixed_name {
+            return false;
+        }
+        let manifests = documents(&place.file, self.files[&place.file].after.as_deref()).unwrap_or_default();
+        let Some(spec) = manifests.get(&place.document).map(|manifest| manifest["spec"].to_string()) else {
+            return false;
+        };
+        // A kustomize patch with a target can have any name.
+        let is_complete = is_release || spec.contains("\"containers\"");
+        let uses_reverted_object = self
+            .edits
+            .iter()
+            .map(|edit| &edit.place.document)
+            .any(|edited| edited.kind == "ConfigMap" && spec.contains(&format!("\"name\":\"{}\"", edited.name)));
+        is_complete && !self.may_be_own(&place.document) && !self.has_shown_edit(place) && !uses_reverted_object
+    }
+
+    /// Its revert could restore a revoked key, lose data, or give the Deployment pods again.
+    fn is_risky(&self, edit: &CommitEdit) -> bool {
+        let kind = edit.place.document.kind.as_str();
+        let is_secret =
+            kind.ends_with("Secret") || self.files[&edit.place.file].after.as_deref().is_some_and(is_encrypted);
+        is_secret || DATA_KINDS.contains(&kind) || edit.is_scale_to_zero()
+    }
+
+    fn shows_in_pods(&self, edit: &CommitEdit) -> bool {
+        self.shown.contains(&edit.place)
+    }
+
+    /// The manifest is that of an object of the app. Other environments have the same names, so an
+    /// edit of a pod template or of data counts only beside one that shows in the pods.
+    fn is_of_own_object(&self, edit: &CommitEdit) -> bool {
+        let EditPlace { document, keys, .. } = &edit.place;
+        // A release also has the values of other workloads.
+        if RELEASE_KINDS.contains(&document.kind.as_str()) || !self.may_be_own(document) {
+            return false;
+        }
+        let would_show = keys.iter().take(2).any(|key| key == "template" || key == "data");
+        let has_exact_name = self.app.objects.iter().any(|own| own.name == document.name);
+        self.has_shown_edit(&edit.place) || has_exact_name && !would_show
+    }
+
+    /// Kustomize can add a prefix and a suffix to a name, and replace the namespace.
+    fn may_be_own(&self, document: &DocumentName) -> bool {
+        let is_it = |own: &ObjectKey| own.kind.kind == document.kind && own.name.contains(&document.name);
+        !document.name.is_empty() && self.app.objects.iter().any(is_it)
+    }
+
+    fn has_shown_edit(&self, place: &EditPlace) -> bool {
+        self.shown.iter().any(|shown| shown.is_in_document_of(place))
+    }
+}
+
+/// Names the `edits` of one document, without their values. An object stands for its many keys.
+fn describe(edits: &[&CommitEdit]) -> Vec<String> {
+    let EditPlace { file, document, .. } = &edits[0].place;
+    if edits.len() > MAX_NAMED_KEYS && !document.name.is_empty() {
+        return vec![format!("{} {} in {file}", document.kind, document.name)];
+    }
+    edits.iter().map(|edit| edit.place.to_string()).collect()
+}
+
+/// It changes only comments, a Markdown page, or the metadata of a chart.
+fn is_description(edit: &CommitEdit) -> bool {
+    let place = &edit.place;
+    let is_comment = edit
+        .old
+        .as_str()
+        .zip(edit.new.as_str())
+        .is_some_and(|(old, new)| !edit.is_scalar() && without_comments(old) == without_comments(new));
+    let is_page = place.file_name().ends_with(".md") && !names_prompt(place.file.as_str());
+    let is_metadata = place.file_name() == CHART_FILE && place.keys.first().is_some_and(|key| key != "dependencies");
+    is_comment || is_page || is_metadata
+}
+
+impl PlannedRevert {
+    /// Leaves the document at `place` as the commits wrote it. `None`: that cannot be done exactly.
+    fn keep(&mut self, place: &EditPlace) -> Option<()> {
+        let EditPlace { file, document, .. } = place;
+        let change = self.files.get_mut(file)?;
+        let before = str::from_utf8(change.before.as_deref()?).ok()?;
+        let after = str::from_utf8(change.after.as_deref()?).ok()?;
+        let parse = |text: &str| documents(file, Some(text.as_bytes()));
+        let is_it = |part: &&str| parse(part).is_some_and(|found| found.contains_key(document));
+        let text = before.replacen(before.split("\n---").find(is_it)?, after.split("\n---").find(is_it)?, 1);
+        let mut expected = parse(before)?;
+        expected.insert(document.clone(), parse(after)?.remove(document)?);
+        if parse(&text)? != expected || is_encrypted(text.as_bytes()) {
+            return None;
+        }
+        change.before = Some(text.into_bytes().into());
+        self.files.retain(|_, change| change.before != change.after);
+        self.kept.push(format!("{} {} in {file}", document.kind, document.name));
+        Some(())
+    }
+
+    pub(crate) fn files(&self) -> impl Iterator<Item = &TreePath> {
+        self.files.keys()
+    }
+
+    /// One of its [`Self::files`] after the revert. `None`: a later edit conflicts with that.
+    pub(crate) fn undo(&self, file: &TreePath, now: &FileText) -> Option<FileText> {
+        undo(file, now, &self.files[file])
+    }
+
+    /// The files `outside` of `revertPaths` may refer to a file that it adds or deletes.
+    fn breaks_references(&self, outside: &[&TreePath]) -> Option<String> {
+        let (file, _) = self.files.iter().find(|(_, change)| change.before.is_none() || change.after.is_none())?;
+        let others = some_of(outside);
+        (!others.is_empty())
+            .then(|| format!("{file} was added or deleted together with an edit of {others}, outside of `revertPaths`"))
+    }
+
+    /// A tool that waits for the verdict would take it for a success, and deploy what it leaves.
+    fn releases_dependents(&self, app: &FailedApp, outside: &[&TreePath]) -> Option<String> {
+        let left = some_of(self.kept.iter().map(String::as_str).chain(outside.iter().map(|file| file.as_str())));
+        (app.is_held && !left.is_empty()).then(|| {
+            format!("your tool holds this release back, and after a partial revert it may deploy the edit of {left}")
+        })
+    }
+
+    /// Whether it may undo the `change` that one of its commits has made in another agent.
+    pub(crate) fn may_undo(&self, change: &LiveChange) -> bool {
+        self.doubt.is_some() || edits_in(&self.files).iter().any(|edit| change.overlap(edit) > 0)
+    }
+}

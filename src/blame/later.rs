@@ -1,0 +1,80 @@
+//! What later commits have done with a change: reverted it, replaced it, or brought it back.
+
+use super::edits::{CommitEdit, PathCommit, edits_between};
+use super::identify::{GuiltyCommits, PathHistory};
+use crate::ids::{AgentKey, CommitSha};
+
+/// How often the same edit is reverted. With a random value in the template, each push of an image
+/// automation is a new version.
+const MAX_REPEATS: usize = 2;
+
+/// The shortest hash that git prints.
+const SHORT_HASH_CHARS: usize = 7;
+
+impl PathHistory {
+    /// Whether the branch no longer has the failed values. A person may keep the other edits.
+    pub(crate) fn is_undone(&self, guilty: &GuiltyCommits) -> bool {
+        self.is_undone_at(0, guilty)
+    }
+
+    fn is_undone_at(&self, age: usize, guilty: &GuiltyCommits) -> bool {
+        let mut since = Vec::new();
+        for (file, failed) in &guilty.files {
+            if let Some(last) = self.commits[age..].iter().find_map(|commit| commit.files.as_ref()?.get(file)) {
+                since.extend(edits_between(file, &failed.after, &last.after));
+            }
+        }
+        guilty.evidence.iter().all(|edit| edit.is_undone_by(&since))
+    }
+
+    /// Whether the failed values have come back after a revert.
+    pub(crate) fn has_returned(&self, guilty: &GuiltyCommits) -> bool {
+        let has_evidence = |edits: &Vec<CommitEdit>| guilty.evidence.iter().all(|edit| edits.contains(edit));
+        let repeats = self.commits.iter().map(PathCommit::edits).filter(has_evidence).count();
+        repeats > MAX_REPEATS || (1..guilty.age).any(|age| self.is_undone_at(age, guilty))
+    }
+
+    /// The first commit that restores a value which the newest `possible` commit has changed.
+    pub(crate) fn first_revert(&self) -> Option<&CommitSha> {
+        let possible = Vec::from_iter(self.possible.clone().map(|age| self.commits[age].edits()));
+        let newest = possible.first()?;
+        let restores = |later: &CommitEdit| {
+            newest.iter().any(|edit| edit.place == later.place)
+                && possible.iter().flatten().any(|edit| edit.place == later.place && edit.old == later.new)
+        };
+        let revert = self.commits[..self.possible.start].iter().rfind(|later| later.edits().iter().any(restores))?;
+        Some(&revert.commit)
+    }
+}
+
+impl PathCommit {
+    /// Whether it restores each value that an `earlier` commit has changed.
+    pub(crate) fn undoes(&self, earlier: &Self) -> bool {
+        self.changes_each_value_of(earlier, CommitEdit::is_undone_by)
+    }
+
+    /// Whether it restores or overwrites each of them.
+    pub(crate) fn replaces(&self, earlier: &Self) -> bool {
+        self.changes_each_value_of(earlier, |edit, later| {
+            edit.is_undone_by(later) || edit.is_scalar() && later.iter().any(|later| later.place == edit.place)
+        })
+    }
+
+    fn changes_each_value_of(&self, earlier: &Self, is_changed: impl Fn(&CommitEdit, &[CommitEdit]) -> bool) -> bool {
+        let later = self.edits();
+        let earlier = earlier.edits();
+        !earlier.is_empty() && earlier.iter().all(|edit| is_changed(edit, &later))
+    }
+}
+
+/// Whether a `message` has the hash or the subject of a `rollback` of this agent, in any format.
+/// Only that tells a retry from an image automation, which pushes the same content.
+pub(crate) fn cites_rollback(message: &str, rollback: &CommitSha, of_rollback: &str, agent: &AgentKey) -> bool {
+    let agent = agent.to_string();
+    let Some(subject) = of_rollback.lines().find(|line| line.split_whitespace().any(|word| word == agent)) else {
+        return false;
+    };
+    // Git hosts add the number of a pull request.
+    let subject = subject.split(" (#").next().unwrap_or(subject);
+    message.contains(subject) || rollback.as_str().get(..SHORT_HASH_CHARS).is_some_and(|hash| message.contains(hash))
+}

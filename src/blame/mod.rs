@@ -1,0 +1,31 @@
+//! Finds the commits behind a version that another tool has rendered, and plans their revert.
+//!
+//! Serin cannot render these files, so it cannot verify a partial revert. Matching words identify a
+//! commit, but never choose which parts of it to undo.
+//!
+//! | File | Contents |
+//! |---|---|
+//! | `commits` | reads the files that a commit changes. The other files are pure |
+//! | `edits` | the changed values in a file |
+//! | `words` | whether an edit shows in the pods |
+//! | `identify` | the rules that find the guilty commits |
+//! | `attribute` | the rules that decide whose an edit is, and whether a person must review it |
+//! | `undo` | reverts a file that has later edits |
+//! | `later` | what later commits have done: reverts, returns and retries |
+
+mod attribute;
+mod commits;
+mod edits;
+mod identify;
+mod later;
+#[cfg(test)]
+pub(crate) mod tests;
+mod undo;
+mod words;
+
+pub(crate) use attribute::{FailedApp, PlannedRevert};
+pub(crate) use commits::ChangedPaths;
+pub(crate) use edits::{CommitEdit, FileChange, FileText, PathCommit, is_documentation, is_encrypted};
+pub(crate) use identify::{GuiltyCommits, PathHistory};
+pub(crate) use later::cites_rollback;
+pub(crate) use words::LiveChange;

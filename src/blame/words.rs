@@ -1,0 +1,189 @@
+//! Tells by their words whether an edit in git shows in the pods.
+//!
+//! A chart can put a value anywhere into a longer string, as a tag into an image. The words of the
+//! value survive that.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, LazyLock};
+
+use regex::Regex;
+use serde_json::{Value, json};
+
+use super::edits::{CommitEdit, is_template};
+use crate::api::version::content::{checksum_at, without_hash};
+use crate::api::version::{Version, WORKLOAD_IMAGE, WORKLOAD_TEMPLATE};
+use crate::object::Object;
+use crate::object::fields::changed_leaves;
+
+static COMMENT: LazyLock<Regex> =
+    LazyLock::new(|| Regex::new(r"(?m)(^|\s)#.*$|(?s)\{\{-? ?/\*.*?\*/ ?-?\}\}").expect("a valid pattern"));
+static ACTION: LazyLock<Regex> = LazyLock::new(|| Regex::new(r"(?s)\{\{.*?\}\}").expect("a valid pattern"));
+
+#[derive(Clone, Default)]
+struct WordChange {
+    lost: BTreeSet<String>,
+    gained: BTreeSet<String>,
+}
+
+impl WordChange {
+    fn between(old: &str, new: &str) -> Self {
+        let mut counts = BTreeMap::<String, i64>::new();
+        for (text, sign) in [(old, -1), (new, 1)] {
+            for word in words(text) {
+                *counts.entry(word).or_default() += sign;
+            }
+        }
+        counts.retain(|_, count| *count != 0);
+        if counts.is_empty() {
+            // Only the order or the punctuation differs.
+            return Self { lost: [words(old).join(" ")].into(), gained: [words(new).join(" ")].into() };
+        }
+        let mut change = Self::default();
+        for (word, count) in counts {
+            let side = if count < 0 { &mut change.lost } else { &mut change.gained };
+            side.insert(word);
+        }
+        change
+    }
+
+    /// The words of an edit, in the parts of its values that `rendered` keeps.
+    fn of_edit(edit: &CommitEdit, rendered: impl Fn(&str) -> String) -> Self {
+        let leaves = changed_leaves(&edit.old, &edit.new);
+        let text = |side: usize| Vec::from_iter(leaves.values().map(|texts| rendered(&texts[side]))).join("\n");
+        Self::between(&text(0), &text(1))
+    }
+
+    fn and(mut self, other: Self) -> Self {
+        self.lost.extend(other.lost);
+        self.gained.extend(other.gained);
+        self
+    }
+
+    fn all(&self) -> impl Iterator<Item = &String> {
+        self.lost.iter().chain(&self.gained)
+    }
+
+    fn shared_with(&self, other: &Self) -> usize {
+        let shared = self.lost.intersection(&other.lost).chain(self.gained.intersection(&other.gained));
+        shared.filter(|word| !word.is_empty()).count()
+    }
+
+    /// Old words count only without new ones, which may come from another repository.
+    fn covers(&self, other: &Self) -> bool {
+        if other.gained.is_empty() { other.lost.is_subset(&self.lost) } else { other.gained.is_subset(&self.gained) }
+    }
+}
+
+/// A version number is one word, without its `v`.
+fn words(text: &str) -> Vec<String> {
+    let text = text.replace("\\n", " ");
+    let all = text.split(|letter: char| !letter.is_alphanumeric() && letter != '.').map(|word| word.trim_matches('.'));
+    let is_number = |rest: &&str| rest.starts_with(|letter: char| letter.is_ascii_digit());
+    let all = all.map(|word| word.strip_prefix('v').filter(is_number).unwrap_or(word));
+    all.filter(|word| !word.is_empty()).map(str::to_owned).collect()
+}
+
+/// The same for `maxTokens`, `MAX_TOKENS` and `--max-tokens`.
+fn letters(text: &str) -> String {
+    text.to_lowercase().replace(|letter: char| !letter.is_alphanumeric(), "")
+}
+
+pub(super) fn without_comments(text: &str) -> String {
+    let text = COMMENT.replace_all(text, "");
+    Vec::from_iter(text.lines().map(str::trim_end).filter(|line| !line.is_empty())).join("\n")
+}
+
+/// One value that differs between two versions.
+struct LiveValue {
+    words: WordChange,
+    /// The [`letters`] of its path and of both texts.
+    letters: String,
+    /// Whether it changes with the content of a ConfigMap, as a checksum does.
+    is_derived: bool,
+}
+
+/// What differs between two versions in the cluster. Its words can be secret.
+#[derive(Default)]
+pub(crate) struct LiveChange {
+    values: Vec<LiveValue>,
+    changed: WordChange,
+    /// All words of the changed values and of their keys, before and after.
+    context: WordChange,
+}
+
+impl LiveChange {
+    /// `config_maps` has the content of both versions.
+    pub(crate) fn between(stable: &Version, failed: &Version, config_maps: &[Arc<Object>]) -> Self {
+        let fields = |version: &Version| {
+            let items = version.content().into_iter().flat_map(|content| &content.items);
+            let data = Value::from_iter(items.filter_map(|item| {
+                let config_map = config_maps.iter().find(|config_map| item.is_in(config_map))?;
+                Some((without_hash(&item.name), config_map.at("/data")?.clone()))
+            }));
+            json!({"image": version.get(WORKLOAD_IMAGE), "template": version.get(WORKLOAD_TEMPLATE), "data": data})
+        };
+        let old = fields(stable);
+        let new = fields(failed);
+        let has_other_content = old["data"] != new["data"];
+        let mut change = Self::default();
+        for (path, [old, new]) in changed_leaves(&old, &new) {
+            let with_keys =
+                |text: &str| BTreeSet::from_iter(words(&format!("{path} {} {text}", path.replace('.', " "))));
+            let words = WordChange::between(&old, &new);
+            let context = WordChange { lost: with_keys(&old), gained: with_keys(&new) };
+            change.context = change.context.and(context).and(words.clone());
+            change.changed = change.changed.and(words.clone());
+            let synonyms = if path.ends_with("image") { "imageTag newTag appVersion" } else { "" };
+            let letters = letters(&format!("{path}{synonyms}{old}{new}"));
+            change.values.push(LiveValue { words, letters, is_derived: has_other_content && follows_content(&path) });
+        }
+        change
+    }
+
+    /// How many changed words an `edit` accounts for. 0 if it has a word that the pods lack.
+    pub(super) fn overlap(&self, edit: &CommitEdit) -> usize {
+        let overlap = |words: WordChange| {
+            // A value that has moved to another repository also loses the words that the pods keep.
+            let lost = if edit.new.is_null() { &self.changed } else { &self.context };
+            let fits = words.lost.is_subset(&lost.lost) && words.gained.is_subset(&self.context.gained);
+            if fits && !self.is_coincidence(edit, &words) { words.shared_with(&self.changed) } else { 0 }
+        };
+        overlap(WordChange::of_edit(edit, str::to_owned)).max(overlap(Self::literal_words(edit)))
+    }
+
+    /// The words of an edit without comments, and without the actions of a template.
+    fn literal_words(edit: &CommitEdit) -> WordChange {
+        WordChange::of_edit(edit, |text| {
+            let text = without_comments(text);
+            if is_template(&edit.place.file) { ACTION.replace_all(&text, " ").into_owned() } else { text }
+        })
+    }
+
+    /// Many settings are booleans or small numbers. Such a match also needs the rest of the value,
+    /// or else its key.
+    fn is_coincidence(&self, edit: &CommitEdit, changed: &WordChange) -> bool {
+        let is_common = |word: &String| word.len() <= 2 || word == "true" || word == "false";
+        if !edit.is_scalar() || !changed.all().all(is_common) {
+            return false;
+        }
+        let mut names = words(edit.new.as_str().unwrap_or_default());
+        names.retain(|word| !is_common(word));
+        if names.is_empty() {
+            names.extend(edit.place.keys.iter().rfind(|key| !["enabled", "value"].contains(&key.as_str())).cloned());
+        }
+        let mut matching = self.values.iter().filter(|value| value.words.shared_with(changed) > 0);
+        !matching.any(|value| names.iter().all(|name| value.letters.contains(&letters(name))))
+    }
+
+    /// Whether these `edits` have all new words of a changed value.
+    pub(super) fn is_explained_by<'a>(&self, edits: impl IntoIterator<Item = &'a CommitEdit>) -> bool {
+        let words = edits.into_iter().map(|edit| WordChange::of_edit(edit, str::to_owned));
+        let words = words.fold(WordChange::default(), WordChange::and);
+        self.values.iter().any(|value| !value.is_derived && words.covers(&value.words))
+    }
+}
+
+fn follows_content(path: &str) -> bool {
+    path.strip_prefix("template.").and_then(checksum_at).is_some()
+        || ["configMap.name", "configMapRef.name", "configMapKeyRef.name"].iter().any(|end| path.ends_with(end))
+}

@@ -1,0 +1,241 @@
+//! Finds out which commit of the branch the tool of a Deployment has applied.
+//!
+//! A *release* is the Kustomization, HelmRelease or Application that applies the Deployment. Its
+//! *parent* applies the release. Each reports a commit at its own pace, and that commit counts only
+//! for the changes that reach the cluster through it.
+
+use std::collections::BTreeSet;
+
+use super::assess::ToolReport;
+use super::history::RevertPaths;
+use super::live::applier_of;
+use crate::api::deploy_tool::{DeployTool, ToolRevision, ToolStatus};
+use crate::api::names::REVISION_ANNOTATION;
+use crate::blame::CommitEdit;
+use crate::cluster::ClusterReader;
+use crate::git::{LastChange, RepositoryError};
+use crate::ids::CommitSha;
+use crate::object::Object;
+use crate::text::some_of;
+
+/// The kinds from which a HelmRelease gets its chart, some time after the parent has applied them.
+const CHART_SOURCES: [&str; 5] = ["Bucket", "GitRepository", "HelmChart", "HelmRepository", "OCIRepository"];
+
+/// Revisions, as the branch knows them.
+#[derive(Default)]
+struct Resolved {
+    /// The first one that is a commit of the branch.
+    commit: Option<CommitSha>,
+    /// The commits and digests that are not.
+    foreign: BTreeSet<String>,
+}
+
+/// What a release or its parent reports.
+#[derive(Default)]
+struct ToolProgress {
+    attempted: Resolved,
+    applied: Resolved,
+}
+
+pub(super) struct ToolReader<'a> {
+    pub(super) cluster: &'a dyn ClusterReader,
+    pub(super) paths: &'a RevertPaths<'a>,
+}
+
+impl ToolReader<'_> {
+    pub(super) async fn report(&self, deployment: &Object) -> Result<ToolReport, RepositoryError> {
+        let annotated = deployment.annotation(REVISION_ANNOTATION).map(ToolRevision::new);
+        if let Some(revision) = annotated.filter(|revision| revision.commit().is_some()) {
+            return self.of_pipeline(revision).await;
+        }
+        if let Some(release) = applier_of(self.cluster, deployment).await {
+            return self.of_release(ToolStatus(&release)).await;
+        }
+        let key = DeployTool::of(deployment).and_then(|tool| tool.into_keys().pop());
+        let unconfirmed = key.map(|key| format!("Serin cannot read {} {:?}", key.kind.kind, key.name));
+        Ok(ToolReport { unconfirmed, ..ToolReport::default() })
+    }
+
+    async fn of_pipeline(&self, revision: ToolRevision) -> Result<ToolReport, RepositoryError> {
+        let attempted = revision.commit();
+        let Resolved { commit, foreign } = self.resolve(&[revision]).await?;
+        Ok(ToolReport {
+            attempted,
+            applied: self.last_change(commit.as_ref()).await?.map(|change| change.commit),
+            unconfirmed: commit.is_none().then(|| not_on_branch(REVISION_ANNOTATION, &foreign)),
+            foreign_applied: foreign.clone(),
+            foreign,
+            is_annotation: true,
+            ..ToolReport::default()
+        })
+    }
+
+    async fn of_release(&self, release: ToolStatus<'_>) -> Result<ToolReport, RepositoryError> {
+        let own = self.progress(release).await?;
+        let mut revisions = release.attempted();
+        let mut parent = ToolProgress::default();
+        if let Some(object) = applier_of(self.cluster, release.0).await {
+            parent = self.progress(ToolStatus(&object)).await?;
+            revisions.extend(ToolStatus(&object).attempted());
+        }
+        let mut report = ToolReport {
+            attempted: own.attempted.commit.clone(),
+            revisions: revisions.iter().map(|revision| revision.text.clone()).collect(),
+            foreign: &own.attempted.foreign | &parent.attempted.foreign,
+            foreign_applied: &own.applied.foreign | &parent.applied.foreign,
+            ..ToolReport::default()
+        };
+
+        // 1. The commit of the release does not count for its own manifest and its `valuesFrom`.
+        let has_read_values = self.has_read_values(release).await;
+        if let Some(change) = self.last_change(own.applied.commit.as_ref()).await? {
+            let parent_lags = parent.attempted.commit.is_some()
+                && !self.paths.is_in(parent.applied.commit.as_ref(), &change.commit).await?;
+            let awaits_parent = parent_lags && self.needs_parent(release, &parent, &change).await?;
+            report.applied = (has_read_values && !awaits_parent).then_some(change.commit);
+        }
+
+        // 2. The commit of the parent counts only for these.
+        let change = self.last_change(parent.attempted.commit.as_ref()).await?;
+        let route = match &change {
+            Some(change) => self.route_of(release, change, own.attempted.commit.as_ref()).await?,
+            None => ChangeRoute::Source,
+        };
+        if route != ChangeRoute::Source {
+            report.attempted.clone_from(&parent.attempted.commit);
+            let is_complete = release.is_in_sync() && parent.applied.commit == parent.attempted.commit;
+            if is_complete && (route == ChangeRoute::Manifest || has_read_values) {
+                report.applied = change.as_ref().map(|change| change.commit.clone());
+            }
+        }
+
+        // 3. Say what keeps Serin from knowing more.
+        let name = release.0.key().to_string();
+        if report.attempted.is_none() {
+            let texts = release.attempted().into_iter().map(|revision| revision.text);
+            report.unconfirmed = Some(not_on_branch(&name, &texts.chain(report.foreign.clone()).collect()));
+            // Serin may not have fetched the commit yet.
+            let usable =
+                revisions.iter().filter(|revision| change.is_none() || report.foreign.contains(&revision.text));
+            report.attempted = usable.filter_map(ToolRevision::commit).next();
+        } else if !has_read_values {
+            report.unconfirmed = Some(format!("{name} has not upgraded since its `valuesFrom` changed"));
+        }
+        Ok(report)
+    }
+
+    /// Whether the changes that the `parent` lacks, up to `change`, may be inputs of the release.
+    async fn needs_parent(
+        &self,
+        release: ToolStatus<'_>,
+        parent: &ToolProgress,
+        change: &LastChange,
+    ) -> Result<bool, RepositoryError> {
+        let edits = self.edits(parent.applied.commit.as_ref(), change).await?;
+        let has_manifest = edits.is_none_or(|edits| edits.iter().any(|edit| is_in_manifest(edit, release)));
+        Ok(has_manifest || !release.values_sources().is_empty())
+    }
+
+    /// The route of a `change`, or of all changes after the `own` commit of the release.
+    async fn route_of(
+        &self,
+        release: ToolStatus<'_>,
+        change: &LastChange,
+        own: Option<&CommitSha>,
+    ) -> Result<ChangeRoute, RepositoryError> {
+        if self.paths.is_in(own, &change.commit).await? {
+            return Ok(ChangeRoute::Source);
+        }
+        let Some(edits) = self.edits(own, change).await? else { return Ok(ChangeRoute::Source) };
+        if !edits.is_empty() && edits.iter().all(|edit| is_in_manifest(edit, release)) {
+            return Ok(ChangeRoute::Manifest);
+        }
+        if own.is_some() || !release.deploys_only_charts() {
+            return Ok(ChangeRoute::Source);
+        }
+        let mut of_chart = Vec::new();
+        for edits in edits.chunk_by(|one, other| one.place.file == other.place.file) {
+            let is_chart = self.paths.is_in_chart(&change.commit, &edits[0].place.file).await?;
+            of_chart
+                .extend(edits.iter().filter(|edit| is_chart || CHART_SOURCES.contains(&&*edit.place.document.kind)));
+        }
+        let has_chart = of_chart.is_empty() || of_chart.iter().any(|edit| sets_chart_version(edit, release));
+        Ok(if has_chart { ChangeRoute::Values } else { ChangeRoute::Source })
+    }
+
+    /// The edits of a `change`, or all up to it `since` a commit. `None`: they are too large.
+    async fn edits(
+        &self,
+        since: Option<&CommitSha>,
+        change: &LastChange,
+    ) -> Result<Option<Vec<CommitEdit>>, RepositoryError> {
+        let since = since.or(change.parent.as_ref()).unwrap_or(&change.commit);
+        match self.paths.changes(since, &change.commit).await {
+            Err(RepositoryError::TooLarge { .. }) => Ok(None),
+            changes => changes.map(|changes| changes.files.is_some().then(|| changes.edits())),
+        }
+    }
+
+    async fn has_read_values(&self, release: ToolStatus<'_>) -> bool {
+        for key in release.values_sources() {
+            if !self.cluster.get_unfiltered(&key).await.is_ok_and(|values| release.has_read(values.as_deref())) {
+                return false;
+            }
+        }
+        true
+    }
+
+    async fn progress(&self, status: ToolStatus<'_>) -> Result<ToolProgress, RepositoryError> {
+        let attempted = self.resolve(&status.attempted()).await?;
+        let applied = self.resolve(&status.applied()).await?;
+        Ok(ToolProgress { attempted, applied })
+    }
+
+    async fn resolve(&self, revisions: &[ToolRevision]) -> Result<Resolved, RepositoryError> {
+        let mut resolved = Resolved::default();
+        for revision in revisions {
+            let commit = self.paths.commit_of(revision).await?;
+            if commit.is_none() && revision.identifies_content() {
+                resolved.foreign.insert(revision.text.clone());
+            }
+            resolved.commit = resolved.commit.or(commit);
+        }
+        Ok(resolved)
+    }
+
+    async fn last_change(&self, commit: Option<&CommitSha>) -> Result<Option<LastChange>, RepositoryError> {
+        let Some(commit) = commit else { return Ok(None) };
+        self.paths.last_change(commit, None).await
+    }
+}
+
+/// How a change that the parent has applied reaches the release.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum ChangeRoute {
+    /// It edits only the manifest of the release.
+    Manifest,
+    /// The release has its chart, so only `valuesFrom` can be missing.
+    Values,
+    /// The release has to fetch it, so the parent says nothing about it.
+    Source,
+}
+
+fn is_in_manifest(edit: &CommitEdit, ToolStatus(release): ToolStatus<'_>) -> bool {
+    let document = &edit.place.document;
+    release.kind().kind == document.kind && release.name() == document.name
+}
+
+/// Whether an edit of a chart or of its source has set the version that the release reports.
+fn sets_chart_version(edit: &CommitEdit, release: ToolStatus<'_>) -> bool {
+    let is_version_key =
+        ["version", "spec.version", "spec.ref.tag", "spec.ref.semver"].contains(&&*edit.place.keys.join("."));
+    let is_reported = |version| release.attempted().iter().any(|revision| revision.is_version(version));
+    is_version_key && edit.new.as_str().is_some_and(is_reported)
+}
+
+fn not_on_branch(reporter: &str, revisions: &BTreeSet<String>) -> String {
+    if revisions.is_empty() {
+        return format!("{reporter} reports no revision");
+    }
+    format!("{reporter} reports revision {}, which Serin cannot resolve to a commit of its branch", some_of(revisions))
+}

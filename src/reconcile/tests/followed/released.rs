@@ -1,0 +1,90 @@
+//! The condition `Released`, as `serin wait --in-cluster` reads it.
+
+use futures::FutureExt as _;
+
+use super::floating_tags::{push_image, with_latest};
+use super::*;
+use crate::reconcile::follow::live::release_id;
+use crate::report::commit_result::ChangeResult;
+use crate::report::release_result::ReleaseWait;
+use crate::rollout::input::deployed::ReleaseId;
+
+impl AgentTest {
+    fn live_release(&self) -> Option<ReleaseId> {
+        release_id(&*self.cluster, &key(Kind::DEPLOYMENT, "agent")).now_or_never().unwrap().unwrap()
+    }
+
+    fn begin_wait(&self) -> ReleaseWait {
+        ReleaseWait::new(self.live_release().unwrap())
+    }
+
+    /// The first result, or where the release stands after ten minutes.
+    fn end_wait(&mut self, mut wait: ReleaseWait) -> String {
+        let mut result = ChangeResult::Replaced;
+        for _ in 0..600 {
+            result = wait.result(self.live_release().as_ref(), self.live_agent().as_deref());
+            if !matches!(result, ChangeResult::Pending(_)) {
+                break;
+            }
+            self.run_for(1);
+        }
+        format!("{}: {result:?}", self.condition("Released").unwrap()["status"].as_str().unwrap())
+    }
+
+    #[track_caller]
+    fn assert_verdict(&mut self, start: &str) {
+        let result = self.end_wait(self.begin_wait());
+        assert!(result.starts_with(start), "{result}");
+    }
+}
+
+#[test]
+fn each_release_gets_its_own_verdict_although_the_wait_begins_before_serin_has_seen_it() {
+    let mut test = guarded("replicas: 2", STEPS);
+    test.assert_verdict("True: Live(\"live: stable runs image bot:1.0.0; nothing was tested");
+    test.set("brief", "rude");
+    test.deploy();
+    test.assert_verdict("False: Failed(\"rolled back ");
+    assert_eq!(test.in_git(VALUES), FIRST);
+
+    test.set("1.0.0", "2.0.0");
+    test.deploy();
+    test.assert_verdict("True: Live(\"live: stable runs image bot:2.0.0\")");
+    assert_eq!(test.serving(), [2, 0]);
+}
+
+#[test]
+fn another_version_ends_the_wait_but_a_restart_does_not() {
+    let mut test = guarded("replicas: 2", STEPS);
+    test.release("1.0.0", "2.0.0", 10);
+    let replaced = test.begin_wait();
+    test.release("brief", "kind", 10);
+    assert_eq!(test.end_wait(replaced), "Unknown: Replaced");
+
+    let restarted = test.begin_wait();
+    test.restart_app();
+    assert!(test.end_wait(restarted).starts_with("True: Live"));
+    assert_eq!(test.pods_of("agent-stable"), "2 bot:2.0.0 kind");
+}
+
+#[test]
+fn a_restart_with_a_moved_tag_is_released_only_after_its_rollout() {
+    let mut test = with_latest();
+    push_image(&test, "02");
+    test.restart_app();
+    test.assert_verdict("True: Live");
+    assert_eq!(test.pods_of("agent-stable"), "2 bot:latest@sha256:02 brief");
+}
+
+#[test]
+fn a_release_that_serin_does_not_process_never_gets_the_earlier_verdict() {
+    let mut test = guarded("replicas: 2", STEPS);
+    test.patch(Kind::AGENT_RUNTIME, &json!({"metadata": {"annotations": {"serin.dev/suspend": "true"}}}));
+    assert_eq!(test.condition("Released").unwrap()["status"], "True");
+    test.release("1.0.0", "2.0.0", 0);
+    test.assert_verdict("Unknown: Pending(\"the agent is suspended");
+
+    test.patch(Kind::AGENT_RUNTIME, &json!({"metadata": {"annotations": {"serin.dev/suspend": null}}}));
+    test.patch(Kind::DEPLOYMENT, &json!({"spec": {"strategy": {"type": "Recreate"}}}));
+    test.assert_verdict("Unknown: Failed(\"not applied");
+}

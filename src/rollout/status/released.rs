@@ -1,0 +1,85 @@
+//! The condition `Released`: the verdict on what a followed Deployment and its ConfigMaps have.
+
+use serde::Deserialize as _;
+
+use super::conditions::{Condition, why_not_synced};
+use super::first_version;
+use super::report::reverting;
+use crate::api::conditions::{ConditionType, Reason};
+use crate::rollout::input::context::AgentContext;
+use crate::rollout::input::deployed::{DeployUpdate, ReleaseId, VersionOrigin};
+use crate::rollout::rules::floating_tags::awaits_pull;
+use crate::rollout::rules::transition::Transition;
+use crate::rollout::state::active::Phase;
+use crate::rollout::writes::pod_template::is_restart_due;
+
+const KIND: ConditionType = ConditionType::Released;
+
+/// `None`: no other tool deploys the agent.
+pub(super) fn condition(agent: &AgentContext<'_>, next: &Transition) -> Option<Condition> {
+    let Some(release) = &agent.world.other_tool.as_ref()?.release else {
+        return Some(Condition::is_unknown(KIND, Reason::NotObserved, "waiting for the followed Deployment"));
+    };
+    let (reason, message) = if agent.is_synced() { verdict(agent, next) } else { without_sync(agent, release) };
+    let message = message + &release.suffix();
+    Some(match reason {
+        Reason::Stable => Condition::is_true(KIND, reason, message),
+        Reason::Reverting | Reason::Rejected => Condition::is_false(KIND, reason, message),
+        _ => Condition::is_unknown(KIND, reason, message),
+    })
+}
+
+fn verdict(agent: &AgentContext<'_>, next: &Transition) -> (Reason, String) {
+    let state = &next.state;
+    let pending = |message: &str| (Reason::Progressing, message.to_owned());
+    if agent.is_settling() {
+        return pending("the Deployment or its ConfigMaps have just changed");
+    }
+    // The result of a pull becomes a version only in the next pass.
+    if is_restart_due(agent) || awaits_pull(agent, &agent.state.pods.images) && !agent.is_switched_off() {
+        return pending("Serin is processing a restart");
+    }
+    if matches!(agent.world.version_origin, VersionOrigin::Cluster(DeployUpdate::Record { is_retried: true, .. })) {
+        return pending("the version is about to be retried");
+    }
+    if let Some(candidate) = &agent.candidate {
+        if let Some(rejected) = state.rejection(&candidate.digest) {
+            let reason = if reverting(agent, next).is_some() { Reason::Reverting } else { Reason::Rejected };
+            let colon = if rejected.detail.is_empty() { "" } else { ": " };
+            let title = &rejected.candidate.title;
+            return (reason, format!("rolled back {title}: {}{colon}{}", rejected.reason, rejected.detail));
+        }
+        return match &next.waiting {
+            Some(why) if why.needs_person() => (Reason::Refused, why.to_string()),
+            _ if state.has_undeployed_revert() => (Reason::Refused, "git has reverted this version".to_owned()),
+            _ => pending("the version is not promoted yet"),
+        };
+    }
+    if let Some((_, why)) = first_version::problem(agent, state) {
+        return (Reason::Rejected, why);
+    }
+    let has_run = state.stable.as_ref().is_some_and(|stable| stable.digest == agent.stable.digest);
+    let is_promoting = state.active.as_ref().is_some_and(|rollout| rollout.phase == Phase::Promoting);
+    if !has_run || is_promoting || state.active.is_some() && agent.candidate_available() > 0 {
+        return pending("waiting for stable to serve all requests with this version");
+    }
+    match first_version::pending_test(agent, state) {
+        Some(message) => pending(&message),
+        None => (Reason::Stable, format!("stable runs {}", agent.stable.title())),
+    }
+}
+
+/// The spec may have another version than the Deployment, so only an earlier verdict can count.
+fn without_sync(agent: &AgentContext<'_>, release: &ReleaseId) -> (Reason, String) {
+    let earlier = agent.world.agent.condition(&KIND.to_string()).and_then(|condition| {
+        let message = condition["message"].as_str()?.strip_suffix(&release.suffix())?;
+        Some((Reason::deserialize(&condition["reason"]).ok()?, message.to_owned()))
+    });
+    match (earlier, why_not_synced(agent.world)) {
+        (Some(verdict @ (Reason::Stable | Reason::Rejected, _)), _) => verdict,
+        (Some((Reason::Reverting, message)), _) => (Reason::Rejected, message),
+        (_, Some((_, why))) => (Reason::Refused, format!("not applied: {why}")),
+        (Some(pending @ (Reason::Progressing, _)), None) => pending,
+        (_, None) => (Reason::NotObserved, "the agent is suspended, or Serin has not read git".to_owned()),
+    }
+}
