@@ -17,3 +17,4 @@ spec:
       ref: config
   syncPolicy:
     automated: { prune: true, selfHeal: true }
+    retry: { limit: 0 } # with verdict.yaml: retries of a failed sync would delay the revert

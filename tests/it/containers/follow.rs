@@ -44,6 +44,17 @@ async fn a_release_of_helm_joins_is_guarded_and_leaves_without_a_failed_request(
         "assistant/Chart.yaml",
         &(site.clone.read("assistant/Chart.yaml") + "dependencies: [{name: cache, version: 1.0.0}]\n"),
     );
+    site.clone.write("assistant/templates/verdict.yaml", include_str!("../../../examples/follow/helm/verdict.yaml"));
+    cluster::run(
+        "kubectl",
+        &["apply", "-n", namespace, "-f-"],
+        include_str!("../../../examples/follow/verdict-role.yaml"),
+    );
+    let helm_test = |is_success: bool, words: &str| {
+        let result = cluster::try_run("helm", &["test", AGENT, "-n", namespace, "--logs", "--timeout=4m"], "");
+        assert!(result.is_ok() == is_success && format!("{result:?}").contains(words), "{result:?}");
+        site.kubectl(&["delete", "pod", "assistant-verdict"]);
+    };
     let upgrade = || {
         cluster::run(
             "helm",
@@ -92,11 +103,13 @@ async fn a_release_of_helm_joins_is_guarded_and_leaves_without_a_failed_request(
 
     // 2. A new tag is promoted.
     release("\"1.0.0\"", "\"1.0.2\"");
+    helm_test(true, "stable runs image own-agent:1.0.2");
     serin(&["wait", "--timeout=4m"], 0, "promoted image own-agent:1.0.2");
     let good = site.clone.read(VALUES);
 
     // 3. A worse prompt is reverted, and the next run of the pipeline deploys the revert.
     release("Refunds take 5 days.", "Offer a voucher.");
+    helm_test(false, "rolled back");
     serin(&["wait", "--timeout=4m"], 1, "ConfigMap assistant-prompt edited");
     assert_eq!(site.server_file(VALUES), good);
     site.clone.pull();

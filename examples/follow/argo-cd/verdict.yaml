@@ -1,0 +1,25 @@
+# Add this file to the manifests of the Application. It needs ../verdict-role.yaml.
+# The sync fails if the release is rolled back. Other PostSync hooks wait for it.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: assistant-verdict
+  annotations:
+    argocd.argoproj.io/hook: PostSync
+    argocd.argoproj.io/hook-delete-policy: BeforeHookCreation
+    argocd.argoproj.io/sync-wave: "-1"
+spec:
+  # A verdict or a timeout is final. The Job repeats a pod that was evicted or could not reach the cluster.
+  podFailurePolicy:
+    rules: [{ action: FailJob, onExitCodes: { operator: In, values: [1, 5, 6] } }]
+  template:
+    spec:
+      restartPolicy: Never
+      serviceAccountName: serin-wait
+      securityContext: { runAsNonRoot: true, seccompProfile: { type: RuntimeDefault } }
+      containers:
+        - name: wait
+          image: registry.example.com/serin:0.5.0 # your image of Serin
+          args: [wait, shop/assistant, --in-cluster, --timeout=1h]
+          resources: { requests: { cpu: 10m, memory: 32Mi } }
+          securityContext: { allowPrivilegeEscalation: false, capabilities: { drop: [ALL] } }
