@@ -16,7 +16,7 @@ use super::layout::{self, OWN_DIRECTORY, Packaging, YamlFiles, below, from_own_d
 use super::objects::{TeamFiles, TeamObjects};
 use super::plan::{InitPlan, PlannedCheck};
 use super::quality_gate::QualityGate;
-use super::revert_paths::TeamRepository;
+use super::repository::TeamRepository;
 use super::source::NewSource;
 use super::values::{SerinValues, SourceNeeds, VALUES_FILE};
 use crate::api::names::HANDED_OVER_ANNOTATION;

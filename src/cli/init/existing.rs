@@ -10,7 +10,7 @@ use super::follow::read_live;
 use super::layout::below;
 use super::plan::{InitPlan, PlannedCheck};
 use super::quality_gate::QualityGate;
-use super::revert_paths::TeamRepository;
+use super::repository::TeamRepository;
 use crate::api::preset::rollout_of;
 use crate::api::workload::workload_kind;
 use crate::api::{AgentRuntime, Rollout, Step};
@@ -75,7 +75,7 @@ pub(super) fn plan(
     };
     let mut owner = deployment(&objects, name);
     if owner.is_none() && args.quality_gate.searches_prompt() && agent.at("/spec/workloadRef").is_some() {
-        let live = read_live(namespace, &args.quality_gate, given, environment);
+        let live = read_live(namespace, given, environment);
         objects.extend(live.map_err(|failure| failure.hint("without a cluster, use --purpose or --prompt"))?.objects);
         owner = deployment(&objects, &workload_kind(&agent).stable_name(name)).or_else(|| deployment(&objects, name));
     }

@@ -1,6 +1,7 @@
 //! `serin init --follow`: plans an agent for a Deployment that another tool keeps applying.
 
 use std::collections::BTreeSet;
+use std::io::{self, IsTerminal as _};
 use std::sync::Arc;
 
 use serde_json::{Value, json};
@@ -8,18 +9,20 @@ use serde_json::{Value, json};
 use super::InitArgs;
 use super::advice::{helm_arguments, install_steps, pre_stop_note};
 use super::agent::{SCALED_PODS, agent_files, first_share};
+use super::chart_trial::image_of;
 use super::choice::{choose_deployment, choose_service};
 use super::files::{PlannedFile, in_directory, kinds_in, plain_objects, refuse_existing};
 use super::layout::{OWN_DIRECTORY, below};
 use super::plan::{InitPlan, PlannedCheck};
-use super::quality_gate::QualityGateArgs;
-use super::revert_paths::TeamRepository;
+use super::repository::TeamRepository;
+use super::revert_paths::ProposedPaths;
 use super::source::{FIRST_SOURCE, NewSource};
 use super::values::{SerinValues, SourceNeeds, VALUES_FILE};
 use crate::api::deploy_tool::DeployTool;
 use crate::api::names::WORKLOAD_LABEL;
 use crate::api::neighbours::{Neighbours, TestTraffic, kinds_for_init};
 use crate::api::workload::{AUTOSCALER_KINDS, account_of, floating_tags, unpinnable_images};
+use crate::cli::commit::is_confirmed;
 use crate::cli::common::connect::{cluster_failure, connect, connection, with_cluster_timeout};
 use crate::cli::common::exit::{ExitStatus, Failure};
 use crate::cli::common::output::to_yaml;
@@ -30,9 +33,30 @@ use crate::ids::AgentKey;
 use crate::manifest::rules::Rules;
 use crate::manifest::workload::DeploymentLinks;
 use crate::manifest::workload::followed::join;
-use crate::object::{Kind, Object, ObjectKey};
+use crate::object::{ImageRef, Kind, Object, ObjectKey};
 use crate::reconcile::agent::neighbours::add_listed;
 use crate::settings::{Environment, GivenSettings};
+use crate::text::some_of;
+
+/// How the image names of common databases and queues begin.
+const DATA_STORES: [&str; 16] = [
+    "chroma",
+    "clickhouse",
+    "elasticsearch",
+    "etcd",
+    "kafka",
+    "mariadb",
+    "minio",
+    "mongo",
+    "mysql",
+    "pgvector",
+    "postgres",
+    "qdrant",
+    "rabbitmq",
+    "redis",
+    "valkey",
+    "weaviate",
+];
 
 pub(super) fn plan(
     args: &InitArgs,
@@ -44,7 +68,7 @@ pub(super) fn plan(
     let here = &environment.current_dir;
     let neighbours = match &args.rendered {
         Some(file) => Neighbours { objects: read_rendered(here, file, &args.namespace)?, ..Neighbours::default() },
-        None => read_live(&args.namespace, &args.quality_gate, given, environment)
+        None => read_live(&args.namespace, given, environment)
             .map_err(|failure| failure.hint("without a cluster, pass the manifests with --rendered"))?,
     };
     let app = FoundApp::find(args, team, &neighbours.objects)?;
@@ -99,6 +123,13 @@ pub(super) fn plan(
         values.request_neighbours_role();
     }
     let mut notes = findings(app.deployment, app.autoscaler, &app.paths);
+    if !app.unconfirmed_paths.is_empty() {
+        notes.push(format!(
+            "does your tool deploy the app from {}? Only a name matches; \
+             add the right files to `revertPaths` in the agent and in {VALUES_FILE}",
+            some_of(&app.unconfirmed_paths)
+        ));
+    }
     notes.extend(neighbours.check(&app.joined, TestTraffic::From(&Rules::default().own_namespace)).warnings);
     if values.refuses_follow_role() {
         notes.push(format!(
@@ -113,8 +144,8 @@ pub(super) fn plan(
         new_files.push(values.into_new_file("# Serin's Helm values.\n")?);
     }
 
-    let scale_down = how_to_scale_down(&team.replica_keys(app.deployment, &app.paths), app.autoscaler);
-    let next_steps = next_steps(&agent, &file, installation, &scale_down);
+    let scale_down = how_to_scale_down(team.replica_key(app.deployment, &app.paths), app.deployment, app.autoscaler);
+    let next_steps = next_steps(&agent, &file, installation, &scale_down) + &verdict_step(app.deployment);
     let check = PlannedCheck::Source { name: source.name };
     Ok(InitPlan { agent, directory, new_files, edited_files, notes, check, next_steps })
 }
@@ -133,6 +164,7 @@ struct FoundApp<'a> {
     accounts: Vec<String>,
     /// `revertPaths`.
     paths: BTreeSet<String>,
+    unconfirmed_paths: BTreeSet<String>,
 }
 
 impl<'a> FoundApp<'a> {
@@ -142,7 +174,9 @@ impl<'a> FoundApp<'a> {
         let mut workloads = Vec::from_iter(objects.iter().copied().filter(|object| object.kind().group == "apps"));
         if args.rendered.is_none() {
             // A database in the namespace must not make the choice ambiguous.
-            workloads.retain(|object| object.is_of(&Kind::DEPLOYMENT));
+            workloads.retain(|object| {
+                object.is_of(&Kind::DEPLOYMENT) || object.kind().kind == "StatefulSet" && !is_data_store(object)
+            });
         }
         let deployment = choose_deployment(&workloads, &[], args)?;
         objects.retain(|object| object.namespace() == deployment.namespace());
@@ -159,14 +193,13 @@ impl<'a> FoundApp<'a> {
         let joined =
             join(&manifest, deployment, all, &rules).map_err(|why| Failure::message(ExitStatus::Findings, why))?;
 
-        let keys = DeployTool::of(deployment).map(DeployTool::into_keys).unwrap_or_default();
-        let paths =
-            team.revert_paths(deployment, all.iter().map(AsRef::as_ref).find(|object| keys.contains(&object.key())));
+        let ProposedPaths { confirmed: paths, unconfirmed: unconfirmed_paths } =
+            ask_about(team.revert_paths(deployment, all))?;
         let autoscaler = AUTOSCALER_KINDS.into_iter().rev().find_map(|kind| links.linked_to(&agent.name, kind).next());
         let (runtime, pods) = scale_of(deployment, autoscaler);
         manifest.merge(&json!({"spec": {"workloadRef": {"follow": {"revertPaths": paths}}, "runtime": runtime}}));
         manifest.remove_nulls();
-        Ok(Self { deployment, autoscaler, manifest, joined, pods, accounts, paths })
+        Ok(Self { deployment, autoscaler, manifest, joined, pods, accounts, paths, unconfirmed_paths })
     }
 
     /// The first lines of the agent's spec.
@@ -185,6 +218,24 @@ impl<'a> FoundApp<'a> {
             revert_paths: self.paths.clone(),
         }
     }
+}
+
+fn is_data_store(workload: &Object) -> bool {
+    let image = image_of(workload);
+    DATA_STORES.iter().any(|name| ImageRef::parse(&image).name.starts_with(name))
+}
+
+/// On a terminal, lets the user decide about each unconfirmed path.
+fn ask_about(mut paths: ProposedPaths) -> Result<ProposedPaths, Failure> {
+    if io::stdin().is_terminal() {
+        for path in std::mem::take(&mut paths.unconfirmed) {
+            if is_confirmed(&format!("Does your tool deploy the app from {path}, so that a rollback may restore it?"))?
+            {
+                paths.confirmed.insert(path);
+            }
+        }
+    }
+    Ok(paths)
 }
 
 /// Whether Serin is installed, and has a source for the new agent.
@@ -223,7 +274,6 @@ fn next_steps(agent: &AgentKey, file: &str, installed: Installed, scale_down: &s
 /// The objects of a namespace that concern its Deployments, and those of the tools that apply them.
 pub(super) fn read_live(
     namespace: &str,
-    quality_gate: &QualityGateArgs,
     given: &GivenSettings,
     environment: &Environment,
 ) -> Result<Neighbours, Failure> {
@@ -235,9 +285,7 @@ pub(super) fn read_live(
             objects.iter().filter_map(|object| DeployTool::of(object)).flat_map(DeployTool::into_keys),
         );
         objects.extend(cluster.list(&Kind::SERVICE, Some(namespace)).await.map_err(cluster_failure)?);
-        if quality_gate.searches_prompt() {
-            objects.extend(cluster.list(&Kind::CONFIG_MAP, Some(namespace)).await.unwrap_or_default());
-        }
+        objects.extend(cluster.list(&Kind::CONFIG_MAP, Some(namespace)).await.unwrap_or_default());
         for key in releases {
             objects.extend(cluster.get(&key).await.unwrap_or_default());
         }
@@ -304,12 +352,29 @@ fn findings(deployment: &Object, autoscaler: Option<&Object>, paths: &BTreeSet<S
     found
 }
 
-fn how_to_scale_down(keys: &[String], autoscaler: Option<&Object>) -> String {
-    let keys = match keys.len() {
-        1..=3 => keys.join(" or "),
-        _ => "the replicas of the Deployment (in most charts, `replicaCount`)".to_owned(),
-    };
+fn how_to_scale_down(key: Option<String>, deployment: &Object, autoscaler: Option<&Object>) -> String {
     let autoscaler = autoscaler
-        .map(|object| format!(", and remove {} (in most charts, `autoscaling.enabled: false`)", object.key()));
-    format!("Set {keys} to 0{}.", autoscaler.unwrap_or_default())
+        .map(|object| format!(", and remove {} (in most charts, `autoscaling.enabled: false`)", object.key()))
+        .unwrap_or_default();
+    match key {
+        Some(key) => format!("Set {key} to 0{autoscaler}."),
+        None => format!(
+            "Set the replicas of {} to 0{autoscaler}.\n   \
+             Serin could not confirm which value does that. Render your change, and check that it scales nothing else.",
+            deployment.key()
+        ),
+    }
+}
+
+fn verdict_step(deployment: &Object) -> String {
+    let example = match DeployTool::of(deployment) {
+        Some(DeployTool::Flux(release)) if release.kind.kind == "Kustomization" => "flux/health-check",
+        Some(DeployTool::Flux(_) | DeployTool::Helm) => "helm/verdict.yaml",
+        Some(DeployTool::ArgoCd(_)) => "argo-cd/verdict.yaml",
+        None => "README.md",
+    };
+    format!(
+        "5. Your tool now reports success before a release is tested, and deploys what depends on it.\n   \
+         To make it wait for the verdict, see examples/follow/{example} in Serin's repository.\n"
+    )
 }

@@ -5,7 +5,8 @@
 //! | File | Contents |
 //! |---|---|
 //! | `follow`, `existing`, `adopt` | the modes: `--follow`, `--agent`, and neither flag |
-//! | `files`, `layout`, `objects`, `revert_paths`, `choice` | what the repository has |
+//! | `files`, `layout`, `objects`, `repository`, `choice` | what the repository has |
+//! | `revert_paths`, `replica_key`, `chart_trial` | the evidence for what `--follow` proposes |
 //! | `agent`, `quality_gate` | the generated manifests |
 //! | `values`, `source` | Serin's Helm values |
 //! | `plan`, `advice` | what is written and printed |
@@ -13,6 +14,7 @@
 mod adopt;
 mod advice;
 mod agent;
+mod chart_trial;
 mod choice;
 mod existing;
 mod files;
@@ -21,6 +23,8 @@ mod layout;
 mod objects;
 mod plan;
 mod quality_gate;
+mod replica_key;
+mod repository;
 mod revert_paths;
 mod source;
 mod values;
@@ -29,7 +33,7 @@ use std::path::{Path, PathBuf};
 
 use files::yaml_files;
 use quality_gate::QualityGateArgs;
-use revert_paths::TeamRepository;
+use repository::TeamRepository;
 
 use crate::cli::common::connect::repository_failure;
 use crate::cli::exit::{ExitStatus, Failure, usage};

@@ -1,43 +1,51 @@
-//! Finds the files from which another tool renders a Deployment, and its replica count there. Pure.
+//! Finds the files from which another tool renders a Deployment. A file needs evidence: the release
+//! names it, or it alone gives the live object.
 
 use std::collections::BTreeSet;
 use std::iter::repeat;
-use std::path::Path;
+use std::sync::Arc;
 
 use serde_json::Value;
 
+use super::chart_trial::{ChartTrial, image_of};
 use super::choice::prefer;
-use super::layout::{YamlFiles, below};
+use super::layout::{below, own_kustomizations};
+use super::repository::{TeamRepository, is_in, items, may_define};
 use crate::api::deploy_tool::DeployTool;
 use crate::api::names::AGENT_LABEL;
-use crate::api::workload::{as_agent, pod_source};
-use crate::decision::edit::read_documents;
+use crate::api::version::content::without_hash;
 use crate::ids::TreePath;
-use crate::object::fields::changed_leaves;
-use crate::object::{ImageRef, Object};
-use crate::render::{CHART_FILE, KUSTOMIZATION_FILES, resolve};
+use crate::manifest::workload::followed::used_by_pods;
+use crate::object::{ImageRef, Kind, Object, ObjectKey};
+use crate::render::{CHART_FILE, resolve};
 
-pub(super) struct TeamRepository<'a> {
-    pub(super) root: &'a Path,
-    pub(super) yaml: &'a YamlFiles,
-    /// The directory that the user has named, or is in.
-    pub(super) named: &'a str,
-    /// The values files that the user has named.
-    pub(super) values: &'a [String],
+/// Files and directories that may have the app.
+#[derive(Default)]
+pub(super) struct ProposedPaths {
+    pub(super) confirmed: BTreeSet<String>,
+    /// Only a name matches, so a person has to decide.
+    pub(super) unconfirmed: BTreeSet<String>,
 }
 
 impl TeamRepository<'_> {
-    /// Proposes `revertPaths`. `release` is the live Application, HelmRelease or Kustomization.
-    pub(super) fn revert_paths(&self, deployment: &Object, release: Option<&Object>) -> BTreeSet<String> {
-        let mut paths = BTreeSet::from_iter(self.values.iter().cloned());
-        paths.extend((!self.named.is_empty()).then(|| self.named.to_owned()));
-        if paths.is_empty() {
-            paths = self.of_release(deployment, release);
+    /// Proposes `revertPaths`. The `live` objects may include its release and its ConfigMaps.
+    pub(super) fn revert_paths(&self, deployment: &Object, live: &[Arc<Object>]) -> ProposedPaths {
+        let find = |key: &ObjectKey| live.iter().map(AsRef::as_ref).find(|object| object.is_named_by(key));
+        let release = DeployTool::of(deployment).and_then(|tool| tool.into_keys().iter().find_map(find));
+        let mut proposed = ProposedPaths::default();
+        proposed.confirmed.extend(self.values.iter().cloned());
+        proposed.confirmed.extend((!self.named.is_empty()).then(|| self.named.to_owned()));
+        if proposed.confirmed.is_empty() {
+            proposed.confirmed = self.of_release(deployment, release);
         }
-        if paths.is_empty() {
-            paths =
-                self.with_image(deployment, release.and_then(|it| self.existing(it.text("/spec/path")?)).as_deref());
+        if proposed.confirmed.is_empty() {
+            let applies = release.and_then(|release| self.existing(release.text("/spec/path")?));
+            proposed = self.with_image(deployment, applies.as_deref());
         }
+        for key in used_by_pods(deployment).iter().filter(|key| key.kind == Kind::CONFIG_MAP) {
+            self.add_config_map(key, find(key), &mut proposed);
+        }
+        let paths = &mut proposed.confirmed;
         let charts = paths.iter().map(|path| (path, TreePath::new(below(path, CHART_FILE))));
         let values = charts
             .filter(|(_, file)| self.yaml.contains_key(file))
@@ -47,7 +55,8 @@ impl TeamRepository<'_> {
         paths.extend(Vec::from_iter(dependencies));
         let all = paths.clone();
         paths.retain(|path| !all.iter().any(|outer| outer != path && is_in(path, outer)));
-        paths
+        proposed.unconfirmed.retain(|path| !all.iter().any(|outer| is_in(path, outer)));
+        proposed
     }
 
     /// The files that define the Application or the HelmRelease, and the local paths that it names.
@@ -74,9 +83,9 @@ impl TeamRepository<'_> {
     }
 
     /// The charts, kustomizations and files that name the image, preferably where Flux `applies`.
-    fn with_image(&self, deployment: &Object, applies: Option<&str>) -> BTreeSet<String> {
-        let agent = as_agent(deployment);
-        let image = ImageRef::parse(pod_source(&agent).template().and_then(|it| it.image()).unwrap_or_default());
+    fn with_image(&self, deployment: &Object, applies: Option<&str>) -> ProposedPaths {
+        let image = image_of(deployment);
+        let image = ImageRef::parse(&image);
         let names_image = |file: &&TreePath| {
             self.leaves(file)
                 .iter()
@@ -91,90 +100,112 @@ impl TeamRepository<'_> {
         let values = self.mentioning(image.tag).filter(|file| {
             !image.tag.is_empty() && applies.is_none() && self.documents(file).iter().all(|it| it["kind"].is_null())
         });
-        files.into_iter().chain(values.filter(sets_tag)).map(|file| self.unit_of(file)).collect()
-    }
-
-    /// Such as "`replicaCount` in chart/values.yaml", for each key in `paths` that may be the one.
-    pub(super) fn replica_keys(&self, deployment: &Object, paths: &BTreeSet<String>) -> Vec<String> {
-        let mut keys = Vec::new();
-        for file in self.yaml.keys().filter(|file| paths.iter().any(|path| is_in(file.as_str(), path))) {
-            let is_count = |key: &str| {
-                key.rsplit('.').next().is_some_and(|name| ["replicas", "replicaCount"].contains(&name))
-                    || key.starts_with("replicas[") && key.ends_with("count")
-            };
-            for document in self.documents(file) {
-                let is_other = document["spec"]["template"]["spec"]["containers"].is_array()
-                    && !deployment.name().contains(document["metadata"]["name"].as_str().unwrap_or_default());
-                let found =
-                    changed_leaves(&Value::Null, &document).into_iter().filter(|(key, _)| is_count(key) && !is_other);
-                keys.extend(found.map(|(key, [_, value])| (file, key, value)));
-            }
+        let files = BTreeSet::from_iter(files.into_iter().chain(values.filter(sets_tag)));
+        let units = BTreeSet::from_iter(files.iter().map(|file| self.unit_of(file)));
+        let mut confirmed = self.confirmed_by_chart(deployment, &units, &files);
+        if confirmed.is_empty() {
+            confirmed = self.confirmed_by_manifest(deployment, &units, &files);
         }
-        let replicas = deployment.integer("/spec/replicas");
-        prefer(&mut keys, |(.., value)| replicas.is_some() && value.parse().ok() == replicas);
-        prefer(&mut keys, |(_, key, _)| key.split('.').any(|part| deployment.name().ends_with(&part.to_lowercase())));
-        prefer(&mut keys, |(_, key, _)| key.split('.').any(|part| deployment.name().split('-').any(|it| it == part)));
-        let depth = keys.iter().map(|(_, key, _)| key.trim_start_matches("spec.values.").split('.').count()).min();
-        keys.retain(|(_, key, _)| Some(key.trim_start_matches("spec.values.").split('.').count()) == depth);
-        // Values outside of a chart override its own.
-        let charts = Vec::from_iter(self.yaml.keys().filter_map(|file| file.as_str().strip_suffix(CHART_FILE)));
-        prefer(&mut keys, |(file, ..)| !charts.iter().any(|chart| file.as_str().starts_with(chart)));
-        keys.into_iter().map(|(file, key, _)| format!("`{key}` in {file}")).collect()
+        ProposedPaths { unconfirmed: &units - &confirmed, confirmed }
     }
 
-    /// The directory of the chart or the kustomization that has a `file`, or else the file.
-    fn unit_of(&self, file: &TreePath) -> String {
-        let is_unit = |directory: &&str| {
-            KUSTOMIZATION_FILES
-                .iter()
-                .chain(&[CHART_FILE])
-                .any(|name| self.yaml.contains_key(&TreePath::new(below(directory, name))))
+    /// The only chart that makes the Deployment, and the only values that give it the live image.
+    fn confirmed_by_chart(
+        &self,
+        deployment: &Object,
+        units: &BTreeSet<String>,
+        files: &BTreeSet<&TreePath>,
+    ) -> BTreeSet<String> {
+        let trials =
+            units.iter().filter(|unit| self.is_chart(unit)).map(|chart| ChartTrial { team: self, chart, deployment });
+        let [trial] = &Vec::from_iter(trials.filter(ChartTrial::makes_deployment))[..] else { return BTreeSet::new() };
+        let mut confirmed = BTreeSet::from([trial.chart.to_owned()]);
+        if !trial.gives_live_image(&[])
+            && let [values] =
+                Vec::from_iter(files.iter().filter(|file| trial.gives_live_image(&self.documents(file))))[..]
+        {
+            confirmed.insert(values.to_string());
+        }
+        confirmed
+    }
+
+    /// The only manifest or kustomization that sets the live image, with its own bases.
+    fn confirmed_by_manifest(
+        &self,
+        deployment: &Object,
+        units: &BTreeSet<String>,
+        files: &BTreeSet<&TreePath>,
+    ) -> BTreeSet<String> {
+        let image = image_of(deployment);
+        let sets_image = |document: &Value| {
+            let mut containers = items(&document["spec"]["template"]["spec"]["containers"]);
+            may_define(document, deployment.name()) && containers.any(|container| container["image"] == *image)
+                || items(&document["images"]).any(|entry| entry["newTag"] == ImageRef::parse(&image).tag)
         };
-        file.as_str()
-            .rsplit_once('/')
-            .map(|(directory, _)| directory)
-            .filter(is_unit)
-            .unwrap_or(file.as_str())
-            .to_owned()
+        let files = files.iter().filter(|file| self.documents(file).iter().any(sets_image));
+        let found = BTreeSet::from_iter(files.map(|file| self.unit_of(file)));
+        let is_of_helm = deployment.annotation("meta.helm.sh/release-name").is_some();
+        match found.first() {
+            Some(unit) if found.len() == 1 && !is_of_helm && !self.is_chart(unit) => {
+                let is_file = self.yaml.contains_key(&TreePath::new(unit));
+                if is_file { found } else { &own_kustomizations(self.yaml, unit) & units }
+            }
+            Some(_) | None => BTreeSet::new(),
+        }
     }
 
-    /// A `path` from the root of the repository, if it has manifests.
-    fn existing(&self, path: &str) -> Option<String> {
-        let path = resolve(&TreePath::new(""), path)?.to_string();
-        (!path.is_empty() && self.yaml.keys().any(|file| is_in(file.as_str(), &path))).then_some(path)
-    }
-
-    fn mentioning(&self, word: &str) -> impl Iterator<Item = &TreePath> {
-        self.yaml.iter().filter(move |(_, text)| String::from_utf8_lossy(text).contains(word)).map(|(file, _)| file)
-    }
-
-    fn documents(&self, file: &TreePath) -> Vec<Value> {
-        read_documents(file, &self.yaml[file]).unwrap_or_default().into_iter().map(|it| it.into_value()).collect()
-    }
-
-    fn leaves(&self, file: &TreePath) -> Vec<(String, String)> {
-        self.documents(file)
-            .iter()
-            .flat_map(|it| changed_leaves(&Value::Null, it))
-            .map(|(key, [_, value])| (key, value))
-            .collect()
+    /// Adds the files of a ConfigMap that the pods read. Other environments may have the same name.
+    fn add_config_map(&self, key: &ObjectKey, live: Option<&Object>, proposed: &mut ProposedPaths) {
+        let mut definitions = Vec::new();
+        for file in self.mentioning(without_hash(&key.name)) {
+            let documents = self.documents(file);
+            definitions.extend(documents.iter().filter_map(|document| config_map_files(file, document, key, live)));
+        }
+        let is_proposed = |files: &Vec<String>| proposed.confirmed.iter().any(|path| is_in(&files[0], path));
+        let is_beside =
+            |files: &Vec<String>| proposed.confirmed.iter().any(|path| directory_of(path) == directory_of(&files[0]));
+        prefer(&mut definitions, is_proposed);
+        prefer(&mut definitions, is_beside);
+        let is_certain = definitions.len() == 1 || definitions.iter().all(is_proposed);
+        let paths = if is_certain { &mut proposed.confirmed } else { &mut proposed.unconfirmed };
+        paths.extend(definitions.concat());
     }
 }
 
-fn is_in(path: &str, outer: &str) -> bool {
-    below(path, "").starts_with(&below(outer, ""))
+/// If a `document` defines or generates a ConfigMap: its `file`, and then the files that it reads.
+fn config_map_files(file: &TreePath, document: &Value, key: &ObjectKey, live: Option<&Object>) -> Option<Vec<String>> {
+    let namespace = document["metadata"]["namespace"].as_str().or(document["namespace"].as_str());
+    if namespace.is_some_and(|namespace| namespace != key.namespace) {
+        return None;
+    }
+    let mut files = vec![file.to_string()];
+    if document["kind"] == "ConfigMap" && document["metadata"]["name"] == *key.name {
+        return live.is_none_or(|live| live.at("/data") == document.get("data")).then_some(files);
+    }
+    let has_name = |generator: &&Value| generator["name"] == *key.name || generator["name"] == without_hash(&key.name);
+    let generator = items(&document["configMapGenerator"]).find(has_name)?;
+    let directory = TreePath::new(directory_of(file.as_str()));
+    for source in items(&generator["files"]).chain(items(&generator["envs"])).filter_map(Value::as_str) {
+        let path = source.split_once('=').map_or(source, |(_key, path)| path);
+        files.extend(resolve(&directory, path).map(|path| path.to_string()));
+    }
+    Some(files)
+}
+
+fn directory_of(path: &str) -> &str {
+    path.rsplit_once('/').map_or("", |(directory, _)| directory)
 }
 
 /// The charts and values files in the `spec` of an Application or a HelmRelease.
 fn local_paths(spec: &Value) -> Vec<String> {
     fn texts(list: &Value) -> impl Iterator<Item = &str> {
-        list.as_array().into_iter().flatten().filter_map(Value::as_str)
+        items(list).filter_map(Value::as_str)
     }
     let (chart, mut paths) = (&spec["chart"]["spec"], Vec::new());
     if chart["sourceRef"]["kind"] == "GitRepository" {
         paths.extend(texts(&chart["valuesFiles"]).chain(chart["chart"].as_str()).map(str::to_owned));
     }
-    for source in spec["sources"].as_array().into_iter().flatten().chain([&spec["source"]]) {
+    for source in items(&spec["sources"]).chain([&spec["source"]]) {
         let directory = source["path"].as_str();
         // `$name/file` and `/file` start at the root of a repository.
         let from_root = |file: &str| match file.starts_with(['$', '/']) {

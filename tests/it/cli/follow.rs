@@ -29,43 +29,105 @@ fn init(directory: &TempDir, rendered: &str) -> String {
     text
 }
 
+const VALUES: &str =
+    "image: {repository: registry.example.com/assistant, tag: 1.0.0}\nreplicaCount: 4\nllm: {replicas: 4}\n";
+const UNCONFIRMED: &str = "the replicas of Deployment shop/assistant";
+
+#[track_caller]
+fn assert_proposed(files: &[(&str, &str)], rendered: &str, paths: &str, key: &str) -> String {
+    let text = init(&repository(files), rendered);
+    assert!(text.contains(&format!("may restore {paths};")) && text.contains(&format!("Set {key} to 0.")), "{text}");
+    text
+}
+
 #[test]
-fn init_proposes_the_files_of_the_app_and_names_its_replica_count() {
-    let values = "image: {repository: registry.example.com/assistant}\nreplicaCount: 4\nredis: {replicaCount: 1}\n";
+fn init_proposes_the_files_that_a_release_names_and_guesses_no_value_of_a_remote_chart() {
+    assert_proposed(&[("apps/release.yaml", RELEASE)], DEPLOYMENT, "apps/release.yaml", UNCONFIRMED);
+    let files = [("argo/bot.yaml", APPLICATION), ("apps/assistant/values.yaml", VALUES)];
+    assert_proposed(&files, DEPLOYMENT, "apps/assistant/values.yaml, argo/bot.yaml", UNCONFIRMED);
+}
+
+#[test]
+fn init_asks_about_files_in_which_only_the_image_name_matches() {
+    let example = DEPLOYMENT.replace("1.0.0", "TAG");
+    let files =
+        [("k8s/kustomization.yaml", "resources: [bot.yaml]"), ("k8s/bot.yaml", DEPLOYMENT), ("docs/a.yaml", &example)];
+    let text = assert_proposed(&files, DEPLOYMENT, "k8s", "`spec.replicas` in k8s/bot.yaml");
+    assert!(text.contains("deploy the app from docs/a.yaml?"), "{text}");
+
+    let text = init(&repository(&[("env/prod.yaml.gotmpl", VALUES), ("docs/example.yaml", VALUES)]), DEPLOYMENT);
+    assert!(
+        text.contains("from docs/example.yaml?") && text.contains(UNCONFIRMED) && !text.contains("may restore"),
+        "{text}"
+    );
+}
+
+#[test]
+fn init_proposes_the_files_of_the_config_maps_that_the_pods_read() {
+    let generator = "configMapGenerator: [{name: prompt, files: [system=prompt.txt]}]";
+    let files = [
+        ("apps/release.yaml", RELEASE),
+        ("apps/kustomization.yaml", generator),
+        ("test/kustomization.yaml", generator),
+    ];
+    let rendered = DEPLOYMENT.replace(
+        "      containers:",
+        "      volumes: [{name: a, configMap: {name: prompt-6ct58987ht}}]\n      containers:",
+    );
+    assert_proposed(&files, &rendered, "apps/kustomization.yaml, apps/prompt.txt, apps/release.yaml", UNCONFIRMED);
+}
+
+#[test]
+#[ignore = "needs helm"]
+fn init_names_a_value_only_if_the_chart_scales_just_the_deployment_with_it() {
+    let fixed = DEPLOYMENT.replace("1.0.0", "{{ .Values.image.tag }}");
+    let scaled = fixed.replace("replicas: 4", "replicas: {{ .Values.replicaCount }}");
+    let shared = scaled.replace("assistant", "llm");
+    let model = shared.replace("replicaCount", "llm.replicas");
+    let metadata = "apiVersion: v2\nname: bot\nversion: 1.0.0\n";
+    let chart = [
+        ("chart/Chart.yaml", metadata),
+        ("chart/values.yaml", VALUES),
+        ("chart/templates/bot.yaml", &scaled),
+        ("chart/templates/llm.yaml", &model),
+    ];
     let local = "kind: Application\nmetadata: {name: assistant}\n\
                  spec: {source: {path: chart, helm: {valueFiles: [../prod/bot.yaml]}}}";
-    let chart = [("chart/Chart.yaml", "name: bot"), ("chart/values.yaml", values)];
+    let common = "apiVersion: v2\nname: a\nversion: 1.0.0\n";
+    let with_common = format!("{metadata}dependencies: [{{name: a, version: 1.0.0, repository: 'file://../common'}}]");
+    let older = VALUES.replace("1.0.0", "0.1.0");
     for (files, paths, key) in [
-        (&[("apps/release.yaml", RELEASE)][..], "apps/release.yaml", "`spec.values.replicaCount` in apps/release.yaml"),
+        (&[("docs/example.yaml", VALUES)][..], "chart", "`replicaCount` in chart/values.yaml"),
         (
-            &[("argo/bot.yaml", APPLICATION), ("apps/assistant/values.yaml", values)],
-            "apps/assistant/values.yaml, argo/bot.yaml",
-            "`replicaCount` in apps/assistant/values.yaml",
-        ),
-        (
-            &[("a.yaml", local), ("prod/bot.yaml", values), chart[0], chart[1]],
+            &[("a.yaml", local), ("prod/bot.yaml", VALUES)],
             "a.yaml, chart, prod/bot.yaml",
             "`replicaCount` in prod/bot.yaml",
         ),
+        (&[("chart/values.yaml", &older), ("prod.yaml", VALUES)], "chart, prod.yaml", "`replicaCount` in prod.yaml"),
+        (&[("chart/values.yaml", &older)], "chart", "`replicaCount` in the Helm values of this environment"),
         (
-            &[
-                ("chart/Chart.yaml", "dependencies: [{name: a, repository: 'file://../common'}]"),
-                chart[1],
-                ("common/Chart.yaml", "name: a"),
-            ],
+            &[("chart/Chart.yaml", &with_common), ("common/Chart.yaml", common), ("chart/charts/a/Chart.yaml", common)],
             "chart, common",
             "`replicaCount` in chart/values.yaml",
         ),
-        (&chart, "chart", "`replicaCount` in chart/values.yaml"),
-        (
-            &[("k8s/kustomization.yaml", "resources: [bot.yaml]"), ("k8s/bot.yaml", DEPLOYMENT)],
-            "k8s",
-            "`spec.replicas` in k8s/bot.yaml",
-        ),
+        (&[("chart/templates/bot.yaml", &fixed)], "chart", UNCONFIRMED),
+        (&[("chart/templates/llm.yaml", &shared)], "chart", UNCONFIRMED),
     ] {
-        let text = init(&repository(files), DEPLOYMENT);
+        assert_proposed(&[&chart, files].concat(), DEPLOYMENT, paths, key);
+    }
+}
+
+#[test]
+fn init_names_the_example_for_the_verdict_that_fits_the_tool() {
+    let flux = |group| format!("labels: {{{group}.toolkit.fluxcd.io/name: a, {group}.toolkit.fluxcd.io/namespace: a}}");
+    for (marks, example) in [
+        (flux("kustomize"), "examples/follow/flux/health-check"),
+        (flux("helm"), "examples/follow/helm/verdict.yaml"),
+        ("labels: {argocd.argoproj.io/instance: a}".to_owned(), "examples/follow/argo-cd/verdict.yaml"),
+    ] {
+        let text = init(&repository(&[]), &DEPLOYMENT.replacen("metadata:\n", &format!("metadata:\n  {marks}\n"), 1));
         assert!(
-            text.contains(&format!("may restore {paths};")) && text.contains(&format!("Set {key} to 0.")),
+            text.contains(example) && std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join(example).exists(),
             "{text}"
         );
     }

@@ -10,6 +10,25 @@ use crate::support::until;
 
 const VALUES: &str = "app/values.yaml";
 
+/// Deploys an app with 0 replicas, and pushes its values and then its agent.
+async fn add_app(site: &Site) {
+    for (path, object) in app(&site.namespace, AGENT, "1.0.0") {
+        site.plane.create(&path, &object).await;
+    }
+    let agent = format!(
+        "apiVersion: omnia.altairalabs.ai/v1alpha1\nkind: AgentRuntime\nmetadata: {{name: {AGENT}, namespace: {}}}\nspec:\n  \
+         workloadRef: {{kind: Deployment, name: {AGENT}, follow: {{revertPaths: [app]}}}}\n  \
+         rollout: {{preset: safe, steps: [{{setWeight: 50}}, {{pause: {{}}}}]}}\n",
+        site.namespace
+    );
+    site.clone.push_file(VALUES, "tag: 1.0.0\nhost: shop\n", "add the app");
+    site.clone.write(
+        "serin/notes.yaml",
+        &format!("{{apiVersion: v1, kind: ConfigMap, metadata: {{name: notes, namespace: {}}}}}", site.namespace),
+    );
+    site.clone.push_file("serin/agent.yaml", &agent, "guard the app");
+}
+
 #[tokio::test]
 #[ignore = "needs a control plane"]
 async fn a_pipeline_waits_for_its_commits_and_people_abort_retry_and_promote() {
@@ -34,21 +53,7 @@ async fn a_pipeline_waits_for_its_commits_and_people_abort_retry_and_promote() {
         site.edit("deployments", AGENT, &deployment).await;
         commit
     };
-    for (path, object) in app(&site.namespace, AGENT, "1.0.0") {
-        site.plane.create(&path, &object).await;
-    }
-    let agent = format!(
-        "apiVersion: omnia.altairalabs.ai/v1alpha1\nkind: AgentRuntime\nmetadata: {{name: {AGENT}, namespace: {}}}\nspec:\n  \
-         workloadRef: {{kind: Deployment, name: {AGENT}, follow: {{revertPaths: [app]}}}}\n  \
-         rollout: {{preset: safe, steps: [{{setWeight: 50}}, {{pause: {{}}}}]}}\n",
-        site.namespace
-    );
-    site.clone.push_file(VALUES, "tag: 1.0.0\nhost: shop\n", "add the app");
-    site.clone.write(
-        "serin/notes.yaml",
-        &format!("{{apiVersion: v1, kind: ConfigMap, metadata: {{name: notes, namespace: {}}}}}", site.namespace),
-    );
-    site.clone.push_file("serin/agent.yaml", &agent, "guard the app");
+    add_app(&site).await;
     let diff = ["diff", "serin", "--revert-path=app", "--allow-namespace", &site.namespace, &kubeconfig];
     serin(&diff, 1, &format!("starts {AGENT}-stable from the template"));
     let flags = [&format!("--repo={}", site.repo()), "--path=serin", "--revert-path=app"];
@@ -59,7 +64,9 @@ async fn a_pipeline_waits_for_its_commits_and_people_abort_retry_and_promote() {
     until("the refusal has ended", || async { serin_in(site.clone.directory(), &["wait", "--timeout=5s"]).code == 0 })
         .await;
     wait("HEAD", 0, "is live");
-    wait(&release("1.0.0", "store").await, 0, "is live");
+    let skipped = site.push_file(VALUES, "tag: 1.5.0\nhost: shop\n", "a release that the tool skips");
+    wait(&release("1.0.0", "store").await, 0, "live; nothing was tested");
+    wait(&skipped, 5, "replaced by a newer commit");
     steer("promote", 3, "only while Serin can reach git");
     steer("retry", 3, "run git revert");
 
@@ -105,4 +112,85 @@ async fn a_pipeline_waits_for_its_commits_and_people_abort_retry_and_promote() {
     .await;
     let is_of_app = |resource: &str| ["deployments", "services", "configmaps"].contains(&resource);
     assert!(!site.requests().iter().any(|it| it.is_write() && it.name() == AGENT && is_of_app(&it.resource())));
+}
+
+#[tokio::test]
+#[ignore = "needs a control plane"]
+async fn the_first_failure_is_reverted_without_a_revision_and_the_cluster_has_each_verdict() {
+    let site = Site::empty().await;
+    add_app(&site).await;
+    let kubeconfig = format!("--kubeconfig={}", site.plane.kubeconfig(User::Admin).display());
+    let no_clone = tempfile::tempdir().unwrap();
+    let wait = |timeout: &str, code: i32, words: &str| {
+        let output = serin_in(
+            no_clone.path(),
+            &["wait", AGENT, "--in-cluster", "-n", &site.namespace, "--timeout", timeout, &kubeconfig],
+        );
+        let text = output.stdout + &output.stderr;
+        assert!(output.code == code && text.contains(words), "{}: {text}", output.code);
+    };
+    let deploy = async |tag: &str| {
+        let [(_, deployment), ..] = app(&site.namespace, AGENT, tag);
+        site.edit("deployments", AGENT, &deployment).await;
+    };
+    let fail = async |tag: &str| {
+        deploy(tag).await;
+        wait("1s", 6, "no result yet");
+        site.until_step(1).await;
+        assert_eq!(
+            serin_in(site.clone.directory(), &["abort", AGENT, "-n", &site.namespace, "--yes", &kubeconfig]).code,
+            0
+        );
+        site.announce();
+    };
+    wait("1s", 6, "waiting for Serin to create the agent");
+    site.start_with_flags(&[&format!("--repo={}", site.repo()), "--path=serin", "--revert-path=app"]).await;
+    wait("3m", 0, "stable runs image bot:1.0.0");
+
+    // Serin fetches the commit before the tool deploys it.
+    site.push_file(VALUES, "tag: 2.0.0\nhost: shop\n", "a release");
+    until("Serin has the commit", || async {
+        serin_in(site.clone.directory(), &["wait", "--timeout=2s"]).stdout.contains("to change the pods")
+    })
+    .await;
+    fail("2.0.0").await;
+    wait("3m", 1, "rolled back image bot:2.0.0");
+    assert_eq!(site.server_file(VALUES), "tag: 1.0.0\nhost: shop\n");
+    deploy("1.0.0").await;
+    wait("3m", 0, "stable runs image bot:1.0.0");
+
+    // The command for a merge with an edit in doubt works as it is printed.
+    site.clone.pull();
+    site.clone.git(&["switch", "--create", "topic"]);
+    site.clone.write(VALUES, "tag: 3.0.0\nhost: store\n");
+    site.clone.git(&["commit", "--all", "--message=two edits"]);
+    site.clone.git(&["switch", "main"]);
+    site.clone.git(&["merge", "--no-ff", "--no-edit", "topic"]);
+    site.clone.git(&["push", "origin", "main"]);
+    site.announce();
+    let merge = &site.tip()[..10];
+    fail("3.0.0").await;
+    wait("3m", 1, &format!("`host` in {VALUES}; to undo everything, run `git revert {merge} -m 1`"));
+    site.clone.git(&["revert", merge, "-m", "1"]);
+    assert_eq!(site.clone.read(VALUES), "tag: 1.0.0\nhost: shop\n");
+}
+
+#[tokio::test]
+#[ignore = "needs a control plane"]
+async fn init_asks_if_a_stateful_set_other_than_a_database_may_be_the_agent() {
+    let site = Site::empty().await;
+    let objects = app(&site.namespace, "cache", "1.0.0");
+    for (path, object) in &objects {
+        site.plane.create(path, object).await;
+    }
+    let (path, deployment) = &objects[0];
+    for name in ["postgres", "bot"] {
+        let mut spec = json!({"replicas": 0, "selector": deployment["spec"]["selector"], "template": deployment["spec"]["template"]});
+        spec["template"]["spec"]["containers"][0]["image"] = name.into();
+        let set = json!({"apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": {"name": name}, "spec": spec});
+        site.plane.create(&path.replace("deployments", "statefulsets"), &set).await;
+    }
+    let kubeconfig = format!("--kubeconfig={}", site.plane.kubeconfig(User::Admin).display());
+    let output = serin_in(site.clone.directory(), &["init", "--follow", "-n", &site.namespace, &kubeconfig]);
+    assert!(output.code == 2 && output.stderr.contains("workload: cache, StatefulSet bot\n"), "{}", output.stderr);
 }

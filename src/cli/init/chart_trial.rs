@@ -1,0 +1,75 @@
+//! Renders a chart of the repository with the user's `helm`, to learn what its values do.
+
+use std::process::{Command, Stdio};
+
+use serde_json::Value;
+use tempfile::NamedTempFile;
+
+use super::layout::below;
+use super::repository::TeamRepository;
+use crate::api::workload::{as_agent, pod_source};
+use crate::decision::edit::read_objects;
+use crate::ids::TreePath;
+use crate::object::{ImageRef, Kind, Object};
+use crate::render::CHART_FILE;
+
+pub(super) struct ChartTrial<'a> {
+    pub(super) team: &'a TeamRepository<'a>,
+    /// The directory of the chart.
+    pub(super) chart: &'a str,
+    /// The live Deployment.
+    pub(super) deployment: &'a Object,
+}
+
+impl ChartTrial<'_> {
+    /// Whether the Deployment has the label of this chart, or the chart renders it.
+    pub(super) fn makes_deployment(&self) -> bool {
+        let metadata = self.team.documents(&TreePath::new(below(self.chart, CHART_FILE))).pop().unwrap_or_default();
+        let label = metadata["name"]
+            .as_str()
+            .zip(metadata["version"].as_str())
+            .map(|(name, version)| format!("{name}-{version}"));
+        label.is_some() && self.deployment.label("helm.sh/chart") == label.as_deref()
+            || self.render(&[]).iter().any(|object| self.is_deployment(object))
+    }
+
+    pub(super) fn gives_live_image(&self, values: &[Value]) -> bool {
+        self.render(values)
+            .iter()
+            .any(|object| self.is_deployment(object) && image_of(object) == image_of(self.deployment))
+    }
+
+    /// Whether a `rendered` object is the live Deployment, with any tag.
+    pub(super) fn is_deployment(&self, rendered: &Object) -> bool {
+        rendered.is_of(&Kind::DEPLOYMENT)
+            && rendered.name() == self.deployment.name()
+            && ImageRef::parse(&image_of(rendered)).name == ImageRef::parse(&image_of(self.deployment)).name
+    }
+
+    /// The objects with these `values`, of which the last wins. Empty if Helm is missing or fails.
+    pub(super) fn render(&self, values: &[Value]) -> Vec<Object> {
+        self.try_render(values).unwrap_or_default()
+    }
+
+    fn try_render(&self, values: &[Value]) -> Option<Vec<Object>> {
+        let live = self.deployment;
+        let release = live.annotation("meta.helm.sh/release-name").or(live.label("app.kubernetes.io/instance"));
+        let mut helm = Command::new("helm");
+        helm.args(["template", "--namespace", live.namespace()]);
+        let mut files = Vec::new();
+        for layer in values {
+            let file = NamedTempFile::new().ok()?;
+            std::fs::write(&file, layer.to_string()).ok()?;
+            helm.arg("--values").arg(file.path());
+            files.push(file);
+        }
+        helm.args(["--", release.unwrap_or(live.name())]).arg(self.team.root.join(self.chart));
+        let output = helm.stdin(Stdio::null()).output().ok()?;
+        read_objects(&TreePath::new("rendered.yaml"), &output.stdout, live.namespace()).ok()
+    }
+}
+
+/// The image of the app's container.
+pub(super) fn image_of(deployment: &Object) -> String {
+    pod_source(&as_agent(deployment)).template().and_then(|workload| workload.image()).unwrap_or_default().to_owned()
+}

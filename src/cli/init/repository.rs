@@ -1,0 +1,80 @@
+//! Questions about the YAML files of the team's repository. Pure.
+
+use std::path::Path;
+
+use serde_json::Value;
+
+use super::layout::{YamlFiles, below};
+use crate::decision::edit::read_documents;
+use crate::ids::TreePath;
+use crate::object::fields::changed_leaves;
+use crate::render::{CHART_FILE, KUSTOMIZATION_FILES, resolve};
+
+pub(super) struct TeamRepository<'a> {
+    pub(super) root: &'a Path,
+    pub(super) yaml: &'a YamlFiles,
+    /// The directory that the user has named, or is in.
+    pub(super) named: &'a str,
+    /// The values files that the user has named.
+    pub(super) values: &'a [String],
+}
+
+impl TeamRepository<'_> {
+    pub(super) fn is_chart(&self, directory: &str) -> bool {
+        self.yaml.contains_key(&TreePath::new(below(directory, CHART_FILE)))
+    }
+
+    /// The directory of the chart or the kustomization that has a `file`, or else the file.
+    pub(super) fn unit_of(&self, file: &TreePath) -> String {
+        let is_unit = |directory: &&str| {
+            KUSTOMIZATION_FILES
+                .iter()
+                .chain(&[CHART_FILE])
+                .any(|name| self.yaml.contains_key(&TreePath::new(below(directory, name))))
+        };
+        file.as_str()
+            .rsplit_once('/')
+            .map(|(directory, _)| directory)
+            .filter(is_unit)
+            .unwrap_or(file.as_str())
+            .to_owned()
+    }
+
+    /// A `path` from the root of the repository, if it has manifests.
+    pub(super) fn existing(&self, path: &str) -> Option<String> {
+        let path = resolve(&TreePath::new(""), path)?.to_string();
+        (!path.is_empty() && self.yaml.keys().any(|file| is_in(file.as_str(), &path))).then_some(path)
+    }
+
+    pub(super) fn mentioning(&self, word: &str) -> impl Iterator<Item = &TreePath> {
+        self.yaml.iter().filter(move |(_, text)| String::from_utf8_lossy(text).contains(word)).map(|(file, _)| file)
+    }
+
+    pub(super) fn documents(&self, file: &TreePath) -> Vec<Value> {
+        read_documents(file, &self.yaml[file]).unwrap_or_default().into_iter().map(|it| it.into_value()).collect()
+    }
+
+    pub(super) fn leaves(&self, file: &TreePath) -> Vec<(String, String)> {
+        self.documents(file)
+            .iter()
+            .flat_map(|it| changed_leaves(&Value::Null, it))
+            .map(|(key, [_, value])| (key, value))
+            .collect()
+    }
+}
+
+pub(super) fn is_in(path: &str, outer: &str) -> bool {
+    below(path, "").starts_with(&below(outer, ""))
+}
+
+/// The items of a list. Any other value has none.
+pub(super) fn items(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
+}
+
+/// Whether a `document` is the manifest of a `deployment`, or a patch for it. Kustomize can add a
+/// prefix and a suffix to its name.
+pub(super) fn may_define(document: &Value, deployment: &str) -> bool {
+    document["kind"] == "Deployment"
+        && document["metadata"]["name"].as_str().is_some_and(|name| deployment.contains(name))
+}
