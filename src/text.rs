@@ -109,6 +109,13 @@ pub(crate) fn some_of<T: Display>(all: impl IntoIterator<Item = T>) -> String {
     }
 }
 
+/// Whether the name of an image or of a key is that of a common database or queue.
+pub(crate) fn names_data_store(name: &str) -> bool {
+    const STARTS: &str = "chroma clickhouse elasticsearch etcd kafka mariadb minio mongo mysql pgvector postgres \
+                          qdrant rabbitmq redis valkey weaviate";
+    STARTS.split(' ').any(|start| name.starts_with(start))
+}
+
 /// Whether the name of a key, a file or an object says that it holds a prompt.
 pub(crate) fn names_prompt(name: &str) -> bool {
     ["prompt", "instruction", "system_message"].iter().any(|word| name.to_lowercase().contains(word))

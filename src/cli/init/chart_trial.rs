@@ -6,8 +6,7 @@ use serde_json::Value;
 use tempfile::NamedTempFile;
 
 use super::layout::below;
-use super::repository::TeamRepository;
-use crate::api::workload::{as_agent, pod_source};
+use super::repository::{TeamRepository, image_of};
 use crate::decision::edit::read_objects;
 use crate::ids::TreePath;
 use crate::object::{ImageRef, Kind, Object};
@@ -67,9 +66,4 @@ impl ChartTrial<'_> {
         let output = helm.stdin(Stdio::null()).output().ok()?;
         read_objects(&TreePath::new("rendered.yaml"), &output.stdout, live.namespace()).ok()
     }
-}
-
-/// The image of the app's container.
-pub(super) fn image_of(deployment: &Object) -> String {
-    pod_source(&as_agent(deployment)).template().and_then(|workload| workload.image()).unwrap_or_default().to_owned()
 }

@@ -9,12 +9,11 @@ use serde_json::{Value, json};
 use super::InitArgs;
 use super::advice::{helm_arguments, install_steps, pre_stop_note};
 use super::agent::{SCALED_PODS, agent_files, first_share};
-use super::chart_trial::image_of;
 use super::choice::{choose_deployment, choose_service};
 use super::files::{PlannedFile, in_directory, kinds_in, plain_objects, refuse_existing};
 use super::layout::{OWN_DIRECTORY, below};
 use super::plan::{InitPlan, PlannedCheck};
-use super::repository::TeamRepository;
+use super::repository::{TeamRepository, image_of};
 use super::revert_paths::ProposedPaths;
 use super::source::{FIRST_SOURCE, NewSource};
 use super::values::{SerinValues, SourceNeeds, VALUES_FILE};
@@ -36,27 +35,7 @@ use crate::manifest::workload::followed::join;
 use crate::object::{ImageRef, Kind, Object, ObjectKey};
 use crate::reconcile::agent::neighbours::add_listed;
 use crate::settings::{Environment, GivenSettings};
-use crate::text::some_of;
-
-/// How the image names of common databases and queues begin.
-const DATA_STORES: [&str; 16] = [
-    "chroma",
-    "clickhouse",
-    "elasticsearch",
-    "etcd",
-    "kafka",
-    "mariadb",
-    "minio",
-    "mongo",
-    "mysql",
-    "pgvector",
-    "postgres",
-    "qdrant",
-    "rabbitmq",
-    "redis",
-    "valkey",
-    "weaviate",
-];
+use crate::text::{names_data_store, some_of};
 
 pub(super) fn plan(
     args: &InitArgs,
@@ -125,7 +104,7 @@ pub(super) fn plan(
     let mut notes = findings(app.deployment, app.autoscaler, &app.paths);
     if !app.unconfirmed_paths.is_empty() {
         notes.push(format!(
-            "does your tool deploy the app from {}? Only a name matches; \
+            "does your tool deploy the app from {}? Serin could not confirm that; \
              add the right files to `revertPaths` in the agent and in {VALUES_FILE}",
             some_of(&app.unconfirmed_paths)
         ));
@@ -144,7 +123,11 @@ pub(super) fn plan(
         new_files.push(values.into_new_file("# Serin's Helm values.\n")?);
     }
 
-    let scale_down = how_to_scale_down(team.replica_key(app.deployment, &app.paths), app.deployment, app.autoscaler);
+    let scale_down = how_to_scale_down(
+        team.replica_key(app.deployment, &app.paths, &app.unconfirmed_paths),
+        app.deployment,
+        app.autoscaler,
+    );
     let next_steps = next_steps(&agent, &file, installation, &scale_down) + &verdict_step(app.deployment);
     let check = PlannedCheck::Source { name: source.name };
     Ok(InitPlan { agent, directory, new_files, edited_files, notes, check, next_steps })
@@ -175,7 +158,8 @@ impl<'a> FoundApp<'a> {
         if args.rendered.is_none() {
             // A database in the namespace must not make the choice ambiguous.
             workloads.retain(|object| {
-                object.is_of(&Kind::DEPLOYMENT) || object.kind().kind == "StatefulSet" && !is_data_store(object)
+                object.is_of(&Kind::DEPLOYMENT)
+                    || object.kind().kind == "StatefulSet" && !names_data_store(ImageRef::parse(&image_of(object)).name)
             });
         }
         let deployment = choose_deployment(&workloads, &[], args)?;
@@ -218,11 +202,6 @@ impl<'a> FoundApp<'a> {
             revert_paths: self.paths.clone(),
         }
     }
-}
-
-fn is_data_store(workload: &Object) -> bool {
-    let image = image_of(workload);
-    DATA_STORES.iter().any(|name| ImageRef::parse(&image).name.starts_with(name))
 }
 
 /// On a terminal, lets the user decide about each unconfirmed path.
@@ -375,6 +354,6 @@ fn verdict_step(deployment: &Object) -> String {
     };
     format!(
         "5. Your tool now reports success before a release is tested, and deploys what depends on it.\n   \
-         To make it wait for the verdict, see examples/follow/{example} in Serin's repository.\n"
+         To make it wait for the verdict, see docs/guides/follow.md and examples/follow/{example}.\n"
     )
 }

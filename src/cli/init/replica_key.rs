@@ -4,10 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
-use super::chart_trial::{ChartTrial, image_of};
-use super::choice::prefer;
+use super::chart_trial::ChartTrial;
 use super::layout::below;
-use super::repository::{TeamRepository, is_in, items, may_define};
+use super::repository::{TeamRepository, has_live_image, is_in, items};
 use crate::ids::TreePath;
 use crate::object::fields::{changed_keys, dotted, put};
 use crate::object::{Object, ObjectKey};
@@ -24,68 +23,80 @@ struct ValuesLayer<'a> {
 }
 
 impl TeamRepository<'_> {
-    /// Such as "`replicaCount` in chart/values.yaml". `None`: no key in `paths` is certain.
-    pub(super) fn replica_key(&self, deployment: &Object, paths: &BTreeSet<String>) -> Option<String> {
-        let files = Vec::from_iter(self.yaml.keys().filter(|file| paths.iter().any(|path| is_in(file.as_str(), path))));
+    /// Such as "`replicaCount` in chart/values.yaml". `None`: no key in `paths` is certain. The
+    /// `unconfirmed` paths may override them.
+    pub(super) fn replica_key(
+        &self,
+        deployment: &Object,
+        paths: &BTreeSet<String>,
+        unconfirmed: &BTreeSet<String>,
+    ) -> Option<String> {
         let mut charts = paths.iter().filter(|path| self.is_chart(path)).peekable();
         if charts.peek().is_none() {
-            return self.key_in_manifests(deployment, &files);
+            let [key] = &self.keys_in_manifests(deployment, paths)[..] else { return None };
+            return self.keys_in_manifests(deployment, unconfirmed).is_empty().then(|| key.clone());
         }
-        charts.find_map(|chart| self.key_in_values(&ChartTrial { team: self, chart, deployment }, &files))
+        charts.find_map(|chart| self.key_in_values(&ChartTrial { team: self, chart, deployment }, paths, unconfirmed))
     }
 
-    /// The only place that has the name and the replicas of the Deployment.
-    fn key_in_manifests(&self, deployment: &Object, files: &[&TreePath]) -> Option<String> {
-        let replicas = deployment.at("/spec/replicas")?;
+    /// The places that have the name and the replicas of the Deployment.
+    fn keys_in_manifests(&self, deployment: &Object, paths: &BTreeSet<String>) -> Vec<String> {
+        let name = deployment.name();
+        let replicas = &deployment.spec()["replicas"];
         let mut keys = Vec::new();
-        for file in files {
+        for file in self.files_in(paths) {
             for document in self.documents(file) {
-                let has_exact_name = document["metadata"]["name"] == deployment.name();
-                let has_image = document["spec"].to_string().contains(&json!(image_of(deployment)).to_string());
-                if may_define(&document, deployment.name())
-                    && (has_exact_name || has_image)
-                    && document["spec"]["replicas"] == *replicas
-                {
+                let is_named = document["kind"] == "Deployment" && document["metadata"]["name"] == name;
+                if (is_named || has_live_image(&document, deployment)) && document["spec"]["replicas"] == *replicas {
                     keys.push(format!("`spec.replicas` in {file}"));
                 }
-                if items(&document["replicas"])
-                    .any(|entry| entry["name"] == deployment.name() && entry["count"] == *replicas)
-                {
-                    keys.push(format!("`replicas[{}].count` in {file}", deployment.name()));
+                if items(&document["replicas"]).any(|entry| entry["name"] == name && entry["count"] == *replicas) {
+                    keys.push(format!("`replicas[{name}].count` in {file}"));
                 }
             }
         }
-        if keys.len() == 1 { keys.pop() } else { None }
+        keys
     }
 
     /// The key with which the chart renders 0 replicas for the Deployment, and for nothing else.
-    fn key_in_values(&self, trial: &ChartTrial<'_>, files: &[&TreePath]) -> Option<String> {
-        let layers = Vec::from_iter(files.iter().flat_map(|file| self.values_in(file)));
-        let is_named = |layer: &ValuesLayer<'_>| self.values.contains(&layer.file.to_string());
-        let is_used = |layer: &ValuesLayer<'_>| {
-            is_named(layer) || !self.is_chart(&self.unit_of(layer.file)) && !is_in(layer.file.as_str(), trial.chart)
+    fn key_in_values(
+        &self,
+        trial: &ChartTrial<'_>,
+        paths: &BTreeSet<String>,
+        unconfirmed: &BTreeSet<String>,
+    ) -> Option<String> {
+        let is_override = |layer: &ValuesLayer<'_>| {
+            let is_of_chart = self.is_chart(&self.unit_of(layer.file)) || is_in(layer.file.as_str(), trial.chart);
+            !is_of_chart || self.values.contains(&layer.file.to_string())
         };
-        let mut used = Vec::from_iter(layers.iter().filter(|layer| is_used(layer)).map(|layer| layer.values.clone()));
+        let (overrides, mut others): (Vec<_>, Vec<_>) =
+            self.files_in(paths).flat_map(|file| self.values_in(file)).partition(is_override);
+        others.extend(self.files_in(unconfirmed).flat_map(|file| self.values_in(file)));
+        let all = || overrides.iter().chain(&others);
+        let mut values = Vec::from_iter(overrides.iter().map(|layer| layer.values.clone()));
         // With an autoscaler, most charts omit the replicas. The next steps say to remove it.
-        if layers.iter().any(|layer| layer.values["autoscaling"]["enabled"] == true) {
-            used.push(json!({"autoscaling": {"enabled": false}}));
+        if all().any(|layer| layer.values["autoscaling"]["enabled"] == true) {
+            values.push(json!({"autoscaling": {"enabled": false}}));
         }
-        let keys = layers.iter().flat_map(|layer| changed_keys(&layer.values, &json!({}))).map(|key| key.pointer);
+        let keys = all().flat_map(|layer| changed_keys(&layer.values, &json!({}))).map(|key| key.pointer);
         let keys = BTreeSet::from_iter(keys.filter(|key| key.to_lowercase().contains("replica")));
-        let key = keys.into_iter().find(|key| scales_only_deployment(trial, &used, key))?;
+        let key = keys.into_iter().find(|key| scales_only_deployment(trial, &values, key))?;
 
-        let mut places = Vec::from_iter(layers.iter().filter(|layer| layer.values.pointer(&key).is_some()));
-        prefer(&mut places, |layer| is_used(layer));
-        Some(match places[..] {
-            [only]
-                if (is_used(only) || used.is_empty() && only.file.as_str() == below(trial.chart, "values.yaml"))
-                    && only.values.pointer(&key) == trial.deployment.at("/spec/replicas")
-                    && trial.gives_live_image(&used) =>
-            {
-                format!("`{}` in {}", dotted(&format!("{}{key}", only.prefix)), only.file)
-            }
-            _ => format!("`{}` in the Helm values of this environment", dotted(&key)),
-        })
+        // The chart's defaults are the place only if no other values are in sight.
+        let places = if overrides.is_empty() { &others } else { &overrides };
+        if let [only] = Vec::from_iter(places.iter().filter(|layer| layer.values.pointer(&key).is_some()))[..]
+            && (!overrides.is_empty()
+                || unconfirmed.is_empty() && only.file.as_str() == below(trial.chart, "values.yaml"))
+            && only.values.pointer(&key) == trial.deployment.at("/spec/replicas")
+            && trial.gives_live_image(&values)
+        {
+            return Some(format!("`{}` in {}", dotted(&format!("{}{key}", only.prefix)), only.file));
+        }
+        Some(format!("`{}` in the Helm values of this environment", dotted(&key)))
+    }
+
+    fn files_in(&self, paths: &BTreeSet<String>) -> impl Iterator<Item = &TreePath> {
+        self.yaml.keys().filter(move |file| paths.iter().any(|path| is_in(file.as_str(), path)))
     }
 
     fn values_in<'f>(&self, file: &'f TreePath) -> Vec<ValuesLayer<'f>> {

@@ -5,8 +5,10 @@ use std::path::Path;
 use serde_json::Value;
 
 use super::layout::{YamlFiles, below};
+use crate::api::workload::{as_agent, pod_source};
 use crate::decision::edit::read_documents;
 use crate::ids::TreePath;
+use crate::object::Object;
 use crate::object::fields::changed_leaves;
 use crate::render::{CHART_FILE, KUSTOMIZATION_FILES, resolve};
 
@@ -72,9 +74,16 @@ pub(super) fn items(list: &Value) -> impl Iterator<Item = &Value> {
     list.as_array().into_iter().flatten()
 }
 
-/// Whether a `document` is the manifest of a `deployment`, or a patch for it. Kustomize can add a
-/// prefix and a suffix to its name.
-pub(super) fn may_define(document: &Value, deployment: &str) -> bool {
+/// Whether a `document` is a manifest or a patch of a `deployment`, with its image. Kustomize can
+/// add a prefix and a suffix to its name.
+pub(super) fn has_live_image(document: &Value, deployment: &Object) -> bool {
+    let mut containers = items(&document["spec"]["template"]["spec"]["containers"]);
     document["kind"] == "Deployment"
-        && document["metadata"]["name"].as_str().is_some_and(|name| deployment.contains(name))
+        && document["metadata"]["name"].as_str().is_some_and(|name| deployment.name().contains(name))
+        && containers.any(|container| container["image"] == image_of(deployment))
+}
+
+/// The image of the app's container.
+pub(super) fn image_of(deployment: &Object) -> String {
+    pod_source(&as_agent(deployment)).template().and_then(|workload| workload.image()).unwrap_or_default().to_owned()
 }

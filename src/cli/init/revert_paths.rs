@@ -7,10 +7,10 @@ use std::sync::Arc;
 
 use serde_json::Value;
 
-use super::chart_trial::{ChartTrial, image_of};
+use super::chart_trial::ChartTrial;
 use super::choice::prefer;
-use super::layout::{below, own_kustomizations};
-use super::repository::{TeamRepository, is_in, items, may_define};
+use super::layout::{bases, below, own_kustomizations};
+use super::repository::{TeamRepository, has_live_image, image_of, is_in, items};
 use crate::api::deploy_tool::DeployTool;
 use crate::api::names::AGENT_LABEL;
 use crate::api::version::content::without_hash;
@@ -23,7 +23,7 @@ use crate::render::{CHART_FILE, resolve};
 #[derive(Default)]
 pub(super) struct ProposedPaths {
     pub(super) confirmed: BTreeSet<String>,
-    /// Only a name matches, so a person has to decide.
+    /// Only names match, so a person has to decide.
     pub(super) unconfirmed: BTreeSet<String>,
 }
 
@@ -42,6 +42,10 @@ impl TeamRepository<'_> {
             let applies = release.and_then(|release| self.existing(release.text("/spec/path")?));
             proposed = self.with_image(deployment, applies.as_deref());
         }
+        // Other environments may share a base.
+        let mut bases = bases(self.yaml);
+        let of_confirmed = proposed.confirmed.iter().filter_map(|path| bases.remove(path)).flatten();
+        proposed.unconfirmed.extend(of_confirmed.filter_map(|base| self.existing(&base)));
         for key in used_by_pods(deployment).iter().filter(|key| key.kind == Kind::CONFIG_MAP) {
             self.add_config_map(key, find(key), &mut proposed);
         }
@@ -106,7 +110,27 @@ impl TeamRepository<'_> {
         if confirmed.is_empty() {
             confirmed = self.confirmed_by_manifest(deployment, &units, &files);
         }
-        ProposedPaths { unconfirmed: &units - &confirmed, confirmed }
+        let mut unconfirmed = &units - &confirmed;
+        unconfirmed.extend(confirmed.iter().flat_map(|unit| self.possible_overrides(unit)));
+        ProposedPaths { confirmed, unconfirmed }
+    }
+
+    /// The overlays of a kustomization, or the other files whose keys are all values of a chart.
+    fn possible_overrides(&self, unit: &str) -> Vec<String> {
+        let Some((file, _)) =
+            self.yaml.get_key_value(&TreePath::new(below(unit, "values.yaml"))).filter(|_| self.is_chart(unit))
+        else {
+            let overlays = bases(self.yaml).into_iter().filter(|(_, bases)| bases.iter().any(|base| base == unit));
+            return overlays.map(|(overlay, _)| overlay).filter(|overlay| !overlay.is_empty()).collect();
+        };
+        let defaults = self.documents(file).pop().unwrap_or_default();
+        let fits = |document: &Value| {
+            document
+                .as_object()
+                .is_some_and(|keys| !keys.is_empty() && keys.keys().all(|key| defaults.get(key).is_some()))
+        };
+        let others = self.yaml.keys().filter(|file| !self.is_chart(&self.unit_of(file)));
+        others.filter(|file| self.documents(file).iter().any(fits)).map(TreePath::to_string).collect()
     }
 
     /// The only chart that makes the Deployment, and the only values that give it the live image.
@@ -138,8 +162,7 @@ impl TeamRepository<'_> {
     ) -> BTreeSet<String> {
         let image = image_of(deployment);
         let sets_image = |document: &Value| {
-            let mut containers = items(&document["spec"]["template"]["spec"]["containers"]);
-            may_define(document, deployment.name()) && containers.any(|container| container["image"] == *image)
+            has_live_image(document, deployment)
                 || items(&document["images"]).any(|entry| entry["newTag"] == ImageRef::parse(&image).tag)
         };
         let files = files.iter().filter(|file| self.documents(file).iter().any(sets_image));
@@ -166,7 +189,8 @@ impl TeamRepository<'_> {
             |files: &Vec<String>| proposed.confirmed.iter().any(|path| directory_of(path) == directory_of(&files[0]));
         prefer(&mut definitions, is_proposed);
         prefer(&mut definitions, is_beside);
-        let is_certain = definitions.len() == 1 || definitions.iter().all(is_proposed);
+        let is_only_one = matches!(&definitions[..], [only] if live.is_some() || is_beside(only));
+        let is_certain = is_only_one || definitions.iter().all(is_proposed);
         let paths = if is_certain { &mut proposed.confirmed } else { &mut proposed.unconfirmed };
         paths.extend(definitions.concat());
     }

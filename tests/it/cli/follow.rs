@@ -49,11 +49,13 @@ fn init_proposes_the_files_that_a_release_names_and_guesses_no_value_of_a_remote
 
 #[test]
 fn init_asks_about_files_in_which_only_the_image_name_matches() {
-    let example = DEPLOYMENT.replace("1.0.0", "TAG");
+    let example = DEPLOYMENT.replace("1.0.0", "TAG").replace("replicas: 4", "replicas: 1");
     let files =
         [("k8s/kustomization.yaml", "resources: [bot.yaml]"), ("k8s/bot.yaml", DEPLOYMENT), ("docs/a.yaml", &example)];
     let text = assert_proposed(&files, DEPLOYMENT, "k8s", "`spec.replicas` in k8s/bot.yaml");
     assert!(text.contains("deploy the app from docs/a.yaml?"), "{text}");
+    let overlay = ("prod/kustomization.yaml", "{resources: [../k8s], replicas: [{name: assistant, count: 4}]}");
+    assert!(assert_proposed(&[files[0], files[1], overlay], DEPLOYMENT, "k8s", UNCONFIRMED).contains("from prod?"));
 
     let text = init(&repository(&[("env/prod.yaml.gotmpl", VALUES), ("docs/example.yaml", VALUES)]), DEPLOYMENT);
     assert!(
@@ -97,7 +99,8 @@ fn init_names_a_value_only_if_the_chart_scales_just_the_deployment_with_it() {
     let with_common = format!("{metadata}dependencies: [{{name: a, version: 1.0.0, repository: 'file://../common'}}]");
     let older = VALUES.replace("1.0.0", "0.1.0");
     for (files, paths, key) in [
-        (&[("docs/example.yaml", VALUES)][..], "chart", "`replicaCount` in chart/values.yaml"),
+        (&[][..], "chart", "`replicaCount` in chart/values.yaml"),
+        (&[("env/prod.yaml", "replicaCount: 4")], "chart", "`replicaCount` in the Helm values of this environment"),
         (
             &[("a.yaml", local), ("prod/bot.yaml", VALUES)],
             "a.yaml, chart, prod/bot.yaml",
