@@ -28,6 +28,8 @@ pub(crate) const NOT_APPLIED: &str = "not applied: ";
 pub(crate) enum ChangeResult {
     Pending(String),
     Live(String),
+    /// It was live, but stable has another version now.
+    WasLive(String),
     /// A newer commit has changed the same fields before it was live.
     Replaced,
     /// It was rolled back or refused, or its agent is degraded.
@@ -55,6 +57,20 @@ pub(crate) struct LaterState<'a> {
 }
 
 impl LaterState<'_> {
+    pub(crate) fn first_promotion(&self) -> Option<&RolloutHistory> {
+        self.rollouts
+            .iter()
+            .map(|(history, _)| history)
+            .find(|history| history.outcome == Some(RolloutOutcome::Promoted))
+    }
+
+    /// Whether stable has left the version of [`Self::first_promotion`], as after `helm rollback`.
+    pub(crate) fn has_moved_on(&self) -> bool {
+        let Some((promoted, status)) = self.first_promotion().zip(self.status.as_ref()) else { return false };
+        let stable = status.state.as_ref().and_then(|state| state.last_proven());
+        stable.is_some_and(|stable| promoted.rollout.is_of_other_than(&stable.digest(&status.agent.namespace)))
+    }
+
     /// How many of the first rollouts were rolled back, and then started again for the same commit.
     pub(crate) fn repeated_rollouts(&self) -> usize {
         let histories = self.rollouts.iter().map(|(history, _)| history);

@@ -36,7 +36,7 @@ pub(super) fn run(args: &WaitArgs, given: &GivenSettings, environment: &Environm
         loop {
             let (status, text) = match wait.result(seen.release.as_ref(), seen.agent.as_deref()) {
                 ChangeResult::Pending(text) => (None, text),
-                ChangeResult::Live(text) => (Some(ExitStatus::Ok), text),
+                ChangeResult::Live(text) | ChangeResult::WasLive(text) => (Some(ExitStatus::Ok), text),
                 ChangeResult::Failed(text) => (Some(ExitStatus::Findings), text),
                 ChangeResult::Replaced => (Some(ExitStatus::Replaced), "replaced by another release".to_owned()),
             };

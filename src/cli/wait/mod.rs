@@ -273,7 +273,10 @@ async fn find_sources(
 
 fn text_of(result: &ChangeResult) -> &str {
     match result {
-        ChangeResult::Pending(text) | ChangeResult::Live(text) | ChangeResult::Failed(text) => text,
+        ChangeResult::Pending(text)
+        | ChangeResult::Live(text)
+        | ChangeResult::WasLive(text)
+        | ChangeResult::Failed(text) => text,
         ChangeResult::Replaced => "replaced by a newer commit",
     }
 }
@@ -290,6 +293,8 @@ fn verdict<'a>(
         is_timed_out.then_some((ExitStatus::TimedOut, "has no result yet, and the timeout is over"))
     } else if has(|result| *result == ChangeResult::Replaced) {
         Some((ExitStatus::Replaced, "was replaced by a newer commit"))
+    } else if has(|result| matches!(result, ChangeResult::WasLive(_))) {
+        Some((ExitStatus::Ok, "was live"))
     } else {
         Some((
             ExitStatus::Ok,

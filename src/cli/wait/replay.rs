@@ -11,7 +11,6 @@ use crate::cli::output::print_note;
 use crate::git::RepositoryError;
 use crate::ids::{AgentKey, BlobId, BranchName, CommitSha, TreePath};
 use crate::object::ObjectKey;
-use crate::report::RolloutOutcome;
 use crate::report::applied::SourceRecord;
 use crate::report::commit_result::{
     ChangeResult, CommitDelivery, CommittedChange, LaterState, NOT_APPLIED, result_of_deployment,
@@ -127,9 +126,27 @@ impl AwaitedSource {
                 self.read = Some(at.clone());
             }
         }
+        if let Some(last) = unread.last() {
+            self.note_later_versions(last).await.map_err(repository_failure)?;
+        }
         let name = |key: &ObjectKey| key.as_agent().map_or_else(|| key.to_string(), |agent| agent.to_string());
         let changes = self.changes.iter().map(|(change, result)| (name(&change.key), result.clone()));
         Ok(changes.chain(self.broken.clone()).map(|(name, result)| (name + &self.suffix, result)).collect())
+    }
+
+    /// Another tool can replace a promoted version without a commit.
+    async fn note_later_versions(&mut self, at: &CommitSha) -> Result<(), RepositoryError> {
+        let record = read_file::<SourceRecord>(self.manifests.repository(), at, &self.file).await?;
+        let Some(record @ SourceRecord { commit: Some(applied), .. }) = &record else { return Ok(()) };
+        for index in 0..self.changes.len() {
+            let (change, ChangeResult::Live(text)) = &self.changes[index] else { continue };
+            let key = change.key.clone();
+            let result = ChangeResult::WasLive(format!("{text}; stable has another version now"));
+            if self.deployed.contains_key(&key) && self.later_state(at, record, applied, &key).await?.has_moved_on() {
+                self.changes[index].1 = result;
+            }
+        }
+        Ok(())
     }
 
     /// New settings or permissions can end a refusal without another commit.
@@ -239,9 +256,8 @@ impl AwaitedSource {
         };
         let result = result_of_deployment(later, commit, delivery);
         // The tool can skip a commit.
-        let promoted = later.rollouts.iter().find(|(history, _)| history.outcome == Some(RolloutOutcome::Promoted));
-        let running = match promoted {
-            Some((history, _)) => history.config_commit.as_ref(),
+        let running = match later.first_promotion() {
+            Some(history) => history.config_commit.as_ref(),
             None => record.changes.applied.as_ref(),
         };
         if matches!(result, Some(ChangeResult::Live(_)))

@@ -288,7 +288,7 @@ impl WaitReason {
                 (Pods, format!("{version} to scale down to {}", counted(needed, "pod")))
             }
             Self::FirstDeployment { .. } => (Pods, "all pods of the stable version to become available".to_owned()),
-            Self::SwitchedOff => (Pods, "`replicas` of the Deployment to be above 0".to_owned()),
+            Self::SwitchedOff => (Pods, "the `replicas` of the agent to be above 0".to_owned()),
             Self::EarlierCandidate => (Pods, "the pods of an earlier candidate to terminate".to_owned()),
             Self::Registration => (Routes, "load balancers to register the new pods".to_owned()),
             Self::Git { .. } => (WaitCause::Git, "the git server to answer".to_owned()),

@@ -10,6 +10,7 @@ use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::deployed::{DeployUpdate, ReleaseId, VersionOrigin};
 use crate::rollout::rules::floating_tags::awaits_pull;
 use crate::rollout::rules::transition::Transition;
+use crate::rollout::rules::waiting::WaitReason;
 use crate::rollout::state::active::Phase;
 use crate::rollout::writes::pod_template::is_restart_due;
 
@@ -52,6 +53,7 @@ fn verdict(agent: &AgentContext<'_>, next: &Transition) -> (Reason, String) {
         return match &next.waiting {
             Some(why) if why.needs_person() => (Reason::Refused, why.to_string()),
             _ if state.has_undeployed_revert() => (Reason::Refused, "git has reverted this version".to_owned()),
+            Some(why @ WaitReason::SwitchedOff) => pending(&why.to_string()),
             _ => pending("the version is not promoted yet"),
         };
     }

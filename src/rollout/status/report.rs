@@ -194,6 +194,11 @@ fn waiting_for(agent: &AgentContext<'_>, next: &Transition, decision: Option<&De
                 Outcome::FollowsBase => push("removal of the patch", None),
                 Outcome::Promoted | Outcome::Settled => None,
             });
+            // No decision is due while the state changes, but `serin wait` may end on this status.
+            let not_pushed = not_pushed.or_else(|| {
+                let rejected = next.state.rejection(&agent.candidate.as_ref()?.digest)?;
+                if next.state.has_undeployed_revert() { None } else { push("rollback", Some(&rejected.rollout)) }
+            });
             // `EditRejected` advises `serin abort`. That is futile if it would open a second pull
             // request or fail, and needless while Serin pushes the rollback itself.
             let is_futile = not_pushed.is_some() && (is_in_review(agent) || agent.world.telling.is_unwritable);
