@@ -7,15 +7,17 @@
 //! | [`EditRules::shows_in_pods`], [`EditRules::is_of_own_object`], [`is_description`] | is reverted |
 //! | none | is in doubt |
 //!
-//! The only edit of a commit needs no rule. With one edit in doubt, nothing stays, and a person
-//! decides about the whole revert. So does a person if the edits that would stay can do harm:
+//! For the only edit of a commit, [`EditRules::can_stand_alone`] is enough.
+//!
+//! With one edit in doubt, nothing stays, and a person decides about the whole revert. The same
+//! holds if the edits that would stay can do harm:
 //! [`PlannedRevert::breaks_references`], [`PlannedRevert::releases_dependents`].
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::edits::{CommitEdit, DocumentName, EditPlace, FileChange, FileText, documents, edits_in, is_encrypted};
 use super::identify::GuiltyCommits;
-use super::undo::undo;
+use super::undo::undo_all;
 use super::words::{LiveChange, without_comments};
 use crate::api::Version;
 use crate::ids::TreePath;
@@ -23,7 +25,7 @@ use crate::manifest::is_manifest;
 use crate::manifest::workload::followed::used_by_pods;
 use crate::object::{Object, ObjectKey};
 use crate::render::CHART_FILE;
-use crate::text::{names_prompt, some_of};
+use crate::text::{names_data_store, names_prompt, some_of};
 
 const WORKLOAD_KINDS: [&str; 5] = ["CronJob", "DaemonSet", "Deployment", "Job", "StatefulSet"];
 
@@ -33,6 +35,13 @@ const RELEASE_KINDS: [&str; 2] = ["Application", "HelmRelease"];
 /// A revert could delete or downgrade their data.
 const DATA_KINDS: [&str; 3] = ["PersistentVolume", "PersistentVolumeClaim", "StatefulSet"];
 
+/// How the keys of such data, and of credentials, begin or end.
+const STATE_WORDS: [&str; 9] =
+    ["database", "db", "key", "password", "persistence", "pvc", "secret", "storage", "token"];
+
+/// The rules parse a file again for each edited workload in it.
+const MAX_DOCUMENTS: usize = 50;
+
 /// An added or deleted object has more.
 const MAX_NAMED_KEYS: usize = 3;
 
@@ -41,8 +50,9 @@ pub(crate) struct FailedApp {
     pub(super) change: LiveChange,
     /// Its Deployment, its Service, its release, and the objects that either version uses.
     pub(crate) objects: BTreeSet<ObjectKey>,
-    /// Whether its tool waits for the verdict, or has seen the failure.
-    pub(crate) is_held: bool,
+    /// The files outside of `revertPaths` that have changed since its tool's last passed check.
+    /// `None`: the tool does not wait for the verdict.
+    pub(crate) held: Option<BTreeSet<TreePath>>,
     /// Whether a checksum shows that a Secret has changed too.
     has_other_secrets: bool,
 }
@@ -56,7 +66,7 @@ impl FailedApp {
             object.set(&["spec", "template"], version.pod_template());
             objects.extend(used_by_pods(&object));
         }
-        Self { change, objects, is_held: false, has_other_secrets: failed.has_other_secrets(stable) }
+        Self { change, objects, held: None, has_other_secrets: failed.has_other_secrets(stable) }
     }
 }
 
@@ -93,14 +103,18 @@ impl GuiltyCommits {
         let rules = EditRules { app, files: &self.files, edits: &edits, shown };
         let mut revert = PlannedRevert { files: self.files.clone(), kept: Vec::new(), doubt: None };
         let mut undone = Vec::new();
-        for of_document in edits.chunk_by(|one, other| one.place.is_in_document_of(&other.place)) {
+        let by_document = Vec::from_iter(edits.chunk_by(|one, other| one.place.is_in_document_of(&other.place)));
+        if by_document.len() > MAX_DOCUMENTS {
+            return Err(format!("the commit edits more than {MAX_DOCUMENTS} objects or files"));
+        }
+        for of_document in by_document {
             let place = &of_document[0].place;
             let stays = rules.is_of_other_workload(place) && revert.keep(place).is_some();
             if !stays {
                 undone.extend(of_document.iter().filter(|edit| rules.shows_in_pods(edit) || !is_description(edit)));
             }
         }
-        if matches!(undone[..], [only] if !only.has_several_parts()) {
+        if edits.len() == 1 && matches!(undone[..], [only] if rules.can_stand_alone(only)) {
             return Ok(revert);
         }
         let doubted = if undone.is_empty() && !revert.kept.is_empty() {
@@ -130,6 +144,15 @@ impl EditRules<'_> {
         !self.is_risky(edit) && (self.shows_in_pods(edit) || self.is_of_own_object(edit))
     }
 
+    /// Whether the only edit of a commit needs no attribution. The cause can still be a `--set` of
+    /// the same release, so its revert must be harmless.
+    fn can_stand_alone(&self, edit: &CommitEdit) -> bool {
+        let names_state = edit.place.keys.iter().map(|key| key.to_lowercase()).any(|key| {
+            names_data_store(&key) || STATE_WORDS.iter().any(|word| key.starts_with(word) || key.ends_with(word))
+        });
+        self.shows_in_pods(edit) || !(edit.has_several_parts() || names_state || holds_state(&edit.place.document))
+    }
+
     /// The manifest is that of a workload with another name. It shares no changed value with the
     /// app, as a worker does its image, and it names no object of the app that the revert changes.
     fn is_of_other_workload(&self, place: &EditPlace) -> bool {
@@ -151,15 +174,15 @@ impl EditRules<'_> {
             .iter()
             .map(|edit| &edit.place.document)
             .any(|edited| edited.kind == "ConfigMap" && spec.contains(&format!("\"name\":\"{}\"", edited.name)));
-        is_complete && !self.may_be_own(&place.document) && !self.has_shown_edit(place) && !uses_reverted_object
+        let mut own_edits = self.edits.iter().filter(|edit| edit.place.is_in_document_of(place));
+        let shares_value = own_edits.any(|edit| self.shows_in_pods(edit) || self.app.change.is_touched_by(edit));
+        is_complete && !self.may_be_own(&place.document) && !shares_value && !uses_reverted_object
     }
 
     /// Its revert could restore a revoked key, lose data, or give the Deployment pods again.
     fn is_risky(&self, edit: &CommitEdit) -> bool {
-        let kind = edit.place.document.kind.as_str();
-        let is_secret =
-            kind.ends_with("Secret") || self.files[&edit.place.file].after.as_deref().is_some_and(is_encrypted);
-        is_secret || DATA_KINDS.contains(&kind) || edit.is_scale_to_zero()
+        let text = self.files[&edit.place.file].after.as_deref();
+        holds_state(&edit.place.document) || text.is_some_and(is_encrypted) || edit.is_scale_to_zero()
     }
 
     fn shows_in_pods(&self, edit: &CommitEdit) -> bool {
@@ -188,6 +211,10 @@ impl EditRules<'_> {
     fn has_shown_edit(&self, place: &EditPlace) -> bool {
         self.shown.iter().any(|shown| shown.is_in_document_of(place))
     }
+}
+
+fn holds_state(document: &DocumentName) -> bool {
+    document.kind.ends_with("Secret") || DATA_KINDS.contains(&document.kind.as_str())
 }
 
 /// Names the `edits` of one document, without their values. An object stands for its many keys.
@@ -237,9 +264,9 @@ impl PlannedRevert {
         self.files.keys()
     }
 
-    /// One of its [`Self::files`] after the revert. `None`: a later edit conflicts with that.
-    pub(crate) fn undo(&self, file: &TreePath, now: &FileText) -> Option<FileText> {
-        undo(file, now, &self.files[file])
+    /// The new texts for its [`Self::files`] as they are `now`, or a file with a conflict.
+    pub(crate) fn apply(&self, now: &BTreeMap<TreePath, FileText>) -> Result<BTreeMap<TreePath, FileText>, &TreePath> {
+        undo_all(&self.files, now)
     }
 
     /// The files `outside` of `revertPaths` may refer to a file that it adds or deletes.
@@ -252,10 +279,11 @@ impl PlannedRevert {
 
     /// A tool that waits for the verdict would take it for a success, and deploy what it leaves.
     fn releases_dependents(&self, app: &FailedApp, outside: &[&TreePath]) -> Option<String> {
+        let held = app.held.as_ref()?.iter().filter(|file| is_manifest(file));
+        let outside = BTreeSet::from_iter(held.chain(outside.iter().copied()));
         let left = some_of(self.kept.iter().map(String::as_str).chain(outside.iter().map(|file| file.as_str())));
-        (app.is_held && !left.is_empty()).then(|| {
-            format!("your tool holds this release back, and after a partial revert it may deploy the edit of {left}")
-        })
+        (!left.is_empty())
+            .then(|| format!("your tool holds this release back, and after a revert it may deploy the edit of {left}"))
     }
 
     /// Whether it may undo the `change` that one of its commits has made in another agent.

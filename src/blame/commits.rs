@@ -2,8 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use imbl::OrdMap;
+
 use super::edits::{FileChange, PathCommit};
-use crate::git::{Repository, RepositoryError};
+use crate::git::{Repository, RepositoryError, Snapshot};
 use crate::ids::{BlobId, CommitSha, TreePath};
 
 /// A commit with more or larger changed files is not read. This bounds the memory of a search.
@@ -53,25 +55,44 @@ impl ChangedPaths<'_> {
         before: &CommitSha,
         commit: &CommitSha,
     ) -> Result<BTreeMap<TreePath, FileChange<Option<BlobId>>>, RepositoryError> {
-        let before = self.files(before).await?;
-        let after = self.files(commit).await?;
+        let before = self.files(before).await?.files;
+        let after = self.files(commit).await?.files;
         let changed = before.keys().chain(after.keys()).filter(|file| before.get(*file) != after.get(*file));
         let blobs = |file| FileChange { before: before.get(file).cloned(), after: after.get(file).cloned() };
         Ok(changed.map(|file| (file.clone(), blobs(file))).collect())
     }
 
-    async fn files(&self, commit: &CommitSha) -> Result<BTreeMap<TreePath, BlobId>, RepositoryError> {
-        let mut files = BTreeMap::new();
-        for path in self.paths {
-            if let Some(blob) = self.repository.blob_at(commit, path).await? {
-                files.insert(path.clone(), blob);
-                continue;
-            }
-            match self.repository.snapshot(commit, path).await {
-                Err(RepositoryError::NotFound { .. }) => {}
-                snapshot => files.extend(snapshot?.files),
+    /// A symbolic link or a submodule that `commit` changes. Serin cannot write these.
+    pub(crate) async fn changed_link(
+        &self,
+        parent: &CommitSha,
+        commit: &CommitSha,
+    ) -> Result<Option<TreePath>, RepositoryError> {
+        let mut links = self.files(parent).await?.skipped;
+        links.extend(self.files(commit).await?.skipped);
+        for link in links.into_keys() {
+            let last = self.repository.last_change_since(commit, &link, parent).await?;
+            if last.is_some_and(|last| last.commit == *commit) {
+                return Ok(Some(link));
             }
         }
-        Ok(files)
+        Ok(None)
+    }
+
+    async fn files(&self, commit: &CommitSha) -> Result<Snapshot, RepositoryError> {
+        let mut all = Snapshot { commit: commit.clone(), files: OrdMap::new(), skipped: BTreeMap::new() };
+        for path in self.paths {
+            if let Some(blob) = self.repository.blob_at(commit, path).await? {
+                all.files.insert(path.clone(), blob);
+                continue;
+            }
+            let snapshot = match self.repository.snapshot(commit, path).await {
+                Err(RepositoryError::NotFound { .. }) => continue,
+                snapshot => snapshot?,
+            };
+            all.files = all.files.union(snapshot.files);
+            all.skipped.extend(snapshot.skipped);
+        }
+        Ok(all)
     }
 }

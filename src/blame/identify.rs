@@ -8,6 +8,7 @@
 //!
 //! Only commits after stable count. Successive edits of the same values count as one change.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
@@ -116,12 +117,14 @@ impl PathHistory {
         if is_one_change { Ok(deployed) } else { Err(self.uncertain(deployed)) }
     }
 
-    /// In a history of all files: why another deployed commit is as likely as the `guilty` ones.
+    /// In a history of all files: why another deployed edit is as likely as the `guilty` ones.
     pub(crate) fn rival_of(&self, guilty: &GuiltyCommits, change: &LiveChange) -> Option<String> {
-        let deployed = self.deployed.clone().map(|age| &self.commits[age]);
-        deployed.filter(|other| !guilty.commits.contains(&other.commit)).find_map(|other| {
-            let file = other.edits().into_iter().find(|edit| change.is_explained_by([edit]))?.place.file;
-            let suspects = some_of(guilty.commits.iter().chain([&other.commit]).map(CommitSha::short));
+        let is_rival =
+            |edit: &CommitEdit| !guilty.files.contains_key(&edit.place.file) && change.is_explained_by([edit]);
+        self.deployed.clone().map(|age| &self.commits[age]).find_map(|other| {
+            let file = other.edits().into_iter().find(is_rival)?.place.file;
+            let suspects = guilty.commits.iter().filter(|commit| **commit != other.commit).chain([&other.commit]);
+            let suspects = some_of(suspects.map(CommitSha::short));
             Some(format!("{file} has the new values, but is outside of `revertPaths`, so {UNCERTAIN}{suspects}"))
         })
     }
@@ -170,8 +173,9 @@ fn best_run(edits: &[(usize, CommitEdit)], change: &LiveChange) -> Option<EditRu
         ages: edits[newest..=oldest].iter().map(|(age, _)| *age).collect(),
         edit: CommitEdit { old: edits[oldest].1.old.clone(), ..edits[newest].1.clone() },
     };
-    // Of equal runs, the newest and shortest wins.
+    // Of equal runs, the shortest wins, and then the newest.
     let bounds = (0..edits.len()).flat_map(|newest| (newest..edits.len()).map(move |oldest| (newest, oldest)));
     let runs = bounds.rev().map(|(newest, oldest)| run(newest, oldest));
-    runs.max_by_key(|run| change.overlap(&run.edit)).filter(|run| change.overlap(&run.edit) > 0)
+    runs.max_by_key(|run| (change.overlap(&run.edit), Reverse(run.ages.len())))
+        .filter(|run| change.overlap(&run.edit) > 0)
 }

@@ -1,8 +1,36 @@
-//! Reverts the change of one file, and keeps its later edits.
+//! Reverts the changes of files, and keeps their later edits.
+
+use std::collections::BTreeMap;
 
 use super::edits::{CommitEdit, FileChange, FileText, documents, edits_between, is_encrypted};
 use crate::ids::TreePath;
 use crate::render::{FileRevert, RevertedTexts};
+
+/// The files that differ from `now` without these `changes`, or a file with a conflict.
+pub(super) fn undo_all<'a>(
+    changes: &'a BTreeMap<TreePath, FileChange>,
+    now: &BTreeMap<TreePath, FileText>,
+) -> Result<BTreeMap<TreePath, FileText>, &'a TreePath> {
+    let mut reverted = BTreeMap::new();
+    for (file, change) in changes {
+        let text = undo(file, &now[file], change).ok_or(file)?;
+        if text != now[file] {
+            reverted.insert(file.clone(), text);
+        }
+    }
+    match changes.iter().find(|(file, change)| may_have_moved(file, &now[*file], change)) {
+        Some((file, _)) if !reverted.is_empty() => Err(file),
+        Some(_) | None => Ok(reverted),
+    }
+}
+
+/// Whether something that the `change` has added is gone. It would stay at its new place.
+fn may_have_moved(file: &TreePath, now: &FileText, change: &FileChange) -> bool {
+    let since = edits_between(file, &change.after, now);
+    edits_between(file, &change.before, &change.after)
+        .iter()
+        .any(|edit| edit.old.is_null() && edit.is_undone_by(&since))
+}
 
 /// `now` without the `change`. `None`: a later edit conflicts with that.
 pub(super) fn undo(file: &TreePath, now: &FileText, change: &FileChange) -> Option<FileText> {
@@ -24,7 +52,7 @@ pub(super) fn undo(file: &TreePath, now: &FileText, change: &FileChange) -> Opti
         let merged = Some(merged.into());
         is_exact(file, now, &merged, change).then_some(merged)
     };
-    by_lines.and_then(verified).or_else(|| verified(texts.merge_by_keys(file)?))
+    by_lines.and_then(verified).or_else(|| verified(texts.merge_neighbours(file)?))
 }
 
 /// Whether `merged` has each value from before the `change`, and the other values of `now`. A merge

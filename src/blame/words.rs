@@ -83,6 +83,10 @@ fn words(text: &str) -> Vec<String> {
     all.filter(|word| !word.is_empty()).map(str::to_owned).collect()
 }
 
+fn is_common(word: &str) -> bool {
+    word.len() <= 2 || word == "true" || word == "false"
+}
+
 /// The same for `maxTokens`, `MAX_TOKENS` and `--max-tokens`.
 fn letters(text: &str) -> String {
     text.to_lowercase().replace(|letter: char| !letter.is_alphanumeric(), "")
@@ -151,6 +155,14 @@ impl LiveChange {
         overlap(WordChange::of_edit(edit, str::to_owned)).max(overlap(Self::literal_words(edit)))
     }
 
+    /// Whether an `edit` changes a word that the pods change too, among any others.
+    pub(super) fn is_touched_by(&self, edit: &CommitEdit) -> bool {
+        let WordChange { lost, gained } = WordChange::of_edit(edit, str::to_owned);
+        lost.intersection(&self.changed.lost)
+            .chain(gained.intersection(&self.changed.gained))
+            .any(|word| !is_common(word))
+    }
+
     /// The words of an edit without comments, and without the actions of a template.
     fn literal_words(edit: &CommitEdit) -> WordChange {
         WordChange::of_edit(edit, |text| {
@@ -162,8 +174,7 @@ impl LiveChange {
     /// Many settings are booleans or small numbers. Such a match also needs the rest of the value,
     /// or else its key.
     fn is_coincidence(&self, edit: &CommitEdit, changed: &WordChange) -> bool {
-        let is_common = |word: &String| word.len() <= 2 || word == "true" || word == "false";
-        if !edit.is_scalar() || !changed.all().all(is_common) {
+        if !edit.is_scalar() || !changed.all().all(|word| is_common(word)) {
             return false;
         }
         let mut names = words(edit.new.as_str().unwrap_or_default());

@@ -105,10 +105,27 @@ impl ToolStatus<'_> {
             || object.text("/status/operationState/phase").is_some_and(|phase| phase != "Succeeded")
     }
 
+    /// The last revision of a Kustomization that has passed its health checks.
+    pub(crate) fn last_passed(self) -> Option<ToolRevision> {
+        self.revisions(&["/status/lastAppliedRevision"]).pop()
+    }
+
     /// Whether its only inputs are packaged charts and values.
     pub(crate) fn deploys_only_charts(self) -> bool {
         let attempted = self.attempted();
         self.is_helm_release() || !attempted.is_empty() && !attempted.iter().any(ToolRevision::identifies_content)
+    }
+
+    /// Whether it takes its chart from a range of versions, so that it upgrades without a commit.
+    pub(crate) fn has_version_range(self) -> bool {
+        let spec = self.0.spec();
+        let sources = self.list("/spec/sources").iter().chain([&spec["source"], &spec["chart"]["spec"]]);
+        let mut charts =
+            sources.filter(|source| source["chart"].is_string() && source["sourceRef"]["kind"] != "GitRepository");
+        charts.any(|chart| {
+            let version = chart["targetRevision"].as_str().or(chart["version"].as_str()).unwrap_or_default();
+            semver::Version::parse(version.trim_start_matches('v')).is_err()
+        })
     }
 
     /// The objects in `valuesFrom`. A HelmRelease reads them only at its interval.

@@ -74,7 +74,7 @@ fn check(seed: u64) -> Option<bool> {
     let mut first =
         State::from_iter(APPS.into_iter().flat_map(|app| FIELDS.map(|field| ((app, field), format!("{app}{field}")))));
     for app in APPS {
-        first.extend([((app, "models"), "red green blue black".to_owned()), ((app, "file"), "apps".to_owned())]);
+        first.extend([((app, "models"), format!("red green {app}blue black")), ((app, "file"), "apps".to_owned())]);
     }
     // Serin reads a merge as one change of the branch, with the edits of all its commits.
     let stable = with(&first, &edit(&first, random));

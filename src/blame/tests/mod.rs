@@ -65,8 +65,9 @@ fn app(name: &str, stable: &[Object], failed: &[Object]) -> FailedApp {
 /// `None`: there is a conflict.
 fn applied(revert: &PlannedRevert, now: &Files) -> Option<Files> {
     let mut files = now.clone();
-    for file in revert.files() {
-        match revert.undo(file, &text_in(now, file.as_str()))? {
+    let now = revert.files().map(|file| (file.clone(), text_in(now, file.as_str()))).collect();
+    for (file, text) in revert.apply(&now).ok()? {
+        match text {
             Some(text) => files.insert(file.to_string(), String::from_utf8(text.to_vec()).unwrap()),
             None => files.remove(file.as_str()),
         };
@@ -139,6 +140,15 @@ fn a_value_that_the_pods_do_not_show_is_in_doubt() {
 }
 
 #[test]
+fn an_only_edit_that_the_pods_do_not_show_is_reverted_unless_it_may_concern_data_or_a_key() {
+    assert_eq!(revert("a.yaml", &["terse: false", "terse: true"], PROMPT, 1).unwrap(), "terse: false");
+    for form in ["db: {version: N}", "postgresql: {tag: N}", "apiKey: N", "{kind: Secret, data: {a: N}}"] {
+        let doubt = revert("a.yaml", &[&form.replace('N', "15"), &form.replace('N', "16")], PROMPT, 1).unwrap_err();
+        assert!(doubt.contains("cannot tell"), "{doubt}");
+    }
+}
+
+#[test]
 fn a_boolean_or_a_small_number_counts_only_with_its_name() {
     let live = [["bot:7", "false", ""], ["bot:8", "true", ""]];
     let values = |tag, switch, other: &str| format!("tag: {tag}\nprompt: {switch}\n{other}\n");
@@ -190,6 +200,7 @@ fn only_the_edit_of_an_independent_workload_stays() {
     assert_eq!(revert(&[("1.2.0", "1.3.0"), ("llm:7", "llm:8")]), Ok(MANIFESTS.replace("llm:7", "llm:8")));
     assert_eq!(revert(&[("small", "large"), ("aa11", "bb22")]), Ok(MANIFESTS.to_owned()));
     assert!(revert(&[("small", "large"), ("llm:7", "llm:8")]).unwrap_err().contains("of Deployment llm"));
+    assert!(revert(&[("small", "large"), ("large]", "large, --fast]")]).unwrap_err().contains("of Deployment llm"));
     let doubt = revert(&[("openai", "azure"), ("first", "second")]).unwrap_err();
     assert!(doubt.contains("`stringData.azure` of Secret bot") && !doubt.contains("second"), "{doubt}");
 }

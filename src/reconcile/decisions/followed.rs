@@ -1,6 +1,6 @@
 //! The edits that revert the failed version of a followed Deployment.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::edits::{CommitEdits, EditedFiles};
 use crate::api::Version;
@@ -84,28 +84,34 @@ impl EditedFiles<'_> {
     ) -> Result<Result<FollowedRevert, String>, PassError> {
         let agent = &decision.agent;
         let commits = some_of(guilty.commits.iter().map(CommitSha::short));
-        let outside = match paths.changed_outside(&guilty.commits).await {
-            Err(RepositoryError::TooLarge { .. }) => BTreeSet::new(),
-            outside => outside?,
-        };
-        let revert = guilty.plan_revert(&self.failed_app(decision, change).await?, &outside);
+        let command = self.revert_command(&guilty.commits).await?;
+        for commit in &guilty.commits {
+            if let Some(link) = paths.changed_link(commit).await? {
+                return Ok(Err(format!("Serin cannot restore the link or submodule {link}; run `{command}`")));
+            }
+        }
+        let outside = paths.changed_outside(&guilty.commits).await?;
+        let revert = guilty.plan_revert(&self.failed_app(decision, change, paths).await?, &outside);
         if let Some(other) = self.promoter_of(guilty, &revert, agent).await? {
             return Ok(Err(format!(
                 "{other} has promoted what {commits} changed; revert the part that concerns {agent}"
             )));
         }
-        let mut edits = CommitEdits::new();
+        let mut now = BTreeMap::new();
         for file in revert.files() {
-            let now = self.text_of(file).await?;
-            let Some(good) = revert.undo(file, &now) else {
-                return Ok(Err(format!(
-                    "{file} has changed again since {commits}; deploy that change, or revert both"
-                )));
-            };
-            if good != now {
-                edits.insert(file.clone(), good.map(|text| text.to_vec()));
-            }
+            now.insert(file.clone(), self.text_of(file).await?);
         }
+        let texts = match revert.apply(&now) {
+            Ok(texts) => texts,
+            Err(file) => {
+                return Ok(Err(format!(
+                    "{file} has changed again since {commits}; deploy that change, \
+                     or run `{command}` and resolve the conflict"
+                )));
+            }
+        };
+        let edits =
+            CommitEdits::from_iter(texts.iter().map(|(file, text)| (file.clone(), text.as_deref().map(Vec::from))));
         let log = &mut decision.step_log;
         log.push(format!("This undoes changes of {commits} in {}.", some_of(edits.keys())));
         log.extend(revert.kept.iter().map(|workload| format!("Not reverted: {workload}, which is another workload.")));
@@ -113,15 +119,20 @@ impl EditedFiles<'_> {
             log.push(format!("Not reverted: {}, outside of `revertPaths`.", some_of(&outside)));
         }
         let Some(doubt) = revert.doubt else {
-            self.reverted.extend(edits.iter().map(|(file, text)| (file.clone(), text.as_deref().map(Into::into))));
+            self.reverted.extend(texts);
             return Ok(Ok(FollowedRevert { edits, doubt: None }));
         };
-        let doubt = format!("{doubt}; to undo everything, run `{}`", self.revert_command(&guilty.commits).await?);
+        let doubt = format!("{doubt}; to revert by hand, run `{command}`");
         log.push(format!("In doubt: {doubt}."));
         Ok(Ok(FollowedRevert { edits, doubt: Some(doubt) }))
     }
 
-    async fn failed_app(&self, decision: &Decision, change: LiveChange) -> Result<FailedApp, PassError> {
+    async fn failed_app(
+        &self,
+        decision: &Decision,
+        change: LiveChange,
+        paths: &RevertPaths<'_>,
+    ) -> Result<FailedApp, PassError> {
         let cluster = &*self.controller.cluster;
         let agent = &decision.agent;
         let key = ObjectKey::new(Kind::DEPLOYMENT, &agent.namespace, &agent.name);
@@ -132,8 +143,9 @@ impl EditedFiles<'_> {
         }
         if let Some(deployment) = foreign(cluster, &key).await? {
             app.objects.extend(DeployTool::of(&deployment).into_iter().flat_map(DeployTool::into_keys));
-            let release = applier_of(cluster, &deployment).await;
-            app.is_held = release.is_some_and(|release| ToolStatus(&release).holds_release());
+            if let Some(release) = applier_of(cluster, &deployment).await {
+                app.held = held_files(ToolStatus(&release), paths).await?;
+            }
         }
         Ok(app)
     }
@@ -181,6 +193,22 @@ impl EditedFiles<'_> {
         }
         Ok(None)
     }
+}
+
+/// See [`FailedApp::held`].
+async fn held_files(
+    release: ToolStatus<'_>,
+    paths: &RevertPaths<'_>,
+) -> Result<Option<BTreeSet<TreePath>>, RepositoryError> {
+    if !release.holds_release() {
+        return Ok(None);
+    }
+    if let Some(passed) = release.last_passed()
+        && let Some(passed) = paths.commit_of(&passed).await?
+    {
+        return paths.outside_between(&passed, paths.tip).await.map(Some);
+    }
+    Ok(Some(BTreeSet::new()))
 }
 
 /// The advice after `helm rollback` to a rejected version. The person probably wants to get away

@@ -27,7 +27,7 @@ pub(crate) struct RevertPaths<'a> {
     repository: &'a dyn Repository,
     pub(crate) paths: Vec<TreePath>,
     /// The newest commit that counts.
-    pub(super) tip: &'a CommitSha,
+    pub(crate) tip: &'a CommitSha,
     /// Serin's own manifests, whose files the other tool does not render.
     own: &'a Desired,
 }
@@ -68,7 +68,7 @@ impl<'a> RevertPaths<'a> {
     }
 
     /// The commit of the branch that a `revision` stands for.
-    pub(super) async fn commit_of(&self, revision: &ToolRevision) -> Result<Option<CommitSha>, RepositoryError> {
+    pub(crate) async fn commit_of(&self, revision: &ToolRevision) -> Result<Option<CommitSha>, RepositoryError> {
         let commit = match (revision.commit(), revision.hash()) {
             (None, Some(prefix)) => self.repository.expand_hash(&prefix).await?,
             (commit, _) => commit,
@@ -186,17 +186,38 @@ impl<'a> RevertPaths<'a> {
 
     /// The files that these `commits` change elsewhere, without documentation and Serin's own.
     pub(crate) async fn changed_outside(&self, commits: &[CommitSha]) -> Result<BTreeSet<TreePath>, RepositoryError> {
-        let everything = ChangedPaths { repository: self.repository, paths: &[TreePath::new("")] };
         let mut files = BTreeSet::new();
         for commit in commits {
             if let Some(LastChange { parent: Some(parent), .. }) = self.last_change(commit, None).await? {
-                files.extend(everything.blobs_between(&parent, commit).await?.into_keys());
+                files.extend(self.outside_between(&parent, commit).await?);
             }
         }
+        Ok(files)
+    }
+
+    /// The same for two commits. Empty if the repository is too large to list.
+    pub(crate) async fn outside_between(
+        &self,
+        before: &CommitSha,
+        after: &CommitSha,
+    ) -> Result<BTreeSet<TreePath>, RepositoryError> {
+        let everything = ChangedPaths { repository: self.repository, paths: &[TreePath::new("")] };
+        let mut files = match everything.blobs_between(before, after).await {
+            Err(RepositoryError::TooLarge { .. }) => BTreeSet::new(),
+            changed => changed?.into_keys().collect(),
+        };
         files.retain(|file| {
             self.is_of_tool(file) && !is_documentation(file) && !self.paths.iter().any(|path| path.overlaps(file))
         });
         Ok(files)
+    }
+
+    /// See [`ChangedPaths::changed_link`].
+    pub(crate) async fn changed_link(&self, commit: &CommitSha) -> Result<Option<TreePath>, RepositoryError> {
+        let Some(LastChange { parent: Some(parent), .. }) = self.last_change(commit, None).await? else {
+            return Ok(None);
+        };
+        ChangedPaths { repository: self.repository, paths: &self.paths }.changed_link(&parent, commit).await
     }
 
     /// Whether a directory above a `file` is a Helm chart.

@@ -149,8 +149,9 @@ impl Controller {
     fn go_on_with(&self, deploy_state: DeployState, seen: &Sighting<'_>, source: &Source) -> Followed {
         let again = Task::Agent(seen.manifest.agent_key());
         let mut next = NextTasks::default();
-        // No watch shows the objects of Flux and Argo CD.
-        if !seen.tool.revisions.is_empty() {
+        // No watch shows the objects of Flux and Argo CD. A read that has worked before is retried.
+        let has_failed = seen.tool.unconfirmed.is_some() && seen.before.changes.applied.is_some();
+        if !seen.tool.revisions.is_empty() || has_failed && !seen.tool.is_annotation {
             next.later.push(self.later(again.clone(), TOOL_POLL));
         }
         match deploy_state {

@@ -26,7 +26,7 @@ const CHART_SOURCES: [&str; 5] = ["Bucket", "GitRepository", "HelmChart", "HelmR
 struct Resolved {
     /// The first one that is a commit of the branch.
     commit: Option<CommitSha>,
-    /// The commits and digests that are not.
+    /// The other commits, the digests, and the chart versions from a range.
     foreign: BTreeSet<String>,
 }
 
@@ -58,7 +58,7 @@ impl ToolReader<'_> {
 
     async fn of_pipeline(&self, revision: ToolRevision) -> Result<ToolReport, RepositoryError> {
         let attempted = revision.commit();
-        let Resolved { commit, foreign } = self.resolve(&[revision]).await?;
+        let Resolved { commit, foreign } = self.resolve(&[revision], ToolRevision::identifies_content).await?;
         Ok(ToolReport {
             attempted,
             applied: self.last_change(commit.as_ref()).await?.map(|change| change.commit),
@@ -186,16 +186,22 @@ impl ToolReader<'_> {
     }
 
     async fn progress(&self, status: ToolStatus<'_>) -> Result<ToolProgress, RepositoryError> {
-        let attempted = self.resolve(&status.attempted()).await?;
-        let applied = self.resolve(&status.applied()).await?;
+        let is_source = |revision: &ToolRevision| revision.identifies_content() || status.has_version_range();
+        let attempted = self.resolve(&status.attempted(), is_source).await?;
+        let applied = self.resolve(&status.applied(), is_source).await?;
         Ok(ToolProgress { attempted, applied })
     }
 
-    async fn resolve(&self, revisions: &[ToolRevision]) -> Result<Resolved, RepositoryError> {
+    /// `is_source`: whether a revision can change without a commit to the branch.
+    async fn resolve(
+        &self,
+        revisions: &[ToolRevision],
+        is_source: impl Fn(&ToolRevision) -> bool,
+    ) -> Result<Resolved, RepositoryError> {
         let mut resolved = Resolved::default();
         for revision in revisions {
             let commit = self.paths.commit_of(revision).await?;
-            if commit.is_none() && revision.identifies_content() {
+            if commit.is_none() && is_source(revision) {
                 resolved.foreign.insert(revision.text.clone());
             }
             resolved.commit = resolved.commit.or(commit);

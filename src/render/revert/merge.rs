@@ -1,9 +1,8 @@
 //! Undoes the change of a failed commit in one file, as `git revert` does.
 
-use super::parts::{RevertPart, lines, with_keys};
+use super::parts::{RevertPart, lines, with_separate_lines};
 use crate::git::merge_file;
 use crate::ids::TreePath;
-use crate::render::output::values;
 
 /// The versions of a file that a revert compares.
 #[derive(Clone, Copy)]
@@ -63,16 +62,9 @@ impl RevertedTexts<&[u8]> {
         Some(merged.concat())
     }
 
-    /// Restores the changed keys of a YAML `file`, unless a later edit has changed one too.
-    pub(crate) fn merge_by_keys(self, file: &TreePath) -> Option<Vec<u8>> {
-        let now = values(file, self.now);
-        let good = values(file, self.good);
-        let failed = values(file, self.failed);
-        let mut keys = RevertPart::keys(file, self.failed, self.good);
-        keys.retain(|key| key.value_in(&now) != key.value_in(&good));
-        if now.len() != failed.len() || keys.iter().any(|key| key.value_in(&now) != key.value_in(&failed)) {
-            return None;
-        }
-        with_keys(file, self.now, self.good, &keys)
+    /// Merges any edits that share no line. The caller has to verify the result.
+    pub(crate) fn merge_neighbours(self, file: &TreePath) -> Option<Vec<u8>> {
+        let hunks = [self.good, self.now].map(|text| RevertPart::lines(file, self.failed, text));
+        with_separate_lines(self.failed, hunks.concat())
     }
 }

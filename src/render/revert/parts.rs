@@ -81,7 +81,7 @@ impl RevertPart {
     }
 
     /// The value of its key in a version of its file.
-    pub(super) fn value_in<'a>(&self, documents: &'a [Value]) -> Option<&'a Value> {
+    fn value_in<'a>(&self, documents: &'a [Value]) -> Option<&'a Value> {
         let PartEdit::Key { document, pointer, .. } = &self.edit else { return None };
         documents.get(*document)?.pointer(pointer)
     }
@@ -130,6 +130,18 @@ pub(super) fn splits_list(now: &BuildInputs, partial: &BuildInputs, whole: &Buil
     })
 }
 
+/// `text` with these `hunks`, in any order. `None`: two of them change the same place.
+pub(super) fn with_separate_lines(text: &[u8], mut hunks: Vec<RevertPart>) -> Option<Vec<u8>> {
+    let range = |hunk: &RevertPart| match &hunk.edit {
+        PartEdit::Lines { range, .. } => range.clone(),
+        PartEdit::Key { .. } | PartEdit::File(_) => 0..usize::MAX,
+    };
+    hunks.sort_by_key(|hunk| (range(hunk).start, range(hunk).end));
+    hunks.dedup();
+    let is_separate = hunks.is_sorted_by(|one, next| range(one).end <= range(next).start && range(one) != range(next));
+    is_separate.then(|| with_lines(text, &hunks))
+}
+
 fn with_lines(now: &[u8], parts: &[RevertPart]) -> Vec<u8> {
     let mut lines = lines(now);
     for part in parts.iter().rev() {
@@ -141,7 +153,7 @@ fn with_lines(now: &[u8], parts: &[RevertPart]) -> Vec<u8> {
 }
 
 /// Edits all keys of a document at once, so that an alias can follow its anchor.
-pub(super) fn with_keys(file: &TreePath, now: &[u8], good: &[u8], parts: &[RevertPart]) -> Option<Vec<u8>> {
+fn with_keys(file: &TreePath, now: &[u8], good: &[u8], parts: &[RevertPart]) -> Option<Vec<u8>> {
     let (before, good_documents) = (values(file, now), values(file, good));
     let mut documents = before.clone();
     for part in parts {

@@ -101,7 +101,9 @@ async fn a_pipeline_waits_for_its_commits_and_people_abort_retry_and_promote() {
     site.until_step(1).await;
     steer("promote", 0, "gets all traffic");
     wait(&site.tip(), 0, "promoted image bot:3.0.0");
-    wait(&repeated, 0, "promoted image bot:3.0.0");
+    assert!(wait(&repeated, 0, "promoted image bot:3.0.0").contains("is live"));
+    deploy("2.0.0").await;
+    until("the commit is no longer live", || async { wait(&repeated, 0, "promoted").contains("was live") }).await;
 
     site.clone.pull();
     site.push_file("serin/agent.yaml", "", "remove the agent too early");
@@ -170,9 +172,17 @@ async fn the_first_failure_is_reverted_without_a_revision_and_the_cluster_has_ea
     site.announce();
     let merge = &site.tip()[..10];
     fail("3.0.0").await;
-    wait("3m", 1, &format!("`host` in {VALUES}; to undo everything, run `git revert {merge} -m 1`"));
+    wait("3m", 1, &format!("`host` in {VALUES}; to revert by hand, run `git revert {merge} -m 1`"));
     site.clone.git(&["revert", merge, "-m", "1"]);
     assert_eq!(site.clone.read(VALUES), "tag: 1.0.0\nhost: shop\n");
+
+    std::os::unix::fs::symlink("values.yaml", site.clone.path("app/link")).unwrap();
+    site.clone.git(&["add", "app/link"]);
+    site.push_file(VALUES, "tag: 4.0.0\nhost: shop\n", "a release with a link");
+    deploy("1.0.0").await;
+    wait("3m", 0, "stable runs image bot:1.0.0");
+    fail("4.0.0").await;
+    wait("3m", 1, "cannot restore the link or submodule app/link");
 }
 
 #[tokio::test]

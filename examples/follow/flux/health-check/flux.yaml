@@ -7,6 +7,7 @@ spec:
   path: apps/assistant
   interval: 10m
   prune: true
+  retryInterval: 1m # after a failure: how soon Flux recreates a deleted Job
   wait: true
   timeout: 1h # longer than a rollout
 ---

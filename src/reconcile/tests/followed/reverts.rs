@@ -326,3 +326,14 @@ fn a_retry_needs_the_content_of_the_failed_commit_and_may_have_any_subject() {
         assert_eq!(test.started_rollouts(), rollouts, "{}", test.message());
     }
 }
+
+#[test]
+fn nothing_is_reverted_if_the_same_commit_has_set_the_failed_value_outside_of_the_paths() {
+    let mut test = guarded("replicas: 2", STEPS);
+    test.push_files(&[(VALUES, FIRST.replace("shop", "store")), ("env.yaml", "prompt: rude".to_owned())]);
+    let commit = test.repository.tip(&test.branch).unwrap();
+    test.cluster.edit("helm", &key(Kind::CONFIG_MAP, "prompt"), |live| live.set(&["data", "PROMPT"], "rude")).unwrap();
+    test.patch(Kind::DEPLOYMENT, &json!({"metadata": {"annotations": {REVISION_ANNOTATION: commit}}}));
+    test.run_for(60);
+    test.assert_status(AgentHealth::Degraded, "env.yaml has the new values");
+}

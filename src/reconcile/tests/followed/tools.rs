@@ -137,13 +137,18 @@ fn a_commit_older_than_stable_is_not_blamed_and_the_status_names_the_other_revis
 
 #[test]
 fn a_commit_that_is_deployed_together_with_another_repository_is_only_a_suspect() {
-    let mut test = deployed_by(APPLICATION);
-    let commit = test.set("shop", "store");
-    test.tool_reports(APPLICATION, &json!({"status": of_argo(&[&"b".repeat(40), commit.as_str()])}));
-    test.cluster.edit("argo", &key(Kind::CONFIG_MAP, "prompt"), |live| live.set(&["data", "PROMPT"], "rude")).unwrap();
-    test.run_for(60);
-    assert_eq!(test.commits("roll back"), 0);
-    test.assert_status(AgentHealth::Degraded, &format!("in its source, or in {}", commit.short()));
+    for other in ["b".repeat(40), "7.1.0".to_owned()] {
+        let mut test = deployed_by(APPLICATION);
+        test.tool_reports(APPLICATION, &json!({"spec": {"sources": [{"chart": "bot", "targetRevision": "7.x"}]}}));
+        let commit = test.set("shop", "store");
+        test.tool_reports(APPLICATION, &json!({"status": of_argo(&[&other, commit.as_str()])}));
+        test.cluster
+            .edit("argo", &key(Kind::CONFIG_MAP, "prompt"), |live| live.set(&["data", "PROMPT"], "rude"))
+            .unwrap();
+        test.run_for(60);
+        assert_eq!(test.commits("roll back"), 0);
+        test.assert_status(AgentHealth::Degraded, &format!("in its source, or in {}", commit.short()));
+    }
 }
 
 #[test]
@@ -182,11 +187,14 @@ fn the_commit_of_a_parent_counts_only_for_what_the_release_has() {
 #[test]
 fn a_revert_that_would_release_the_edit_of_a_waiting_dependent_is_left_to_a_person() {
     let mut test = deployed_by(KUSTOMIZATION);
+    test.is_deployed_by_parent();
+    test.write("jobs/app.yaml", "api: v2");
     test.push_files(&[(VALUES, FIRST.replace("brief", "rude")), ("web/app.yaml", "api: v2".to_owned())]);
     let commit = test.repository.tip(&test.branch).unwrap();
     test.tool_reports(KUSTOMIZATION, &json!({"status": {"lastAttemptedRevision": commit}}));
     test.deploy();
+    test.write("later/app.yaml", "api: v2");
     test.run_for(60);
     assert_eq!(test.commits("roll back"), 0);
-    test.assert_status(AgentHealth::Degraded, "it may deploy the edit of web/app.yaml");
+    test.assert_status(AgentHealth::Degraded, "it may deploy the edit of jobs/app.yaml, later/app.yaml, web/app.yaml");
 }
