@@ -212,6 +212,11 @@ pub(crate) fn result_of_deployment(
     let (status, manifest) = later.status.as_ref().zip(later.manifest.as_ref())?;
     let record = status.state.as_ref()?.followed.as_ref()?;
     let message = status.message.clone();
+    let has_own_rollout = later.rollouts.iter().any(|(history, _)| history.config_commit.as_ref() == Some(commit));
+    if record.changes.overtaken.contains(commit) && !has_own_rollout && record.deployed_revert() != Some(commit) {
+        let why = "waiting for your tool to report a chart or an artifact that has the commit";
+        return Some(ChangeResult::Pending(why.to_owned()));
+    }
     for (history, _) in later.rollouts.iter().skip(later.repeated_rollouts()) {
         match history_result(history, status) {
             Some(result) => return Some(with_state_of_revert(result, status)),
@@ -382,15 +387,17 @@ mod tests {
     }
 
     #[test]
-    fn a_revert_waits_for_the_tool_even_without_a_known_revision() {
+    fn a_revert_and_an_overtaken_commit_wait_for_the_tool_even_without_a_known_revision() {
         let record =
             serde_json::from_value(serde_json::json!({"version": 1, "path": "", "defaultNamespace": "a"})).unwrap();
         let status = "{version: 1, agent: {namespace: shop, name: bot}, phase: idle, \
-                      state: {startedRollouts: 1, followed: {digest: a516ec6f35f57551, isReverted: true}}}";
+                      state: {startedRollouts: 1, followed: {digest: a516ec6f35f57551, isReverted: true, overtaken: [b]}}}";
         let status: AgentStatus = serde_saphyr::from_str(status).unwrap();
         let manifest = Some(Object::bare(&ObjectKey::agent(&status.agent)));
         let later =
             LaterState { record: &record, manifest, is_hidden: false, status: Some(status), rollouts: Vec::new() };
+        let overtaken = result_of_deployment(&later, &CommitSha::new("b"), CommitDelivery::Untested);
+        assert!(matches!(overtaken, Some(ChangeResult::Pending(why)) if why.contains("a chart or an artifact")));
         let waiting = ChangeResult::Pending("waiting for your tool to deploy the commit".to_owned());
         assert_eq!(
             result_of_deployment(&later, &CommitSha::new("a".repeat(40)), CommitDelivery::Unconfirmed),

@@ -72,6 +72,8 @@ pub(super) struct ToolReport {
     pub(super) foreign_applied: BTreeSet<String>,
     /// See [`LastChanges::unconfirmed`].
     pub(super) unconfirmed: Option<String>,
+    /// See [`LastChanges::overtaken`]. `None`: the recorded ones stay.
+    pub(super) overtaken: Option<Vec<CommitSha>>,
     /// Whether this is from an annotation on the Deployment, and not from Flux or Argo CD.
     pub(super) is_annotation: bool,
 }
@@ -294,9 +296,10 @@ impl Sighting<'_> {
     fn record(&self, version: DeployedVersion) -> DeployRecord {
         let applied = self.applied();
         let unconfirmed = if applied == self.pushed { None } else { self.tool.unconfirmed.clone() };
+        let overtaken = self.tool.overtaken.as_ref().unwrap_or(&self.before.changes.overtaken).clone();
         DeployRecord {
             version: Some(version),
-            changes: LastChanges { pushed: self.pushed.clone(), applied, unconfirmed },
+            changes: LastChanges { pushed: self.pushed.clone(), applied, unconfirmed, overtaken },
             stable: self.before.stable.clone(),
         }
     }

@@ -14,7 +14,7 @@ use crate::render::CHART_FILE;
 use crate::rollout::state::followed::DeployRecord;
 
 /// How many commits are read. Older ones are not reverted.
-const MAX_COMMITS: usize = 20;
+pub(super) const MAX_COMMITS: usize = 20;
 
 /// A commit to `revertPaths` that can be reverted.
 struct RecentChange {

@@ -98,7 +98,8 @@ impl Controller {
         if seen.needs_tool_report()
             && let Some(deployment) = &deployment
         {
-            seen.tool = ToolReader { cluster: &*self.cluster, paths: &paths }.report(deployment).await?;
+            let tool = ToolReader { cluster: &*self.cluster, paths: &paths, known: &seen.before.changes };
+            seen.tool = tool.report(deployment).await?;
         }
         for commit in seen.doubted_commits() {
             if paths.is_in(Some(seen.tip), &commit).await == Ok(false) {

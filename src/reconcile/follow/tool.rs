@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 
 use super::assess::ToolReport;
-use super::history::RevertPaths;
+use super::history::{MAX_COMMITS, RevertPaths};
 use super::live::applier_of;
 use crate::api::deploy_tool::{DeployTool, ToolRevision, ToolStatus};
 use crate::api::names::REVISION_ANNOTATION;
@@ -16,6 +16,7 @@ use crate::cluster::ClusterReader;
 use crate::git::{LastChange, RepositoryError};
 use crate::ids::CommitSha;
 use crate::object::Object;
+use crate::rollout::state::followed::LastChanges;
 use crate::text::some_of;
 
 /// The kinds from which a HelmRelease gets its chart, some time after the parent has applied them.
@@ -40,6 +41,8 @@ struct ToolProgress {
 pub(super) struct ToolReader<'a> {
     pub(super) cluster: &'a dyn ClusterReader,
     pub(super) paths: &'a RevertPaths<'a>,
+    /// What earlier reports have shown.
+    pub(super) known: &'a LastChanges,
 }
 
 impl ToolReader<'_> {
@@ -103,6 +106,9 @@ impl ToolReader<'_> {
         };
         if route != ChangeRoute::Source {
             report.attempted.clone_from(&parent.attempted.commit);
+            if own.attempted.commit.is_none() {
+                report.overtaken = Some(self.overtaken(release, change.clone()).await?);
+            }
             let is_complete = release.is_in_sync() && parent.applied.commit == parent.attempted.commit;
             if is_complete && (route == ChangeRoute::Manifest || has_read_values) {
                 report.applied = change.as_ref().map(|change| change.commit.clone());
@@ -122,6 +128,29 @@ impl ToolReader<'_> {
             report.unconfirmed = Some(format!("{name} has not upgraded since its `valuesFrom` changed"));
         }
         Ok(report)
+    }
+
+    /// See [`LastChanges::overtaken`]. Searches from a `change` back to the last applied one.
+    async fn overtaken(
+        &self,
+        release: ToolStatus<'_>,
+        mut change: Option<LastChange>,
+    ) -> Result<Vec<CommitSha>, RepositoryError> {
+        let mut overtaken = Vec::new();
+        for _ in 0..MAX_COMMITS {
+            let Some(current) = change.filter(|change| self.known.applied.as_ref() != Some(&change.commit)) else {
+                break;
+            };
+            match self.route_of(release, &current, None).await? {
+                // The new chart has all earlier edits.
+                ChangeRoute::Chart => return Ok(overtaken),
+                ChangeRoute::Source => overtaken.push(current.commit),
+                ChangeRoute::Manifest | ChangeRoute::Values => {}
+            }
+            change = self.last_change(current.parent.as_ref()).await?;
+        }
+        let earlier = Vec::from_iter(self.known.overtaken.iter().filter(|commit| !overtaken.contains(commit)).cloned());
+        Ok(overtaken.into_iter().chain(earlier).take(MAX_COMMITS).collect())
     }
 
     /// Whether the changes that the `parent` lacks, up to `change`, may be inputs of the release.
@@ -159,8 +188,11 @@ impl ToolReader<'_> {
             of_chart
                 .extend(edits.iter().filter(|edit| is_chart || CHART_SOURCES.contains(&&*edit.place.document.kind)));
         }
-        let has_chart = of_chart.is_empty() || of_chart.iter().any(|edit| sets_chart_version(edit, release));
-        Ok(if has_chart { ChangeRoute::Values } else { ChangeRoute::Source })
+        if of_chart.is_empty() {
+            return Ok(ChangeRoute::Values);
+        }
+        let has_chart = of_chart.iter().any(|edit| sets_chart_version(edit, release));
+        Ok(if has_chart { ChangeRoute::Chart } else { ChangeRoute::Source })
     }
 
     /// The edits of a `change`, or all up to it `since` a commit. `None`: they are too large.
@@ -220,8 +252,10 @@ impl ToolReader<'_> {
 enum ChangeRoute {
     /// It edits only the manifest of the release.
     Manifest,
-    /// The release has its chart, so only `valuesFrom` can be missing.
+    /// It leaves the chart as it is, so only `valuesFrom` can be missing.
     Values,
+    /// It makes the version of the chart that the release has.
+    Chart,
     /// The release has to fetch it, so the parent says nothing about it.
     Source,
 }

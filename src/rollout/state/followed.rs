@@ -68,7 +68,7 @@ pub(crate) enum RevertProgress {
     Deployed(CommitSha),
 }
 
-/// How far git and the tool have come. All are `None` without `revertPaths`.
+/// How far git and the tool have come. All are empty without `revertPaths`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct LastChanges {
     /// The last change on the branch.
@@ -77,6 +77,9 @@ pub(crate) struct LastChanges {
     pub(crate) applied: Option<CommitSha>,
     /// Why `applied` is not `pushed`, unless the tool only has to fetch that commit.
     pub(crate) unconfirmed: Option<String>,
+    /// The changes of a chart or an artifact that the release may lack, although its parent has
+    /// applied a later change. Newest first.
+    pub(crate) overtaken: Vec<CommitSha>,
 }
 
 /// Where the search for the cause of a later version ends.
@@ -184,6 +187,8 @@ struct StoredRecord {
     good_foreign: BTreeSet<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     unconfirmed: Option<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    overtaken: Vec<CommitSha>,
 }
 
 impl From<StoredRecord> for DeployRecord {
@@ -202,6 +207,7 @@ impl From<StoredRecord> for DeployRecord {
             foreign,
             good_foreign,
             unconfirmed,
+            overtaken,
         } = stored;
         let revert = if is_reverted {
             RevertProgress::Committed
@@ -210,7 +216,7 @@ impl From<StoredRecord> for DeployRecord {
         };
         Self {
             version: digest.map(|digest| DeployedVersion { digest, revision, commit, revert, appeared_at, foreign }),
-            changes: LastChanges { pushed: searched, applied, unconfirmed },
+            changes: LastChanges { pushed: searched, applied, unconfirmed, overtaken },
             stable: StableCommits { origin: stable, applied: good, foreign: good_foreign },
         }
     }
@@ -232,6 +238,7 @@ impl From<DeployRecord> for StoredRecord {
             foreign: record.version.map(|version| version.foreign).unwrap_or_default(),
             good_foreign: record.stable.foreign,
             unconfirmed: record.changes.unconfirmed,
+            overtaken: record.changes.overtaken,
         }
     }
 }

@@ -136,10 +136,10 @@ fn the_fixture_for_later_releases_has_the_records_about_images_stable_and_other_
     let status = test.live(Kind::AGENT_ROLLOUT, "agent").unwrap().at("/status").cloned();
     let stored = json!({"kind": "AgentRollout", "status": status});
     assert_eq!(stored["status"]["pods"]["stableCheck"]["finding"]["state"], "down");
-    let of_tool = super::tools::with_change_from_elsewhere().live(Kind::AGENT_ROLLOUT, "agent").unwrap();
-    let states = [stored, json!({"kind": "AgentRollout", "status": of_tool.at("/status")})];
-    fixtures::check_or_update(
-        "states.yaml",
-        &states.map(|state| serde_saphyr::to_string(&state).unwrap()).join("---\n"),
-    );
+    let mut states = vec![serde_saphyr::to_string(&stored).unwrap()];
+    for test in [super::tools::with_change_from_elsewhere(), super::tools::with_overtaken_commit()] {
+        let live = test.live(Kind::AGENT_ROLLOUT, "agent").unwrap();
+        states.push(serde_saphyr::to_string(&json!({"kind": "AgentRollout", "status": live.at("/status")})).unwrap());
+    }
+    fixtures::check_or_update("states.yaml", &states.join("---\n"));
 }

@@ -198,3 +198,30 @@ fn a_revert_that_would_release_the_edit_of_a_waiting_dependent_is_left_to_a_pers
     assert_eq!(test.commits("roll back"), 0);
     test.assert_status(AgentHealth::Degraded, "it may deploy the edit of jobs/app.yaml, later/app.yaml, web/app.yaml");
 }
+
+/// The parent applies an Ingress after an edit of the chart, which has no new version.
+pub(super) fn with_overtaken_commit() -> AgentTest {
+    let mut test = deployed_by(RELEASE);
+    test.tool_reports(RELEASE, &json!({"metadata": applied_by(KUSTOMIZATION), "status": of_flux("7.0.0")}));
+    test.write("app/chart/Chart.yaml", "version: 7.0.0");
+    test.write("app/chart/values.yaml", "terse: true");
+    test.write("app/ingress.yaml", "kind: Ingress");
+    assert!(test.is_deployed_by_parent());
+    test
+}
+
+#[test]
+fn a_later_commit_confirms_an_edit_of_the_chart_only_with_a_new_chart_version() {
+    let overtaken =
+        |test: &AgentTest| test.live(Kind::AGENT_ROLLOUT, "agent").unwrap().at("/status/followed/overtaken").cloned();
+    let mut test = with_overtaken_commit();
+    let edit = test.repository.log(&test.branch).remove(1).sha;
+    test.set("shop", "store");
+    assert!(test.is_deployed_by_parent());
+    assert_eq!(overtaken(&test), Some(json!([edit])));
+
+    test.write("app/chart/Chart.yaml", "version: 8.0.0");
+    test.tool_reports(RELEASE, &json!({"status": of_flux("8.0.0")}));
+    assert!(test.is_deployed_by_parent());
+    assert_eq!(overtaken(&test), None);
+}
