@@ -79,7 +79,6 @@ pub(super) type YamlFiles = BTreeMap<TreePath, Vec<u8>>;
 /// The directories at or below `named` that may have the agent. If `named` is one itself, it is the
 /// only result. Empty: nothing is deployed from there.
 pub(super) fn candidates(files: &YamlFiles, named: &str) -> Vec<(Packaging, String)> {
-    let is_in = |directory: &str, outer: &str| below(directory, "").starts_with(&below(outer, ""));
     let directories = |is_mark: &dyn Fn(&str, &[u8]) -> bool| {
         let marks =
             files.iter().map(|(path, text)| (path.as_str().rsplit_once('/').unwrap_or(("", path.as_str())), text));
@@ -120,6 +119,11 @@ pub(super) fn deploys(text: &[u8], directory: &str) -> bool {
 /// The path of `name` in a directory. The root of the repository is empty.
 pub(super) fn below(directory: &str, name: &str) -> String {
     if directory.is_empty() { name.to_owned() } else { format!("{directory}/{name}") }
+}
+
+/// Whether `path` is the directory `outer`, or below it.
+pub(super) fn is_in(path: &str, outer: &str) -> bool {
+    below(path, "").starts_with(&below(outer, ""))
 }
 
 /// The path from [`OWN_DIRECTORY`] to a path in the repository.

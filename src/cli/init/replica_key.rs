@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Value, json};
 
 use super::chart_trial::ChartTrial;
-use super::layout::below;
-use super::repository::{TeamRepository, has_live_image, is_in, items};
+use super::layout::{below, is_in};
+use super::repository::{TeamRepository, has_live_image, items};
 use crate::ids::TreePath;
 use crate::object::fields::{changed_keys, dotted, put};
 use crate::object::{Object, ObjectKey};
@@ -82,7 +82,7 @@ impl TeamRepository<'_> {
         let keys = BTreeSet::from_iter(keys.filter(|key| key.to_lowercase().contains("replica")));
         let key = keys.into_iter().find(|key| scales_only_deployment(trial, &values, key))?;
 
-        // The chart's defaults are the place only if no other values are in sight.
+        // Name the chart's `values.yaml` only if no other file may override it.
         let places = if overrides.is_empty() { &others } else { &overrides };
         if let [only] = Vec::from_iter(places.iter().filter(|layer| layer.values.pointer(&key).is_some()))[..]
             && (!overrides.is_empty()

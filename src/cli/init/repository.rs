@@ -4,13 +4,12 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use super::layout::{YamlFiles, below};
+use super::layout::{YamlFiles, below, is_in};
 use crate::api::workload::{as_agent, pod_source};
-use crate::decision::edit::read_documents;
 use crate::ids::TreePath;
 use crate::object::Object;
 use crate::object::fields::changed_leaves;
-use crate::render::{CHART_FILE, KUSTOMIZATION_FILES, resolve};
+use crate::render::{CHART_FILE, KUSTOMIZATION_FILES, resolve, yaml_values};
 
 pub(super) struct TeamRepository<'a> {
     pub(super) root: &'a Path,
@@ -53,7 +52,7 @@ impl TeamRepository<'_> {
     }
 
     pub(super) fn documents(&self, file: &TreePath) -> Vec<Value> {
-        read_documents(file, &self.yaml[file]).unwrap_or_default().into_iter().map(|it| it.into_value()).collect()
+        yaml_values(file, &self.yaml[file])
     }
 
     pub(super) fn leaves(&self, file: &TreePath) -> Vec<(String, String)> {
@@ -63,10 +62,6 @@ impl TeamRepository<'_> {
             .map(|(key, [_, value])| (key, value))
             .collect()
     }
-}
-
-pub(super) fn is_in(path: &str, outer: &str) -> bool {
-    below(path, "").starts_with(&below(outer, ""))
 }
 
 /// The items of a list. Any other value has none.

@@ -9,8 +9,8 @@ use serde_json::Value;
 
 use super::chart_trial::ChartTrial;
 use super::choice::prefer;
-use super::layout::{bases, below, own_kustomizations};
-use super::repository::{TeamRepository, has_live_image, image_of, is_in, items};
+use super::layout::{bases, below, is_in, own_kustomizations};
+use super::repository::{TeamRepository, has_live_image, image_of, items};
 use crate::api::deploy_tool::DeployTool;
 use crate::api::names::AGENT_LABEL;
 use crate::api::version::content::without_hash;
