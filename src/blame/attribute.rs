@@ -1,4 +1,4 @@
-//! Decides whose each edit of the guilty commits is. The first rule that applies counts:
+//! Attributes each edit of the guilty commits to a workload. The first rule that applies counts:
 //!
 //! | Rule | The edit |
 //! |---|---|
@@ -35,14 +35,14 @@ const RELEASE_KINDS: [&str; 2] = ["Application", "HelmRelease"];
 /// A revert could delete or downgrade their data.
 const DATA_KINDS: [&str; 3] = ["PersistentVolume", "PersistentVolumeClaim", "StatefulSet"];
 
-/// How the keys of such data, and of credentials, begin or end.
+/// Prefixes and suffixes of keys that configure storage or credentials.
 const STATE_WORDS: [&str; 9] =
     ["database", "db", "key", "password", "persistence", "pvc", "secret", "storage", "token"];
 
 /// The rules parse a file again for each edited workload in it.
 const MAX_DOCUMENTS: usize = 50;
 
-/// An added or deleted object has more.
+/// If more keys of an object are in doubt, the message names the object instead.
 const MAX_NAMED_KEYS: usize = 3;
 
 /// What the cluster shows about the app whose version has failed.
@@ -153,8 +153,8 @@ impl EditRules<'_> {
         self.shows_in_pods(edit) || !(edit.has_several_parts() || names_state || holds_state(&edit.place.document))
     }
 
-    /// The manifest is that of a workload with another name. It shares no changed value with the
-    /// app, as a worker does its image, and it names no object of the app that the revert changes.
+    /// Whether the document is an independent workload. It must have another name, share no changed
+    /// value such as an image with the app, and read no ConfigMap that the commits edit.
     fn is_of_other_workload(&self, place: &EditPlace) -> bool {
         let DocumentName { kind, name, .. } = &place.document;
         let is_release =
@@ -277,7 +277,7 @@ impl PlannedRevert {
             .then(|| format!("{file} was added or deleted together with an edit of {others}, outside of `revertPaths`"))
     }
 
-    /// A tool that waits for the verdict would take it for a success, and deploy what it leaves.
+    /// After the revert, the health check passes, and the tool deploys the remaining edits.
     fn releases_dependents(&self, app: &FailedApp, outside: &[&TreePath]) -> Option<String> {
         let held = app.held.as_ref()?.iter().filter(|file| is_manifest(file));
         let outside = BTreeSet::from_iter(held.chain(outside.iter().copied()));

@@ -12,7 +12,7 @@ use crate::ids::{CommitSha, TreePath};
 use crate::manifest::is_manifest;
 use crate::object::fields::changed_leaves;
 
-/// How the names of files begin that no tool renders into a pod.
+/// Name prefixes of documentation files, which no tool renders into a pod.
 const DOCUMENTATION: [&str; 6] = ["README", "CHANGELOG", "LICENSE", "NOTES.txt", "UPGRADING", "values.schema.json"];
 
 /// The content of a file. `None`: the file does not exist.

@@ -9,7 +9,7 @@
 //! | `edits` | the changed values in a file |
 //! | `words` | whether an edit shows in the pods |
 //! | `identify` | the rules that find the guilty commits |
-//! | `attribute` | the rules that decide whose an edit is, and whether a person must review it |
+//! | `attribute` | the rules that attribute an edit to a workload, and decide whether a person must review it |
 //! | `undo` | reverts a file that has later edits |
 //! | `later` | what later commits have done: reverts, returns and retries |
 

@@ -24,7 +24,8 @@ pub(super) fn undo_all<'a>(
     }
 }
 
-/// Whether something that the `change` has added is gone. It would stay at its new place.
+/// Whether a value that the `change` added is missing now. A later commit may have moved it to
+/// another file, where the revert would not remove it.
 fn may_have_moved(file: &TreePath, now: &FileText, change: &FileChange) -> bool {
     let since = edits_between(file, &change.after, now);
     edits_between(file, &change.before, &change.after)

@@ -68,7 +68,8 @@ impl WordChange {
         shared.filter(|word| !word.is_empty()).count()
     }
 
-    /// Old words count only without new ones, which may come from another repository.
+    /// Whether this has all words that `other` adds. Removed words count only if it adds none,
+    /// because the added words may come from another repository.
     fn covers(&self, other: &Self) -> bool {
         if other.gained.is_empty() { other.lost.is_subset(&self.lost) } else { other.gained.is_subset(&self.gained) }
     }

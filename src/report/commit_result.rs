@@ -193,7 +193,7 @@ impl CommittedChange {
     }
 }
 
-/// What Serin knows about the way of a commit to a followed Deployment.
+/// Whether the tool of a followed Deployment has deployed a commit.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum CommitDelivery {
     Unconfirmed,

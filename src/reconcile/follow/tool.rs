@@ -98,7 +98,7 @@ impl ToolReader<'_> {
             report.applied = (has_read_values && !awaits_parent).then_some(change.commit);
         }
 
-        // 2. The commit of the parent counts only for these.
+        // 2. The commit of the parent counts unless the release has to fetch the change itself.
         let change = self.last_change(parent.attempted.commit.as_ref()).await?;
         let route = match &change {
             Some(change) => self.route_of(release, change, own.attempted.commit.as_ref()).await?,
