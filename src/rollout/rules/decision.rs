@@ -70,7 +70,7 @@ fn about_version(agent: &AgentContext<'_>, next: &Transition) -> Option<Decision
 }
 
 /// The rollback of the candidate in the spec, if it was rejected.
-fn rollback(agent: &AgentContext<'_>, state: &RolloutState) -> Option<Decision> {
+pub(crate) fn rollback(agent: &AgentContext<'_>, state: &RolloutState) -> Option<Decision> {
     let rejected = state.rejection(&agent.candidate.as_ref()?.digest)?;
     if state.has_undeployed_revert() {
         return None;

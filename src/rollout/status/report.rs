@@ -12,6 +12,7 @@ use crate::rollout::input::deployment::{Deployment, delivered_weight};
 use crate::rollout::input::git::{AgentOrigin, DecisionProgress, GitView, OverlayView};
 use crate::rollout::input::routes::{LiveRoutes, reaching_users};
 use crate::rollout::input::takeover::TakeoverCause;
+use crate::rollout::rules::decision::rollback;
 use crate::rollout::rules::gaps;
 use crate::rollout::rules::on_edit;
 use crate::rollout::rules::pods::room;
@@ -188,16 +189,14 @@ fn waiting_for(agent: &AgentContext<'_>, next: &Transition, decision: Option<&De
             joined(waiting, push("rollback", Some(id)).or_else(|| reverting(agent, next)))
         }
         None => {
+            // A rollback is not due while the state changes, but `serin wait` reads each status.
+            let rollback = rollback(agent, &next.state);
+            let decision = decision.or(rollback.as_ref());
             let not_pushed = decision.and_then(|decision| match decision.outcome {
                 Outcome::RolledBack(_) | Outcome::Reverted(_) => push("rollback", decision.rollout.as_ref()),
                 Outcome::Triggered(_) => push("candidate", None),
                 Outcome::FollowsBase => push("removal of the patch", None),
                 Outcome::Promoted | Outcome::Settled => None,
-            });
-            // No decision is due while the state changes, but `serin wait` may end on this status.
-            let not_pushed = not_pushed.or_else(|| {
-                let rejected = next.state.rejection(&agent.candidate.as_ref()?.digest)?;
-                if next.state.has_undeployed_revert() { None } else { push("rollback", Some(&rejected.rollout)) }
             });
             // `EditRejected` advises `serin abort`. That is futile if it would open a second pull
             // request or fail, and needless while Serin pushes the rollback itself.
