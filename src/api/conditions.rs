@@ -13,7 +13,7 @@ pub(crate) enum ConditionType {
     /// `False` while the object or its PromptPack differs from git, also if it has proven versions
     /// instead of those in git. Absent otherwise.
     Synced,
-    /// `False` while traffic is not routed as the spec says. Absent otherwise.
+    /// `False` while traffic is not routed as the spec says. `True` only with warnings.
     TrafficRouting,
     /// Whether the PromptPack is found and valid.
     PromptPackReady,
@@ -131,6 +131,8 @@ pub(crate) enum Reason {
     Rejected,
     Refused,
     NotObserved,
+    NotEnforced,
+    Routed,
     Suspended,
 }
 

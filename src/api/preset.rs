@@ -48,6 +48,8 @@ pub(crate) struct Safeguards {
     /// Whether Serin answers for the stable version that it holds back from another tool's release:
     /// it restarts, pins and tests that version, and replaces it if it cannot serve.
     pub(crate) maintains_stable: bool,
+    /// Whether Istio routes use no subset between rollouts. Another team's rule can hide a subset.
+    pub(crate) avoids_subsets: bool,
 }
 
 impl Preset {
@@ -89,6 +91,7 @@ impl Preset {
                 names_gaps: true,
                 registration_delay: REGISTRATION_DELAY,
                 maintains_stable: true,
+                avoids_subsets: true,
             },
         }
     }

@@ -49,8 +49,8 @@ pub trait ClusterReader: Send + Sync {
     }
 
     /// The objects of a namespace that have the string `text` at the JSON pointer `field`, or in a
-    /// list there. A `text` that ends with a dot stands for all host names that begin with it, and
-    /// an empty namespace for all namespaces.
+    /// list there. A `text` that ends with `.` or `*` stands for all host names that begin with it,
+    /// and an empty namespace for all namespaces.
     async fn list_where(
         &self,
         kind: &Kind,
@@ -151,11 +151,11 @@ fn with_text(mut objects: Vec<Arc<Object>>, field: &str, text: &str) -> Vec<Arc<
 
 /// See [`ClusterReader::list_where`].
 fn stands_for(text: &str, found: &str) -> bool {
-    if text.ends_with('.') { found.starts_with(text) } else { found == text }
+    if text.ends_with(['.', '*']) { found.starts_with(text) } else { found == text }
 }
 
 /// `None` for the empty namespace, which stands for all.
-fn one_or_all(namespace: &str) -> Option<&str> {
+pub(crate) fn one_or_all(namespace: &str) -> Option<&str> {
     Some(namespace).filter(|namespace| !namespace.is_empty())
 }
 

@@ -409,11 +409,18 @@ impl Object {
         self.0.get("spec").unwrap_or(&Value::Null)
     }
 
-    /// The string at a JSON pointer, or the strings in a list there.
+    /// The string at a JSON pointer, or the strings in a list there. A `*` in the pointer stands
+    /// for each item or field.
     pub(crate) fn texts(&self, pointer: &str) -> impl Iterator<Item = &str> + use<'_> {
-        let values = self.at(pointer).map(|value| value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice));
+        let mut parts = pointer.split("/*");
+        let mut found = Vec::from_iter(parts.next().and_then(|start| self.at(start)));
+        for part in parts {
+            found = found.into_iter().flat_map(children).filter_map(|child| child.pointer(part)).collect();
+        }
+        let values =
+            found.into_iter().flat_map(|value| value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice));
         // A watch can index a flag too.
-        values.into_iter().flatten().filter_map(|value| value.as_str().or((*value == true).then_some("true")))
+        values.filter_map(|value| value.as_str().or((*value == true).then_some("true")))
     }
 
     /// The string at a JSON pointer.
@@ -474,6 +481,15 @@ impl Object {
         }
         map.insert((*last).to_owned(), value.into());
     }
+}
+
+/// The items of a list. Any other value has none.
+pub(crate) fn items(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
+}
+
+fn children(value: &Value) -> impl Iterator<Item = &Value> {
+    items(value).chain(value.as_object().into_iter().flat_map(Map::values))
 }
 
 fn remove_nulls(value: &mut Value) {

@@ -81,6 +81,8 @@ impl AgentCondition {
             (Some(ConditionType::Stalled | ConditionType::Released), _) => AgentHealth::Healthy,
             // The agent runs, and the user may already have created the missing objects.
             (Some(ConditionType::Supported), _) => AgentHealth::Healthy,
+            // Requests succeed and rollouts go on, with approximate weights.
+            (Some(ConditionType::TrafficRouting), Some(Reason::NotEnforced)) => AgentHealth::Healthy,
             // The version in git is not promoted. `RolloutActive` says whether that needs a
             // person.
             (Some(ConditionType::Synced), Some(Reason::NotPromoted)) => AgentHealth::Healthy,

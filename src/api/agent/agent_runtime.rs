@@ -63,6 +63,14 @@ pub struct Rollout {
 }
 
 impl Rollout {
+    /// The warning for a `stickySession` that keeps no user on a version.
+    pub(crate) fn why_not_sticky(&self) -> Option<&'static str> {
+        (self.sticky_session.is_some() && self.headers.user_header.is_none()).then_some(
+            "Istio chooses the version for each request, so users see both despite `stickySession`; \
+             add `pinVersion: true`",
+        )
+    }
+
     /// The analyses of the steps and of the background, each with its field.
     pub(crate) fn analyses(&self) -> impl Iterator<Item = (String, &AnalysisStep)> {
         let of_steps = self.steps.iter().enumerate().filter_map(|(i, step)| match step {

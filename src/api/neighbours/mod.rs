@@ -31,13 +31,13 @@ use serde_json::Value;
 use crate::api::names::WORKLOAD_LABEL;
 use crate::api::version::Edit;
 use crate::api::workload::{Isolation, Workload, pod_source, scaled_deployment};
-use crate::object::{Kind, Object, ObjectKey};
+use crate::object::{Kind, Object, ObjectKey, items};
 
-pub(crate) use kinds::{kinds_for_init, needs_neighbours_role, watched_neighbours};
+pub(crate) use kinds::{RouteNeighbour, kinds_for_init, needs_neighbours_role, watched_neighbours};
 pub(crate) use network_policy::is_network_policy;
 
 /// What was read around a Deployment.
-#[derive(Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Neighbours {
     pub(crate) objects: Vec<Arc<Object>>,
     /// The kinds that the cluster has, and that could not be listed.
@@ -91,11 +91,13 @@ impl Neighbours {
         findings.warnings.extend(network_policy::why_unreachable(&app));
         findings.warnings.extend(queues::dapr(&app));
         findings.warnings.extend(queues::jobs(&app));
-        if !self.unread.is_empty() {
-            let kinds = Vec::from_iter(self.unread.iter().map(|kind| &*kind.kind)).join(", ");
-            findings.warnings.push(format!("not checked: {kinds}; cannot list them, so check the permissions"));
-        }
+        findings.warnings.extend(self.why_incomplete());
         findings
+    }
+
+    pub(crate) fn why_incomplete(&self) -> Option<String> {
+        let kinds = Vec::from_iter(self.unread.iter().map(|kind| &*kind.kind)).join(", ");
+        (!kinds.is_empty()).then(|| format!("not checked: {kinds}; cannot list them, so check the permissions"))
     }
 }
 
@@ -149,8 +151,4 @@ impl<'a> CheckedPods<'a> {
     fn of_containers(&self, list: &'static str) -> impl Iterator<Item = &Value> {
         items(&self.template["spec"]["containers"]).flat_map(move |container| items(&container[list]))
     }
-}
-
-fn items(list: &Value) -> impl Iterator<Item = &Value> {
-    list.as_array().into_iter().flatten()
 }

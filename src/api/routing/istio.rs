@@ -154,7 +154,7 @@ impl IstioRouting {
         Some(copy)
     }
 
-    fn lists(&self, route: &Value) -> bool {
+    pub(crate) fn lists(&self, route: &Value) -> bool {
         route.get("name").and_then(Value::as_str).is_some_and(|name| self.routes.iter().any(|listed| listed == name))
     }
 }

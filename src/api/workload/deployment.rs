@@ -164,15 +164,23 @@ impl<'a> Workload<'a> {
 
     /// The port of the pods behind [`Self::port`].
     pub(crate) fn target_port(self) -> Option<u64> {
-        let target = self.written_target_port()?;
+        self.target_of(self.service_port()?)
+    }
+
+    /// The port of the pods behind a `port` of any Service.
+    pub(crate) fn target_of(self, port: &Value) -> Option<u64> {
+        let target = written_target(port)?;
         target.as_str().map_or(target.as_u64(), |name| self.port_named(name))
     }
 
     /// The name or the number of [`Self::target_port`].
     pub(super) fn written_target_port(self) -> Option<&'a Value> {
+        written_target(self.service_port()?)
+    }
+
+    fn service_port(self) -> Option<&'a Value> {
         let ports = self.part(&Kind::SERVICE)?["spec"]["ports"].as_array()?;
-        let port = ports.iter().find(|port| port["port"] == self.0["port"])?;
-        non_null(port, "/targetPort").or(port.get("port"))
+        ports.iter().find(|port| port["port"] == self.0["port"])
     }
 
     /// The number of a named port of the pods.
@@ -180,6 +188,10 @@ impl<'a> Workload<'a> {
         let mut declared = containers(&self.0["template"]).filter_map(|(_, it)| it["ports"].as_array()).flatten();
         declared.find(|declared| declared["name"] == name)?["containerPort"].as_u64()
     }
+}
+
+fn written_target(port: &Value) -> Option<&Value> {
+    non_null(port, "/targetPort").or(port.get("port"))
 }
 
 /// `agent` with the pods of `deployment`. The image has a field of its own, so that titles show it.

@@ -40,7 +40,7 @@ use tokio::task::JoinSet;
 
 use super::{ClusterError, ClusterReader, one_or_all, with_text};
 use crate::api::names::WORKLOAD_LABEL;
-use crate::api::neighbours::watched_neighbours;
+use crate::api::neighbours::{RouteNeighbour, watched_neighbours};
 use crate::manifest::Namespaces;
 use crate::manifest::workload::followed::PUBLISHES_UNREADY;
 use crate::object::{Kind, Object, ObjectKey};
@@ -66,7 +66,7 @@ pub struct ApiServer {
     changes: broadcast::Sender<ObjectKey>,
     hidden_names: Arc<HiddenNames>,
     recheck: Duration,
-    /// Its watches start with the first read, so that only agents with a `workloadRef` cause them.
+    /// Its watches start with the first read, by an agent with a `workloadRef` or Istio routes.
     of_other_tools: Arc<OnceLock<Self>>,
     /// The tasks of the informers. Dropping the last clone stops them.
     _watches: Arc<JoinSet<()>>,
@@ -257,7 +257,7 @@ impl ClusterReader for ApiServer {
         Some(self.of_other_tools.get_or_init(|| {
             let unmarked = |kind| WatchedKind::without_label(kind, WORKLOAD_LABEL).read_only();
             let mut watches = vec![unmarked(Kind::DEPLOYMENT), unmarked(Kind::SERVICE).indexed_by(PUBLISHES_UNREADY)];
-            let others = watched_neighbours().filter(|kind| *kind != Kind::SERVICE);
+            let others = watched_neighbours().filter(|kind| *kind != Kind::SERVICE).chain(RouteNeighbour::kinds());
             watches.extend(others.map(|kind| unmarked(kind).optional()));
             self.watching(&watches)
         }))

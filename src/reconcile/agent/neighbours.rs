@@ -1,41 +1,46 @@
-//! Reads the objects around an adopted or a followed Deployment, for the warnings in its status.
+//! Reads the objects around the Deployment and the routes of an agent, for the warnings in its status.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
 
 use crate::api::ConversationQuery;
 use crate::api::neighbours::{NeighbourFindings, Neighbours, TestTraffic, watched_neighbours};
 use crate::api::workload::{AUTOSCALER_KINDS, SCALED_NAME, has_workload_ref, stable_name};
-use crate::cluster::{ClusterError, ClusterReader};
+use crate::cluster::{ClusterError, ClusterReader, one_or_all};
 use crate::object::{Kind, Object, ObjectKey};
 use crate::reconcile::Controller;
 use crate::reconcile::follow::live::of_others;
 use crate::reconcile::memory::reference_index::Referent;
 use crate::reconcile::sources::Source;
 use crate::rollout::input::world::World;
+use crate::rollout::routing::{RelatedLookup, RouterKind, router_of};
 
 type Listed = Vec<Arc<Object>>;
+type ListCell = Arc<OnceLock<Listed>>;
 
 /// The objects of each kind and namespace. The watches store them packed, and no index can find a
 /// selector, so each pass would otherwise unpack all Services of its namespace.
 #[derive(Default)]
-pub(crate) struct NeighbourLists(Mutex<BTreeMap<(Kind, String), Listed>>);
+pub(crate) struct NeighbourLists(Mutex<BTreeMap<(Kind, String), ListCell>>);
 
 impl NeighbourLists {
     async fn list(&self, cluster: &dyn ClusterReader, kind: &Kind, namespace: &str) -> Result<Listed, ClusterError> {
-        let key = (kind.clone(), namespace.to_owned());
-        if let Some(known) = self.0.lock().get(&key) {
+        // After an invalidation during the read, the result fills a cell that nobody finds.
+        let cell = Arc::clone(self.0.lock().entry((kind.clone(), namespace.to_owned())).or_default());
+        if let Some(known) = cell.get() {
             return Ok(known.clone());
         }
-        let listed = of_others(cluster).list(kind, Some(namespace)).await?;
-        self.0.lock().insert(key, listed.clone());
-        Ok(listed)
+        let reader = if RouterKind::includes(kind) { cluster } else { of_others(cluster) };
+        let listed = reader.list(kind, one_or_all(namespace)).await?;
+        Ok(cell.get_or_init(|| listed).clone())
     }
 
     pub(crate) fn invalidate(&self, changed: &ObjectKey) {
-        self.0.lock().remove(&(changed.kind.clone(), changed.namespace.clone()));
+        let mut lists = self.0.lock();
+        lists.remove(&(changed.kind.clone(), changed.namespace.clone()));
+        lists.remove(&(changed.kind.clone(), String::new()));
     }
 
     pub(crate) fn clear(&self) {
@@ -53,6 +58,25 @@ pub(crate) fn add_listed(neighbours: &mut Neighbours, kind: Kind, listed: Result
 }
 
 impl Controller {
+    pub(super) async fn around_routes(&self, world: &World) -> Neighbours {
+        let agent = world.agent.agent_key();
+        let mut related = Neighbours::default();
+        for lookup in router_of(&world.agent).related(world) {
+            match lookup {
+                RelatedLookup::Object(key) => {
+                    let found = self.cluster.get(&key).await.map(Vec::from_iter);
+                    add_listed(&mut related, key.kind, found);
+                }
+                RelatedLookup::List { kind, namespace } => {
+                    self.reference_index.add(&agent, [Referent::Neighbours(namespace.clone())].into_iter());
+                    let listed = self.agents.neighbours.list(&*self.cluster, &kind, &namespace).await;
+                    add_listed(&mut related, kind, listed);
+                }
+            }
+        }
+        related
+    }
+
     /// Sends no request, because all these kinds are watched.
     pub(super) async fn check_neighbours(&self, world: &World, source: &Source) -> NeighbourFindings {
         let agent = &world.agent;
@@ -60,7 +84,7 @@ impl Controller {
             return NeighbourFindings::default();
         }
         let namespace = agent.namespace();
-        self.reference_index.add(&agent.agent_key(), [Referent::NetworkPolicies(namespace.to_owned())].into_iter());
+        self.reference_index.add(&agent.agent_key(), [Referent::Neighbours(namespace.to_owned())].into_iter());
         let mut neighbours = Neighbours::default();
         for kind in watched_neighbours() {
             let listed = self.agents.neighbours.list(&*self.cluster, &kind, namespace).await;

@@ -9,6 +9,7 @@ use crate::api::workload::{AGENT_OF_PART, SCALING_KINDS, deployment_keys, has_wo
 use crate::api::{names, preset};
 use crate::cluster::{ClusterError, ClusterReader, if_served};
 use crate::ids::AgentKey;
+use crate::manifest::Namespaces;
 use crate::object::{Kind, Object, ObjectKey};
 use crate::reconcile::agent::origin::{Origin, note_unapplied_reference};
 use crate::reconcile::agent::refused_writes::WriteKind;
@@ -79,6 +80,8 @@ impl Controller {
         world.references.deleted_packs = deleted_packs.map(|names| names.into_iter().flatten().collect());
         world.references.signing_keys = signing_keys;
         world.analysis.measurements = self.agents.measurements.results(agent);
+        world.routers.related = self.around_routes(&world).await;
+        world.routers.misses_namespaces = self.options.namespaces != Namespaces::Any;
         let (source, refused) = (source.map(AsRef::as_ref), &self.agents.refused_writes);
         // The owner is known before its source is loaded, so the warnings outlast a restart.
         let neighbours = match source.or_else(|| self.sources.owner_of(&world.agent).map(AsRef::as_ref)) {
@@ -188,7 +191,7 @@ pub(crate) async fn observe(
         },
         analysis: AnalysisInputs { templates, ..world.analysis },
         server: ServerLimits { missing_kinds, ..world.server },
-        routers: RouterInputs { user_objects: routes, found: looked_up },
+        routers: RouterInputs { user_objects: routes, found: looked_up, ..world.routers },
         ..world
     })
 }

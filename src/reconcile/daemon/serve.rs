@@ -309,10 +309,10 @@ fn watched() -> Vec<WatchedKind> {
     let ours = |kind| WatchedKind::labelled(kind, names::MANAGED_BY_LABEL);
     let credentials = WatchedKind::labelled(Kind::SECRET, names::CREDENTIALS_LABEL).optional();
     let packs = WatchedKind::all(Kind::PROMPT_PACK).indexed_by(PACK_NAME).indexed_by(PACK_CONTENT);
-    let routes = ROUTERS.iter().flat_map(|router| router.kinds()).map(|RouterKind { kind, label, index }| {
+    let routes = ROUTERS.iter().flat_map(|router| router.kinds()).map(|RouterKind { kind, label, indexes }| {
         let watched =
             label.map_or_else(|| WatchedKind::all(kind.clone()), |label| WatchedKind::labelled(kind.clone(), label));
-        index.into_iter().fold(watched.optional(), WatchedKind::indexed_by)
+        indexes.iter().copied().fold(watched.optional(), WatchedKind::indexed_by)
     });
     let scaling =
         SCALING_KINDS.map(|kind| WatchedKind::all(kind).optional().indexed_by(AGENT_OF_PART).indexed_by(SCALED_NAME));

@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::api::neighbours::is_network_policy;
+use crate::api::neighbours::{RouteNeighbour, is_network_policy};
 use crate::api::prompt_pack::PACK_NAME;
 use crate::api::workload::{AUTOSCALER_KINDS, agent_of_pod, scaled_deployment};
 use crate::apply::is_of_source;
@@ -26,8 +26,11 @@ impl Controller {
     pub async fn tasks_after_change(&self, changed: &ObjectKey) -> Result<Vec<Task>, PassError> {
         self.agents.neighbours.invalidate(changed);
         let mut agents = match &changed.kind {
-            kind if is_network_policy(kind) => {
-                self.reference_index.to(&Referent::NetworkPolicies(changed.namespace.clone()))
+            kind if is_network_policy(kind) || *kind == RouteNeighbour::Ingress.kind() => {
+                self.reference_index.to(&Referent::Neighbours(changed.namespace.clone()))
+            }
+            kind if *kind == RouteNeighbour::Sidecar.kind() => {
+                self.reference_index.to(&Referent::Neighbours(String::new()))
             }
             kind if *kind == Kind::PROMPT_PACK => self.agents_with_pack(changed).await?,
             kind if *kind == Kind::WORKSPACE => self.agents_in_workspace(changed).await?,
@@ -45,6 +48,9 @@ impl Controller {
             let live = self.get(changed).await?;
             let found = ROUTERS.iter().flat_map(|router| router.affected_agents(changed, live.as_deref()));
             agents.extend(found.flat_map(|service| self.agents_behind(service)));
+            if live.is_some_and(|live| ROUTERS.iter().any(|router| router.affects_all_agents(&live))) {
+                agents.extend(self.reference_index.agents());
+            }
         }
         if AUTOSCALER_KINDS.contains(&changed.kind)
             && let Ok(Some(autoscaler)) = self.get(changed).await

@@ -31,8 +31,9 @@ pub(crate) enum Referent {
     Pods(AgentKey),
     /// The end of any pod of an agent in this namespace, which frees room in its quota.
     DeletedPods(String),
-    /// All NetworkPolicies of a namespace. A new one can admit what another blocks.
-    NetworkPolicies(String),
+    /// The NetworkPolicies and Ingresses of a namespace. The empty namespace stands for the
+    /// Sidecars in all namespaces.
+    Neighbours(String),
 }
 
 /// The references of all agents.
@@ -105,6 +106,11 @@ impl ReferenceIndex {
     /// Whether a pass over the agent has begun.
     pub(crate) fn has(&self, agent: &AgentKey) -> bool {
         self.0.lock().by_agent.contains_key(agent)
+    }
+
+    /// The agents for which a pass has begun.
+    pub(crate) fn agents(&self) -> Vec<AgentKey> {
+        self.0.lock().by_agent.keys().cloned().collect()
     }
 
     /// The agents that refer to an object.

@@ -15,7 +15,7 @@ use crate::rollout::input::deployment::{Deployment, delivered_weight, own_deploy
 use crate::rollout::input::freeze::{ActiveFreeze, active_freeze};
 use crate::rollout::input::git::{AgentOrigin, DecisionProgress, GitReach, GitView};
 use crate::rollout::input::pod::{Pod, read_pods};
-use crate::rollout::input::routes::{LiveRoutes, hides_candidate, reaching_users};
+use crate::rollout::input::routes::{LiveRoutes, RoutingFindings, hides_candidate, reaching_users};
 use crate::rollout::input::takeover::TakeoverCause;
 use crate::rollout::input::version::{AgentVersion, read_versions};
 use crate::rollout::input::world::World;
@@ -80,6 +80,7 @@ pub(crate) struct AgentContext<'a> {
     /// Whether the proxies can reach all available pods.
     pub(crate) routers_know_pods: bool,
     pub(crate) route_record: RouteRecord,
+    pub(crate) routing_findings: RoutingFindings,
     /// Set if stable cannot serve, and the candidate can.
     pub(crate) takeover: Option<TakeoverCause>,
 }
@@ -116,6 +117,7 @@ impl<'a> AgentContext<'a> {
             observed_routes: None,
             routers_know_pods: true,
             route_record: RouteRecord::default(),
+            routing_findings: RoutingFindings::default(),
             takeover: None,
             state,
             key,

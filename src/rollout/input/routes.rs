@@ -32,6 +32,17 @@ impl LiveRoutes {
     }
 }
 
+/// How the traffic differs from what the spec says.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct RoutingFindings {
+    /// What needs a person.
+    pub(crate) problem: Option<String>,
+    /// Why some users do not get the weight, although their requests succeed.
+    pub(crate) bypasses: Vec<String>,
+    /// What does not change the weight, or could not be checked.
+    pub(crate) warnings: Vec<String>,
+}
+
 /// Whether the Service of `agent`, which is among `live`, keeps all users from the candidate.
 pub(crate) fn hides_candidate(agent: &Object, live: &[Arc<Object>]) -> bool {
     narrowed_service(agent, live).is_some_and(|service| service.annotation(BESIDE_GATEWAY_ANNOTATION).is_none())

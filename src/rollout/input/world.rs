@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 
-use crate::api::neighbours::NeighbourFindings;
+use crate::api::neighbours::{NeighbourFindings, Neighbours};
+use crate::api::workload::service_name;
 use crate::apply::drift::overwritten;
 use crate::ids::{AgentKey, Digest};
 use crate::object::{Kind, Object, ObjectKey, Part};
@@ -150,6 +151,10 @@ pub(crate) struct RouterInputs {
     pub(crate) user_objects: Vec<Arc<Object>>,
     /// The results of their lookups.
     pub(crate) found: Vec<Arc<Object>>,
+    /// The objects around the routes.
+    pub(crate) related: Neighbours,
+    /// Whether Serin watches only some namespaces.
+    pub(crate) misses_namespaces: bool,
 }
 
 impl World {
@@ -193,6 +198,14 @@ impl World {
     /// The live object with this kind and name in the agent's namespace.
     pub(crate) fn live(&self, kind: &Kind, name: &str) -> Option<&Arc<Object>> {
         self.live.iter().find(|object| object.is_of(kind) && object.name() == name)
+    }
+
+    /// The live Service of the agent, whoever owns it.
+    pub(crate) fn service(&self) -> Option<&Arc<Object>> {
+        match &self.other_tool {
+            Some(objects) => objects.service.as_ref(),
+            None => self.live(&Kind::SERVICE, service_name(&self.agent)),
+        }
     }
 
     /// The live object with this key.

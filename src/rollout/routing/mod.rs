@@ -19,6 +19,7 @@ use crate::api::AgentRuntime;
 use crate::ids::AgentKey;
 use crate::object::{Object, ObjectKey, short_hash};
 use crate::rollout::input::context::AgentContext;
+use crate::rollout::input::routes::RoutingFindings;
 use crate::rollout::input::world::World;
 use crate::rollout::state::ObservedRoutes;
 use crate::rollout::state::recorded::RolloutState;
@@ -27,7 +28,7 @@ use crate::workload::{AgentSide, version_keys};
 
 pub use crate::released::state::RoutingMode;
 pub use crate::rollout::state::routing::Replicas;
-pub(crate) use router::{RouteChanges, RoutedAgent, Router, RouterKind, RouterLookup, SeenRoutes};
+pub(crate) use router::{RelatedLookup, RouteChanges, RoutedAgent, Router, RouterKind, RouterLookup, SeenRoutes};
 
 /// All routers. After a change of its mode, an agent can have the routes of several routers. Serin
 /// then reads its weight from the first of them in this list.
@@ -60,6 +61,10 @@ pub(crate) fn observe(mut agent: AgentContext<'_>) -> AgentContext<'_> {
     agent.routing = choose(world, &agent.spec);
     agent.routers_know_pods = ROUTERS.iter().all(|router| router.knows_pods(&agent));
     agent.route_record = ROUTERS.iter().find_map(|router| router.record(&agent)).unwrap_or_default();
+    agent.routing_findings = match &agent.routing {
+        Ok(routing) => router_of(&world.agent).findings(&agent, routing),
+        Err(why) => RoutingFindings { problem: Some(why.clone()), ..RoutingFindings::default() },
+    };
     agent
 }
 

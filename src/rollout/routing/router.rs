@@ -10,7 +10,7 @@ use crate::api::{AgentRuntime, HeaderRouting};
 use crate::ids::{AgentKey, RolloutId};
 use crate::object::{Kind, Object, ObjectKey};
 use crate::rollout::input::context::AgentContext;
-use crate::rollout::input::routes::LiveRoutes;
+use crate::rollout::input::routes::{LiveRoutes, RoutingFindings};
 use crate::rollout::input::world::World;
 use crate::rollout::plan::Stage;
 use crate::rollout::routing::ROUTERS;
@@ -23,8 +23,8 @@ pub(crate) struct RouterKind {
     pub(crate) kind: Kind,
     /// The label of the objects that matter. `None`: all do.
     pub(crate) label: Option<(&'static str, &'static str)>,
-    /// The field by which they are found.
-    pub(crate) index: Option<&'static str>,
+    /// The fields by which they are found.
+    pub(crate) indexes: &'static [&'static str],
 }
 
 /// What a router needs to find the routes of an agent. Commands have it too, without a `World`.
@@ -59,13 +59,23 @@ pub(crate) struct RouteChanges {
 /// Objects that a router reads for an agent, besides its own and those of the user.
 pub(crate) enum RouterLookup {
     Object(ObjectKey),
-    /// The objects with this value in the [`RouterKind::index`] of their kind. An empty namespace
-    /// means all namespaces.
+    /// The objects with this value in one of the [`RouterKind::indexes`] of their kind. An empty
+    /// namespace means all namespaces.
     Indexed {
         kind: Kind,
         namespace: String,
         field: &'static str,
         value: String,
+    },
+}
+
+/// Objects around the routes. Only the status depends on them, so they may be unreadable.
+pub(crate) enum RelatedLookup {
+    Object(ObjectKey),
+    /// An empty namespace means all namespaces.
+    List {
+        kind: Kind,
+        namespace: String,
     },
 }
 
@@ -102,6 +112,16 @@ pub(crate) trait Router: Sync {
         Vec::new()
     }
 
+    /// Whether the lookups of any agent may find an object.
+    fn affects_all_agents(&self, _live: &Object) -> bool {
+        false
+    }
+
+    /// What [`Self::findings`] needs besides the results of [`Self::lookups`].
+    fn related(&self, _world: &World) -> Vec<RelatedLookup> {
+        Vec::new()
+    }
+
     /// When to evaluate again, if it depends on objects that are not watched.
     fn wake_at(&self, _agent: &AgentContext<'_>, _state: &RolloutState) -> Option<Timestamp> {
         None
@@ -121,8 +141,8 @@ pub(crate) trait Router: Sync {
     }
 
     /// Why the traffic may not be split as the spec says, although it has chosen this routing.
-    fn why_uncertain(&self, _agent: &AgentContext<'_>, _routing: &Routing) -> Option<String> {
-        None
+    fn findings(&self, _agent: &AgentContext<'_>, _routing: &Routing) -> RoutingFindings {
+        RoutingFindings::default()
     }
 
     /// The objects for the next `state`. Each router is asked, so that it can remove its routes if
@@ -177,7 +197,7 @@ impl RoutedAgent<'_> {
 
 impl RouterKind {
     pub(super) fn all(kind: Kind) -> Self {
-        Self { kind, label: None, index: None }
+        Self { kind, label: None, indexes: &[] }
     }
 
     /// Whether a router reads this kind.

@@ -84,8 +84,9 @@ fn weight(agent: &AgentContext<'_>, rollout: Option<&ActiveRollout>) -> Option<W
 
 /// The pods before the promotion. Stable keeps all of its own.
 pub(crate) fn stepping(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> DeploymentTargets {
-    // Without routes, the Service would send traffic to the first pod.
-    let may_start = agent.candidate_deployment.is_some() || agent.effective_weight().is_some();
+    // Without routes, the Service would send traffic to the first pod. In an outage, that is right.
+    let may_start =
+        agent.candidate_deployment.is_some() || agent.effective_weight().is_some() || agent.is_stable_cut_off();
     let replicas = replicas::needed(agent, rollout);
     DeploymentTargets {
         stable: DeploymentTarget::Update { replicas: replicas.stable },
@@ -102,8 +103,8 @@ pub(crate) fn stepping(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> Dep
 pub(crate) fn promoting(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> DeploymentTargets {
     let replicas = replicas::needed(agent, rollout);
     let is_complete = agent.world.deployments_are_current && agent.has_all_stable_pods(replicas.stable);
-    // Without routes, nothing can move the traffic, so the promotion goes on.
-    let is_serving = agent.routes.is_some()
+    // Without a split, nothing can move the traffic, so the promotion goes on.
+    let is_serving = agent.routes.is_some_and(|routes| routes.weight.is_some())
         && !agent.is_split_refused()
         && (agent.effective_weight() != Some(Weight::FULL) || wait_for_connections(agent, rollout).is_some());
     DeploymentTargets {

@@ -14,13 +14,13 @@ use crate::rollout::input::deployed::VersionOrigin;
 use crate::rollout::input::git::{AgentOrigin, EditStage, GitView, ManifestStatus};
 use crate::rollout::input::version::{AgentVersion, UnresolvedReference};
 use crate::rollout::input::world::World;
-use crate::rollout::routing::router_of;
 use crate::rollout::rules::pods::{missing, room};
 use crate::rollout::rules::transition::Transition;
 use crate::rollout::rules::waiting::WaitReason;
 use crate::rollout::rules::{on_edit, pack_content};
 use crate::rollout::state::active::Phase;
 use crate::rollout::status::report::{RolloutReport, reverting};
+use crate::rollout::status::traffic;
 use crate::rollout::status::unsupported::unsupported_fields;
 use crate::rollout::writes::autoscaler;
 use crate::rollout::writes::workloads::WorkloadErrors;
@@ -104,8 +104,7 @@ pub(super) fn conditions(
     let stable = &agent.stable;
     let mut conditions = vec![rollout_active(agent.world, next, report)];
     conditions.extend(synced(agent.world).or_else(|| not_promoted(agent, next)));
-    let degraded = why_degraded(agent, problems);
-    conditions.extend(degraded.map(|why| Condition::is_false(ConditionType::TrafficRouting, Reason::Degraded, why)));
+    conditions.extend(traffic::condition(agent, problems));
     conditions.extend(stable.pack.as_ref().map(Option::as_ref).transpose().map(|pack| match pack {
         Ok(pack) => match next.state.active.is_none().then(|| pack_content::why_invalid(agent, pack)).flatten() {
             // The runtime may be newer than the rules for packs.
@@ -242,15 +241,6 @@ fn summary(agent: &AgentContext<'_>, next: &Transition, conditions: &[Condition]
     let check = if is_on_trial { None } else { images::pending_pull(agent, &next.state) };
     let message = message.or(check).or_else(|| first_version::pending_test(agent, &next.state))?;
     Some(Condition::is_true(ConditionType::Reconciling, Reason::Progressing, message))
-}
-
-/// Why the traffic is not split as the spec says, or not for certain.
-pub(super) fn why_degraded(agent: &AgentContext<'_>, problems: &WorkloadErrors) -> Option<String> {
-    let of_mode = || match agent.routing.clone() {
-        Err(why) => Some(why),
-        Ok(mode) => router_of(&agent.world.agent).why_uncertain(agent, &mode),
-    };
-    problems.routes.clone().or_else(of_mode)
 }
 
 /// The condition `Reconciled`, while something has been failing for a minute.

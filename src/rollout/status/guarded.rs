@@ -111,8 +111,10 @@ fn warnings(agent: &AgentContext<'_>) -> Vec<String> {
     {
         warnings.push(format!("Service {named:?} not found, so Serin uses {used:?}; update `workloadRef.service`"));
     }
-    if agent.routing.as_ref().is_ok_and(Routing::bypasses_service) {
-        warnings.push("from the first weight on, callers that bypass the gateway also reach the candidate".to_owned());
+    if let Ok(routing @ Routing::Routes(_)) = &agent.routing {
+        let split =
+            if routing.bypasses_service() { "the gateway" } else { "the routes, such as pods outside the mesh," };
+        warnings.push(format!("from the first weight on, callers that bypass {split} also reach the candidate"));
     }
     if agent.world.agent.at("/spec/rollout/trafficRouting/previewHeader").is_some() {
         warnings.push("`previewHeader` reaches the candidate only from the first weight on".to_owned());

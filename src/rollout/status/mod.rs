@@ -9,10 +9,11 @@ mod images;
 mod outage;
 mod released;
 pub(crate) mod report;
+mod traffic;
 mod unsupported;
 pub(crate) mod waits_for;
 
-use conditions::{Condition, conditions, not_reconciled, synced, why_degraded};
+use conditions::{Condition, conditions, not_reconciled, synced};
 use jiff::Timestamp;
 use serde_json::{Map, Value, json};
 
@@ -64,7 +65,7 @@ pub(crate) fn render(
         status.insert("activeVersion".into(), version.into());
     }
     status.append(&mut endpoints::render(agent));
-    if let Some(rollout) = rollout(report, why_degraded(agent, problems).as_deref()) {
+    if let Some(rollout) = rollout(agent, report, problems) {
         status.insert("rollout".into(), rollout);
     }
     finish(agent.world, status, &conditions, agent.now)
@@ -114,9 +115,8 @@ pub(crate) fn render_suspended(
 /// The message of the condition `Suspended` if the cluster has no change that git lacks.
 pub(crate) const OVERWRITES_NOTHING: &str = "unsuspending overwrites no manual change";
 
-/// `status.rollout`. It stays after the rollout and says how it ended. `degraded` says why the
-/// traffic may not be split as the spec says.
-fn rollout(report: &RolloutReport, degraded: Option<&str>) -> Option<Value> {
+/// `status.rollout`. It stays after the rollout and says how it ended.
+fn rollout(agent: &AgentContext<'_>, report: &RolloutReport, problems: &WorkloadErrors) -> Option<Value> {
     let mut status = json!({
         "active": report.state.active.is_some(),
         "message": report.message,
@@ -135,7 +135,7 @@ fn rollout(report: &RolloutReport, degraded: Option<&str>) -> Option<Value> {
     status["startedAt"] = started_at.to_string().into();
     if let Some(mode) = routing.mode() {
         status["trafficRoutingMode"] = mode.into();
-        status["trafficWeightEnforced"] = (routing.has_routes() && degraded.is_none()).into();
+        status["trafficWeightEnforced"] = traffic::is_enforced(agent, &report.state, problems).into();
     }
     if let Some(done) = rollout.steps_done() {
         // The API counts steps from 0.

@@ -1,6 +1,6 @@
 //! The state of an agent in words: for `status.rollout`, the log, metrics and the status branch.
 
-use super::{first_version, guarded, images};
+use super::{first_version, guarded, images, traffic};
 use crate::api::conditions::Reason;
 use crate::api::workload::revert_paths;
 use crate::decision::{Decision, Outcome};
@@ -279,6 +279,7 @@ fn message(agent: &AgentContext<'_>, next: &Transition, waiting: Option<&str>) -
     let sentences = [
         Some(message).filter(|message| !message.is_empty()),
         guarded::real_share(agent, &next.state),
+        traffic::caveat(agent, &next.state).map(str::to_owned),
         images::pending_pull(agent, &next.state),
         first_version::pending_test(agent, &next.state),
         room,

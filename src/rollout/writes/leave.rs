@@ -3,6 +3,7 @@
 use jiff::Timestamp;
 
 use super::release::{awaits_proxies, record_release};
+use crate::api::AgentRuntime;
 use crate::api::names::TRACK_LABEL;
 use crate::api::workload::deployment_keys;
 use crate::object::Kind;
@@ -10,6 +11,7 @@ use crate::rollout::input::deployed::ToolObjects;
 use crate::rollout::input::deployment::Deployment;
 use crate::rollout::input::world::World;
 use crate::rollout::plan::{Plan, Stage, Write};
+use crate::rollout::routing::istio::external;
 
 /// Plans the next step. Returns what the deletion of the agent waits for.
 pub(super) fn plan(world: &World, objects: &ToolObjects, now: Timestamp, plan: &mut Plan) -> Option<String> {
@@ -21,7 +23,7 @@ pub(super) fn plan(world: &World, objects: &ToolObjects, now: Timestamp, plan: &
     {
         return Some(format!("{key} keeps serving {why}; to stop the app instead, delete {key}"));
     }
-    // It sends all requests to the pods with the track label, which the original lacks.
+    // It can send all requests to the pods with the track label, which the original lacks.
     if let Some(routes) =
         world.live.iter().find(|live| live.is_of(&Kind::VIRTUAL_SERVICE) && live.is_controlled_by(&uid))
     {
@@ -44,6 +46,10 @@ fn why_needed(world: &World, objects: &ToolObjects) -> Option<String> {
     objects.deployment.as_ref().or(objects.service.as_ref())?;
     if !objects.has_pods() {
         return Some(format!("until Deployment {} has ready pods; set its replicas above 0", world.agent.name()));
+    }
+    let routings = external::in_use(&world.recorded_state(), AgentRuntime::read(&world.agent).ok().as_ref());
+    if routings.iter().any(|routing| external::can_fall_back(world, routing)) {
+        return None;
     }
     let rule = world.routers.user_objects.iter().find(|live| {
         live.spec()["subsets"].as_array().into_iter().flatten().any(|subset| subset["labels"][TRACK_LABEL] == "stable")

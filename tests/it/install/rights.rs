@@ -238,6 +238,7 @@ async fn the_role_has_exactly_the_permissions_that_serin_uses() {
         ("cilium.io/v2", "CiliumNetworkPolicy"),
         ("security.istio.io/v1beta1", "AuthorizationPolicy"),
         ("security.istio.io/v1beta1", "PeerAuthentication"),
+        ("networking.istio.io/v1", "Sidecar"),
         ("monitoring.coreos.com/v1", "PodMonitor"),
         ("autoscaling.k8s.io/v1", "VerticalPodAutoscaler"),
         ("flagger.app/v1beta1", "Canary"),

@@ -88,7 +88,7 @@ fn problem(world: &World, spec: &AgentRuntime, routing: &GatewayRouting) -> Opti
 impl Router for GatewayApi {
     fn kinds(&self) -> Vec<RouterKind> {
         let slices =
-            RouterKind { kind: Kind::ENDPOINT_SLICE, label: Some(TRACK_SERVICE_LABEL), index: Some(SERVICE_OF_SLICE) };
+            RouterKind { kind: Kind::ENDPOINT_SLICE, label: Some(TRACK_SERVICE_LABEL), indexes: &[SERVICE_OF_SLICE] };
         vec![RouterKind::all(Kind::HTTP_ROUTE), slices]
     }
 

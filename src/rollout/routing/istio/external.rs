@@ -1,12 +1,11 @@
 //! `external`: Serin sets the weights in a VirtualService of the user. `user_objects.rs` writes
 //! them.
 
-use std::sync::Arc;
-
 use serde_json::Value;
 
 use crate::api::istio::{HOSTS, is_for_mesh, is_rule_of, not_the_service};
 use crate::api::names::{TRACK_LABEL, is_service_of, service_host};
+use crate::api::routing::plain_destination::PlainDestinations;
 use crate::api::workload::service_key;
 use crate::api::{AgentRuntime, IstioRouting};
 use crate::object::{Kind, Object};
@@ -32,20 +31,33 @@ pub(crate) fn problem(world: &World, routing: &IstioRouting) -> Option<String> {
     if !is_installed(world) {
         return Some("mode external needs Istio: the CRDs of networking.istio.io/v1 are not installed, or Serin has no permission to read them".to_owned());
     }
-    let namespace = world.agent.namespace();
-    let find = |kind: &Kind, name: &str| {
-        let found = world.routers.user_objects.iter().find(|object| object.name() == name && object.is_of(kind));
-        found.ok_or_else(|| format!("{} {namespace}/{name} not found", kind.kind))
-    };
-    let checked = find(&Kind::VIRTUAL_SERVICE, &routing.virtual_service)
+    let checked = find(world, &Kind::VIRTUAL_SERVICE, &routing.virtual_service)
         .and_then(|virtual_service| check_routes(world, routing, virtual_service))
-        .and_then(|()| find(&Kind::DESTINATION_RULE, &routing.destination_rule))
-        .and_then(|destination_rule| check_subsets(world, routing, destination_rule));
+        .and_then(|()| check_subsets(world, routing));
     checked.err()
 }
 
+pub(super) fn virtual_service<'a>(world: &'a World, routing: &IstioRouting) -> Option<&'a Object> {
+    find(world, &Kind::VIRTUAL_SERVICE, &routing.virtual_service).ok()
+}
+
+/// Whether the listed routes can do without subsets.
+pub(crate) fn can_fall_back(world: &World, routing: &IstioRouting) -> bool {
+    let Some(plain) = PlainDestinations::of(&world.agent, routing) else { return false };
+    virtual_service(world, routing).is_some_and(|routes| plain.are_in_all_routes(routes))
+}
+
+fn find<'a>(world: &'a World, kind: &Kind, name: &str) -> Result<&'a Object, String> {
+    let found = world.routers.user_objects.iter().find(|object| object.name() == name && object.is_of(kind));
+    found.map(AsRef::as_ref).ok_or_else(|| format!("{} {}/{name} not found", kind.kind, world.agent.namespace()))
+}
+
 /// Each listed route must send all its traffic to the two subsets.
-fn check_routes(world: &World, routing: &IstioRouting, virtual_service: &Arc<Object>) -> Result<(), String> {
+fn check_routes(world: &World, routing: &IstioRouting, virtual_service: &Object) -> Result<(), String> {
+    let mut virtual_service = virtual_service.clone();
+    if let Some(plain) = PlainDestinations::of(&world.agent, routing) {
+        plain.disable(&mut virtual_service);
+    }
     let of = |name: &str| format!("route {name:?} of {}", virtual_service.key());
     let http = virtual_service.at("/spec/http").and_then(Value::as_array);
     let http = http.ok_or_else(|| format!("{} has no HTTP routes", virtual_service.key()))?;
@@ -61,9 +73,7 @@ fn check_routes(world: &World, routing: &IstioRouting, virtual_service: &Arc<Obj
 
 /// Why the weights in the routes of the user may have no effect.
 pub(crate) fn why_uncertain(world: &World, routing: &IstioRouting) -> Option<String> {
-    let is_named =
-        |object: &&Arc<Object>| object.name() == routing.virtual_service && object.is_of(&Kind::VIRTUAL_SERVICE);
-    let virtual_service = world.routers.user_objects.iter().find(is_named)?;
+    let virtual_service = virtual_service(world, routing)?;
     let (agent, key) = (service_key(&world.agent), virtual_service.key());
     // Istio takes the first route that matches.
     let http = virtual_service.at("/spec/http")?.as_array()?;
@@ -84,7 +94,8 @@ pub(crate) fn why_uncertain(world: &World, routing: &IstioRouting) -> Option<Str
 }
 
 /// Each subset must select the pods of one version.
-fn check_subsets(world: &World, routing: &IstioRouting, destination_rule: &Arc<Object>) -> Result<(), String> {
+pub(super) fn check_subsets(world: &World, routing: &IstioRouting) -> Result<(), String> {
+    let destination_rule = find(world, &Kind::DESTINATION_RULE, &routing.destination_rule)?;
     if !is_rule_of(&service_key(&world.agent), destination_rule) {
         let host = destination_rule.text("/spec/host").unwrap_or_default();
         let host = not_the_service(&service_key(&world.agent), host);

@@ -1,50 +1,28 @@
 //! `mesh`: an Istio VirtualService and DestinationRule of Serin split the traffic.
 //!
-//! They also exist without a rollout, with all traffic on stable: when a subset is deleted, proxies
-//! close its connections.
+//! They also exist without a rollout: when a subset is deleted, proxies close its connections.
 
 use serde_json::{Value, json};
 
-use crate::api::istio::{HOSTS, added_rules, not_the_service};
-use crate::api::names::{TRACK_LABEL, is_service_of, routes};
+use crate::api::istio::{added_rules, not_the_service};
+use crate::api::names::{is_service_of, routes};
 use crate::api::routing::split::{Split, VARIANT_HEADER};
 use crate::api::workload::{service_key, service_name};
-use crate::api::{AgentRuntime, IstioRouting, MeshRouting, TrafficMode};
+use crate::api::{AgentRuntime, IstioRouting, MeshRouting};
 use crate::ids::Weight;
 use crate::object::{Kind, Object, ObjectKey};
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::routes::LiveRoutes;
 use crate::rollout::input::world::World;
-use crate::rollout::routing::RouterLookup;
-use crate::rollout::routing::istio::{injection, is_installed, rivals};
+use crate::rollout::routing::istio::{injection, is_installed, rivals, service, subsets, waypoint};
 use crate::rollout::state::routing::Routing;
-use crate::workload::{AgentSide, MeshUse, WorkloadSettings, owned_by, service_port};
+use crate::workload::{AgentSide, MeshUse, owned_by, service_port};
 
 pub(super) const MODE: &str = "mesh";
 
 /// Whether this routing is the mode `mesh`.
 pub(crate) fn is_mesh(routing: &Routing) -> bool {
     routing.mode() == Some(MODE)
-}
-
-/// The lookups for the VirtualServices with a host of the agent. Also looks up the namespace if its
-/// labels decide whether the agent is in the mesh.
-pub(super) fn lookups(agent: &Object, settings: &WorkloadSettings) -> Vec<RouterLookup> {
-    let routing = agent.at("/spec/rollout/trafficRouting").filter(|routing| !routing.is_null());
-    let Some(routing) = routing.filter(|routing| routing["mode"] != "replicaWeighted") else { return Vec::new() };
-    let in_any_domain = format!("{}.{}.svc.", service_name(agent), agent.namespace());
-    let others = agent.texts("/spec/rollout/trafficRouting/mesh/hosts").filter(|host| host.contains('.'));
-    let full_names = others.chain([in_any_domain.as_str()]).map(|host| ("", host));
-    let routes =
-        full_names.chain([(agent.namespace(), service_name(agent))]).map(|(namespace, host)| RouterLookup::Indexed {
-            kind: Kind::VIRTUAL_SERVICE,
-            namespace: namespace.to_owned(),
-            field: HOSTS,
-            value: host.to_owned(),
-        });
-    let needs_labels = routing["mode"].as_str().is_none_or(|mode| mode == MODE) && settings.mesh == MeshUse::Detect;
-    let namespace = needs_labels.then(|| RouterLookup::Object(ObjectKey::new(Kind::NAMESPACE, "", agent.namespace())));
-    routes.chain(namespace).collect()
 }
 
 /// The routes in `object`, if it is the VirtualService that Serin has created for `agent`.
@@ -57,16 +35,19 @@ pub(super) fn live_routes(agent: &Object, object: &Object) -> Option<LiveRoutes>
 
 /// Why Istio cannot split the traffic of the agent. `None` if it can.
 pub(crate) fn why_unavailable(world: &World, spec: &AgentRuntime) -> Option<String> {
-    why_outside(world, spec).or_else(|| why_taken(world, spec))
+    why_outside(world, spec)
+        .or_else(|| why_taken(world, spec))
+        .or_else(|| service::why_not_split(world))
+        .or_else(|| Some(subsets::conflict(world, &own_routing(&world.agent, spec))?.message))
 }
 
-/// Why an agent does not use the mesh, although its author must expect that.
-pub(crate) fn why_not_used(world: &World, spec: &AgentRuntime) -> Option<String> {
-    match spec.rollout.as_ref()?.traffic_routing.as_ref()?.mode {
-        Some(TrafficMode::Mesh) => why_unavailable(world, spec),
-        None => why_taken(world, spec).filter(|_| why_outside(world, spec).is_none()),
-        Some(TrafficMode::External | TrafficMode::ReplicaWeighted) => None,
-    }
+/// Whether the author of an agent without a `mode` must expect that it uses the mesh.
+pub(super) fn is_expected(world: &World, spec: &AgentRuntime) -> bool {
+    why_outside(world, spec).is_none() || named_waypoint(spec).is_some() && waypoint::is_ambient(world)
+}
+
+fn named_waypoint(spec: &AgentRuntime) -> Option<&str> {
+    mesh_routing(spec)?.waypoint.as_deref()
 }
 
 /// Why some callers may not follow the routes of Serin.
@@ -80,7 +61,7 @@ pub(crate) fn why_uncertain(world: &World, spec: &AgentRuntime) -> Option<String
 
 /// Why the routes of Serin would compete with those of the user. A VirtualService in another
 /// namespace only makes the split uncertain: its owner must not be able to restart a rollout.
-fn why_taken(world: &World, spec: &AgentRuntime) -> Option<String> {
+pub(super) fn why_taken(world: &World, spec: &AgentRuntime) -> Option<String> {
     let hosts = hosts(world, spec);
     let rival = rivals::of(world, &hosts).find(|rival| rival.namespace() == world.agent.namespace())?;
     Some(format!("{}; to set the weights in that one, use trafficRouting.istio", rivals::describe(rival)))
@@ -111,16 +92,10 @@ fn why_outside(world: &World, spec: &AgentRuntime) -> Option<String> {
     let Some(namespace) = world.found(Kind::NAMESPACE).next() else {
         return Some(format!("cannot read namespace {}", agent.namespace));
     };
-    // A pod with a sidecar is not in the ambient mesh.
-    let why = injection::why_no_sidecar(world, namespace)?;
-    let mode = "istio.io/dataplane-mode";
-    if injection::pod_label(world, mode).or_else(|| namespace.label(mode)) == Some("ambient") {
-        let has_waypoint = mesh_routing(spec).is_some_and(|mesh| mesh.waypoint.is_some())
-            || namespace.label("istio.io/use-waypoint").is_some_and(|waypoint| waypoint != "none");
-        return (!has_waypoint).then(|| {
-            "an ambient mesh splits traffic only with a waypoint; set trafficRouting.mesh.waypoint".to_owned()
-        });
+    if waypoint::is_ambient(world) {
+        return waypoint::why_none(world, named_waypoint(spec));
     }
+    let why = injection::why_no_sidecar(world, namespace)?;
     Some(format!("the pods are not in the mesh; {why}"))
 }
 
@@ -134,7 +109,7 @@ const ROUTE: &str = "rollout";
 const ROUTE_OF_PORT_80: &str = "rollout-port-80";
 
 /// The objects that Serin creates, as the mode `external` would name them.
-fn own_routing(agent: &Object, spec: &AgentRuntime) -> IstioRouting {
+pub(super) fn own_routing(agent: &Object, spec: &AgentRuntime) -> IstioRouting {
     let MeshRouting { stable_subset, candidate_subset, .. } = mesh_routing(spec).cloned().unwrap_or_default();
     let (name, routes) = (routes(agent.name()), [ROUTE_OF_PORT_80, ROUTE].map(str::to_owned).into());
     IstioRouting { virtual_service: name.clone(), routes, destination_rule: name, stable_subset, candidate_subset }
@@ -157,12 +132,12 @@ pub(crate) fn render(agent: &AgentContext<'_>, split: Option<&Split>) -> Option<
     let routing = own_routing(&world.agent, &agent.spec);
     let IstioRouting { stable_subset, candidate_subset, .. } = &routing;
 
+    let headers = |variant: AgentSide| json!({"request": {"set": {VARIANT_HEADER: variant.omnia_variant()}}});
     let destination = |subset: &str, weight: u32, variant: AgentSide| {
-        let variant = variant.omnia_variant();
         json!({
             "destination": {"host": host, "subset": subset},
             "weight": weight,
-            "headers": {"request": {"set": {VARIANT_HEADER: variant}}},
+            "headers": headers(variant),
         })
     };
     let route = match split.map(|split| split.weight.percent()) {
@@ -170,6 +145,9 @@ pub(crate) fn render(agent: &AgentContext<'_>, split: Option<&Split>) -> Option<
             destination(stable_subset, 100 - weight, AgentSide::Stable),
             destination(candidate_subset, weight, AgentSide::Candidate),
         ]),
+        None if agent.routing.as_ref().is_ok_and(is_mesh) => {
+            json!([{"destination": {"host": host}, "headers": headers(AgentSide::Stable)}])
+        }
         None => json!([{"destination": {"host": host}}]),
     };
     let hosts = hosts(world, &agent.spec);
@@ -193,8 +171,7 @@ pub(crate) fn render(agent: &AgentContext<'_>, split: Option<&Split>) -> Option<
     };
     let is_routed = live.is_some_and(|live| is_routed(live));
 
-    let subset = |name: &str, side: AgentSide| json!({"name": name, "labels": {TRACK_LABEL: side.label()}});
-    let mut subsets = vec![subset(stable_subset, AgentSide::Stable), subset(candidate_subset, AgentSide::Candidate)];
+    let mut subsets = subsets::version_subsets(&routing);
     if !is_routed || agent.routes_effective_at().is_some() {
         // Some proxies may still use routes to renamed subsets.
         let live = world.live_at(&key(Kind::DESTINATION_RULE)).and_then(|live| live.at("/spec/subsets")?.as_array());

@@ -1,39 +1,73 @@
 //! The routes of Istio: those of Serin in the mode `mesh`, and those of the user in `external`.
+//!
+//! | File | Contents |
+//! |---|---|
+//! | `mesh`; `external`, `user_objects` | the objects of each mode |
+//! | `injection`, `waypoint`, `service` | whether Istio can split the requests |
+//! | `lookups`, `rivals`, `subsets` | other VirtualServices and DestinationRules for the Service |
+//! | `bypasses`, `findings` | who does not get the weight, and what the status says |
 
+mod bypasses;
 pub(crate) mod external;
+mod findings;
 mod injection;
+mod lookups;
 pub(crate) mod mesh;
 mod rivals;
+mod service;
+mod subsets;
 mod user_objects;
+mod waypoint;
 
 use std::sync::Arc;
 
 use jiff::{SignedDuration, Timestamp};
 
 use crate::api::duration::after;
-use crate::api::istio::{HOSTS, added_rules};
+use crate::api::istio::added_rules;
+use crate::api::routing::plain_destination::PlainDestinations;
 use crate::api::routing::split::Split;
 use crate::api::workload::service_key;
-use crate::api::{AgentRuntime, HeaderRouting, IstioRouting, Rollout, TrafficMode, names};
+use crate::api::{AgentRuntime, IstioRouting, Rollout, TrafficMode, names};
 use crate::ids::AgentKey;
 use crate::object::{Kind, Object, ObjectKey};
-use crate::rollout::input::context::AgentContext;
-use crate::rollout::input::routes::LiveRoutes;
+use crate::rollout::input::context::{AgentContext, PROPAGATION_TIME};
+use crate::rollout::input::routes::{LiveRoutes, RoutingFindings};
 use crate::rollout::input::world::World;
 use crate::rollout::plan::Stage;
 use crate::rollout::routing::istio::mesh::is_mesh;
 use crate::rollout::routing::owned_fields::LiveSplit;
-use crate::rollout::routing::{RouteChanges, RoutedAgent, Router, RouterKind, RouterLookup, SeenRoutes};
+use crate::rollout::routing::{RelatedLookup, RouteChanges, RoutedAgent, Router, RouterKind, RouterLookup, SeenRoutes};
 use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::state::routing::Routing;
 use crate::workload::WorkloadSettings;
 
+pub(crate) use subsets::version_subsets;
 pub(crate) use user_objects::{keep_owned_fields, replaced_load_balancer};
 
-/// How often the labels of a namespace are read while a rollout depends on them.
+/// How often the namespace and the objects around the routes are read while they matter.
 const NAMESPACE_RETRY: SignedDuration = SignedDuration::from_mins(1);
 
 pub(super) struct Istio;
+
+/// Where the routes of a mode send requests.
+#[derive(Clone, Copy)]
+enum RouteTarget<'a> {
+    Subsets(&'a Split),
+    /// To all pods. A route without a plain destination sends them to stable instead.
+    Service,
+    /// The agent does not use these routes.
+    None,
+}
+
+impl<'a> RouteTarget<'a> {
+    fn split(self) -> Option<&'a Split> {
+        match self {
+            Self::Subsets(split) => Some(split),
+            Self::Service | Self::None => None,
+        }
+    }
+}
 
 fn is_installed(world: &World) -> bool {
     <dyn Router>::is_served(&Istio, world)
@@ -46,7 +80,11 @@ impl Router for Istio {
 
     fn choose(&self, world: &World, spec: &AgentRuntime) -> Result<Routing, String> {
         if let Some(istio) = spec.rollout.as_ref().and_then(Rollout::external_routing) {
-            return external::problem(world, istio).map_or_else(|| Ok(Routing::routes(external::MODE, istio)), Err);
+            if let Some(problem) = external::problem(world, istio) {
+                return Err(problem);
+            }
+            let falls_back = external::can_fall_back(world, istio) && subsets::conflict(world, istio).is_some();
+            return Ok(if falls_back { Routing::ReplicaWeighted } else { Routing::routes(external::MODE, istio) });
         }
         match mode_of(spec) {
             Some(TrafficMode::External) => Err("mode external requires trafficRouting.istio".to_owned()),
@@ -62,10 +100,7 @@ impl Router for Istio {
     }
 
     fn kinds(&self) -> Vec<RouterKind> {
-        vec![
-            RouterKind { index: Some(HOSTS), ..RouterKind::all(Kind::VIRTUAL_SERVICE) },
-            RouterKind::all(Kind::DESTINATION_RULE),
-        ]
+        lookups::kinds()
     }
 
     fn own_keys(&self, agent: &AgentKey) -> Vec<ObjectKey> {
@@ -84,31 +119,42 @@ impl Router for Istio {
     }
 
     fn lookups(&self, agent: &Object, settings: &WorkloadSettings) -> Vec<RouterLookup> {
-        mesh::lookups(agent, settings)
+        lookups::of_agent(agent, settings)
     }
 
-    fn affected_agents(&self, changed: &ObjectKey, live: Option<&Object>) -> Vec<AgentKey> {
-        let hosts = live.iter().filter(|live| live.is_of(&Kind::VIRTUAL_SERVICE)).flat_map(|live| live.texts(HOSTS));
-        hosts.filter_map(|host| names::service_of_host(&changed.namespace, host)).collect()
+    fn affected_agents(&self, _changed: &ObjectKey, live: Option<&Object>) -> Vec<AgentKey> {
+        live.map(lookups::named_services).unwrap_or_default()
     }
 
-    /// The labels of the namespace matter if a rollout uses the mesh, or if the spec asks for it
+    fn affects_all_agents(&self, live: &Object) -> bool {
+        lookups::is_wildcard_rule(live)
+    }
+
+    fn related(&self, world: &World) -> Vec<RelatedLookup> {
+        let has_routes = world.objects().any(|object| object.is_of(&Kind::VIRTUAL_SERVICE));
+        if has_routes { bypasses::lookups(world) } else { Vec::new() }
+    }
+
+    /// Objects that wake no agent matter if a rollout uses Istio, or if the spec asks for the mesh
     /// and the pods are not in one.
     fn wake_at(&self, agent: &AgentContext<'_>, state: &RolloutState) -> Option<Timestamp> {
         let lacks_mesh = mode_of(&agent.spec) == Some(TrafficMode::Mesh) && !agent.routing.as_ref().is_ok_and(is_mesh);
-        let matters = is_installed(agent.world) && (lacks_mesh || state.routing().is_some_and(is_mesh));
-        matters.then(|| after(agent.now, NAMESPACE_RETRY))
+        let is_used = matches!(state.routing().and_then(Routing::mode), Some(mesh::MODE | external::MODE));
+        let retry = (is_installed(agent.world) && (lacks_mesh || is_used)).then(|| after(agent.now, NAMESPACE_RETRY));
+        keeps_subsets_until(agent, state).or(retry)
     }
 
     /// The content leaves out the unrelated routes in a VirtualService of the user.
     fn read(&self, agent: RoutedAgent<'_>, objects: &[&Arc<Object>]) -> SeenRoutes {
         let (key, routings) = (service_key(agent.object), external::in_use(agent.state, agent.spec));
         let all = || objects.iter().copied().filter(|object| object.is_of(&Kind::VIRTUAL_SERVICE));
+        let mut plain = routings.iter().filter_map(|routing| PlainDestinations::of(agent.object, routing));
+        let is_unsplit = plain.any(|plain| all().any(|object| plain.are_used(object)));
         let routes = match routings.is_empty() {
             true => all().find_map(|object| mesh::live_routes(agent.object, object)),
             false => user_objects::weight(&key, &routings, all()).map(|weight| LiveRoutes {
                 added: added_rules(&key, all().map(Arc::as_ref)),
-                ..LiveRoutes::with(Some(weight))
+                ..LiveRoutes::with(if is_unsplit { None } else { Some(weight) })
             }),
         };
         let mut content = Vec::new();
@@ -128,9 +174,12 @@ impl Router for Istio {
         routing: Option<&Routing>,
         split: Option<&Split>,
     ) -> RouteChanges {
-        let external = split.filter(|_| routing.and_then(Routing::mode) == Some(external::MODE));
-        let own = own_routes(agent, split.filter(|_| routing.is_some_and(is_mesh)));
-        RouteChanges { edited: user_objects::edited(agent, state, external), ..own }
+        let target_of = |mode| match (routing, split) {
+            (Some(routing), Some(split)) if routing.mode() == Some(mode) => target(agent, state, routing, split),
+            _ => RouteTarget::None,
+        };
+        let own = own_routes(agent, target_of(mesh::MODE));
+        RouteChanges { edited: user_objects::edited(agent, state, target_of(external::MODE)), ..own }
     }
 
     fn edits_user_objects(&self, state: &RolloutState) -> bool {
@@ -140,21 +189,23 @@ impl Router for Istio {
     fn keep_owned_fields(&self, agent: RoutedAgent<'_>, manifest: &mut Object, live: &Object) {
         let of = LiveSplit { agent: &service_key(agent.object), headers: agent.headers() };
         let sticky_session = agent.state.load_balancer.as_ref().map(|it| (&*it.destination_rule, &*it.hash_on));
-        keep_owned_fields(of, &external::in_use(agent.state, agent.spec), sticky_session, manifest, live);
+        let routings = external::in_use(agent.state, agent.spec);
+        let plain = Vec::from_iter(routings.iter().filter_map(|routing| PlainDestinations::of(agent.object, routing)));
+        for destinations in &plain {
+            destinations.disable(manifest);
+        }
+        keep_owned_fields(of, &routings, sticky_session, manifest, live);
+        for destinations in plain.iter().filter(|destinations| !destinations.are_disabled(live)) {
+            destinations.enable(manifest);
+        }
     }
 
     fn release(&self, world: &World, agent: RoutedAgent<'_>) -> Vec<Object> {
         user_objects::released(world, agent).into_iter().chain(mesh::released(world, agent.spec)).collect()
     }
 
-    fn why_uncertain(&self, agent: &AgentContext<'_>, routing: &Routing) -> Option<String> {
-        let (world, spec) = (agent.world, &agent.spec);
-        match routing {
-            Routing::Routes(_) if is_mesh(routing) => mesh::why_uncertain(world, spec),
-            Routing::Routes(_) => external::why_uncertain(world, &routing.settings(external::MODE)?),
-            Routing::ReplicaWeighted => why_not_used(world, spec),
-            Routing::Unrouted => None,
-        }
+    fn findings(&self, agent: &AgentContext<'_>, routing: &Routing) -> RoutingFindings {
+        findings::of_routing(agent, routing)
     }
 }
 
@@ -162,23 +213,53 @@ fn mode_of(spec: &AgentRuntime) -> Option<TrafficMode> {
     spec.rollout.as_ref()?.traffic_routing.as_ref()?.mode
 }
 
-/// Why an agent does without Istio, although its spec needs it or asks for it.
-fn why_not_used(world: &World, spec: &AgentRuntime) -> Option<String> {
-    let has_headers = spec.rollout.as_ref().is_some_and(|it| it.headers != HeaderRouting::default());
-    if has_headers && let Some(why) = mesh::why_unavailable(world, spec) {
-        return Some(format!("pinVersion and previewHeader need Istio or trafficRouting.gateway: {why}"));
+/// The objects that split the traffic in either mode.
+fn objects_of(agent: &AgentContext<'_>, routing: &Routing) -> Option<IstioRouting> {
+    if is_mesh(routing) {
+        Some(mesh::own_routing(&agent.world.agent, &agent.spec))
+    } else {
+        routing.settings(external::MODE)
     }
-    mesh::why_not_used(world, spec).map(|why| format!("mode mesh is not available, using replicaWeighted: {why}"))
+}
+
+/// Routes leave the subsets at once if these would fail requests, whatever the phase.
+fn target<'a>(agent: &AgentContext<'_>, state: &RolloutState, routing: &Routing, split: &'a Split) -> RouteTarget<'a> {
+    let world = agent.world;
+    let Some(objects) = objects_of(agent, routing) else { return RouteTarget::None };
+    let has_conflict = subsets::conflict(world, &objects).is_some();
+    let must_leave = if is_mesh(routing) {
+        has_conflict
+    } else {
+        external::can_fall_back(world, &objects) && (has_conflict || external::check_subsets(world, &objects).is_err())
+    };
+    let has_candidate = state.active.is_some()
+        || !agent.is_candidate_gone() && !agent.is_candidate_hidden
+        || keeps_subsets_until(agent, state).is_some();
+    if must_leave || agent.safeguards.avoids_subsets && !has_candidate {
+        RouteTarget::Service
+    } else {
+        RouteTarget::Subsets(split)
+    }
+}
+
+/// The pods of the last candidate outlive its Deployment, and the proxies learn of their end late.
+fn keeps_subsets_until(agent: &AgentContext<'_>, state: &RolloutState) -> Option<Timestamp> {
+    let ended = state.last_result.as_ref()?.at;
+    let until = after(ended, PROPAGATION_TIME);
+    let is_split = agent.routes.is_some_and(|routes| routes.weight.is_some());
+    (agent.safeguards.avoids_subsets && is_split && (ended..until).contains(&agent.now)).then_some(until)
 }
 
 /// The VirtualService and the DestinationRule that Serin creates.
-fn own_routes(agent: &AgentContext<'_>, split: Option<&Split>) -> RouteChanges {
+fn own_routes(agent: &AgentContext<'_>, target: RouteTarget<'_>) -> RouteChanges {
     let world = agent.world;
+    let split = target.split();
+    let is_used = !matches!(target, RouteTarget::None);
     let mut routes = world.live.iter().filter(|object| object.is_of(&Kind::VIRTUAL_SERVICE));
     let live = routes.find_map(|object| mesh::live_routes(&world.agent, object));
-    let is_needed = is_installed(world) && (split.is_some() || live.is_some());
+    let is_needed = is_installed(world) && (is_used || live.is_some());
     let objects = is_needed.then(|| mesh::render(agent, split)).flatten().into_iter().flatten();
-    if split.is_none() && live.is_some_and(|live| live.weight.is_none()) && agent.routes_effective_at().is_none() {
+    if !is_used && live.is_some_and(|live| live.weight.is_none()) && agent.routes_effective_at().is_none() {
         // No proxy uses the subsets any more.
         return RouteChanges { obsolete: objects.map(|object| object.key()).collect(), ..RouteChanges::default() };
     }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 
 use crate::api::istio::{added_rules, is_rule_of, sticky_load_balancer};
+use crate::api::routing::plain_destination::PlainDestinations;
 use crate::api::routing::split::Split;
 use crate::api::workload::service_key;
 use crate::api::{AgentRuntime, IstioRouting};
@@ -15,7 +16,7 @@ use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::world::World;
 use crate::rollout::plan::Stage;
 use crate::rollout::routing::RoutedAgent;
-use crate::rollout::routing::istio::external;
+use crate::rollout::routing::istio::{RouteTarget, external};
 use crate::rollout::routing::owned_fields::LiveSplit;
 use crate::rollout::state::ReplacedLoadBalancer;
 use crate::rollout::state::recorded::RolloutState;
@@ -59,16 +60,16 @@ fn sticky_session<'a>(agent: &'a AgentContext<'_>, state: &RolloutState) -> Opti
     Some((routing.destination_rule, agent.rollout_spec()?.sticky_session.as_deref()?))
 }
 
-/// The objects of the user for the next `state`, in which their routes have `split`.
-pub(super) fn edited(agent: &AgentContext<'_>, state: &RolloutState, split: Option<&Split>) -> Vec<(Stage, Object)> {
+/// The objects of the user for the next `state`.
+pub(super) fn edited(agent: &AgentContext<'_>, state: &RolloutState, target: RouteTarget<'_>) -> Vec<(Stage, Object)> {
     let wanted = sticky_session(agent, state);
     let changes = Changes {
         routings: writable(agent.world, &agent.state, &agent.spec),
-        split,
+        target,
         load_balancer: state.load_balancer.as_ref().map(|replaced| (replaced, replaced.is_for(wanted))),
     };
     let live = weight(&agent.service, &changes.routings, agent.world.routers.user_objects.iter());
-    let stage = if split.map(|split| split.weight) > live { Stage::GiveWeight } else { Stage::TakeWeight };
+    let stage = if target.split().map(|split| split.weight) > live { Stage::GiveWeight } else { Stage::TakeWeight };
     changes.objects(agent.world).map(|object| (stage, object)).collect()
 }
 
@@ -94,7 +95,7 @@ pub(super) fn released(world: &World, RoutedAgent { state, spec, .. }: RoutedAge
     let replaced = state.load_balancer.clone().or_else(of_spec);
     let changes = Changes {
         routings: spec.map_or_else(|| external::in_use(state, None), |spec| writable(world, state, spec)),
-        split: Some(&Split::default()),
+        target: RouteTarget::Service,
         load_balancer: replaced.as_ref().map(|replaced| (replaced, false)),
     };
     changes.objects(world).collect()
@@ -141,8 +142,7 @@ fn writable(world: &World, state: &RolloutState, spec: &AgentRuntime) -> Vec<Ist
 /// The desired changes of the objects of the user.
 struct Changes<'a> {
     routings: Vec<IstioRouting>,
-    /// `None`: the routes stay as they are.
-    split: Option<&'a Split>,
+    target: RouteTarget<'a>,
     /// The load balancer that was replaced, and whether its replacement is still needed.
     load_balancer: Option<(&'a ReplacedLoadBalancer, bool)>,
 }
@@ -159,9 +159,8 @@ impl Changes<'_> {
 
     fn apply_to(&self, agent: &Object, object: &mut Object) {
         if object.is_of(&Kind::VIRTUAL_SERVICE) {
-            let Some(split) = self.split else { return };
             for routing in &self.routings {
-                routing.set_split(&service_key(agent), object, split);
+                set_target(agent, routing, object, self.target);
             }
         } else if let Some((replaced, is_needed)) = self.load_balancer
             && replaced.destination_rule == object.name()
@@ -176,6 +175,23 @@ impl Changes<'_> {
             }
             object.remove_nulls();
         }
+    }
+}
+
+fn set_target(agent: &Object, routing: &IstioRouting, virtual_service: &mut Object, target: RouteTarget<'_>) {
+    let plain = PlainDestinations::of(agent, routing);
+    if let Some(plain) = &plain {
+        plain.disable(virtual_service);
+    }
+    match target {
+        RouteTarget::Subsets(split) => routing.set_split(&service_key(agent), virtual_service, split),
+        RouteTarget::Service => routing.set_split(&service_key(agent), virtual_service, &Split::default()),
+        RouteTarget::None => {}
+    }
+    if let Some(plain) = &plain
+        && target.split().is_none()
+    {
+        plain.enable(virtual_service);
     }
 }
 

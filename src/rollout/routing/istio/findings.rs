@@ -1,0 +1,75 @@
+//! What the condition `TrafficRouting` says about Istio.
+
+use super::{bypasses, external, mesh, mode_of, objects_of, subsets};
+use crate::api::istio::is_for_mesh;
+use crate::api::{HeaderRouting, IstioRouting, Rollout, TrafficMode};
+use crate::rollout::input::context::AgentContext;
+use crate::rollout::input::routes::RoutingFindings;
+use crate::rollout::state::routing::Routing;
+
+const OTHER_NAMESPACES: &str = "not checked: DestinationRules and routes in other namespaces than those that Serin \
+    watches; they can hide the subsets, or bypass the split";
+
+pub(super) fn of_routing(agent: &AgentContext<'_>, routing: &Routing) -> RoutingFindings {
+    if *routing == Routing::ReplicaWeighted {
+        return of_fallback(agent);
+    }
+    let Some(objects) = objects_of(agent, routing) else { return RoutingFindings::default() };
+    let mut findings =
+        RoutingFindings { problem: None, bypasses: bypasses::find(agent, &objects), warnings: warnings(agent) };
+    if mesh::is_mesh(routing) {
+        findings.problem = mesh::why_uncertain(agent.world, &agent.spec);
+    } else {
+        findings.problem = external::why_uncertain(agent.world, &objects);
+        add_conflict(agent, &objects, &mut findings);
+    }
+    findings
+}
+
+/// Serin cannot fall back from routes of the user that have only subsets.
+fn add_conflict(agent: &AgentContext<'_>, objects: &IstioRouting, findings: &mut RoutingFindings) {
+    let Some(conflict) = subsets::conflict(agent.world, objects) else { return };
+    let is_for_gateways = external::virtual_service(agent.world, objects).is_some_and(|routes| !is_for_mesh(routes));
+    if is_for_gateways && conflict.rule.namespace() != agent.key.namespace {
+        findings.bypasses.push(format!("{} if a gateway runs there", conflict.message));
+    } else {
+        findings.problem.get_or_insert(conflict.message);
+    }
+}
+
+fn warnings(agent: &AgentContext<'_>) -> Vec<String> {
+    let routers = &agent.world.routers;
+    let mut warnings = Vec::from_iter(agent.rollout_spec().and_then(Rollout::why_not_sticky).map(str::to_owned));
+    if routers.misses_namespaces {
+        warnings.push(OTHER_NAMESPACES.to_owned());
+    }
+    warnings.extend(routers.related.why_incomplete());
+    warnings
+}
+
+/// Why an agent does without Istio, although its spec needs it or asks for it.
+fn of_fallback(agent: &AgentContext<'_>) -> RoutingFindings {
+    let world = agent.world;
+    let spec = &agent.spec;
+    let external = agent.rollout_spec().and_then(Rollout::external_routing);
+    let (mode, why) = match external {
+        Some(objects) => (external::MODE, subsets::conflict(world, objects).map(|conflict| conflict.message)),
+        None => (mesh::MODE, mesh::why_unavailable(world, spec)),
+    };
+    let mut findings = RoutingFindings::default();
+    let Some(why) = why else { return findings };
+    if agent.rollout_spec().is_some_and(|rollout| rollout.headers != HeaderRouting::default()) {
+        findings.problem = Some(format!("pinVersion and previewHeader need Istio or trafficRouting.gateway: {why}"));
+        return findings;
+    }
+    let message = format!("mode {mode} is not available, using replicaWeighted: {why}");
+    match mode_of(spec) {
+        _ if external.is_some() => findings.bypasses.push(message),
+        Some(TrafficMode::Mesh) => findings.problem = Some(message),
+        None if !mesh::is_expected(world, spec) => {}
+        None if mesh::why_taken(world, spec).is_some() => findings.problem = Some(message),
+        None => findings.bypasses.push(message),
+        Some(TrafficMode::External | TrafficMode::ReplicaWeighted) => {}
+    }
+    findings
+}
