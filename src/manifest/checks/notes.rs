@@ -3,15 +3,18 @@
 use super::references::of_kind;
 use crate::api::preset::Preset;
 use crate::api::version::OnEdit;
-use crate::api::{AgentRuntime, Metric, RolloutAnalysis};
+use crate::api::workload::Isolation;
+use crate::api::{AgentRuntime, ConversationQuery, Metric, Rollout, RolloutAnalysis, Step};
+use crate::ids::Weight;
 use crate::manifest::assemble::Desired;
-use crate::object::{Kind, Object};
+use crate::object::{Kind, Object, ObjectKey};
 
 pub(crate) fn manifest_notes(desired: &Desired) -> Vec<String> {
     let mut notes = Vec::new();
     for (key, manifest) in of_kind(desired, &Kind::AGENT_RUNTIME) {
         let agent = manifest.object();
-        let found = unguarded_content(&agent).into_iter().chain(blocked_drain(&agent));
+        let found =
+            unguarded_content(&agent).into_iter().chain(blocked_drain(&agent)).chain(of_headers(desired, &agent));
         notes.extend(found.map(|it| format!("{key}: {it}")));
     }
     for (key, manifest) in of_kind(desired, &Kind::ROLLOUT_ANALYSIS) {
@@ -42,4 +45,43 @@ fn blocked_drain(agent: &Object) -> Option<&'static str> {
     let pods = spec.autoscaling.map_or(spec.total_replicas(), |it| it.first_replicas(2));
     (pods > 1 && kept >= pods.into())
         .then_some("`runtime.minAvailable` is not below the replica count, so it blocks node drains")
+}
+
+fn of_headers(desired: &Desired, agent: &Object) -> Vec<&'static str> {
+    let mut notes = Vec::new();
+    let fields = ["/spec/rollout/stickySession", "/spec/rollout/trafficRouting/previewHeader"];
+    if fields.iter().all(|field| agent.at(field).is_none()) {
+        return notes;
+    }
+    let Ok(AgentRuntime { rollout: Some(rollout), .. }) = AgentRuntime::read(agent) else { return notes };
+    // The other modes have a warning for this.
+    if rollout.external_routing().is_some() {
+        notes.extend(rollout.why_not_sticky());
+    }
+    if rollout.headers.preview.is_some() && pauses_in_isolation(desired, agent, &rollout) {
+        notes.push(
+            "`previewHeader` cannot show the candidate in the pause at weight 0, because no Service routes to it; \
+             pause after `setWeight: 1` instead",
+        );
+    }
+    notes
+}
+
+/// Whether a rollout has a pause in which its candidate is isolated.
+fn pauses_in_isolation(desired: &Desired, agent: &Object, rollout: &Rollout) -> bool {
+    let has_conversations = |step: &Step| {
+        let Step::Analysis(analysis) = step else { return false };
+        let key = ObjectKey::new(Kind::ROLLOUT_ANALYSIS, agent.namespace(), &analysis.template);
+        desired.objects.get(&key).is_some_and(|template| ConversationQuery::is_in(&template.object()))
+    };
+    let has_gateway = rollout.traffic_routing.as_ref().is_some_and(|routing| routing.gateway.is_some());
+    let is_isolated = |steps: &[Step]| {
+        let weight = if let Step::SetWeight(weight) = steps[0] { Some(weight) } else { None };
+        match Isolation::of(agent) {
+            Isolation::ReadinessGate => weight.unwrap_or_default() == Weight::ZERO,
+            Isolation::Selector => weight == Some(Weight::ZERO) && !has_gateway && steps.iter().any(has_conversations),
+        }
+    };
+    let mut by_weight = rollout.steps.chunk_by(|_, next| !matches!(next, Step::SetWeight(_)));
+    by_weight.any(|steps| steps.iter().any(|step| matches!(step, Step::Pause(_))) && is_isolated(steps))
 }

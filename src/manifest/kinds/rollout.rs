@@ -211,6 +211,8 @@ impl Check<'_> {
             self.warn("steps[0]", message, "begin with `setWeight`");
         }
         let weights = weights(rollout);
+        let has_mode = rollout.traffic_routing.as_ref().is_some_and(|routing| routing.mode.is_some());
+        let in_mesh = if has_mode { "" } else { "; with Istio, set `mode: mesh` in `trafficRouting`" };
         let last = weights.last().map(|(i, _)| *i);
         for (i, weight) in weights {
             let (rule, field) = (CheckRule::UnreachableWeight, format!("steps[{i}].setWeight"));
@@ -221,13 +223,13 @@ impl Check<'_> {
                 let message = format!(
                     "the candidate gets 0 of {total} pods at the last weight, so it is promoted without a test"
                 );
-                self.warn_of(rule, &field, message, format!("use {possible}, or increase {replicas}"));
+                self.warn_of(rule, &field, message, format!("use {possible}, or increase {replicas}{in_mesh}"));
             } else if delivered != weight {
                 let message = format!(
                     "{weight}% is not possible with {}: the candidate gets {candidate} of {total} ({delivered}%)",
                     counted(total, "pod")
                 );
-                self.warn_of(rule, &field, message, format!("use {possible}, or increase {replicas}"));
+                self.warn_of(rule, &field, message, format!("use {possible}, or increase {replicas}{in_mesh}"));
             }
         }
     }
