@@ -9,12 +9,25 @@ use serde_json::Value;
 use super::container::{ENDPOINT_REMOVAL_SECONDS, sleep_before_stop};
 use super::pod::service_links;
 use super::volumes::PROVIDERS_VOLUME;
+use super::{Facades, proxy_drain};
 use crate::api::names::{PROVIDERS_ANNOTATION, STANDALONE_LABEL, STARTUP_HASH_ANNOTATION};
 use crate::object::Object;
 
 /// The Deployments that earlier releases render for `agent` instead of `rendered`, newest first.
 pub(crate) fn earlier_deployments(agent: &Object, rendered: &Object) -> Vec<Object> {
-    of_0_2_0(agent, rendered).into_iter().chain(of_0_1_0(rendered)).collect()
+    let previous = of_0_4_0(agent, rendered);
+    let base = previous.as_ref().unwrap_or(rendered);
+    let older = of_0_2_0(agent, base).into_iter().chain(of_0_1_0(base));
+    previous.into_iter().chain(older).collect()
+}
+
+/// Only pods with a `drainTimeout` have changed.
+fn of_0_4_0(agent: &Object, rendered: &Object) -> Option<Object> {
+    let facades = Facades::of(agent).filter(Facades::has_drain_timeout)?;
+    let mut deployment = rendered.clone();
+    let annotations = deployment.fields_mut().get_mut("spec")?.pointer_mut("/template/metadata/annotations")?;
+    proxy_drain::remove(&facades, annotations.as_object_mut()?)?;
+    Some(deployment)
 }
 
 /// Only the default of standalone agents has changed. A value that the user sets is an edit.

@@ -118,6 +118,10 @@ impl<'a> Facades<'a> {
         self.drain_seconds() + GRACE_BEYOND_DRAIN_SECONDS
     }
 
+    pub(super) fn has_drain_timeout(&self) -> bool {
+        text(self.primary, "/drainTimeout").is_some()
+    }
+
     /// How long a stopping pod serves its open requests.
     pub(super) fn drain_seconds(&self) -> u64 {
         let drain = text(self.primary, "/drainTimeout")

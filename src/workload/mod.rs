@@ -40,6 +40,7 @@ mod inputs;
 mod json;
 pub(crate) mod of_deployment;
 mod pod;
+mod proxy_drain;
 mod render;
 mod service;
 mod standalone;

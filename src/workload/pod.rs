@@ -9,7 +9,7 @@ use super::container::render_containers;
 use super::json::{list, map, non_null, object, text};
 use super::startup_hash::startup_hash;
 use super::volumes::Volumes;
-use super::{AgentSide, Facades, Inputs, RenderError, WorkloadSettings, config_hash, standalone};
+use super::{AgentSide, Facades, Inputs, RenderError, WorkloadSettings, config_hash, proxy_drain, standalone};
 use crate::api::workload::{pod_source, workload_kind};
 use crate::api::{Autoscaling, names};
 use crate::object::Object;
@@ -117,7 +117,9 @@ pub(super) fn render_template(inputs: &Inputs<'_>, labels: Map<String, Value>) -
         ("priorityClassName", text(spec, "/podOverrides/priorityClassName").map(Value::from)),
         ("imagePullSecrets", joined(spec, "/podOverrides/imagePullSecrets", "")),
     ]);
-    let metadata = json!({"labels": labels, "annotations": with_common_annotations(inputs, annotations)});
+    let mut annotations = with_common_annotations(inputs, annotations);
+    proxy_drain::add(&facades, &mut annotations);
+    let metadata = json!({"labels": labels, "annotations": annotations});
     Ok(object([("metadata", Some(metadata)), ("spec", Some(pod))]))
 }
 
