@@ -12,7 +12,7 @@ use rustls::ClientConfig;
 use crate::clock::{Clock as _, SystemClock};
 use crate::tls;
 
-const AGENT: &str = concat!("serin/", env!("CARGO_PKG_VERSION"));
+pub(crate) const AGENT: &str = concat!("serin/", env!("CARGO_PKG_VERSION"));
 
 const MAX_REDIRECTS: usize = 10;
 
@@ -56,17 +56,23 @@ pub(crate) fn retry_after(headers: &HeaderMap, seconds: Option<u64>) -> Option<D
     seconds.map(|seconds| Duration::from_secs(seconds).min(MAX_RETRY_AFTER))
 }
 
-/// Other servers get no request: the settings or a template must say who is asked.
 fn redirect_within_server(attempt: Attempt<'_>) -> Action {
-    let target = attempt.url().origin();
-    if attempt.previous().iter().any(|url| url.origin() != target) {
-        let target = target.ascii_serialization();
-        return attempt.error(format!("redirected to another server, {target}"));
+    match check_redirect(attempt.previous(), attempt.url()) {
+        Ok(()) => attempt.follow(),
+        Err(why) => attempt.error(why),
     }
-    if attempt.previous().len() > MAX_REDIRECTS {
-        return attempt.error(format!("more than {MAX_REDIRECTS} redirects"));
+}
+
+/// Other servers get no request: the settings or a template must say who is asked.
+pub(crate) fn check_redirect(visited: &[Url], target: &Url) -> Result<(), String> {
+    let server = target.origin();
+    if visited.iter().any(|url| url.origin() != server) {
+        return Err(format!("redirected to another server, {}", server.ascii_serialization()));
     }
-    attempt.follow()
+    if visited.len() > MAX_REDIRECTS {
+        return Err(format!("more than {MAX_REDIRECTS} redirects"));
+    }
+    Ok(())
 }
 
 /// The innermost error. The others only say that a request failed, and have its URL. `setting` is

@@ -7,6 +7,7 @@ use serde_json::Value;
 
 use super::recipe::Recipe;
 use crate::api::names::{CONTENT_ANNOTATION, EDIT_ANNOTATION, facade_account};
+use crate::api::neighbours::TestTraffic;
 use crate::api::other_tools::HookTime;
 use crate::api::preset::{self, Preset};
 use crate::api::version::content::without_hash;
@@ -30,6 +31,8 @@ pub(crate) struct Rules {
     pub(crate) namespaces: Namespaces,
     /// The namespace that Serin runs in.
     pub(crate) own_namespace: String,
+    /// Whether test conversations go through the API server.
+    pub(crate) forwards_ports: bool,
     /// The ServiceAccounts that the pods of agents may run as, besides the one of each agent.
     pub(crate) service_accounts: Vec<String>,
     /// The kinds whose existing objects are taken over, besides those of `omnia.altairalabs.ai`.
@@ -60,6 +63,7 @@ impl Default for Rules {
             kinds: vec![KindRule::Group(Kind::AGENT_RUNTIME.group.to_string()), KindRule::one(&Kind::CONFIG_MAP)],
             namespaces: Namespaces::Any,
             own_namespace: DEFAULT_OWN_NAMESPACE.to_owned(),
+            forwards_ports: false,
             service_accounts: Vec::new(),
             adopt_kinds: Vec::new(),
             skip: Vec::new(),
@@ -76,6 +80,11 @@ impl Default for Rules {
 }
 
 impl Rules {
+    /// Where the test conversations of its agents enter the pod network.
+    pub(crate) fn test_traffic(&self) -> TestTraffic<'_> {
+        if self.forwards_ports { TestTraffic::None } else { TestTraffic::From(&self.own_namespace) }
+    }
+
     /// Whether the settings leave an object to another tool.
     pub(crate) fn skips(&self, kind: &Kind, name: &str) -> bool {
         let chart = self.build.as_ref().and_then(Recipe::chart);

@@ -5,10 +5,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use reqwest::Url;
+use reqwest::{Method, Request, Url};
+use tokio::time::timeout;
 
+use super::HttpMetricSource;
 use super::access::pod_address;
-use super::client::HttpClient;
+use super::client::{HttpClient, read};
+use super::port_forward::{ForwardedPort, LastFault, OPEN_TIMEOUT};
 use crate::api::names::{METRICS_PATH_ANNOTATION, METRICS_PORT_ANNOTATION, STANDALONE_LABEL};
 use crate::ids::MetricValue;
 use crate::object::Object;
@@ -44,14 +47,43 @@ fn metrics_address(pod: &Object) -> Option<String> {
 /// The sum for all pods. `pods` has the address of each metrics port, such as `10.0.0.7:8081`.
 /// A path may follow; the default is `/metrics`.
 pub(crate) async fn count(client: &HttpClient, pods: &[String]) -> Result<MeasuredValue, String> {
-    let counts = pods.iter().map(|pod| async move {
-        let path = if pod.contains('/') { "" } else { "/metrics" };
-        let url = Url::parse(&format!("http://{pod}{path}")).map_err(|error| format!("{pod}: {error}"))?;
-        let response = client.send(&url, None, TIMEOUT, |client| client.get(url.clone())).await?;
-        response.check_status()?;
-        Ok::<f64, String>(open_connections(&String::from_utf8_lossy(&response.body)))
-    });
-    let (counts, errors): (Vec<_>, Vec<_>) = join_all(counts).await.into_iter().partition(Result::is_ok);
+    sum(join_all(pods.iter().map(|address| async { count_at(client, &metrics_url(address)?, None).await })).await)
+}
+
+/// The same, through port forwarding if the `source` uses it.
+pub(super) async fn of_pods(source: &HttpMetricSource, pods: &[Arc<Object>]) -> Result<MeasuredValue, String> {
+    let mut counts = Vec::new();
+    for pod in pods {
+        let Some(address) = metrics_address(pod) else { continue };
+        counts.push(async move {
+            let url = metrics_url(&address)?;
+            let port = url.port_or_known_default().unwrap_or_default();
+            count_at(&source.client, &url, ForwardedPort::of(source.forwarder.as_ref(), pod, port)).await
+        });
+    }
+    sum(join_all(counts).await)
+}
+
+fn metrics_url(address: &str) -> Result<Url, String> {
+    let path = if address.contains('/') { "" } else { "/metrics" };
+    Url::parse(&format!("http://{address}{path}")).map_err(|error| format!("{address}: {error}"))
+}
+
+async fn count_at(client: &HttpClient, url: &Url, forwarded: Option<ForwardedPort>) -> Result<f64, String> {
+    let response = match forwarded {
+        Some(port) => {
+            let request = Request::new(Method::GET, url.clone());
+            let response = async { read(port.execute(request, &LastFault::default()).await?).await };
+            timeout(OPEN_TIMEOUT + TIMEOUT, response).await.map_err(|_| format!("request to {url} timed out"))??
+        }
+        None => client.send(url, None, TIMEOUT, |client| client.get(url.clone())).await?,
+    };
+    response.check_status()?;
+    Ok(open_connections(&String::from_utf8_lossy(&response.body)))
+}
+
+fn sum(results: Vec<Result<f64, String>>) -> Result<MeasuredValue, String> {
+    let (counts, errors): (Vec<_>, Vec<_>) = results.into_iter().partition(Result::is_ok);
     // An error would end the wait for all pods, so pods without an answer are left out.
     if let (true, Some(error)) = (counts.is_empty(), errors.into_iter().next()) {
         error?;

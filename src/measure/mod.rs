@@ -8,6 +8,7 @@
 //! | `oidc` | the signing keys of an OIDC issuer |
 //! | `connections` | the open connections of pods |
 //! | `client` | sends a request, with limits on time, size and number |
+//! | `port_forward` | sends a request to a pod through the API server |
 //! | `addresses` | which addresses a template may name |
 //! | `credentials` | the Secret for a server |
 
@@ -22,6 +23,7 @@ mod discovery;
 pub(crate) mod no_value;
 mod oidc;
 mod places;
+pub(crate) mod port_forward;
 mod prometheus;
 pub(crate) mod simulated;
 pub(crate) mod source;
@@ -29,9 +31,12 @@ pub(crate) mod source;
 mod tests;
 mod web;
 
+use std::sync::Arc;
+
 use async_trait::async_trait;
 use client::HttpClient;
 use jiff::Timestamp;
+use port_forward::PortForwarder;
 
 use crate::api::MetricQuery;
 use crate::ids::MetricValue;
@@ -92,6 +97,8 @@ pub struct HttpMetricSource {
     answers: FailedAnswers,
     /// The free places for test conversations, by namespace.
     conversations: Places,
+    /// `None`: requests go to the addresses of pods.
+    forwarder: Option<Arc<dyn PortForwarder>>,
 }
 
 /// Whether the explanations of failed evaluations are quoted. They can contain personal data.
@@ -112,6 +119,7 @@ impl HttpMetricSource {
             explanations: Explanations::default(),
             answers: FailedAnswers::default(),
             conversations: Places::new(conversation::MAX_OF_NAMESPACE),
+            forwarder: None,
         }
     }
 
@@ -125,6 +133,11 @@ impl HttpMetricSource {
     #[must_use]
     pub fn with_explanations(self, explanations: Explanations) -> Self {
         Self { explanations, ..self }
+    }
+
+    /// The same source, which reaches pods through port forwarding.
+    pub(crate) fn with_forwarder(self, forwarder: Arc<dyn PortForwarder>) -> Self {
+        Self { forwarder: Some(forwarder), ..self }
     }
 
     /// Checks that session-api answers, and accepts the token.
@@ -152,7 +165,7 @@ impl HttpMetricSource {
                 clean(observed.map_err(NoValue::from), str::to_owned)
             }
             MeasuredQuantity::Connections(side) => {
-                Ok(connections::count(&self.client, &connections::addresses(&access.pods(*side).await?)).await?.into())
+                Ok(connections::of_pods(self, &access.pods(*side).await?).await?.into())
             }
         }
     }

@@ -83,7 +83,7 @@ impl Settings {
         let settings = convert!(self into validated::Settings {
             cluster_name, cluster, mirror_dir, git_limits, status_branch, metadata_services, explanations, answers,
             listen, webhook_listen, ui_listen, ui_url, log, policies, freeze, mesh, images, workers, lease, recipients;
-            sources: self.sources.iter().map(SourceSettings::to_successor).collect()
+            forwards_ports: false, sources: self.sources.iter().map(SourceSettings::to_successor).collect()
         });
         settings.completed()
     }

@@ -263,6 +263,9 @@ const SETTINGS: &[(&str, &[Setting])] = &[
     ("Analyses", &[
         setting("allowMetadataServices", General, "run", "--allow-metadata-services[=BOOL]", "false",
             "Allow metric queries to link-local addresses and cloud metadata services, which expose node credentials"),
+        setting("portForward", General, "run", "--port-forward[=BOOL]", "false",
+            "Reach agent pods through the API server's port forwarding, which bypasses mutual TLS, \
+             AuthorizationPolicies and NetworkPolicies"),
         setting("quoteEvaluations", General, "run", "--quote-evaluations[=BOOL]", "false",
             "Quote the reasons for failed session evaluations in commits. The reasons can contain personal data"),
         setting("quoteAnswers", General, "run", "--quote-answers[=BOOL]", "true",

@@ -176,6 +176,7 @@ impl<'a> Resolver<'a> {
                 true => MetadataServices::Allowed,
                 false => MetadataServices::Refused,
             },
+            forwards_ports: self.value(&given, "portForward", parse_bool),
             explanations: match self.value(&given, "quoteEvaluations", parse_bool) {
                 true => Explanations::Quoted,
                 false => Explanations::Omitted,

@@ -89,6 +89,7 @@ fn two_flags_are_enough() {
       level: info # default
     mesh: detect # default
     allowMetadataServices: false # default
+    portForward: false # default
     quoteEvaluations: false # default
     quoteAnswers: true # default
     workers: 32 # default
@@ -175,6 +176,7 @@ fn every_flag_reaches_its_setting() {
         "--facade-image=reg/facade:1",
         "--framework-image=langchain=reg/lc:2",
         "--framework-image=custom=reg/c@sha256:00",
+        "--port-forward",
         "--quote-evaluations",
         "--quote-answers=false",
         "--workers=3",

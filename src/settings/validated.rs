@@ -42,6 +42,8 @@ pub(crate) struct Settings {
     pub(crate) status_branch: Option<StatusBranch>,
     /// Whether analyses may use metadata services.
     pub(crate) metadata_services: MetadataServices,
+    /// Whether requests to pods go through the API server.
+    pub(crate) forwards_ports: bool,
     /// Whether commits quote why evaluations have failed.
     pub(crate) explanations: Explanations,
     /// Whether the history has the answers to failed test conversations.
@@ -78,6 +80,7 @@ impl Settings {
         for SourceSettings { options, revision, access, .. } in &mut self.sources {
             options.branch = if let Revision::Branch(branch) = revision { Some(branch.clone()) } else { None };
             options.requires_signatures = access.allowed_signers.is_some();
+            options.rules.forwards_ports = self.forwards_ports;
             options.policies = Arc::clone(&policies);
             options.status = self.status_branch.as_ref().map(|status| (status.name.clone(), signed(status.interval)));
         }

@@ -2,6 +2,8 @@
 settings:
   defaults:
     credentials: { dir: /etc/serin/secrets/serin-git }
+  # Reach agent pods through the API server, for example with strict mTLS. Adds the role for `pods/portforward`. See SECURITY.md.
+  # portForward: true
 
 # Secrets to mount from the release namespace. Each Secret is mounted at /etc/serin/secrets/<name>.
 secrets: [serin-git]
@@ -52,7 +54,7 @@ rbac:
   # Allow Serin to set readiness gates and read the status of Flux and Argo CD resources. Required for `workloadRef.follow`.
   # If unset, a new release gets this role, but `helm upgrade` only adds it if a source without a `build` has `revertPaths`.
   # follow: true
-  # Allow Serin to watch NetworkPolicies and other objects around a Deployment. Only warnings in the status depend on this.
+  # Allow Serin to watch NetworkPolicies and other objects around a Deployment or Istio routes. Only warnings in the status depend on this.
   neighbours: false
   # Additional RBAC rules for Serin, to cover the resource kinds that you allow with the `kinds` setting.
   rules: []

@@ -35,6 +35,7 @@ use crate::object::{Kind, Object, ObjectKey, items};
 
 pub(crate) use kinds::{RouteNeighbour, kinds_for_init, needs_neighbours_role, watched_neighbours};
 pub(crate) use network_policy::is_network_policy;
+pub(crate) use selectors::may_block_tests;
 
 /// What was read around a Deployment.
 #[derive(Clone, Debug, Default)]
@@ -47,6 +48,7 @@ pub(crate) struct Neighbours {
 /// Where the test conversations of an agent come from.
 #[derive(Clone, Copy)]
 pub(crate) enum TestTraffic<'a> {
+    /// There are none, or they do not use the pod network.
     None,
     /// From Serin's pods in this namespace.
     From(&'a str),
@@ -61,6 +63,8 @@ pub(crate) struct NeighbourFindings {
     pub(crate) causes: BTreeSet<ObjectKey>,
     /// The one of the `warnings` that says that users reach a candidate at weight 0.
     pub(crate) gate_bypass: Option<String>,
+    /// The one of the `warnings` that says that NetworkPolicies keep Serin out.
+    pub(crate) isolation: Option<String>,
 }
 
 impl Neighbours {
@@ -76,6 +80,7 @@ impl Neighbours {
         findings.warnings.extend(sharing::claims(&app));
         for other in &app.others {
             let effect = selectors::effect(&app, other)
+                .or_else(|| selectors::why_unreachable(&app, other))
                 .or_else(|| targets::effect(&app, other))
                 .or_else(|| sharing::effect(&app, other));
             if let Some(effect) = effect {
@@ -88,7 +93,8 @@ impl Neighbours {
             }
         }
         findings.warnings.extend(findings.gate_bypass.clone());
-        findings.warnings.extend(network_policy::why_unreachable(&app));
+        findings.isolation = network_policy::why_unreachable(&app);
+        findings.warnings.extend(findings.isolation.clone());
         findings.warnings.extend(queues::dapr(&app));
         findings.warnings.extend(queues::jobs(&app));
         findings.warnings.extend(self.why_incomplete());

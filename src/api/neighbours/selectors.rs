@@ -22,9 +22,6 @@ pub(super) fn effect(app: &CheckedApp<'_>, other: &Object) -> Option<String> {
     let effect = match &*other.kind().kind {
         "Service" => of_service(app, spec),
         "PodDisruptionBudget" => of_budget(app, spec),
-        "CiliumNetworkPolicy" if !spec["ingress"].is_null() => of_policy(app),
-        "PeerAuthentication" if spec["mtls"]["mode"] == "STRICT" => of_policy(app),
-        "AuthorizationPolicy" => of_policy(app),
         _ => None,
     };
     effect.map(str::to_owned)
@@ -75,11 +72,24 @@ fn of_budget(app: &CheckedApp<'_>, spec: &Value) -> Option<&'static str> {
     }
 }
 
-fn of_policy(app: &CheckedApp<'_>) -> Option<&'static str> {
-    match app.tests {
-        TestTraffic::None => None,
-        TestTraffic::From(_) => {
-            Some("applies to both versions; it must admit Serin's test conversations, which come without mutual TLS")
+/// Whether `policy` may keep test conversations from these pods. Serin does not evaluate its rules.
+pub(crate) fn may_block_tests(policy: &Object, template: &Value) -> bool {
+    let spec = policy.spec();
+    let restricts = match &*policy.kind().kind {
+        "CiliumNetworkPolicy" => !spec["ingress"].is_null(),
+        "PeerAuthentication" => {
+            spec["mtls"]["mode"] == "STRICT" || policy.texts("/spec/portLevelMtls/*/mode").any(|mode| mode == "STRICT")
         }
-    }
+        "AuthorizationPolicy" => spec["action"] != "AUDIT",
+        _ => false,
+    };
+    restricts && pod_selector(policy).is_some_and(|selector| selector.selects_pods_of(template))
+}
+
+pub(super) fn why_unreachable(app: &CheckedApp<'_>, policy: &Object) -> Option<String> {
+    let TestTraffic::From(_) = app.tests else { return None };
+    may_block_tests(policy, &app.newest.template).then(|| {
+        "must admit Serin's test conversations, which come without mutual TLS; otherwise set `portForward: true`"
+            .to_owned()
+    })
 }

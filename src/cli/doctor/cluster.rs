@@ -143,7 +143,7 @@ async fn examine(
     }
     if let ClusterAccess::Kubernetes { namespaces, .. } = &settings.cluster {
         checks.extend(sessions::check(server, namespaces).await);
-        checks.extend(conversations::check(server, &rights::watched(settings), &agents).await);
+        checks.extend(conversations::check(server, settings, &agents).await);
     }
     Ok(agents)
 }

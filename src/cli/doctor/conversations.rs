@@ -7,10 +7,12 @@ use futures::future::OptionFuture;
 use futures::{StreamExt as _, stream};
 
 use super::report::DoctorCheck;
+use super::rights::watched;
 use crate::api::analysis::conversation::{ConversationQuery, Pricing};
 use crate::api::analysis::placeholders::BuiltInArguments;
 use crate::chain::Chain;
 use crate::cluster::ClusterReader;
+use crate::cluster::api_server::ApiServer;
 use crate::measure::{FinishedConversations, HttpMetricSource, MeasurementAccess as _, MetadataServices, conversation};
 use crate::object::{Kind, Object, ObjectKey};
 use crate::reconcile::agent::access::AgentAccess;
@@ -18,6 +20,7 @@ use crate::rollout::input::measurement::{ConversationPurpose, ConversationReques
 use crate::rollout::input::pod::is_unready;
 use crate::rollout::rules::conversations::queries_of;
 use crate::settings::Environment;
+use crate::settings::validated::Settings;
 use crate::workload::AgentSide;
 
 const CHECK: &str = "conversations";
@@ -25,8 +28,7 @@ const CHECK: &str = "conversations";
 /// How many agents are checked at the same time. A pod behind a NetworkPolicy takes ten seconds.
 const CONCURRENT_AGENTS: usize = 32;
 
-const NETWORK_HINT: &str = "NetworkPolicies must let Serin reach the facade port of the pods; with strict mTLS and \
-    sidecars, make that port PERMISSIVE";
+const FORWARDING_HINT: &str = "try `kubectl port-forward` to the same pod and port";
 
 /// What a request to a pod of stable has shown.
 enum PodResponse {
@@ -38,14 +40,10 @@ enum PodResponse {
 
 /// One check for each metric with conversations of each agent. Other checks report what cannot be
 /// listed.
-pub(super) async fn check(
-    cluster: &dyn ClusterReader,
-    namespaces: &[Option<&str>],
-    agents: &[Arc<Object>],
-) -> Vec<DoctorCheck> {
+pub(super) async fn check(cluster: &ApiServer, settings: &Settings, agents: &[Arc<Object>]) -> Vec<DoctorCheck> {
     let mut templates = Vec::new();
-    for namespace in namespaces {
-        templates.extend(cluster.list(&Kind::ROLLOUT_ANALYSIS, *namespace).await.unwrap_or_default());
+    for namespace in watched(settings) {
+        templates.extend(cluster.list(&Kind::ROLLOUT_ANALYSIS, namespace).await.unwrap_or_default());
     }
     templates.retain(|template| ConversationQuery::is_in(template));
     let mut found = Vec::new();
@@ -55,9 +53,14 @@ pub(super) async fn check(
         let queries = queries_of(agent, template, BuiltInArguments::with_any_versions(&agent.agent_key()));
         found.extend(queries.into_iter().map(|query| (Arc::clone(agent), query)));
     }
+    let mut source = HttpMetricSource::new(MetadataServices::Refused);
+    if settings.forwards_ports {
+        source = source.with_forwarder(Arc::new(cluster.clone()));
+    }
+    let source = &source;
     let checks = stream::iter(found).map(|(agent, query)| async move {
         let name = agent.agent_key();
-        match examine(cluster, &agent, query).await {
+        match examine(cluster, source, &agent, query).await {
             Ok(PodResponse::Received) => {
                 DoctorCheck::ok(CHECK, format!("{name}: the tests are valid, and a pod responds"))
             }
@@ -65,10 +68,15 @@ pub(super) async fn check(
                 let message = format!("{name}: the tests are valid, but no pod is ready");
                 DoctorCheck::unknown(CHECK, message, format!("`serin status {name}` shows why"))
             }
+            Ok(PodResponse::Missing(why)) if settings.forwards_ports => {
+                DoctorCheck::failed(CHECK, format!("{name}: {why}"), FORWARDING_HINT)
+            }
             Ok(PodResponse::Missing(why)) if Environment::of_process().pod_namespace.is_none() => {
                 DoctorCheck::unknown(CHECK, format!("{name}: {why}"), "run `serin doctor` in the pod of Serin")
             }
-            Ok(PodResponse::Missing(why)) => DoctorCheck::failed(CHECK, format!("{name}: {why}"), NETWORK_HINT),
+            Ok(PodResponse::Missing(why)) => {
+                DoctorCheck::failed(CHECK, format!("{name}: {why}"), conversation::BLOCKED_HINT)
+            }
             Err(why) => {
                 DoctorCheck::failed(CHECK, format!("{name}: {why}"), "its rollouts would wait at this analysis")
             }
@@ -80,7 +88,12 @@ pub(super) async fn check(
 }
 
 /// See [`conversation::check`].
-async fn examine(cluster: &dyn ClusterReader, live: &Object, query: ConversationQuery) -> Result<PodResponse, String> {
+async fn examine(
+    cluster: &dyn ClusterReader,
+    source: &HttpMetricSource,
+    live: &Object,
+    query: ConversationQuery,
+) -> Result<PodResponse, String> {
     let agent = live.agent_key();
     let get = async |key: ObjectKey| {
         cluster.get(&key).await.map_err(|error| Chain(&error).to_string())?.ok_or_else(|| format!("{key} not found"))
@@ -100,8 +113,7 @@ async fn examine(cluster: &dyn ClusterReader, live: &Object, query: Conversation
         query,
     };
     let access = AgentAccess { cluster, agent: &agent, finished: &FinishedConversations::default() };
-    let source = HttpMetricSource::new(MetadataServices::Refused);
-    let Err(why) = conversation::check(&source, &request, &access).await? else { return Ok(PodResponse::Received) };
+    let Err(why) = conversation::check(source, &request, &access).await? else { return Ok(PodResponse::Received) };
     let has_ready_pod =
         access.pods(AgentSide::Stable).await?.iter().any(|pod| !pod.is_terminating() && !is_unready(pod));
     Ok(if has_ready_pod { PodResponse::Missing(why) } else { PodResponse::NoReadyPod })

@@ -127,6 +127,11 @@ pub(super) fn needed_rights(
             is_read(right) || right.resource.ends_with("/status") || !of_tenants.contains(&anywhere)
         });
     }
+    if settings.forwards_ports {
+        for namespace in watched(settings) {
+            own.extend(["get", "create"].map(|verb| right(namespace, "", "pods/portforward", verb)));
+        }
+    }
     if let Some(lease) = &settings.lease {
         own.extend(rights_in(RBAC, "Role", Some(lease.namespace.as_deref().unwrap_or(own_namespace))));
     }

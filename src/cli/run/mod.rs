@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
+use crate::cli::common::connect::{connect, connection_of};
 use crate::cli::common::runtime::multi_thread_runtime;
 use crate::cli::common::signals::StopSignals;
 use crate::cli::exit::{ExitStatus, Failure};
@@ -63,9 +64,14 @@ fn run_daemon(
         // Installed first: without a handler, SIGHUP ends the process.
         let hangups = signal(SignalKind::hangup()).map_err(Failure::internal)?;
         let had_terminal = has_terminal();
-        let metric_source = HttpMetricSource::new(settings.metadata_services)
+        let mut metric_source = HttpMetricSource::new(settings.metadata_services)
             .with_explanations(settings.explanations)
             .with_answers(settings.answers);
+        if settings.forwards_ports
+            && let Ok(connection) = connection_of(&settings.cluster)
+        {
+            metric_source = metric_source.with_forwarder(Arc::new(connect(&connection).await?));
+        }
         let metric_source = Arc::new(metric_source);
         let metrics = Metrics::new();
         let process = DaemonProcess::open(settings, metric_source, metrics.clone(), Arc::new(SystemClock));

@@ -14,6 +14,7 @@ mod informer;
 mod inspect;
 mod list;
 mod options;
+mod port_forward;
 mod proxy;
 mod request;
 mod store;

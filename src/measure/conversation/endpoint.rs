@@ -1,13 +1,13 @@
 //! The addresses of an agent, and what all protocols share.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
 use parking_lot::Mutex;
 use reqwest::header::{HeaderMap, HeaderValue};
-use reqwest::{Client, ClientBuilder, Method, RequestBuilder, Response, StatusCode, Url};
+use reqwest::{Client, ClientBuilder, Method, Request, RequestBuilder, Response, StatusCode, Url};
 use rustls::ClientConfig;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -20,6 +20,7 @@ use crate::api::analysis::conversation::{Answer, ChatProtocol, ConversationQuery
 use crate::api::analysis::json_path;
 use crate::measure::Credentials;
 use crate::measure::client::{cause, read};
+use crate::measure::port_forward::{ForwardedPort, ForwardingFault, LastFault};
 use crate::{http, tls};
 
 /// Carries the id of a test conversation, so that an agent can avoid calling its real tools.
@@ -79,16 +80,25 @@ impl EndpointSettings {
 /// One version of an agent.
 pub(crate) struct AgentEndpoint {
     /// Conversations use them in turn.
-    urls: Vec<Url>,
+    servers: Vec<AgentServer>,
     next: AtomicUsize,
+    /// Whether a request to a pod's address has failed in a way that a policy can cause.
+    may_be_blocked: AtomicBool,
     client: Client,
     settings: EndpointSettings,
+}
+
+/// A pod, or any other server of the agent.
+pub(super) struct AgentServer {
+    pub(super) url: Url,
+    pub(super) forwarded: Option<ForwardedPort>,
 }
 
 /// The requests of one conversation.
 pub(super) struct Line<'a> {
     endpoint: &'a AgentEndpoint,
-    url: &'a Url,
+    server: &'a AgentServer,
+    fault: LastFault,
     /// Unique for each conversation.
     pub(super) id: &'a str,
     cookies: Mutex<Cookies>,
@@ -100,35 +110,59 @@ pub(super) struct Line<'a> {
 
 impl AgentEndpoint {
     /// The pods of one version. A proxy cannot reach their addresses, so none is used.
-    pub(super) fn of_pods(urls: Vec<Url>, settings: EndpointSettings) -> Result<Self, String> {
-        Self::new(urls, builder(tls::config_without_authorities()?).no_proxy(), settings)
+    pub(super) fn of_pods(servers: Vec<AgentServer>, settings: EndpointSettings) -> Result<Self, String> {
+        Self::new(servers, builder(tls::config_without_authorities()?).no_proxy(), settings)
     }
 
     /// The agent at a URL with `http` or `https`.
     pub(crate) fn at(url: Url, settings: EndpointSettings) -> Result<Self, String> {
         let tls = if url.scheme() == "http" { tls::config_without_authorities()? } else { tls::config(None)? };
-        Self::new(vec![url], builder(tls), settings)
+        Self::new(vec![AgentServer { url, forwarded: None }], builder(tls), settings)
     }
 
-    fn new(urls: Vec<Url>, builder: ClientBuilder, settings: EndpointSettings) -> Result<Self, String> {
-        Ok(Self { urls, next: AtomicUsize::new(0), client: builder.build().map_err(|error| cause(&error))?, settings })
+    fn new(servers: Vec<AgentServer>, builder: ClientBuilder, settings: EndpointSettings) -> Result<Self, String> {
+        let client = builder.build().map_err(|error| cause(&error))?;
+        Ok(Self { servers, next: AtomicUsize::new(0), may_be_blocked: AtomicBool::new(false), client, settings })
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.urls.is_empty()
+        self.servers.is_empty()
     }
 
-    fn next_url(&self) -> Result<&Url, String> {
-        let index = self.next.fetch_add(1, Ordering::Relaxed).checked_rem(self.urls.len());
-        index.map(|index| &self.urls[index]).ok_or_else(|| "it has no ready pod".to_owned())
+    pub(super) fn may_be_blocked(&self) -> bool {
+        self.may_be_blocked.load(Ordering::Relaxed)
+    }
+
+    fn next_server(&self) -> Result<&AgentServer, String> {
+        let index = self.next.fetch_add(1, Ordering::Relaxed).checked_rem(self.servers.len());
+        index.map(|index| &self.servers[index]).ok_or_else(|| "it has no ready pod".to_owned())
     }
 
     /// Checks that the server responds at all, with a request that starts no conversation.
     pub(super) async fn knock(&self) -> Result<(), String> {
-        let mut url = self.next_url()?.clone();
+        let server = self.next_server()?;
+        let mut url = server.url.clone();
         url.set_path("/");
-        let request = self.client.head(url.clone()).timeout(CONNECT_TIMEOUT);
-        request.send().await.map(drop).map_err(|error| format!("{}: {}", url.authority(), cause(&error)))
+        let request = Request::new(Method::HEAD, url);
+        let response = timeout(CONNECT_TIMEOUT, self.execute(server, request, &LastFault::default())).await;
+        let response = response.unwrap_or_else(|_| Err("operation timed out".to_owned()));
+        response.map(drop).map_err(|why| format!("{}: {why}", server.url.authority()))
+    }
+
+    async fn execute(&self, server: &AgentServer, request: Request, fault: &LastFault) -> Result<Response, String> {
+        if let Some(port) = &server.forwarded {
+            return port.execute(request, fault).await;
+        }
+        let response = self.client.execute(request).await;
+        let may_be_blocked = match &response {
+            Ok(response) => {
+                let is_of_sidecar = response.headers().get("server").is_some_and(|name| name == "istio-envoy");
+                is_of_sidecar && response.status() == StatusCode::FORBIDDEN
+            }
+            Err(error) => error.is_request(),
+        };
+        self.may_be_blocked.fetch_or(may_be_blocked, Ordering::Relaxed);
+        response.map_err(|error| cause(&error))
     }
 
     async fn talk(&self, line: &Line<'_>, turns: &[TestTurn]) -> Result<Vec<Answer>, String> {
@@ -159,16 +193,22 @@ impl Respondent for AgentEndpoint {
     async fn converse(&self, id: &str, turns: &[TestTurn], counts: &mut RequestCounts) -> Result<Vec<Answer>, String> {
         let line = Line {
             endpoint: self,
-            url: self.next_url()?,
+            server: self.next_server()?,
+            fault: LastFault::default(),
             id,
             cookies: Mutex::default(),
-            counts: Mutex::new(RequestCounts { is_postponed: false, ..*counts }),
+            counts: Mutex::new(RequestCounts { is_postponed: false, is_undelivered: false, ..*counts }),
             started: Instant::now(),
             delay: Mutex::default(),
         };
         let limit = self.settings.timeout;
         let answers = timeout(limit, self.talk(&line, turns)).await;
         let before = std::mem::replace(counts, line.counts.into_inner());
+        let is_complete = matches!(&answers, Ok(Ok(all)) if all.iter().all(|answer| !answer.lacks_end));
+        if !is_complete && let Some(ForwardingFault::OfCluster(why)) = line.fault.lock().take() {
+            counts.is_undelivered = true;
+            return Err(why);
+        }
         // The waits may have used up its time.
         counts.is_postponed |= answers.is_err() && counts.refused > before.refused;
         answers.unwrap_or_else(|_| Err(format!("timed out after {limit:?}"))).map_err(|why| self.mask(&why))
@@ -182,12 +222,12 @@ impl Respondent for AgentEndpoint {
 impl Line<'_> {
     /// A request to the URL of the agent.
     pub(super) fn request(&self, method: Method) -> RequestBuilder {
-        self.marked(self.endpoint.client.request(method, self.url.clone()))
+        self.marked(self.endpoint.client.request(method, self.server.url.clone()))
     }
 
     /// A request to another path of the same server. The path can have a query.
     pub(super) fn request_to(&self, method: Method, path: &str, headers: HeaderMap) -> RequestBuilder {
-        let (mut url, (path, query)) = (self.url.clone(), path.split_once('?').unwrap_or((path, "")));
+        let (mut url, (path, query)) = (self.server.url.clone(), path.split_once('?').unwrap_or((path, "")));
         url.set_path(path);
         url.set_query(Some(query).filter(|query| !query.is_empty()));
         self.marked(self.endpoint.client.request(method, url).headers(headers))
@@ -249,7 +289,7 @@ impl Line<'_> {
     async fn send_once(&self, request: RequestBuilder) -> Result<Response, String> {
         let mut request = request.build().map_err(|error| cause(&error))?;
         self.cookies.lock().add_to(request.headers_mut());
-        let response = self.endpoint.client.execute(request).await.map_err(|error| cause(&error))?;
+        let response = self.endpoint.execute(self.server, request, &self.fault).await?;
         self.cookies.lock().store(response.headers());
         Ok(response)
     }

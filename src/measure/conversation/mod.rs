@@ -37,6 +37,7 @@ use reqwest::Url;
 
 use super::access::pod_address;
 use super::credentials::field;
+use super::port_forward::ForwardedPort;
 use super::{Credentials, HttpMetricSource, MeasurementAccess, Observation, Places};
 use crate::api::analysis::conversation::JudgeModel;
 use crate::api::names::PORT_ANNOTATION;
@@ -48,6 +49,7 @@ use crate::workload::{AgentSide, credential_secret, secret_key};
 pub use batch::FinishedConversations;
 use batch::cases_of;
 use batch::hold;
+use endpoint::AgentServer;
 pub(crate) use endpoint::{AgentEndpoint, EndpointSettings, Respondent};
 pub(crate) use events::CUT_OFF;
 pub(crate) use judge::{Judge, JudgeTask};
@@ -58,6 +60,9 @@ pub(crate) use throttling::RequestCounts;
 
 /// How many conversations of one namespace run at the same time. Each one needs a file descriptor.
 pub(super) const MAX_OF_NAMESPACE: usize = 32;
+
+pub(crate) const BLOCKED_HINT: &str =
+    "if mutual TLS or a policy blocks Serin, set the Helm value `settings.portForward: true`";
 
 const HOTFIX_HINT: &str = "if stable is broken, run `serin promote --after-tests`";
 
@@ -79,12 +84,12 @@ pub(super) async fn measure(
     access: &dyn MeasurementAccess,
 ) -> Result<Observation, String> {
     let settings = endpoint_settings(request, access).await?;
-    let candidate = pods(request, access, AgentSide::Candidate, &settings).await?;
+    let candidate = pods(source, request, access, AgentSide::Candidate, &settings).await?;
     let is_of_candidate = request.purpose == ConversationPurpose::Candidate;
     if is_of_candidate && candidate.is_empty() {
         return Err("the candidate has no ready pod".to_owned());
     }
-    let stable = pods(request, access, AgentSide::Stable, &settings).await?;
+    let stable = pods(source, request, access, AgentSide::Stable, &settings).await?;
     if request.is_paired && stable.is_empty() {
         return Err("stable has no ready pod to compare with".to_owned());
     }
@@ -96,7 +101,10 @@ pub(super) async fn measure(
         None => None,
     };
     let parties = ConversationParties { candidate: &candidate, stable: &stable, judge };
-    parties.converse(target, request, access.finished(), (&source.conversations, source.answers)).await
+    match parties.converse(target, request, access.finished(), (&source.conversations, source.answers)).await {
+        Err(why) if stable.may_be_blocked() && source.forwarder.is_none() => Err(format!("{why}; {BLOCKED_HINT}")),
+        observed => observed,
+    }
 }
 
 /// Who can take part in the conversations of a measurement.
@@ -148,7 +156,7 @@ pub(crate) async fn check(
     if let Some(provider) = &request.judge {
         judge(source, provider, access).await?;
     }
-    let stable = pods(request, access, AgentSide::Stable, &endpoint_settings(request, access).await?).await?;
+    let stable = pods(source, request, access, AgentSide::Stable, &endpoint_settings(request, access).await?).await?;
     Ok(stable.knock().await)
 }
 
@@ -165,6 +173,7 @@ async fn endpoint_settings(
 
 /// The ready pods of one version. The Service would mix both versions.
 async fn pods(
+    source: &HttpMetricSource,
     request: &ConversationRequest,
     access: &dyn MeasurementAccess,
     side: AgentSide,
@@ -173,8 +182,12 @@ async fn pods(
     let path = request.query.path.clone().unwrap_or_else(|| request.protocol.usual_path(&request.agent.name));
     let pods = access.pods(side).await?;
     let ready = pods.iter().filter(|pod| !pod.is_terminating() && !is_unready(pod));
-    let urls = ready.filter_map(|pod| Url::parse(&format!("http://{}{path}", facade_address(pod)?)).ok());
-    AgentEndpoint::of_pods(urls.collect(), settings.clone().with_pricing(request.pricing(side).ok()))
+    let servers = ready.filter_map(|pod| {
+        let address = facade_address(pod)?;
+        let url = Url::parse(&format!("http://{address}{path}")).ok()?;
+        Some(AgentServer { url, forwarded: ForwardedPort::of(source.forwarder.as_ref(), pod, address.port()) })
+    });
+    AgentEndpoint::of_pods(servers.collect(), settings.clone().with_pricing(request.pricing(side).ok()))
 }
 
 fn facade_address(pod: &Object) -> Option<SocketAddr> {

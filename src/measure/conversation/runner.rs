@@ -197,8 +197,10 @@ impl CaseRunner<'_> {
             return Ok(Some(Err(AttemptError::Agent("it has answered no earlier case".to_owned()))));
         }
         let stable_decides = is_in_doubt || matches!(self.comparison, Comparison::Paired | Comparison::Pairwise(_));
+        let is_undelivered = || log.refusals.get(id, AgentSide::Stable).is_some_and(|counts| counts.is_undelivered);
         match self.attempt((stable, AgentSide::Stable), id, case, log).await {
             Err(AttemptError::Grading(why)) if stable_decides => Err(format!("stable: {why}")),
+            Err(AttemptError::Agent(why)) if is_undelivered() => Err(format!("stable: {why}")),
             attempt => Ok(Some(attempt)),
         }
     }

@@ -16,6 +16,8 @@ use crate::rollout::input::measurement::{
 struct MissingAnswer {
     why: String,
     response: LastResponse,
+    /// Whether port forwarding has failed.
+    is_undelivered: bool,
 }
 
 impl MissingAnswer {
@@ -60,7 +62,7 @@ async fn reply(
     let Some(misses) = join_all(questions).await.into_iter().collect::<Option<Vec<_>>>() else {
         return StableReply::Answered;
     };
-    if misses.iter().any(MissingAnswer::is_rate_limit) {
+    if misses.iter().any(|miss| miss.is_rate_limit() || miss.is_undelivered) {
         return StableReply::Unclear;
     }
     let was_tested = matches!(purpose, ConversationPurpose::StableAlone { was_tested: true, .. });
@@ -81,7 +83,11 @@ async fn missing_answer(agent: &dyn Respondent, id: String, case: &TestCase) -> 
     let mut counts = RequestCounts::default();
     match agent.converse(&id, case.turns.get(..1)?, &mut counts).await {
         Ok(answers) if answers.iter().any(|answer| !answer.text.trim().is_empty()) => None,
-        Ok(_) => Some(MissingAnswer { why: "empty answer".to_owned(), response: LastResponse::ServerError }),
-        Err(why) => Some(MissingAnswer { why, response: counts.last_response }),
+        Ok(_) => Some(MissingAnswer {
+            why: "empty answer".to_owned(),
+            response: LastResponse::ServerError,
+            is_undelivered: false,
+        }),
+        Err(why) => Some(MissingAnswer { why, response: counts.last_response, is_undelivered: counts.is_undelivered }),
     }
 }

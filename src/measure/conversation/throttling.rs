@@ -52,6 +52,8 @@ pub(crate) struct RequestCounts {
     pub(super) refused: u32,
     /// Whether the last attempt had no time left to repeat a request.
     pub(super) is_postponed: bool,
+    /// Whether port forwarding has failed in the last attempt.
+    pub(super) is_undelivered: bool,
     /// Whether a request was repeated after a 503 without `Retry-After`.
     pub(super) has_unasked_retry: bool,
     pub(super) last_response: LastResponse,
@@ -82,7 +84,7 @@ impl LastResponse {
 impl RequestCounts {
     /// Whether too few refusals have ended the conversation to say anything about the agent.
     pub(super) fn is_inconclusive(self) -> bool {
-        self.is_postponed && self.refused < MAX_ATTEMPTS
+        self.is_undelivered || self.is_postponed && self.refused < MAX_ATTEMPTS
     }
 
     fn total(self) -> u32 {

@@ -99,7 +99,7 @@ impl Controller {
         }
         let mut templates = world.analysis.templates.iter().flat_map(BTreeMap::values).flatten();
         let has_tests = templates.any(|template| ConversationQuery::is_in(template));
-        let tests = if has_tests { TestTraffic::From(&source.options.rules.own_namespace) } else { TestTraffic::None };
+        let tests = if has_tests { source.options.rules.test_traffic() } else { TestTraffic::None };
         let findings = neighbours.check(agent, tests);
         self.reference_index.add(&agent.agent_key(), findings.causes.iter().cloned().map(Referent::Object));
         findings

@@ -146,6 +146,13 @@
   verbs: [list, watch]
 {{- end }}
 
+{{- define "serin.rules.port-forward" -}}
+# Test conversations and connection counts, with the setting `portForward`. Kubernetes 1.35 and later require both verbs.
+- apiGroups: [""]
+  resources: [pods/portforward]
+  verbs: [get, create]
+{{- end }}
+
 {{- define "serin.rules.workspaces" -}}
 # The Workspaces of Omnia say where agents record their sessions.
 - apiGroups: [omnia.altairalabs.ai]
@@ -183,6 +190,7 @@
 {{- if dig "gateway" true .Values.rbac }}{{ $_ := set $features "gateway" $watched }}{{ end }}
 {{- if include "serin.hasFollowRole" . }}{{ $_ := set $features "follow" $watched }}{{ end }}
 {{- if .Values.rbac.neighbours }}{{ $_ := set $features "neighbours" $watched }}{{ end }}
+{{- if eq (toString .Values.settings.portForward) "true" }}{{ $_ := set $features "port-forward" $watched }}{{ end }}
 {{- if .Values.rbac.rules }}{{ $_ := set $features "more" $watched }}{{ end }}
 {{- if .Values.rbac.writeSecrets }}{{ $_ := set $features "oidc" $watched }}{{ end }}
 {{- if .Values.workspaces }}{{ $_ := set $features "workspaces" (list "") }}{{ end }}

@@ -41,7 +41,7 @@ pub(crate) fn adoption_notes(desired: &Desired, rules: &Rules, is_checked: impl 
             templates.any(|it| desired.objects.get(&it.key).is_some_and(|it| ConversationQuery::is_in(&it.object())));
 
         let mut found = deployment::unhonoured_fields(&agent, workload);
-        let tests = if has_tests { TestTraffic::From(&rules.own_namespace) } else { TestTraffic::None };
+        let tests = if has_tests { rules.test_traffic() } else { TestTraffic::None };
         found.extend(beside.check(&agent, tests).warnings);
         notes.extend(found.into_iter().map(|note| format!("{key}: {note}")));
     }

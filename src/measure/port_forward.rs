@@ -1,0 +1,178 @@
+//! Sends HTTP requests to a pod through the API server instead of the pod network.
+//!
+//! The container runtime connects from inside the pod, so no mesh or NetworkPolicy applies. Serin
+//! opens no local port for that, which other processes could use.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use futures::future::BoxFuture;
+use hyper_util::rt::TokioIo;
+use parking_lot::Mutex;
+use reqwest::header::{ACCEPT, CONTENT_TYPE, HOST, HeaderValue, LOCATION, USER_AGENT};
+use reqwest::{Body, Method, Request, Response};
+use tokio::io::{DuplexStream, copy, duplex, split};
+use tokio::time::timeout;
+use url::Position;
+
+use crate::api::names::{PORT_ANNOTATION, WORKLOAD_LABEL};
+use crate::api::workload::agent_of_pod;
+use crate::http::{AGENT, check_redirect};
+use crate::object::{Object, ObjectKey, items};
+
+/// How long the API server and the kubelet may take to accept a connection.
+pub(super) const OPEN_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The cause of an end arrives with that end, but through another channel.
+const CAUSE_DELAY: Duration = Duration::from_millis(20);
+
+const BUFFER_BYTES: usize = 64 * 1024;
+
+/// Opens connections to pods.
+#[async_trait]
+pub(crate) trait PortForwarder: Send + Sync {
+    async fn forward(&self, pod: &ObjectKey, port: u16) -> Result<PodConnection, String>;
+}
+
+pub(crate) struct PodConnection {
+    pub(crate) data: DuplexStream,
+    /// Completes with the error of the pod's side, or with `None` if the connection to the API
+    /// server breaks. Dropping it ends the forwarding.
+    pub(crate) error: BoxFuture<'static, Option<String>>,
+}
+
+/// A port of a pod that Serin may reach through the API server.
+#[derive(Clone)]
+pub(super) struct ForwardedPort {
+    forwarder: Arc<dyn PortForwarder>,
+    pod: ObjectKey,
+    port: u16,
+}
+
+/// What has ended a connection early. HTTP sees only that it has ended.
+#[derive(Clone)]
+pub(super) enum ForwardingFault {
+    /// For example, nothing listens on the port.
+    OfPod(String),
+    /// The API server or the kubelet has failed, which says nothing about the agent.
+    OfCluster(String),
+}
+
+/// The fault of the last connection of a conversation.
+pub(super) type LastFault = Arc<Mutex<Option<ForwardingFault>>>;
+
+impl ForwardedPort {
+    /// `None`: the port must not be forwarded, so only the address of the pod leads to it.
+    pub(super) fn of(forwarder: Option<&Arc<dyn PortForwarder>>, pod: &Object, port: u16) -> Option<Self> {
+        let forwarder = Arc::clone(forwarder?);
+        // The loopback interface of such a pod is that of its node.
+        let is_on_node = pod.spec()["hostNetwork"] == true;
+        (is_of_own_deployment(pod) && declares(pod, port) && !is_on_node).then(|| Self {
+            forwarder,
+            pod: pod.key(),
+            port,
+        })
+    }
+
+    /// Sends a request, and follows redirects as the other clients do.
+    pub(super) async fn execute(&self, mut request: Request, fault: &LastFault) -> Result<Response, String> {
+        let mut visited = Vec::new();
+        loop {
+            let response = self.exchange(request.try_clone().ok_or("the request is invalid")?, fault).await?;
+            let location = response.headers().get(LOCATION).and_then(|location| location.to_str().ok());
+            let Some(target) = location.and_then(|location| request.url().join(location).ok()) else {
+                return Ok(response);
+            };
+            match response.status().as_u16() {
+                301..=303 => {
+                    *request.method_mut() = Method::GET;
+                    *request.body_mut() = None;
+                    request.headers_mut().remove(CONTENT_TYPE);
+                }
+                307 | 308 => {}
+                _ => return Ok(response),
+            }
+            visited.push(std::mem::replace(request.url_mut(), target));
+            check_redirect(&visited, request.url())?;
+        }
+    }
+
+    async fn exchange(&self, request: Request, fault: &LastFault) -> Result<Response, String> {
+        let request = for_origin_server(request).ok_or("the request is invalid")?;
+        let stream = TokioIo::new(self.open(fault).await?);
+        let (mut sender, connection) =
+            hyper::client::conn::http1::handshake(stream).await.map_err(|error| error.to_string())?;
+        // Ends when the response is dropped.
+        tokio::spawn(connection.with_upgrades());
+        match sender.send_request(request).await {
+            Ok(response) => Ok(response.map(Body::wrap).into()),
+            Err(error) => Err(match fault.lock().clone() {
+                Some(ForwardingFault::OfPod(why) | ForwardingFault::OfCluster(why)) => why,
+                None => error.to_string(),
+            }),
+        }
+    }
+
+    async fn open(&self, fault: &LastFault) -> Result<DuplexStream, String> {
+        let blame_cluster = |why: &str| {
+            let why = format!("port forwarding failed: {why}");
+            *fault.lock() = Some(ForwardingFault::OfCluster(why.clone()));
+            why
+        };
+        // This also stays if the timeout of the conversation comes first.
+        let timed_out = blame_cluster("timed out");
+        let opened = timeout(OPEN_TIMEOUT, self.forwarder.forward(&self.pod, self.port)).await;
+        let connection = opened.map_err(|_| timed_out)?.map_err(|why| blame_cluster(&why))?;
+        *fault.lock() = None;
+        let (near, far) = duplex(BUFFER_BYTES);
+        tokio::spawn(relay(far, connection, Arc::clone(fault)));
+        Ok(near)
+    }
+}
+
+/// Copies the data, and records a fault before the client sees the end of the connection.
+async fn relay(client: DuplexStream, connection: PodConnection, fault: LastFault) {
+    let (mut from_client, mut to_client) = split(client);
+    let (mut from_pod, mut to_pod) = split(connection.data);
+    tokio::select! {
+        Ok(_) = copy(&mut from_client, &mut to_pod) => return,
+        _ = copy(&mut from_pod, &mut to_client) => {}
+    }
+    let found = match timeout(CAUSE_DELAY, connection.error).await {
+        // The message of the runtime is long, and has the ID of the sandbox.
+        Ok(Some(why)) if why.contains("connection refused") => ForwardingFault::OfPod(
+            "connection refused; for port forwarding, it must listen on localhost too".to_owned(),
+        ),
+        Ok(Some(why)) => ForwardingFault::OfPod(why.rsplit(": ").next().unwrap_or_default().to_owned()),
+        Ok(None) => ForwardingFault::OfCluster("port forwarding failed: the connection was lost".to_owned()),
+        Err(_) => return,
+    };
+    *fault.lock() = Some(found);
+}
+
+/// The request as it would go to the address of the pod.
+fn for_origin_server(request: Request) -> Option<hyper::Request<Body>> {
+    let url = request.url().clone();
+    let mut request = hyper::Request::try_from(request).ok()?;
+    *request.uri_mut() = url[Position::BeforePath..Position::AfterQuery].parse().ok()?;
+    for (name, value) in [(HOST, url.authority()), (USER_AGENT, AGENT), (ACCEPT, "*/*")] {
+        request.headers_mut().entry(name).or_insert(HeaderValue::from_str(value).ok()?);
+    }
+    Some(request)
+}
+
+/// Any pod can have the labels of an agent.
+fn is_of_own_deployment(pod: &Object) -> bool {
+    let Some((agent, hash)) = agent_of_pod(pod).zip(pod.label("pod-template-hash")) else { return false };
+    let replica_sets = ["", "-stable", "-canary"].map(|suffix| format!("{agent}{suffix}-{hash}"));
+    pod.texts("/metadata/ownerReferences/*/name").any(|owner| replica_sets.iter().any(|name| name == owner))
+}
+
+/// Whether a container declares a port, or the Service of a `workloadRef` targets it. Other ports,
+/// such as the admin port of a sidecar, may be meant only for the pod itself.
+fn declares(pod: &Object, port: u16) -> bool {
+    let mut of_containers = items(&pod.spec()["containers"]).flat_map(|container| items(&container["ports"]));
+    let is_target = pod.label(WORKLOAD_LABEL).is_some() && pod.annotation(PORT_ANNOTATION) == Some(&port.to_string());
+    is_target || of_containers.any(|declared| declared["containerPort"] == port)
+}
