@@ -12,9 +12,11 @@ use super::advice::{install_steps, pre_stop_note};
 use super::agent::{SCALED_PODS, agent_files, first_share};
 use super::choice::{choose, choose_deployment, choose_service};
 use super::files::{PlannedFile, in_directory, kinds_in, refuse_existing};
+use super::istio::IngressSetup;
 use super::layout::{self, OWN_DIRECTORY, Packaging, YamlFiles, below, from_own_directory};
 use super::objects::{TeamFiles, TeamObjects};
 use super::plan::{InitPlan, PlannedCheck};
+use super::policies::bypass_policies;
 use super::quality_gate::QualityGate;
 use super::repository::TeamRepository;
 use super::source::NewSource;
@@ -80,7 +82,10 @@ fn plan_adoption(files: &TeamFiles<'_>, team: &TeamObjects, yaml: &YamlFiles) ->
     let found = FoundDeployment::find(files, team, &all)?;
     let agent = found.deployment.agent_key();
     let quality_gate = args.quality_gate.discover(&agent, found.deployment, &all)?;
-    let mut manifests = found.agent_files(&quality_gate);
+    let installed = args.extend.as_ref().map(|file| environment.current_dir.join(file));
+    let mut values = SerinValues::read_or_new(installed.as_deref())?;
+    let ingress = IngressSetup::find(&AgentKey::new(&agent.namespace, &found.service), &all, &values);
+    let mut manifests = found.agent_files(&quality_gate, &ingress);
     let mut needs = found.needs(&manifests);
     if packaging == Packaging::Kustomization {
         manifests.push(kustomization(directory, &manifests));
@@ -90,8 +95,6 @@ fn plan_adoption(files: &TeamFiles<'_>, team: &TeamObjects, yaml: &YamlFiles) ->
     let mut new_files = in_directory(&new_source.path, manifests);
 
     // 2. Add a source to Serin's values.
-    let installed = args.extend.as_ref().map(|file| environment.current_dir.join(file));
-    let mut values = SerinValues::read_or_new(installed.as_deref())?;
     if installed.is_some() {
         new_source.name = values.free_name(&agent.name);
     }
@@ -100,13 +103,16 @@ fn plan_adoption(files: &TeamFiles<'_>, team: &TeamObjects, yaml: &YamlFiles) ->
     let source = values.add_source(new_source)?;
     values.allow(&source, &needs);
     values.grant(found.extra_kinds.iter().filter(|kind| !WORKLOAD_KINDS.contains(kind)));
+    let of_policies = bypass_policies(found.deployment, &all, None, &mut values);
     new_files.push(values.into_new_file(VALUES_HEADER)?);
 
     // 3. Explain the result.
     let mut notes = found.notes(team);
     notes.extend(other_users(root, yaml, directory));
+    notes.extend(of_policies);
+    notes.extend(ingress.notes);
     let added_source = if installed.is_some() { Some(source.name.as_str()) } else { None };
-    let next_steps = next_steps(&agent, &below(&source.path, AGENT_FILE), added_source, team);
+    let next_steps = ingress.first_step + &next_steps(&agent, &below(&source.path, AGENT_FILE), added_source, team);
     let check = PlannedCheck::Source { name: source.name };
     Ok(InitPlan { agent, directory: source.path, new_files, edited_files: Vec::new(), notes, check, next_steps })
 }
@@ -156,7 +162,7 @@ impl<'a> FoundDeployment<'a> {
         Ok(Self { deployment, service, port, is_autoscaled, objects, extra_kinds })
     }
 
-    fn agent_files(&self, quality_gate: &QualityGate) -> Vec<PlannedFile> {
+    fn agent_files(&self, quality_gate: &QualityGate, ingress: &IngressSetup) -> Vec<PlannedFile> {
         let pods = if self.is_autoscaled {
             Some(SCALED_PODS)
         } else {
@@ -166,7 +172,7 @@ impl<'a> FoundDeployment<'a> {
         let service = yaml_string(&self.service);
         let port = self.port.as_ref().map(|port| format!(", port: {port}")).unwrap_or_default();
         let workload = format!("workloadRef: {{ kind: Deployment, name: {name}, service: {service}{port} }}");
-        agent_files(AGENT_FILE, self.deployment, &workload, pods.and_then(first_share), quality_gate)
+        agent_files(AGENT_FILE, self.deployment, &workload, pods.and_then(first_share), quality_gate, ingress)
     }
 
     fn source(&self, files: &TeamFiles<'_>, team: &TeamObjects) -> NewSource {

@@ -6,6 +6,7 @@ use regex::{Captures, Regex};
 use serde_json::Value;
 
 use super::files::PlannedFile;
+use super::istio::IngressSetup;
 use super::quality_gate::QualityGate;
 use crate::api::Step;
 use crate::decision::edit::render_object;
@@ -14,7 +15,8 @@ use crate::object::Object;
 use crate::settings::yaml_string;
 
 static PLACEHOLDER: LazyLock<Regex> = LazyLock::new(|| {
-    Regex::new("NAMESPACE|NAME|WORKLOAD|SMOKE|CONDITION|PROTOCOL|TESTS|BACKGROUND\n|SHARE\n").expect("a valid pattern")
+    Regex::new("NAMESPACE|NAME|WORKLOAD|SMOKE|CONDITION|PROTOCOL|TESTS|ROUTING\n|BACKGROUND\n|SHARE\n")
+        .expect("a valid pattern")
 });
 
 const DEFAULT_PROTOCOL: &str = r#"protocol: openai # POST /v1/chat/completions
@@ -40,6 +42,7 @@ pub(super) fn agent_files(
     workload: &str,
     share: Option<Weight>,
     quality_gate: &QualityGate,
+    ingress: &IngressSetup,
 ) -> Vec<PlannedFile> {
     let of_conversation = |fields: Option<&Value>, default: &str| {
         fields.map_or_else(|| default.to_owned(), render_object).trim_end().replace('\n', "\n          ")
@@ -52,6 +55,12 @@ pub(super) fn agent_files(
         "CONDITION" => quality_gate.condition().to_owned(),
         "PROTOCOL" => of_conversation(quality_gate.protocol.as_ref(), DEFAULT_PROTOCOL),
         "TESTS" => of_conversation(quality_gate.tests().as_ref(), DEFAULT_TESTS),
+        "ROUTING\n" => match &ingress.traffic_routing {
+            Some(routing) => {
+                format!("    trafficRouting:\n      {}\n", render_object(routing).trim_end().replace('\n', "\n      "))
+            }
+            None => String::new(),
+        },
         "BACKGROUND\n" => quality_gate
             .background()
             .map(|template| format!("    backgroundAnalysis: [{{ templateName: {template} }}]\n"))
@@ -60,7 +69,8 @@ pub(super) fn agent_files(
             .map(|weight| format!("      - setWeight: {weight}\n      - pause: {{ duration: 10m }}\n"))
             .unwrap_or_default(),
     });
-    let mut files = vec![PlannedFile::new(name, filled.into_owned())];
+    let rule = ingress.destination_rule.clone().map(|rule| format!("---\n{}", render_object(&rule.into_value())));
+    let mut files = vec![PlannedFile::new(name, filled.into_owned() + &rule.unwrap_or_default())];
     files.extend(quality_gate.files(share.map(Step::SetWeight).as_slice()));
     files
 }

@@ -8,6 +8,7 @@ spec:
   WORKLOAD
   rollout:
     preset: safe
+ROUTING
 BACKGROUND
     steps:
       - setWeight: 0

@@ -6,11 +6,11 @@ use serde_json::{Value, json};
 
 use super::InitArgs;
 use super::files::{PlannedFile, in_directory, plain_objects, refuse_existing};
-use super::follow::read_live;
 use super::layout::below;
 use super::plan::{InitPlan, PlannedCheck};
 use super::quality_gate::QualityGate;
 use super::repository::TeamRepository;
+use super::surroundings::read_live;
 use crate::api::preset::rollout_of;
 use crate::api::workload::workload_kind;
 use crate::api::{AgentRuntime, Rollout, Step};

@@ -11,29 +11,27 @@ use super::advice::{helm_arguments, install_steps, pre_stop_note};
 use super::agent::{SCALED_PODS, agent_files, first_share};
 use super::choice::{choose_deployment, choose_service};
 use super::files::{PlannedFile, in_directory, kinds_in, plain_objects, refuse_existing};
+use super::istio::IngressSetup;
 use super::layout::{OWN_DIRECTORY, below};
 use super::plan::{InitPlan, PlannedCheck};
+use super::policies::bypass_policies;
 use super::repository::{TeamRepository, image_of};
 use super::revert_paths::ProposedPaths;
 use super::source::{FIRST_SOURCE, NewSource};
+use super::surroundings::{read_live, with_mesh_of_repository};
 use super::values::{SerinValues, SourceNeeds, VALUES_FILE};
 use crate::api::deploy_tool::DeployTool;
 use crate::api::names::WORKLOAD_LABEL;
-use crate::api::neighbours::{Neighbours, TestTraffic, kinds_for_init};
-use crate::api::workload::{AUTOSCALER_KINDS, account_of, floating_tags, unpinnable_images};
+use crate::api::workload::{AUTOSCALER_KINDS, account_of, floating_tags, service_key, unpinnable_images};
 use crate::cli::commit::is_confirmed;
-use crate::cli::common::connect::{cluster_failure, connect, connection, with_cluster_timeout};
 use crate::cli::common::exit::{ExitStatus, Failure};
 use crate::cli::common::output::to_yaml;
 use crate::cli::common::rendered::read_rendered;
-use crate::cli::common::runtime::single_thread_runtime;
-use crate::cluster::ClusterReader;
 use crate::ids::AgentKey;
 use crate::manifest::rules::Rules;
 use crate::manifest::workload::DeploymentLinks;
 use crate::manifest::workload::followed::join;
 use crate::object::{ImageRef, Kind, Object, ObjectKey};
-use crate::reconcile::agent::neighbours::add_listed;
 use crate::settings::{Environment, GivenSettings};
 use crate::text::{names_data_store, some_of};
 
@@ -46,7 +44,7 @@ pub(super) fn plan(
     // 1. Find the Deployment, and check that Serin can follow it.
     let here = &environment.current_dir;
     let neighbours = match &args.rendered {
-        Some(file) => Neighbours { objects: read_rendered(here, file, &args.namespace)?, ..Neighbours::default() },
+        Some(file) => with_mesh_of_repository(read_rendered(here, file, &args.namespace)?, team.yaml),
         None => read_live(&args.namespace, given, environment)
             .map_err(|failure| failure.hint("without a cluster, pass the manifests with --rendered"))?,
     };
@@ -90,7 +88,9 @@ pub(super) fn plan(
     known.retain(|object| object.is_of(&Kind::PROVIDER));
     known.extend_from_slice(&neighbours.objects);
     let quality_gate = args.quality_gate.discover(&agent, app.deployment, &known)?;
-    let manifests = agent_files(&name, app.deployment, &app.workload()?, first_share(app.pods.max(2)), &quality_gate);
+    let ingress = IngressSetup::find(&service_key(&app.joined), &neighbours.objects, &values);
+    let manifests =
+        agent_files(&name, app.deployment, &app.workload()?, first_share(app.pods.max(2)), &quality_gate, &ingress);
 
     // 4. Let the source apply it.
     values.allow(&source, &app.needs(&manifests));
@@ -109,7 +109,12 @@ pub(super) fn plan(
             some_of(&app.unconfirmed_paths)
         ));
     }
-    notes.extend(neighbours.check(&app.joined, TestTraffic::From(&Rules::default().own_namespace)).warnings);
+    let mut rules = Rules::default();
+    let isolation = neighbours.check(&app.joined, rules.test_traffic()).isolation;
+    notes.extend(bypass_policies(app.deployment, &neighbours.objects, isolation, &mut values));
+    rules.forwards_ports = values.forwards_ports();
+    notes.extend(neighbours.check(&app.joined, rules.test_traffic()).warnings);
+    notes.extend(ingress.notes);
     if values.refuses_follow_role() {
         notes.push(format!(
             "following needs the permissions of the role serin-follow; set `rbac.follow: true` in {VALUES_FILE}"
@@ -128,7 +133,8 @@ pub(super) fn plan(
         app.deployment,
         app.autoscaler,
     );
-    let next_steps = next_steps(&agent, &file, installation, &scale_down) + &verdict_step(app.deployment);
+    let next_steps =
+        ingress.first_step + &next_steps(&agent, &file, installation, &scale_down) + &verdict_step(app.deployment);
     let check = PlannedCheck::Source { name: source.name };
     Ok(InitPlan { agent, directory, new_files, edited_files, notes, check, next_steps })
 }
@@ -248,34 +254,6 @@ fn next_steps(agent: &AgentKey, file: &str, installed: Installed, scale_down: &s
          4. {scale_down}\n   Push and deploy that. The agent is guarded when it is Healthy:\n     \
             serin status {agent}\n"
     )
-}
-
-/// The objects of a namespace that concern its Deployments, and those of the tools that apply them.
-pub(super) fn read_live(
-    namespace: &str,
-    given: &GivenSettings,
-    environment: &Environment,
-) -> Result<Neighbours, Failure> {
-    let runtime = single_thread_runtime()?;
-    runtime.block_on(with_cluster_timeout(async {
-        let cluster = connect(&connection(given, environment)).await?;
-        let mut objects = cluster.list(&Kind::DEPLOYMENT, Some(namespace)).await.map_err(cluster_failure)?;
-        let releases = BTreeSet::from_iter(
-            objects.iter().filter_map(|object| DeployTool::of(object)).flat_map(DeployTool::into_keys),
-        );
-        objects.extend(cluster.list(&Kind::SERVICE, Some(namespace)).await.map_err(cluster_failure)?);
-        objects.extend(cluster.list(&Kind::CONFIG_MAP, Some(namespace)).await.unwrap_or_default());
-        for key in releases {
-            objects.extend(cluster.get(&key).await.unwrap_or_default());
-        }
-        // The others may not be installed, or not readable for this user.
-        let mut neighbours = Neighbours { objects, ..Neighbours::default() };
-        for kind in kinds_for_init().filter(|kind| *kind != Kind::SERVICE) {
-            let listed = cluster.list(&kind, Some(namespace)).await;
-            add_listed(&mut neighbours, kind, listed);
-        }
-        Ok(neighbours)
-    }))
 }
 
 /// `spec.runtime`, and the number of pods that the steps assume. KEDA's triggers can be secret.

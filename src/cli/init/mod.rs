@@ -6,9 +6,10 @@
 //! |---|---|
 //! | `follow`, `existing`, `adopt` | the modes: `--follow`, `--agent`, and neither flag |
 //! | `files`, `layout`, `objects`, `repository`, `choice` | what the repository has |
+//! | `surroundings` | what the cluster has |
 //! | `revert_paths`, `replica_key`, `chart_trial` | the evidence for what `--follow` proposes |
-//! | `agent`, `quality_gate` | the generated manifests |
-//! | `values`, `source` | Serin's Helm values |
+//! | `agent`, `quality_gate`, `istio` | the generated manifests |
+//! | `values`, `source`, `policies` | Serin's Helm values |
 //! | `plan`, `advice` | what is written and printed |
 
 mod adopt;
@@ -19,14 +20,17 @@ mod choice;
 mod existing;
 mod files;
 mod follow;
+mod istio;
 mod layout;
 mod objects;
 mod plan;
+mod policies;
 mod quality_gate;
 mod replica_key;
 mod repository;
 mod revert_paths;
 mod source;
+mod surroundings;
 mod values;
 
 use std::path::{Path, PathBuf};

@@ -16,6 +16,7 @@ use crate::git::RepoAddress;
 use crate::git::checkout::MAIN_BRANCH;
 use crate::ids::TreePath;
 use crate::manifest::kind_name;
+use crate::manifest::rules::Rules;
 use crate::object::Kind;
 use crate::object::fields::slot;
 use crate::settings::parse_kind_rule;
@@ -121,7 +122,10 @@ impl SerinValues {
             self.extend_list(source, "namespaces", &needs.namespaces);
         }
 
-        // Without this list, the default allows all kinds that `serin init` generates.
+        let defaults = Rules::default();
+        if self.list(source, "kinds").is_null() && !needs.kinds.iter().all(|kind| defaults.grants_kind(kind)) {
+            self.extend_list(source, "kinds", &Vec::from_iter(defaults.kinds.iter().map(ToString::to_string)));
+        }
         if let Some(allowed) = self.list(source, "kinds").as_array() {
             let rules = Vec::from_iter(allowed.iter().filter_map(|rule| parse_kind_rule(rule.as_str()?).ok()));
             let refused = needs.kinds.iter().filter(|kind| !rules.iter().any(|rule| rule.matches(kind)));
@@ -146,6 +150,25 @@ impl SerinValues {
     /// Asks for the role that the warnings about related objects need.
     pub(super) fn request_neighbours_role(&mut self) {
         *slot(&mut self.0, "/rbac/neighbours") = true.into();
+    }
+
+    /// Turns port forwarding on. `false`: the values already decide about it.
+    pub(super) fn request_port_forwarding(&mut self) -> bool {
+        let setting = slot(&mut self.0, "/settings/portForward");
+        let is_open = setting.is_null();
+        if is_open {
+            *setting = true.into();
+        }
+        is_open
+    }
+
+    pub(super) fn forwards_ports(&self) -> bool {
+        self.0["settings"]["portForward"] == true
+    }
+
+    /// With `mesh: never`, Serin has no permissions for Istio objects.
+    pub(super) fn allows_istio(&self) -> bool {
+        self.0["settings"]["mesh"] != "never"
     }
 
     pub(super) fn refuses_follow_role(&self) -> bool {
