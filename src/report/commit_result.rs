@@ -261,7 +261,9 @@ fn history_result(history: &RolloutHistory, status: &AgentStatus) -> Option<Chan
     let end = history.outcome.map(|outcome| (outcome, &history.reason));
     let candidate = &history.candidate;
     let end = end.or(last.map(|last| (last.outcome, &last.reason)));
-    if end.is_none() && status.rollout.as_ref().is_some_and(|rollout| rollout.id == history.rollout) {
+    // A history gets its rollback a moment before the status says whether a revert follows.
+    let is_ahead = history.outcome == Some(RolloutOutcome::RolledBack) && status.phase != PhaseName::RollingBack;
+    if (end.is_none() || is_ahead) && status.rollout.as_ref().is_some_and(|rollout| rollout.id == history.rollout) {
         return Some(ChangeResult::Pending(format!("{candidate}: {}", status.message)));
     }
     end.and_then(|(outcome, reason)| verdict(candidate, outcome, reason, history.detail.as_ref()))
@@ -384,6 +386,19 @@ mod tests {
         assert_eq!(result(&reverting), ChangeResult::Pending(format!("bad; {reverting}")));
         assert_eq!(result(blocked), ChangeResult::Failed(format!("bad; {blocked}")));
         assert_eq!(result("step 1"), ChangeResult::Failed("bad".to_owned()));
+    }
+
+    #[test]
+    fn a_rollback_in_the_history_counts_once_the_status_has_it() {
+        let status = "{version: 1, agent: {namespace: shop, name: bot}, phase: stepping, message: step 3, rollout: {id: r-1, \
+                      steps: 4, desiredWeight: 25, deliveredWeight: 25, candidateVersion: v2, startedAt: '2026-01-01T00:00:00Z'}}";
+        let mut status: AgentStatus = serde_saphyr::from_str(status).unwrap();
+        let mut history =
+            RolloutHistory::new(&status.agent, &RolloutId::new("r-1"), "v2", None, jiff::Timestamp::UNIX_EPOCH);
+        history.outcome = Some(RolloutOutcome::RolledBack);
+        assert_eq!(history_result(&history, &status), Some(ChangeResult::Pending("v2: step 3".to_owned())));
+        status.phase = PhaseName::RollingBack;
+        assert!(matches!(history_result(&history, &status), Some(ChangeResult::Failed(_))));
     }
 
     #[test]

@@ -87,8 +87,10 @@ fn each_status_from_the_rollback_to_the_revert_commit_says_that_the_commit_follo
     // The push is slower than the rollback.
     for _ in 0..30 {
         test.run(&Task::Agent(AgentKey::new("prod", "agent"))).unwrap();
-        assert!(test.message().contains("Serin is reverting it"), "{}", test.message());
-        test.clock.advance(SignedDuration::from_secs(1));
+        test.clock.advance(SignedDuration::from_secs(2));
+        test.run(&Task::Status(SourceName::new("main"))).unwrap();
+        let message = test.health().1;
+        assert!(message.contains("Serin is reverting it"), "{message}");
         test.cluster.advance();
     }
     assert_eq!(test.versions()[1], "none");
