@@ -80,9 +80,12 @@ pub(crate) struct PlannedRevert {
 }
 
 impl GuiltyCommits {
-    /// `outside` has the files that they change outside of `revertPaths`.
-    pub(crate) fn plan_revert(&self, app: &FailedApp, outside: &BTreeSet<TreePath>) -> PlannedRevert {
-        let outside = Vec::from_iter(outside.iter().filter(|file| is_manifest(file)));
+    /// `outside` has the files that they change outside of `revertPaths`, if these are known.
+    pub(crate) fn plan_revert(&self, app: &FailedApp, outside: Option<&BTreeSet<TreePath>>) -> PlannedRevert {
+        let outside = match outside {
+            Some(files) => Vec::from_iter(files.iter().filter(|file| is_manifest(file)).map(TreePath::as_str)),
+            None => vec!["unknown files (the repository is too large to compare)"],
+        };
         let doubt = match self.attribute(app) {
             Ok(revert) => {
                 match revert.breaks_references(&outside).or_else(|| revert.releases_dependents(app, &outside)) {
@@ -270,7 +273,7 @@ impl PlannedRevert {
     }
 
     /// The files `outside` of `revertPaths` may refer to a file that it adds or deletes.
-    fn breaks_references(&self, outside: &[&TreePath]) -> Option<String> {
+    fn breaks_references(&self, outside: &[&str]) -> Option<String> {
         let (file, _) = self.files.iter().find(|(_, change)| change.before.is_none() || change.after.is_none())?;
         let others = some_of(outside);
         (!others.is_empty())
@@ -278,10 +281,10 @@ impl PlannedRevert {
     }
 
     /// After the revert, the health check passes, and the tool deploys the remaining edits.
-    fn releases_dependents(&self, app: &FailedApp, outside: &[&TreePath]) -> Option<String> {
-        let held = app.held.as_ref()?.iter().filter(|file| is_manifest(file));
+    fn releases_dependents(&self, app: &FailedApp, outside: &[&str]) -> Option<String> {
+        let held = app.held.as_ref()?.iter().filter(|file| is_manifest(file)).map(TreePath::as_str);
         let outside = BTreeSet::from_iter(held.chain(outside.iter().copied()));
-        let left = some_of(self.kept.iter().map(String::as_str).chain(outside.iter().map(|file| file.as_str())));
+        let left = some_of(self.kept.iter().map(String::as_str).chain(outside));
         (!left.is_empty())
             .then(|| format!("your tool holds this release back, and after a revert it may deploy the edit of {left}"))
     }

@@ -90,7 +90,7 @@ fn check(seed: u64) -> Option<bool> {
     let deployed = if random.is_in_percent(50) { 1..2 } else { 0..0 };
     let history = PathHistory { possible: 0..2, deployed, ..history(&[&first, &stable, &failed, &now].map(files), 0) };
     let guilty = history.blame(&app.change).ok()?;
-    let revert = guilty.plan_revert(&app, &BTreeSet::new());
+    let revert = guilty.plan_revert(&app, Some(&BTreeSet::new()));
     let reverted = applied(&revert, &files(&now))?;
 
     let before = with(&stable, &later);

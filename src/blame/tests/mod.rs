@@ -83,7 +83,7 @@ fn pushed(file: &str, texts: &[&str], app: &FailedApp, deployed: usize) -> Resul
     if history.has_returned(&guilty) {
         return Err("returned".to_owned());
     }
-    let revert = guilty.plan_revert(app, &BTreeSet::new());
+    let revert = guilty.plan_revert(app, Some(&BTreeSet::new()));
     let files = applied(&revert, states.last().unwrap()).ok_or("conflict")?;
     revert.doubt.map_or_else(|| Ok(files[file].clone()), Err)
 }
@@ -253,4 +253,18 @@ fn a_sops_file_is_restored_whole_or_not_at_all() {
 #[test]
 fn the_third_push_of_the_same_edit_is_not_reverted() {
     assert_eq!(revert("a.yaml", &["tag: 1.2.0\n", "tag: 1.3.0\n"].repeat(3), TAG, 0).unwrap_err(), "returned");
+}
+
+#[test]
+fn a_repository_that_is_too_large_to_compare_is_a_doubt_if_the_tool_holds_the_release() {
+    let [old, new] = ["bot:1", "bot:2"].map(|image| {
+        let spec = json!({"template": {"spec": {"containers": [{"name": "bot", "image": image}]}}});
+        json!({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "bot"}, "spec": spec}).to_string()
+    });
+    let mut app = app("bot", &objects(&old), &objects(&new));
+    let history = history(&[old, new].map(|text| Files::from([("bot.yaml".to_owned(), text)])), 1);
+    let guilty = history.blame(&app.change).unwrap();
+    assert_eq!(guilty.plan_revert(&app, None).doubt, None);
+    app.held = Some(BTreeSet::new());
+    assert!(guilty.plan_revert(&app, None).doubt.unwrap().contains("too large to compare"));
 }

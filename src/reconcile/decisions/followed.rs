@@ -91,7 +91,7 @@ impl EditedFiles<'_> {
             }
         }
         let outside = paths.changed_outside(&guilty.commits).await?;
-        let revert = guilty.plan_revert(&self.failed_app(decision, change, paths).await?, &outside);
+        let revert = guilty.plan_revert(&self.failed_app(decision, change, paths).await?, outside.as_ref());
         if let Some(other) = self.promoter_of(guilty, &revert, agent).await? {
             return Ok(Err(format!(
                 "{other} has promoted what {commits} changed; revert the part that concerns {agent}"
@@ -115,7 +115,7 @@ impl EditedFiles<'_> {
         let log = &mut decision.step_log;
         log.push(format!("This undoes changes of {commits} in {}.", some_of(edits.keys())));
         log.extend(revert.kept.iter().map(|workload| format!("Not reverted: {workload}, which is another workload.")));
-        if !outside.is_empty() {
+        if let Some(outside) = outside.filter(|files| !files.is_empty()) {
             log.push(format!("Not reverted: {}, outside of `revertPaths`.", some_of(&outside)));
         }
         let Some(doubt) = revert.doubt else {
@@ -206,7 +206,7 @@ async fn held_files(
     if let Some(passed) = release.last_passed()
         && let Some(passed) = paths.commit_of(&passed).await?
     {
-        return paths.outside_between(&passed, paths.tip).await.map(Some);
+        return Ok(Some(paths.outside_between(&passed, paths.tip).await?.unwrap_or_default()));
     }
     Ok(Some(BTreeSet::new()))
 }

@@ -185,31 +185,36 @@ impl<'a> RevertPaths<'a> {
     }
 
     /// The files that these `commits` change elsewhere, without documentation and Serin's own.
-    pub(crate) async fn changed_outside(&self, commits: &[CommitSha]) -> Result<BTreeSet<TreePath>, RepositoryError> {
+    /// `None`: the repository is too large to list.
+    pub(crate) async fn changed_outside(
+        &self,
+        commits: &[CommitSha],
+    ) -> Result<Option<BTreeSet<TreePath>>, RepositoryError> {
         let mut files = BTreeSet::new();
         for commit in commits {
             if let Some(LastChange { parent: Some(parent), .. }) = self.last_change(commit, None).await? {
-                files.extend(self.outside_between(&parent, commit).await?);
+                let Some(changed) = self.outside_between(&parent, commit).await? else { return Ok(None) };
+                files.extend(changed);
             }
         }
-        Ok(files)
+        Ok(Some(files))
     }
 
-    /// The same for two commits. Empty if the repository is too large to list.
+    /// The same for two commits.
     pub(crate) async fn outside_between(
         &self,
         before: &CommitSha,
         after: &CommitSha,
-    ) -> Result<BTreeSet<TreePath>, RepositoryError> {
+    ) -> Result<Option<BTreeSet<TreePath>>, RepositoryError> {
         let everything = ChangedPaths { repository: self.repository, paths: &[TreePath::new("")] };
         let mut files = match everything.blobs_between(before, after).await {
-            Err(RepositoryError::TooLarge { .. }) => BTreeSet::new(),
-            changed => changed?.into_keys().collect(),
+            Err(RepositoryError::TooLarge { .. }) => return Ok(None),
+            changed => BTreeSet::from_iter(changed?.into_keys()),
         };
         files.retain(|file| {
             self.is_of_tool(file) && !is_documentation(file) && !self.paths.iter().any(|path| path.overlaps(file))
         });
-        Ok(files)
+        Ok(Some(files))
     }
 
     /// See [`ChangedPaths::changed_link`].
