@@ -225,9 +225,12 @@ metadata:
     app.kubernetes.io/name: serin
     app.kubernetes.io/instance: serin
 rules:
-  # The objects around an adopted or a followed Deployment. Only warnings in the status depend on them.
+  # The objects around an adopted or a followed Deployment, and around Istio routes. Only warnings in the status depend on them.
   - apiGroups: [networking.k8s.io]
-    resources: [networkpolicies]
+    resources: [networkpolicies, ingresses]
+    verbs: [list, watch]
+  - apiGroups: [networking.istio.io]
+    resources: [sidecars]
     verbs: [list, watch]
   - apiGroups: [cilium.io]
     resources: [ciliumnetworkpolicies]
