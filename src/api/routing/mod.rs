@@ -3,7 +3,6 @@
 pub(crate) mod gateway;
 pub mod istio;
 pub(crate) mod istio_hosts;
-pub(crate) mod plain_destination;
 pub(crate) mod split;
 
 use serde_json::Value;

@@ -17,6 +17,7 @@ use crate::clock::{Clock, SystemClock};
 use crate::cluster::api_server::{AccessRight, ApiServer, ApiServerOptions, Connection};
 use crate::cluster::{ClusterError, ClusterReader as _};
 use crate::manifest::KindRule;
+use crate::measure::port_forward::PortForwarder;
 use crate::object::{Kind, Object, ObjectKey};
 use crate::report::SourcesStatus;
 use crate::settings::validated::{ClusterAccess, Settings};
@@ -143,7 +144,8 @@ async fn examine(
     }
     if let ClusterAccess::Kubernetes { namespaces, .. } = &settings.cluster {
         checks.extend(sessions::check(server, namespaces).await);
-        checks.extend(conversations::check(server, settings, &agents).await);
+        let forwarder = settings.forwards_ports.then(|| Arc::new(server.clone()) as Arc<dyn PortForwarder>);
+        checks.extend(conversations::check(server, &rights::watched(settings), &agents, forwarder).await);
     }
     Ok(agents)
 }

@@ -7,12 +7,11 @@ use futures::future::OptionFuture;
 use futures::{StreamExt as _, stream};
 
 use super::report::DoctorCheck;
-use super::rights::watched;
 use crate::api::analysis::conversation::{ConversationQuery, Pricing};
 use crate::api::analysis::placeholders::BuiltInArguments;
 use crate::chain::Chain;
 use crate::cluster::ClusterReader;
-use crate::cluster::api_server::ApiServer;
+use crate::measure::port_forward::PortForwarder;
 use crate::measure::{FinishedConversations, HttpMetricSource, MeasurementAccess as _, MetadataServices, conversation};
 use crate::object::{Kind, Object, ObjectKey};
 use crate::reconcile::agent::access::AgentAccess;
@@ -20,7 +19,6 @@ use crate::rollout::input::measurement::{ConversationPurpose, ConversationReques
 use crate::rollout::input::pod::is_unready;
 use crate::rollout::rules::conversations::queries_of;
 use crate::settings::Environment;
-use crate::settings::validated::Settings;
 use crate::workload::AgentSide;
 
 const CHECK: &str = "conversations";
@@ -40,10 +38,15 @@ enum PodResponse {
 
 /// One check for each metric with conversations of each agent. Other checks report what cannot be
 /// listed.
-pub(super) async fn check(cluster: &ApiServer, settings: &Settings, agents: &[Arc<Object>]) -> Vec<DoctorCheck> {
+pub(super) async fn check(
+    cluster: &dyn ClusterReader,
+    namespaces: &[Option<&str>],
+    agents: &[Arc<Object>],
+    forwarder: Option<Arc<dyn PortForwarder>>,
+) -> Vec<DoctorCheck> {
     let mut templates = Vec::new();
-    for namespace in watched(settings) {
-        templates.extend(cluster.list(&Kind::ROLLOUT_ANALYSIS, namespace).await.unwrap_or_default());
+    for namespace in namespaces {
+        templates.extend(cluster.list(&Kind::ROLLOUT_ANALYSIS, *namespace).await.unwrap_or_default());
     }
     templates.retain(|template| ConversationQuery::is_in(template));
     let mut found = Vec::new();
@@ -54,8 +57,9 @@ pub(super) async fn check(cluster: &ApiServer, settings: &Settings, agents: &[Ar
         found.extend(queries.into_iter().map(|query| (Arc::clone(agent), query)));
     }
     let mut source = HttpMetricSource::new(MetadataServices::Refused);
-    if settings.forwards_ports {
-        source = source.with_forwarder(Arc::new(cluster.clone()));
+    let forwards_ports = forwarder.is_some();
+    if let Some(forwarder) = forwarder {
+        source = source.with_forwarder(forwarder);
     }
     let source = &source;
     let checks = stream::iter(found).map(|(agent, query)| async move {
@@ -68,7 +72,7 @@ pub(super) async fn check(cluster: &ApiServer, settings: &Settings, agents: &[Ar
                 let message = format!("{name}: the tests are valid, but no pod is ready");
                 DoctorCheck::unknown(CHECK, message, format!("`serin status {name}` shows why"))
             }
-            Ok(PodResponse::Missing(why)) if settings.forwards_ports => {
+            Ok(PodResponse::Missing(why)) if forwards_ports => {
                 DoctorCheck::failed(CHECK, format!("{name}: {why}"), FORWARDING_HINT)
             }
             Ok(PodResponse::Missing(why)) if Environment::of_process().pod_namespace.is_none() => {

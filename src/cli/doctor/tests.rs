@@ -180,7 +180,7 @@ async fn an_agent_without_a_ready_pod_gets_no_hint_at_the_network() {
     agent.set(&["spec"], json!({"facades": [{"type": "websocket"}], "promptPackRef": pack, "rollout": rollout}));
     let hint = "`serin status shop/bot` shows why";
     let expected = DoctorCheck::unknown("conversations", "shop/bot: the tests are valid, but no pod is ready", hint);
-    assert_eq!(super::conversations::check(&cluster, &[None], &[Arc::new(agent)]).await, [expected]);
+    assert_eq!(super::conversations::check(&cluster, &[None], &[Arc::new(agent)], None).await, [expected]);
 }
 
 #[test]

@@ -6,10 +6,10 @@ use serde_json::{Value, json};
 
 use super::chart_trial::ChartTrial;
 use super::layout::{below, is_in};
-use super::repository::{TeamRepository, has_live_image, items};
+use super::repository::{TeamRepository, has_live_image};
 use crate::ids::TreePath;
 use crate::object::fields::{changed_keys, dotted, put};
-use crate::object::{Object, ObjectKey};
+use crate::object::{Object, ObjectKey, items};
 
 /// Where a HelmRelease and an Application have their values.
 const INLINE_VALUES: [&str; 2] = ["/spec/values", "/spec/source/helm/valuesObject"];

@@ -7,8 +7,8 @@ use serde_json::Value;
 use super::layout::{YamlFiles, below, is_in};
 use crate::api::workload::{as_agent, pod_source};
 use crate::ids::TreePath;
-use crate::object::Object;
 use crate::object::fields::changed_leaves;
+use crate::object::{Object, items};
 use crate::render::{CHART_FILE, KUSTOMIZATION_FILES, resolve, yaml_values};
 
 pub(super) struct TeamRepository<'a> {
@@ -65,10 +65,6 @@ impl TeamRepository<'_> {
 }
 
 /// The items of a list. Any other value has none.
-pub(super) fn items(list: &Value) -> impl Iterator<Item = &Value> {
-    list.as_array().into_iter().flatten()
-}
-
 /// Whether a `document` is a manifest or a patch of a `deployment`, with its image. Kustomize can
 /// add a prefix and a suffix to its name.
 pub(super) fn has_live_image(document: &Value, deployment: &Object) -> bool {

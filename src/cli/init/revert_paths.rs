@@ -10,13 +10,13 @@ use serde_json::Value;
 use super::chart_trial::ChartTrial;
 use super::choice::prefer;
 use super::layout::{bases, below, is_in, own_kustomizations};
-use super::repository::{TeamRepository, has_live_image, image_of, items};
+use super::repository::{TeamRepository, has_live_image, image_of};
 use crate::api::deploy_tool::DeployTool;
 use crate::api::names::AGENT_LABEL;
 use crate::api::version::content::without_hash;
 use crate::ids::TreePath;
 use crate::manifest::workload::followed::used_by_pods;
-use crate::object::{ImageRef, Kind, Object, ObjectKey};
+use crate::object::{ImageRef, Kind, Object, ObjectKey, items};
 use crate::render::{CHART_FILE, resolve};
 
 /// Files and directories that may have the app.

@@ -95,7 +95,7 @@ fn suspicious_steps_are_applied_with_a_warning() {
     agent.yaml:12:20: warning: spec.rollout.steps[0].setWeight: 10% is not possible with 4 pods: the candidate gets 0 of 4 (0%) [unreachable-weight]
       12 |       - setWeight: 10
          |                    ^^
-      hint: use 25, or increase `spec.runtime.replicas`
+      hint: use 25, or increase `spec.runtime.replicas`; with Istio, set `mode: mesh` in `trafficRouting`
     agent.yaml:13:20: warning: spec.rollout.steps[1].setWeight: the last weight is 60, so the promotion moves the remaining traffic at once [sudden-promotion]
       13 |       - setWeight: 60
          |                    ^^
@@ -103,7 +103,7 @@ fn suspicious_steps_are_applied_with_a_warning() {
     agent.yaml:13:20: warning: spec.rollout.steps[1].setWeight: 60% is not possible with 4 pods: the candidate gets 2 of 4 (50%) [unreachable-weight]
       13 |       - setWeight: 60
          |                    ^^
-      hint: use 50, or increase `spec.runtime.replicas`
+      hint: use 50, or increase `spec.runtime.replicas`; with Istio, set `mode: mesh` in `trafficRouting`
     agent.yaml:14:9: warning: spec.rollout.steps[2].pause: the candidate is promoted as soon as this pause ends [sudden-promotion]
       14 |       - pause: { duration: 1m }
          |         ^^^^^

@@ -35,7 +35,7 @@ fn steps_that_test_nothing_are_reported() {
     agent.yaml:11:26: warning: spec.rollout.steps[0].setWeight: the candidate gets 0 of 1 pods at the last weight, so it is promoted without a test [unreachable-weight]
       11 |     steps: [{ setWeight: 40 }, { pause: {} }]
          |                          ^^
-      hint: use 100, or increase `spec.runtime.replicas`
+      hint: use 100, or increase `spec.runtime.replicas`; with Istio, set `mode: mesh` in `trafficRouting`
     ");
     assert!(steps(4, "[{ setWeight: 50 }, { pause: {} }, { setWeight: 0 }]").contains("without a test"));
     assert_eq!(steps(4, "[{ setWeight: 50 }, { pause: {} }]"), "");

@@ -16,6 +16,7 @@ use super::{Reply, TestServer, json_response, source};
 use crate::api::analysis::conversation::ChatProtocol;
 use crate::api::{MetricQuery, RolloutAnalysis};
 use crate::ids::{AgentKey, RolloutId};
+use crate::measure::port_forward::PortForwarder;
 use crate::measure::{
     Credentials, FailedAnswers, FinishedConversations, MeasurementAccess, MetricSource, Observation, SessionApi,
 };
@@ -35,6 +36,9 @@ pub(super) struct Agent {
     urls: [String; 2],
     pub(super) request: ConversationRequest,
     pub(super) answers: FailedAnswers,
+    pub(super) forwarder: Option<Arc<dyn PortForwarder>>,
+    /// A merge patch for each pod.
+    pub(super) pod_patch: Value,
     finished: FinishedConversations,
 }
 
@@ -61,6 +65,7 @@ impl MeasurementAccess for Agent {
             pod.set(&["spec", "containers"], json!([{"ports": [{"name": "facade", "containerPort": port}]}]));
             let conditions = json!([{"type": "Ready", "status": is_ready}]);
             pod.set(&["status"], json!({"phase": "Running", "podIP": "127.0.0.1", "conditions": conditions}));
+            pod.merge(&self.pod_patch);
             Arc::new(pod)
         };
         let own = usize::from(side == AgentSide::Stable);
@@ -97,6 +102,8 @@ impl Agent {
                 prices: [(); 2].map(|()| Err("no prices".to_owned())),
             },
             answers: FailedAnswers::Quoted,
+            forwarder: None,
+            pod_patch: json!({}),
             finished: FinishedConversations::default(),
         }
     }
@@ -119,7 +126,9 @@ impl Agent {
             repeats: None,
             quantity: MeasuredQuantity::Conversations(Box::new(self.request.clone())),
         };
-        source().with_answers(self.answers).observe(&request, self).await
+        let mut source = source().with_answers(self.answers);
+        source.forwarder.clone_from(&self.forwarder);
+        source.observe(&request, self).await
     }
 
     pub(super) async fn measure(&self) -> Result<TestedCases, String> {
@@ -345,7 +354,7 @@ async fn a_function_gets_the_message_as_its_input() {
 }
 
 /// A facade that says how many messages its session has had. Some messages have other effects.
-async fn facade() -> String {
+pub(super) async fn facade() -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
     let serve = async |stream| {

@@ -1,6 +1,7 @@
 mod arena_eval;
 mod conversation;
 mod pairwise;
+mod port_forward;
 mod prometheus_servers;
 mod promptfoo;
 mod protocols;
@@ -12,7 +13,6 @@ mod throttling;
 use std::collections::BTreeMap;
 use std::io::Write as _;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;

@@ -1,4 +1,4 @@
-//! Reads the objects around the Deployment and the routes of an agent, for the warnings in its status.
+//! Reads the objects around the Deployment and the routes of an agent, for its status.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};

@@ -21,6 +21,7 @@ mod followed;
 mod gateway;
 mod history;
 mod incidents;
+mod istio;
 mod little_room;
 mod lost_cluster;
 mod lost_objects;

@@ -8,7 +8,7 @@ pub(super) const EXTERNAL: &str =
     "{istio: {virtualService: {name: web, routes: [chat]}, destinationRule: {name: web}}}";
 
 /// An agent in a mesh, paused at 50 %.
-fn paused(routing: &str, prepare: impl FnOnce(&mut AgentTest)) -> AgentTest {
+pub(super) fn paused(routing: &str, prepare: impl FnOnce(&mut AgentTest)) -> AgentTest {
     let mut test = AgentTest::alone(PAUSED);
     test.set_mesh("prod", true);
     test.write(AGENT, &format!("{}    trafficRouting: {routing}\n", agent("2.0.0", PAUSED)));
@@ -53,7 +53,7 @@ impl AgentTest {
         assert!(split.0 == mode && !split.1 && split.2.contains(why), "{split:?}");
     }
 
-    fn weights(&self) -> Vec<u64> {
+    pub(super) fn weights(&self) -> Vec<u64> {
         let routes = self.live(Kind::VIRTUAL_SERVICE, "web").unwrap();
         routes
             .at("/spec/http/0/route")

@@ -204,7 +204,8 @@ impl Bench {
     /// The message of the condition `TrafficRouting`.
     fn degraded(&self) -> String {
         let conditions = self.status("/conditions");
-        let found = conditions.as_array().unwrap().iter().find(|it| it["type"] == "TrafficRouting");
+        let found =
+            conditions.as_array().unwrap().iter().find(|it| it["type"] == "TrafficRouting" && it["status"] == "False");
         found.map(|found| found["message"].as_str().unwrap().to_owned()).unwrap_or_default()
     }
 }

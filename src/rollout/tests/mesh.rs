@@ -298,6 +298,10 @@ fn the_mode_depends_on_the_mesh() {
 #[test]
 fn the_labels_of_namespace_and_pods_tell_whether_they_are_in_the_mesh() {
     let mut bench = Bench::with_candidate(rollout());
+    let mut waypoint =
+        Object::bare(&ObjectKey::new(Kind { kind: "Gateway".into(), ..Kind::HTTP_ROUTE }, "prod", "gate"));
+    waypoint.set(&["status", "addresses"], json!([{"value": "10.0.0.1"}]));
+    bench.world.routers.related.objects.push(Arc::new(waypoint));
     let mut why = |labels: Value, change: fn(&mut Value)| {
         let mut namespace = Object::bare(&ObjectKey::new(Kind::NAMESPACE, "", "prod"));
         namespace.set(&["metadata", "labels"], labels);

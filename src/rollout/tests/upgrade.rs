@@ -128,3 +128,33 @@ fn standalone_pods_of_0_2_0_stay_with_service_links_and_are_replaced_without() {
         assert_eq!(pod["enableServiceLinks"].as_bool().unwrap_or(true), is_enabled);
     }
 }
+
+#[test]
+fn the_sidecar_gets_its_drain_duration_with_the_next_change_of_the_pods() {
+    for (written, expected) in [
+        (None, "terminationDrainDuration: 150s\n"),
+        (Some("concurrency: 1"), "terminationDrainDuration: 150s\nconcurrency: 1"),
+        (Some(r#"{"concurrency": 1}"#), r#"{"terminationDrainDuration": "150s", "concurrency": 1}"#),
+        (Some("terminationDrainDuration: 9s"), "terminationDrainDuration: 9s"),
+    ] {
+        const NAME: &str = "proxy.istio.io/config";
+        let config = |bench: &Bench| bench.templates()[0].as_ref().unwrap()["metadata"]["annotations"][NAME].clone();
+        let mut bench = Bench::new(json!({"steps": [{"setWeight": 100}]}));
+        bench.push(|spec| {
+            spec["facades"][0]["drainTimeout"] = "2m".into();
+            spec["extraPodAnnotations"] = written.map_or(json!({}), |text| json!({NAME: text}));
+        });
+        bench.run();
+        let live = Arc::clone(bench.deployment("support").unwrap());
+        let mut of_0_4_0 = owned_fields(&live, FieldManager::Rollout, Part::Main);
+        of_0_4_0.remove_annotation(APPLIED_ANNOTATION);
+        of_0_4_0.merge(&json!({"spec": {"template": {"metadata": {"annotations": {NAME: written}}}}}));
+        add_hash(&mut of_0_4_0);
+        bench.perform(&apply(of_0_4_0, Some(&live), Part::Main));
+        bench.run();
+        assert_eq!(config(&bench), json!(written));
+        bench.push(|spec| spec["externalAuth"] = json!({"clientKeys": {}}));
+        bench.run();
+        assert_eq!(config(&bench), expected);
+    }
+}

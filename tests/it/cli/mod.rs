@@ -15,6 +15,7 @@ mod frameworks;
 mod gate;
 mod help;
 mod init;
+mod istio;
 pub(crate) mod overlay;
 mod pack;
 mod preview;

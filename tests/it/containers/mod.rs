@@ -15,6 +15,7 @@ mod leader;
 mod own_agent;
 mod own_api;
 mod pods;
+mod port_forward;
 mod promotion;
 mod rollback;
 mod simulated_pods;

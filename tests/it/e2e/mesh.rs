@@ -1,6 +1,6 @@
 //! Istio splits the traffic. The API server has the CRDs of Istio, but there are no proxies.
 
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::support::manifests::Manifest;
 use crate::support::site::{AGENT, Site};
@@ -25,7 +25,12 @@ async fn a_candidate_gets_its_weights_from_istio_and_is_promoted() {
     assert_eq!(site.replicas("assistant-canary").await.map(|(wanted, _)| wanted), Some(1));
     let status = site.rollout().await;
     assert_eq!((&status["trafficRoutingMode"], &status["trafficWeightEnforced"]), (&json!("mesh"), &json!(true)));
-    assert_eq!(site.condition(AGENT, "TrafficRouting").await, Value::Null);
+    // Serin watches only this namespace.
+    let condition = site.condition(AGENT, "TrafficRouting").await;
+    assert!(
+        condition["status"] == "True" && condition["message"].to_string().contains("other namespaces"),
+        "{condition}"
+    );
 
     // Somebody sends all traffic to the candidate.
     let edit = json!({"spec": {"http": [{"route": [{"destination": {"host": "elsewhere"}}]}], "gateways": ["theirs"]}});

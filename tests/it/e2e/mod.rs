@@ -20,6 +20,7 @@ mod monitoring;
 mod names;
 mod omnia;
 mod ordinary;
+mod other_routes;
 mod other_tools;
 mod overlays;
 pub(crate) mod promotion;

@@ -50,7 +50,9 @@ const UNOBSERVED: [(&str, &str, &str); 10] = [
 const NEVER_WATCHED: [&str; 4] = ["persistentvolumeclaims", "applications", "helmreleases", "kustomizations"];
 
 /// The resources around a Deployment that Serin never reads by name.
-const ONLY_WATCHED: [&str; 9] = [
+const ONLY_WATCHED: [&str; 11] = [
+    "ingresses",
+    "sidecars",
     "networkpolicies",
     "ciliumnetworkpolicies",
     "authorizationpolicies",

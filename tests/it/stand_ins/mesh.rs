@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use crate::support::mesh::client::{Answer, MeshClient, shares};
 use crate::support::mesh::envoy::Envoy;
-use crate::support::mesh::istio::{EnvoyConfig, Labels, ReadyPod, RoutingObjects, translate};
+use crate::support::mesh::istio::{Caller, EnvoyConfig, Labels, ReadyPod, RoutingObjects, translate};
 use crate::support::mesh::pod_server::PodServer;
 
 const EXAMPLES: &str = include_str!("../support/mesh/istio_examples.yaml");
@@ -24,6 +24,8 @@ struct Examples {
 #[serde(deny_unknown_fields)]
 struct Example {
     name: String,
+    #[serde(default)]
+    caller: Caller,
     objects: Vec<Value>,
     requests: Vec<ExampleRequest>,
 }
@@ -71,6 +73,7 @@ async fn requests_go_where_the_documentation_of_istio_says() {
     for example in examples.examples {
         let of_kind = |kind: &str| example.objects.iter().filter(|object| object["kind"] == kind).cloned().collect();
         let objects = RoutingObjects {
+            caller: example.caller.clone(),
             services: examples.services.clone(),
             virtual_services: of_kind("VirtualService"),
             destination_rules: of_kind("DestinationRule"),

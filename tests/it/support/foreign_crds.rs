@@ -14,7 +14,7 @@ pub(crate) fn published(file: &str) -> Option<String> {
 }
 
 /// The CRDs of VirtualService and DestinationRule.
-pub(super) fn istio() -> &'static [Value] {
+pub(crate) fn istio() -> &'static [Value] {
     static CRDS: LazyLock<[Value; 2]> = LazyLock::new(|| {
         let text = published("istio.yaml");
         ["VirtualService", "DestinationRule"].map(|kind| match &text {

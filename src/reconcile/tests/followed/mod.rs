@@ -4,6 +4,7 @@ mod failure_modes;
 mod fault_search;
 mod first_version;
 mod floating_tags;
+mod istio;
 mod neighbours;
 mod released;
 mod restarts;

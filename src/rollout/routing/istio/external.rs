@@ -5,11 +5,11 @@ use serde_json::Value;
 
 use crate::api::istio::{HOSTS, is_for_mesh, is_rule_of, not_the_service};
 use crate::api::names::{TRACK_LABEL, is_service_of, service_host};
-use crate::api::routing::plain_destination::PlainDestinations;
 use crate::api::workload::service_key;
 use crate::api::{AgentRuntime, IstioRouting};
 use crate::object::{Kind, Object};
 use crate::rollout::input::world::World;
+use crate::rollout::routing::istio::plain_destination::PlainDestinations;
 use crate::rollout::routing::istio::{is_installed, rivals};
 use crate::rollout::state::recorded::RolloutState;
 use crate::workload::AgentSide;

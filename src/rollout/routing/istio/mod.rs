@@ -2,7 +2,7 @@
 //!
 //! | File | Contents |
 //! |---|---|
-//! | `mesh`; `external`, `user_objects` | the objects of each mode |
+//! | `mesh`; `external`, `user_objects`, `plain_destination` | the objects of each mode |
 //! | `injection`, `waypoint`, `service` | whether Istio can split the requests |
 //! | `lookups`, `rivals`, `subsets` | other VirtualServices and DestinationRules for the Service |
 //! | `bypasses`, `findings` | who does not get the weight, and what the status says |
@@ -13,6 +13,7 @@ mod findings;
 mod injection;
 mod lookups;
 pub(crate) mod mesh;
+mod plain_destination;
 mod rivals;
 mod service;
 mod subsets;
@@ -25,7 +26,6 @@ use jiff::{SignedDuration, Timestamp};
 
 use crate::api::duration::after;
 use crate::api::istio::added_rules;
-use crate::api::routing::plain_destination::PlainDestinations;
 use crate::api::routing::split::Split;
 use crate::api::workload::service_key;
 use crate::api::{AgentRuntime, IstioRouting, Rollout, TrafficMode, names};
@@ -36,6 +36,7 @@ use crate::rollout::input::routes::{LiveRoutes, RoutingFindings};
 use crate::rollout::input::world::World;
 use crate::rollout::plan::Stage;
 use crate::rollout::routing::istio::mesh::is_mesh;
+use crate::rollout::routing::istio::plain_destination::PlainDestinations;
 use crate::rollout::routing::owned_fields::LiveSplit;
 use crate::rollout::routing::{RelatedLookup, RouteChanges, RoutedAgent, Router, RouterKind, RouterLookup, SeenRoutes};
 use crate::rollout::state::recorded::RolloutState;

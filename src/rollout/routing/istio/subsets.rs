@@ -3,8 +3,8 @@
 //!
 //! A proxy uses the rules of one namespace: its own if a rule there matches the host, else that of
 //! the Service, else the root namespace. Among these, it uses the rules with the most specific
-//! host. Istio merges them if they have the same `exportTo` and no `workloadSelector`, and keeps the
-//! oldest subset of each name.
+//! host. Istio merges them if they have the same `exportTo` and no `workloadSelector`, and keeps
+//! the oldest subset of each name.
 
 use serde_json::{Value, json};
 

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 
 use crate::api::istio::{added_rules, is_rule_of, sticky_load_balancer};
-use crate::api::routing::plain_destination::PlainDestinations;
 use crate::api::routing::split::Split;
 use crate::api::workload::service_key;
 use crate::api::{AgentRuntime, IstioRouting};
@@ -16,6 +15,7 @@ use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::world::World;
 use crate::rollout::plan::Stage;
 use crate::rollout::routing::RoutedAgent;
+use crate::rollout::routing::istio::plain_destination::PlainDestinations;
 use crate::rollout::routing::istio::{RouteTarget, external};
 use crate::rollout::routing::owned_fields::LiveSplit;
 use crate::rollout::state::ReplacedLoadBalancer;

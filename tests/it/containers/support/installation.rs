@@ -15,7 +15,7 @@ use crate::cli::program::{Output, serin_in};
 use crate::support::manifests::pack;
 use crate::support::pod_log::is_ready;
 use crate::support::site::{AGENT, AGENT_FILE, CANDIDATE};
-use crate::support::{git_clone, helm};
+use crate::support::{foreign_crds, git_clone, helm};
 
 /// Selects the pods of Serin.
 const SERIN: &str = "--selector=app.kubernetes.io/name=serin";
@@ -189,6 +189,7 @@ fn install_crds() {
     const NAMESPACE: &str = "serin-crds";
     static INSTALLED: Once = Once::new();
     INSTALLED.call_once(|| {
+        cluster::apply(foreign_crds::istio());
         let mut values = values(NAMESPACE, &json!({"name": "unused", "repo": "/unused"}));
         values["replicas"] = 0.into();
         install_release(NAMESPACE, &values);

@@ -1,4 +1,4 @@
-//! Translates routing objects into the configuration of a client's sidecar, as Istio does.
+//! Translates routing objects into the configuration of a sidecar or a gateway, as Istio does.
 //! `istio_examples.yaml` shows the results.
 //!
 //! Unlike Istio, the sidecar never repeats a request, so that tests notice each lost one. A field
@@ -11,9 +11,20 @@ use std::net::SocketAddr;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
-/// The objects of a namespace that decide where requests go.
+/// The proxy that gets the configuration.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize)]
+#[serde(default, deny_unknown_fields, rename_all = "camelCase")]
+pub(crate) struct Caller {
+    /// `None`: that of the Service.
+    pub(crate) namespace: Option<String>,
+    /// The name of its Gateway. `None`: it is a sidecar.
+    pub(crate) gateway: Option<String>,
+}
+
+/// The objects that decide where the requests of a caller go, oldest first.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct RoutingObjects {
+    pub(crate) caller: Caller,
     pub(crate) services: Vec<Value>,
     pub(crate) virtual_services: Vec<Value>,
     pub(crate) destination_rules: Vec<Value>,
@@ -191,16 +202,19 @@ struct ConsistentHash {
 
 /// The configuration for these objects and pods.
 pub(crate) fn translate(objects: &RoutingObjects, pods: &[ReadyPod]) -> EnvoyConfig {
-    let rules: Vec<(String, DestinationRule)> =
-        parse(&objects.destination_rules).map(|(it, spec): (_, DestinationRule)| (it.host(&spec.host), spec)).collect();
+    let rules = Vec::from_iter(parse::<DestinationRule>(&objects.destination_rules));
     let mut translation = Translation { config: EnvoyConfig::default(), hash_headers: BTreeMap::new(), pods };
 
     for (service, spec) in parse::<Service>(&objects.services) {
         let host = service.host(&service.name);
-        let rules = || rules.iter().filter(|(of, _)| *of == host).map(|(_, rule)| rule);
+        let namespaces = objects.caller.namespace.iter().chain([&service.namespace]);
+        let chosen =
+            namespaces.map(|namespace| most_specific(&rules, namespace, &host)).find(|found| !found.is_empty());
+        let rules = || chosen.iter().flatten();
         let policy = rules().find_map(|rule| rule.traffic_policy.clone());
         translation.add_cluster(cluster(&host, None), &spec.selector, policy.as_ref());
-        for subset in rules().flat_map(|rule| &rule.subsets) {
+        // The oldest subset of a name is added last, and stays.
+        for subset in rules().rev().flat_map(|rule| &rule.subsets) {
             let labels = spec.selector.clone().into_iter().chain(subset.labels.clone()).collect();
             let policy = subset.traffic_policy.as_ref().or(policy.as_ref());
             translation.add_cluster(cluster(&host, Some(&subset.name)), &labels, policy);
@@ -208,13 +222,17 @@ pub(crate) fn translate(objects: &RoutingObjects, pods: &[ReadyPod]) -> EnvoyCon
     }
     for (object, spec) in parse::<VirtualService>(&objects.virtual_services) {
         // Without gateways, the routes are for all sidecars.
-        if !spec.gateways.is_empty() && !spec.gateways.iter().any(|gateway| gateway == "mesh") {
+        let gateways = if spec.gateways.is_empty() { vec!["mesh".to_owned()] } else { spec.gateways };
+        if !gateways.iter().any(|gateway| gateway == objects.caller.gateway.as_deref().unwrap_or("mesh")) {
             continue;
         }
         let routes: Vec<Value> = spec.http.iter().flat_map(|route| translation.routes(&object, route)).collect();
         for host in &spec.hosts {
             translation.config.hosts.entry(object.host(host)).or_insert_with(|| routes.clone());
         }
+    }
+    if objects.caller.gateway.is_some() {
+        return translation.config;
     }
     for (service, _) in parse::<Service>(&objects.services) {
         let destination = Destination { host: service.name.clone(), subset: None, _port: Value::Null };
@@ -225,6 +243,23 @@ pub(crate) fn translate(objects: &RoutingObjects, pods: &[ReadyPod]) -> EnvoyCon
         translation.config.hosts.entry(service.host(&service.name)).or_insert(routes);
     }
     translation.config
+}
+
+/// The rules in a namespace for `host` itself, or else those for the longest matching wildcard.
+fn most_specific<'a>(
+    rules: &'a [(Metadata, DestinationRule)],
+    namespace: &str,
+    host: &str,
+) -> Vec<&'a DestinationRule> {
+    let mut by_length = BTreeMap::<usize, Vec<_>>::new();
+    for (metadata, rule) in rules.iter().filter(|(metadata, _)| metadata.namespace == namespace) {
+        if metadata.host(&rule.host) == host {
+            by_length.entry(usize::MAX).or_default().push(rule);
+        } else if rule.host.strip_prefix('*').is_some_and(|suffix| host.ends_with(suffix)) {
+            by_length.entry(rule.host.len()).or_default().push(rule);
+        }
+    }
+    by_length.into_values().next_back().unwrap_or_default()
 }
 
 fn parse<'a, Spec: serde::de::DeserializeOwned + 'a>(

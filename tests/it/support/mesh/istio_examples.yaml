@@ -187,3 +187,35 @@ examples:
       - {path: /v1, headers: {x-user: ann}, onePod: true}
       - {path: /v1, headers: {x-user: bob}, onePod: true}
       - {headers: {x-user: ann}, pods: {v2: 50, ratings: 50}}
+
+  - name: a rule in the namespace of the caller hides the subsets
+    caller: {namespace: web}
+    objects:
+      - *subsets
+      - {kind: DestinationRule, metadata: {name: all, namespace: web}, spec: {host: "*.svc.cluster.local"}}
+      - &only-v2
+        kind: VirtualService
+        metadata: {name: reviews, namespace: shop}
+        spec: {hosts: [reviews], http: [{route: [{destination: {host: reviews, subset: v2}}]}]}
+    requests:
+      - {status: 503}
+      - {to: ratings, pods: {ratings: 100}}
+
+  - name: the oldest subset of a name stays
+    objects:
+      - {kind: DestinationRule, metadata: {name: old, namespace: shop}, spec: {host: reviews, subsets: [{name: v2, labels: {version: v1}}]}}
+      - *subsets
+      - *only-v2
+    requests:
+      - {pods: {v1-a: 50, v1-b: 50}}
+
+  - name: a gateway ignores the routes for sidecars
+    caller: {gateway: edge}
+    objects:
+      - *subsets
+      - *only-v2
+      - kind: VirtualService
+        metadata: {name: edge, namespace: shop}
+        spec: {hosts: [reviews], gateways: [edge], http: [{route: [{destination: {host: reviews}}]}]}
+    requests:
+      - {pods: {v1-a: 33, v1-b: 33, v2: 33}}

@@ -23,7 +23,7 @@ use super::random::SeededRandom;
 use super::site::{AGENT, Site};
 use client::MeshClient;
 use envoy::Envoy;
-use istio::{Labels, ReadyPod, RoutingObjects, translate};
+use istio::{Caller, Labels, ReadyPod, RoutingObjects, translate};
 use pod_server::PodServer;
 
 /// The longest time until Envoy follows a change.
@@ -51,8 +51,12 @@ impl Drop for Mesh {
 impl Mesh {
     /// Starts the servers of all pods, and an Envoy that knows them.
     pub(crate) async fn start(site: &Site, seed: u64) -> Self {
+        Self::start_as(site, seed, Caller::default()).await
+    }
+
+    pub(crate) async fn start_as(site: &Site, seed: u64, caller: Caller) -> Self {
         let client = site.plane.client(User::Admin).await;
-        let mut cluster = Observer { client, namespace: site.namespace.clone(), pods: BTreeMap::new() };
+        let mut cluster = Observer { client, caller, namespace: site.namespace.clone(), pods: BTreeMap::new() };
         let (objects, pods) = cluster.observe().await;
         let envoy = Envoy::start(&translate(&objects, &pods));
         let port = envoy.port;
@@ -151,6 +155,7 @@ impl<T: PartialEq> Delayed<T> {
 /// Reads the objects of a namespace, and runs the servers of its pods.
 struct Observer {
     client: kube::Client,
+    caller: Caller,
     namespace: String,
     /// By uid.
     pods: BTreeMap<String, Pod>,
@@ -167,6 +172,7 @@ struct Pod {
 impl Observer {
     async fn observe(&mut self) -> (RoutingObjects, Vec<ReadyPod>) {
         let objects = RoutingObjects {
+            caller: self.caller.clone(),
             services: self.specs("services").await,
             virtual_services: self.specs("virtualservices").await,
             destination_rules: self.specs("destinationrules").await,
@@ -196,7 +202,11 @@ impl Observer {
 
     /// The objects of a kind, without the parts that change no route.
     async fn specs(&self, plural: &str) -> Vec<Value> {
-        let objects = list(&self.client, &self.namespace, plural).await;
+        let mut objects = list(&self.client, &self.namespace, plural).await;
+        if let Some(namespace) = &self.caller.namespace {
+            objects.extend(list(&self.client, namespace, plural).await);
+        }
+        objects.sort_by_key(|object| object["metadata"]["creationTimestamp"].to_string());
         let spec = |object: Value| {
             json!({
                 "metadata": {"name": object["metadata"]["name"], "namespace": object["metadata"]["namespace"]},

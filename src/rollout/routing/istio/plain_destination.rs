@@ -5,9 +5,9 @@
 
 use serde_json::Value;
 
-use super::istio::{IstioRouting, subset};
-use super::istio_hosts::{leads_to, used_destinations};
 use crate::api::preset::Preset;
+use crate::api::routing::istio::{IstioRouting, subset};
+use crate::api::routing::istio_hosts::{leads_to, used_destinations};
 use crate::api::workload::service_key;
 use crate::ids::AgentKey;
 use crate::object::{Object, items};

@@ -1,0 +1,110 @@
+//! Conversations through a mock of the API server's port forwarding.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use futures::future::{pending, ready};
+use serde_json::json;
+use tokio::io::{copy_bidirectional, duplex};
+use tokio::net::TcpStream;
+
+use super::conversation::{Agent, completion, facade, saying};
+use super::{Reply, TestServer};
+use crate::measure::port_forward::{PodConnection, PortForwarder};
+use crate::object::ObjectKey;
+use crate::rollout::input::measurement::{ConversationPurpose, StableReply};
+
+const CASES: &str = "tests: [{turns: [{message: a}]}]";
+
+/// The ports of these pods choose a fault.
+const FORBIDDEN: &str = "pod:1";
+const LOST: &str = "pod:2";
+const NOT_LISTENING: &str = "pod:3";
+
+struct Kubelet;
+
+#[async_trait]
+impl PortForwarder for Kubelet {
+    async fn forward(&self, _pod: &ObjectKey, port: u16) -> Result<PodConnection, String> {
+        let (data, mut far) = duplex(1024);
+        let error = match &*format!("pod:{port}") {
+            FORBIDDEN => return Err("forbidden".to_owned()),
+            LOST => None,
+            NOT_LISTENING => Some("dial tcp4: connect: connection refused".to_owned()),
+            _ => {
+                let mut server = TcpStream::connect(("127.0.0.1", port)).await.unwrap();
+                tokio::spawn(async move { copy_bidirectional(&mut far, &mut server).await });
+                return Ok(PodConnection { data, error: Box::pin(pending()) });
+            }
+        };
+        Ok(PodConnection { data, error: Box::pin(ready(error)) })
+    }
+}
+
+/// Nothing listens at the address of its pods.
+fn forwarded(candidate: &str, stable: &str, fields: &str) -> Agent {
+    let mut agent = Agent::new(candidate, stable, fields);
+    agent.forwarder = Some(Arc::new(Kubelet));
+    let labels = json!({"app.kubernetes.io/instance": "bot", "pod-template-hash": "7f"});
+    let metadata = json!({"labels": labels, "ownerReferences": [{"name": "bot-canary-7f"}]});
+    agent.pod_patch = json!({"metadata": metadata, "status": {"podIP": "127.0.9.9"}});
+    agent
+}
+
+#[tokio::test]
+async fn a_redirected_request_and_a_websocket_reach_the_pod() {
+    let redirect = b"HTTP/1.1 307 Temporary Redirect\r\nLocation: /moved?a=1\r\nContent-Length: 0\r\n\r\n";
+    let reply = |request: &str| {
+        if request.starts_with("POST /moved?a=1 ") { completion("hello") } else { Reply::Response(redirect.to_vec()) }
+    };
+    let server = TestServer::start(None, reply).await;
+    assert_eq!(forwarded(&server.url, &server.url, CASES).measure().await.unwrap().passed, 1);
+    assert!(server.requests()[1].contains("host: 127.0.9.9:") && server.requests()[1].contains("messages"));
+
+    let url = facade().await;
+    assert_eq!(forwarded(&url, &url, &format!("protocol: websocket, {CASES}")).measure().await.unwrap().passed, 1);
+}
+
+#[tokio::test]
+async fn a_fault_of_the_forwarding_counts_against_no_version() {
+    let good = saying("hello").await;
+    let check_stable = async |stable: &str| {
+        let mut agent = forwarded(&good.url, stable, CASES);
+        agent.request.purpose = ConversationPurpose::StableBesideCandidate { messages: 1 };
+        agent.observe().await.unwrap().details.stable_reply.unwrap()
+    };
+    for broken in [FORBIDDEN, LOST] {
+        let error = forwarded(broken, &good.url, CASES).measure().await.unwrap_err();
+        assert!(error.contains("port forwarding failed"), "{error}");
+        assert_eq!(check_stable(broken).await, StableReply::Unclear);
+    }
+    assert_eq!(forwarded(NOT_LISTENING, &good.url, CASES).measure().await.unwrap().passed, 0);
+    assert!(matches!(check_stable(NOT_LISTENING).await, StableReply::Missed(why) if why.contains("localhost")));
+}
+
+#[tokio::test]
+async fn other_pods_and_undeclared_ports_are_not_forwarded() {
+    let server = saying("hello").await;
+    let port = server.url.rsplit(':').next().unwrap();
+    for patch in [
+        json!({"metadata": {"ownerReferences": [{"name": "database-7f"}]}}),
+        json!({"spec": {"hostNetwork": true}}),
+        json!({"metadata": {"annotations": {"serin.dev/port": port}}, "spec": {"containers": []}}),
+    ] {
+        let mut agent = forwarded(&server.url, &server.url, CASES);
+        json_patch::merge(&mut agent.pod_patch, &patch);
+        assert!(agent.measure().await.is_err() && server.requests().is_empty(), "{patch}");
+    }
+}
+
+#[tokio::test]
+async fn a_blocked_test_suggests_port_forwarding() {
+    let refusal = |server: &str| {
+        Reply::Response(format!("HTTP/1.1 403 Forbidden\r\nServer: {server}\r\nContent-Length: 0\r\n\r\n").into())
+    };
+    for (reply, is_suggested) in [(Reply::Close, true), (refusal("istio-envoy"), true), (refusal("uvicorn"), false)] {
+        let server = TestServer::always(reply).await;
+        let error = Agent::new(&server.url, &server.url, CASES).measure().await.unwrap_err();
+        assert_eq!(error.contains("portForward"), is_suggested, "{error}");
+    }
+}
