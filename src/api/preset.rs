@@ -50,6 +50,8 @@ pub(crate) struct Safeguards {
     pub(crate) maintains_stable: bool,
     /// Whether Istio routes use no subset between rollouts. Another team's rule can hide a subset.
     pub(crate) avoids_subsets: bool,
+    /// Whether Serin's DestinationRule repeats the `trafficPolicy` of the rule that it hides.
+    pub(crate) keeps_traffic_policy: bool,
 }
 
 impl Preset {
@@ -92,6 +94,7 @@ impl Preset {
                 registration_delay: REGISTRATION_DELAY,
                 maintains_stable: true,
                 avoids_subsets: true,
+                keeps_traffic_policy: true,
             },
         }
     }

@@ -11,7 +11,7 @@ use crate::api::routing::istio_hosts::{leads_to, used_destinations};
 use crate::decision::edit::render_object;
 use crate::ids::AgentKey;
 use crate::object::{Kind, Object, ObjectKey, items};
-use crate::rollout::routing::istio::version_subsets;
+use crate::rollout::routing::istio::{hidden_policy, version_subsets};
 
 /// What the ingress routes of a Service add to the plan. Empty if there are none.
 #[derive(Default)]
@@ -69,6 +69,7 @@ impl IngressSetup {
         // Istio merges only rules with the same `exportTo`.
         let exports = rules.first().and_then(|other| other.at("/spec/exportTo"));
         rule.set(&["spec"], json!({"host": service.name, "exportTo": exports, "subsets": version_subsets(&routing)}));
+        rule.set(&["spec", "trafficPolicy"], hidden_policy(service, objects.iter()).cloned());
         rule.remove_nulls();
         Self {
             traffic_routing: Some(json!({"istio": istio})),

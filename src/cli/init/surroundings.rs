@@ -54,7 +54,7 @@ async fn add_mesh(cluster: &dyn ClusterReader, namespace: &str, neighbours: &mut
     add_listed(neighbours, Kind::VIRTUAL_SERVICE, routes);
     add_listed(neighbours, Kind::DESTINATION_RULE, cluster.list(&Kind::DESTINATION_RULE, Some(namespace)).await);
     neighbours.objects.extend(cluster.get(&ObjectKey::new(Kind::NAMESPACE, "", namespace)).await.unwrap_or_default());
-    for kind in kinds_for_init().filter(is_of_istio) {
+    for kind in kinds_for_init().filter(is_of_istio).chain([Kind::DESTINATION_RULE]) {
         for root in ROOT_NAMESPACES {
             neighbours.objects.extend(cluster.list(&kind, Some(root)).await.unwrap_or_default());
         }

@@ -22,6 +22,11 @@ apiVersion: security.istio.io/v1
 kind: PeerAuthentication
 metadata: {name: default, namespace: istio-system}
 spec: {mtls: {mode: STRICT}}
+---
+apiVersion: networking.istio.io/v1
+kind: DestinationRule
+metadata: {name: default, namespace: istio-system}
+spec: {host: '*.local', trafficPolicy: {tls: {mode: ISTIO_MUTUAL}}}
 ";
 
 #[track_caller]
@@ -39,7 +44,7 @@ fn init_splits_the_ingress_route_and_tests_through_port_forwarding() {
         assert_eq!(output.code, 0, "{}{}", output.stdout, output.stderr);
         let read = |file: &str| fs::read_to_string(directory.path().join(file)).unwrap();
         assert_contains(&read(".serin-values.yaml"), &["portForward: true", "DestinationRule"]);
-        assert_contains(&read(agent_file), &["name: edge", "assistant-1", "kind: DestinationRule"]);
+        assert_contains(&read(agent_file), &["name: edge", "assistant-1", "kind: DestinationRule", "ISTIO_MUTUAL"]);
         assert_contains(&output.stderr, &["PeerAuthentication istio-system/default"]);
         assert_contains(&output.stdout, &["spec.http[1]", "name: assistant-1", "subset: canary"]);
         assert_eq!(output.stdout.matches("number: 80").count(), 3);

@@ -136,3 +136,21 @@ fn the_status_says_when_a_preview_shows_stable() {
         assert_eq!(test.message().contains("previews show stable"), !shows_candidate, "{}", test.message());
     }
 }
+
+#[test]
+fn the_traffic_policy_of_a_wider_rule_still_applies() {
+    let mut test = in_mesh(STEPS);
+    for (name, host, mode, copied) in [
+        ("istio-system/default", "*.local", "ISTIO_MUTUAL", Some("ISTIO_MUTUAL")),
+        ("prod/all", "*", "DISABLE", Some("DISABLE")),
+        ("prod/merged", "agent", "SIMPLE", None),
+    ] {
+        test.add(
+            &format!("DestinationRule {name}"),
+            &format!("{{host: '{host}', trafficPolicy: {{tls: {{mode: {mode}}}}}}}"),
+        );
+        test.run_for(5);
+        let own = test.live(Kind::DESTINATION_RULE, "agent-rollout").unwrap();
+        assert_eq!(own.text("/spec/trafficPolicy/tls/mode"), copied);
+    }
+}

@@ -181,6 +181,12 @@ pub(crate) fn render(agent: &AgentContext<'_>, split: Option<&Split>) -> Option<
     }
     let mut destination_rule = owned_by(&world.agent, &key(Kind::DESTINATION_RULE))?;
     destination_rule.set(&["spec"], json!({"host": host, "subsets": subsets}));
+    let others = world.found(Kind::DESTINATION_RULE).filter(|rule| !rule.is_controlled_by(&agent.uid));
+    if agent.safeguards.keeps_traffic_policy
+        && let Some(policy) = subsets::hidden_policy(&agent.service, others)
+    {
+        destination_rule.set(&["spec", "trafficPolicy"], policy.clone());
+    }
     Some([destination_rule, virtual_service])
 }
 

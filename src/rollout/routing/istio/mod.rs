@@ -43,7 +43,7 @@ use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::state::routing::Routing;
 use crate::workload::WorkloadSettings;
 
-pub(crate) use subsets::version_subsets;
+pub(crate) use subsets::{hidden_policy, version_subsets};
 pub(crate) use user_objects::{keep_owned_fields, replaced_load_balancer};
 
 /// How often the namespace and the objects around the routes are read while they matter.

@@ -6,6 +6,8 @@
 //! host. Istio merges them if they have the same `exportTo` and no `workloadSelector`, and keeps
 //! the oldest subset of each name.
 
+use std::sync::Arc;
+
 use serde_json::{Value, json};
 
 use super::lookups::{HOST, is_wildcard_rule};
@@ -13,6 +15,7 @@ use crate::api::IstioRouting;
 use crate::api::names::TRACK_LABEL;
 use crate::api::routing::istio_hosts::{ROOT_NAMESPACES, exports, is_public, matches_service};
 use crate::api::workload::service_key;
+use crate::ids::AgentKey;
 use crate::object::{Kind, Object, ObjectKey, items};
 use crate::rollout::input::world::World;
 use crate::workload::AgentSide;
@@ -47,6 +50,24 @@ pub(super) fn conflict<'a>(world: &'a World, routing: &IstioRouting) -> Option<S
 pub(crate) fn version_subsets(routing: &IstioRouting) -> Vec<Value> {
     let subset = |name: &str, side: AgentSide| json!({"name": name, "labels": {TRACK_LABEL: side.label()}});
     vec![subset(&routing.stable_subset, AgentSide::Stable), subset(&routing.candidate_subset, AgentSide::Candidate)]
+}
+
+/// The `trafficPolicy` that a new rule for the Service would hide, such as a mesh-wide TLS mode.
+pub(crate) fn hidden_policy<'a>(
+    service: &AgentKey,
+    others: impl Iterator<Item = &'a Arc<Object>>,
+) -> Option<&'a Value> {
+    let is_beside = |rule: &Object| rule.namespace() == service.namespace;
+    let matching = others.filter(|rule| {
+        rule.is_of(&Kind::DESTINATION_RULE)
+            && (is_beside(rule) || ROOT_NAMESPACES.contains(&rule.namespace()))
+            && is_public(rule)
+            && !has_selector(rule)
+            && matches_service(service, rule.namespace(), host(rule))
+    });
+    let used = matching.max_by_key(|rule| (is_beside(rule), specificity(rule)))?;
+    let is_merged = is_beside(used) && !is_wildcard_rule(used);
+    if is_merged { None } else { used.at("/spec/trafficPolicy") }
 }
 
 fn own_rule(key: &ObjectKey, host: &str, routing: &IstioRouting) -> Object {
