@@ -41,7 +41,7 @@ pub(super) fn wait_for_tool(agent: &AgentContext<'_>, state: &RolloutState) -> O
     wait_for_revert(agent, state).or(agent.is_settling().then_some(WaitReason::Settling))
 }
 
-pub(super) fn wait_for_revert(agent: &AgentContext<'_>, state: &RolloutState) -> Option<WaitReason> {
+pub(crate) fn wait_for_revert(agent: &AgentContext<'_>, state: &RolloutState) -> Option<WaitReason> {
     let objects = agent.world.other_tool.as_ref()?;
     state.has_undeployed_revert().then(|| WaitReason::RevertNotDeployed(objects.tool_name()))
 }

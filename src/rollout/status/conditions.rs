@@ -17,7 +17,7 @@ use crate::rollout::input::world::World;
 use crate::rollout::rules::pods::{missing, room};
 use crate::rollout::rules::transition::Transition;
 use crate::rollout::rules::waiting::WaitReason;
-use crate::rollout::rules::{on_edit, pack_content};
+use crate::rollout::rules::{holds, on_edit, pack_content};
 use crate::rollout::state::active::Phase;
 use crate::rollout::status::report::{RolloutReport, reverting};
 use crate::rollout::status::traffic;
@@ -235,8 +235,10 @@ fn summary(agent: &AgentContext<'_>, next: &Transition, conditions: &[Condition]
         .is_some_and(|rollout| !matches!(rollout.phase, Phase::Promoting | Phase::RollingBack { .. }));
     let lacks_pods = !agent.is_stable_complete() || room::limits_stable(agent, &next.state.pods);
     let message = (!is_on_trial && lacks_pods).then(|| "waiting for all pods of the stable version".to_owned());
-    let undeployed =
-        next.waiting.as_ref().filter(|it| matches!(it, WaitReason::RevertNotDeployed(_))).map(ToString::to_string);
+    // The pass that ends a rollback has no `waiting` yet.
+    let is_held = next.state.active.is_none() && agent.candidate.is_some();
+    let undeployed = if is_held { holds::wait_for_revert(agent, &next.state) } else { None };
+    let undeployed = undeployed.as_ref().map(ToString::to_string);
     let message = message.or_else(|| reverting(agent, next)).or(undeployed);
     let check = if is_on_trial { None } else { images::pending_pull(agent, &next.state) };
     let message = message.or(check).or_else(|| first_version::pending_test(agent, &next.state))?;

@@ -149,6 +149,10 @@ pub(super) fn real_share(agent: &AgentContext<'_>, state: &RolloutState) -> Opti
         return None;
     }
     let Replicas { candidate, stable } = replicas::needed(agent, rollout);
+    // Stable keeps its pods until those of the candidate are registered.
+    if agent.stable_deployment.as_ref().is_some_and(|deployment| deployment.desired > stable) {
+        return None;
+    }
     let share = Weight::from_pods(candidate, stable);
     (agent.granted_weight(rollout) != Some(share)).then(|| {
         format!(

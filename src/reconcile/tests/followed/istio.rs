@@ -154,3 +154,15 @@ fn the_traffic_policy_of_a_wider_rule_still_applies() {
         assert_eq!(own.text("/spec/trafficPolicy/tls/mode"), copied);
     }
 }
+
+#[test]
+fn an_agent_is_not_healthy_at_the_end_of_a_rollback_whose_revert_is_not_deployed() {
+    let mut test = in_mesh(PAUSED);
+    test.release("1.0.0", "2.0.0", 60);
+    test.request_abort();
+    test.run_for(5);
+    for (health, message) in test.status_after_each_pass() {
+        assert_eq!(health, AgentHealth::Progressing, "{message}");
+    }
+    assert_eq!(test.versions()[1], "none");
+}

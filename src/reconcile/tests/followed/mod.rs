@@ -130,10 +130,29 @@ impl AgentTest {
         self.live(Kind::AGENT_ROLLOUT, "agent").unwrap().integer("/status/startedRollouts").unwrap()
     }
 
-    fn abort_in_cluster(&mut self) {
+    fn request_abort(&self) {
         let rollout = self.live(Kind::AGENT_ROLLOUT, "agent").unwrap();
-        let annotations = json!({"serin.dev/abort": rollout.text("/status/active/id").unwrap()});
-        self.patch(Kind::AGENT_RUNTIME, &json!({"metadata": {"annotations": annotations}}));
+        let id = rollout.text("/status/active/id").unwrap();
+        let annotate = |live: &mut Object| live.set(&["metadata", "annotations", "serin.dev/abort"], id);
+        self.cluster.edit("helm", &key(Kind::AGENT_RUNTIME, "agent"), annotate).unwrap();
+    }
+
+    fn abort_in_cluster(&mut self) {
+        self.request_abort();
+        self.run_for(10);
+    }
+
+    /// Runs only the passes of the agent for a minute, and publishes the status after each.
+    fn status_after_each_pass(&mut self) -> Vec<(AgentHealth, String)> {
+        let mut statuses = Vec::new();
+        for _ in 0..30 {
+            self.run(&Task::Agent(AgentKey::new("prod", "agent"))).unwrap();
+            self.clock.advance(SignedDuration::from_secs(2));
+            self.run(&Task::Status(SourceName::new("main"))).unwrap();
+            statuses.push(self.health());
+            self.cluster.advance();
+        }
+        statuses
     }
 
     /// The namespace is deleted, and the tool deploys what git has.

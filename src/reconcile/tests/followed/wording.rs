@@ -80,18 +80,10 @@ fn a_rollback_of_the_tool_to_a_rejected_version_is_not_blamed_on_git() {
 fn each_status_from_the_rollback_to_the_revert_commit_says_that_the_commit_follows() {
     let mut test = guarded("replicas: 2", STEPS);
     test.release("1.0.0", "2.0.0", 60);
-    let rollout = test.live(Kind::AGENT_ROLLOUT, "agent").unwrap();
-    let id = rollout.text("/status/active/id").unwrap();
-    let agent = key(Kind::AGENT_RUNTIME, "agent");
-    test.cluster.edit("kubectl", &agent, |live| live.set(&["metadata", "annotations", "serin.dev/abort"], id)).unwrap();
+    test.request_abort();
     // The push is slower than the rollback.
-    for _ in 0..30 {
-        test.run(&Task::Agent(AgentKey::new("prod", "agent"))).unwrap();
-        test.clock.advance(SignedDuration::from_secs(2));
-        test.run(&Task::Status(SourceName::new("main"))).unwrap();
-        let message = test.health().1;
+    for (_, message) in test.status_after_each_pass() {
         assert!(message.contains("Serin is reverting it"), "{message}");
-        test.cluster.advance();
     }
     assert_eq!(test.versions()[1], "none");
 }
