@@ -112,8 +112,7 @@ fn warnings(agent: &AgentContext<'_>) -> Vec<String> {
         warnings.push(format!("Service {named:?} not found, so Serin uses {used:?}; update `workloadRef.service`"));
     }
     if let Ok(routing @ Routing::Routes(_)) = &agent.routing {
-        let split =
-            if routing.bypasses_service() { "the gateway" } else { "the routes, such as pods outside the mesh," };
+        let split = if routing.bypasses_service() { "the gateway" } else { "Istio's routes" };
         warnings.push(format!("from the first weight on, callers that bypass {split} also reach the candidate"));
     }
     if agent.world.agent.at("/spec/rollout/trafficRouting/previewHeader").is_some() {

@@ -48,6 +48,7 @@ fn requests_depend_on_subsets_only_while_the_proxies_may_know_a_candidate() {
 #[test]
 fn a_route_of_the_user_rests_on_its_plain_destination_and_lets_the_agent_leave() {
     let mut test = behind_gateway();
+    assert!(test.split().2.contains("only requests through a gateway get the weight"));
     let mut weights = vec![test.weights()];
     test.release("1.0.0", "2.0.0", 0);
     test.run_looking(400, |test| weights.push(test.weights()));

@@ -156,7 +156,8 @@ fn within_mesh(agent: &AgentContext<'_>, routes: &Object) -> Vec<String> {
     let sidecars = some_of(sidecars.filter(|sidecar| omits_routes(agent, sidecar)).map(|sidecar| sidecar.key()));
     if !sidecars.is_empty() {
         found.push(format!(
-            "callers with {sidecars} bypass the split; if they call the agent, add \"{}/*\" to the hosts of an HTTP `egress`",
+            "callers with {sidecars} bypass the split, or fail under strict mTLS; \
+             if they call the agent, add \"{}/*\" to the hosts of an HTTP `egress`",
             agent.key.namespace
         ));
     }

@@ -10,6 +10,9 @@ use crate::rollout::state::routing::Routing;
 const OTHER_NAMESPACES: &str = "not checked: DestinationRules and routes in other namespaces than those that Serin \
     watches; they can hide the subsets, or bypass the split";
 
+const ONLY_GATEWAYS: &str = "only requests through a gateway get the weight; any caller of the Service reaches all \
+    ready pods, unless you add `mesh` to the `gateways` of the VirtualService, and the Service to its `hosts`";
+
 pub(super) fn of_routing(agent: &AgentContext<'_>, routing: &Routing) -> RoutingFindings {
     if *routing == Routing::ReplicaWeighted {
         return of_fallback(agent);
@@ -20,18 +23,21 @@ pub(super) fn of_routing(agent: &AgentContext<'_>, routing: &Routing) -> Routing
     if mesh::is_mesh(routing) {
         findings.problem = mesh::why_uncertain(agent.world, &agent.spec);
     } else {
-        findings.problem = external::why_uncertain(agent.world, &objects);
-        add_conflict(agent, &objects, &mut findings);
+        add_of_external(agent, &objects, &mut findings);
     }
     findings
 }
 
-/// Serin cannot fall back from routes of the user that have only subsets.
-fn add_conflict(agent: &AgentContext<'_>, objects: &IstioRouting, findings: &mut RoutingFindings) {
-    let Some(conflict) = subsets::conflict(agent.world, objects) else { return };
+fn add_of_external(agent: &AgentContext<'_>, objects: &IstioRouting, findings: &mut RoutingFindings) {
+    findings.problem = external::why_uncertain(agent.world, objects);
     let is_for_gateways = external::virtual_service(agent.world, objects).is_some_and(|routes| !is_for_mesh(routes));
+    if is_for_gateways {
+        findings.warnings.push(ONLY_GATEWAYS.to_owned());
+    }
+    // Serin cannot fall back from routes that have only subsets.
+    let Some(conflict) = subsets::conflict(agent.world, objects) else { return };
     if is_for_gateways && conflict.rule.namespace() != agent.key.namespace {
-        findings.bypasses.push(format!("{} if a gateway runs there", conflict.message));
+        findings.bypasses.push(format!("{}, unless no gateway runs in that namespace", conflict.message));
     } else {
         findings.problem.get_or_insert(conflict.message);
     }

@@ -92,15 +92,15 @@ fn effect(rule: &Object, beside: &[&Object], own: &Object, routing: &IstioRoutin
     if names.into_iter().all(|name| merged().any(|other| labels(other, name).is_some())) {
         return None;
     }
-    let callers = if rule.namespace() != own.namespace() {
-        "callers in its namespace"
+    let (callers, fix) = if rule.namespace() != own.namespace() {
+        ("callers in its namespace", "a rule there whose host is the Service's full name")
     } else if has_selector(rule) {
-        "the callers that it selects"
+        ("the callers that it selects", "that rule")
     } else {
-        "callers, because it has another `exportTo`"
+        ("callers, because it has another `exportTo`", "that rule")
     };
     let [stable, candidate] = names;
-    Some(format!("hides the subsets {stable:?} and {candidate:?} from {callers}; add them to that rule"))
+    Some(format!("hides the subsets {stable:?} and {candidate:?} from {callers}; add them to {fix}"))
 }
 
 /// Whether the proxies in the namespace of a rule prefer it to the rules beside the Service.
