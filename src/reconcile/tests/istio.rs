@@ -169,3 +169,19 @@ fn a_sticky_session_without_a_pinned_version_has_a_warning() {
     let (_, is_enforced, message) = test.split();
     assert!(is_enforced && message.contains("add `pinVersion: true`"), "{message}");
 }
+
+#[test]
+fn a_fallback_keeps_the_other_hosts_and_the_waypoint_that_callers_depend_on() {
+    let mut test = paused("{mesh: {hosts: [agent, chat.example.com], waypoint: gate}}", |_| {});
+    test.add("DestinationRule web/all", "{host: '*'}");
+    test.run_looking(120, |test| {
+        assert_eq!(
+            test.live(Kind::VIRTUAL_SERVICE, "agent-rollout").unwrap().text("/spec/hosts/1"),
+            Some("chat.example.com")
+        );
+        assert_eq!(test.live(Kind::SERVICE, "agent").unwrap().label("istio.io/use-waypoint"), Some("gate"));
+    });
+    test.assert_not_enforced("replicaWeighted", "web/all");
+    assert!(!test.uses_subsets() && test.live(Kind::DESTINATION_RULE, "agent-rollout").is_none());
+    assert_eq!(test.health().0, AgentHealth::Paused);
+}

@@ -15,7 +15,7 @@ use crate::object::{Kind, Object, ObjectKey};
 use crate::rollout::input::context::{AgentContext, name_taken};
 use crate::rollout::input::git::{AgentOrigin, ManifestStatus};
 use crate::rollout::input::version::{AgentVersion, UnresolvedReference};
-use crate::rollout::routing::istio::mesh::{is_mesh, mesh_routing};
+use crate::rollout::routing::istio::mesh::{is_in_use, mesh_routing};
 use crate::workload::of_deployment::{DeploymentInputs, render_workload};
 use crate::workload::{self, AgentSide, Inputs, RenderError, ResolvedProvider};
 
@@ -152,8 +152,8 @@ fn other_accounts<'a>(agent: &'a AgentContext<'_>) -> impl Iterator<Item = Optio
 
 /// The waypoint that routes the traffic of the Service.
 fn waypoint<'a>(agent: &'a AgentContext<'_>) -> Option<&'a str> {
-    let mesh = mesh_routing(&agent.spec).filter(|_| agent.routing.as_ref().is_ok_and(is_mesh))?;
-    mesh.waypoint.as_deref()
+    let waypoint = mesh_routing(&agent.spec)?.waypoint.as_deref()?;
+    is_in_use(agent).then_some(waypoint)
 }
 
 /// Fails if the agent has fields that only its manifest has, and the manifest is not applied. The

@@ -8,13 +8,13 @@ use crate::api::istio::{added_rules, not_the_service};
 use crate::api::names::{is_service_of, routes};
 use crate::api::routing::split::{Split, VARIANT_HEADER};
 use crate::api::workload::{service_key, service_name};
-use crate::api::{AgentRuntime, IstioRouting, MeshRouting};
+use crate::api::{AgentRuntime, IstioRouting, MeshRouting, TrafficMode};
 use crate::ids::Weight;
 use crate::object::{Kind, Object, ObjectKey};
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::routes::LiveRoutes;
 use crate::rollout::input::world::World;
-use crate::rollout::routing::istio::{injection, is_installed, rivals, service, subsets, waypoint};
+use crate::rollout::routing::istio::{injection, is_installed, mode_of, rivals, service, subsets, waypoint};
 use crate::rollout::state::routing::Routing;
 use crate::workload::{AgentSide, MeshUse, owned_by, service_port};
 
@@ -44,6 +44,23 @@ pub(crate) fn why_unavailable(world: &World, spec: &AgentRuntime) -> Option<Stri
 /// Whether the author of an agent without a `mode` must expect that it uses the mesh.
 pub(super) fn is_expected(world: &World, spec: &AgentRuntime) -> bool {
     why_outside(world, spec).is_none() || named_waypoint(spec).is_some() && waypoint::is_ambient(world)
+}
+
+/// Whether an agent uses this mode, or only does without its split because of the Service or
+/// another DestinationRule. Callers still depend on its waypoint and its hosts then.
+pub(crate) fn is_in_use(agent: &AgentContext<'_>) -> bool {
+    let Ok(routing) = &agent.routing else { return false };
+    let world = agent.world;
+    let spec = &agent.spec;
+    let is_wanted = matches!(mode_of(spec), None | Some(TrafficMode::Mesh))
+        && agent.rollout_spec().is_some_and(|rollout| rollout.external_routing().is_none());
+    let is_fallback = is_wanted && *routing == Routing::ReplicaWeighted;
+    is_mesh(routing) || is_fallback && why_outside(world, spec).is_none() && why_taken(world, spec).is_none()
+}
+
+/// Whether `mesh.hosts` has a host that only Serin's VirtualService leads to the agent.
+pub(super) fn has_other_hosts(agent: &AgentContext<'_>) -> bool {
+    hosts(agent.world, &agent.spec).iter().any(|host| !is_service_of(&agent.service, host))
 }
 
 fn named_waypoint(spec: &AgentRuntime) -> Option<&str> {
@@ -152,8 +169,7 @@ pub(crate) fn render(agent: &AgentContext<'_>, split: Option<&Split>) -> Option<
     };
     let hosts = hosts(world, &agent.spec);
     let mut http = vec![json!({"name": ROUTE, "route": route})];
-    if let Some(port) = service_port(&world.agent).filter(|_| !hosts.iter().all(|it| is_service_of(&agent.service, it)))
-    {
+    if let Some(port) = service_port(&world.agent).filter(|_| has_other_hosts(agent)) {
         // A host that Istio does not know is served on port 80, which the Service does not have.
         let mut route = route;
         for destination in route.as_array_mut().into_iter().flatten() {

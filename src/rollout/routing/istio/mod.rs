@@ -258,13 +258,22 @@ fn own_routes(agent: &AgentContext<'_>, target: RouteTarget<'_>) -> RouteChanges
     let is_used = !matches!(target, RouteTarget::None);
     let mut routes = world.live.iter().filter(|object| object.is_of(&Kind::VIRTUAL_SERVICE));
     let live = routes.find_map(|object| mesh::live_routes(&world.agent, object));
-    let is_needed = is_installed(world) && (is_used || live.is_some());
-    let objects = is_needed.then(|| mesh::render(agent, split)).flatten().into_iter().flatten();
-    if !is_used && live.is_some_and(|live| live.weight.is_none()) && agent.routes_effective_at().is_none() {
+    let serves_hosts = mesh::has_other_hosts(agent) && mesh::is_in_use(agent);
+    let is_needed = is_installed(world) && (is_used || serves_hosts || live.is_some());
+    let mut objects = Vec::from_iter(is_needed.then(|| mesh::render(agent, split)).flatten().into_iter().flatten());
+    let mut obsolete = Vec::new();
+    let has_rule = world.live.iter().any(|object| object.is_of(&Kind::DESTINATION_RULE));
+    if !is_used && live.is_none_or(|live| live.weight.is_none()) && (!has_rule || agent.routes_effective_at().is_none())
+    {
         // No proxy uses the subsets any more.
-        return RouteChanges { obsolete: objects.map(|object| object.key()).collect(), ..RouteChanges::default() };
+        let is_obsolete = |object: &mut Object| !serves_hosts || object.is_of(&Kind::DESTINATION_RULE);
+        obsolete.extend(objects.extract_if(.., is_obsolete).map(|object| object.key()));
     }
     let is_more = live.is_some_and(|live| split.map(|split| split.weight) > live.weight);
     let stage = if is_more { Stage::GiveWeight } else { Stage::TakeWeight };
-    RouteChanges { own: objects.map(|object| (stage, object)).collect(), ..RouteChanges::default() }
+    RouteChanges {
+        own: objects.into_iter().map(|object| (stage, object)).collect(),
+        obsolete,
+        ..RouteChanges::default()
+    }
 }

@@ -83,7 +83,8 @@ pub(crate) fn must_hide(agent: &AgentContext<'_>, rollout: Option<&ActiveRollout
     // After an earlier weight, the traffic returns to stable first.
     let given_up = rollout.map_or(0, |rollout| surge::may_lack(agent, rollout, &agent.state.pods).min(1));
     let has_returned = agent.stable_deployment.as_ref().is_some_and(|stable| stable.available + given_up >= total)
-        && (agent.routes.is_none() || agent.effective_weight() == Some(Weight::ZERO));
+        && (agent.routes.is_none_or(|routes| routes.weight.is_none())
+            || agent.effective_weight() == Some(Weight::ZERO));
     is_due && (agent.candidate_deployment.is_none() || has_returned)
 }
 
