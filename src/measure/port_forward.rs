@@ -24,8 +24,8 @@ use crate::object::{Object, ObjectKey, items};
 /// How long the API server and the kubelet may take to accept a connection.
 pub(super) const OPEN_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The cause of an end arrives with that end, but through another channel.
-const CAUSE_DELAY: Duration = Duration::from_millis(20);
+/// How long to wait for an error after the data stream closes. Errors use a separate channel.
+const ERROR_WAIT: Duration = Duration::from_millis(20);
 
 const BUFFER_BYTES: usize = 64 * 1024;
 
@@ -43,7 +43,6 @@ pub(crate) struct PodConnection {
 }
 
 /// A port of a pod that Serin may reach through the API server.
-#[derive(Clone)]
 pub(super) struct ForwardedPort {
     forwarder: Arc<dyn PortForwarder>,
     pod: ObjectKey,
@@ -67,8 +66,8 @@ impl ForwardedPort {
     pub(super) fn of(forwarder: Option<&Arc<dyn PortForwarder>>, pod: &Object, port: u16) -> Option<Self> {
         let forwarder = Arc::clone(forwarder?);
         // The loopback interface of such a pod is that of its node.
-        let is_on_node = pod.spec()["hostNetwork"] == true;
-        (is_of_own_deployment(pod) && declares(pod, port) && !is_on_node).then(|| Self {
+        let uses_host_network = pod.spec()["hostNetwork"] == true;
+        (is_of_own_deployment(pod) && declares(pod, port) && !uses_host_network).then(|| Self {
             forwarder,
             pod: pod.key(),
             port,
@@ -120,7 +119,7 @@ impl ForwardedPort {
             *fault.lock() = Some(ForwardingFault::OfCluster(why.clone()));
             why
         };
-        // This also stays if the timeout of the conversation comes first.
+        // Record the timeout in advance, because the conversation's timeout can cancel this call.
         let timed_out = blame_cluster("timed out");
         let opened = timeout(OPEN_TIMEOUT, self.forwarder.forward(&self.pod, self.port)).await;
         let connection = opened.map_err(|_| timed_out)?.map_err(|why| blame_cluster(&why))?;
@@ -139,7 +138,7 @@ async fn relay(client: DuplexStream, connection: PodConnection, fault: LastFault
         Ok(_) = copy(&mut from_client, &mut to_pod) => return,
         _ = copy(&mut from_pod, &mut to_client) => {}
     }
-    let found = match timeout(CAUSE_DELAY, connection.error).await {
+    let found = match timeout(ERROR_WAIT, connection.error).await {
         // The message of the runtime is long, and has the ID of the sandbox.
         Ok(Some(why)) if why.contains("connection refused") => ForwardingFault::OfPod(
             "connection refused; for port forwarding, it must listen on localhost too".to_owned(),
@@ -162,7 +161,7 @@ fn for_origin_server(request: Request) -> Option<hyper::Request<Body>> {
     Some(request)
 }
 
-/// Any pod can have the labels of an agent.
+/// Checks the owner of a pod, because any pod can have the labels of an agent.
 fn is_of_own_deployment(pod: &Object) -> bool {
     let Some((agent, hash)) = agent_of_pod(pod).zip(pod.label("pod-template-hash")) else { return false };
     let replica_sets = ["", "-stable", "-canary"].map(|suffix| format!("{agent}{suffix}-{hash}"));

@@ -123,7 +123,7 @@ known_kind! {
 }
 
 impl Kind {
-    const fn known(group: &'static str, version: &'static str, kind: &'static str) -> Self {
+    pub(crate) const fn known(group: &'static str, version: &'static str, kind: &'static str) -> Self {
         Self { group: Cow::Borrowed(group), version: Cow::Borrowed(version), kind: Cow::Borrowed(kind) }
     }
 

@@ -28,25 +28,11 @@ const ONLY_FOR_INIT: [(&str, &str); 5] = [
     ("keda.sh/v1alpha1", "TriggerAuthentication"),
 ];
 
-/// The kinds that the daemon watches because they can lead requests past the routes of a mesh.
-#[derive(Clone, Copy)]
-pub(crate) enum RouteNeighbour {
-    Ingress,
-    Sidecar,
-}
+pub(crate) const INGRESS: Kind = Kind::known("networking.k8s.io", "v1", "Ingress");
+pub(crate) const SIDECAR: Kind = Kind::known("networking.istio.io", "v1", "Sidecar");
 
-impl RouteNeighbour {
-    pub(crate) fn kind(self) -> Kind {
-        match self {
-            Self::Ingress => Kind::from_api_version("networking.k8s.io/v1", "Ingress"),
-            Self::Sidecar => Kind::from_api_version("networking.istio.io/v1", "Sidecar"),
-        }
-    }
-
-    pub(crate) fn kinds() -> [Kind; 2] {
-        [Self::Ingress, Self::Sidecar].map(Self::kind)
-    }
-}
+/// The daemon watches these kinds, because they can let requests bypass Istio's routes.
+pub(crate) const ROUTE_NEIGHBOURS: [Kind; 2] = [INGRESS, SIDECAR];
 
 /// The kinds that the daemon watches for the status.
 pub(crate) fn watched_neighbours() -> impl Iterator<Item = Kind> {
@@ -56,7 +42,7 @@ pub(crate) fn watched_neighbours() -> impl Iterator<Item = Kind> {
 /// Whether only the opt-in role `serin-neighbours` allows reading this kind.
 pub(crate) fn needs_neighbours_role(kind: &Kind) -> bool {
     let is_in_other_role = ["", "policy", "elbv2.k8s.aws"].contains(&&*kind.group);
-    !is_in_other_role && watched_neighbours().chain(RouteNeighbour::kinds()).any(|watched| watched == *kind)
+    !is_in_other_role && watched_neighbours().chain(ROUTE_NEIGHBOURS).any(|watched| watched == *kind)
 }
 
 /// The kinds that `serin init` lists, apart from Deployments.

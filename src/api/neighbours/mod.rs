@@ -33,7 +33,7 @@ use crate::api::version::Edit;
 use crate::api::workload::{Isolation, Workload, pod_source, scaled_deployment};
 use crate::object::{Kind, Object, ObjectKey, items};
 
-pub(crate) use kinds::{RouteNeighbour, kinds_for_init, needs_neighbours_role, watched_neighbours};
+pub(crate) use kinds::{INGRESS, ROUTE_NEIGHBOURS, SIDECAR, kinds_for_init, needs_neighbours_role, watched_neighbours};
 pub(crate) use network_policy::is_network_policy;
 pub(crate) use selectors::may_block_tests;
 
@@ -63,7 +63,7 @@ pub(crate) struct NeighbourFindings {
     pub(crate) causes: BTreeSet<ObjectKey>,
     /// The one of the `warnings` that says that users reach a candidate at weight 0.
     pub(crate) gate_bypass: Option<String>,
-    /// The one of the `warnings` that says that NetworkPolicies keep Serin out.
+    /// The warning that NetworkPolicies block the tests. It is also in `warnings`.
     pub(crate) isolation: Option<String>,
 }
 

@@ -8,7 +8,7 @@ use crate::api::routing::istio_hosts::ROOT_NAMESPACES;
 use crate::object::{Kind, Object};
 use crate::text::some_of;
 
-/// The labels of a namespace or a pod that add it to the mesh, unless they have the other value.
+/// The labels that add a namespace or a pod to the mesh, each with the value that opts out.
 const MESH_LABELS: [(&str, &str); 4] = [
     ("istio-injection", "disabled"),
     ("istio.io/rev", ""),

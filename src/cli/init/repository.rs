@@ -64,7 +64,6 @@ impl TeamRepository<'_> {
     }
 }
 
-/// The items of a list. Any other value has none.
 /// Whether a `document` is a manifest or a patch of a `deployment`, with its image. Kustomize can
 /// add a prefix and a suffix to its name.
 pub(super) fn has_live_image(document: &Value, deployment: &Object) -> bool {

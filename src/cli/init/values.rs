@@ -155,11 +155,11 @@ impl SerinValues {
     /// Turns port forwarding on. `false`: the values already decide about it.
     pub(super) fn request_port_forwarding(&mut self) -> bool {
         let setting = slot(&mut self.0, "/settings/portForward");
-        let is_open = setting.is_null();
-        if is_open {
+        let is_unset = setting.is_null();
+        if is_unset {
             *setting = true.into();
         }
-        is_open
+        is_unset
     }
 
     pub(super) fn forwards_ports(&self) -> bool {

@@ -41,7 +41,7 @@ use tokio::task::JoinSet;
 
 use super::{ClusterError, ClusterReader, one_or_all, with_text};
 use crate::api::names::WORKLOAD_LABEL;
-use crate::api::neighbours::{RouteNeighbour, watched_neighbours};
+use crate::api::neighbours::{ROUTE_NEIGHBOURS, watched_neighbours};
 use crate::manifest::Namespaces;
 use crate::manifest::workload::followed::PUBLISHES_UNREADY;
 use crate::object::{Kind, Object, ObjectKey};
@@ -258,7 +258,7 @@ impl ClusterReader for ApiServer {
         Some(self.of_other_tools.get_or_init(|| {
             let unmarked = |kind| WatchedKind::without_label(kind, WORKLOAD_LABEL).read_only();
             let mut watches = vec![unmarked(Kind::DEPLOYMENT), unmarked(Kind::SERVICE).indexed_by(PUBLISHES_UNREADY)];
-            let others = watched_neighbours().filter(|kind| *kind != Kind::SERVICE).chain(RouteNeighbour::kinds());
+            let others = watched_neighbours().filter(|kind| *kind != Kind::SERVICE).chain(ROUTE_NEIGHBOURS);
             watches.extend(others.map(|kind| unmarked(kind).optional()));
             self.watching(&watches)
         }))

@@ -27,7 +27,7 @@ pub(crate) struct NeighbourLists(Mutex<BTreeMap<(Kind, String), ListCell>>);
 
 impl NeighbourLists {
     async fn list(&self, cluster: &dyn ClusterReader, kind: &Kind, namespace: &str) -> Result<Listed, ClusterError> {
-        // After an invalidation during the read, the result fills a cell that nobody finds.
+        // An invalidation during the read removes this cell, so a stale result is not cached.
         let cell = Arc::clone(self.0.lock().entry((kind.clone(), namespace.to_owned())).or_default());
         if let Some(known) = cell.get() {
             return Ok(known.clone());

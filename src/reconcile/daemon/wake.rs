@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::api::neighbours::{RouteNeighbour, is_network_policy};
+use crate::api::neighbours::{INGRESS, SIDECAR, is_network_policy};
 use crate::api::prompt_pack::PACK_NAME;
 use crate::api::workload::{AUTOSCALER_KINDS, agent_of_pod, scaled_deployment};
 use crate::apply::is_of_source;
@@ -26,12 +26,10 @@ impl Controller {
     pub async fn tasks_after_change(&self, changed: &ObjectKey) -> Result<Vec<Task>, PassError> {
         self.agents.neighbours.invalidate(changed);
         let mut agents = match &changed.kind {
-            kind if is_network_policy(kind) || *kind == RouteNeighbour::Ingress.kind() => {
+            kind if is_network_policy(kind) || *kind == INGRESS => {
                 self.reference_index.to(&Referent::Neighbours(changed.namespace.clone()))
             }
-            kind if *kind == RouteNeighbour::Sidecar.kind() => {
-                self.reference_index.to(&Referent::Neighbours(String::new()))
-            }
+            kind if *kind == SIDECAR => self.reference_index.to(&Referent::Neighbours(String::new())),
             kind if *kind == Kind::PROMPT_PACK => self.agents_with_pack(changed).await?,
             kind if *kind == Kind::WORKSPACE => self.agents_in_workspace(changed).await?,
             kind if *kind == Kind::POD => {

@@ -10,7 +10,7 @@ use serde_json::Value;
 use super::{service, waypoint};
 use crate::api::IstioRouting;
 use crate::api::istio::{HOSTS, is_for_mesh, subset};
-use crate::api::neighbours::RouteNeighbour;
+use crate::api::neighbours::{INGRESS, SIDECAR};
 use crate::api::routing::istio_hosts::{is_public, leads_to, matches_service, used_destinations};
 use crate::api::workload::{has_workload_ref, pod_source};
 use crate::ids::AgentKey;
@@ -23,11 +23,7 @@ use crate::text::some_of;
 pub(super) fn lookups(world: &World) -> Vec<RelatedLookup> {
     let beside = |kind| RelatedLookup::List { kind, namespace: world.agent.namespace().to_owned() };
     let anywhere = |kind| RelatedLookup::List { kind, namespace: String::new() };
-    let mut lookups = vec![
-        beside(RouteNeighbour::Ingress.kind()),
-        anywhere(RouteNeighbour::Sidecar.kind()),
-        anywhere(Kind::HTTP_ROUTE),
-    ];
+    let mut lookups = vec![beside(INGRESS), anywhere(SIDECAR), anywhere(Kind::HTTP_ROUTE)];
     if has_workload_ref(&world.agent) {
         lookups.push(beside(Kind::SERVICE));
     }
@@ -37,7 +33,7 @@ pub(super) fn lookups(world: &World) -> Vec<RelatedLookup> {
     lookups
 }
 
-/// One sentence for each way past the routes of `routing`.
+/// One message for each path that bypasses the routes of `routing`.
 pub(super) fn find(agent: &AgentContext<'_>, routing: &IstioRouting) -> Vec<String> {
     let world = agent.world;
     let key = ObjectKey::new(Kind::VIRTUAL_SERVICE, &agent.key.namespace, &routing.virtual_service);
@@ -86,7 +82,7 @@ fn other_routes(agent: &AgentContext<'_>, routing: &IstioRouting, own: &ObjectKe
 fn has_parent(world: &World, delegate: &ObjectKey) -> bool {
     world.found(Kind::VIRTUAL_SERVICE).any(|parent| {
         items(&parent.spec()["http"])
-            .any(|route| names(parent, &route["delegate"], &delegate.namespace, &delegate.name))
+            .any(|route| refers_to(parent, &route["delegate"], &delegate.namespace, &delegate.name))
     })
 }
 
@@ -125,11 +121,11 @@ fn is_ingress_of(service: &AgentKey, ingress: &Object) -> bool {
 
 fn is_route_of(service: &AgentKey, route: &Object) -> bool {
     let mut backends = items(&route.spec()["rules"]).flat_map(|rule| items(&rule["backendRefs"]));
-    backends.any(|backend| backend["weight"] != 0 && names(route, backend, &service.namespace, &service.name))
+    backends.any(|backend| backend["weight"] != 0 && refers_to(route, backend, &service.namespace, &service.name))
 }
 
 /// Whether a `reference` in `object` has this namespace and name.
-fn names(object: &Object, reference: &Value, namespace: &str, name: &str) -> bool {
+fn refers_to(object: &Object, reference: &Value, namespace: &str, name: &str) -> bool {
     reference["name"] == name && reference["namespace"].as_str().unwrap_or(object.namespace()) == namespace
 }
 
@@ -151,8 +147,7 @@ fn within_mesh(agent: &AgentContext<'_>, routes: &Object) -> Vec<String> {
     if !is_public(routes) {
         found.push(format!("callers outside the `exportTo` of {} bypass the split", routes.key()));
     }
-    let kind = RouteNeighbour::Sidecar.kind();
-    let sidecars = world.routers.related.objects.iter().filter(|object| object.is_of(&kind));
+    let sidecars = world.routers.related.objects.iter().filter(|object| object.is_of(&SIDECAR));
     let sidecars = some_of(sidecars.filter(|sidecar| omits_routes(agent, sidecar)).map(|sidecar| sidecar.key()));
     if !sidecars.is_empty() {
         found.push(format!(

@@ -23,12 +23,12 @@ pub(super) fn of_routing(agent: &AgentContext<'_>, routing: &Routing) -> Routing
     if mesh::is_mesh(routing) {
         findings.problem = mesh::why_uncertain(agent.world, &agent.spec);
     } else {
-        add_of_external(agent, &objects, &mut findings);
+        check_external(agent, &objects, &mut findings);
     }
     findings
 }
 
-fn add_of_external(agent: &AgentContext<'_>, objects: &IstioRouting, findings: &mut RoutingFindings) {
+fn check_external(agent: &AgentContext<'_>, objects: &IstioRouting, findings: &mut RoutingFindings) {
     findings.problem = external::why_uncertain(agent.world, objects);
     let is_for_gateways = external::virtual_service(agent.world, objects).is_some_and(|routes| !is_for_mesh(routes));
     if is_for_gateways {

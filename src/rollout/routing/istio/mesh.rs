@@ -46,8 +46,8 @@ pub(super) fn is_expected(world: &World, spec: &AgentRuntime) -> bool {
     why_outside(world, spec).is_none() || named_waypoint(spec).is_some() && waypoint::is_ambient(world)
 }
 
-/// Whether an agent uses this mode, or only does without its split because of the Service or
-/// another DestinationRule. Callers still depend on its waypoint and its hosts then.
+/// Whether an agent uses this mode, or has fallen back only because of its Service or another
+/// DestinationRule. In both cases, callers depend on its waypoint and its hosts.
 pub(crate) fn is_in_use(agent: &AgentContext<'_>) -> bool {
     let Ok(routing) = &agent.routing else { return false };
     let world = agent.world;
@@ -58,7 +58,7 @@ pub(crate) fn is_in_use(agent: &AgentContext<'_>) -> bool {
     is_mesh(routing) || is_fallback && why_outside(world, spec).is_none() && why_taken(world, spec).is_none()
 }
 
-/// Whether `mesh.hosts` has a host that only Serin's VirtualService leads to the agent.
+/// Whether `mesh.hosts` has a host other than the agent's Service.
 pub(super) fn has_other_hosts(agent: &AgentContext<'_>) -> bool {
     hosts(agent.world, &agent.spec).iter().any(|host| !is_service_of(&agent.service, host))
 }

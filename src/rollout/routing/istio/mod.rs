@@ -136,8 +136,8 @@ impl Router for Istio {
         if has_routes { bypasses::lookups(world) } else { Vec::new() }
     }
 
-    /// Objects that wake no agent matter if a rollout uses Istio, or if the spec asks for the mesh
-    /// and the pods are not in one.
+    /// Polls the namespace and the related objects while a rollout uses Istio, or while the spec
+    /// asks for a mesh that is unavailable.
     fn wake_at(&self, agent: &AgentContext<'_>, state: &RolloutState) -> Option<Timestamp> {
         let lacks_mesh = mode_of(&agent.spec) == Some(TrafficMode::Mesh) && !agent.routing.as_ref().is_ok_and(is_mesh);
         let is_used = matches!(state.routing().and_then(Routing::mode), Some(mesh::MODE | external::MODE));
@@ -223,7 +223,7 @@ fn objects_of(agent: &AgentContext<'_>, routing: &Routing) -> Option<IstioRoutin
     }
 }
 
-/// Routes leave the subsets at once if these would fail requests, whatever the phase.
+/// In any phase, routes stop using the subsets as soon as requests to them would fail.
 fn target<'a>(agent: &AgentContext<'_>, state: &RolloutState, routing: &Routing, split: &'a Split) -> RouteTarget<'a> {
     let world = agent.world;
     let Some(objects) = objects_of(agent, routing) else { return RouteTarget::None };
@@ -263,9 +263,9 @@ fn own_routes(agent: &AgentContext<'_>, target: RouteTarget<'_>) -> RouteChanges
     let mut objects = Vec::from_iter(is_needed.then(|| mesh::render(agent, split)).flatten().into_iter().flatten());
     let mut obsolete = Vec::new();
     let has_rule = world.live.iter().any(|object| object.is_of(&Kind::DESTINATION_RULE));
-    if !is_used && live.is_none_or(|live| live.weight.is_none()) && (!has_rule || agent.routes_effective_at().is_none())
-    {
-        // No proxy uses the subsets any more.
+    let is_split = live.is_some_and(|live| live.weight.is_some());
+    let proxies_may_use_subsets = is_split || has_rule && agent.routes_effective_at().is_some();
+    if !is_used && !proxies_may_use_subsets {
         let is_obsolete = |object: &mut Object| !serves_hosts || object.is_of(&Kind::DESTINATION_RULE);
         obsolete.extend(objects.extract_if(.., is_obsolete).map(|object| object.key()));
     }
