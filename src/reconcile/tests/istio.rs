@@ -185,3 +185,16 @@ fn a_fallback_keeps_the_other_hosts_and_the_waypoint_that_callers_depend_on() {
     assert!(!test.uses_subsets() && test.live(Kind::DESTINATION_RULE, "agent-rollout").is_none());
     assert_eq!(test.health().0, AgentHealth::Paused);
 }
+
+#[test]
+fn an_explicit_external_mode_needs_a_waypoint_in_an_ambient_mesh() {
+    let test = paused(&EXTERNAL.replacen('{', "{mode: external, ", 1), |test| {
+        write_routes(test, "agent", [100, 0, 0], &[]);
+        let key = ObjectKey::new(Kind::NAMESPACE, "", "prod");
+        let mut namespace = Object::bare(&key);
+        namespace.set(&["metadata", "labels", "istio.io/dataplane-mode"], "ambient");
+        test.cluster.delete_by_hand("kubectl", &key);
+        test.cluster.create("kubectl", &namespace).unwrap();
+    });
+    test.assert_not_enforced("external", "with istio.io/use-waypoint=NAME");
+}

@@ -142,7 +142,7 @@ fn within_mesh(agent: &AgentContext<'_>, routes: &Object) -> Vec<String> {
     let world = agent.world;
     let mut found = Vec::from_iter(service::why_not_split(world));
     if waypoint::is_ambient(world) {
-        found.extend(waypoint::why_none(world, None).or_else(|| waypoint::why_unused(world)));
+        found.extend(waypoint::why_unlabelled(world, "NAME").or_else(|| waypoint::why_unused(world)));
     }
     if !is_public(routes) {
         found.push(format!("callers outside the `exportTo` of {} bypass the split", routes.key()));

@@ -1,6 +1,5 @@
 //! Finds the Istio objects that concern the Service of an agent, in all namespaces.
 
-use super::mesh;
 use crate::api::istio::HOSTS;
 use crate::api::names::service_of_host;
 use crate::api::workload::service_name;
@@ -26,7 +25,7 @@ pub(super) fn kinds() -> Vec<RouterKind> {
     ]
 }
 
-/// Also looks up the namespace if its labels decide whether the agent is in the mesh.
+/// Also looks up the namespace, whose labels select sidecars or a waypoint.
 pub(super) fn of_agent(agent: &Object, settings: &WorkloadSettings) -> Vec<RouterLookup> {
     let routing = &agent.spec()["rollout"]["trafficRouting"];
     let mut lookups = Vec::new();
@@ -56,7 +55,7 @@ pub(super) fn of_agent(agent: &Object, settings: &WorkloadSettings) -> Vec<Route
     if let Some(of_user) = routing["istio"]["virtualService"]["name"].as_str() {
         add(&Kind::VIRTUAL_SERVICE, DELEGATES, ALL_NAMESPACES, of_user);
     }
-    if routing["mode"].as_str().is_none_or(|mode| mode == mesh::MODE) && settings.mesh == MeshUse::Detect {
+    if settings.mesh != MeshUse::Never {
         lookups.push(RouterLookup::Object(ObjectKey::new(Kind::NAMESPACE, "", agent.namespace())));
     }
     lookups

@@ -8,25 +8,28 @@ use crate::rollout::input::world::World;
 const MODE: &str = "istio.io/dataplane-mode";
 const USE_WAYPOINT: &str = "istio.io/use-waypoint";
 
+const NEEDED: &str = "an ambient mesh splits traffic only with a waypoint";
+
 /// A pod with a sidecar is not in the ambient mesh.
 pub(super) fn is_ambient(world: &World) -> bool {
     let Some(namespace) = world.found(Kind::NAMESPACE).next() else { return false };
     pod_label(world, MODE).or(namespace.label(MODE)) == Some("ambient") && why_no_sidecar(world, namespace).is_some()
 }
 
-/// Why the Service uses no waypoint. `named` is `mesh.waypoint`.
+/// Why the Service would use no waypoint in the mode `mesh`. `named` is `mesh.waypoint`.
 pub(super) fn why_none(world: &World, named: Option<&str>) -> Option<String> {
-    let is_labelled_by_serin = !has_workload_ref(&world.agent);
-    if named.is_some() && is_labelled_by_serin || gateway(world).is_some() {
-        return None;
+    if has_workload_ref(&world.agent) {
+        return why_unlabelled(world, named.unwrap_or("NAME"));
     }
-    let hint = if is_labelled_by_serin {
-        "set trafficRouting.mesh.waypoint".to_owned()
-    } else {
-        let service = service_key(&world.agent);
-        format!("label Service {service} or its namespace with {USE_WAYPOINT}={}", named.unwrap_or("NAME"))
-    };
-    Some(format!("an ambient mesh splits traffic only with a waypoint; {hint}"))
+    // Serin labels its own Service.
+    (named.is_none() && gateway(world).is_none()).then(|| format!("{NEEDED}; set trafficRouting.mesh.waypoint"))
+}
+
+/// The message if no label selects a waypoint. It proposes `waypoint`.
+pub(super) fn why_unlabelled(world: &World, waypoint: &str) -> Option<String> {
+    let service = service_key(&world.agent);
+    let message = || format!("{NEEDED}; label Service {service} or its namespace with {USE_WAYPOINT}={waypoint}");
+    gateway(world).is_none().then(message)
 }
 
 /// The Gateway of the waypoint that the labels name.
