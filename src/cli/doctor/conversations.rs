@@ -11,6 +11,7 @@ use crate::api::analysis::conversation::{ConversationQuery, Pricing};
 use crate::api::analysis::placeholders::BuiltInArguments;
 use crate::chain::Chain;
 use crate::cluster::ClusterReader;
+use crate::measure::conversation::Responder;
 use crate::measure::port_forward::PortForwarder;
 use crate::measure::{FinishedConversations, HttpMetricSource, MeasurementAccess as _, MetadataServices, conversation};
 use crate::object::{Kind, Object, ObjectKey};
@@ -30,7 +31,7 @@ const FORWARDING_HINT: &str = "try `kubectl port-forward` to the same pod and po
 
 /// What a request to a pod of stable has shown.
 enum PodResponse {
-    Received,
+    Received(Responder),
     NoReadyPod,
     /// Why a ready pod gives no response.
     Missing(String),
@@ -65,7 +66,12 @@ pub(super) async fn check(
     let checks = stream::iter(found).map(|(agent, query)| async move {
         let name = agent.agent_key();
         match examine(cluster, source, &agent, query).await {
-            Ok(PodResponse::Received) => {
+            Ok(PodResponse::Received(Responder::MeshPolicy)) => {
+                // The policy may allow the method and the path of the tests.
+                let message = format!("{name}: an AuthorizationPolicy denies `HEAD /`, so it may deny the tests too");
+                DoctorCheck::unknown(CHECK, message, conversation::BLOCKED_HINT)
+            }
+            Ok(PodResponse::Received(Responder::Agent)) => {
                 DoctorCheck::ok(CHECK, format!("{name}: the tests are valid, and a pod responds"))
             }
             Ok(PodResponse::NoReadyPod) => {
@@ -117,7 +123,10 @@ async fn examine(
         query,
     };
     let access = AgentAccess { cluster, agent: &agent, finished: &FinishedConversations::default() };
-    let Err(why) = conversation::check(source, &request, &access).await? else { return Ok(PodResponse::Received) };
+    let why = match conversation::check(source, &request, &access).await? {
+        Ok(responder) => return Ok(PodResponse::Received(responder)),
+        Err(why) => why,
+    };
     let has_ready_pod =
         access.pods(AgentSide::Stable).await?.iter().any(|pod| !pod.is_terminating() && !is_unready(pod));
     Ok(if has_ready_pod { PodResponse::Missing(why) } else { PodResponse::NoReadyPod })

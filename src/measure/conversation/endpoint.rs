@@ -94,6 +94,23 @@ pub(super) struct AgentServer {
     pub(super) forwarded: Option<ForwardedPort>,
 }
 
+/// Who has sent a response.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Responder {
+    Agent,
+    /// Istio's sidecar has denied the request.
+    MeshPolicy,
+}
+
+impl Responder {
+    fn of(response: &Response) -> Self {
+        let headers = response.headers();
+        let is_of_sidecar = headers.get("server").is_some_and(|name| name == "istio-envoy")
+            && !headers.contains_key("x-envoy-upstream-service-time");
+        if is_of_sidecar && response.status() == StatusCode::FORBIDDEN { Self::MeshPolicy } else { Self::Agent }
+    }
+}
+
 /// The requests of one conversation.
 pub(super) struct Line<'a> {
     endpoint: &'a AgentEndpoint,
@@ -139,14 +156,14 @@ impl AgentEndpoint {
     }
 
     /// Checks that the server responds at all, with a request that starts no conversation.
-    pub(super) async fn knock(&self) -> Result<(), String> {
+    pub(crate) async fn knock(&self) -> Result<Responder, String> {
         let server = self.next_server()?;
         let mut url = server.url.clone();
         url.set_path("/");
         let request = Request::new(Method::HEAD, url);
         let response = timeout(CONNECT_TIMEOUT, self.execute(server, request, &LastFault::default())).await;
         let response = response.unwrap_or_else(|_| Err("operation timed out".to_owned()));
-        response.map(drop).map_err(|why| format!("{}: {why}", server.url.authority()))
+        response.map(|response| Responder::of(&response)).map_err(|why| format!("{}: {why}", server.url.authority()))
     }
 
     async fn execute(&self, server: &AgentServer, request: Request, fault: &LastFault) -> Result<Response, String> {
@@ -155,10 +172,7 @@ impl AgentEndpoint {
         }
         let response = self.client.execute(request).await;
         let may_be_blocked = match &response {
-            Ok(response) => {
-                let is_of_sidecar = response.headers().get("server").is_some_and(|name| name == "istio-envoy");
-                is_of_sidecar && response.status() == StatusCode::FORBIDDEN
-            }
+            Ok(response) => Responder::of(response) == Responder::MeshPolicy,
             Err(error) => error.is_request(),
         };
         self.may_be_blocked.fetch_or(may_be_blocked, Ordering::Relaxed);

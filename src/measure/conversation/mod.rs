@@ -50,7 +50,7 @@ pub use batch::FinishedConversations;
 use batch::cases_of;
 use batch::hold;
 use endpoint::AgentServer;
-pub(crate) use endpoint::{AgentEndpoint, EndpointSettings, Respondent};
+pub(crate) use endpoint::{AgentEndpoint, EndpointSettings, Respondent, Responder};
 pub(crate) use events::CUT_OFF;
 pub(crate) use judge::{Judge, JudgeTask};
 pub(crate) use pairs::{JudgedPair, check_stable, sum_up_pairs, without_shared_errors};
@@ -151,7 +151,7 @@ pub(crate) async fn check(
     source: &HttpMetricSource,
     request: &ConversationRequest,
     access: &dyn MeasurementAccess,
-) -> Result<Result<(), String>, String> {
+) -> Result<Result<Responder, String>, String> {
     cases_of(request)?;
     if let Some(provider) = &request.judge {
         judge(source, provider, access).await?;

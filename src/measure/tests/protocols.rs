@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 use super::conversation::{Agent, body};
 use super::{Reply, TestServer, json_response, response};
 use crate::api::analysis::conversation::Pricing;
+use crate::measure::conversation::{Responder, check};
 use crate::object::{Kind, Object, ObjectKey};
 
 pub(super) fn ok(body: Value) -> Reply {
@@ -261,4 +262,15 @@ async fn cookies_last_for_one_conversation() {
     let requests = server.requests().concat();
     let sent = Vec::from_iter(requests.lines().filter_map(|line| line.strip_prefix("cookie: ")));
     assert_eq!(sent, ["lang=en", "lang=en; sid=1", "lang=en", "lang=en"]);
+}
+
+#[tokio::test]
+async fn a_denial_by_the_sidecar_is_no_response_of_the_agent() {
+    for (header, expected) in [("", Responder::MeshPolicy), ("\r\nx-envoy-upstream-service-time: 1", Responder::Agent)]
+    {
+        let denial = response(&format!("403 Forbidden\r\nserver: istio-envoy{header}"), "text/plain", "");
+        let server = TestServer::always(Reply::Response(denial)).await;
+        let agent = Agent::new(&server.url, &server.url, "tests: [{turns: [{message: a}]}]");
+        assert_eq!(check(&super::source(), &agent.request, &agent).await, Ok(Ok(expected)));
+    }
 }
