@@ -75,6 +75,12 @@ async fn check_pushes(
     repository: &Mirror,
 ) -> Vec<DoctorCheck> {
     let about = format!("{}: ", source.options.name);
+    if !source.options.rules.decides && settings.status_branch.is_none() {
+        return vec![DoctorCheck::ok(
+            "git push",
+            format!("{about}not needed, because decisions and the status branch are off"),
+        )];
+    }
     if let Err(error) = repository.check_push() {
         return vec![DoctorCheck::error("git push", &about, &error)];
     }

@@ -341,10 +341,10 @@ fn git_fetch(clone: &Path, remote: &str, refs: &str) -> Result<(), String> {
 fn fetch_hint(repository: &StatusRepository) -> &'static str {
     match repository {
         StatusRepository::Clone(clone) if clone.has_working_tree() => {
-            "\n  hint: Serin writes it a few seconds after it starts; if the server has it, run git fetch"
+            "\n  hint: unless `statusBranch` is off, Serin writes it a few seconds after it starts; if the server has it, run git fetch"
         }
         StatusRepository::Clone(_) | StatusRepository::Remote(_) => {
-            "\n  hint: Serin writes it a few seconds after it starts"
+            "\n  hint: unless `statusBranch` is off, Serin writes it a few seconds after it starts"
         }
     }
 }
@@ -376,7 +376,10 @@ mod tests {
         git(dir.path(), &["init", "--quiet", "--bare", "server"]);
         let text = |failure: Option<Failure>| failure.unwrap().text().to_owned();
         let missing = text(open(&server, None).await.err());
-        assert!(missing.ends_with("hint: Serin writes it a few seconds after it starts"), "{missing}");
+        assert!(
+            missing.ends_with("hint: unless `statusBranch` is off, Serin writes it a few seconds after it starts"),
+            "{missing}"
+        );
 
         git(dir.path(), &["init", "--quiet", "--initial-branch=serin/status/prod", "clone"]);
         std::fs::create_dir_all(clone.join("shop/beta/history")).unwrap();

@@ -228,7 +228,9 @@ fn await_clusters(
         Some(_) => "Serin 0.2.0 and later write it a few seconds after their start, unless it is turned off",
         None => "Serin 0.2.0 and later write it a few seconds after their start; to wait for that, set --timeout",
     };
-    clusters.ok_or_else(|| not_found("no status branch of a running cluster found".to_owned(), hint))
+    let without_branch = "with a read-only token, use `serin wait AGENT --in-cluster`";
+    clusters
+        .ok_or_else(|| not_found("no status branch of a running cluster found".to_owned(), hint).hint(without_branch))
 }
 
 /// The commit, and the sources that apply it.

@@ -185,9 +185,10 @@ fn waiting_for(agent: &AgentContext<'_>, next: &Transition, decision: Option<&De
         Some((Phase::Promoting, _)) => {
             Some(waiting.unwrap_or_else(|| "waiting for the rolling update of stable".to_owned()))
         }
-        Some((Phase::RollingBack { .. }, id)) => {
-            joined(waiting, push("rollback", Some(id)).or_else(|| reverting(agent, next)))
-        }
+        Some((Phase::RollingBack { .. }, id)) => joined(
+            waiting,
+            push("rollback", Some(id)).or_else(|| reverting(agent, next)).or_else(|| not_reverting(agent, next)),
+        ),
         None => {
             // A rollback is not due while the state changes, but `serin wait` reads each status.
             let rollback = rollback(agent, &next.state);
@@ -206,16 +207,16 @@ fn waiting_for(agent: &AgentContext<'_>, next: &Transition, decision: Option<&De
             let can_edit_version = matches!(agent.world.version_origin, VersionOrigin::Git);
             let would_help = can_edit_version && !is_futile && !is_needless;
             let waiting = if is_advice && !would_help { None } else { waiting };
-            joined(waiting, not_pushed.or_else(|| reverting(agent, next).filter(|_| is_needless)))
+            let revert = if is_needless { reverting(agent, next) } else { not_reverting(agent, next) };
+            joined(waiting, not_pushed.or(revert))
         }
     }
 }
 
 /// Says where a rejected edit still is, if nothing keeps Serin from reverting it.
 pub(super) fn reverting(agent: &AgentContext<'_>, next: &Transition) -> Option<String> {
-    let rejected =
-        next.state.rejection(&agent.candidate.as_ref().filter(|_| on_edit::is_candidate_edit(agent))?.digest)?;
-    if !agent.world.origin.will_push(Some(&rejected.rollout)) || next.state.has_undeployed_revert() {
+    let rejected = unreverted_edit(agent, next)?;
+    if !agent.world.origin.will_push(Some(&rejected.rollout)) {
         return None;
     }
     let title = &rejected.candidate.title;
@@ -227,6 +228,30 @@ pub(super) fn reverting(agent: &AgentContext<'_>, next: &Transition) -> Option<S
         }
         VersionOrigin::Cluster(_) => format!("{DEPLOYMENT_HAS}, {title}; {SEARCHING}"),
     })
+}
+
+/// Says what to do about the rejected version of a Deployment, with `decisions: false`.
+fn not_reverting(agent: &AgentContext<'_>, next: &Transition) -> Option<String> {
+    let decides =
+        !matches!(agent.world.origin, AgentOrigin::Git(GitView { decision: DecisionProgress::Elsewhere, .. }));
+    if decides || matches!(agent.world.version_origin, VersionOrigin::Git) {
+        return None;
+    }
+    let rejected = unreverted_edit(agent, next)?;
+    let advice = match next.state.deployed_commit() {
+        Some(commit) if has_commit_to_revert(agent, &next.state, rejected) => {
+            format!("revert commit {}, and deploy that", commit.short())
+        }
+        _ => "deploy the stable version again".to_owned(),
+    };
+    Some(format!("{DEPLOYMENT_HAS}, {}; this cluster has `decisions: false`, so {advice}", rejected.candidate.title))
+}
+
+fn unreverted_edit<'a>(agent: &AgentContext<'_>, next: &'a Transition) -> Option<&'a RejectedCandidate> {
+    if !on_edit::is_candidate_edit(agent) || next.state.has_undeployed_revert() {
+        return None;
+    }
+    next.state.rejection(&agent.candidate.as_ref()?.digest)
 }
 
 /// Whether the commit behind the rejected version of a Deployment is known, and may be reverted.

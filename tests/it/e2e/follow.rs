@@ -204,3 +204,61 @@ async fn init_asks_if_a_stateful_set_other_than_a_database_may_be_the_agent() {
     let output = serin_in(site.clone.directory(), &["init", "--follow", "-n", &site.namespace, &kubeconfig]);
     assert!(output.code == 2 && output.stderr.contains("workload: cache, StatefulSet bot\n"), "{}", output.stderr);
 }
+
+#[tokio::test]
+#[ignore = "needs a control plane"]
+async fn without_any_push_releases_are_promoted_and_rolled_back_and_reverts_can_follow_later() {
+    let site = Site::empty().await;
+    // Without a status branch, commands find their source in the cluster by this address.
+    site.clone.git(&["remote", "set-url", "origin", &site.repo()]);
+    add_app(&site).await;
+    let kubeconfig = format!("--kubeconfig={}", site.plane.kubeconfig(User::Admin).display());
+    let serin = |arguments: &[&str], code: i32, words: &str| {
+        let output =
+            serin_in(site.clone.directory(), &[arguments, &[AGENT, "-n", &site.namespace, &kubeconfig]].concat());
+        assert!(output.code == code && output.stdout.contains(words), "{}{}", output.stdout, output.stderr);
+        site.announce();
+    };
+    let wait = |code, words| serin(&["wait", "--in-cluster", "--timeout=3m"], code, words);
+    let release = async |tag: &str| {
+        site.clone.pull();
+        let commit = site.push_file(VALUES, &format!("tag: {tag}\nhost: shop\n"), "a release");
+        let [(_, mut deployment), ..] = app(&site.namespace, AGENT, tag);
+        deployment["metadata"]["annotations"] = json!({"serin.dev/revision": commit});
+        site.edit("deployments", AGENT, &deployment).await;
+    };
+    let end_with = async |command: &str| {
+        site.until_step(1).await;
+        serin(&[command, "--yes"], 0, "");
+    };
+    let flags = [
+        &format!("--repo={}", site.repo()),
+        "--path=serin",
+        "--revert-path=app",
+        "--no-decisions",
+        "--no-status-branch",
+    ];
+    site.start_with_flags(&flags).await;
+    wait(0, "stable runs image bot:1.0.0");
+    let doctor =
+        serin_in(site.clone.directory(), &[&["doctor", "--cluster-name=test", &kubeconfig], &flags[..]].concat())
+            .stdout;
+    assert!(doctor.contains("not needed, because decisions"), "{doctor}");
+    release("2.0.0").await;
+    end_with("resume").await;
+    wait(0, "stable runs image bot:2.0.0");
+    release("3.0.0").await;
+    end_with("abort").await;
+    wait(1, "so revert commit");
+    assert_eq!(site.server_file(VALUES), "tag: 3.0.0\nhost: shop\n");
+    assert_eq!(site.clone.git(&["ls-remote", "--heads", "origin"]).lines().count(), 1);
+    release("2.0.0").await;
+    wait(0, "stable runs image bot:2.0.0");
+
+    site.terminate().await;
+    site.start_with_flags(&flags[..3]).await;
+    release("4.0.0").await;
+    end_with("abort").await;
+    wait(1, "rolled back image bot:4.0.0");
+    assert_eq!(site.server_file(VALUES), "tag: 2.0.0\nhost: shop\n");
+}
