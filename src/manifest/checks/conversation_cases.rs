@@ -1,6 +1,6 @@
 //! Checks test conversations against the ConfigMaps, the judges and the agents that they need.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::api::analysis::conversation::support::NO_TOKENS;
@@ -8,7 +8,7 @@ use crate::api::analysis::conversation::{JudgeModel, Pricing, TestCase, TestSour
 use crate::api::analysis::placeholders::BuiltInArguments;
 use crate::api::{AgentRuntime, ConversationQuery, Metric, Rollout, RolloutAnalysis};
 use crate::ids::TreePath;
-use crate::manifest::test_files::cases::{JUDGE_HINT, NO_JUDGE, lacks_judge, read_cases, read_config_map};
+use crate::manifest::test_files::cases::{JUDGE_HINT, NO_JUDGE, file_notes, lacks_judge, read_cases, read_config_map};
 use crate::object::{Kind, Object, ObjectKey};
 use crate::spelling::did_you_mean;
 
@@ -18,7 +18,7 @@ use crate::manifest::assemble::Desired;
 use crate::manifest::file::about_field;
 use crate::manifest::kinds::analysis_template::metrics_of_step;
 use crate::manifest::syntax::{CheckRule, Diagnostic, MAX_DIAGNOSTICS};
-use crate::manifest::test_files::file_text;
+use crate::manifest::test_files::{NOT_UTF_8, file_text, is_binary};
 
 /// Checks the ConfigMaps and the judges that templates name, if the manifests have them.
 pub(crate) fn check_references(
@@ -68,6 +68,21 @@ pub(crate) fn check_references(
     of_templates
 }
 
+/// The [`file_notes`] of all tests that the template `key` uses.
+pub(super) fn test_file_notes(desired: &Desired, key: &ObjectKey, template: &Object) -> BTreeSet<String> {
+    let mut notes = BTreeSet::new();
+    // Finding the agents of each template is slow.
+    if template.texts("/spec/metrics/*/provider/conversation/testsFrom/key").next().is_none() {
+        return notes;
+    }
+    for UsedQuery { query, .. } in queries_of(desired, key, template) {
+        if let Some(manifest) = query.config_map(&key.namespace).and_then(|wanted| desired.objects.get(&wanted)) {
+            notes.extend(file_notes(&query, &manifest.object()));
+        }
+    }
+    notes
+}
+
 /// Returns the problems in the ConfigMap `key`, and passes problems of the template to `report`.
 fn check_config_map(
     desired: &Desired,
@@ -83,8 +98,7 @@ fn check_config_map(
     if file_text(&config_map, file).is_none() {
         let keys = config_map.at("/data").and_then(|data| data.as_object()).into_iter().flat_map(|data| data.keys());
         let (message, hint) = (format!("{key} has no key {file:?}"), did_you_mean(file, keys.map(String::as_str)));
-        let is_binary = config_map.at("/binaryData").is_some_and(|data| data.get(file).is_some());
-        let hint = is_binary.then_some("it is in binaryData; save the file as UTF-8").or(hint.as_deref());
+        let hint = is_binary(&config_map, file).then_some(NOT_UTF_8).or(hint.as_deref());
         report(CheckRule::InvalidField, ".testsFrom.key", message, hint);
         return Vec::new();
     }

@@ -1,5 +1,6 @@
 //! Advice on manifests that work. Unlike a warning, a note never changes an exit code.
 
+use super::conversation_cases::test_file_notes;
 use super::references::of_kind;
 use crate::api::preset::Preset;
 use crate::api::version::OnEdit;
@@ -20,6 +21,7 @@ pub(crate) fn manifest_notes(desired: &Desired) -> Vec<String> {
     for (key, manifest) in of_kind(desired, &Kind::ROLLOUT_ANALYSIS) {
         let metrics = RolloutAnalysis::read(&manifest.object()).map(|it| it.metrics).unwrap_or_default();
         notes.extend(metrics.iter().filter_map(wide_margin).map(|it| format!("{key}: {it}")));
+        notes.extend(test_file_notes(desired, key, &manifest.object()));
     }
     notes
 }

@@ -6,7 +6,7 @@ use crate::api::analysis::conversation::support::{too_few_to_compare, unproven_t
 use crate::api::analysis::conversation::{ConversationQuery, TestCase, TestSource, TestsError, read_file, read_inline};
 use crate::ids::TreePath;
 use crate::manifest::syntax::{CheckRule, Diagnostic, MAX_DIAGNOSTICS, Node};
-use crate::manifest::test_files;
+use crate::manifest::test_files::{self, TABLES, csv_tests, file_text, has_ending};
 use crate::object::Object;
 
 pub(crate) const NO_JUDGE: &str = "`llm-rubric` needs a judge";
@@ -28,6 +28,20 @@ pub(crate) fn read_cases(query: &ConversationQuery, config_map: Option<&Object>)
         }
     };
     if lacks_judge(query, &cases) { Err(format!("{NO_JUDGE}; {JUDGE_HINT}")) } else { Ok(cases) }
+}
+
+/// Advice on tables that are valid, but probably do not test what their author intends.
+pub(crate) fn file_notes(query: &ConversationQuery, config_map: &Object) -> Vec<String> {
+    let TestSource::ConfigMap { key, .. } = &query.tests else { return Vec::new() };
+    let all_files = String::from_iter(config_map.texts("/data/*")).replace(' ', "");
+    let is_used = |variable: &str| all_files.contains(&["{{", &variable.replace(' ', "")].concat());
+    let mut notes = Vec::new();
+    for file in test_files::read(config_map, key).unwrap_or_default().keys().filter(|file| has_ending(file, &TABLES)) {
+        for note in csv_tests::header_notes(file_text(config_map, file).unwrap_or_default(), is_used) {
+            notes.push(format!("{}: {file}:{note}", config_map.key()));
+        }
+    }
+    notes
 }
 
 /// Refuses the cases that the protocol of `query` cannot grade.

@@ -22,6 +22,9 @@ const MAX_COLUMNS: usize = 100;
 /// How far below the first row the column names are searched, to explain an error.
 const MAX_TITLE_ROWS: usize = 3;
 
+/// The usual names of the only column.
+const MESSAGE_COLUMNS: [&str; 5] = [QUESTION, "message", "prompt", "query", "input"];
+
 const SPECIAL_COLUMNS: [&str; 8] = [
     "__expected",
     "__description",
@@ -73,6 +76,31 @@ pub(super) fn parse(file: &str) -> Result<Node, Diagnostic> {
         read_test(names.iter().copied().zip(&row)).map(|test| Node::of_value(test, at)).map_err(|why| error(at, why))
     };
     Ok(Node { at, content: Content::List(rows.map(test).collect::<Result<_, _>>()?) })
+}
+
+/// Finds the cells in the first row that become unused variables by mistake. Each note starts with
+/// its line number.
+pub(super) fn header_notes(file: &str, is_used: impl Fn(&str) -> bool) -> Vec<String> {
+    let Some((Position { line, .. }, header)) = rows(file).unwrap_or_default().into_iter().next() else {
+        return Vec::new();
+    };
+    let mut notes = Vec::new();
+    for name in header.iter().map(str::trim).filter(|name| !is_used(name)) {
+        let lower = name.to_lowercase();
+        let special = ["expected", "required", "threshold"].into_iter().find(|start| lower.starts_with(start));
+        if header.len() == 1 {
+            let is_identifier = name.chars().all(|letter| letter.is_ascii_lowercase() || letter == '_');
+            if !is_identifier && !MESSAGE_COLUMNS.iter().any(|word| lower.trim_end_matches('s') == *word) {
+                notes.push(format!(
+                    "{line}: the first row {} is read as the header, and is not asked; if it is a question, add the line `{QUESTION}` above it",
+                    quote(name)
+                ));
+            }
+        } else if let Some(special) = special {
+            notes.push(format!("{line}: the column {} checks nothing; did you mean `__{special}`?", quote(name)));
+        }
+    }
+    notes
 }
 
 /// The name of a column. Special names are accepted in any letter case.

@@ -16,7 +16,10 @@ use crate::ids::TreePath;
 use crate::object::Object;
 
 const SCRIPTS: [&str; 3] = [".js", ".ts", ".py"];
+const TABLES: [&str; 2] = [".csv", ".tsv"];
 const DATA: [&str; 3] = [".yaml", ".yml", ".json"];
+
+pub(super) const NOT_UTF_8: &str = "it is in binaryData; save the file as UTF-8";
 
 /// The line between two prompts of a text file.
 const PROMPT_SEPARATOR: &str = "---";
@@ -25,12 +28,20 @@ pub(super) fn file_text<'a>(config_map: &'a Object, key: &str) -> Option<&'a str
     config_map.at("/data")?.get(key)?.as_str()
 }
 
+/// kubectl and kustomize put a file with another encoding into `binaryData`.
+pub(super) fn is_binary(config_map: &Object, key: &str) -> bool {
+    config_map.at("/binaryData").is_some_and(|data| data.get(key).is_some())
+}
+
 /// The file `key`, and the files whose tests it includes. Each diagnostic has the key of its file.
 pub(super) fn read(config_map: &Object, key: &str) -> Result<BTreeMap<String, Node>, Vec<Diagnostic>> {
     let mut files = TestFiles { config_map, bytes: 0 };
     let mut nodes = BTreeMap::from([(key.to_owned(), files.with_references(key)?)]);
     let main = nodes[key].clone().into_value();
-    for other in included_files(&main).into_iter().filter(|other| file_text(config_map, other).is_some()) {
+    for other in included_files(&main)
+        .into_iter()
+        .filter(|other| file_text(config_map, other).is_some() || is_binary(config_map, other))
+    {
         nodes.insert(other.to_owned(), files.with_references(other)?);
     }
     Ok(nodes)
@@ -64,9 +75,10 @@ impl TestFiles<'_> {
 
     fn parse(&self, key: &str) -> Result<Node, Vec<Diagnostic>> {
         let parsed = match file_text(self.config_map, key) {
+            None if is_binary(self.config_map, key) => Err(error(Position::START, NOT_UTF_8)),
             None => Err(error(Position::START, "the ConfigMap has no such key in `data`")),
             Some(_) if has_ending(key, &SCRIPTS) => Err(error(Position::START, "Serin runs no scripts")),
-            Some(text) if has_ending(key, &[".csv", ".tsv"]) => csv_tests::parse(text).map_err(|found| vec![found]),
+            Some(text) if has_ending(key, &TABLES) => csv_tests::parse(text).map_err(|found| vec![found]),
             Some(text) if has_ending(key, &[".jsonl"]) => json_lines(text),
             Some(text) => parse_yaml_1_2(text).and_then(|node| match unquoted::check(&node, text) {
                 found if found.is_empty() => Ok(node),
