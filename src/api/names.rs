@@ -63,6 +63,9 @@ pub(crate) const RETRY_ANNOTATION: &str = "serin.dev/retry";
 pub(crate) const REVISION_ANNOTATION: &str = "serin.dev/revision";
 /// The readiness gate of the candidate pods of a followed Deployment.
 pub(crate) const TRAFFIC_GATE: &str = "serin.dev/traffic";
+
+/// Marks the temporary objects of `serin eval --rendered`.
+pub(crate) const EVAL_LABEL: (&str, &str) = ("serin.dev/eval", "true");
 /// Annotation in the manifest of a followed agent: rolls the rollout with this id back.
 pub(crate) const REJECT_ANNOTATION: &str = "serin.dev/reject";
 /// Annotation on AgentRuntimes: ends a pause. The value is `<rollout id>@<step>`.

@@ -33,7 +33,7 @@ pub(crate) enum Command {
     Check(check::CheckArgs),
     /// Run a RolloutAnalysis's test conversations against a running agent
     #[command(before_help = eval::EXAMPLES, after_help = eval::HELP)]
-    Eval(eval::EvalArgs),
+    Eval(eval::EvalCommand),
     /// Test rollout rules against scenario files, without a cluster
     #[command(before_help = test::EXAMPLES)]
     Test(test::TestArgs),
@@ -146,7 +146,7 @@ impl Command {
             Self::Unsuspend(args) => suspend::unsuspend(&args, &given, environment),
             Self::Pack(args) => pack::run(&args, &given, environment),
             Self::Check(args) => check::run(&args, given, environment),
-            Self::Eval(args) => eval::run(&args, &environment.current_dir, |name| std::env::var(name).ok()),
+            Self::Eval(args) => args.run(&given, environment),
             Self::Crds(args) => crds::print(&args),
             Self::Completion(args) => completion::run(&args, definition()),
             Self::Leave(args) => leave::run(args, given, environment),

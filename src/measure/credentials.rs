@@ -4,6 +4,7 @@ use std::fmt;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use reqwest::Url;
 use reqwest::header::{AUTHORIZATION, HeaderMap, HeaderName, HeaderValue};
 use rustls::ClientConfig;
 use serde_json::Value;
@@ -28,8 +29,42 @@ pub struct Credentials {
     pub(super) headers: HeaderMap,
     /// Trusts the certificate authorities in the Secret. `None`: there are none.
     pub(super) tls: Option<ClientConfig>,
+    pub(super) account: Option<UserAccount>,
+    /// Only for an agent.
+    pub(super) oauth: Option<OAuthClient>,
     /// Strings that must not appear in messages.
     secrets: Vec<String>,
+}
+
+pub(super) struct UserAccount {
+    pub(super) username: String,
+    pub(super) password: String,
+}
+
+/// The Secret has the URL too, so that no template can send the client secret elsewhere.
+pub(super) struct OAuthClient {
+    pub(super) token_url: Url,
+    pub(super) id: String,
+    pub(super) secret: String,
+    /// Further fields of the token request.
+    pub(super) parameters: Vec<(&'static str, String)>,
+}
+
+impl OAuthClient {
+    fn read(secret: &Object) -> Result<Option<Self>, String> {
+        let (url, id, key) =
+            match (field(secret, "tokenUrl")?, field(secret, "clientId")?, field(secret, "clientSecret")?) {
+                (None, None, None) => return Ok(None),
+                (Some(url), Some(id), Some(key)) => (url, id, key),
+                _ => return Err("OAuth needs tokenUrl, clientId and clientSecret".to_owned()),
+            };
+        let mut parameters = Vec::new();
+        for name in ["scope", "audience"] {
+            parameters.extend(field(secret, name)?.map(|value| (name, value)));
+        }
+        let token_url = parse_url(&url).map_err(|why| format!("tokenUrl: {why}"))?;
+        Ok(Some(Self { token_url, id, secret: key, parameters }))
+    }
 }
 
 impl Credentials {
@@ -43,24 +78,58 @@ impl Credentials {
     }
 
     /// Reads a Secret for test conversations with `agent`. It has `agent` instead of `address`.
-    pub(super) fn read_for_agent(secret: &Object, agent: &str) -> Result<Self, String> {
+    pub(crate) fn read_for_agent(secret: &Object, agent: &str) -> Result<Self, String> {
         let read = || match field(secret, "agent")? {
-            Some(name) if name == agent => Self::read_login(secret, String::new()),
+            Some(name) if name == agent => Self::of_agent(secret),
             _ => Err(format!("its key `agent` must be {agent:?}, the only agent that gets the credential")),
         };
         read().map_err(|why| invalid(secret, &why))
     }
 
-    /// Credentials that are these headers, for the caller's own server.
-    pub(crate) fn of_headers<'a>(headers: impl IntoIterator<Item = (&'a str, &'a str)>) -> Result<Self, String> {
-        let mut credentials = Self { server: String::new(), headers: HeaderMap::new(), tls: None, secrets: Vec::new() };
-        for (name, value) in headers {
-            let header = HeaderName::try_from(name).map_err(|_| "a header has an invalid name")?;
-            let token = value.strip_prefix("Bearer ").filter(|token| token.len() >= SHORTEST_SECRET);
-            credentials.secrets.extend(token.map(str::to_owned));
-            credentials.add(&format!("the header {name}"), header, value)?;
+    pub(crate) fn none() -> Self {
+        Self {
+            server: String::new(),
+            headers: HeaderMap::new(),
+            tls: None,
+            account: None,
+            oauth: None,
+            secrets: Vec::new(),
+        }
+    }
+
+    /// Reads the keys for an agent, without checking which agent they are for.
+    pub(crate) fn of_agent(secret: &Object) -> Result<Self, String> {
+        let mut credentials = Self::read_login(secret, String::new())?;
+        // The job that renews a token or a header may keep its OAuth settings in the same Secret.
+        let may_use_oauth = credentials.headers.is_empty()
+            || secret.at("/data/tokenUrl").is_some() && !credentials.headers.contains_key(AUTHORIZATION);
+        if may_use_oauth && let Some(client) = OAuthClient::read(secret)? {
+            credentials.secrets.push(client.secret.clone());
+            credentials.oauth = Some(client);
         }
         Ok(credentials)
+    }
+
+    /// Adds headers from the command line.
+    pub(crate) fn with_headers<'a>(
+        mut self,
+        headers: impl IntoIterator<Item = (&'a str, &'a str)>,
+    ) -> Result<Self, String> {
+        for (name, value) in headers {
+            let header = HeaderName::try_from(name).map_err(|_| "a header has an invalid name")?;
+            self.secrets.extend(value.strip_prefix("Bearer ").map(str::to_owned));
+            self.add(&format!("the header {name}"), header, value)?;
+        }
+        Ok(self)
+    }
+
+    pub(crate) fn has_account(&self) -> bool {
+        self.account.is_some()
+    }
+
+    /// Only the certificate authorities, for a server that must not get the agent's headers.
+    pub(super) fn trust_for(&self, url: &Url) -> Self {
+        Self { server: url.origin().ascii_serialization(), tls: self.tls.clone(), ..Self::none() }
     }
 
     fn server_of(secret: &Object) -> Result<String, String> {
@@ -75,7 +144,7 @@ impl Credentials {
     }
 
     fn read_login(secret: &Object, server: String) -> Result<Self, String> {
-        let mut credentials = Self { server, headers: HeaderMap::new(), tls: None, secrets: Vec::new() };
+        let mut credentials = Self { server, ..Self::none() };
         match (field(secret, "token")?, field(secret, "username")?, field(secret, "password")?) {
             (None, None, None) => {}
             (Some(token), None, None) => {
@@ -85,7 +154,8 @@ impl Credentials {
             (None, Some(user), Some(password)) => {
                 let login = STANDARD.encode(format!("{user}:{password}"));
                 credentials.add("password", AUTHORIZATION, &format!("Basic {login}"))?;
-                credentials.secrets.extend([login, password]);
+                credentials.secrets.extend([login, password.clone()]);
+                credentials.account = Some(UserAccount { username: user, password });
             }
             _ => return Err("must have either token, or username and password".to_owned()),
         }
@@ -100,9 +170,6 @@ impl Credentials {
             let tls = tls::config(Some(authorities.as_bytes()));
             credentials.tls = Some(tls.map_err(|_| "ca.crt must have certificates in PEM format")?);
         }
-        credentials.secrets.retain(|secret| secret.len() >= SHORTEST_SECRET);
-        // The longest first: one secret may contain another.
-        credentials.secrets.sort_by_key(|secret| std::cmp::Reverse(secret.len()));
         Ok(credentials)
     }
 
@@ -116,7 +183,16 @@ impl Credentials {
 
     /// `text` with `***` in the place of each secret.
     pub(super) fn mask(&self, text: &str) -> String {
-        self.secrets.iter().fold(text.to_owned(), |text, secret| text.replace(secret, "***"))
+        self.mask_with(&[], text)
+    }
+
+    /// The same, with the secrets that a login has `issued`.
+    pub(super) fn mask_with(&self, issued: &[String], text: &str) -> String {
+        let mut all =
+            Vec::from_iter(self.secrets.iter().chain(issued).filter(|secret| secret.len() >= SHORTEST_SECRET));
+        // The longest first: one secret may contain another.
+        all.sort_by_key(|secret| std::cmp::Reverse(secret.len()));
+        all.into_iter().fold(text.to_owned(), |text, secret| text.replace(secret, "***"))
     }
 }
 

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `prometheus`, `web`, `arena_eval`, `conversation` | the kinds of queries; `api/analysis/metric_providers` says how to add a provider |
 //! | `access` | what a measurement gets from the cluster |
-//! | `discovery` | what `serin init` reads from servers |
+//! | `discovery` | what `serin init` reads from Prometheus |
 //! | `oidc` | the signing keys of an OIDC issuer |
 //! | `connections` | the open connections of pods |
 //! | `client` | sends a request, with limits on time, size and number |
@@ -92,7 +92,7 @@ impl From<MeasuredValue> for Observation {
 
 /// Takes measurements over HTTP.
 pub struct HttpMetricSource {
-    pub(crate) client: HttpClient,
+    pub(crate) client: Arc<HttpClient>,
     explanations: Explanations,
     answers: FailedAnswers,
     /// The free places for test conversations, by namespace.
@@ -115,7 +115,7 @@ impl HttpMetricSource {
     /// A source without open connections.
     pub fn new(metadata_services: MetadataServices) -> Self {
         Self {
-            client: HttpClient::new(metadata_services),
+            client: Arc::new(HttpClient::new(metadata_services)),
             explanations: Explanations::default(),
             answers: FailedAnswers::default(),
             conversations: Places::new(conversation::MAX_OF_NAMESPACE),

@@ -11,7 +11,7 @@ use futures::future::BoxFuture;
 use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
 use reqwest::header::{ACCEPT, CONTENT_TYPE, HOST, HeaderValue, LOCATION, USER_AGENT};
-use reqwest::{Body, Method, Request, Response};
+use reqwest::{Body, Method, Request, Response, ResponseBuilderExt as _, Url};
 use tokio::io::{DuplexStream, copy, duplex, split};
 use tokio::time::timeout;
 use url::Position;
@@ -43,7 +43,8 @@ pub(crate) struct PodConnection {
 }
 
 /// A port of a pod that Serin may reach through the API server.
-pub(super) struct ForwardedPort {
+#[derive(Clone)]
+pub(crate) struct ForwardedPort {
     forwarder: Arc<dyn PortForwarder>,
     pod: ObjectKey,
     port: u16,
@@ -62,6 +63,11 @@ pub(super) enum ForwardingFault {
 pub(super) type LastFault = Arc<Mutex<Option<ForwardingFault>>>;
 
 impl ForwardedPort {
+    /// Any port, for a command that has only the permissions of its user.
+    pub(crate) fn for_user(forwarder: Arc<dyn PortForwarder>, pod: ObjectKey, port: u16) -> Self {
+        Self { forwarder, pod, port }
+    }
+
     /// `None`: the port must not be forwarded, so only the address of the pod leads to it.
     pub(super) fn of(forwarder: Option<&Arc<dyn PortForwarder>>, pod: &Object, port: u16) -> Option<Self> {
         let forwarder = Arc::clone(forwarder?);
@@ -97,7 +103,20 @@ impl ForwardedPort {
         }
     }
 
-    async fn exchange(&self, request: Request, fault: &LastFault) -> Result<Response, String> {
+    /// An app that never responds to this request listens too.
+    pub(super) async fn check_listener(&self, url: Url) -> Result<(), String> {
+        let fault = LastFault::default();
+        let response = timeout(OPEN_TIMEOUT, self.exchange(Request::new(Method::HEAD, url), &fault)).await;
+        match response {
+            Ok(response) => response.map(drop),
+            Err(_) if fault.lock().is_none() => Ok(()),
+            Err(_) => Err("port forwarding timed out".to_owned()),
+        }
+    }
+
+    /// Sends a request, and follows no redirect.
+    pub(super) async fn exchange(&self, request: Request, fault: &LastFault) -> Result<Response, String> {
+        let with_url = hyper::Response::builder().url(request.url().clone());
         let request = for_origin_server(request).ok_or("the request is invalid")?;
         let stream = TokioIo::new(self.open(fault).await?);
         let (mut sender, connection) =
@@ -105,7 +124,10 @@ impl ForwardedPort {
         // Ends when the response is dropped.
         tokio::spawn(connection.with_upgrades());
         match sender.send_request(request).await {
-            Ok(response) => Ok(response.map(Body::wrap).into()),
+            Ok(mut response) => {
+                response.extensions_mut().extend(with_url.extensions_ref().cloned().unwrap_or_default());
+                Ok(response.map(Body::wrap).into())
+            }
             Err(error) => Err(match fault.lock().clone() {
                 Some(ForwardingFault::OfPod(why) | ForwardingFault::OfCluster(why)) => why,
                 None => error.to_string(),

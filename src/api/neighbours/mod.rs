@@ -65,6 +65,8 @@ pub(crate) struct NeighbourFindings {
     pub(crate) gate_bypass: Option<String>,
     /// The warning that NetworkPolicies block the tests. It is also in `warnings`.
     pub(crate) isolation: Option<String>,
+    /// The `warnings` about work that the pods get without the Service.
+    pub(crate) pulled_work: Vec<String>,
 }
 
 impl Neighbours {
@@ -95,8 +97,8 @@ impl Neighbours {
         findings.warnings.extend(findings.gate_bypass.clone());
         findings.isolation = network_policy::why_unreachable(&app);
         findings.warnings.extend(findings.isolation.clone());
-        findings.warnings.extend(queues::dapr(&app));
-        findings.warnings.extend(queues::jobs(&app));
+        findings.pulled_work = queues::dapr(&app).into_iter().chain(queues::jobs(&app)).collect();
+        findings.warnings.extend_from_slice(&findings.pulled_work);
         findings.warnings.extend(self.why_incomplete());
         findings
     }

@@ -558,9 +558,13 @@ pub(crate) fn print_diff(path: &TreePath, before: &[u8], after: &[u8]) -> Result
 }
 
 pub(crate) fn is_confirmed(question: &str) -> Result<bool, Failure> {
+    is_confirmed_on(io::stdin().lock(), question)
+}
+
+pub(crate) fn is_confirmed_on(mut input: impl io::BufRead, question: &str) -> Result<bool, Failure> {
     let mut stderr = io::stderr().lock();
     write!(stderr, "{question} [y/N] ").and_then(|()| stderr.flush()).map_err(Failure::internal)?;
     let mut answer = String::new();
-    io::stdin().read_line(&mut answer).map_err(Failure::internal)?;
+    input.read_line(&mut answer).map_err(Failure::internal)?;
     Ok(["y", "yes"].contains(&answer.trim().to_lowercase().as_str()))
 }

@@ -3,57 +3,118 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use url::Position;
 
 use crate::api::analysis::conversation::{ChatProtocol, ConversationQuery, JudgeApi, JudgeModel, Pricing};
 use crate::api::analysis::provider_text::parse_url;
 use crate::cli::exit::{Failure, not_found, usage};
 use crate::measure::Credentials;
-use crate::measure::conversation::{AgentEndpoint, EndpointSettings};
-use crate::object::Object;
+use crate::measure::conversation::{AgentEndpoint, AgentLogin, AgentServer, EndpointSettings};
+use crate::object::{Kind, Object, ObjectKey};
 
-pub(crate) const AGENT_TOKEN: &str = "SERIN_AGENT_TOKEN";
 pub(crate) const JUDGE_KEY: &str = "SERIN_JUDGE_API_KEY";
 
-/// What the agents get with each request.
-pub(crate) fn credentials(headers: &[String], token: Option<String>) -> Result<Arc<Credentials>, Failure> {
-    let bearer = token.map(|token| format!("Bearer {token}"));
-    let given = headers.iter().map(|header| header.split_once(':').map(|(name, value)| (name.trim(), value.trim())));
-    let given: Vec<_> = given.collect::<Option<_>>().ok_or_else(|| invalid("--header", "must be 'NAME: VALUE'"))?;
-    let all = bearer.iter().map(|bearer| ("authorization", bearer.as_str())).chain(given);
-    Credentials::of_headers(all).map(Arc::new).map_err(|why| invalid("--header or SERIN_AGENT_TOKEN", &why))
+pub(crate) const CREDENTIALS_HINT: &str = "set SERIN_AGENT_USERNAME and SERIN_AGENT_PASSWORD, or SERIN_AGENT_TOKEN";
+
+/// The keys of the Secret for an agent, and the environment variables that stand for them.
+const AGENT_VARIABLES: [(&str, &str); 8] = [
+    ("token", "SERIN_AGENT_TOKEN"),
+    ("username", "SERIN_AGENT_USERNAME"),
+    ("password", "SERIN_AGENT_PASSWORD"),
+    ("tokenUrl", "SERIN_AGENT_TOKEN_URL"),
+    ("clientId", "SERIN_AGENT_CLIENT_ID"),
+    ("clientSecret", "SERIN_AGENT_CLIENT_SECRET"),
+    ("scope", "SERIN_AGENT_SCOPE"),
+    ("audience", "SERIN_AGENT_AUDIENCE"),
+];
+
+/// The agent's credentials in the environment, as a Secret would have them.
+pub(crate) struct CredentialVariables(Object);
+
+impl CredentialVariables {
+    pub(crate) fn read(variable: impl Fn(&str) -> Option<String>) -> Self {
+        let mut object = Object::bare(&ObjectKey::new(Kind::SECRET, "", ""));
+        for (key, name) in AGENT_VARIABLES {
+            if let Some(value) = secret(variable(name)) {
+                object.set(&["data", key], STANDARD.encode(value));
+            }
+        }
+        Self(object)
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.at("/data").is_none()
+    }
+
+    pub(crate) fn credentials(&self) -> Result<Credentials, Failure> {
+        Credentials::of_agent(&self.0).map_err(|why| invalid("the variables SERIN_AGENT_*", &why))
+    }
+
+    /// The flags of `kubectl create secret` that copy the variables, without showing their values.
+    pub(crate) fn kubectl_flags(&self) -> String {
+        let set = AGENT_VARIABLES.iter().filter(|(key, _)| self.0.at(&format!("/data/{key}")).is_some());
+        Vec::from_iter(set.map(|(key, name)| format!("--from-literal={key}=\"${name}\""))).join(" ")
+    }
 }
 
-/// The agent `name` at a URL. Settings that the URL does not have come from the template.
-pub(crate) fn endpoint(
-    url: &str,
-    query: &ConversationQuery,
-    pricing: Option<Pricing>,
-    name: &str,
-    credentials: &Arc<Credentials>,
-) -> Result<AgentEndpoint, String> {
-    let of_socket = url.strip_prefix("ws").filter(|rest| rest.starts_with("://") || rest.starts_with("s://"));
-    let mut url = parse_url(&of_socket.map_or_else(|| url.to_owned(), |rest| format!("http{rest}")))?;
-    let path = url.path().trim_end_matches('/').to_owned();
-    let mut protocol = match query.protocol.clone() {
-        _ if of_socket.is_some() => ChatProtocol::WebSocket,
-        Some(protocol) => protocol,
-        None if path.ends_with("/ws") => ChatProtocol::WebSocket,
-        None if path.contains("/functions/") => ChatProtocol::Rest,
-        None => ChatProtocol::OpenAi,
-    };
-    if path.is_empty() {
-        url = url
-            .join(&query.path.clone().unwrap_or_else(|| protocol.usual_path(name)))
-            .ok()
-            .filter(|it| it.origin() == url.origin())
-            .ok_or("the template has an invalid `path`")?;
-    } else if path.ends_with("/v1") && matches!(protocol, ChatProtocol::OpenAi | ChatProtocol::OpenAiStream) {
-        url.set_path(&format!("{path}/chat/completions"));
-    } else if let ChatProtocol::Http(api) = &mut protocol {
-        url[Position::BeforePath..Position::AfterQuery].clone_into(&mut api.turn.path);
+/// Where a command reaches an agent.
+pub(crate) struct AgentAddress {
+    pub(crate) server: AgentServer,
+    /// Whether the URL has `ws` or `wss`.
+    is_socket: bool,
+}
+
+impl From<AgentServer> for AgentAddress {
+    fn from(server: AgentServer) -> Self {
+        Self { server, is_socket: false }
     }
-    AgentEndpoint::at(url, EndpointSettings::new(query, protocol, name, Arc::clone(credentials)).with_pricing(pricing))
+}
+
+impl AgentAddress {
+    pub(crate) fn parse(url: &str) -> Result<Self, String> {
+        let of_socket = url.strip_prefix("ws").filter(|rest| rest.starts_with("://") || rest.starts_with("s://"));
+        let url = parse_url(&of_socket.map_or_else(|| url.to_owned(), |rest| format!("http{rest}")))?;
+        Ok(Self { server: AgentServer::new(url, None), is_socket: of_socket.is_some() })
+    }
+
+    /// The same address, for another login.
+    pub(crate) fn logged_out(&self) -> Self {
+        Self { server: self.server.logged_out(), ..*self }
+    }
+
+    /// The agent `name`. Settings that the URL does not have come from the template.
+    pub(crate) fn endpoint(
+        &self,
+        query: &ConversationQuery,
+        pricing: Option<Pricing>,
+        name: &str,
+        login: &Arc<AgentLogin>,
+    ) -> Result<AgentEndpoint, String> {
+        let mut server = self.server.clone();
+        let url = &mut server.url;
+        let path = url.path().trim_end_matches('/').to_owned();
+        let mut protocol = match query.protocol.clone() {
+            _ if self.is_socket => ChatProtocol::WebSocket,
+            Some(protocol) => protocol,
+            None if path.ends_with("/ws") => ChatProtocol::WebSocket,
+            None if path.contains("/functions/") => ChatProtocol::Rest,
+            None => ChatProtocol::OpenAi,
+        };
+        if path.is_empty() {
+            *url = url
+                .join(&query.path.clone().unwrap_or_else(|| protocol.usual_path(name)))
+                .ok()
+                .filter(|it| it.origin() == url.origin())
+                .ok_or("the template has an invalid `path`")?;
+        } else if path.ends_with("/v1") && matches!(protocol, ChatProtocol::OpenAi | ChatProtocol::OpenAiStream) {
+            url.set_path(&format!("{path}/chat/completions"));
+        } else if let ChatProtocol::Http(api) = &mut protocol {
+            url[Position::BeforePath..Position::AfterQuery].clone_into(&mut api.turn.path);
+        }
+        AgentEndpoint::at(server, EndpointSettings::new(query, protocol, name, Arc::clone(login)).with_pricing(pricing))
+    }
 }
 
 /// The judge of a `provider`, with the overrides of `--judge-url` and `--judge-model`.

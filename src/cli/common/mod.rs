@@ -2,6 +2,7 @@
 
 pub(super) mod clone;
 pub(super) mod connect;
+pub(super) mod app_pod;
 pub(super) mod conversations;
 pub(super) mod daemons;
 pub mod exit;

@@ -1,43 +1,45 @@
-//! `serin eval`: holds the test conversations of a RolloutAnalysis with an agent at a URL.
+//! `serin eval`: runs the test conversations of a RolloutAnalysis, with the code of the daemon.
 //!
-//! It reads and grades the cases with the code of the daemon.
+//! | File | Contents |
+//! |---|---|
+//! | `template`, `suite` | finds the tests, and runs them |
+//! | `report`, `pairwise` | the output |
+//! | `rendered`, `trial_plan`, `trial_pod` | `--rendered` and its temporary pod |
 
 mod pairwise;
+mod rendered;
 mod report;
+mod suite;
 mod template;
+mod trial_plan;
+mod trial_pod;
 
-use std::collections::BTreeSet;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use clap::ValueEnum;
-use futures::{StreamExt as _, stream};
-use indicatif::{ProgressBar, ProgressStyle};
 
-use crate::api::analysis::conversation::JudgeModel;
-use crate::cli::common::conversations::{AGENT_TOKEN, JUDGE_KEY, credentials, endpoint, invalid, secret};
-use crate::cli::common::paint::Paint;
+use crate::cli::common::connect::connection;
+use crate::cli::common::conversations::{AgentAddress, invalid};
 use crate::cli::common::runtime::single_thread_runtime;
-use crate::cli::exit::{ExitStatus, Failure, usage};
-use crate::cli::output::{print_note, print_result, to_json};
-use crate::clock::{Clock as _, SystemClock};
-use crate::measure::conversation::{CaseLog, CaseRunner, Comparison, Judge, Respondent};
-use crate::measure::{HttpMetricSource, MetadataServices};
+use crate::cli::exit::{ExitStatus, Failure};
+use crate::settings::{Environment, GivenSettings, setting_flags};
 
-use report::{CaseReport, EvalReport, MetricReport, check_stream_ends};
-use template::{FoundTests, MetricTests};
+use suite::{EvalSecrets, Suite};
+use template::{LocalTemplate, TestScope};
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
+  helm template bot apps/bot -n shop | serin eval bot-smoke -n shop --rendered -
   serin eval smoke --url http://localhost:8080   find the template smoke under this directory
   serin eval smoke.yaml --url ws://localhost:8080 -H 'x-user-id: me'
   serin eval smoke --url http://localhost:8081 --baseline-url http://localhost:8080";
 
 pub(crate) const HELP: &str = "\
-Set SERIN_AGENT_TOKEN to send a bearer token to the agents, and SERIN_JUDGE_API_KEY to the judge's
-API key. The command does not read Secrets.
+For the agent, set SERIN_AGENT_TOKEN, or SERIN_AGENT_USERNAME and SERIN_AGENT_PASSWORD. For the
+judge, set SERIN_JUDGE_API_KEY. Without them, --rendered reads the Secrets that the template names.
 
-Exit codes: 0 all conditions met, 1 a condition failed, 2 invalid flags or tests,
-3 template not found, 4 a case has no result because the agent or the judge did not respond";
+Exit codes: 0 all conditions met, 1 a condition failed, 2 invalid flags, tests or manifests,
+3 template or app not found, 4 no result because the pod, the agent or the judge did not respond";
 
 /// Flags of `serin eval`.
 #[derive(Clone, Debug, clap::Args)]
@@ -82,6 +84,37 @@ pub struct EvalArgs {
     pub output: EvalFormat,
 }
 
+/// The released [`EvalArgs`], and later flags.
+#[derive(Debug, clap::Args)]
+#[command(args(setting_flags("eval")))]
+#[command(mut_arg("url", |arg| arg.required(false).required_unless_present("rendered").default_value("").hide_default_value(true)))]
+pub(crate) struct EvalCommand {
+    #[command(flatten)]
+    common: EvalArgs,
+    /// Start a temporary pod from these manifests (- for stdin), and test it against the running
+    /// app
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["url", "baseline_url"])]
+    rendered: Option<PathBuf>,
+    /// With --rendered: namespace of the app [default: that of the manifests, or of the template]
+    #[arg(short, long, value_name = "NAME", conflicts_with = "url")]
+    namespace: Option<String>,
+    /// With --rendered: start the pod without asking
+    #[arg(short, long, conflicts_with = "url")]
+    yes: bool,
+}
+
+impl EvalCommand {
+    pub(super) fn run(&self, given: &GivenSettings, environment: &Environment) -> Result<ExitStatus, Failure> {
+        let here = &environment.current_dir;
+        match &self.rendered {
+            Some(file) => {
+                single_thread_runtime()?.block_on(rendered::run(self, file, here, &connection(given, environment)))
+            }
+            None => run(&self.common, here, |name| std::env::var(name).ok()),
+        }
+    }
+}
+
 /// `--output`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum EvalFormat {
@@ -98,77 +131,13 @@ pub enum EvalFormat {
 /// # Errors
 /// If the flags or the tests are invalid. A case without an answer is no error.
 pub fn run(args: &EvalArgs, here: &Path, variable: impl Fn(&str) -> Option<String>) -> Result<ExitStatus, Failure> {
-    let credentials = credentials(&args.headers, secret(variable(AGENT_TOKEN)))?;
-    let FoundTests { template, agent: name, metrics } = template::find(args, here)?;
-    let source = HttpMetricSource::new(MetadataServices::Refused);
-    let runtime = single_thread_runtime()?;
-    let style = ProgressStyle::with_template("running conversations {wide_bar} {pos}/{len}").expect("a valid template");
-    let progress = ProgressBar::new(metrics.iter().map(|it| it.cases.len() as u64).sum()).with_style(style);
-    let judge = |model: &JudgeModel| Judge::new(&source, model.clone(), secret(variable(JUDGE_KEY)).as_deref());
-    let mut report = EvalReport { template, metrics: Vec::new() };
-    for tests in &metrics {
-        let endpoint = |flag, url: &str| {
-            endpoint(url, &tests.query, tests.pricing, &name, &credentials).map_err(|why| invalid(flag, &why))
-        };
-        let candidate = endpoint("--url", &args.url)?;
-        let baseline = args.baseline_url.as_deref().map(|url| endpoint("--baseline-url", url)).transpose()?;
-        let runner = CaseRunner {
-            candidate: &candidate,
-            stable: baseline.as_ref().map(|baseline| baseline as &dyn Respondent),
-            judge: tests.judge.as_ref().map(judge).transpose().map_err(usage)?,
-            comparison: tests
-                .query
-                .pairwise_purpose
-                .as_deref()
-                .filter(|_| baseline.is_some())
-                .map_or(Comparison::OfAll, Comparison::Pairwise),
-        };
-        if tests.query.is_pairwise() && baseline.is_none() {
-            print_note("note: without --baseline-url, `pairwise` compares nothing");
-        }
-        let log = CaseLog::default();
-        runtime.block_on(runner.prepare(&log)).map_err(|why| Failure::message(ExitStatus::Unavailable, why))?;
-        report.metrics.push(runtime.block_on(run_cases(&runner, tests, &log, &progress)));
-    }
-    progress.finish_and_clear();
-    print_result(&match args.output {
-        EvalFormat::Text => report.text(Paint::for_stdout()),
-        EvalFormat::Json => to_json(&report)?,
-        EvalFormat::Junit => report.junit()?,
-    })?;
-    Ok(report.status())
-}
-
-async fn run_cases(
-    runner: &CaseRunner<'_>,
-    tests: &MetricTests,
-    log: &CaseLog,
-    progress: &ProgressBar,
-) -> MetricReport {
-    let run = format!("eval-{}", SystemClock.now().as_millisecond());
-    let id_of = |number: usize| format!("{run}-{number}");
-    let results = tests.cases.iter().enumerate().map(|(number, case)| {
-        let id = id_of(number);
-        async move { (number, CaseReport::new(case, runner.run(&id, case, log).await)) }
-    });
-    let results = stream::iter(results).buffer_unordered(tests.query.concurrency as usize).inspect(|(_, case)| {
-        progress.inc(1);
-        // The log of a pipeline has no bar.
-        if progress.is_hidden() {
-            print_note(&format!("{}/{} {}", progress.position(), progress.length().unwrap_or(0), case.headline()));
-        }
-    });
-    let mut results: Vec<(usize, CaseReport)> = results.collect().await;
-    results.sort_by_key(|(number, _)| *number);
-    let cases = results.into_iter().map(|(number, case)| case.blamed_for(log.refusals.blame(&id_of(number))));
-    let mut cases = Vec::from_iter(cases);
-    if runner.stable.is_none()
-        && let Some(note) = check_stream_ends(&mut cases)
-    {
-        progress.suspend(|| print_note(note));
-    }
-    for warning in BTreeSet::from_iter(cases.iter().flat_map(|case| &case.warnings)) {
-        progress.suspend(|| print_note(&format!("warning: {warning}")));
-    }
-    MetricReport::new(&tests.metric, cases)
+    let agent = AgentAddress::parse(&args.url).map_err(|why| invalid("--url", &why))?;
+    let baseline = args.baseline_url.as_deref().map(AgentAddress::parse).transpose();
+    let baseline = baseline.map_err(|why| invalid("--baseline-url", &why))?;
+    let template = LocalTemplate::find(args, None, here)?;
+    let tests = template.tests(args, &TestScope { agent: template.named_agent(), has_baseline: baseline.is_some() })?;
+    single_thread_runtime()?.block_on(async {
+        let suite = Suite::prepare(args, tests, &EvalSecrets { variable: &variable, cluster: None }).await?;
+        suite.run(&agent, baseline.as_ref()).await?.print(args.output)
+    })
 }

@@ -7,6 +7,7 @@ use quick_junit::{NonSuccessKind, Report, TestCaseStatus, TestSuite};
 use serde::{Serialize, Serializer};
 use serde_json::json;
 
+use super::EvalFormat;
 use super::pairwise::PairwiseReport;
 use crate::api::Metric;
 use crate::api::analysis::conversation::TestCase;
@@ -14,12 +15,16 @@ use crate::api::analysis::pairwise::PairOutcome;
 use crate::api::analysis::verdict::rounded;
 use crate::cli::common::paint::Paint;
 use crate::cli::exit::{ExitStatus, Failure};
+use crate::cli::output::{print_result, to_json};
 use crate::ids::MetricValue;
 use crate::measure::conversation::{CUT_OFF, CaseAttempt, CaseResult, JudgedPair, without_shared_errors};
 use crate::text::{counted, one_line, render_columns, shorten, without_controls};
 
 /// How many characters of a message or an answer the text has. JSON has all.
 const MAX_QUOTED: usize = 500;
+
+/// A model words most answers differently each time.
+const MAX_DIFFERENCES: usize = 10;
 
 /// The results of a template. Scripts read it with `-o json`.
 #[derive(Serialize)]
@@ -41,6 +46,8 @@ pub(super) struct MetricReport {
     /// The result without `pairwise`.
     #[serde(skip)]
     of_cases: EvalResult,
+    #[serde(skip)]
+    shows_differences: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     pairwise: Option<PairwiseReport>,
 }
@@ -203,15 +210,27 @@ impl CaseReport {
         }
     }
 
+    /// The first turn with different answers, if both agents have passed.
+    fn difference(&self) -> Option<String> {
+        let baseline = self.baseline.as_ref()?;
+        if self.agent.failure.is_some() || baseline.failure.is_some() {
+            return None;
+        }
+        let turn = self.agent.answers.iter().zip(&baseline.answers).position(|(new, old)| new != old)?;
+        Some(render_columns(&[
+            quoted_row("message", &self.messages[turn]),
+            quoted_row("agent says", &self.agent.answers[turn]),
+            quoted_row("baseline says", &baseline.answers[turn]),
+        ]))
+    }
+
     /// The turn that has failed, with both answers. Empty if both agents have passed.
     fn details(&self) -> String {
         let agents = [("agent", Some(&self.agent)), ("baseline", self.baseline.as_ref())];
         let agents: Vec<_> = agents.into_iter().filter_map(|(name, attempt)| Some((name, attempt?))).collect();
         let mut rows = Vec::new();
         let mut add = |name: String, text: Option<&String>| {
-            rows.extend(
-                text.map(|text| [format!("  {name}"), shorten(&without_controls(&one_line(text)), MAX_QUOTED)]),
-            );
+            rows.extend(text.map(|text| quoted_row(&name, text)));
         };
         for (name, attempt) in &agents {
             let label = if attempt.result == EvalResult::Error { "has no result" } else { "fails" };
@@ -227,6 +246,10 @@ impl CaseReport {
         }
         render_columns(&rows)
     }
+}
+
+fn quoted_row(label: &str, text: &str) -> [String; 2] {
+    [format!("  {label}"), shorten(&without_controls(&one_line(text)), MAX_QUOTED)]
 }
 
 impl MetricReport {
@@ -249,6 +272,7 @@ impl MetricReport {
             dry_run: metric.is_dry_run,
             result: pairwise.iter().map(EvalResult::of_pairwise).fold(of_cases, Ord::max),
             of_cases,
+            shows_differences: false,
             pairwise,
             value,
             cases,
@@ -266,6 +290,9 @@ impl MetricReport {
             ]
         };
         let mut text = render_columns(&[header].into_iter().chain(self.cases.iter().map(row)).collect::<Vec<_>>());
+        if self.shows_differences {
+            text += &self.differences(paint);
+        }
         for case in &self.cases {
             let details = case.details();
             if !details.is_empty() {
@@ -281,6 +308,19 @@ impl MetricReport {
             "{text}\n{}\n",
             if self.result == EvalResult::Passed { paint.green(&summary) } else { paint.red(&summary) }
         )
+    }
+
+    fn differences(&self, paint: Paint) -> String {
+        let all = Vec::from_iter(self.cases.iter().filter_map(|case| Some((&case.name, case.difference()?))));
+        let mut text = String::new();
+        for (name, answers) in all.iter().take(MAX_DIFFERENCES) {
+            let _ = write!(text, "\n{} (the answers differ)\n{answers}", paint.bold(&without_controls(name)));
+        }
+        if all.len() > MAX_DIFFERENCES {
+            let more = counted(all.len() - MAX_DIFFERENCES, "more case");
+            let _ = write!(text, "\nThe answers differ in {more}; `-o json` shows all.\n");
+        }
+        text
     }
 
     fn summary(&self) -> String {
@@ -326,7 +366,24 @@ impl MetricReport {
 }
 
 impl EvalReport {
-    pub(super) fn status(&self) -> ExitStatus {
+    /// Lets the text also show the answers that differ in cases that have passed.
+    pub(super) fn with_differences(mut self) -> Self {
+        for metric in &mut self.metrics {
+            metric.shows_differences = true;
+        }
+        self
+    }
+
+    pub(super) fn print(&self, format: EvalFormat) -> Result<ExitStatus, Failure> {
+        print_result(&match format {
+            EvalFormat::Text => self.text(Paint::for_stdout()),
+            EvalFormat::Json => to_json(self)?,
+            EvalFormat::Junit => self.junit()?,
+        })?;
+        Ok(self.status())
+    }
+
+    fn status(&self) -> ExitStatus {
         match self.metrics.iter().filter(|metric| !metric.dry_run).map(|metric| metric.result).max() {
             None | Some(EvalResult::Passed) => ExitStatus::Ok,
             Some(EvalResult::Failed) => ExitStatus::Findings,
@@ -334,11 +391,11 @@ impl EvalReport {
         }
     }
 
-    pub(super) fn text(&self, paint: Paint) -> String {
+    fn text(&self, paint: Paint) -> String {
         self.metrics.iter().map(|metric| metric.text(paint)).collect::<Vec<_>>().join("\n")
     }
 
-    pub(super) fn junit(&self) -> Result<String, Failure> {
+    fn junit(&self) -> Result<String, Failure> {
         let mut report = Report::new(self.template.as_str());
         report.add_test_suites(self.metrics.iter().map(MetricReport::suite));
         report.to_string().map_err(Failure::internal)

@@ -4,27 +4,31 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use serde_json::Value;
+
 use super::{EvalArgs, invalid};
 use crate::api::analysis::conversation::{JudgeModel, Pricing, TestCase};
 use crate::api::analysis::placeholders::BuiltInArguments;
+use crate::api::references::references;
 use crate::api::rollout_analysis::ArgumentError;
 use crate::api::{ConversationQuery, Metric, RolloutAnalysis};
 use crate::cli::common::conversations::judge_model;
 use crate::cli::common::manifest_files::manifests_below;
+use crate::cli::common::rendered::read_rendered;
 use crate::cli::exit::{ExitStatus, Failure, not_found};
+use crate::cli::output::print_note;
 use crate::git::working_tree::read_file;
 use crate::ids::AgentKey;
 use crate::manifest::load::load_file;
 use crate::manifest::rules::Rules;
-use crate::manifest::{Desired, Diagnostic, assemble, read_cases};
+use crate::manifest::{CheckRule, Desired, Diagnostic, assemble, file_notes, read_cases};
 use crate::object::{Kind, Object, ObjectKey};
 use crate::spelling::did_you_mean;
 
 /// The conversations of a template.
 pub(super) struct FoundTests {
     pub(super) template: String,
-    /// The argument `agent`.
-    pub(super) agent: String,
+    pub(super) agent: AgentKey,
     pub(super) metrics: Vec<MetricTests>,
 }
 
@@ -35,63 +39,131 @@ pub(super) struct MetricTests {
     pub(super) cases: Vec<TestCase>,
     /// `None`: no case needs one.
     pub(super) judge: Option<JudgeModel>,
+    pub(super) judge_provider: Option<Arc<Object>>,
     /// `None`: no case has `cost`.
     pub(super) pricing: Option<Pricing>,
+}
+
+/// Whom the tests are for.
+pub(super) struct TestScope {
+    pub(super) agent: AgentKey,
+    pub(super) has_baseline: bool,
+}
+
+/// A template among the files of a working tree.
+pub(super) struct LocalTemplate {
+    files: ObjectsByFile,
+    place: PathBuf,
+    key: ObjectKey,
+    /// `--arg agent`, and the other arguments.
+    agent: Option<String>,
+    arguments: BTreeMap<String, String>,
 }
 
 /// The objects of each file. Several environments can have objects with the same names.
 struct ObjectsByFile(BTreeMap<PathBuf, Desired>);
 
-/// Reads what `args` name.
-pub(super) fn find(args: &EvalArgs, here: &Path) -> Result<FoundTests, Failure> {
-    let named = here.join(&args.template).canonicalize().ok().filter(|path| path.is_file());
-    let files = ObjectsByFile::read([Some(here), named.as_deref().and_then(Path::parent)].into_iter().flatten())?;
-    let (place, key) = files.template(&args.template, named.as_deref())?;
-    let object = files.nearest(&key, place)?.ok_or_else(|| not_found(format!("{key} not found")))?;
-    let usage = |why: String| Failure::message(ExitStatus::Usage, format!("{key}: {why}"));
-    let mut template = RolloutAnalysis::read(&object).map_err(|errors| usage(errors[0].to_string()))?;
-    let is_selected = |metric: &Metric| args.metric.as_ref().is_none_or(|name| *name == metric.name);
-    template.metrics.retain(|metric| metric.query.conversation().is_some() && is_selected(metric));
-    if template.metrics.is_empty() {
-        let name = args.metric.as_ref().map(|name| format!(" {name:?}")).unwrap_or_default();
-        return Err(not_found(format!("{key} has no metric{name} with the provider `conversation`")));
+impl LocalTemplate {
+    /// Among templates with the same name, it prefers that in `namespace`.
+    pub(super) fn find(args: &EvalArgs, namespace: Option<&str>, here: &Path) -> Result<Self, Failure> {
+        let named = here.join(&args.template).canonicalize().ok().filter(|path| path.is_file());
+        let files = ObjectsByFile::read([Some(here), named.as_deref().and_then(Path::parent)].into_iter().flatten())?;
+        let in_namespace = namespace
+            .and_then(|namespace| files.template(&format!("{namespace}/{}", args.template), named.as_deref()).ok());
+        let (place, key) = in_namespace.map_or_else(|| files.template(&args.template, named.as_deref()), Ok)?;
+        let pairs =
+            args.arguments.iter().map(|text| text.split_once('=').map(|(name, value)| (name.into(), value.into())));
+        let mut arguments: BTreeMap<String, String> =
+            pairs.collect::<Option<_>>().ok_or_else(|| invalid("--arg", "must be NAME=VALUE"))?;
+        Ok(Self { place: place.to_owned(), files, key, agent: arguments.remove("agent"), arguments })
     }
-    let pairs = args.arguments.iter().map(|text| text.split_once('=').map(|(name, value)| (name.into(), value.into())));
-    let mut arguments: BTreeMap<String, String> =
-        pairs.collect::<Option<_>>().ok_or_else(|| invalid("--arg", "must be NAME=VALUE"))?;
-    let agent = AgentKey::new(&key.namespace, arguments.remove("agent").unwrap_or_else(|| "agent".to_owned()));
-    let metrics = template.resolved_metrics(&arguments, BuiltInArguments::with_any_versions(&agent));
-    let metrics = metrics.map_err(|error| match error {
-        ArgumentError::Missing(name) => usage(format!("missing argument {name:?}; set it with --arg")),
-        other => usage(other.to_string()),
-    })?;
-    let mut found = Vec::new();
-    for metric in metrics {
-        let Some(query) = metric.query.conversation().cloned() else { continue };
-        let object = |key: Option<ObjectKey>| key.map_or(Ok(None), |key| files.nearest(&key, place));
-        let wanted = query.config_map(&key.namespace);
-        let config_map = object(wanted.clone())?;
-        let cases = read_cases(&query, config_map.as_deref()).map_err(|why| {
-            let may_lack_agent = wanted.is_some() && config_map.is_none() && args.arguments.is_empty();
-            if may_lack_agent {
-                usage(why).hint("if its name has an argument, add --arg NAME=VALUE")
-            } else {
-                usage(why)
-            }
-        })?;
-        let is_compared = query.is_pairwise() && args.baseline_url.is_some();
-        let judge = match is_compared || cases.iter().any(TestCase::needs_judge) {
-            true => Some(judge_model(
-                object(query.judge_provider(&key.namespace))?.as_deref(),
-                args.judge_url.as_deref(),
-                args.judge_model.as_deref(),
-            )?),
-            false => None,
+
+    pub(super) fn namespace(&self) -> &str {
+        &self.key.namespace
+    }
+
+    pub(super) fn named_agent(&self) -> AgentKey {
+        AgentKey::new(self.namespace(), self.agent.as_deref().unwrap_or("agent"))
+    }
+
+    /// The agent of `--arg`, or else those that use the template.
+    pub(super) fn agent_names(&self) -> BTreeSet<String> {
+        match &self.agent {
+            Some(name) => BTreeSet::from([name.clone()]),
+            None => self.agents().map(|agent| agent.name().to_owned()).collect(),
+        }
+    }
+
+    /// `workloadRef` of an agent that uses the template, or null.
+    pub(super) fn workload_ref(&self, name: &str) -> Value {
+        self.agents()
+            .find(|agent| agent.name() == name)
+            .map(|agent| agent.spec()["workloadRef"].clone())
+            .unwrap_or_default()
+    }
+
+    /// The files are parsed again, because only the settings of its source make an agent valid.
+    fn agents(&self) -> impl Iterator<Item = Object> {
+        let has_agent =
+            |file: &Desired| file.objects.keys().chain(&file.invalid).any(|key| key.kind == Kind::AGENT_RUNTIME);
+        let places = self.files.0.iter().filter(move |(_, file)| has_agent(file)).map(|(place, _)| place);
+        let objects =
+            places.flat_map(|place| read_rendered(Path::new(""), place, self.namespace()).unwrap_or_default());
+        let uses_template = |object: &Arc<Object>| {
+            references(object, object.namespace()).iter().any(|reference| reference.key == self.key)
         };
-        let pricing = cases.iter().any(TestCase::needs_prices).then(|| files.pricing(&agent, place)).transpose()?;
-        found.push(MetricTests { metric, query, cases, judge, pricing });
+        objects.filter(uses_template).map(Arc::unwrap_or_clone)
     }
-    Ok(FoundTests { template: key.name, agent: agent.name, metrics: found })
+
+    /// Reads the cases of the metrics that `args` select.
+    pub(super) fn tests(&self, args: &EvalArgs, scope: &TestScope) -> Result<FoundTests, Failure> {
+        let Self { files, place, key, arguments, .. } = self;
+        let object = files.nearest(key, place)?.ok_or_else(|| not_found(format!("{key} not found")))?;
+        let usage = |why: String| Failure::message(ExitStatus::Usage, format!("{key}: {why}"));
+        let mut template = RolloutAnalysis::read(&object).map_err(|errors| usage(errors[0].to_string()))?;
+        let is_selected = |metric: &Metric| args.metric.as_ref().is_none_or(|name| *name == metric.name);
+        template.metrics.retain(|metric| metric.query.conversation().is_some() && is_selected(metric));
+        if template.metrics.is_empty() {
+            let name = args.metric.as_ref().map(|name| format!(" {name:?}")).unwrap_or_default();
+            return Err(not_found(format!("{key} has no metric{name} with the provider `conversation`")));
+        }
+        let metrics = template.resolved_metrics(arguments, BuiltInArguments::with_any_versions(&scope.agent));
+        let metrics = metrics.map_err(|error| match error {
+            ArgumentError::Missing(name) => usage(format!("missing argument {name:?}; set it with --arg")),
+            other => usage(other.to_string()),
+        })?;
+        let in_files = AgentKey::new(&key.namespace, &scope.agent.name);
+        let mut found = Vec::new();
+        for metric in metrics {
+            let Some(query) = metric.query.conversation().cloned() else { continue };
+            let object = |key: Option<ObjectKey>| key.map_or(Ok(None), |key| files.nearest(&key, place));
+            let wanted = query.config_map(&key.namespace);
+            let config_map = object(wanted.clone())?;
+            if let (Some(wanted), None) = (&wanted, &config_map) {
+                files.check_syntax(&wanted.kind, &wanted.name)?;
+            }
+            let cases = read_cases(&query, config_map.as_deref()).map_err(|why| {
+                let may_lack_agent = wanted.is_some() && config_map.is_none() && args.arguments.is_empty();
+                if may_lack_agent {
+                    usage(why).hint("if its name has an argument, add --arg NAME=VALUE")
+                } else {
+                    usage(why)
+                }
+            })?;
+            for note in config_map.iter().flat_map(|config_map| file_notes(&query, config_map)) {
+                print_note(&format!("warning: {note}"));
+            }
+            let needs_judge = query.is_pairwise() && scope.has_baseline || cases.iter().any(TestCase::needs_judge);
+            let judge_provider = if needs_judge { object(query.judge_provider(&key.namespace))? } else { None };
+            let judge = needs_judge
+                .then(|| judge_model(judge_provider.as_deref(), args.judge_url.as_deref(), args.judge_model.as_deref()))
+                .transpose()?;
+            let pricing =
+                cases.iter().any(TestCase::needs_prices).then(|| files.pricing(&in_files, place)).transpose()?;
+            found.push(MetricTests { metric, query, cases, judge, judge_provider, pricing });
+        }
+        Ok(FoundTests { template: key.name.clone(), agent: scope.agent.clone(), metrics: found })
+    }
 }
 
 impl ObjectsByFile {
@@ -129,6 +201,7 @@ impl ObjectsByFile {
                 Err(not_found(format!("{name} has no RolloutAnalysis with the provider `conversation`")))
             }
             [] => {
+                self.check_syntax(&Kind::ROLLOUT_ANALYSIS, name.rsplit('/').next().unwrap_or(name))?;
                 let hint = did_you_mean(name, templates.iter().map(|(_, key)| key.name.as_str()));
                 let failure = not_found(format!("RolloutAnalysis {name:?} not found below the current directory"));
                 Err(failure.hint(hint.as_deref().unwrap_or("`serin check` shows files that cannot be read")))
@@ -141,6 +214,22 @@ impl ObjectsByFile {
                 Err(failure.hint(if named.is_some() { "name one of them" } else { "name the file of one of them" }))
             }
         }
+    }
+
+    /// Fails with the errors of a file that cannot be parsed, and seems to have this object.
+    fn check_syntax(&self, kind: &Kind, name: &str) -> Result<(), Failure> {
+        for (place, file) in &self.0 {
+            if let Some(error) =
+                file.diagnostics.iter().find(|found| matches!(found.rule, CheckRule::Syntax | CheckRule::File))
+            {
+                let contents = read_file(place, Rules::default().max_file_bytes).ok().flatten().unwrap_or_default();
+                let text = String::from_utf8_lossy(&contents);
+                if text.contains(&*kind.kind) && text.contains(name) {
+                    return Err(Failure::message(ExitStatus::Usage, error.render()));
+                }
+            }
+        }
+        Ok(())
     }
 
     /// The prices of the Provider of `agent`, or of the only agent in its namespace.

@@ -20,7 +20,7 @@ use super::policies::bypass_policies;
 use super::quality_gate::QualityGate;
 use super::repository::TeamRepository;
 use super::source::NewSource;
-use super::values::{SerinValues, SourceNeeds, VALUES_FILE};
+use super::values::{SerinValues, SourceNeeds, TokenAccess, VALUES_FILE};
 use crate::api::names::HANDED_OVER_ANNOTATION;
 use crate::api::workload::{AUTOSCALER_KINDS, WORKLOAD_KINDS, account_of};
 use crate::cli::exit::{ExitStatus, Failure, usage};
@@ -81,7 +81,7 @@ fn plan_adoption(files: &TeamFiles<'_>, team: &TeamObjects, yaml: &YamlFiles) ->
     let all = Vec::from_iter(team.desired.objects.values().map(|manifest| manifest.object()));
     let found = FoundDeployment::find(files, team, &all)?;
     let agent = found.deployment.agent_key();
-    let quality_gate = args.quality_gate.discover(&agent, found.deployment, &all)?;
+    let quality_gate = args.quality_gate.discover(&agent, found.deployment, &all, None)?;
     let installed = args.extend.as_ref().map(|file| environment.current_dir.join(file));
     let mut values = SerinValues::read_or_new(installed.as_deref())?;
     let ingress = IngressSetup::find(&AgentKey::new(&agent.namespace, &found.service), &all, &values);
@@ -111,6 +111,7 @@ fn plan_adoption(files: &TeamFiles<'_>, team: &TeamObjects, yaml: &YamlFiles) ->
     notes.extend(other_users(root, yaml, directory));
     notes.extend(of_policies);
     notes.extend(ingress.notes);
+    notes.extend(quality_gate.guess_note());
     let added_source = if installed.is_some() { Some(source.name.as_str()) } else { None };
     let next_steps = ingress.first_step + &next_steps(&agent, &below(&source.path, AGENT_FILE), added_source, team);
     let check = PlannedCheck::Source { name: source.name };
@@ -274,7 +275,7 @@ fn next_steps(agent: &AgentKey, file: &str, added_source: Option<&str>, team: &T
     let stop_helm = release.map(|release| format!(
             "If Helm has installed the chart, stop running `helm upgrade`, and remove the release but not its objects:\n     \
              kubectl delete secret -n {namespace} -l owner=helm,name={release}\n   "));
-    let install = install_steps(added_source.is_some());
+    let install = install_steps(added_source.is_some(), TokenAccess::Write);
     format!(
         "Next, in the root of the repository:\n\
          1. Adapt the protocol and the tests in {file} to your agent, and check the result.\n   \

@@ -1,6 +1,6 @@
 //! The notes and next steps that several modes print. Pure.
 
-use super::values::VALUES_FILE;
+use super::values::{TokenAccess, VALUES_FILE};
 use crate::api::workload::main_container;
 use crate::object::Object;
 
@@ -9,15 +9,19 @@ pub(super) fn helm_arguments() -> String {
 }
 
 /// How to install Serin with the new values, or to upgrade it.
-pub(super) fn install_steps(is_installed: bool) -> String {
+pub(super) fn install_steps(is_installed: bool, access: TokenAccess) -> String {
+    let (verb, access) = match access {
+        TokenAccess::ReadOnly => ("read", "read"),
+        TokenAccess::Write => ("push to", "write"),
+    };
     let chart = helm_arguments();
     match is_installed {
         true => format!(
-            "Let Serin's token push to this repository too, and use the new values from now on:\n     \
+            "Let Serin's token {verb} this repository too, and use the new values from now on:\n     \
              helm upgrade {chart}"
         ),
         false => format!(
-            "Set Serin's image and `repo` in {VALUES_FILE}. Install Serin, with a token that has write access.\n   \
+            "Set Serin's image and `repo` in {VALUES_FILE}. Install Serin, with a token that has {access} access.\n   \
              SERIN_CLONE is your clone of Serin, and docs/guides/installation.md there shows how to build the image.\n   \
              If the git server has a private certificate authority, add --from-file=ca.crt=CA_FILE to the Secret:\n     \
              kubectl create namespace serin\n     \

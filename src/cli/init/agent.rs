@@ -19,7 +19,8 @@ static PLACEHOLDER: LazyLock<Regex> = LazyLock::new(|| {
         .expect("a valid pattern")
 });
 
-const DEFAULT_PROTOCOL: &str = r#"protocol: openai # POST /v1/chat/completions
+const DEFAULT_PROTOCOL: &str = r#"# This is a guess: no answer of your app has confirmed it.
+protocol: openai # POST /v1/chat/completions
 # For another API, see docs/guides/agent-protocols.md in Serin's repository. For example:
 # protocol: http
 # path: /ask
@@ -53,7 +54,9 @@ pub(super) fn agent_files(
         "WORKLOAD" => workload.to_owned(),
         "SMOKE" => format!("{}-smoke", deployment.name()),
         "CONDITION" => quality_gate.condition().to_owned(),
-        "PROTOCOL" => of_conversation(quality_gate.protocol.as_ref(), DEFAULT_PROTOCOL),
+        "PROTOCOL" => {
+            of_conversation(quality_gate.protocol.as_ref().map(|detected| &detected.fields), DEFAULT_PROTOCOL)
+        }
         "TESTS" => of_conversation(quality_gate.tests().as_ref(), DEFAULT_TESTS),
         "ROUTING\n" => match &ingress.traffic_routing {
             Some(routing) => {

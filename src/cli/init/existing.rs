@@ -81,10 +81,14 @@ pub(super) fn plan(
     }
 
     // 2. Add the templates to its rollout.
-    let quality_gate = args.quality_gate.discover(&key, owner.as_deref().unwrap_or(&agent), &objects)?;
+    let quality_gate = args.quality_gate.discover(&key, owner.as_deref().unwrap_or(&agent), &objects, None)?;
     let answers = answers_template(
         &quality_gate,
-        quality_gate.protocol.clone().or_else(|| known_protocol(&rollout, namespace, &objects)),
+        quality_gate
+            .protocol
+            .as_ref()
+            .map(|detected| detected.fields.clone())
+            .or_else(|| known_protocol(&rollout, namespace, &objects)),
     );
     let mut files = quality_gate.files(&rollout.steps);
     files.extend(answers.as_ref().map(QualityGate::file));

@@ -15,16 +15,18 @@ use super::istio::IngressSetup;
 use super::layout::{OWN_DIRECTORY, below};
 use super::plan::{InitPlan, PlannedCheck};
 use super::policies::bypass_policies;
+use super::quality_gate::RunningApp;
 use super::repository::{TeamRepository, image_of};
 use super::revert_paths::ProposedPaths;
 use super::source::{FIRST_SOURCE, NewSource};
 use super::surroundings::{read_live, with_mesh_of_repository};
-use super::values::{SerinValues, SourceNeeds, VALUES_FILE};
+use super::values::{ListedSource, SerinValues, SourceNeeds, TokenAccess, VALUES_FILE};
 use crate::api::deploy_tool::DeployTool;
 use crate::api::names::WORKLOAD_LABEL;
 use crate::api::workload::{AUTOSCALER_KINDS, account_of, floating_tags, service_key, unpinnable_images};
 use crate::cli::commit::is_confirmed;
-use crate::cli::common::exit::{ExitStatus, Failure};
+use crate::cli::common::connect::connection;
+use crate::cli::common::exit::{ExitStatus, Failure, usage};
 use crate::cli::common::output::to_yaml;
 use crate::cli::common::rendered::read_rendered;
 use crate::ids::AgentKey;
@@ -78,6 +80,10 @@ pub(super) fn plan(
             ..origin
         })?,
     };
+    if args.read_only {
+        make_read_only(&mut values, &source, installation)?;
+    }
+    let access = values.access_of(&source);
 
     // 3. Generate the agent. A judge costs money, so refuse a second run before it is asked.
     let directory = below(&source.path, &agent.namespace);
@@ -87,7 +93,9 @@ pub(super) fn plan(
     let mut known = plain_objects(team.yaml, &agent.namespace);
     known.retain(|object| object.is_of(&Kind::PROVIDER));
     known.extend_from_slice(&neighbours.objects);
-    let quality_gate = args.quality_gate.discover(&agent, app.deployment, &known)?;
+    let uses_cluster = args.rendered.is_none() || args.quality_gate.yes;
+    let running = uses_cluster.then(|| RunningApp { connection: connection(given, environment), agent: &app.joined });
+    let quality_gate = args.quality_gate.discover(&agent, app.deployment, &known, running.as_ref())?;
     let ingress = IngressSetup::find(&service_key(&app.joined), &neighbours.objects, &values);
     let manifests =
         agent_files(&name, app.deployment, &app.workload()?, first_share(app.pods.max(2)), &quality_gate, &ingress);
@@ -101,7 +109,7 @@ pub(super) fn plan(
     if installed.is_none() {
         values.request_neighbours_role();
     }
-    let mut notes = findings(app.deployment, app.autoscaler, &app.paths);
+    let mut notes = findings(app.deployment, app.autoscaler, &app.paths, access);
     if !app.unconfirmed_paths.is_empty() {
         notes.push(format!(
             "does your tool deploy the app from {}? Serin could not confirm that; \
@@ -115,6 +123,13 @@ pub(super) fn plan(
     rules.forwards_ports = values.forwards_ports();
     notes.extend(neighbours.check(&app.joined, rules.test_traffic()).warnings);
     notes.extend(ingress.notes);
+    notes.extend(quality_gate.guess_note());
+    if access == TokenAccess::ReadOnly {
+        notes.push(format!(
+            "with a read-only token, Serin rolls back the traffic, and you revert the commit; for automatic reverts, \
+             give the token write access, remove `decisions` and `statusBranch` from {VALUES_FILE}, and upgrade Serin"
+        ));
+    }
     if values.refuses_follow_role() {
         notes.push(format!(
             "following needs the permissions of the role serin-follow; set `rbac.follow: true` in {VALUES_FILE}"
@@ -133,8 +148,10 @@ pub(super) fn plan(
         app.deployment,
         app.autoscaler,
     );
-    let next_steps =
-        ingress.first_step + &next_steps(&agent, &file, installation, &scale_down) + &verdict_step(app.deployment);
+    let next_steps = trial_step(&agent)
+        + &ingress.first_step
+        + &next_steps(&agent, &file, installation, access, &scale_down)
+        + &verdict_step(app.deployment);
     let check = PlannedCheck::Source { name: source.name };
     Ok(InitPlan { agent, directory, new_files, edited_files, notes, check, next_steps })
 }
@@ -231,9 +248,37 @@ enum Installed {
     WithSource,
 }
 
-fn next_steps(agent: &AgentKey, file: &str, installed: Installed, scale_down: &str) -> String {
+/// Refuses to take the reverts or the status branch from other agents.
+fn make_read_only(values: &mut SerinValues, source: &ListedSource, installed: Installed) -> Result<(), Failure> {
+    let affects_others = match installed {
+        Installed::No => false,
+        Installed::WithoutSource => values.has_status_branch(),
+        Installed::WithSource => values.access_of(source) == TokenAccess::Write,
+    };
+    if affects_others {
+        let why = format!("{VALUES_FILE} allows commits, and other agents may need them, so nothing was written");
+        let hint = "to stop all commits, add `statusBranch: {enabled: false}` to its settings, \
+                    and `decisions: false` to the source";
+        return Err(usage(why).hint(hint));
+    }
+    values.make_read_only(source);
+    Ok(())
+}
+
+fn trial_step(AgentKey { namespace, name }: &AgentKey) -> String {
+    format!(
+        "To test a change without installing Serin, pipe `helm template` or `kustomize build` to:\n     \
+         serin eval {name}-smoke -n {namespace} --rendered -\n\n"
+    )
+}
+
+fn next_steps(agent: &AgentKey, file: &str, installed: Installed, access: TokenAccess, scale_down: &str) -> String {
+    let wait = match access {
+        TokenAccess::ReadOnly => format!("serin wait {agent} --in-cluster"),
+        TokenAccess::Write => "serin wait".to_owned(),
+    };
     let push = format!(
-        "Adapt the protocol and the tests in {file} to your agent. Commit the new files, and push.\n   \
+        "Adapt the tests in {file} to your agent. Commit the new files, and push.\n   \
          Only Serin may apply that directory."
     );
     let first_steps = if installed == Installed::WithSource {
@@ -245,12 +290,12 @@ fn next_steps(agent: &AgentKey, file: &str, installed: Installed, scale_down: &s
             helm_arguments()
         )
     } else {
-        format!("1. {push}\n2. {}", install_steps(installed != Installed::No))
+        format!("1. {push}\n2. {}", install_steps(installed != Installed::No, access))
     };
     format!(
         "Next, in the root of the repository:\n{first_steps}\n\
          3. Wait until Serin's pods serve beside yours. Continue only if this succeeds:\n     \
-            serin wait --timeout 10m\n\
+            {wait} --timeout 10m\n\
          4. {scale_down}\n   Push and deploy that. The agent is guarded when it is Healthy:\n     \
             serin status {agent}\n"
     )
@@ -277,7 +322,13 @@ fn scale_of(deployment: &Object, autoscaler: Option<&Object>) -> (Value, u32) {
     (json!({"replicas": deployment.spec()["replicas"], "autoscaling": autoscaling}), SCALED_PODS)
 }
 
-fn findings(deployment: &Object, autoscaler: Option<&Object>, paths: &BTreeSet<String>) -> Vec<String> {
+fn findings(
+    deployment: &Object,
+    autoscaler: Option<&Object>,
+    paths: &BTreeSet<String>,
+    access: TokenAccess,
+) -> Vec<String> {
+    let condition = if access == TokenAccess::ReadOnly { "once you allow reverts, " } else { "" };
     let tool = DeployTool::of(deployment).map_or("your tool", |tool| tool.name());
     let mut found = vec![format!("{tool} keeps applying {}", deployment.key())];
     found.push(match Vec::from_iter(paths.iter().map(String::as_str)).join(", ").as_str() {
@@ -286,7 +337,7 @@ fn findings(deployment: &Object, autoscaler: Option<&Object>, paths: &BTreeSet<S
              fill `revertPaths` in the agent and in {VALUES_FILE}"
         ),
         paths => format!(
-            "a rollback may restore {paths}; \
+            "{condition}a rollback may restore {paths}; \
              to add files, or to exclude those of other environments, see \"Add an app\" in docs/guides/follow.md"
         ),
     });

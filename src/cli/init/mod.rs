@@ -7,6 +7,7 @@
 //! | `follow`, `existing`, `adopt` | the modes: `--follow`, `--agent`, and neither flag |
 //! | `files`, `layout`, `objects`, `repository`, `choice` | what the repository has |
 //! | `surroundings` | what the cluster has |
+//! | `detection` | the login and the protocol of the running app |
 //! | `revert_paths`, `replica_key`, `chart_trial` | the evidence for what `--follow` proposes |
 //! | `agent`, `quality_gate`, `istio` | the generated manifests |
 //! | `values`, `source`, `policies` | Serin's Helm values |
@@ -17,6 +18,7 @@ mod advice;
 mod agent;
 mod chart_trial;
 mod choice;
+mod detection;
 mod existing;
 mod files;
 mod follow;
@@ -59,6 +61,9 @@ pub(crate) struct InitArgs {
     /// Let Argo CD, Flux or Helm keep applying the Deployment
     #[arg(long, conflicts_with_all = ["skip", "release", "set", "helm_skip_kind"])]
     follow: bool,
+    /// With --follow: write values for a read-only git token. Serin rolls back, and you revert
+    #[arg(long, requires = "follow")]
+    read_only: bool,
     /// Add analyses to an existing AgentRuntime in the repository, instead of generating an agent
     #[arg(long, value_name = "NAME", conflicts_with_all = ["follow", "deployment", "extend"])]
     agent: Option<String>,

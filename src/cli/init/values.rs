@@ -37,6 +37,13 @@ pub(super) struct ListedSource {
     pub(super) path: String,
 }
 
+/// What Serin's git token must allow.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum TokenAccess {
+    ReadOnly,
+    Write,
+}
+
 /// What a source must allow for the new agent.
 pub(super) struct SourceNeeds {
     pub(super) namespaces: BTreeSet<String>,
@@ -132,6 +139,21 @@ impl SerinValues {
             let names = Vec::from_iter(refused.map(kind_name));
             self.extend_list(source, "kinds", &names);
         }
+    }
+
+    /// Turns off all pushes of a source, and the status branches of all.
+    pub(super) fn make_read_only(&mut self, source: &ListedSource) {
+        self.0["settings"]["sources"][source.index]["decisions"] = false.into();
+        *slot(&mut self.0, "/settings/statusBranch/enabled") = false.into();
+    }
+
+    pub(super) fn has_status_branch(&self) -> bool {
+        self.0["settings"]["statusBranch"]["enabled"] != false
+    }
+
+    pub(super) fn access_of(&self, source: &ListedSource) -> TokenAccess {
+        let decides = *self.setting(&self.sources()[source.index], "decisions") != false;
+        if decides || self.has_status_branch() { TokenAccess::Write } else { TokenAccess::ReadOnly }
     }
 
     /// Adds the permissions to apply these kinds.

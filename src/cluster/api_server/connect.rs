@@ -42,13 +42,24 @@ impl Connection {
         client(self).await.map(drop)
     }
 
+    /// Names the cluster for a person who confirms an action.
+    pub(crate) fn describe(&self) -> String {
+        let (path, context) = self.path_and_context();
+        let current = || path.map_or_else(Kubeconfig::read, Kubeconfig::read_from).ok()?.current_context;
+        context.cloned().or_else(current).map_or_else(|| "this cluster".to_owned(), |name| format!("context {name:?}"))
+    }
+
+    fn path_and_context(&self) -> (Option<&PathBuf>, Option<&String>) {
+        match self {
+            Self::Infer => (None, None),
+            Self::Kubeconfig { path, context } => (path.as_ref(), context.as_ref()),
+        }
+    }
+
     /// The proxy for `server`: that of the kubeconfig, or else that of the environment. A pod
     /// without a kubeconfig uses none.
     fn proxy(&self, server: &Uri) -> Result<Option<Uri>, ConnectError> {
-        let (path, context) = match self {
-            Self::Infer => (None, None),
-            Self::Kubeconfig { path, context } => (path.as_ref(), context.as_ref()),
-        };
+        let (path, context) = self.path_and_context();
         let Ok(file) = path.map_or_else(Kubeconfig::read, Kubeconfig::read_from) else { return Ok(None) };
         let context = context.or(file.current_context.as_ref());
         let context = file.contexts.iter().find(|named| Some(&named.name) == context);

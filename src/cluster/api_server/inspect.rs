@@ -68,9 +68,18 @@ impl ApiServer {
     /// # Errors
     /// If the user has no right for `pods/proxy`, or the pod does not answer.
     pub async fn pod_metrics(&self, pod: &Object, port: u16) -> Result<String, ClusterError> {
+        self.text_of_pod(pod, &format!(":{port}/proxy/metrics")).await
+    }
+
+    /// The last lines that a container has logged.
+    pub(crate) async fn pod_log(&self, pod: &Object, container: &str, lines: u32) -> Result<String, ClusterError> {
+        self.text_of_pod(pod, &format!("/log?container={container}&tailLines={lines}")).await
+    }
+
+    async fn text_of_pod(&self, pod: &Object, suffix: &str) -> Result<String, ClusterError> {
         let unavailable = |why: String| ClusterError::Unavailable { why };
-        let pods = Request::new(format!("/api/v1/namespaces/{}/pods", pod.namespace()));
-        let request = pods.get(&format!("{}:{port}/proxy/metrics", pod.name()), &GetParams::default());
+        let path = format!("/api/v1/namespaces/{}/pods/{}{suffix}", pod.namespace(), pod.name());
+        let request = hyper::Request::get(path).body(Vec::new());
         let request = request.map_err(|error| unavailable(Chain(&error).to_string()))?;
         let answer = tokio::time::timeout(REQUEST_TIMEOUT, self.http.client.request_text(request)).await;
         let answer = answer.map_err(|_| unavailable(format!("no response within {REQUEST_TIMEOUT:?}")))?;

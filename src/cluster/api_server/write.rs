@@ -21,6 +21,17 @@ impl ApiServer {
         Self { writer: self.http.as_user(user), ..self.clone() }
     }
 
+    /// Creates an object that nobody applies later. That needs only the permission `create`.
+    pub(crate) async fn post(&self, object: &Object) -> Result<Arc<Object>, ClusterError> {
+        let response = self.send(&object.key(), &ApiOperation::Create { body: &object.clone().into_value() }).await?;
+        self.store(&object.kind(), response.body)
+    }
+
+    /// Patches an object, whatever its resource version is.
+    pub(crate) async fn merge(&self, key: &ObjectKey, patch: &Value) -> Result<(), ClusterError> {
+        self.send(key, &ApiOperation::Merge { patch, part: Part::Main, mode: ApplyMode::Persist }).await.map(drop)
+    }
+
     /// Refuses to apply a cluster-scoped object. The rules of a source and the rights of a tenant
     /// are for namespaces, and the deletion of a Namespace would delete everything in it.
     async fn check_scope(&self, key: &ObjectKey) -> Result<(), ClusterError> {

@@ -39,12 +39,7 @@ pub(crate) fn join(
     let services = Vec::from_iter(around.iter().map(AsRef::as_ref).filter(|it| serves_pods_of(it, deployment)));
     let used = used_by_pods(deployment);
     let used = Vec::from_iter(used.iter().filter_map(|key| around.iter().find(|it| it.is_named_by(key))));
-    if let Some(service) = services.iter().find(|it| it.at(PUBLISHES_UNREADY) == Some(&Value::Bool(true))) {
-        return Err(format!(
-            "{} has `publishNotReadyAddresses`, so it would send requests to an untested candidate; turn that off",
-            service.key()
-        ));
-    }
+    check_readiness_is_used(deployment, around)?;
     if let Some(claim) = used.iter().find(|it| it.texts("/spec/accessModes").eq(["ReadWriteOncePod"])) {
         return Err(format!(
             "only one pod can mount {}, but a rollout runs two versions; use another access mode than ReadWriteOncePod",
@@ -72,6 +67,18 @@ pub(crate) fn join(
             .annotate(&mut agent);
     }
     Ok(agent)
+}
+
+/// Refuses a Service among the `objects` that sends requests to unready pods of `deployment`.
+pub(crate) fn check_readiness_is_used(deployment: &Object, objects: &[Arc<Object>]) -> Result<(), String> {
+    let mut publishing = objects.iter().filter(|object| object.at(PUBLISHES_UNREADY) == Some(&Value::Bool(true)));
+    match publishing.find(|object| serves_pods_of(object, deployment)) {
+        Some(service) => Err(format!(
+            "{} has `publishNotReadyAddresses`, so it would send requests to an untested candidate; turn that off",
+            service.key()
+        )),
+        None => Ok(()),
+    }
 }
 
 /// Whether pods read this ConfigMap itself, so that it is no part of a version.

@@ -6,10 +6,18 @@ use std::collections::BTreeMap;
 
 use reqwest::header::{COOKIE, HeaderMap, HeaderValue, SET_COOKIE};
 
-#[derive(Default)]
+#[derive(Clone, Default, PartialEq)]
 pub(super) struct Cookies(BTreeMap<String, String>);
 
 impl Cookies {
+    pub(super) fn values(&self) -> impl Iterator<Item = &String> {
+        self.0.values()
+    }
+
+    pub(super) fn extend(&mut self, others: Self) {
+        self.0.extend(others.0);
+    }
+
     pub(super) fn store(&mut self, response: &HeaderMap) {
         for header in response.get_all(SET_COOKIE) {
             let mut pairs = pairs(header);

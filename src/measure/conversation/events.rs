@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 
+use super::reasoning::{is_reasoning, names_reasoning};
 use crate::api::analysis::conversation::ToolCall;
 
 /// The error for a stream that was cut off.
@@ -14,8 +15,15 @@ const FAILURES: [&str; 8] =
 /// The types that end any stream.
 const ENDS: [&str; 5] = ["end", "done", "finish", "complete", "message_end"];
 
+/// Parts of the types of events, and fields that mark the last event.
+const FINAL_WORDS: [&str; 6] = ["final", "done", "complete", "finish", "_end", "-end"];
+const FINAL_FLAGS: [&str; 3] = ["done", "final", "is_final"];
+const BOOKKEEPING_WORDS: [&str; 10] =
+    ["start", "created", "progress", "snapshot", "ping", "heartbeat", "metadata", "usage", "source", "citation"];
+
 /// The types that promise a last event, with the types of that event.
-const PROMISES: [(&str, &[&str]); 6] = [
+const PROMISES: [(&str, &[&str]); 7] = [
+    ("start-step", &["finish-step"]),                                     // AI SDK
     ("text-start", &["text-end"]),                                        // AI SDK
     ("RUN_STARTED", &["RUN_FINISHED"]),                                   // AG-UI
     ("response.created", &["response.completed", "response.incomplete"]), // OpenAI Responses
@@ -54,7 +62,38 @@ impl StreamEvent {
     }
 
     pub(super) fn is_about_tool(&self) -> bool {
-        self.types().any(is_about_tool)
+        self.types().any(is_about_tool) || self.data["role"] == "tool"
+    }
+
+    pub(super) fn is_thought(&self) -> bool {
+        is_reasoning(&self.data) || self.types().any(names_reasoning)
+    }
+
+    /// Whether no client shows its text as the answer.
+    pub(super) fn is_hidden(&self) -> bool {
+        self.is_thought() || self.is_about_tool() || self.is(&["STATE_DELTA"])
+    }
+
+    /// Whether a client shows its text beside the answer.
+    pub(super) fn is_remark(&self) -> bool {
+        self.is(&["status", "progress"]) || self.data["role"] == "user"
+    }
+
+    /// Whether it describes the run or the stream.
+    pub(super) fn is_bookkeeping(&self) -> bool {
+        let is_marker = self.is(&ENDS) && self.with_name()["data"].as_str().is_some_and(is_end_marker);
+        is_marker
+            || self.has_word(&BOOKKEEPING_WORDS)
+            || self.data["jsonrpc"].is_string() && self.data["result"].is_null()
+    }
+
+    /// Whether it ends a text or a run, and so may repeat the text.
+    pub(super) fn is_final(&self) -> bool {
+        self.is(&ENDS) || self.has_word(&FINAL_WORDS) || FINAL_FLAGS.iter().any(|flag| self.data[flag] == true)
+    }
+
+    fn has_word(&self, words: &[&str]) -> bool {
+        self.types().map(str::to_lowercase).any(|kind| words.iter().any(|word| kind.contains(word)))
     }
 
     /// The names of the tools that it shows a call of.
@@ -94,9 +133,9 @@ pub(super) fn types_of(value: &Value) -> impl Iterator<Item = &str> {
     ["type", "event"].into_iter().filter_map(|field| value[field].as_str())
 }
 
-fn is_about_tool(kind: &str) -> bool {
+pub(super) fn is_about_tool(kind: &str) -> bool {
     let kind = kind.to_lowercase();
-    kind.contains("tool") || kind.contains("function_call")
+    ["tool", "function_call", "functioncall", "functionresponse", "mcp_call"].iter().any(|word| kind.contains(word))
 }
 
 /// The names of the tools that a document shows a call of, as far as common formats tell.
@@ -121,17 +160,24 @@ fn names_of_calls(calls: &Value) -> Vec<String> {
     Vec::from_iter(call.map(|call| call.name))
 }
 
+fn is_end_marker(text: &str) -> bool {
+    ENDS.iter().any(|end| text.trim_matches(['[', ']']).eq_ignore_ascii_case(end))
+}
+
 fn is_set(error: &Value) -> bool {
     error.is_object() || error.as_str().is_some_and(|text| !text.is_empty())
 }
 
-/// Whether an event or a whole body is the error of LangGraph, ADK, Dify or a chat completion.
+/// Whether an event or a whole body is the error of LangGraph, ADK, Dify, OpenAI, MCP or Agno.
 pub(super) fn is_failed_run(document: &Value) -> bool {
     let last = document.as_array().and_then(|events| events.last()).unwrap_or(document);
     is_set(&last["__error__"])
         || is_set(&last["errorCode"]) && last["author"].is_string() && last["content"].is_null()
         || last["event"] == "workflow_finished" && last["data"]["status"] == "failed"
         || last["choices"][0]["finish_reason"] == "error"
+        || last["object"] == "response" && last["status"] == "failed"
+        || last["result"]["isError"] == true && last["jsonrpc"].is_string()
+        || last["status"] == "ERROR" && last["run_id"].is_string()
 }
 
 /// Whether a stream still owes its last event.
@@ -141,6 +187,7 @@ pub(super) struct StreamProgress {
     awaited: Option<&'static [&'static str]>,
     /// Whether a chat completion has ended. Chunks without text can follow.
     is_finished: bool,
+    has_known_format: bool,
 }
 
 impl StreamProgress {
@@ -156,6 +203,12 @@ impl StreamProgress {
         } else if let Some((_, ends)) = PROMISES.iter().find(|(start, _)| event.types().any(|it| it == *start)) {
             self.awaited = Some(ends);
         }
+        // Custom formats use `begin` and `done` too.
+        self.has_known_format |= self.awaited.is_some_and(|ends| !ends.is_empty()) || choice["delta"].is_object();
+    }
+
+    pub(super) fn has_known_format(&self) -> bool {
+        self.has_known_format
     }
 
     pub(super) fn finish(&mut self) {

@@ -59,7 +59,8 @@ impl<'a> Judge<'a> {
         };
         let own = own.into_iter().filter_map(|(name, value)| Some((name, value?)));
         let others = model.headers.iter().map(|(name, value)| (name.as_str(), value.as_str()));
-        let credentials = Credentials::of_headers(others.chain(own)).map_err(|why| format!("the judge: {why}"))?;
+        let credentials =
+            Credentials::none().with_headers(others.chain(own)).map_err(|why| format!("the judge: {why}"))?;
         Ok(Self { source, model, credentials, accepted_form: AtomicUsize::new(0) })
     }
 

@@ -5,7 +5,9 @@
 //! | `batch` | chooses the cases of one measurement, and sums up their results |
 //! | `runner` | runs one case with the candidate, and a failed case also with stable |
 //! | `stable_check` | asks whether stable answers at all |
-//! | `endpoint`, `cookies` | the addresses of an agent, and what all protocols share |
+//! | `endpoint`, `line` | the addresses of an agent, and the requests of one conversation |
+//! | `login`, `cookies` | authentication and sessions |
+//! | `probe`, `text_fields` | finds the answer in a response of an unknown shape |
 //! | `protocols` | the messages of each protocol, and how to add one |
 //! | `response`, `events` | reads a whole body or a stream, and finds errors and missing ends |
 //! | `throttling` | repeats refused requests, and compares the refusals of both versions |
@@ -20,7 +22,11 @@ mod endpoint;
 mod events;
 mod judge;
 mod judge_reply;
+mod line;
+mod login;
 mod pairs;
+mod probe;
+mod text_fields;
 mod preference;
 mod protocols;
 mod reasoning;
@@ -49,14 +55,15 @@ use crate::workload::{AgentSide, credential_secret, secret_key};
 pub use batch::FinishedConversations;
 use batch::cases_of;
 use batch::hold;
-use endpoint::AgentServer;
-pub(crate) use endpoint::{AgentEndpoint, EndpointSettings, Respondent, Responder};
+pub(crate) use endpoint::{AgentEndpoint, AgentServer, EndpointSettings, Respondent, Responder};
 pub(crate) use events::CUT_OFF;
 pub(crate) use judge::{Judge, JudgeTask};
+pub(crate) use login::AgentLogin;
 pub(crate) use pairs::{JudgedPair, check_stable, sum_up_pairs, without_shared_errors};
 pub(crate) use preference::{QUALIFYING_CALLS, Qualifications};
+pub(crate) use probe::{ProbeResult, RawResponse};
 pub(crate) use runner::{CaseAttempt, CaseLog, CaseResult, CaseRunner, Comparison};
-pub(crate) use throttling::RequestCounts;
+pub(super) use throttling::RequestCounts;
 
 /// How many conversations of one namespace run at the same time. Each one needs a file descriptor.
 pub(super) const MAX_OF_NAMESPACE: usize = 32;
@@ -83,7 +90,7 @@ pub(super) async fn measure(
     request: &ConversationRequest,
     access: &dyn MeasurementAccess,
 ) -> Result<Observation, String> {
-    let settings = endpoint_settings(request, access).await?;
+    let settings = endpoint_settings(source, request, access).await?;
     let candidate = pods(source, request, access, AgentSide::Candidate, &settings).await?;
     let is_of_candidate = request.purpose == ConversationPurpose::Candidate;
     if is_of_candidate && candidate.is_empty() {
@@ -156,19 +163,22 @@ pub(crate) async fn check(
     if let Some(provider) = &request.judge {
         judge(source, provider, access).await?;
     }
-    let stable = pods(source, request, access, AgentSide::Stable, &endpoint_settings(request, access).await?).await?;
+    let stable =
+        pods(source, request, access, AgentSide::Stable, &endpoint_settings(source, request, access).await?).await?;
     Ok(stable.knock().await)
 }
 
 async fn endpoint_settings(
+    source: &HttpMetricSource,
     request: &ConversationRequest,
     access: &dyn MeasurementAccess,
 ) -> Result<EndpointSettings, String> {
     let credentials = match &request.query.secret {
         Some(name) => Credentials::read_for_agent(&*access.secret(name).await?, &request.agent.name)?,
-        None => Credentials::of_headers([])?,
+        None => Credentials::none(),
     };
-    Ok(EndpointSettings::new(&request.query, request.protocol.clone(), &request.agent.name, Arc::new(credentials)))
+    let login = AgentLogin::new(source, Arc::new(credentials), request.query.login.as_deref())?;
+    Ok(EndpointSettings::new(&request.query, request.protocol.clone(), &request.agent.name, login))
 }
 
 /// The ready pods of one version. The Service would mix both versions.
@@ -185,7 +195,7 @@ async fn pods(
     let servers = ready.filter_map(|pod| {
         let address = facade_address(pod)?;
         let url = Url::parse(&format!("http://{address}{path}")).ok()?;
-        Some(AgentServer { url, forwarded: ForwardedPort::of(source.forwarder.as_ref(), pod, address.port()) })
+        Some(AgentServer::new(url, ForwardedPort::of(source.forwarder.as_ref(), pod, address.port())))
     });
     AgentEndpoint::of_pods(servers.collect(), settings.clone().with_pricing(request.pricing(side).ok()))
 }
@@ -206,8 +216,11 @@ async fn judge<'a>(
 ) -> Result<Judge<'a>, String> {
     let model = JudgeModel::read(provider)?;
     let Some(secret) = credential_secret(provider) else { return Judge::new(source, model, None) };
+    Judge::new(source, model, Some(&judge_key(provider, &*access.secret(&secret.name).await?)?))
+}
+
+/// The API key of a `provider` in its `secret`.
+pub(crate) fn judge_key(provider: &Object, secret: &Object) -> Result<String, String> {
     let name = secret_key(provider);
-    let key =
-        field(&*access.secret(&secret.name).await?, name)?.ok_or_else(|| format!("{secret} has no key {name}"))?;
-    Judge::new(source, model, Some(&key))
+    field(secret, name)?.ok_or_else(|| format!("{} has no key {name}", secret.key()))
 }

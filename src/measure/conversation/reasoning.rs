@@ -34,6 +34,12 @@ pub(super) fn drop_reasoning(document: &Value, selected: &mut Vec<&Value>) {
 
 /// A text without the blocks such as `<think>` at its start. Empty if it ends within one.
 pub(super) fn after_reasoning(mut text: &str) -> &str {
+    // The chat templates of DeepSeek R1 and QwQ put the opening tag into the prompt.
+    if let Some((before, rest)) = text.split_once("</think>")
+        && !before.contains("<think>")
+    {
+        text = rest.trim_start();
+    }
     while let Some(tag) = REASONING_TAGS.iter().find(|tag| text.trim_start().starts_with(&format!("<{tag}>"))) {
         text = text.split_once(&format!("</{tag}>")).map_or("", |(_, rest)| rest.trim_start());
     }

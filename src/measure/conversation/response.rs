@@ -7,8 +7,8 @@ use reqwest::{RequestBuilder, Response};
 use serde_json::Value;
 use sse_core::{SseDecoder, SseEvent};
 
-use super::endpoint::{Line, refusal};
 use super::events::{StreamEvent, StreamProgress, is_failed_run};
+use super::line::{Line, refusal};
 use super::throttling::rate_limit_note;
 use crate::measure::client::{HttpResponse, cause, read};
 
@@ -46,7 +46,10 @@ impl AgentResponse {
     /// Sends a request. An error omits the response body, because errors appear in statuses and
     /// commits.
     pub(super) async fn to(line: &Line<'_>, request: RequestBuilder) -> Result<Self, String> {
-        let response = line.send(request).await?;
+        Self::read(line.send(request).await?).await
+    }
+
+    pub(super) async fn read(response: Response) -> Result<Self, String> {
         if !response.status().is_success() {
             return Err(refusal(response.status()));
         }
@@ -68,6 +71,19 @@ impl AgentResponse {
             }
             Ok(_) | Err(_) => Ok(Self::Whole(whole)),
         }
+    }
+
+    /// The JSON of the body or of its last event. Null if there is none.
+    pub(super) async fn last_document(self) -> Result<Value, String> {
+        let mut events = match self {
+            Self::Whole(response) => return Ok(response.json().unwrap_or_default()),
+            Self::Events(events) => events,
+        };
+        let mut last = Value::Null;
+        while let Some(event) = events.next().await? {
+            last = event.data;
+        }
+        Ok(last)
     }
 
     /// The body as JSON.
@@ -122,6 +138,10 @@ impl EventStream {
     /// Whether the events so far lack the end marker of their format.
     pub(super) fn lacks_end(&self) -> bool {
         self.progress.lacks_end()
+    }
+
+    pub(super) fn has_known_format(&self) -> bool {
+        self.progress.has_known_format()
     }
 
     /// Waits for the next chunk. Returns whether there is one.

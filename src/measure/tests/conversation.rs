@@ -39,6 +39,8 @@ pub(super) struct Agent {
     pub(super) forwarder: Option<Arc<dyn PortForwarder>>,
     /// A merge patch for each pod.
     pub(super) pod_patch: Value,
+    /// The keys of each Secret that are for the agent.
+    pub(super) credentials: Vec<(&'static str, String)>,
     finished: FinishedConversations,
 }
 
@@ -46,9 +48,10 @@ pub(super) struct Agent {
 impl MeasurementAccess for Agent {
     async fn secret(&self, name: &str) -> Result<Arc<Object>, String> {
         let mut secret = Object::bare(&ObjectKey::new(Kind::SECRET, "shop", name));
-        for (key, value) in
-            [("agent", name), ("token", "hush-token"), ("OPENAI_API_KEY", "k1"), ("ANTHROPIC_API_KEY", "k2")]
-        {
+        for (key, value) in [("agent", name), ("OPENAI_API_KEY", "k1"), ("ANTHROPIC_API_KEY", "k2")] {
+            secret.set(&["data", key], STANDARD.encode(value));
+        }
+        for (key, value) in &self.credentials {
             secret.set(&["data", key], STANDARD.encode(value));
         }
         Ok(Arc::new(secret))
@@ -103,6 +106,7 @@ impl Agent {
             },
             answers: FailedAnswers::Quoted,
             forwarder: None,
+            credentials: vec![("token", "hush-token".to_owned())],
             pod_patch: json!({}),
             finished: FinishedConversations::default(),
         }

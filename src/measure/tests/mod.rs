@@ -1,5 +1,6 @@
 mod arena_eval;
 mod conversation;
+mod login;
 mod pairwise;
 mod port_forward;
 mod prometheus_servers;
@@ -323,7 +324,7 @@ async fn link_local_addresses_and_metadata_services_are_refused() {
         let why = measure(web(format!("http://{}/x", SocketAddr::new(address, 80))), None).await.unwrap_err();
         assert!(why.ends_with(refused), "{why}");
         let mut source = source();
-        source.client.dns = Arc::new(FixedDns(address));
+        Arc::get_mut(&mut source.client).unwrap().dns = Arc::new(FixedDns(address));
         let found = source.value_of(&MetricQuery::Web(web("http://metrics.example/x")), None).await;
         assert_eq!(found, Err(format!("request to http://metrics.example failed: metrics.example {refused}")));
     }

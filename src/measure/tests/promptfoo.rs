@@ -12,7 +12,9 @@ use crate::api::ConversationQuery;
 use crate::api::analysis::conversation::{ChatProtocol, JudgeModel, TestSource};
 use crate::manifest::read_cases;
 use crate::measure::Credentials;
-use crate::measure::conversation::{AgentEndpoint, CaseLog, CaseRunner, Comparison, EndpointSettings, Judge};
+use crate::measure::conversation::{
+    AgentEndpoint, AgentLogin, AgentServer, CaseLog, CaseRunner, Comparison, EndpointSettings, Judge,
+};
 use crate::object::{Kind, Object, ObjectKey};
 
 const RECORDED: &str = include_str!("../../../tests/promptfoo/verdicts.jsonl");
@@ -51,15 +53,20 @@ async fn each_test_gets_the_verdict_of_promptfoo_or_is_refused() {
         tests: TestSource::ConfigMap { name: "tests".to_owned(), key: "a.yaml".to_owned() },
         judge: Some("judge".to_owned()),
         secret: None,
+        login: None,
         protocol: None,
         path: None,
         model: None,
         concurrency: 1,
         timeout: jiff::SignedDuration::from_mins(1),
     };
-    let settings =
-        EndpointSettings::new(&query, ChatProtocol::OpenAi, "bot", Arc::new(Credentials::of_headers([]).unwrap()));
-    let agent = AgentEndpoint::at(server.url.parse().unwrap(), settings).unwrap();
+    let settings = EndpointSettings::new(
+        &query,
+        ChatProtocol::OpenAi,
+        "bot",
+        AgentLogin::new(&super::source(), Arc::new(Credentials::none()), None).unwrap(),
+    );
+    let agent = AgentEndpoint::at(AgentServer::new(server.url.parse().unwrap(), None), settings).unwrap();
     let mut provider = Object::bare(&ObjectKey::new(Kind::PROVIDER, "shop", "judge"));
     provider.set(&["spec"], json!({"type": "openai", "model": "judge", "baseURL": server.url}));
     let judge = Judge::new(&source, JudgeModel::read(&provider).unwrap(), None).ok();

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::conversation::{Agent, body};
 use super::{Reply, TestServer, json_response, response};
-use crate::api::analysis::conversation::Pricing;
+use crate::api::analysis::conversation::{ConversationQuery, Pricing};
 use crate::measure::conversation::{Responder, check};
 use crate::object::{Kind, Object, ObjectKey};
 
@@ -272,5 +272,39 @@ async fn a_denial_by_the_sidecar_is_no_response_of_the_agent() {
         let server = TestServer::always(Reply::Response(denial)).await;
         let agent = Agent::new(&server.url, &server.url, "tests: [{turns: [{message: a}]}]");
         assert_eq!(check(&super::source(), &agent.request, &agent).await, Ok(Ok(expected)));
+    }
+}
+
+#[tokio::test]
+async fn a_second_request_uses_the_ids_of_the_first_and_a_form_encodes_its_values() {
+    let server = TestServer::start(None, |request| match request.split(' ').nth(1) {
+        Some("/") => ok(json!({"run": "r/1", "chat": 7})),
+        Some("/7/r%2F1") => events("data: Hi\n\n"),
+        _ => Reply::Close,
+    })
+    .await;
+    let fields = "protocol: http, http: {form: {q: '{{message}}', h: '{{history}}'}, historyItems: ['{{answer}}'], \
+                  idPath: '{.chat}', followUp: {runIdPath: '{.run}', method: GET, path: '/{{conversationId}}/{{runId}}'}}";
+    assert_eq!(
+        failure(&server, fields, &[equals("a", "Hi"), equals("b&c={{runId}}", "Hi")].join(", ")).await,
+        Ok(None)
+    );
+    assert!(server.requests()[2].ends_with("\r\nh=%5B%22Hi%22%5D&q=b%26c%3D%7B%7BrunId%7D%7D"));
+}
+
+#[test]
+fn settings_that_cannot_work_together_are_refused() {
+    for (http, others, why) in [
+        ("form: {q: '{{message}}'}", "", "either body or form"),
+        ("historyItems: []", "", "no effect without `{{history}}`"),
+        ("idPath: a, idHeader: b", "", "either idPath or idHeader"),
+        ("followUp: {path: '/{{runId}}'}", "", "needs `runIdPath`"),
+        ("headers: {a: '{{password}}'}", "", "is not replaced"),
+        ("", "login: {path: /a}", "needs `secretRef`"),
+        ("", "secretRef: {name: a}, login: {path: '/{{password}}'}", "is not replaced"),
+    ] {
+        let fields = format!("{{tests: [], protocol: http, http: {{body: ['{{{{message}}}}'], {http}}}, {others}}}");
+        let error = ConversationQuery::read(&serde_saphyr::from_str(&fields).unwrap()).unwrap_err();
+        assert!(error.contains(why), "{error}");
     }
 }

@@ -226,3 +226,105 @@ async fn any_other_match_outside_the_answer_passes_with_a_warning() {
     }
     assert!(plain.requests().is_empty());
 }
+
+#[tokio::test]
+async fn the_json_of_events_is_no_answer() {
+    let responses = |text: &str| {
+        stream(&format!("{{type: response.created, response: {{output: []}}}}, {text} {{type: response.completed}}"))
+    };
+    for (what, reply) in
+        [("", responses("")), ("{.delta}", responses("")), ("", stream("{type: open, id: a}, {type: end}"))]
+    {
+        let found = failure(&TestServer::always(reply).await, &settings(what), "{message: a}").await;
+        assert_eq!(found, Ok(Some("empty answer".to_owned())), "{what}");
+    }
+    each_says_five_days([
+        ("", responses("{type: response.output_text.delta, delta: 5 days},")),
+        ("", stream("{type: start, message: Thinking}, {id: a, payload: {reply: 5 days}}, {sources: [{text: a}]}")),
+        ("", stream("{bit: 5 days, done: false}, {done: true}")),
+        ("", stream("{content: {parts: [{text: 5 d}, {text: a, thought: true}, {text: ays}]}}")),
+        ("", stream("{event: workflow_started}, {data: {text: 5 days}}, {event: workflow_finished, title: a}")),
+        ("", stream("{role: user, content: a}, {event: token, data: 5 days}, {event: end, data: '[DONE]'}")),
+        ("", stream("{bit: 5 d}, {role: tool, content: an error}, {bit: ays}")),
+        ("", events("data: 5 d\n\ndata: ays\n\ndata: {\"type\": \"end\"}\n\nevent: end\ndata: END\n\n")),
+    ])
+    .await;
+}
+
+#[tokio::test]
+async fn a_final_event_adds_only_new_text() {
+    let of_agno =
+        "{event: RunContent, content: 5 d}, {event: RunContent, content: ays}, {event: RunCompleted, content: 5 days}";
+    let message = |text| {
+        format!(
+            "{{type: response.output_text.delta, delta: {text}}}, {{type: response.output_text.done, text: {text}}}"
+        )
+    };
+    each_says_five_days([
+        ("", stream(of_agno)),
+        ("{.content}", stream(of_agno)),
+        ("", stream(&format!("{}, {}", message("5 d"), message("ays")))),
+        ("", stream("{token: 5 days}, {answer: 5 days}")),
+        ("{.text}", stream("{text: 5 d}, {text: ays, done: true}")),
+        ("{.text}", stream("{text: 5 d}, {text: 5 days, done: true}")),
+    ])
+    .await;
+    let server = TestServer::always(stream("{text: ha}, {text: ha}")).await;
+    assert_eq!(failure(&server, &settings(""), &equals("a", "haha")).await, Ok(None));
+}
+
+#[tokio::test]
+async fn reasoning_can_lack_its_opening_tag() {
+    let reply = ok(yaml("choices: [{message: {content: \"No.\\n</think>\\n\\n5 days\"}}]"));
+    each_says_five_days([("openai", reply.clone())]).await;
+    let turn = "{message: a, assert: [{type: not-contains, value: '</think>'}]}";
+    assert!(failure(&TestServer::always(reply).await, "protocol: openai", turn).await.unwrap().is_some());
+}
+
+#[tokio::test]
+async fn data_is_graded_alone_only_for_an_assertion_about_json() {
+    let server = TestServer::always(stream("{delta: Sorry}")).await;
+    assert!(failure(&server, &settings(""), "{message: a, assert: [{type: is-json}]}").await.unwrap().is_some());
+    let task = "result: {status: {state: completed, message: {parts: [{text: 5 days}]}}, artifacts: [{parts: [{data: {a: 1}}]}]}";
+    for (what, reply, text) in
+        [("a2a", ok(yaml(task)), "5 days\n{\"a\":1}"), ("", stream("{answer: 5 days, a: 1}"), "5 days")]
+    {
+        let turns = equals("a", text) + ", {message: a, assert: [{type: is-json}]}";
+        assert_eq!(failure(&TestServer::always(reply).await, &settings(what), &turns).await, Ok(None), "{what}");
+    }
+}
+
+#[tokio::test]
+async fn the_arguments_of_parallel_calls_are_joined() {
+    let turn = "{message: a, assert: [{type: 'trajectory:tool-args-match', value: {name: tool0, args: {n: 5}}}, \
+                {type: 'trajectory:tool-args-match', value: {name: tool1, args: {n: 6}}}]}";
+    for (path, start, piece) in [
+        (
+            "{.toolCallName}",
+            "{toolCallId: c#, toolCallName: tool#}",
+            "{type: TOOL_CALL_ARGS, toolCallId: c#, delta: '$'}",
+        ),
+        (
+            "{.calls}",
+            "{calls: [{index: #, id: c#, function: {name: tool#}}]}",
+            "{calls: [{index: #, function: {arguments: '$'}}]}",
+        ),
+        (
+            "{.block}",
+            "{index: #, block: {name: tool#, input: {}}}",
+            "{type: content_block_delta, index: #, delta: {partial_json: '$'}}",
+        ),
+    ] {
+        let all = [
+            (start, "0", ""),
+            (start, "1", ""),
+            (piece, "0", "{\"n\":"),
+            (piece, "1", "{\"n\":6}"),
+            (piece, "0", "5}"),
+        ];
+        let all = all.map(|(event, index, text)| event.replace('#', index).replace('$', text)).join(", ");
+        let server = TestServer::always(stream(&format!("{all}, {TWO_PIECES}"))).await;
+        let fields = format!("protocol: http, http: {{body: ['{{{{message}}}}'], toolCallsPath: '{path}'}}");
+        assert_eq!(failure(&server, &fields, turn).await, Ok(None), "{path}");
+    }
+}

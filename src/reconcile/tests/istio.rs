@@ -191,10 +191,8 @@ fn an_explicit_external_mode_needs_a_waypoint_in_an_ambient_mesh() {
     let test = paused(&EXTERNAL.replacen('{', "{mode: external, ", 1), |test| {
         write_routes(test, "agent", [100, 0, 0], &[]);
         let key = ObjectKey::new(Kind::NAMESPACE, "", "prod");
-        let mut namespace = Object::bare(&key);
-        namespace.set(&["metadata", "labels", "istio.io/dataplane-mode"], "ambient");
-        test.cluster.delete_by_hand("kubectl", &key);
-        test.cluster.create("kubectl", &namespace).unwrap();
+        let labels = json!({"istio.io/dataplane-mode": "ambient"});
+        test.cluster.edit("kubectl", &key, |namespace| namespace.set(&["metadata", "labels"], labels)).unwrap();
     });
     test.assert_not_enforced("external", "with istio.io/use-waypoint=NAME");
 }

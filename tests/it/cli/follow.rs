@@ -237,3 +237,19 @@ fn the_example_agent_is_valid_with_the_example_values() {
     let output = serin_in(directory.path(), &["check", "--config=.serin-values.yaml"]);
     assert_eq!(output.code, 0, "{}{}", output.stdout, output.stderr);
 }
+
+#[test]
+fn init_writes_read_only_values_but_takes_no_reverts_from_other_agents() {
+    let read_only = ["init", "--follow", "-n", "shop", "--read-only"];
+    let other = &DEPLOYMENT.replace("assistant", "other");
+    let directory = repository(&[]);
+    let (code, text) = with_rendered(&directory, &read_only, DEPLOYMENT);
+    assert!(code == 0 && text.contains("has read access") && text.contains("the test is a guess"), "{text}");
+    let values = fs::read_to_string(directory.path().join(".serin-values.yaml")).unwrap();
+    assert!(values.contains("decisions: false") && values.contains("statusBranch:\n    enabled: false"), "{values}");
+    assert!(init(&directory, other).contains("serin wait shop/other --in-cluster"));
+
+    let directory = repository(&[]);
+    init(&directory, DEPLOYMENT);
+    assert_eq!(with_rendered(&directory, &read_only, other).0, 2);
+}

@@ -173,3 +173,27 @@ fn a_path_without_a_document_is_detected_only_if_its_answer_can_be_read() {
         }
     }
 }
+
+#[test]
+fn a_misread_or_unreadable_test_file_is_named_with_its_cause() {
+    let template = "apiVersion: omnia.altairalabs.ai/v1alpha1\nkind: RolloutAnalysis\nmetadata: {name: smoke}\n\
+        spec: {metrics: [{name: a, interval: 1m, count: 1, successCondition: 'result[0] >= 0.9', provider: {conversation: \
+        {judge: {providerRef: {name: a}}, pairwise: {purpose: Shoes}, testsFrom: {configMap: cases, key: a.csv}}}}]}";
+    let with = |data: &str| {
+        let config_map = format!("apiVersion: v1\nkind: ConfigMap\nmetadata: {{name: cases}}\n{data}\n");
+        repository(&[("a.yaml", template), ("b.yaml", &config_map)])
+    };
+    let server = HttpServer::start(0, None, Router::new().fallback(r#"{"choices": [{"message": {"content": "Hi"}}]}"#));
+    let eval = &format!("eval smoke --url=http://127.0.0.1:{}", server.port);
+    for (header, row, notes) in [
+        ("question,expected,required", "Where?,icontains: voucher,true", ["`__expected`", "`__required`"]),
+        ("Where is my order?", "When?", ["a.csv:1: the first row", "is not asked"]),
+    ] {
+        let directory = with(&format!("data: {}", json!({"a.csv": header.to_owned() + &format!("\n{row}").repeat(8)})));
+        expect(&directory, "check", 0, &notes);
+        expect(&directory, eval, 0, &notes);
+    }
+    expect(&with("binaryData: {a.csv: //5xAA==}"), eval, 2, &["save the file as UTF-8"]);
+    expect(&with("data: {a.csv: ["), eval, 2, &["b.yaml:"]);
+    expect(&repository(&[("a.yaml", template.trim_end_matches('}'))]), eval, 2, &["a.yaml:4"]);
+}

@@ -17,6 +17,7 @@ mod own_api;
 mod pods;
 mod port_forward;
 mod promotion;
+mod rendered;
 mod rollback;
 mod simulated_pods;
 mod twin;

@@ -52,17 +52,22 @@ pub(crate) struct ToolCall {
 
 /// Where APIs have the name of a tool, and its arguments.
 const NAME_FIELDS: [&str; 6] = ["/name", "/function/name", "/tool_name", "/toolName", "/toolCallName", "/tool"];
-const ARGUMENT_FIELDS: [&str; 5] = ["/args", "/arguments", "/function/arguments", "/input", "/parameters"];
+const ARGUMENT_FIELDS: [&str; 6] =
+    ["/args", "/tool_args", "/arguments", "/function/arguments", "/input", "/parameters"];
 
 impl ToolCall {
     /// Reads a name, or an object with a name. Arguments can be JSON in a string.
     pub(crate) fn read(call: &Value) -> Option<Self> {
         let name = call.as_str().or_else(|| NAME_FIELDS.iter().find_map(|field| call.pointer(field)?.as_str()))?;
-        let arguments = match ARGUMENT_FIELDS.iter().find_map(|field| non_null(call, field)) {
+        let arguments = match Self::arguments_in(call) {
             Some(Value::String(text)) => serde_json::from_str(text).ok(),
             other => other.cloned(),
         };
         Some(Self { name: name.to_owned(), arguments })
+    }
+
+    pub(crate) fn arguments_in(call: &Value) -> Option<&Value> {
+        ARGUMENT_FIELDS.iter().find_map(|field| non_null(call, field))
     }
 }
 

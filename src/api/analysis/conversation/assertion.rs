@@ -182,6 +182,19 @@ impl Assertion {
         matches!(self.expectation, Expectation::Cost(_))
     }
 
+    pub(super) fn is_about_text(&self) -> bool {
+        !matches!(self.expectation, Expectation::Tools(..) | Expectation::Latency(_) | Expectation::Cost(_))
+    }
+
+    /// Whether only an answer with JSON meets it.
+    pub(super) fn expects_json(&self) -> bool {
+        let is_about_json = matches!(
+            self.expectation,
+            Expectation::IsJson(_) | Expectation::ContainsJson(_) | Expectation::EqualsJson(_)
+        );
+        is_about_json && !self.is_negated
+    }
+
     /// Whether it forbids a text anywhere in the answer.
     pub(crate) fn forbids_text(&self) -> bool {
         self.is_negated && matches!(self.expectation, Expectation::Contains { .. } | Expectation::Matches(..))

@@ -63,7 +63,7 @@ pub(crate) struct TestCase {
 }
 
 /// A message, and what its answer has to meet.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct TestTurn {
     pub(crate) message: String,
     pub(crate) assertions: Vec<Assertion>,
@@ -101,6 +101,21 @@ impl TestCase {
 }
 
 impl TestTurn {
+    /// A turn without assertions.
+    pub(crate) fn saying(message: &str) -> Self {
+        Self { message: message.to_owned(), ..Self::default() }
+    }
+
+    /// Whether it requires a tool call, and says nothing about the text.
+    pub(crate) fn expects_only_calls(&self) -> bool {
+        self.assertions.iter().any(Assertion::expects_a_call) && !self.assertions.iter().any(Assertion::is_about_text)
+    }
+
+    /// Whether the agent's output is data for a program, not text for a user.
+    pub(crate) fn expects_json(&self) -> bool {
+        self.assertions.iter().any(Assertion::expects_json)
+    }
+
     pub(crate) fn needs_prices(&self) -> bool {
         self.assertions.iter().any(Assertion::is_about_cost)
     }

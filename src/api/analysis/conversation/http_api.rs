@@ -1,40 +1,19 @@
-//! `http` of test conversations: the requests of an agent's own API, and where its responses have
-//! the answer.
-//!
-//! Placeholders are filled into parsed JSON and into encoded parts of a URL, so a text stays a
-//! text.
+//! `http` and `login` of test conversations: the requests of an agent's own API, and where its
+//! responses have the answer.
 
 use std::collections::BTreeMap;
-use std::sync::LazyLock;
 
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
-use regex::{Captures, Regex};
-use serde_json::Value;
+use serde_json::{Value, json};
 
+use super::http_template::{
+    ANSWER, CONVERSATION_ID, HISTORY, HttpTemplate, MESSAGE, PASSWORD, RUN_ID, TURN_ID, USERNAME, strings_mut,
+};
 use crate::api::analysis::json_path;
 use crate::api::analysis::provider_text::{ProviderText, is_header_name};
 use crate::api::reader::{SpecReader, text};
 use crate::object::non_null;
-use crate::text::{one_line, shorten};
 
-const MESSAGE: &str = "message";
-const HISTORY: &str = "history";
-const ID: &str = "conversationId";
-
-const METHODS: [(&str, &str); 4] = [("POST", "POST"), ("GET", "GET"), ("PUT", "PUT"), ("PATCH", "PATCH")];
-
-/// The maximum number of placeholders in a path, a header or a body. Each one can repeat the
-/// history.
-const MAX_PLACEHOLDERS: usize = 10;
-
-/// How much of an unknown placeholder an error quotes.
-const MAX_QUOTED: usize = 60;
-
-/// All but the unreserved characters of RFC 3986.
-const ENCODED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
-
-static PLACEHOLDER: LazyLock<Regex> =
-    LazyLock::new(|| Regex::new(r"\{\{\s*([^{}]*?)\s*\}\}").expect("a valid pattern"));
+const INVALID_HEADER: &str = "invalid header: the name must consist of letters, digits and signs such as '-'";
 
 /// The API of an agent.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -43,8 +22,11 @@ pub(crate) struct HttpApi {
     pub(crate) open: Option<HttpTemplate>,
     /// The request for each message.
     pub(crate) turn: HttpTemplate,
-    /// Of both requests.
+    pub(crate) follow_up: Option<FollowUp>,
+    /// Of all these requests.
     pub(crate) headers: BTreeMap<String, String>,
+    /// What each turn adds to `{{history}}`.
+    pub(crate) history_items: Vec<Value>,
     /// `None`: the whole body is the answer.
     pub(crate) answer_path: Option<String>,
     pub(crate) tool_calls_path: Option<String>,
@@ -52,98 +34,62 @@ pub(crate) struct HttpApi {
     pub(crate) input_tokens_path: Option<String>,
     pub(crate) output_tokens_path: Option<String>,
     pub(crate) reasoning_tokens_path: Option<String>,
-    /// `None`: Serin makes up the id of a conversation.
-    pub(crate) id_path: Option<String>,
+    pub(crate) id: IdSource,
 }
 
-/// A request with placeholders.
+/// The second request of a turn. Its response has the answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct HttpTemplate {
-    pub(crate) method: &'static str,
-    /// With its query.
-    pub(crate) path: String,
-    pub(crate) body: Option<Value>,
+pub(crate) struct FollowUp {
+    pub(crate) request: HttpTemplate,
+    /// Selects `{{runId}}` in the first response.
+    pub(crate) run_id_path: Option<String>,
 }
 
-/// What the placeholders stand for in one request.
-#[derive(Clone, Copy)]
-pub(crate) struct TurnValues<'a> {
-    pub(crate) message: &'a str,
-    /// The earlier turns, as objects with `role` and `content`.
-    pub(crate) history: &'a [Value],
-    /// `None`: the agent has not set it yet.
-    pub(crate) id: Option<&'a str>,
+/// Where the ID of a conversation comes from.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum IdSource {
+    Random,
+    Path(String),
+    /// A server without sessions omits the header.
+    Header(String),
 }
 
-impl TurnValues<'_> {
-    /// The path of a URL.
-    pub(crate) fn path(self, path: &str) -> String {
-        self.replace(path, |value| utf8_percent_encode(value, ENCODED).to_string())
-    }
-
-    /// A text. `None` if it needs an id that the agent has not set yet.
-    pub(crate) fn text(self, text: &str) -> Option<String> {
-        (self.id.is_some() || placeholders(text).all(|name| name != ID)).then(|| self.replace(text, str::to_owned))
-    }
-
-    /// A body, without the fields for which [`Self::text`] has no value. In a list, the history is
-    /// several items.
-    pub(crate) fn json(self, template: &Value) -> Option<Value> {
-        let item =
-            |item: &Value| if is_history(item) { self.history.to_vec() } else { Vec::from_iter(self.json(item)) };
-        Some(match template {
-            _ if is_history(template) => self.history.into(),
-            Value::String(text) => self.text(text)?.into(),
-            Value::Array(items) => items.iter().flat_map(item).collect(),
-            Value::Object(fields) => fields.iter().filter_map(|(key, it)| Some((key, self.json(it)?))).collect(),
-            Value::Null | Value::Bool(_) | Value::Number(_) => template.clone(),
-        })
-    }
-
-    /// One pass, so that a message can have placeholders itself.
-    fn replace(self, text: &str, encode: fn(&str) -> String) -> String {
-        let value = |found: &Captures<'_>| match &found[1] {
-            MESSAGE => encode(self.message),
-            ID => encode(self.id.unwrap_or_default()),
-            _ => found[0].to_owned(),
-        };
-        PLACEHOLDER.replace_all(text, value).into_owned()
-    }
-}
-
-fn placeholders(text: &str) -> impl Iterator<Item = &str> {
-    PLACEHOLDER.captures_iter(text).map(|found| found.extract::<1>().1[0])
-}
-
-fn is_history(value: &Value) -> bool {
-    let found = value.as_str().and_then(|text| PLACEHOLDER.captures(text));
-    found.is_some_and(|found| *value == found[0] && &found[1] == HISTORY)
-}
-
-/// The strings in `value`, but not its keys.
-fn strings_mut(value: &mut Value) -> Vec<&mut String> {
-    match value {
-        Value::String(text) => vec![text],
-        Value::Array(items) => items.iter_mut().flat_map(strings_mut).collect(),
-        Value::Object(fields) => fields.values_mut().flat_map(strings_mut).collect(),
-        Value::Null | Value::Bool(_) | Value::Number(_) => Vec::new(),
-    }
+/// `login`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct LoginRequest {
+    pub(crate) request: HttpTemplate,
+    /// `None`: the response sets a cookie.
+    pub(crate) token_path: Option<String>,
 }
 
 impl HttpApi {
+    /// Reads `path` and `http` of a request that sends no message.
+    pub(crate) fn without_message(fields: &Value) -> Result<Self, String> {
+        let mut reader = SpecReader::default();
+        let api = reader.http_requests("request", fields);
+        reader.finish(api).map_err(|invalid| invalid.errors[0].to_string())
+    }
+
     /// Whether a path selects something in a response, which must then be JSON.
     pub(crate) fn has_paths(&self) -> bool {
-        [&self.answer_path, &self.tool_calls_path, &self.input_tokens_path, &self.output_tokens_path, &self.id_path]
-            .iter()
-            .any(|path| path.is_some())
+        let paths = [&self.answer_path, &self.tool_calls_path, &self.input_tokens_path, &self.output_tokens_path];
+        paths.iter().any(|path| path.is_some()) || self.id_path_in_answers().is_some()
+    }
+
+    /// `idPath`, unless it refers to an earlier response than that with the answer.
+    pub(crate) fn id_path_in_answers(&self) -> Option<&String> {
+        match &self.id {
+            IdSource::Path(path) if self.open.is_none() && self.follow_up.is_none() => Some(path),
+            IdSource::Path(_) | IdSource::Random | IdSource::Header(_) => None,
+        }
     }
 
     /// The texts that can have arguments.
     pub(super) fn texts_mut(&mut self) -> Vec<&mut String> {
         let mut texts = Vec::from_iter(self.headers.values_mut());
-        for HttpTemplate { path, body, .. } in self.open.iter_mut().chain([&mut self.turn]) {
-            texts.extend(body.iter_mut().flat_map(strings_mut).chain([path]));
-        }
+        let follow_up = self.follow_up.iter_mut().map(|follow_up| &mut follow_up.request);
+        texts.extend(self.open.iter_mut().chain([&mut self.turn]).chain(follow_up).flat_map(HttpTemplate::texts_mut));
+        texts.extend(self.history_items.iter_mut().flat_map(strings_mut));
         texts
     }
 }
@@ -151,56 +97,92 @@ impl HttpApi {
 impl SpecReader {
     /// `http` of the `provider.conversation` at `parent`.
     pub(super) fn http_api(&mut self, parent: &str, conversation: &Value) -> HttpApi {
-        let (path, value) = (format!("{parent}.http"), &conversation["http"]);
-        let id_path = self.json_path(&path, value, "idPath");
-        let url_path = text(conversation, "/path").unwrap_or_else(|| "/".to_owned());
+        let api = self.http_requests(parent, conversation);
+        if !api.turn.uses(MESSAGE) {
+            self.error(format!("{parent}.http.body"), "must have the message, as in {q: \"{{message}}\"}");
+        }
+        api
+    }
+
+    /// `login` of the `provider.conversation` at `parent`.
+    pub(super) fn login(&mut self, parent: &str, conversation: &Value) -> Option<LoginRequest> {
+        let value = non_null(conversation, "/login")?;
+        let path = format!("{parent}.login");
+        if conversation["secretRef"].is_null() {
+            self.error(&path, "needs `secretRef`, which names the Secret with `username` and `password`");
+        }
+        // Servers log the path, so it must have no credentials.
+        let url_path = self.required_path(&path, value, &[]);
+        Some(LoginRequest {
+            request: self.http_template(&path, value, url_path, &[USERNAME, PASSWORD]),
+            token_path: self.json_path(&path, value, "tokenPath"),
+        })
+    }
+
+    fn http_requests(&mut self, parent: &str, conversation: &Value) -> HttpApi {
+        let path = format!("{parent}.http");
+        let value = &conversation["http"];
+        let id = self.id_source(&path, value);
         let open = non_null(value, "/open").map(|open| {
             let path = format!("{path}.open");
-            let url_path = self.name(&path, open, "/path");
-            self.url_path(&path, &url_path, if id_path.is_some() { &[] } else { &[ID] });
-            self.http_template(&path, open, url_path, &[ID])
+            let url_path =
+                self.required_path(&path, open, if id == IdSource::Random { &[CONVERSATION_ID] } else { &[] });
+            self.http_template(&path, open, url_path, &[CONVERSATION_ID])
         });
-        let has_id = open.is_some() || id_path.is_none();
-        self.url_path(parent, &url_path, if has_id { &[MESSAGE, ID] } else { &[MESSAGE] });
-        let turn = self.http_template(&path, value, url_path, &[MESSAGE, HISTORY, ID]);
-        let body = turn.body.as_ref().map(Value::to_string).unwrap_or_default();
-        if !placeholders(&body).chain(placeholders(&turn.path)).any(|name| name == MESSAGE) {
-            self.error(format!("{path}.body"), "must have the message, as in {q: \"{{message}}\"}");
-        }
-        let headers = self.http_headers(&format!("{path}.headers"), &value["headers"]);
+        let has_id = open.is_some() || id == IdSource::Random;
+        let in_path: &[&str] = if has_id { &[MESSAGE, CONVERSATION_ID, TURN_ID] } else { &[MESSAGE, TURN_ID] };
+        let url_path = self.url_path(parent, conversation, in_path);
+        let turn = self.http_template(&path, value, url_path, &[MESSAGE, HISTORY, CONVERSATION_ID, TURN_ID]);
         HttpApi {
             open,
+            follow_up: non_null(value, "/followUp").map(|request| self.follow_up(&format!("{path}.followUp"), request)),
+            headers: self.http_headers(&format!("{path}.headers"), &value["headers"]),
+            history_items: self.history_items(&format!("{path}.historyItems"), &value["historyItems"], &turn),
             turn,
-            headers,
             answer_path: self.json_path(&path, value, "answerPath"),
             tool_calls_path: self.json_path(&path, value, "toolCallsPath"),
             repeats_tool_calls: value["repeatsToolCalls"] != false,
             input_tokens_path: self.json_path(&path, value, "inputTokensPath"),
             output_tokens_path: self.json_path(&path, value, "outputTokensPath"),
             reasoning_tokens_path: self.json_path(&path, value, "reasoningTokensPath"),
-            id_path,
+            id,
         }
     }
 
-    fn url_path(&mut self, parent: &str, url_path: &str, allowed: &[&str]) {
-        if !url_path.is_empty() && !url_path.starts_with('/') {
-            self.error(format!("{parent}.path"), "must start with /");
+    fn id_source(&mut self, path: &str, value: &Value) -> IdSource {
+        let id_path = self.json_path(path, value, "idPath");
+        let Some(header) = text(value, "/idHeader") else { return id_path.map_or(IdSource::Random, IdSource::Path) };
+        if id_path.is_some() {
+            self.error(format!("{path}.idHeader"), "set either idPath or idHeader");
+        } else if !is_header_name(&header) {
+            self.error(format!("{path}.idHeader"), INVALID_HEADER);
         }
-        self.placeholders(&format!("{parent}.path"), url_path, allowed);
+        IdSource::Header(header)
     }
 
-    fn http_template(&mut self, path: &str, value: &Value, url_path: String, allowed: &[&str]) -> HttpTemplate {
-        let (field, mut body) = (format!("{path}.body"), non_null(value, "/body").cloned());
-        if body.as_ref().is_some_and(|body| !body.is_object() && !body.is_array()) {
-            self.error(&field, "must be an object or a list, not a text with JSON");
+    fn follow_up(&mut self, path: &str, value: &Value) -> FollowUp {
+        let allowed = [CONVERSATION_ID, TURN_ID, RUN_ID];
+        let url_path = self.required_path(path, value, &allowed);
+        let request = self.http_template(path, value, url_path, &allowed);
+        let run_id_path = self.json_path(path, value, "runIdPath");
+        if request.uses(RUN_ID) && run_id_path.is_none() {
+            self.error(path, "`{{runId}}` needs `runIdPath`, which selects it in the first response");
         }
-        self.placeholders(&field, &body.as_ref().map(Value::to_string).unwrap_or_default(), allowed);
-        let is_misplaced = |text: &str| placeholders(text).any(|name| name == HISTORY) && !is_history(&text.into());
-        if body.iter_mut().flat_map(strings_mut).any(|text| is_misplaced(text)) {
-            self.error(&field, "`{{history}}` is a list, so it cannot be part of a text");
+        FollowUp { request, run_id_path }
+    }
+
+    fn history_items(&mut self, path: &str, value: &Value, turn: &HttpTemplate) -> Vec<Value> {
+        let Some(items) = value.as_array() else {
+            return vec![
+                json!({"role": "user", "content": "{{message}}"}),
+                json!({"role": "assistant", "content": "{{answer}}"}),
+            ];
+        };
+        if !turn.uses(HISTORY) {
+            self.error(path, "has no effect without `{{history}}` in the body");
         }
-        let method = self.choice(format!("{path}.method"), value.get("method"), &METHODS);
-        HttpTemplate { method: method.unwrap_or(METHODS[0].1), path: url_path, body }
+        self.placeholders(path, &value.to_string(), &[MESSAGE, ANSWER, TURN_ID]);
+        items.clone()
     }
 
     fn http_headers(&mut self, path: &str, headers: &Value) -> BTreeMap<String, String> {
@@ -208,28 +190,14 @@ impl SpecReader {
         for (name, value) in headers.as_object().into_iter().flatten() {
             let (field, value) = (format!("{path}.{name}"), value.as_str().unwrap_or_default());
             if !is_header_name(name) {
-                self.error(&field, "invalid header: the name must consist of letters, digits and signs such as '-'");
+                self.error(&field, INVALID_HEADER);
             } else if let Err(why) = ProviderText::HeaderValue.check(value) {
                 self.error(&field, why);
             }
-            self.placeholders(&field, value, &[ID]);
+            self.placeholders(&field, value, &[CONVERSATION_ID]);
             read.insert(name.clone(), value.to_owned());
         }
         read
-    }
-
-    /// Refuses the placeholders that would be sent as they are.
-    fn placeholders(&mut self, field: &str, text: &str, allowed: &[&str]) {
-        if let Some(name) = placeholders(text).find(|name| !allowed.contains(name) && !name.starts_with("args.")) {
-            let allowed: String = allowed.iter().map(|name| ["{{", name, "}}, "].concat()).collect();
-            let name = shorten(&one_line(name), MAX_QUOTED);
-            self.error(
-                field,
-                format!("`{{{{{name}}}}}` is not replaced; supported here: {allowed}{{{{args.<name>}}}}"),
-            );
-        } else if placeholders(text).filter(|name| allowed.contains(name)).count() > MAX_PLACEHOLDERS {
-            self.error(field, format!("must have at most {MAX_PLACEHOLDERS} placeholders"));
-        }
     }
 
     fn json_path(&mut self, path: &str, value: &Value, field: &str) -> Option<String> {

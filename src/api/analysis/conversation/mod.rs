@@ -3,7 +3,7 @@
 //! | File | Contents |
 //! |---|---|
 //! | `cases` | reads the tests, in the form of Serin and in that of promptfoo |
-//! | `protocol`, `http_api` | how Serin talks to the agent |
+//! | `protocol`, `http_api`, `http_template` | how Serin talks to the agent |
 //! | `answer` | what the agent has said and done |
 //! | `assertion` | what an answer has to meet |
 //! | `trajectory`, `json` | the assertions about tools and about JSON |
@@ -22,6 +22,7 @@ mod cases;
 mod field;
 mod file_options;
 pub(crate) mod http_api;
+pub(crate) mod http_template;
 mod json;
 mod judge;
 mod pattern;
@@ -47,6 +48,7 @@ pub(crate) use answer::{Answer, REASONING_TAGS, TokenCounts, ToolCall};
 pub(crate) use assertion::{Grade, Judgement};
 pub(crate) use cases::{MAX_ALL_BYTES, MAX_ALL_TURNS, TestCase, TestTurn, included_files, read_file, read_inline};
 pub(crate) use field::TestsError;
+use http_api::LoginRequest;
 pub(crate) use judge::{JudgeApi, JudgeModel};
 pub(crate) use pricing::Pricing;
 pub(crate) use protocol::ChatProtocol;
@@ -73,6 +75,7 @@ pub struct ConversationQuery {
     pub(crate) pairwise_purpose: Option<String>,
     /// The name of the Secret with the credential for the agent.
     pub(crate) secret: Option<String>,
+    pub(crate) login: Option<Box<LoginRequest>>,
     /// `None`: that of the agent's facade.
     pub(crate) protocol: Option<ChatProtocol>,
     /// The path of the URL. `None`: the usual one of the protocol.
@@ -149,11 +152,12 @@ impl ConversationQuery {
             TestSource::ConfigMap { name, key } => vec![name, key],
         };
         let others = [&mut self.judge, &mut self.secret, &mut self.path, &mut self.model];
-        let of_requests = match &mut self.protocol {
+        let mut of_requests = match &mut self.protocol {
             Some(ChatProtocol::Http(api)) => api.texts_mut(),
             Some(ChatProtocol::A2a { tenant, .. }) => Vec::from_iter(tenant),
             _ => Vec::new(),
         };
+        of_requests.extend(self.login.iter_mut().flat_map(|login| login.request.texts_mut()));
         let names = source.into_iter().chain(others.into_iter().flatten()).map(|text| (ProviderText::Name, text));
         names
             .chain(of_requests.into_iter().chain(&mut self.pairwise_purpose).map(|text| (ProviderText::Request, text)))
@@ -203,6 +207,7 @@ impl SpecReader {
             pairwise_purpose,
             judge: non_null(value, "/judge").map(|_| self.name(path, value, "/judge/providerRef/name")),
             secret: non_null(value, "/secretRef").map(|_| self.name(path, value, "/secretRef/name")),
+            login: self.login(path, value).map(Box::new),
             protocol: self.protocol(path, value),
             path: url_path,
             model: text(value, "/model"),

@@ -4,6 +4,7 @@ use serde_json::{Value, json};
 
 use super::error_rate::RequestCounter;
 use crate::api::Step;
+use crate::cli::init::detection::DetectedProtocol;
 use crate::cli::init::files::PlannedFile;
 use crate::decision::edit::render_object;
 use crate::ids::{AgentKey, Weight};
@@ -17,8 +18,7 @@ const QUESTIONS_HEADER: &str = "\
 /// What the flags add to an agent.
 pub(crate) struct QualityGate {
     pub(super) agent: AgentKey,
-    /// The fields of `conversation` that say how to talk to the agent.
-    pub(crate) protocol: Option<Value>,
+    pub(in crate::cli::init) protocol: Option<DetectedProtocol>,
     /// With the address of Prometheus.
     pub(super) errors: Option<(String, RequestCounter)>,
     pub(super) questions: Option<QuestionSet>,
@@ -34,6 +34,12 @@ pub(super) struct QuestionSet {
 }
 
 impl QualityGate {
+    pub(crate) fn guess_note(&self) -> Option<String> {
+        let note = "the test is a guess, because no answer has confirmed its protocol; \
+                    correct it in the RolloutAnalysis, and try it with `serin eval` before you push";
+        self.protocol.is_none().then(|| note.to_owned())
+    }
+
     /// A few of many questions can fail by chance, as by an error of the model's vendor.
     pub(crate) fn condition(&self) -> &'static str {
         if self.questions.is_some() { "result[0] >= 0.85" } else { "result[0] >= 1" }

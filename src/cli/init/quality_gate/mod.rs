@@ -2,13 +2,12 @@
 //!
 //! | File | Contents |
 //! |---|---|
-//! | `protocol`, `guesses` | how to talk to the agent |
+//! | `protocol` | how to talk to the agent |
 //! | `prompt`, `questions` | what to ask it |
 //! | `error_rate` | what to measure in live traffic |
 //! | `manifests` | how all that is written |
 
 mod error_rate;
-mod guesses;
 mod manifests;
 mod prompt;
 mod protocol;
@@ -34,6 +33,7 @@ use crate::object::{Kind, Object, ObjectKey};
 
 pub(super) use manifests::QualityGate;
 use manifests::QuestionSet;
+pub(super) use protocol::RunningApp;
 
 /// The maximum size of the description of an agent. Each drafting call has it.
 const MAX_PROMPT_BYTES: usize = 64 * 1024;
@@ -41,10 +41,18 @@ const MAX_PROMPT_BYTES: usize = 64 * 1024;
 #[derive(Debug, clap::Args)]
 #[command(next_help_heading = "Analyses")]
 #[command(group = clap::ArgGroup::new("any_judge").args(["judge", "judge_url"]).multiple(true))]
+#[command(group = clap::ArgGroup::new("any_server").arg("follow").multiple(true))]
 pub(super) struct QualityGateArgs {
-    /// URL of a running agent; Serin sends it one message to detect its protocol
-    #[arg(long, value_name = "URL")]
+    /// URL of a running agent; Serin sends it a message to detect its protocol [default: with
+    /// --follow, a pod of the app, through port forwarding]
+    #[arg(long, value_name = "URL", group = "any_server")]
     url: Option<String>,
+    /// With --follow: send that message without asking
+    #[arg(short, long, requires = "follow")]
+    pub(super) yes: bool,
+    /// Path of the chat API, or the model, agent or tool to test; repeat the flag to set both
+    #[arg(long, value_name = "NAME", requires = "any_server")]
+    target: Vec<String>,
     /// OpenAI-compatible API of a judge that drafts test questions and compares candidate answers
     /// with stable answers
     #[arg(long, value_name = "URL")]
@@ -87,15 +95,14 @@ impl QualityGateArgs {
         agent: &AgentKey,
         owner: &Object,
         objects: &[Arc<Object>],
+        app: Option<&RunningApp<'_>>,
     ) -> Result<QualityGate, Failure> {
         let search =
             QualityGateSearch { args: self, agent, objects, source: HttpMetricSource::new(MetadataServices::Refused) };
         let runtime = single_thread_runtime()?;
         runtime.block_on(async {
-            let mut quality_gate = QualityGate { agent: agent.clone(), protocol: None, errors: None, questions: None };
-            if let Some(url) = &self.url {
-                quality_gate.protocol = search.protocol(url).await?;
-            }
+            let protocol = search.protocol(app).await?;
+            let mut quality_gate = QualityGate { agent: agent.clone(), protocol, errors: None, questions: None };
             if let Some(address) = &self.prometheus {
                 check_address("--prometheus", address)?;
                 quality_gate.errors = Some((address.clone(), search.counter(address).await?));

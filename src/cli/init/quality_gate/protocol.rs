@@ -1,100 +1,127 @@
-//! `--url`: finds the protocol of a running agent, and confirms it with one message.
+//! Reaches the running agent, at `--url` or through port forwarding, and detects its protocol.
 
+use std::io::{self, IsTerminal as _};
 use std::sync::Arc;
 
-use serde_json::{Value, json};
-use url::Url;
+use serde_json::json;
+use tokio::time::Instant;
 
-use super::{QualityGateSearch, guesses};
-use crate::api::ConversationQuery;
+use super::QualityGateSearch;
 use crate::api::analysis::provider_text::parse_url;
-use crate::cli::common::conversations::{AGENT_TOKEN, credentials, endpoint, invalid, secret};
-use crate::cli::exit::Failure;
+use crate::cli::commit::is_confirmed;
+use crate::cli::common::app_pod::{AppPod, FORWARDING_RIGHTS, require_rights};
+use crate::cli::common::connect::{connect, with_cluster_timeout};
+use crate::cli::common::conversations::{CREDENTIALS_HINT, CredentialVariables, invalid};
+use crate::cli::exit::{Failure, not_found, usage};
+use crate::cli::init::detection::{DetectedProtocol, Detection, MESSAGE};
 use crate::cli::output::print_note;
-use crate::manifest::read_cases;
+use crate::cluster::ClusterReader as _;
+use crate::cluster::api_server::Connection;
 use crate::measure::Credentials;
-use crate::measure::conversation::{RequestCounts, Respondent as _};
-use crate::text::{one_line, shorten};
+use crate::measure::conversation::AgentServer;
+use crate::object::{Kind, Object, ObjectKey};
 
-const MESSAGE: &str = "Hello!";
+/// The end of the name of the Secret with the agent's credentials.
+const SECRET_SUFFIX: &str = "tests";
 
-/// How much of an answer a note has.
-const MAX_QUOTED: usize = 100;
+/// An app in a cluster.
+pub(in crate::cli::init) struct RunningApp<'a> {
+    pub(in crate::cli::init) connection: Connection,
+    /// With its Deployment in `spec.workload`.
+    pub(in crate::cli::init) agent: &'a Object,
+}
+
+struct ReachedAgent {
+    server: AgentServer,
+    /// Its credentials, if the cluster has them.
+    secret: Option<Arc<Object>>,
+}
 
 impl QualityGateSearch<'_> {
-    /// The fields of `conversation` for the agent at `url`. `None`: no guess has worked.
-    pub(super) async fn protocol(&self, url: &str) -> Result<Option<Value>, Failure> {
-        let url = parse_url(url).map_err(|why| invalid("--url", &why))?;
-        let (token, name) = (secret(std::env::var(AGENT_TOKEN).ok()), &self.agent.name);
-        let credentials = credentials(&[], token.clone())?;
-        for mut guess in self.guesses(&url, &credentials).await {
-            let what = format!("protocol {} at {}", guess["protocol"], guess["path"]);
-            match self.confirm(&url, &credentials, &mut guess).await {
-                Err(why) => print_note(&format!("tried {what}: {why}")),
-                Ok(answer) => {
-                    print_note(&format!(
-                        "detected {what}; the agent answers {:?}",
-                        shorten(&one_line(&answer), MAX_QUOTED)
-                    ));
-                    if token.is_some() {
-                        guess["secretRef"] = self.secret(
-                            "tests",
-                            &format!("--from-literal=agent={name} --from-literal=token=\"${AGENT_TOKEN}\""),
-                        );
-                    }
-                    return Ok(Some(guess));
-                }
-            }
-        }
-        print_note("note: no protocol detected; set it in the RolloutAnalysis, and try it with `serin eval`");
-        Ok(None)
-    }
-
-    async fn guesses(&self, url: &Url, credentials: &Credentials) -> Vec<Value> {
-        let named = url.path().trim_end_matches('/');
-        let first_of = async |paths: &[&str]| {
-            let mut url = url.clone();
-            for path in paths {
-                url.set_path(path);
-                if let Ok(document) = self.source.document(&url, credentials).await {
-                    return document;
-                }
-            }
-            Value::Null
+    /// `None`: the agent was not reached, or no guess has worked.
+    pub(super) async fn protocol(&self, app: Option<&RunningApp<'_>>) -> Result<Option<DetectedProtocol>, Failure> {
+        let Some(ReachedAgent { mut server, secret }) = self.reach(app).await? else { return Ok(None) };
+        let agent = &self.agent.name;
+        let variables = CredentialVariables::read(|name| std::env::var(name).ok());
+        let credentials = match &secret {
+            Some(secret) if variables.is_empty() => Credentials::read_for_agent(secret, agent).map_err(usage)?,
+            _ => variables.credentials()?,
         };
-        let card = first_of(&[&format!("{named}/.well-known/agent-card.json"), "/.well-known/agent.json"]).await;
-        let openapi = first_of(&["/openapi.json", "/api/openapi.json", "/api-json", "/v3/api-docs"]).await;
-        let apps = if openapi["paths"]["/list-apps"].is_null() { Value::Null } else { first_of(&["/list-apps"]).await };
-        let base = guesses::openai_base(&openapi, named);
-        let openai = guesses::of_openai(base, &first_of(&[&format!("{base}/models")]).await);
-        let described = [guesses::of_card(&card), guesses::of_adk(&apps), guesses::of_openapi(&openapi, named)];
-        described
-            .into_iter()
-            .flatten()
-            .chain([openai])
-            .chain(guesses::of_path(named).filter(|_| openapi.is_null()))
-            .collect()
+        let targets = || self.args.target.iter().map(String::as_str);
+        let path = targets().rfind(|target| target.starts_with('/')).unwrap_or(server.url.path()).to_owned();
+        server.url.set_path("");
+        let detection = Detection {
+            source: &self.source,
+            server,
+            credentials: Arc::new(credentials),
+            agent,
+            path: path.trim_end_matches('/'),
+            name: targets().rfind(|target| !target.starts_with('/')),
+            started: Instant::now(),
+        };
+        let Some(mut detected) = detection.run().await? else {
+            let of_login = if variables.is_empty() && secret.is_none() {
+                format!("if the app needs a login, {CREDENTIALS_HINT}")
+            } else {
+                "check the password or the token".to_owned()
+            };
+            print_note(&format!("note: no protocol detected; {of_login}; to name the chat's path, add --target PATH"));
+            let has_asked = self.args.url.is_none() && !self.args.yes;
+            if has_asked && !is_confirmed("Write a test with a guessed protocol?")? {
+                return Err(not_found("no protocol detected, so nothing was written"));
+            }
+            print_note("note: to try again, first delete the new files");
+            return Ok(None);
+        };
+        if let Some(choice) = &detected.choice {
+            print_note(&format!("note: {choice}; for another one, delete the new files and add --target NAME"));
+        }
+        if let Some(secret) = secret {
+            detected.fields["secretRef"] = json!({"name": secret.name()});
+        } else if !variables.is_empty() {
+            let flags = format!("--from-literal=agent={agent} {}", variables.kubectl_flags());
+            detected.fields["secretRef"] = self.secret(SECRET_SUFFIX, &flags);
+        }
+        Ok(Some(detected))
     }
 
-    /// Returns the answer to one message. Adds its path to a `guess` that needs one.
-    async fn confirm(&self, url: &Url, credentials: &Arc<Credentials>, guess: &mut Value) -> Result<String, String> {
-        let mut fields = guess.clone();
-        fields["tests"] = json!([{"turns": [{"message": MESSAGE}]}]);
-        let query = ConversationQuery::read(&fields)?;
-        let agent = endpoint(&url.origin().ascii_serialization(), &query, None, &self.agent.name, credentials)?;
-        let answers =
-            agent.converse("init", &read_cases(&query, None)?[0].turns, &mut RequestCounts::default()).await?;
-        let mut text = agent.mask(&answers[0].text);
-        let is_whole_body = guess["protocol"] == "http" && guess["http"]["answerPath"].is_null();
-        if is_whole_body
-            && let Ok(response @ (Value::Object(_) | Value::Array(_) | Value::String(_))) = serde_json::from_str(&text)
-        {
-            let unknown = || format!("no known field has the answer in {:?}", shorten(&text, MAX_QUOTED));
-            let (path, answer) = guesses::answer_in(&response, MESSAGE).ok_or_else(unknown)?;
-            (guess["http"]["answerPath"], text) = (format!("{{${path}}}").into(), answer.to_owned());
-        } else if is_whole_body && text.starts_with("{\"") {
-            return Err(format!("no known field has the answer in the events {:?}", shorten(&text, MAX_QUOTED)));
+    async fn reach(&self, app: Option<&RunningApp<'_>>) -> Result<Option<ReachedAgent>, Failure> {
+        if let Some(url) = &self.args.url {
+            // The generated test has neither the query nor the user of the URL.
+            let url = parse_url(url).and_then(|url| parse_url(&(url.origin().ascii_serialization() + url.path())));
+            let url = url.map_err(|why| invalid("--url", &why))?;
+            return Ok(Some(ReachedAgent { server: AgentServer::new(url, None), secret: None }));
         }
-        if text.trim().is_empty() { Err("the answer is empty".to_owned()) } else { Ok(text) }
+        let Some(app) = app else { return Ok(None) };
+        if !self.args.yes && !io::stdin().is_terminal() {
+            print_note("note: sent no message to the app; without a terminal, detecting its protocol needs --yes");
+            return Ok(None);
+        }
+        let found = with_cluster_timeout(async {
+            let cluster = connect(&app.connection).await?;
+            require_rights(&cluster, &self.agent.namespace, &FORWARDING_RIGHTS).await?;
+            let key =
+                ObjectKey::new(Kind::SECRET, &self.agent.namespace, format!("{}-{SECRET_SUFFIX}", self.agent.name));
+            // The user may not read Secrets, and the app may have its own with this name.
+            let secret =
+                cluster.get(&key).await.unwrap_or_default().filter(|secret| secret.at("/data/agent").is_some());
+            Ok((AppPod::find(&cluster, app.agent).await?, secret))
+        });
+        let (pod, secret) = match found.await {
+            Ok(found) => found,
+            Err(failure) if self.args.yes => {
+                return Err(failure.hint("without --yes, `serin init` guesses the protocol"));
+            }
+            Err(failure) => {
+                print_note(&format!("note: cannot reach the app: {}", failure.text()));
+                return Ok(None);
+            }
+        };
+        let question = format!(
+            "Send {MESSAGE:?} to pod {} in {}, in several formats until it answers?",
+            pod.name,
+            app.connection.describe()
+        );
+        Ok((self.args.yes || is_confirmed(&question)?).then_some(ReachedAgent { server: pod.server, secret }))
     }
 }

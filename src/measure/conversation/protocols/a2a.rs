@@ -11,11 +11,11 @@ use uuid::Uuid;
 use super::ChatSession;
 use crate::api::analysis::conversation::protocol::A2aVersion;
 use crate::api::analysis::conversation::{Answer, TestTurn};
-use crate::measure::conversation::endpoint::Line;
+use crate::measure::conversation::line::Line;
 use crate::measure::conversation::reasoning::is_reasoning;
 use crate::measure::conversation::response::AgentResponse;
 use crate::measure::conversation::throttling::rate_limit_note;
-use crate::object::short_hash;
+use crate::object::{items, short_hash};
 use crate::text::shorten;
 
 /// The time between two requests for a task that has not ended.
@@ -78,10 +78,11 @@ impl A2aContext {
         params
     }
 
-    /// The texts of the artifacts that no earlier turn has shown.
-    fn new_artifacts(&mut self, task: &Value) -> Vec<String> {
-        let artifacts = task["artifacts"].as_array().into_iter().flatten();
-        artifacts.filter(|it| self.shown.insert(short_hash(it.to_string().as_bytes()))).map(text_of).collect()
+    /// The artifacts that no earlier turn has shown.
+    fn new_artifacts<'a>(&mut self, task: &'a Value) -> Vec<&'a Value> {
+        items(&task["artifacts"])
+            .filter(|artifact| self.shown.insert(short_hash(artifact.to_string().as_bytes())))
+            .collect()
     }
 }
 
@@ -99,11 +100,17 @@ impl ChatSession for A2aContext {
         if self.open_task.take().is_null() {
             self.shown.clear();
         }
-        let (mut texts, remark) = (self.new_artifacts(&result), text_of(&result["status"]["message"]));
+        let artifacts = self.new_artifacts(&result);
+        let mut texts = Vec::from_iter(artifacts.iter().copied().map(text_of));
+        let remark = text_of(&result["status"]["message"]);
         match state(&result).as_str() {
             "" if result["parts"].is_array() => texts.push(text_of(&result)),
-            // The message of such a status is often only "Done".
-            "completed" if texts.iter().any(|text| !text.is_empty()) => {}
+            "completed" if texts.iter().any(|text| !text.is_empty()) => {
+                // Beside an artifact with text, the status message is often only "Done".
+                if !turn.expects_json() && artifacts.iter().all(|artifact| prose_of(artifact).is_empty()) {
+                    texts.insert(0, remark);
+                }
+            }
             "completed" if remark.is_empty() => texts = last_messages(&result),
             "completed" | "rejected" => texts.push(remark),
             "input_required" => {
@@ -132,10 +139,20 @@ fn state(task: &Value) -> String {
 
 /// The text of a message or an artifact. Without a text, its data as JSON.
 fn text_of(message: &Value) -> String {
+    let text = prose_of(message);
+    if text.is_empty() {
+        shown_parts(message).filter_map(|part| part.get("data")).map(Value::to_string).collect()
+    } else {
+        text
+    }
+}
+
+fn prose_of(message: &Value) -> String {
+    shown_parts(message).filter_map(|part| part["text"].as_str()).collect()
+}
+
+fn shown_parts(message: &Value) -> impl Iterator<Item = &Value> {
     // ADK marks its tool calls and their results with a type.
-    let is_shown =
-        |part: &&Value| !is_reasoning(message) && !is_reasoning(part) && part["metadata"]["adk_type"].is_null();
-    let parts = || message["parts"].as_array().into_iter().flatten().filter(is_shown);
-    let text: String = parts().filter_map(|part| part["text"].as_str()).collect();
-    if text.is_empty() { parts().filter_map(|part| part.get("data")).map(Value::to_string).collect() } else { text }
+    items(&message["parts"])
+        .filter(|part| !is_reasoning(message) && !is_reasoning(part) && part["metadata"]["adk_type"].is_null())
 }

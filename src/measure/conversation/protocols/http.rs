@@ -1,84 +1,131 @@
 //! The agent's own API, as `http` of the template describes it.
 
 use async_trait::async_trait;
-use reqwest::Method;
-use reqwest::header::{CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
-use serde_json::{Value, json};
+use reqwest::header::{HeaderMap, HeaderName, HeaderValue};
+use serde_json::Value;
 use uuid::Uuid;
 
 use super::ChatSession;
-use super::selection::{CallCounts, SelectedAnswer, select_id};
-use crate::api::analysis::conversation::http_api::{HttpApi, HttpTemplate, TurnValues};
+use super::selection::{SelectedAnswer, select_id};
+use super::tool_calls::CallCounts;
+use crate::api::analysis::conversation::http_api::{FollowUp, HttpApi, IdSource};
+use crate::api::analysis::conversation::http_template::{
+    ANSWER, CONVERSATION_ID, HttpTemplate, MESSAGE, RUN_ID, RequestValues, TURN_ID,
+};
 use crate::api::analysis::conversation::{Answer, TestTurn};
 use crate::api::analysis::json_path;
-use crate::measure::conversation::endpoint::Line;
 use crate::measure::conversation::events::CUT_OFF;
+use crate::measure::conversation::line::Line;
 use crate::measure::conversation::response::AgentResponse;
 
 /// One conversation.
 pub(super) struct HttpSession<'a> {
     api: &'a HttpApi,
-    /// `None` until a response has the value for `idPath`.
-    id: Option<String>,
-    history: Vec<Value>,
+    values: RequestValues,
     known_calls: CallCounts,
 }
 
 impl<'a> HttpSession<'a> {
     pub(super) async fn open(api: &'a HttpApi, line: &Line<'_>) -> Result<Self, String> {
-        // A repeated attempt must not continue the session of the first one, so the id is random.
-        let id = api.id_path.is_none().then(|| Uuid::new_v4().to_string());
-        let mut session = Self { api, id, history: Vec::new(), known_calls: CallCounts::new() };
-        let Some(open) = &api.open else { return Ok(session) };
-        let opened = async {
-            let response = session.send(line, open, "").await?;
-            let Some(path) = &api.id_path else { return Ok(session.id.clone()) };
-            select_id(json_path::select(&response.json()?, path)?.pop(), path)?
-                .map(Some)
-                .ok_or_else(|| selects_nothing("idPath", path))
-        };
-        session.id = opened.await.map_err(|why| format!("the request `open`: {why}"))?;
+        let mut session = Self { api, values: RequestValues::default(), known_calls: CallCounts::new() };
+        // A repeated attempt must not continue the session of the first one.
+        if api.id == IdSource::Random {
+            session.values.set(CONVERSATION_ID, Uuid::new_v4());
+        }
+        if let Some(open) = &api.open {
+            session.start(line, open).await.map_err(|why| format!("the request `open`: {why}"))?;
+        }
         Ok(session)
     }
 
-    async fn send(&self, line: &Line<'_>, template: &HttpTemplate, message: &str) -> Result<AgentResponse, String> {
-        let values = TurnValues { message, history: &self.history, id: self.id.as_deref() };
-        let body = template.body.as_ref().and_then(|body| values.json(body));
+    async fn start(&mut self, line: &Line<'_>, open: &HttpTemplate) -> Result<(), String> {
+        match (self.send(line, open).await?, &self.api.id) {
+            (response, IdSource::Path(path)) => {
+                self.values.set(CONVERSATION_ID, id_in(&response.json()?, "idPath", path)?);
+            }
+            // MCP sends the header first, and has initialized the session only with its event.
+            (AgentResponse::Events(mut events), IdSource::Header(_)) => drop(events.next().await?),
+            (_, IdSource::Header(_) | IdSource::Random) => {}
+        }
+        Ok(())
+    }
+
+    async fn send(&mut self, line: &Line<'_>, template: &HttpTemplate) -> Result<AgentResponse, String> {
+        if self.values.text(&template.path).is_none() {
+            return Err("the path needs the conversation ID, and no response had one".to_owned());
+        }
         let mut headers = HeaderMap::new();
-        headers.extend(body.as_ref().map(|_| (CONTENT_TYPE, HeaderValue::from_static("application/json"))));
-        for (name, value) in self.api.headers.iter().filter_map(|(name, value)| Some((name, values.text(value)?))) {
+        for (name, value) in &self.api.headers {
+            let Some(value) = self.values.text(value) else { continue };
             let header = HeaderName::try_from(name).ok().zip(HeaderValue::try_from(value).ok());
             let (name, value) = header.ok_or_else(|| format!("the header {name} has an invalid value"))?;
             headers.insert(name, value);
         }
-        let method = Method::try_from(template.method).map_err(|error| error.to_string())?;
-        let request = line.request_to(method, &values.path(&template.path), headers);
-        AgentResponse::to(line, body.into_iter().fold(request, |request, body| request.body(body.to_string()))).await
+        let response = line.send(line.request_of(template, &self.values, headers)?).await?;
+        if let IdSource::Header(name) = &self.api.id
+            && let Some(id) = response.headers().get(name).and_then(|id| id.to_str().ok())
+        {
+            self.values.set(CONVERSATION_ID, id);
+        }
+        AgentResponse::read(response).await
+    }
+
+    /// Takes the IDs from the `first` response of a turn, and sends the second request.
+    async fn follow_up(
+        &mut self,
+        line: &Line<'_>,
+        follow_up: &FollowUp,
+        first: AgentResponse,
+    ) -> Result<AgentResponse, String> {
+        let body = first.last_document().await?;
+        if let Some(path) = &follow_up.run_id_path {
+            self.values.set(RUN_ID, id_in(&body, "runIdPath", path)?);
+        }
+        if let IdSource::Path(path) = &self.api.id
+            && !self.values.has(CONVERSATION_ID)
+        {
+            self.values.set(CONVERSATION_ID, id_in(&body, "idPath", path)?);
+        }
+        self.send(line, &follow_up.request).await.map_err(|why| format!("the request `followUp`: {why}"))
     }
 }
 
 #[async_trait]
 impl ChatSession for HttpSession<'_> {
     async fn say(&mut self, line: &Line<'_>, turn: &TestTurn) -> Result<Answer, String> {
-        let response = self.send(line, &self.api.turn, &turn.message).await?;
+        let api = self.api;
+        self.values.set(MESSAGE, &turn.message);
+        self.values.set(TURN_ID, Uuid::new_v4());
+        let mut response = self.send(line, &api.turn).await?;
+        if let Some(follow_up) = &api.follow_up {
+            response = self.follow_up(line, follow_up, response).await?;
+        }
         let SelectedAnswer { answer, has_answer, id, .. } =
-            SelectedAnswer::read(self.api, response, &mut self.known_calls).await?;
-        if let Some(path) = &self.api.answer_path
+            SelectedAnswer::read(api, turn, response, &mut self.known_calls).await?;
+        if let Some(path) = &api.answer_path
             && !has_answer
         {
             let why = selects_nothing("answerPath", path);
             return Err(if answer.lacks_end { format!("{why}, and {CUT_OFF}") } else { why });
         }
-        self.id = id.or(self.id.take());
-        if let Some(path) = &self.api.id_path
-            && self.id.is_none()
+        if let Some(id) = id {
+            self.values.set(CONVERSATION_ID, id);
+        }
+        if let IdSource::Path(path) = &api.id
+            && !self.values.has(CONVERSATION_ID)
         {
             return Err(selects_nothing("idPath", path));
         }
-        self.history.push(json!({"role": "user", "content": turn.message}));
-        self.history.push(json!({"role": "assistant", "content": answer.text}));
+        self.values.set(ANSWER, &answer.text);
+        let items = Vec::from_iter(api.history_items.iter().filter_map(|item| self.values.json(item)));
+        self.values.history.extend(items);
         Ok(answer)
     }
+}
+
+/// The ID at the `path` that the setting `field` has.
+fn id_in(body: &Value, field: &str, path: &str) -> Result<String, String> {
+    select_id(json_path::select(body, path)?.pop(), field, path)?.ok_or_else(|| selects_nothing(field, path))
 }
 
 fn selects_nothing(field: &str, path: &str) -> String {

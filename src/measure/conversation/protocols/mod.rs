@@ -12,12 +12,14 @@ mod a2a;
 mod http;
 pub(super) mod openai;
 mod rest;
-mod selection;
+pub(super) mod selection;
+mod stream_text;
+pub(super) mod tool_calls;
 mod websocket;
 
 use async_trait::async_trait;
 
-use super::endpoint::Line;
+use super::line::Line;
 use crate::api::analysis::conversation::{Answer, ChatProtocol, TestTurn};
 
 /// One conversation with an agent.

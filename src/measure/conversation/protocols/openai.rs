@@ -5,8 +5,9 @@ use serde_json::{Value, json};
 
 use super::ChatSession;
 use crate::api::analysis::conversation::{Answer, TestTurn, TokenCounts};
-use crate::measure::conversation::endpoint::{Line, within_limit};
+use crate::measure::conversation::endpoint::within_limit;
 use crate::measure::conversation::events::CUT_OFF;
+use crate::measure::conversation::line::Line;
 use crate::measure::conversation::reasoning::is_reasoning;
 use crate::measure::conversation::response::{AgentResponse, EventStream};
 

@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use super::ChatSession;
 use crate::api::analysis::conversation::{Answer, TestTurn, TokenCounts};
-use crate::measure::conversation::endpoint::Line;
+use crate::measure::conversation::line::Line;
 use crate::measure::conversation::response::AgentResponse;
 
 pub(super) struct FunctionCalls;

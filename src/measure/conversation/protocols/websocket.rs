@@ -13,7 +13,8 @@ use super::ChatSession;
 use super::openai::joined;
 use crate::api::analysis::conversation::{Answer, TestTurn};
 use crate::measure::client::cause;
-use crate::measure::conversation::endpoint::{Line, refusal, within_limit};
+use crate::measure::conversation::endpoint::within_limit;
+use crate::measure::conversation::line::{Line, refusal};
 use crate::text::shorten;
 
 /// The size of one frame, as that of a response. It can have media besides the text.

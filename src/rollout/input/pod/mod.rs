@@ -251,12 +251,7 @@ impl<'a> Pod<'a> {
     /// Since when the kubelet has tried to run the pod, if a container cannot start or keeps
     /// crashing. A container that only starts slowly is running.
     pub(crate) fn broken_since(&self) -> Option<Timestamp> {
-        let is_broken = |container: &Value| match container["state"]["waiting"]["reason"].as_str() {
-            Some("CrashLoopBackOff") => container["restartCount"].as_u64() > Some(1),
-            reason => reason.is_some_and(|reason| CANNOT_START.contains(&reason)),
-        };
-        let is_broken =
-            matches!(self.state, PodState::Starting | PodState::Down) && unready_containers(self.object).any(is_broken);
+        let is_broken = matches!(self.state, PodState::Starting | PodState::Down) && has_broken_container(self.object);
         let started = self.object.at("/status/startTime").and_then(time);
         is_broken.then(|| started.map_or(self.since, |started| started.max(self.since)))
     }
@@ -268,6 +263,14 @@ impl<'a> Pod<'a> {
         };
         matches!(self.state, PodState::Starting | PodState::Down) && unready_containers(self.object).any(has_run)
     }
+}
+
+/// Whether a container cannot start, or keeps crashing.
+pub(crate) fn has_broken_container(pod: &Object) -> bool {
+    unready_containers(pod).any(|container| match container["state"]["waiting"]["reason"].as_str() {
+        Some("CrashLoopBackOff") => container["restartCount"].as_u64() > Some(1),
+        reason => reason.is_some_and(|reason| CANNOT_START.contains(&reason)),
+    })
 }
 
 /// Why the kubelet has evicted a pod, if it was for a limit of the pod and not for its node.
@@ -315,7 +318,7 @@ fn containers(pod: &Object) -> impl Iterator<Item = &Value> {
     lists.filter_map(|list| pod.at(list)?.as_array()).flatten()
 }
 
-fn unready_containers(pod: &Object) -> impl Iterator<Item = &Value> {
+pub(crate) fn unready_containers(pod: &Object) -> impl Iterator<Item = &Value> {
     containers(pod).filter(|container| container["ready"] != true)
 }
 

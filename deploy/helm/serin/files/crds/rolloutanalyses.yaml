@@ -249,7 +249,28 @@ spec:
                                     description: The headers to send with each request. Supports {{conversationId}} and {{args.<name>}} placeholders.
                                     type: object
                                     additionalProperties: { type: string }
-                                  body: { x-kubernetes-preserve-unknown-fields: true, description: "The JSON request body for each turn. Supports {{message}}, {{history}}, {{conversationId}} and {{args.<name>}} placeholders." }
+                                  body: { x-kubernetes-preserve-unknown-fields: true, description: "The JSON request body for each turn. Supports {{message}}, {{history}}, {{conversationId}}, {{turnId}} and {{args.<name>}} placeholders." }
+                                  form: &form # not in Omnia
+                                    description: The fields of a URL-encoded form, which replaces body. Supports the same placeholders.
+                                    type: object
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  historyItems: # not in Omnia
+                                    description: >-
+                                      The items that each earlier turn adds to {{history}}. Supports {{message}}, {{answer}} and {{turnId}}
+                                      placeholders. Defaults to two objects with role and content.
+                                    type: array
+                                    x-kubernetes-list-type: atomic
+                                    items: { x-kubernetes-preserve-unknown-fields: true }
+                                  followUp: # not in Omnia
+                                    description: A second request in each turn. Its response contains the answer.
+                                    type: object
+                                    required: [path]
+                                    properties:
+                                      runIdPath: { type: string, description: "The path to the value of {{runId}} in the turn's first response." }
+                                      method: *method
+                                      path: { type: string, description: "The URL path. Supports {{runId}}, {{conversationId}}, {{turnId}} and {{args.<name>}} placeholders." }
+                                      body: { x-kubernetes-preserve-unknown-fields: true, description: The JSON request body. Supports the same placeholders as path. }
+                                      form: *form
                                   open:
                                     description: An initial request that starts the conversation.
                                     type: object
@@ -258,6 +279,7 @@ spec:
                                       method: *method
                                       path: { type: string, description: The URL path. }
                                       body: { x-kubernetes-preserve-unknown-fields: true, description: "The JSON request body. Supports {{conversationId}} and {{args.<name>}} placeholders." }
+                                      form: *form # not in Omnia
                                   answerPath: { type: string, description: "The path to the answer in a response or event. If omitted, the entire body is the answer." }
                                   toolCallsPath: { type: string, description: The path to the agent's tool calls in a response or event. }
                                   repeatsToolCalls: { type: boolean, description: "Whether responses or events repeat earlier tool calls. If true, a repeated call is counted once. Defaults to true." } # not in Omnia
@@ -265,6 +287,17 @@ spec:
                                   outputTokensPath: { type: string, description: The path to the output token count in a response or event. Multiple counts are summed. }
                                   reasoningTokensPath: { type: string, description: The path to the count of output tokens that outputTokensPath does not include. Multiple counts are summed. } # not in Omnia
                                   idPath: { type: string, description: "The path to the conversation ID in a response. If omitted, the ID is a random UUID." }
+                                  idHeader: { type: string, description: "The response header that contains the conversation ID, instead of idPath." } # not in Omnia
+                              login: # not in Omnia
+                                description: A request to the agent that logs in with the username and password from secretRef.
+                                type: object
+                                required: [path]
+                                properties:
+                                  method: *method
+                                  path: { type: string, description: The URL path. }
+                                  body: { x-kubernetes-preserve-unknown-fields: true, description: "The JSON request body. Supports {{username}}, {{password}} and {{args.<name>}} placeholders." }
+                                  form: *form
+                                  tokenPath: { type: string, description: "The path to the bearer token in the response. If omitted, the response must set a cookie." }
                               a2a: # not in Omnia
                                 description: Settings for the a2a protocol.
                                 type: object

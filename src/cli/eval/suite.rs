@@ -1,0 +1,182 @@
+//! Runs the cases of a template, with the credentials for the agent and the judge.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use futures::{StreamExt as _, stream};
+use indicatif::{ProgressBar, ProgressStyle};
+
+use super::EvalArgs;
+use super::report::{CaseReport, EvalReport, MetricReport, check_stream_ends};
+use super::template::{FoundTests, MetricTests};
+use crate::cli::common::connect::cluster_failure;
+use crate::cli::common::conversations::{
+    AgentAddress, CREDENTIALS_HINT, CredentialVariables, JUDGE_KEY, invalid, secret,
+};
+use crate::cli::exit::{ExitStatus, Failure, not_found, usage};
+use crate::cli::output::print_note;
+use crate::clock::{Clock as _, SystemClock};
+use crate::cluster::ClusterReader as _;
+use crate::cluster::api_server::ApiServer;
+use crate::ids::AgentKey;
+use crate::measure::conversation::{AgentLogin, CaseLog, CaseRunner, Comparison, Judge, Respondent, judge_key};
+use crate::measure::{Credentials, HttpMetricSource, MetadataServices};
+use crate::object::{Kind, Object, ObjectKey};
+use crate::workload::credential_secret;
+
+/// Where the credentials come from: the environment, or else the Secrets of a cluster.
+pub(super) struct EvalSecrets<'a> {
+    pub(super) variable: &'a dyn Fn(&str) -> Option<String>,
+    pub(super) cluster: Option<&'a ApiServer>,
+}
+
+impl EvalSecrets<'_> {
+    async fn of_agent(&self, args: &EvalArgs, agent: &AgentKey, tests: &MetricTests) -> Result<Credentials, Failure> {
+        let variables = CredentialVariables::read(self.variable);
+        let credentials = match (self.cluster, &tests.query.secret) {
+            (Some(cluster), Some(name)) if variables.is_empty() => {
+                let secret =
+                    read_secret(cluster, agent, name).await.map_err(|failure| failure.hint(CREDENTIALS_HINT))?;
+                Credentials::read_for_agent(&secret, &agent.name).map_err(usage)?
+            }
+            _ => variables.credentials()?,
+        };
+        let mut headers = Vec::new();
+        for header in &args.headers {
+            let (name, value) = header.split_once(':').ok_or_else(|| invalid("--header", "must be 'NAME: VALUE'"))?;
+            headers.push((name.trim(), value.trim()));
+        }
+        credentials.with_headers(headers).map_err(|why| invalid("--header", &why))
+    }
+
+    async fn of_judge(
+        &self,
+        args: &EvalArgs,
+        agent: &AgentKey,
+        tests: &MetricTests,
+    ) -> Result<Option<String>, Failure> {
+        let key = secret((self.variable)(JUDGE_KEY));
+        // The key of a Provider is only for its own URL.
+        if key.is_none()
+            && args.judge_url.is_none()
+            && let Some((cluster, provider)) = self.cluster.zip(tests.judge_provider.as_ref())
+            && let Some(wanted) = credential_secret(provider)
+        {
+            let secret = read_secret(cluster, agent, &wanted.name)
+                .await
+                .map_err(|failure| failure.hint(&format!("set {JUDGE_KEY}")))?;
+            return judge_key(provider, &secret).map(Some).map_err(usage);
+        }
+        Ok(key)
+    }
+}
+
+async fn read_secret(cluster: &ApiServer, agent: &AgentKey, name: &str) -> Result<Arc<Object>, Failure> {
+    let key = ObjectKey::new(Kind::SECRET, &agent.namespace, name);
+    cluster.get(&key).await.map_err(cluster_failure)?.ok_or_else(|| not_found(format!("{key} not found")))
+}
+
+/// Tests that lack only the addresses of the agents.
+pub(super) struct Suite {
+    template: String,
+    agent: AgentKey,
+    metrics: Vec<PreparedMetric>,
+    source: HttpMetricSource,
+}
+
+struct PreparedMetric {
+    tests: MetricTests,
+    login: Arc<AgentLogin>,
+    judge_key: Option<String>,
+}
+
+impl Suite {
+    pub(super) async fn prepare(
+        args: &EvalArgs,
+        found: FoundTests,
+        secrets: &EvalSecrets<'_>,
+    ) -> Result<Self, Failure> {
+        let source = HttpMetricSource::new(MetadataServices::Refused);
+        let mut metrics = Vec::new();
+        for tests in found.metrics {
+            let credentials = Arc::new(secrets.of_agent(args, &found.agent, &tests).await?);
+            let login = AgentLogin::new(&source, credentials, tests.query.login.as_deref());
+            let login = login.map_err(|why| usage(why).hint(CREDENTIALS_HINT))?;
+            let judge_key = secrets.of_judge(args, &found.agent, &tests).await?;
+            metrics.push(PreparedMetric { tests, login, judge_key });
+        }
+        Ok(Self { template: found.template, agent: found.agent, metrics, source })
+    }
+
+    /// Runs each case once.
+    pub(super) async fn run(
+        &self,
+        agent: &AgentAddress,
+        baseline: Option<&AgentAddress>,
+    ) -> Result<EvalReport, Failure> {
+        let style =
+            ProgressStyle::with_template("running conversations {wide_bar} {pos}/{len}").expect("a valid template");
+        let progress =
+            ProgressBar::new(self.metrics.iter().map(|metric| metric.tests.cases.len() as u64).sum()).with_style(style);
+        let mut report = EvalReport { template: self.template.clone(), metrics: Vec::new() };
+        for PreparedMetric { tests, login, judge_key } in &self.metrics {
+            let endpoint = |address: &AgentAddress| {
+                address.logged_out().endpoint(&tests.query, tests.pricing, &self.agent.name, login).map_err(usage)
+            };
+            let candidate = endpoint(agent)?;
+            let baseline = baseline.map(endpoint).transpose()?;
+            let judge = tests.judge.clone().map(|model| Judge::new(&self.source, model, judge_key.as_deref()));
+            let runner = CaseRunner {
+                candidate: &candidate,
+                stable: baseline.as_ref().map(|baseline| baseline as &dyn Respondent),
+                judge: judge.transpose().map_err(usage)?,
+                comparison: match &tests.query.pairwise_purpose {
+                    Some(purpose) if baseline.is_some() => Comparison::Pairwise(purpose),
+                    _ => Comparison::OfAll,
+                },
+            };
+            if tests.query.is_pairwise() && baseline.is_none() {
+                print_note("note: without --baseline-url, `pairwise` compares nothing");
+            }
+            let log = CaseLog::default();
+            runner.prepare(&log).await.map_err(|why| Failure::message(ExitStatus::Unavailable, why))?;
+            report.metrics.push(run_cases(&runner, tests, &log, &progress).await);
+        }
+        progress.finish_and_clear();
+        Ok(report)
+    }
+}
+
+async fn run_cases(
+    runner: &CaseRunner<'_>,
+    tests: &MetricTests,
+    log: &CaseLog,
+    progress: &ProgressBar,
+) -> MetricReport {
+    let run = format!("eval-{}", SystemClock.now().as_millisecond());
+    let id_of = |number: usize| format!("{run}-{number}");
+    let results = tests.cases.iter().enumerate().map(|(number, case)| {
+        let id = id_of(number);
+        async move { (number, CaseReport::new(case, runner.run(&id, case, log).await)) }
+    });
+    let results = stream::iter(results).buffer_unordered(tests.query.concurrency as usize).inspect(|(_, case)| {
+        progress.inc(1);
+        // The log of a pipeline has no bar.
+        if progress.is_hidden() {
+            print_note(&format!("{}/{} {}", progress.position(), progress.length().unwrap_or(0), case.headline()));
+        }
+    });
+    let mut results: Vec<(usize, CaseReport)> = results.collect().await;
+    results.sort_by_key(|(number, _)| *number);
+    let cases = results.into_iter().map(|(number, case)| case.blamed_for(log.refusals.blame(&id_of(number))));
+    let mut cases = Vec::from_iter(cases);
+    if runner.stable.is_none()
+        && let Some(note) = check_stream_ends(&mut cases)
+    {
+        progress.suspend(|| print_note(note));
+    }
+    for warning in BTreeSet::from_iter(cases.iter().flat_map(|case| &case.warnings)) {
+        progress.suspend(|| print_note(&format!("warning: {warning}")));
+    }
+    MetricReport::new(&tests.metric, cases)
+}

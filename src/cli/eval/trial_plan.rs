@@ -1,0 +1,252 @@
+//! The temporary pod of `serin eval --rendered`, and whether it is safe to start. Pure.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use jiff::SignedDuration;
+use serde_json::{Map, Value, json};
+
+use crate::api::names::{EVAL_LABEL, TRACK_LABEL, TRAFFIC_GATE, WORKLOAD_LABEL};
+use crate::api::neighbours::{Neighbours, TestTraffic};
+use crate::api::other_tools::prune_protection;
+use crate::api::references::read_by_pods;
+use crate::api::workload::{Workload, account_of, as_agent, pod_source, with_template_of};
+use crate::manifest::rules::Rules;
+use crate::manifest::workload::followed::{check_readiness_is_used, join, used_by_pods};
+use crate::object::{Kind, Object, ObjectKey, items};
+
+/// The kubelet stops the pod after this time, also if the command was killed.
+pub(super) const LIFETIME: SignedDuration = SignedDuration::from_mins(30);
+
+/// The name of a pod is also its host name, which has at most 63 characters.
+const MAX_PREFIX: usize = 40;
+
+/// The default of `progressDeadlineSeconds`.
+const START_SECONDS: i64 = 600;
+
+pub(super) struct TrialInput<'a> {
+    pub(super) deployment: &'a Object,
+    /// `workloadRef` of the agent, or null.
+    pub(super) reference: &'a Value,
+    pub(super) rendered: &'a [Arc<Object>],
+    /// The Services and load balancers of the namespace, and the pod's claims and Secrets.
+    pub(super) live: &'a Neighbours,
+    /// Makes the names unique.
+    pub(super) id: &'a str,
+}
+
+pub(super) struct TrialPlan {
+    /// With the rendered Deployment in `spec.workload`.
+    pub(super) agent: Object,
+    /// A scheduling gate holds it until its copies exist. It would skip an optional one.
+    pub(super) pod: Object,
+    pub(super) copies: Vec<Object>,
+    pub(super) port: u64,
+    pub(super) start_limit: SignedDuration,
+    pub(super) warnings: Vec<String>,
+}
+
+impl TrialInput<'_> {
+    /// # Errors
+    /// If users could reach the pod, or if the app allows only one instance.
+    pub(super) fn plan(&self) -> Result<TrialPlan, String> {
+        check_readiness_is_used(self.deployment, &self.live.objects)?;
+        self.check_claims()?;
+        let agent = self.agent()?;
+        let findings = self.live.check(&agent, TestTraffic::None);
+        if let Some(why) = findings.gate_bypass {
+            return Err(why);
+        }
+        let mut warnings = findings.pulled_work;
+
+        let prefix = String::from_iter(self.deployment.name().chars().take(MAX_PREFIX));
+        let name = format!("{}-serin-eval-{}", prefix.trim_end_matches('.'), self.id);
+        let mut copies = BTreeMap::new();
+        for key in used_by_pods(self.deployment) {
+            let Some(object) = find(self.rendered, &key) else { continue };
+            let live = find(&self.live.objects, &key);
+            let is_new = live.is_none() && !self.live.unread.contains(&key.kind);
+            if key.kind == Kind::CONFIG_MAP || key.kind == Kind::SECRET && is_new {
+                let copy = copy_of(object, &format!("{name}-{}", copies.len()));
+                copies.insert(key, copy);
+            } else if key.kind == Kind::SECRET && live.is_none_or(|live| secret_data(live) != secret_data(object)) {
+                // `helm template` renders random or empty passwords.
+                warnings.push(format!("the pod reads the live {key}, so a change to its data is not tested"));
+            }
+        }
+        Ok(TrialPlan {
+            pod: self.pod(&name, &copies),
+            copies: copies.into_values().collect(),
+            port: pod_source(&agent).template().and_then(Workload::target_port).unwrap_or_default(),
+            start_limit: SignedDuration::from_secs(
+                self.deployment.integer("/spec/progressDeadlineSeconds").unwrap_or(START_SECONDS),
+            )
+            .min(LIFETIME),
+            agent,
+            warnings,
+        })
+    }
+
+    /// Applies the checks of a followed Deployment.
+    fn agent(&self) -> Result<Object, String> {
+        let mut manifest = Object::bare(&ObjectKey::agent(&self.deployment.agent_key()));
+        manifest.merge(&json!({"spec": {"workloadRef": {
+            "kind": "Deployment", "name": self.deployment.name(), "follow": {},
+            "service": self.reference["service"], "port": self.reference["port"],
+        }}}));
+        let mut around = self.rendered.to_vec();
+        let is_missing =
+            |live: &&Arc<Object>| live.label(WORKLOAD_LABEL).is_none() && find(self.rendered, &live.key()).is_none();
+        around.extend(self.live.objects.iter().filter(is_missing).cloned());
+        let service_accounts = Vec::from_iter(account_of(&self.deployment.spec()["template"]).map(str::to_owned));
+        join(&manifest, self.deployment, &around, &Rules { service_accounts, ..Rules::default() })
+    }
+
+    fn check_claims(&self) -> Result<(), String> {
+        for key in used_by_pods(self.deployment).iter().filter(|key| is_claim(key)) {
+            let claim = find(&self.live.objects, key)
+                .ok_or_else(|| format!("{key} not found in the cluster; create it first"))?;
+            let modes = Vec::from_iter(claim.texts("/spec/accessModes"));
+            if !modes.contains(&"ReadWriteMany") && modes != ["ReadOnlyMany"] {
+                return Err(format!(
+                    "{key} is {}, so a second pod could corrupt its data; render the app with an emptyDir instead",
+                    modes.join(", ")
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    fn pod(&self, name: &str, copies: &BTreeMap<ObjectKey, Object>) -> Object {
+        let mut renamed = as_agent(self.deployment);
+        for reference in read_by_pods(&renamed, self.deployment.namespace()) {
+            if let Some(copy) = copies.get(&reference.key) {
+                reference.rename(&mut renamed, copy.name().to_owned());
+            }
+        }
+        let deployment = with_template_of(self.deployment, &renamed);
+        let template = &deployment.spec()["template"];
+        let mut pod = Object::bare(&ObjectKey::new(Kind::POD, deployment.namespace(), name));
+        // It keeps its labels, so that NetworkPolicies apply. The gate keeps Services away.
+        let metadata =
+            json!({"labels": template["metadata"]["labels"], "annotations": template["metadata"]["annotations"]});
+        pod.merge(&json!({"metadata": metadata, "spec": template["spec"]}));
+        // A ReplicaSet or Serin itself would take a pod with one of these labels for its own.
+        let labels =
+            json!({"pod-template-hash": null, WORKLOAD_LABEL: null, TRACK_LABEL: null, EVAL_LABEL.0: EVAL_LABEL.1});
+        let spec = json!({
+            "readinessGates": [{"conditionType": TRAFFIC_GATE}],
+            "schedulingGates": [{"name": EVAL_LABEL.0}],
+            "activeDeadlineSeconds": LIFETIME.as_secs(),
+        });
+        pod.merge(&json!({"metadata": {"labels": labels}, "spec": spec}));
+        pod.merge(&prune_protection());
+        pod
+    }
+}
+
+/// The merge patch that removes Serin's scheduling gate. Admission can have added others.
+pub(super) fn without_scheduling_gate(pod: &Object) -> Value {
+    let others = items(&pod.spec()["schedulingGates"]).filter(|gate| gate["name"] != EVAL_LABEL.0);
+    json!({"spec": {"schedulingGates": Vec::from_iter(others)}})
+}
+
+pub(super) fn is_claim(key: &ObjectKey) -> bool {
+    key.kind.kind == "PersistentVolumeClaim"
+}
+
+fn find<'a>(objects: &'a [Arc<Object>], key: &ObjectKey) -> Option<&'a Object> {
+    objects.iter().map(AsRef::as_ref).find(|object| object.is_named_by(key))
+}
+
+/// The data of a Secret, as the API server stores it.
+fn secret_data(secret: &Object) -> Map<String, Value> {
+    let entries = |pointer: &str| secret.at(pointer).and_then(Value::as_object).cloned().unwrap_or_default();
+    let mut data = entries("/data");
+    for (key, text) in entries("/stringData") {
+        data.insert(key, STANDARD.encode(text.as_str().unwrap_or_default()).into());
+    }
+    data
+}
+
+/// Only the data, so that no other tool takes the copy for its own.
+fn copy_of(original: &Object, name: &str) -> Object {
+    let mut copy = Object::bare(&ObjectKey::new(original.kind(), original.namespace(), name));
+    copy.set(&["metadata", "labels", EVAL_LABEL.0], EVAL_LABEL.1);
+    for field in ["data", "binaryData", "stringData", "type"] {
+        if let Some(value) = original.fields().get(field) {
+            copy.set(&[field], value.clone());
+        }
+    }
+    copy
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::decision::edit::read_objects;
+    use crate::ids::TreePath;
+
+    const APP: &str = "
+apiVersion: apps/v1
+kind: Deployment
+metadata: {name: bot}
+spec:
+  selector: {matchLabels: {app: bot}}
+  strategy: {type: RollingUpdate}
+  template:
+    metadata: {labels: {app: bot}}
+    spec:
+      containers: [{name: a, image: a, envFrom: [{configMapRef: {name: a}}, {configMapRef: {name: b}}, {secretRef: {name: a}}]}]
+      volumes: [{name: a, persistentVolumeClaim: {claimName: a}}]
+---
+{apiVersion: v1, kind: Service, metadata: {name: bot }, spec: {selector: {app: bot}, ports: [{port: 80}]}}
+---
+{apiVersion: v1, kind: ConfigMap, metadata: {name: a, labels: {of: helm}}, data: {prompt: a}}
+---
+{apiVersion: v1, kind: Secret, metadata: {name: a}, data: {key: YQ==}}
+---
+{apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: a}, spec: {accessModes: [ReadWriteMany]}}
+";
+
+    fn plan(rendered: &str, live: &str) -> Result<TrialPlan, String> {
+        let read = |text: &str| {
+            Vec::from_iter(
+                read_objects(&TreePath::new("a"), text.as_bytes(), "shop").unwrap().into_iter().map(Arc::new),
+            )
+        };
+        let rendered = &read(rendered);
+        let live = &Neighbours { objects: read(live), ..Neighbours::default() };
+        TrialInput { deployment: &rendered[0], reference: &Value::Null, rendered, live, id: "x" }.plan()
+    }
+
+    #[test]
+    fn the_pod_reads_copies_of_rendered_config_maps_and_of_new_secrets() {
+        let names = |plan: &TrialPlan| Vec::from_iter(plan.pod.texts("/spec/containers/*/envFrom/*/*/name")).join(" ");
+        let with_secret = plan(APP, APP).unwrap();
+        assert_eq!(names(&with_secret), "bot-serin-eval-x-0 b a");
+        assert_eq!(with_secret.copies[0].label("of"), None);
+        let warnings = |key: &str| {
+            plan(&APP.replace("data: {key: YQ==", &format!("stringData: {{key: {key}")), APP).unwrap().warnings
+        };
+        assert!(warnings("a").is_empty() && warnings("b")[0].contains("live Secret shop/a"));
+        assert_eq!(
+            names(&plan(APP, &APP.replace("Secret,", "Other,")).unwrap()),
+            "bot-serin-eval-x-0 b bot-serin-eval-x-1"
+        );
+    }
+
+    #[test]
+    fn the_live_objects_decide_whether_a_second_pod_is_safe() {
+        for (old, new, why) in [
+            ("ports:", "publishNotReadyAddresses: true, ports:", "publishNotReadyAddresses"),
+            ("bot }", "bot, annotations: {cloud.google.com/neg-status: a}}", "ignores the readiness gate"),
+            ("ReadWriteMany", "ReadWriteOnce", "could corrupt"),
+        ] {
+            assert!(plan(APP, &APP.replace(old, new)).err().unwrap().contains(why), "{why}");
+        }
+        assert!(plan(&APP.replace("RollingUpdate", "Recreate"), APP).err().unwrap().contains("strategy"));
+    }
+}

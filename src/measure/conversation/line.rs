@@ -1,0 +1,235 @@
+//! The requests of one conversation: their credentials, cookies and retries.
+
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use reqwest::header::{AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderValue};
+use reqwest::{Method, RequestBuilder, Response, StatusCode};
+use tokio::time::{Instant, sleep};
+
+use super::cookies::Cookies;
+use super::endpoint::{AgentEndpoint, AgentServer, Redirects};
+use super::events::called_tools;
+use super::login::{AT_LOGIN_PAGE, LoginError, LoginGrant};
+use super::probe::RawResponse;
+use super::throttling::{LastResponse, RequestCounts, is_throttled, wait_after};
+use crate::api::analysis::conversation::ChatProtocol;
+use crate::api::analysis::conversation::http_template::{HttpTemplate, RequestValues};
+use crate::api::analysis::json_path;
+use crate::http;
+use crate::measure::client::{cause, read};
+use crate::measure::port_forward::LastFault;
+
+/// Carries the id of a test conversation, so that an agent can avoid calling its real tools.
+const TEST_HEADER: &str = "x-serin-test";
+
+/// Omnia records this as the variant of the session, and `arenaEval` only counts `candidate`.
+const VARIANT_HEADER: (&str, &str) = ("x-omnia-variant", "test");
+
+/// In some apps, the login of a parallel conversation revokes the renewed one.
+const MAX_RENEWALS: u32 = 3;
+
+pub(super) struct Line<'a> {
+    endpoint: &'a AgentEndpoint,
+    pub(super) server: &'a AgentServer,
+    pub(super) fault: LastFault,
+    /// Unique for each conversation.
+    pub(super) id: &'a str,
+    grant: Mutex<Option<LoginGrant>>,
+    cookies: Mutex<Cookies>,
+    pub(super) counts: Mutex<RequestCounts>,
+    started: Instant,
+    /// The time that the turn has spent on refused requests.
+    pub(super) delay: Mutex<Duration>,
+    /// Where a probe keeps the last response.
+    pub(super) recording: Option<&'a Mutex<Option<RawResponse>>>,
+}
+
+impl<'a> Line<'a> {
+    /// `counts` are those of earlier attempts.
+    pub(super) fn new(endpoint: &'a AgentEndpoint, id: &'a str, counts: RequestCounts) -> Result<Self, String> {
+        Ok(Self {
+            endpoint,
+            server: endpoint.next_server()?,
+            fault: LastFault::default(),
+            id,
+            grant: Mutex::default(),
+            cookies: Mutex::default(),
+            counts: Mutex::new(RequestCounts { is_postponed: false, is_undelivered: false, ..counts }),
+            started: Instant::now(),
+            delay: Mutex::default(),
+            recording: None,
+        })
+    }
+
+    pub(super) fn is_probe(&self) -> bool {
+        self.recording.is_some()
+    }
+
+    /// A request to the URL of the agent.
+    pub(super) fn request(&self, method: Method) -> RequestBuilder {
+        self.marked(self.endpoint.client.request(method, self.server.url.clone()))
+    }
+
+    /// A request that posts JSON.
+    pub(super) fn post(&self, body: String) -> RequestBuilder {
+        self.request(Method::POST).header(CONTENT_TYPE, "application/json").body(body)
+    }
+
+    /// A request to another path of the same server.
+    pub(super) fn request_of(
+        &self,
+        template: &HttpTemplate,
+        values: &RequestValues,
+        headers: HeaderMap,
+    ) -> Result<RequestBuilder, String> {
+        let path = values.path(&template.path);
+        let (path, query) = path.split_once('?').unwrap_or((&path, ""));
+        let mut url = self.server.url.clone();
+        url.set_path(path);
+        url.set_query(Some(query).filter(|query| !query.is_empty()));
+        let method = Method::try_from(template.method).map_err(|error| error.to_string())?;
+        let mut request = self.endpoint.client.request(method, url);
+        if let Some(body) = template.body(values) {
+            request = request.header(CONTENT_TYPE, body.content_type).body(body.text);
+        }
+        Ok(self.marked(request.headers(headers)))
+    }
+
+    /// Adds the credential, and marks the request as a test. Both replace headers of the same name.
+    fn marked(&self, request: RequestBuilder) -> RequestBuilder {
+        let mut headers = self.endpoint.settings.login.headers();
+        headers.insert(VARIANT_HEADER.0, HeaderValue::from_static(VARIANT_HEADER.1));
+        request.headers(headers).header(TEST_HEADER, self.id)
+    }
+
+    /// Logs in if the agent needs that. A second call renews the login.
+    pub(super) async fn log_in(&self) -> Result<(), String> {
+        let expired = self.grant.lock().take();
+        match self.endpoint.settings.login.grant(self, expired.as_ref()).await.transpose() {
+            Ok(grant) => {
+                if let Some(LoginGrant::Cookies(cookies)) = grant.clone() {
+                    self.cookies.lock().extend(cookies);
+                }
+                *self.grant.lock() = grant;
+                Ok(())
+            }
+            Err(LoginError::Refused(why) | LoginError::OfAgent(why)) => {
+                // The candidate gets more logins than stable, so it reaches their limit first.
+                let mut counts = self.counts.lock();
+                counts.is_undelivered |= counts.last_response == LastResponse::RateLimit;
+                Err(format!("login failed: {why}"))
+            }
+            Err(LoginError::OfIdentityProvider(why)) => {
+                self.counts.lock().is_undelivered = true;
+                Err(format!("cannot get an OAuth token: {why}"))
+            }
+        }
+    }
+
+    /// A form's login sets its cookie in a redirect, which the client would drop.
+    pub(super) async fn send_login(&self, request: &RequestBuilder) -> Result<Response, String> {
+        self.send_with_retries(request, Redirects::Returned).await
+    }
+
+    /// Sends a request, and repeats it after a new login if the agent denies it.
+    pub(super) async fn send(&self, request: RequestBuilder) -> Result<Response, String> {
+        let start = Instant::now();
+        let earlier_delay = *self.delay.lock();
+        let mut response = self.send_with_retries(&request, Redirects::Followed).await?;
+        let mut renewals = 0;
+        while renewals < self.allowed_renewals(&response) {
+            renewals += 1;
+            self.log_in().await?;
+            *self.delay.lock() = earlier_delay + start.elapsed();
+            response = self.send_with_retries(&request, Redirects::Followed).await?;
+        }
+        if self.endpoint.settings.login.is_login_page(&response) {
+            return Err(AT_LOGIN_PAGE.to_owned());
+        }
+        let Some(recording) = self.recording else { return Ok(response) };
+        let raw = RawResponse::read(response).await?;
+        Ok(recording.lock().insert(raw).replay())
+    }
+
+    fn allowed_renewals(&self, response: &Response) -> u32 {
+        let is_unauthorized = response.status() == StatusCode::UNAUTHORIZED;
+        match &*self.grant.lock() {
+            None => 0,
+            // Only a token shows that a guessed login works. Failed logins could lock the account.
+            Some(grant) if self.is_probe() => u32::from(is_unauthorized && matches!(grant, LoginGrant::Token(_))),
+            Some(_) if is_unauthorized => MAX_RENEWALS,
+            Some(_) => u32::from(
+                response.status() == StatusCode::FORBIDDEN || self.endpoint.settings.login.is_login_page(response),
+            ),
+        }
+    }
+
+    /// Sends a request, and repeats only this one while the agent refuses it.
+    async fn send_with_retries(&self, request: &RequestBuilder, redirects: Redirects) -> Result<Response, String> {
+        let mut attempts = 0;
+        loop {
+            let start = Instant::now();
+            let response = self.send_once(request.try_clone().ok_or("the request is invalid")?, redirects).await?;
+            let status = response.status();
+            let retry_after = http::retry_after(response.headers(), None);
+            self.counts.lock().last_response = LastResponse::of(status, retry_after);
+            if !is_throttled(status) {
+                return Ok(response);
+            }
+            attempts += 1;
+            self.counts.lock().refused += 1;
+            let wait = wait_after(attempts, retry_after).ok_or_else(|| refusal(status))?;
+            if self.has_acted(response).await {
+                return Err(format!("HTTP status {status}; not repeated, because a tool may have run"));
+            }
+            if self.started.elapsed() + wait >= self.endpoint.settings.timeout {
+                self.counts.lock().is_postponed = true;
+                return Err(format!("HTTP status {status}; the wait for a retry exceeds `timeout`"));
+            }
+            sleep(wait).await;
+            if status == StatusCode::SERVICE_UNAVAILABLE && retry_after.is_none() {
+                self.counts.lock().has_unasked_retry = true;
+            }
+            *self.delay.lock() += start.elapsed();
+        }
+    }
+
+    /// Whether a refusal forbids a retry, as in the APIs of OpenAI and Anthropic, or shows a call.
+    async fn has_acted(&self, refusal: Response) -> bool {
+        if refusal.headers().get("x-should-retry").is_some_and(|value| value == "false") {
+            return true;
+        }
+        let is_unavailable = refusal.status() == StatusCode::SERVICE_UNAVAILABLE;
+        let body = read(refusal).await.and_then(|response| response.json()).unwrap_or_default();
+        if let ChatProtocol::Http(api) = &self.endpoint.settings.protocol
+            && let Some(path) = &api.tool_calls_path
+        {
+            let found = json_path::select(&body, path).unwrap_or_default();
+            return found.iter().any(|calls| !calls.is_null() && calls.as_array().is_none_or(|all| !all.is_empty()));
+        }
+        is_unavailable && !called_tools(&body).is_empty()
+    }
+
+    async fn send_once(&self, request: RequestBuilder, redirects: Redirects) -> Result<Response, String> {
+        let mut request = request.build().map_err(|error| cause(&error))?;
+        if let Some(LoginGrant::Token(token)) = &*self.grant.lock() {
+            request.headers_mut().insert(AUTHORIZATION, token.clone());
+        }
+        self.cookies.lock().add_to(request.headers_mut());
+        let response = self.endpoint.execute(self.server, request, redirects, &self.fault).await?;
+        self.cookies.lock().store(response.headers());
+        Ok(response)
+    }
+}
+
+/// The error for an unexpected status.
+pub(super) fn refusal(status: StatusCode) -> String {
+    let advice = match status.as_u16() {
+        400 | 422 => "; check that the message has the form that the agent expects",
+        401 | 403 => "; check the credential",
+        200 | 404 | 405 => "; check the protocol and the path",
+        _ => "",
+    };
+    format!("HTTP status {status}{advice}")
+}

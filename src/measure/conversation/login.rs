@@ -1,0 +1,205 @@
+//! Gets and renews the token or the cookie that an agent requires.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use reqwest::header::{AUTHORIZATION, HeaderMap, HeaderValue, LOCATION};
+use reqwest::{Client, Response, StatusCode};
+use serde_json::Value;
+use url::form_urlencoded;
+
+use super::cookies::Cookies;
+use super::line::Line;
+use crate::api::analysis::conversation::http_api::LoginRequest;
+use crate::api::analysis::conversation::http_template::{PASSWORD, RequestValues, USERNAME};
+use crate::api::analysis::json_path;
+use crate::measure::client::{HttpClient, read};
+use crate::measure::credentials::OAuthClient;
+use crate::measure::{Credentials, HttpMetricSource};
+
+pub(super) const AT_LOGIN_PAGE: &str = "redirected to the login page; check the username and the password";
+
+const OAUTH_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Shorter cookies have preferences, such as a language.
+const SHORTEST_SESSION_COOKIE: usize = 8;
+
+/// The error codes of RFC 6749. Any other text of the server could repeat a secret.
+const OAUTH_ERRORS: [&str; 6] = [
+    "invalid_request",
+    "invalid_client",
+    "invalid_grant",
+    "unauthorized_client",
+    "unsupported_grant_type",
+    "invalid_scope",
+];
+
+/// How Serin authenticates to an agent.
+pub(crate) struct AgentLogin {
+    credentials: Arc<Credentials>,
+    request: Option<LoginRequest>,
+    client: Arc<HttpClient>,
+    /// The tokens and cookies so far, which an agent may repeat.
+    issued: Mutex<Vec<String>>,
+}
+
+/// What a login has returned.
+#[derive(Clone, PartialEq)]
+pub(super) enum LoginGrant {
+    /// The header `Authorization`.
+    Token(HeaderValue),
+    Cookies(Cookies),
+}
+
+#[derive(Clone)]
+pub(super) enum LoginError {
+    /// The agent has refused the credentials.
+    Refused(String),
+    OfAgent(String),
+    /// It says nothing about the agent.
+    OfIdentityProvider(String),
+}
+
+impl From<String> for LoginError {
+    fn from(why: String) -> Self {
+        Self::OfAgent(why)
+    }
+}
+
+/// The last login at one server. Each pod needs its own, because it may keep sessions in memory.
+pub(super) type LastLogin = tokio::sync::Mutex<Option<Result<LoginGrant, LoginError>>>;
+
+impl AgentLogin {
+    /// A token in the `credentials` replaces the login `request`.
+    pub(crate) fn new(
+        source: &HttpMetricSource,
+        credentials: Arc<Credentials>,
+        request: Option<&LoginRequest>,
+    ) -> Result<Arc<Self>, String> {
+        if request.is_some() && credentials.headers.is_empty() && credentials.oauth.is_none() {
+            return Err("`login` needs a username and a password".to_owned());
+        }
+        let request = if credentials.has_account() { request.cloned() } else { None };
+        Ok(Arc::new(Self { credentials, request, client: Arc::clone(&source.client), issued: Mutex::default() }))
+    }
+
+    /// The headers of each request. With a login, only that request has the password.
+    pub(super) fn headers(&self) -> HeaderMap {
+        let mut headers = self.credentials.headers.clone();
+        if self.request.is_some() {
+            headers.remove(AUTHORIZATION);
+        }
+        headers
+    }
+
+    /// Whether the agent has redirected a request to its login form.
+    pub(super) fn is_login_page(&self, response: &Response) -> bool {
+        self.request
+            .as_ref()
+            .is_some_and(|login| login.token_path.is_none() && login.request.path == response.url().path())
+    }
+
+    pub(super) fn mask(&self, text: &str) -> String {
+        self.credentials.mask_with(&self.issued.lock(), text)
+    }
+
+    /// A grant other than the `expired` one. `None`: the agent needs no login.
+    pub(super) async fn grant(
+        &self,
+        line: &Line<'_>,
+        expired: Option<&LoginGrant>,
+    ) -> Option<Result<LoginGrant, LoginError>> {
+        let mut last = line.server.last_login.lock().await;
+        let is_reusable = match &*last {
+            Some(Ok(grant)) if Some(grant) == expired => false,
+            // Apps keep the history in a cookie's session, so each case needs its own.
+            Some(Ok(LoginGrant::Cookies(_))) => line.is_probe(),
+            // Repeating a wrong password could lock the account.
+            Some(Ok(LoginGrant::Token(_)) | Err(LoginError::Refused(_))) => true,
+            Some(Err(LoginError::OfAgent(_) | LoginError::OfIdentityProvider(_))) | None => false,
+        };
+        if !is_reusable {
+            *last = Some(match &self.credentials.oauth {
+                Some(client) => self.request_token(client).await.map_err(LoginError::OfIdentityProvider),
+                None => self.log_in(line, self.request.as_ref()?).await,
+            });
+        }
+        last.clone()
+    }
+
+    /// Sends the login request.
+    pub(super) async fn submit(&self, line: &Line<'_>) -> Result<Response, String> {
+        let (login, account) = self.request.as_ref().zip(self.credentials.account.as_ref()).ok_or("no login is set")?;
+        let mut values = RequestValues::default();
+        values.set(USERNAME, &account.username);
+        values.set(PASSWORD, &account.password);
+        let mut request = line.request_of(&login.request, &values, HeaderMap::new())?;
+        if !login.request.uses(PASSWORD) {
+            request = request.basic_auth(&account.username, Some(&account.password));
+        }
+        line.send_login(&request).await
+    }
+
+    async fn log_in(&self, line: &Line<'_>, login: &LoginRequest) -> Result<LoginGrant, LoginError> {
+        let response = self.submit(line).await?;
+        let status = response.status();
+        match status.as_u16() {
+            200..=299 | 302 | 303 => {}
+            400 | 401 | 403 | 422 => {
+                return Err(LoginError::Refused(format!("HTTP status {status}; check the username and the password")));
+            }
+            _ => return Err(format!("HTTP status {status}").into()),
+        }
+        let location =
+            response.headers().get(LOCATION).and_then(|value| response.url().join(value.to_str().ok()?).ok());
+        if status.is_redirection() && location.is_some_and(|url| url.path() == login.request.path) {
+            return Err(LoginError::Refused(AT_LOGIN_PAGE.to_owned()));
+        }
+        let mut cookies = Cookies::default();
+        cookies.store(response.headers());
+        self.issued.lock().extend(cookies.values().filter(|value| value.len() >= SHORTEST_SESSION_COOKIE).cloned());
+        let Some(path) = &login.token_path else {
+            if cookies == Cookies::default() {
+                let why = "the response sets no cookie; check the password, or set `tokenPath`";
+                return Err(LoginError::Refused(why.to_owned()));
+            }
+            return Ok(LoginGrant::Cookies(cookies));
+        };
+        let body = read(response).await?.json()?;
+        let grant = json_path::select(&body, path)?.pop().and_then(|token| self.bearer(token));
+        grant.ok_or_else(|| LoginError::Refused(format!("tokenPath {path:?} selects no token in the response")))
+    }
+
+    /// The client credentials grant of OAuth 2.0.
+    async fn request_token(&self, oauth: &OAuthClient) -> Result<LoginGrant, String> {
+        let url = &oauth.token_url;
+        let trust = self.credentials.trust_for(url);
+        let mut form = vec![("grant_type", "client_credentials".to_owned())];
+        form.extend_from_slice(&oauth.parameters);
+        let encode = |text: &str| String::from_iter(form_urlencoded::byte_serialize(text.as_bytes()));
+        let in_header = |client: &Client| {
+            client.post(url.clone()).basic_auth(encode(&oauth.id), Some(encode(&oauth.secret))).form(&form)
+        };
+        let mut response = self.client.send(url, Some(&trust), OAUTH_TIMEOUT, in_header).await?;
+        // Some providers accept the client's credentials only in the body.
+        if response.status.is_client_error() && response.status != StatusCode::TOO_MANY_REQUESTS {
+            form.extend([("client_id", oauth.id.clone()), ("client_secret", oauth.secret.clone())]);
+            let in_body = |client: &Client| client.post(url.clone()).form(&form);
+            response = self.client.send(url, Some(&trust), OAUTH_TIMEOUT, in_body).await?;
+        }
+        let body = response.json().unwrap_or_default();
+        self.bearer(&body["access_token"]).ok_or_else(|| {
+            let code = OAUTH_ERRORS.iter().find(|code| body["error"] == **code).unwrap_or(&"no access token");
+            format!("tokenUrl responds with HTTP status {}: {code}", response.status)
+        })
+    }
+
+    fn bearer(&self, token: &Value) -> Option<LoginGrant> {
+        let token = token.as_str().filter(|token| !token.is_empty())?.trim_start_matches("Bearer ");
+        self.issued.lock().push(token.to_owned());
+        let mut header = HeaderValue::try_from(format!("Bearer {token}")).ok()?;
+        header.set_sensitive(true);
+        Some(LoginGrant::Token(header))
+    }
+}

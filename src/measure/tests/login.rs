@@ -1,0 +1,126 @@
+//! Test conversations with an agent behind a login.
+
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use serde_json::json;
+
+use super::conversation::Agent;
+use super::protocols::ok;
+use super::{Reply, TestServer, json_response, response};
+
+const TOKEN_LOGIN: &str =
+    "login: {path: /login, body: {u: '{{username}}', p: '{{password}}'}, tokenPath: '{.access_token}'},";
+const COOKIE_LOGIN: &str = "login: {path: /login, form: {u: '{{username}}', p: '{{password}}'}},";
+
+/// Each login replaces the last one, and expires after `uses` answers. An answer repeats the
+/// secrets.
+async fn app(uses: usize) -> TestServer {
+    let logins = AtomicUsize::new(0);
+    let answers = AtomicUsize::new(0);
+    let redirect = |headers: &str| Reply::Response(response(&format!("302 Found\r\n{headers}"), "text/html", ""));
+    TestServer::start(None, move |request| {
+        if request.starts_with("GET ") {
+            return Reply::Response(response("200 OK", "text/html", "<form>"));
+        }
+        if request.starts_with("POST /login") && request.contains("hush-password") {
+            answers.store(0, Ordering::SeqCst);
+            let grant = format!("hush-grant-{}", logins.fetch_add(1, Ordering::SeqCst) + 1);
+            let has_cookie = request.contains("p=hush");
+            return if has_cookie {
+                redirect(&format!("location: /\r\nset-cookie: s={grant}"))
+            } else {
+                ok(json!({"access_token": grant}))
+            };
+        }
+        let grant = format!("hush-grant-{}", logins.load(Ordering::SeqCst));
+        if request.contains(&grant) && !request.contains("Basic") && answers.fetch_add(1, Ordering::SeqCst) < uses {
+            ok(json!({"choices": [{"message": {"content": format!("Hi {grant} hush-password")}}]}))
+        } else if request.contains("cookie:") {
+            redirect("location: /login?next=/")
+        } else {
+            json_response("401 Unauthorized", &json!({"error": request}))
+        }
+    })
+    .await
+}
+
+/// Three cases of two turns, whose last answer must contain `word`.
+fn agent(candidate: &TestServer, stable: &TestServer, login: &str, word: &str) -> Agent {
+    let cases =
+        format!("{{turns: [{{message: a}}, {{message: b, assert: [{{type: contains, value: {word}}}]}}]}},").repeat(3);
+    let mut agent = Agent::new(
+        &candidate.url,
+        &stable.url,
+        &format!("{login} secretRef: {{name: bot}}, concurrency: 1, tests: [{cases}]"),
+    );
+    agent.credentials = vec![("username", "me".to_owned()), ("password", "hush-password".to_owned())];
+    agent
+}
+
+fn with_oauth(mut agent: Agent, provider: &TestServer) -> Agent {
+    let others =
+        [("clientId", "me"), ("clientSecret", "hush-password"), ("scope", "a b"), ("header.x-key", "of-agent")];
+    agent.credentials = others.map(|(key, value)| (key, value.to_owned())).into();
+    agent.credentials.push(("tokenUrl", format!("{}/login", provider.url)));
+    agent
+}
+
+fn logins(server: &TestServer) -> Vec<String> {
+    server.requests().into_iter().filter(|request| request.starts_with("POST /login")).collect()
+}
+
+#[tokio::test]
+async fn cases_share_a_token_but_no_cookie_and_both_are_renewed() {
+    for (login, uses, expected) in
+        [(TOKEN_LOGIN, 9, 1), (TOKEN_LOGIN, 3, 2), (COOKIE_LOGIN, 9, 3), (COOKIE_LOGIN, 1, 6)]
+    {
+        let server = app(uses).await;
+        assert_eq!(agent(&server, &server, login, "Hi").measure().await.unwrap().passed, 3, "{login}");
+        assert_eq!(logins(&server).len(), expected, "{login}");
+    }
+}
+
+#[tokio::test]
+async fn a_quoted_answer_has_no_credential() {
+    let server = &app(9).await;
+    let failing = |login| agent(server, server, login, "Bye");
+    for agent in [failing(TOKEN_LOGIN), failing(COOKIE_LOGIN), with_oauth(failing(""), server)] {
+        let shown = format!("{:?}", agent.measure().await.unwrap());
+        assert!(shown.contains("Hi *** ***") && !shown.contains("hush"), "{shown}");
+    }
+}
+
+#[tokio::test]
+async fn a_refused_login_fails_the_candidate_only_if_stable_accepts_it() {
+    let refusing = TestServer::start(None, |request| json_response("401 Unauthorized", &request.into())).await;
+    let cases = agent(&refusing, &app(9).await, TOKEN_LOGIN, "Hi").measure().await.unwrap();
+    assert!(cases.passed == 0 && cases.failed[0].assertion.contains("login failed"), "{cases:?}");
+    assert_eq!(refusing.requests().len(), 1);
+    let error = agent(&refusing, &refusing, TOKEN_LOGIN, "Hi").measure().await.unwrap_err();
+    assert!(error.contains("neither version answers: login failed") && !error.contains("hush"), "{error}");
+}
+
+#[tokio::test]
+async fn an_oauth_token_is_renewed_and_its_provider_gets_no_header_of_the_agent() {
+    let server = app(3).await;
+    assert_eq!(with_oauth(agent(&server, &server, "", "Hi"), &server).measure().await.unwrap().passed, 3);
+    let requests = logins(&server);
+    assert!(requests[0].contains("Basic ") && requests[0].ends_with("grant_type=client_credentials&scope=a+b"));
+    assert!(requests.len() == 4 && !requests.concat().contains("of-agent"), "{requests:?}");
+}
+
+#[tokio::test]
+async fn an_error_of_the_identity_provider_blames_no_version() {
+    let server = app(9).await;
+    let provider = TestServer::always(json_response("500 Internal Server Error", &json!({}))).await;
+    let error = with_oauth(agent(&server, &server, "", "Hi"), &provider).measure().await.unwrap_err();
+    assert!(error.contains("cannot get an OAuth token"), "{error}");
+    assert_eq!((provider.requests().len(), server.requests().len()), (1, 0));
+}
+
+#[tokio::test]
+async fn a_limit_on_logins_does_not_fail_the_candidate() {
+    let limited = TestServer::always(json_response("429 Too Many Requests\r\nretry-after: 0", &json!({}))).await;
+    let error = agent(&limited, &app(9).await, COOKIE_LOGIN, "Hi").measure().await.unwrap_err();
+    assert!(error.contains("login failed: HTTP status 429"), "{error}");
+}
