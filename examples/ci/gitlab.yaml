@@ -20,6 +20,19 @@ preview:
     expose_as: Preview
     # reports: { junit: scenarios.xml }
 
+# Tests the answers in a temporary pod. The pod gets the Secrets of its namespace, so use a staging namespace
+# in which the app runs. Set KUBECONFIG as a variable of the type File.
+answers:
+  image: !reference [preview, image]
+  rules:
+    - if: $CI_PIPELINE_SOURCE == "merge_request_event" && $CI_MERGE_REQUEST_SOURCE_PROJECT_ID == $CI_PROJECT_ID && $KUBECONFIG
+  variables: { HOME: /tmp }
+  script:
+    - helm template bot apps/bot -n staging | serin eval bot-smoke -n staging --rendered - --yes -o junit > answers.xml
+  artifacts:
+    when: always
+    reports: { junit: answers.xml }
+
 # After the merge: fails if the commit is rolled back or refused. A newer commit may replace it.
 rollout:
   image: !reference [preview, image]

@@ -11,7 +11,7 @@ use crate::cli::program::serin_in;
 use crate::support::control_plane::tool;
 use crate::support::process::{self, Running};
 
-const GUIDE: &str = include_str!("../../../docs/guides/agent-protocols.md");
+const PAGES: [&str; 2] = ["guides/agent-protocols.md", "reference/agent-servers.md"];
 
 /// An agent with a Provider, whose prices `cost` needs.
 const AGENT: &str = "apiVersion: omnia.altairalabs.ai/v1alpha1
@@ -25,20 +25,24 @@ metadata: {name: a}
 spec: {type: mock, pricing: {inputCostPer1K: '1', outputCostPer1K: '10'}}
 ";
 
-/// A server of `frameworks.py`.
-struct Framework {
-    port: u16,
+/// A server in Python.
+pub(super) struct Framework {
+    pub(super) port: u16,
     _process: Running,
 }
 
 impl Framework {
     fn start(name: &str) -> Self {
+        Self::of_script("frameworks.py", "agent-frameworks", name)
+    }
+
+    pub(super) fn of_script(script: &str, packages: &str, name: &str) -> Self {
         let (port, directory) = (process::free_port(), process::scratch(name));
         let arguments = [
             format!("--chdir={}", directory.display()),
-            format!("PYTHONPATH={}", tool("agent-frameworks").display()),
+            format!("PYTHONPATH={}", tool(packages).display()),
             "python3".to_owned(),
-            format!("{}/tests/it/cli/frameworks.py", env!("CARGO_MANIFEST_DIR")),
+            format!("{}/tests/it/cli/{script}", env!("CARGO_MANIFEST_DIR")),
             name.to_owned(),
             port.to_string(),
         ];
@@ -86,9 +90,11 @@ impl Framework {
     }
 }
 
-/// `conversation` in the first block of YAML below a heading of the guide.
+/// `conversation` in the first block of YAML below a heading of the manual.
 fn documented(heading: &str) -> Value {
-    let (_, section) = GUIDE.split_once(&format!("# {heading}\n")).unwrap();
+    let pages = PAGES.map(|page| fs::read_to_string(format!("{}/docs/{page}", env!("CARGO_MANIFEST_DIR"))).unwrap());
+    let manual = pages.concat().replace("NAME", "support");
+    let (_, section) = manual.split_once(&format!("# {heading}\n")).unwrap();
     let (block, _) = section.split_once("```yaml\n").unwrap().1.split_once("```").unwrap();
     serde_saphyr::from_str::<Value>(block).unwrap()["conversation"].take()
 }

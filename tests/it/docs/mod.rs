@@ -1,5 +1,6 @@
 //! The manual agrees with the product: its links, its references and its commands.
 
+mod agent_servers;
 mod commands;
 mod events;
 mod fields;
