@@ -21,6 +21,7 @@ mod pack;
 mod preview;
 pub(crate) mod program;
 mod run;
+mod servers;
 mod settings;
 mod status;
 mod status_agent;

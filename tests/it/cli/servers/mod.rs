@@ -1,0 +1,163 @@
+//! `serin init` detects real agent servers, and `serin eval` grades them with the generated test.
+
+mod recording;
+
+use std::fs;
+
+use axum::Router;
+use axum::http::StatusCode;
+use axum::routing::{get, post};
+use recording::recorded;
+use serde_json::{Value, json};
+
+use super::frameworks::Framework;
+use super::gate::expect;
+use super::init::repository;
+use crate::support::http_server::HttpServer;
+
+/// What a server of `servers.py` has.
+#[derive(Clone, Copy, PartialEq)]
+enum Has {
+    Text,
+    History,
+    HistoryAndTools,
+}
+
+#[track_caller]
+fn assert_graded(port: u16, path: &str, has: Has) {
+    let directory = repository(&[]);
+    let url = format!("--url=http://127.0.0.1:{port}");
+    expect(&directory, &format!("init {url}{path}"), 0, &["the agent answers \"Hello!\""]);
+
+    let turn =
+        |message: &str, answer: &str| json!({"message": message, "assert": [{"type": "equals", "value": answer}]});
+    let mut second = turn("refund & \"b\"", if has == Has::Text { "refund & \"b\"" } else { "Yes + refund & \"b\"" });
+    if has == Has::HistoryAndTools {
+        second["assert"].as_array_mut().unwrap().extend([
+            json!({"type": "trajectory:tool-args-match", "value": {"name": "refund", "args": {"order": 7}}}),
+            json!({"type": "trajectory:tool-used", "value": {"name": "refund", "min": 1, "max": 1}}),
+        ]);
+    }
+    let tests = json!([{"turns": [turn("Yes", "Yes"), second]}, {"turns": [{"message": "empty"}]}, {"turns": [{"message": "fail"}]}]);
+    let file = directory.path().join("deploy/serin-agent.yaml");
+    let generated = fs::read_to_string(&file).unwrap();
+    let start = &generated[..generated.rfind("tests:").unwrap()];
+    fs::write(file, format!("{start}concurrency: 1\n          tests: {tests}\n")).unwrap();
+
+    let report: Value =
+        serde_json::from_str(&expect(&directory, &format!("eval assistant-smoke -ojson {url}"), 4, &[])).unwrap();
+    let cases = &report["metrics"][0]["cases"];
+    assert_eq!(cases[0]["result"], "passed", "{cases:#}");
+    // Pydantic AI reports an empty answer as an error.
+    assert!(cases[1]["failure"] == "empty answer" || cases[1]["failure"] == cases[2]["failure"], "{cases:#}");
+    assert!(cases[2]["result"] == "error" && !cases[2]["failure"].to_string().contains("404"), "{cases:#}");
+}
+
+#[test]
+fn recorded_pydantic_a2a_is_graded() {
+    assert_graded(recorded("pydantic-a2a").port, "", Has::History);
+}
+
+#[test]
+fn recorded_hayhooks_is_graded() {
+    assert_graded(recorded("hayhooks").port, "", Has::History);
+}
+
+#[test]
+fn recorded_litellm_chat_is_graded() {
+    assert_graded(recorded("litellm-chat").port, "", Has::History);
+}
+
+#[test]
+fn recorded_litellm_messages_is_graded() {
+    assert_graded(recorded("litellm-messages").port, "/v1/messages", Has::History);
+}
+
+#[test]
+fn recorded_litellm_responses_is_graded() {
+    assert_graded(recorded("litellm-responses").port, "/v1/responses", Has::History);
+}
+
+#[test]
+fn recorded_openai_agents_json_is_graded() {
+    assert_graded(recorded("openai-agents-json").port, "", Has::History);
+}
+
+#[test]
+fn recorded_openai_agents_stream_is_graded() {
+    assert_graded(recorded("openai-agents-stream").port, "", Has::HistoryAndTools);
+}
+
+#[test]
+fn recorded_langgraph_is_graded() {
+    assert_graded(recorded("langgraph").port, "", Has::HistoryAndTools);
+}
+
+#[test]
+fn recorded_ai_sdk_is_graded() {
+    assert_graded(recorded("ai-sdk").port, "", Has::HistoryAndTools);
+}
+
+#[test]
+fn recorded_ag_ui_is_graded() {
+    assert_graded(recorded("ag-ui").port, "", Has::HistoryAndTools);
+}
+
+#[test]
+fn recorded_mcp_is_graded() {
+    assert_graded(recorded("mcp").port, "", Has::Text);
+}
+
+#[test]
+fn recorded_agno_is_graded() {
+    assert_graded(recorded("agno").port, "", Has::HistoryAndTools);
+}
+
+#[test]
+fn recorded_gradio_is_graded() {
+    assert_graded(recorded("gradio").port, "", Has::History);
+}
+
+#[test]
+#[ignore = "needs packages from PyPI"]
+fn the_real_packages_of_ag_ui_agno_and_mcp_are_graded() {
+    for (name, has) in [("ag-ui", Has::HistoryAndTools), ("agno", Has::HistoryAndTools), ("mcp", Has::Text)] {
+        assert_graded(Framework::of_script("servers/servers.py", "agent-servers", name).port, "", has);
+    }
+}
+
+#[test]
+fn recorded_litellm_models_are_listed_and_can_be_chosen() {
+    let server = recorded("litellm-models");
+    let init = format!("init --url=http://127.0.0.1:{}", server.port);
+    expect(&repository(&[]), &init, 0, &["model \"support\", model \"sales\"", "the test uses model \"support\""]);
+    let directory = repository(&[]);
+    expect(&directory, &format!("{init} --target=sale"), 3, &["model \"sales\""]);
+    expect(&directory, &format!("{init} --target=sales"), 0, &["detected protocol"]);
+    assert!(fs::read_to_string(directory.path().join("deploy/serin-agent.yaml")).unwrap().contains("model: sales"));
+}
+
+#[test]
+fn a_large_document_is_read_and_a_validation_error_is_shown() {
+    let document = json!({"info": "a".repeat(3 << 20), "paths": {"/shop/chat": {"post": {}}}});
+    let app = Router::new()
+        .route("/openapi.json", get(document.to_string()))
+        .route("/shop/chat", post((StatusCode::UNPROCESSABLE_ENTITY, "tenant is required")));
+    let server = HttpServer::start(0, None, app);
+    let notes = ["\"/shop/chat\": HTTP status 422 Unprocessable Entity: tenant is required", "the test is a guess"];
+    expect(&repository(&[]), &format!("init --url=http://127.0.0.1:{}", server.port), 0, &notes);
+}
+
+#[test]
+fn an_agent_card_at_the_root_is_found_from_the_path_of_the_agent() {
+    let app = Router::new()
+        .route("/.well-known/agent-card.json", get(r#"{"url": "https://example.com/a2a"}"#))
+        .route("/a2a", post(r#"{"result": {"parts": [{"text": "Hi"}]}}"#));
+    let server = HttpServer::start(0, None, app);
+    expect(
+        &repository(&[]),
+        &format!("init --url=http://127.0.0.1:{}/a2a", server.port),
+        0,
+        &["detected protocol \"a2a\""],
+    );
+}
