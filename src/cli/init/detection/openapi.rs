@@ -79,6 +79,7 @@ impl<'a> PostOperation<'a> {
 
     /// Whether a concrete `path` belongs to it.
     pub(super) fn matches(&self, path: &str) -> bool {
+        let path = path.trim_end_matches('/');
         let own = self.path.trim_end_matches('/').split('/');
         own.clone().count() == path.split('/').count()
             && own.zip(path.split('/')).all(|(own, given)| own == given || own.starts_with('{'))

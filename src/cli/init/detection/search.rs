@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::client::{FailedGuess, ProbeClient};
 use super::openapi::{DOCUMENT_PATHS, completed_request};
-use super::targets::{ChatTarget, ServerPaths, merged};
+use super::targets::{ChatTarget, ROUTE, ServerPaths, merged};
 use super::{DetectedProtocol, Detection};
 use crate::cli::exit::{Failure, not_found};
 use crate::cli::init::choice::{choose, prefer};
@@ -51,12 +51,13 @@ impl<'a> ProtocolSearch<'a> {
                 return Ok(Some(DetectedProtocol { fields, choice }));
             }
         }
-        // Another API must not replace the one that the user has asked for.
-        if self.detection.name.is_none() || targets.iter().all(|target| target.name.starts_with('/')) {
-            let guesses = paths.blind_guesses(self.detection.name.unwrap_or(self.detection.agent));
-            if let Some(fields) = self.first_answered(guesses).await {
-                return Ok(Some(DetectedProtocol { fields, choice: None }));
-            }
+        let mut guesses = paths.blind_guesses(self.detection.name.unwrap_or(self.detection.agent));
+        if let Some(name) = self.detection.name {
+            // Another API must not replace the one that the user has asked for.
+            guesses.retain(|guess| guess["model"] == name || guess["http"]["body"]["model"] == name);
+        }
+        if let Some(fields) = self.first_answered(guesses).await {
+            return Ok(Some(DetectedProtocol { fields, choice: None }));
         }
         let is_untried = |target: &&ChatTarget| !target.guesses.iter().any(|guess| self.tried.contains(guess));
         let untried = Vec::from_iter(targets.iter().filter(is_untried));
@@ -95,7 +96,7 @@ impl<'a> ProtocolSearch<'a> {
     fn chosen<'t>(&self, targets: &'t [ChatTarget]) -> Result<Vec<&'t ChatTarget>, Failure> {
         let mut chosen = Vec::from_iter(targets);
         if let Some(name) = self.detection.name {
-            chosen.retain(|target| !target.name.starts_with('/'));
+            chosen.retain(|target| target.kind != ROUTE);
             prefer(&mut chosen, |target| target.name == name);
             if chosen.first().is_some_and(|target| target.name != name) {
                 return Err(not_found(format!("--target {name:?} not found; the server has {}", list(&chosen))));

@@ -11,6 +11,9 @@ use super::recipe::{RECIPES, ServerRecipe};
 /// A gateway can serve the same API below many prefixes.
 const MAX_BASES: usize = 3;
 
+/// The kind of the targets in an OpenAPI document.
+pub(super) const ROUTE: &str = "route";
+
 /// A model, an agent or a route that may answer a message.
 pub(super) struct ChatTarget {
     /// Such as `model`.
@@ -33,7 +36,7 @@ impl fmt::Display for ChatTarget {
 pub(super) struct ServerPaths<'a> {
     /// Null if it has none.
     pub(super) openapi: &'a Value,
-    /// The path that the user has named, without a slash at its end. It can be empty.
+    /// The path that the user has named, or empty. Only the root ends with a slash.
     pub(super) named: &'a str,
 }
 
@@ -58,7 +61,7 @@ impl ServerPaths<'_> {
     fn bases_of(self, recipe: &ServerRecipe) -> Vec<String> {
         let suffix = recipe.suffix();
         // Only the part before a parameter can be compared with the named path.
-        let fixed = suffix.split(['{', 'N']).next().unwrap_or_default();
+        let fixed = &suffix[..suffix.find("NAME").or(suffix.find('{')).unwrap_or(suffix.len())];
         if !fixed.is_empty()
             && let Some((base, _)) = self.named.rsplit_once(fixed)
         {
@@ -91,7 +94,7 @@ impl ServerPaths<'_> {
             let path = if is_template { operation.concrete_path() } else { None };
             let path = path.as_deref().unwrap_or(self.named);
             let guesses = operation.guess(path).into_iter().chain(shapes_at(path)).collect();
-            return vec![ChatTarget { kind: "route".to_owned(), name: self.named.to_owned(), is_chat: true, guesses }];
+            return vec![ChatTarget { kind: ROUTE.to_owned(), name: self.named.to_owned(), is_chat: true, guesses }];
         }
         let mut routes = Vec::new();
         for operation in operations.iter().filter(|operation| operation.path.starts_with(self.named)) {
@@ -103,7 +106,7 @@ impl ServerPaths<'_> {
                 guesses.extend(operation.guess(&path).into_iter().chain(shapes_at(&path)));
             }
             let is_chat = operation.rank().is_some() && !guesses.is_empty();
-            routes.push(ChatTarget { kind: "route".to_owned(), name: operation.path.to_owned(), is_chat, guesses });
+            routes.push(ChatTarget { kind: ROUTE.to_owned(), name: operation.path.to_owned(), is_chat, guesses });
         }
         routes
     }
@@ -115,19 +118,25 @@ impl ServerPaths<'_> {
         // A route such as `/sms/messages` only ends like a known API.
         recipes.retain(|recipe| {
             let is_same = |operation: &PostOperation<'_>| recipe.conversation["path"] == operation.path;
-            let body = post_operations(self.openapi).find(is_same).and_then(|operation| operation.body());
+            let names_model = |operation: PostOperation<'_>| {
+                operation.body().is_some_and(|(_, schema)| schema["properties"]["model"].is_object())
+            };
             recipe.conversation["protocol"] == "openai"
-                || body.is_none_or(|(_, schema)| schema["properties"]["model"].is_object())
+                || recipe.conversation["path"] == self.named
+                || post_operations(self.openapi).find(is_same).is_none_or(names_model)
         });
         let mut guesses = Vec::from_iter(recipes.iter().map(|recipe| recipe.named(model)));
         if !self.named.is_empty() {
             guesses.extend(shapes_at(self.named));
+            // Django requires the slash.
+            guesses.extend(shapes_at(&format!("{}/", self.named.trim_end_matches('/'))));
             return guesses;
         }
         for base in shapes().flat_map(|recipe| &recipe.detect.bases) {
             // The document may describe another use of this path.
             if !post_operations(self.openapi).any(|operation| operation.path == base && operation.body().is_some()) {
-                guesses.extend(shapes_at(base));
+                // Nothing suggests that the root is a chat, so it gets only its usual request.
+                guesses.extend(shapes_at(base).into_iter().take(if base == "/" { 1 } else { usize::MAX }));
             }
         }
         guesses
@@ -166,10 +175,10 @@ fn shapes() -> impl Iterator<Item = &'static ServerRecipe> {
     RECIPES.iter().filter(|recipe| recipe.detect.list.is_none() && !recipe.detect.bases.is_empty())
 }
 
-/// The well-known requests, first those that are usual at `path`. The root gets only these.
+/// The well-known requests, first those that are usual at `path`.
 fn shapes_at(path: &str) -> Vec<Value> {
     let is_usual = |recipe: &ServerRecipe| recipe.detect.bases.iter().any(|base| base == path);
-    let mut recipes = Vec::from_iter(shapes().filter(|recipe| path != "/" || is_usual(recipe)));
+    let mut recipes = Vec::from_iter(shapes());
     recipes.sort_by_key(|recipe| !is_usual(recipe));
     recipes.into_iter().flat_map(|recipe| recipe.at(path).variants()).collect()
 }

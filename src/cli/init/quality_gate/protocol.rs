@@ -55,7 +55,7 @@ impl QualityGateSearch<'_> {
             server,
             credentials: Arc::new(credentials),
             agent,
-            path: path.trim_end_matches('/'),
+            path: if targets().any(|target| target == "/") { "/" } else { path.trim_end_matches('/') },
             name: targets().rfind(|target| !target.starts_with('/')),
             started: Instant::now(),
         };

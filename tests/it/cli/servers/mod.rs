@@ -161,3 +161,13 @@ fn an_agent_card_at_the_root_is_found_from_the_path_of_the_agent() {
         &["detected protocol \"a2a\""],
     );
 }
+
+#[test]
+fn a_target_can_be_the_root_or_end_with_a_slash_and_is_never_ignored() {
+    let app = ["/", "/talk/", "/chat"].into_iter().fold(Router::new(), |app, path| app.route(path, post(path)));
+    let server = HttpServer::start(0, None, app);
+    for (target, note) in [("/", "answers \"/\""), ("/talk/", "answers \"/talk/\""), ("sales", "no protocol detected")]
+    {
+        expect(&repository(&[]), &format!("init --url=http://127.0.0.1:{} --target={target}", server.port), 0, &[note]);
+    }
+}
