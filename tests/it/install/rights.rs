@@ -46,8 +46,9 @@ const UNOBSERVED: [(&str, &str, &str); 10] = [
     ("coordination.k8s.io", "leases", "patch"),
 ];
 
-/// The resources around a followed Deployment that Serin reads by name only.
-const NEVER_WATCHED: [&str; 4] = ["persistentvolumeclaims", "applications", "helmreleases", "kustomizations"];
+/// The resources that Serin reads by name only.
+const NEVER_WATCHED: [&str; 5] =
+    ["namespaces", "persistentvolumeclaims", "applications", "helmreleases", "kustomizations"];
 
 /// The resources around a Deployment that Serin never reads by name.
 const ONLY_WATCHED: [&str; 11] = [
