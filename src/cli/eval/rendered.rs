@@ -90,7 +90,7 @@ pub(super) async fn run(
     .await
 }
 
-/// Creates the pod for the time of `work`.
+/// Creates the pod, runs `work`, and deletes the pod, also after a signal.
 async fn with_pod(
     pod: &TrialPod<'_>,
     work: impl Future<Output = Result<ExitStatus, Failure>>,

@@ -102,7 +102,8 @@ impl LocalTemplate {
             .unwrap_or_default()
     }
 
-    /// The files are parsed again, because only the settings of its source make an agent valid.
+    /// The agents that use the template. Parses their files again without validation, because the
+    /// default settings reject `revertPaths`.
     fn agents(&self) -> impl Iterator<Item = Object> {
         let has_agent =
             |file: &Desired| file.objects.keys().chain(&file.invalid).any(|key| key.kind == Kind::AGENT_RUNTIME);

@@ -40,7 +40,8 @@ pub(super) struct TrialInput<'a> {
 pub(super) struct TrialPlan {
     /// With the rendered Deployment in `spec.workload`.
     pub(super) agent: Object,
-    /// A scheduling gate holds it until its copies exist. It would skip an optional one.
+    /// Has a scheduling gate until the copies exist. Otherwise it could start without an optional
+    /// ConfigMap.
     pub(super) pod: Object,
     pub(super) copies: Vec<Object>,
     pub(super) port: u64,

@@ -16,7 +16,9 @@ use crate::clock::{Clock as _, SystemClock};
 use crate::cluster::api_server::ApiServer;
 use crate::cluster::{Cluster as _, ClusterError, ClusterReader as _};
 use crate::object::{Kind, Object};
-use crate::rollout::input::pod::{created, has_broken_container, is_unready, unready_containers, why_failing};
+use crate::rollout::input::pod::{
+    created, has_broken_container, has_ended, is_unready, unready_containers, why_failing,
+};
 use crate::text::one_line;
 
 const POLL: Duration = Duration::from_millis(500);
@@ -35,7 +37,7 @@ pub(super) struct TrialPod<'a> {
 }
 
 impl TrialPod<'_> {
-    /// Deletes the pods that killed commands have left. Their copies follow them.
+    /// Deletes the pods that killed commands have left. Garbage collection deletes the copies.
     pub(super) async fn delete_expired(&self) -> Result<(), ClusterError> {
         for pod in self.cluster.list_labelled(&Kind::POD, Some(self.plan.pod.namespace()), EVAL_LABEL).await? {
             // A pod that was never scheduled does not reach its deadline.
@@ -123,10 +125,6 @@ impl TrialPod<'_> {
             sleep(POLL).await;
         }
     }
-}
-
-fn has_ended(pod: &Object) -> bool {
-    matches!(pod.text("/status/phase"), Some("Failed" | "Succeeded"))
 }
 
 /// Why the containers of a pod are not ready.

@@ -127,7 +127,7 @@ impl<'a> Line<'a> {
         }
     }
 
-    /// A form's login sets its cookie in a redirect, which the client would drop.
+    /// Follows no redirect, because a form login sets its cookie in the redirect response.
     pub(super) async fn send_login(&self, request: &RequestBuilder) -> Result<Response, String> {
         self.send_with_retries(request, Redirects::Returned).await
     }

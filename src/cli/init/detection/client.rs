@@ -17,7 +17,7 @@ use crate::text::{one_line, shorten};
 
 pub(in crate::cli::init) const MESSAGE: &str = "Hello!";
 
-/// A person waits for several documents.
+/// Short, because detection requests several documents in sequence.
 const DOCUMENT_TIMEOUT: &str = "10s";
 
 /// How much of a server's error a note has.

@@ -31,7 +31,7 @@ use crate::cli::output::print_note;
 use crate::measure::conversation::AgentServer;
 use crate::measure::{Credentials, HttpMetricSource};
 
-/// No guess starts later, because each can wait for the timeout of a conversation.
+/// No attempt starts after this time. Each attempt can take a full conversation timeout.
 const TIME_LIMIT: Duration = Duration::from_secs(300);
 
 /// A failed login can set a cookie too, so more than one may seem to work.

@@ -94,7 +94,7 @@ impl ServerRecipe {
         self.detect.names.iter().map(|name| self.named(name)).collect()
     }
 
-    /// What the `response` to the request of its list names.
+    /// The models, agents or tools in the `response` to the list request.
     pub(super) fn targets_in(&self, response: &Value) -> Vec<ChatTarget> {
         let Some(list) = &self.detect.list else { return Vec::new() };
         let mut items = Vec::new();

@@ -19,7 +19,7 @@ pub(super) struct ChatTarget {
     /// Such as `model`.
     pub(super) kind: String,
     pub(super) name: String,
-    /// Otherwise it gets a message only if the user chooses it.
+    /// If false, it gets a message only when the user selects it.
     pub(super) is_chat: bool,
     /// Values of `conversation`, the most likely first.
     pub(super) guesses: Vec<Value>,
@@ -86,7 +86,8 @@ impl ServerPaths<'_> {
     pub(super) fn routes(self) -> Vec<ChatTarget> {
         let mut operations = Vec::from_iter(post_operations(self.openapi));
         operations.retain(|operation| !operation.path.ends_with("/chat/completions"));
-        operations.sort_by_key(|operation| (operation.path.contains('{'), operation.rank(), operation.path.len()));
+        operations
+            .sort_by_cached_key(|operation| (operation.path.contains('{'), operation.rank(), operation.path.len()));
         if !self.named.is_empty()
             && let Some(operation) = operations.iter().find(|operation| operation.matches(self.named))
         {

@@ -123,7 +123,7 @@ impl ChatSession for HttpSession<'_> {
     }
 }
 
-/// The ID at the `path` that the setting `field` has.
+/// Selects a required ID. `field` names the setting in errors.
 fn id_in(body: &Value, field: &str, path: &str) -> Result<String, String> {
     select_id(json_path::select(body, path)?.pop(), field, path)?.ok_or_else(|| selects_nothing(field, path))
 }

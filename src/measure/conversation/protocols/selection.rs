@@ -16,7 +16,7 @@ use crate::measure::conversation::response::{AgentResponse, EventStream};
 /// The length of an id that the agent sets, and of the name of a tool.
 pub(super) const MAX_NAME_BYTES: usize = 512;
 
-/// The answer of an agent that only acts. An empty one would fail its turn.
+/// The answer for a turn with only tool calls, because an empty answer would fail.
 const NO_TEXT: &str = "(no text)";
 
 /// What the paths have selected in a response so far.
@@ -113,7 +113,7 @@ impl SelectedAnswer {
             let document = ResponsePart { root: root.unwrap_or(&Value::Null), listed: json!([event.with_name()]) };
             if let Some(path) = &api.answer_path {
                 self.select_text(path, &event, &document, &mut selected)?;
-                selected.pass(&event);
+                selected.end_event(&event);
             } else if !event.is_thought() {
                 self.answer.unshown.tools.extend(event.called_tools());
                 self.add_unshown(&as_text(&event.data));
@@ -127,7 +127,7 @@ impl SelectedAnswer {
         if selected.pieces > 0 {
             return Ok(Some(selected.text));
         }
-        let text = guessed.into_text();
+        let text = guessed.into_text(events);
         if api.answer_path.is_some() {
             // If a complete stream has no text at all, the path is not to blame.
             let is_empty = text.is_empty() && events.has_known_format() && !events.lacks_end();
@@ -200,7 +200,7 @@ fn as_text(value: &Value) -> String {
     }
 }
 
-/// The id in the value that the `path` of the setting `field` has `found`.
+/// Converts a selected value to an ID. `field` and `path` name the setting in errors.
 pub(super) fn select_id(found: Option<&Value>, field: &str, path: &str) -> Result<Option<String>, String> {
     match found {
         None | Some(Value::Null) => Ok(None),

@@ -49,7 +49,7 @@ impl JoinedText {
     }
 
     /// Call this after each event, with or without text.
-    pub(super) fn pass(&mut self, event: &StreamEvent) {
+    pub(super) fn end_event(&mut self, event: &StreamEvent) {
         self.has_message_ended |= event.is_final() || event.is_about_tool();
     }
 
@@ -72,29 +72,27 @@ impl JoinedText {
 pub(super) struct GuessedText {
     of_usual_fields: JoinedText,
     of_any_field: JoinedText,
-    has_known_format: bool,
 }
 
 impl GuessedText {
     pub(super) fn add(&mut self, event: &StreamEvent, stream: &EventStream) {
-        self.has_known_format = stream.has_known_format();
         if !event.is_hidden() && !event.is_remark() {
             if let Some(piece) = usual_piece(event) {
                 self.of_usual_fields.add(event, &piece.path, &piece.text);
             }
             for field in texts_in_event(event) {
-                if field.has_known_name() || !self.has_known_format {
+                if field.has_known_name() || !stream.has_known_format() {
                     self.of_any_field.add(event, &field.path, &field.text);
                 }
             }
         }
-        self.of_usual_fields.pass(event);
-        self.of_any_field.pass(event);
+        self.of_usual_fields.end_event(event);
+        self.of_any_field.end_event(event);
     }
 
-    pub(super) fn into_text(self) -> String {
+    pub(super) fn into_text(self, stream: &EventStream) -> String {
         // In an unknown format, one usual field alone can be a remark beside the answer.
-        let enough = if self.has_known_format { 1 } else { 2 };
+        let enough = if stream.has_known_format() { 1 } else { 2 };
         if self.of_usual_fields.pieces >= enough { self.of_usual_fields.text } else { self.of_any_field.text }
     }
 }

@@ -83,9 +83,8 @@ impl<'a> Pod<'a> {
         let side = [AgentSide::Stable, AgentSide::Candidate]
             .into_iter()
             .find(|side| object.label(TRACK_LABEL) == Some(side.label()))?;
-        let has_ended = matches!(object.text("/status/phase"), Some("Failed" | "Succeeded"));
         let is_over_limit = exceeded_limit(object).is_some();
-        if has_ended && !is_over_limit || end_of_termination(object).is_some_and(|end| now >= end) {
+        if has_ended(object) && !is_over_limit || end_of_termination(object).is_some_and(|end| now >= end) {
             return None;
         }
         let changed = |kind| time(&condition(object, kind)?["lastTransitionTime"]);
@@ -263,6 +262,10 @@ impl<'a> Pod<'a> {
         };
         matches!(self.state, PodState::Starting | PodState::Down) && unready_containers(self.object).any(has_run)
     }
+}
+
+pub(crate) fn has_ended(pod: &Object) -> bool {
+    matches!(pod.text("/status/phase"), Some("Failed" | "Succeeded"))
 }
 
 /// Whether a container cannot start, or keeps crashing.
