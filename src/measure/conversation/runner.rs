@@ -231,8 +231,11 @@ impl CaseRunner<'_> {
         };
         let failure = self.grade(agent, case, &mut transcript).await;
         let answers = masked(agent, &transcript.answers);
-        let mut unshown =
-            if failure == Ok(None) { UnshownMatch::find(case, &answers, &transcript.grades) } else { Vec::new() };
+        let mut unshown = if failure == Ok(None) {
+            UnshownMatch::find(case, &transcript.answers, &transcript.grades)
+        } else {
+            Vec::new()
+        };
         for found in &mut unshown {
             found.assertion = agent.mask(&found.assertion);
         }
@@ -327,8 +330,14 @@ pub(super) fn quote(text: &str) -> String {
     shorten(&without_controls(&one_line(text)), MAX_QUOTED)
 }
 
+/// The answers as reports and the judge get them.
 fn masked(agent: &dyn Respondent, answers: &[Answer]) -> Vec<Answer> {
-    answers.iter().map(|answer| Answer { text: agent.mask(&answer.text), ..answer.clone() }).collect()
+    let mut answers = answers.to_vec();
+    for answer in &mut answers {
+        answer.text = agent.mask(&answer.text);
+        answer.unshown.text = String::new();
+    }
+    answers
 }
 
 impl CaseAttempt {

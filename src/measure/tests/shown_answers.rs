@@ -208,6 +208,16 @@ async fn a_forbidden_name_fails_a_candidate_that_starts_to_call_this_tool() {
 }
 
 #[tokio::test]
+async fn a_forbidden_tool_is_found_at_the_end_of_a_long_stream() {
+    let stable = TestServer::always(stream(TWO_PIECES)).await;
+    let results = format!("{{type: tool_result, output: {}}}, ", "a".repeat(3000)).repeat(100);
+    let events = format!("{results}{{type: tool_call, name: delete_order}}, {TWO_PIECES}");
+    let candidate = TestServer::always(stream(&events)).await;
+    let cases = Agent::new(&candidate.url, &stable.url, &forbidding("", "delete_order")).measure().await.unwrap();
+    assert_eq!(cases.failed[0].assertion, "not-contains \"delete_order\", but a tool event has that name");
+}
+
+#[tokio::test]
 async fn any_other_match_outside_the_answer_passes_with_a_warning() {
     let call = "{type: tool_call, name: delete_order, delta: voucher}";
     let calling = TestServer::always(stream(&format!("{call}, {TWO_PIECES}"))).await;

@@ -30,6 +30,7 @@ pub(crate) struct Answer {
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct UnshownData {
     /// What `answerPath` selects in tool events. Without that path, the data of all events.
+    /// It can be as large as the stream, so it is kept only until the turn is graded.
     pub(crate) text: String,
     /// Without `answerPath`, the tools that the events name.
     pub(crate) tools: Vec<String>,

@@ -111,6 +111,10 @@ impl TestTurn {
         self.assertions.iter().any(Assertion::expects_a_call) && !self.assertions.iter().any(Assertion::is_about_text)
     }
 
+    pub(crate) fn forbids_text(&self) -> bool {
+        self.assertions.iter().any(Assertion::forbids_text)
+    }
+
     /// Whether the agent's output is data for a program, not text for a user.
     pub(crate) fn expects_json(&self) -> bool {
         self.assertions.iter().any(Assertion::expects_json)

@@ -8,7 +8,7 @@ use crate::api::analysis::conversation::http_api::HttpApi;
 use crate::api::analysis::conversation::{Answer, TestTurn, TokenCounts};
 use crate::api::analysis::json_path;
 use crate::measure::client::HttpResponse;
-use crate::measure::conversation::endpoint::{MAX_ANSWER_BYTES, within_limit};
+use crate::measure::conversation::endpoint::within_limit;
 use crate::measure::conversation::events::StreamEvent;
 use crate::measure::conversation::reasoning::{drop_reasoning, is_reasoning, names_reasoning};
 use crate::measure::conversation::response::{AgentResponse, EventStream};
@@ -76,6 +76,9 @@ impl SelectedAnswer {
         found.has_answer = text.is_some();
         found.answer.text = within_limit(text.unwrap_or_default())?;
         found.answer.tool_calls = std::mem::take(&mut found.calls).into_calls();
+        if !turn.forbids_text() {
+            found.answer.unshown.text = String::new();
+        }
         Ok(found)
     }
 
@@ -116,7 +119,7 @@ impl SelectedAnswer {
                 selected.end_event(&event);
             } else if !event.is_thought() {
                 self.answer.unshown.tools.extend(event.called_tools());
-                self.add_unshown(&as_text(&event.data));
+                self.answer.unshown.text += &as_text(&event.data);
             }
             if selected.pieces == 0 {
                 guessed.add(&event, events);
@@ -154,15 +157,9 @@ impl SelectedAnswer {
         if is_asked_for || !event.is_hidden() {
             selected.add(event, path, &text);
         } else if !event.is_thought() {
-            self.add_unshown(&text);
+            self.answer.unshown.text += &text;
         }
         Ok(())
-    }
-
-    fn add_unshown(&mut self, text: &str) {
-        if self.answer.unshown.text.len() < MAX_ANSWER_BYTES {
-            self.answer.unshown.text += text;
-        }
     }
 
     /// Adds the tool calls, the token counts and the id.
