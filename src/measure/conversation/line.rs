@@ -140,6 +140,7 @@ impl<'a> Line<'a> {
         let mut renewals = 0;
         while renewals < self.allowed_renewals(&response) {
             renewals += 1;
+            self.check_repeatable(response).await?;
             self.log_in().await?;
             *self.delay.lock() = earlier_delay + start.elapsed();
             response = self.send_with_retries(&request, Redirects::Followed).await?;
@@ -180,9 +181,7 @@ impl<'a> Line<'a> {
             attempts += 1;
             self.counts.lock().refused += 1;
             let wait = wait_after(attempts, retry_after).ok_or_else(|| refusal(status))?;
-            if self.has_acted(response).await {
-                return Err(format!("HTTP status {status}; not repeated, because a tool may have run"));
-            }
+            self.check_repeatable(response).await?;
             if self.started.elapsed() + wait >= self.endpoint.settings.timeout {
                 self.counts.lock().is_postponed = true;
                 return Err(format!("HTTP status {status}; the wait for a retry exceeds `timeout`"));
@@ -195,12 +194,20 @@ impl<'a> Line<'a> {
         }
     }
 
+    async fn check_repeatable(&self, refusal: Response) -> Result<(), String> {
+        let status = refusal.status();
+        if self.has_acted(refusal).await {
+            return Err(format!("HTTP status {status}; not repeated, because a tool may have run"));
+        }
+        Ok(())
+    }
+
     /// Whether a refusal forbids a retry, as in the APIs of OpenAI and Anthropic, or shows a call.
     async fn has_acted(&self, refusal: Response) -> bool {
         if refusal.headers().get("x-should-retry").is_some_and(|value| value == "false") {
             return true;
         }
-        let is_unavailable = refusal.status() == StatusCode::SERVICE_UNAVAILABLE;
+        let is_rate_limit = refusal.status() == StatusCode::TOO_MANY_REQUESTS;
         let body = read(refusal).await.and_then(|response| response.json()).unwrap_or_default();
         if let ChatProtocol::Http(api) = &self.endpoint.settings.protocol
             && let Some(path) = &api.tool_calls_path
@@ -208,7 +215,7 @@ impl<'a> Line<'a> {
             let found = json_path::select(&body, path).unwrap_or_default();
             return found.iter().any(|calls| !calls.is_null() && calls.as_array().is_none_or(|all| !all.is_empty()));
         }
-        is_unavailable && !called_tools(&body).is_empty()
+        !is_rate_limit && !called_tools(&body).is_empty()
     }
 
     async fn send_once(&self, request: RequestBuilder, redirects: Redirects) -> Result<Response, String> {

@@ -124,3 +124,19 @@ async fn a_limit_on_logins_does_not_fail_the_candidate() {
     let error = agent(&limited, &app(9).await, COOKIE_LOGIN, "Hi").measure().await.unwrap_err();
     assert!(error.contains("login failed: HTTP status 429"), "{error}");
 }
+
+#[tokio::test]
+async fn a_denied_request_is_not_repeated_if_a_tool_may_have_run() {
+    for denial in [
+        json_response("401 Unauthorized\r\nx-should-retry: false", &json!({})),
+        json_response("403 Forbidden", &json!({"tool_calls": [{"name": "refund"}]})),
+    ] {
+        let candidate = TestServer::start(None, move |request| {
+            if request.starts_with("POST /login") { ok(json!({"access_token": "hush-grant"})) } else { denial.clone() }
+        });
+        let candidate = candidate.await;
+        let cases = agent(&candidate, &app(9).await, TOKEN_LOGIN, "Hi").measure().await.unwrap();
+        assert!(cases.failed[0].assertion.contains("a tool may have run"), "{cases:?}");
+        assert_eq!(candidate.requests().len(), 4, "one login, and one request for each case");
+    }
+}
