@@ -37,6 +37,7 @@ pub(crate) mod version;
 pub(crate) mod workload;
 
 pub use crate::released::condition::{self, ConditionType, Reason};
+pub use crate::released::rollout_analysis::{self, Metric, MetricQuery, RolloutAnalysis, WebMethod, WebQuery};
 pub use agent::after::After;
 pub use agent::agent_runtime::{
     AgentRuntime, AnalysisStep, DEFAULT_ROLE, FieldError, MeshRouting, PackTrack, Pause, PromptPackRef, ProviderRef,
@@ -45,10 +46,9 @@ pub use agent::agent_runtime::{
 pub use agent::candidate::Candidate;
 pub use agent::{agent_runtime, candidate};
 pub use analysis::conversation::ConversationQuery;
-pub use analysis::rollout_analysis::{Metric, MetricQuery, RolloutAnalysis, WebMethod, WebQuery};
+pub use analysis::success_condition;
 pub use analysis::success_condition::SuccessCondition;
 pub use analysis::verdict::{Evidence, Standing, VerdictRule};
-pub use analysis::{rollout_analysis, success_condition};
 pub use references::prompt_pack;
 pub use routing::gateway::{GatewayRouting, GatewaySpec};
 pub use routing::istio;

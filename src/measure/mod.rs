@@ -38,21 +38,21 @@ use client::HttpClient;
 use jiff::Timestamp;
 use port_forward::PortForwarder;
 
-use crate::api::MetricQuery;
+use crate::api::analysis::MetricQuery;
 use crate::ids::MetricValue;
 use crate::measure::no_value::NoValue;
 use crate::measure::source::{MeasurementAttempt, into_attempt};
 use crate::rollout::input::measurement::{MeasuredDetails, MeasuredQuantity, MeasuredValue, MeasurementRequest};
 use crate::text::{one_line, shorten};
 
-pub use crate::released::measure::MetricSource;
+pub use crate::released::measure::{MetricScript, MetricSource};
 pub use access::MeasurementAccess;
 pub use addresses::MetadataServices;
 pub(crate) use connections::open_connections;
 pub use conversation::{FailedAnswers, FinishedConversations};
 pub use credentials::Credentials;
 pub(crate) use places::Places;
-pub use simulated::{AnswerScript, MetricScript, SimulatedMetrics};
+pub use simulated::{AnswerScript, SimulatedMetrics};
 
 /// The maximum length of errors and warnings. They end up in statuses and commit messages.
 const MAX_TEXT: usize = 300;
@@ -183,7 +183,7 @@ impl HttpMetricSource {
             MetricQuery::PrometheusShare { address, events, total } => {
                 prometheus::measure_share(&self.client, address, [events, total], credentials).await
             }
-            MetricQuery::Web(query) => web::measure(&self.client, query, credentials).await.map(Observation::from),
+            MetricQuery::Web(query) => web::measure(&self.client, query, credentials).await,
             MetricQuery::ArenaEval { .. } | MetricQuery::Conversation(_) => {
                 Err("it needs the cluster".to_owned().into())
             }

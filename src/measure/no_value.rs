@@ -1,5 +1,7 @@
 //! Why a measurement has no value.
 
+use std::time::Duration;
+
 /// A measurement without a value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct NoValue {
@@ -7,11 +9,12 @@ pub(crate) struct NoValue {
     pub(super) why: String,
     /// Whether the server has answered that it has no data, as it does without requests.
     pub(super) lacks_data: bool,
+    pub(super) retry_after: Option<Duration>,
 }
 
 impl NoValue {
     pub(super) fn without_data(why: impl Into<String>) -> Self {
-        Self { why: why.into(), lacks_data: true }
+        Self { why: why.into(), lacks_data: true, retry_after: None }
     }
 
     pub(super) fn reworded(self, reword: impl FnOnce(String) -> String) -> Self {
@@ -21,7 +24,7 @@ impl NoValue {
 
 impl From<String> for NoValue {
     fn from(why: String) -> Self {
-        Self { why, lacks_data: false }
+        Self { why, lacks_data: false, retry_after: None }
     }
 }
 

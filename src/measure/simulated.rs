@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use parking_lot::Mutex;
 
 use super::no_value::NoValue;
-use crate::api::MetricQuery;
+use crate::api::analysis::MetricQuery;
 use crate::api::analysis::conversation::{Answer, TestTurn};
 use crate::api::analysis::verdict::Samples;
 use crate::api::analysis::verdict::comparison::PairCounts;
@@ -22,7 +22,7 @@ use crate::rollout::input::measurement::{
 use crate::workload::AgentSide;
 
 /// Decides the result of each measurement.
-pub type MetricScript = Box<dyn FnMut(&MeasurementRequest) -> Result<MeasuredValue, String> + Send>;
+pub(crate) type MetricScript = Box<dyn FnMut(&MeasurementRequest) -> Result<MeasuredValue, String> + Send>;
 
 /// The answer of one version to a message.
 pub type AnswerScript = Arc<dyn Fn(AgentSide, &str) -> String + Send + Sync>;
@@ -58,7 +58,7 @@ impl SimulatedMetrics {
     }
 
     /// Replaces the script.
-    pub fn set_script(&self, script: MetricScript) {
+    pub(crate) fn set_values(&self, script: MetricScript) {
         *self.script.lock() = script;
     }
 
@@ -124,7 +124,7 @@ impl Default for SimulatedMetrics {
 impl MetricSource for SimulatedMetrics {
     async fn attempt(&self, request: &MeasurementRequest, access: &dyn MeasurementAccess) -> MeasurementAttempt {
         let lacks_data = self.lacks_data.load(Ordering::Relaxed);
-        into_attempt(self.take(request, access).await.map_err(|why| NoValue { why, lacks_data }))
+        into_attempt(self.take(request, access).await.map_err(|why| NoValue { lacks_data, ..why.into() }))
     }
 
     async fn signing_keys(&self, _issuer: &str) -> Result<String, String> {

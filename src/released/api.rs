@@ -1,9 +1,6 @@
 //! The released items of [`api`](crate::api).
 
-use std::collections::BTreeMap;
-
-use crate::api::analysis::placeholders::BuiltInArguments;
-use crate::api::{AgentRuntime, Candidate, Metric, RolloutAnalysis};
+use crate::api::{AgentRuntime, Candidate};
 
 impl Candidate {
     /// What it changes besides the PromptPack, such as ` with other providers`.
@@ -16,17 +13,5 @@ impl Candidate {
             (false, true) => " with other tools",
             (false, false) => "",
         }
-    }
-}
-
-impl RolloutAnalysis {
-    /// The metrics with the arguments of a step in the place of `{{args.<name>}}`. The built-in
-    /// arguments have no values.
-    ///
-    /// # Errors
-    /// The name of an argument that has no value or that the template does not use, or a
-    /// placeholder that is not replaced.
-    pub fn resolve(&self, of_step: &BTreeMap<String, String>) -> Result<Vec<Metric>, String> {
-        self.resolved_metrics(of_step, BuiltInArguments::default()).map_err(|error| error.to_string())
     }
 }

@@ -11,7 +11,18 @@ use crate::measure::source::{self, MeasurementAttempt, into_attempt};
 use crate::measure::{
     Credentials, HttpMetricSource, MeasurementAccess, Observation, SessionApi, SimulatedMetrics, access, connections,
 };
-use crate::rollout::input::measurement::{MeasuredQuantity, MeasuredValue, MeasurementRequest};
+use crate::released::measurement_request::{MeasuredQuantity, MeasurementRequest};
+use crate::rollout::input::measurement::{self, MeasuredValue};
+
+/// Decides the result of each measurement.
+pub type MetricScript = Box<dyn FnMut(&MeasurementRequest) -> Result<MeasuredValue, String> + Send>;
+
+impl SimulatedMetrics {
+    /// Replaces the script.
+    pub fn set_script(&self, mut script: MetricScript) {
+        self.set_values(Box::new(move |request| script(&MeasurementRequest::of(request))));
+    }
+}
 
 /// Takes measurements. Serin calls only [`Self::attempt`] and [`Self::signing_keys`]. The other
 /// methods remain for programs that were written before `attempt` existed.
@@ -87,8 +98,17 @@ pub trait MetricSource: Send + Sync {
 
 #[async_trait]
 impl source::MetricSource for Arc<dyn MetricSource> {
-    async fn attempt(&self, request: &MeasurementRequest, access: &dyn MeasurementAccess) -> MeasurementAttempt {
-        MetricSource::attempt(&**self, request, access).await
+    async fn attempt(
+        &self,
+        request: &measurement::MeasurementRequest,
+        access: &dyn MeasurementAccess,
+    ) -> MeasurementAttempt {
+        let released = MeasurementRequest::of(request);
+        if released.to_successor() != *request {
+            let why = "this program's metric source does not support `params`, `body` or `totalPath`";
+            return into_attempt(Err(why.to_owned().into()));
+        }
+        MetricSource::attempt(&**self, &released, access).await
     }
 
     async fn signing_keys(&self, issuer: &str) -> Result<String, String> {
@@ -103,11 +123,11 @@ impl MetricSource for HttpMetricSource {
         request: &MeasurementRequest,
         access: &dyn MeasurementAccess,
     ) -> Result<Observation, String> {
-        Ok(self.take(request, access).await?)
+        Ok(self.take(&request.to_successor(), access).await?)
     }
 
     async fn attempt(&self, request: &MeasurementRequest, access: &dyn MeasurementAccess) -> MeasurementAttempt {
-        source::MetricSource::attempt(self, request, access).await
+        source::MetricSource::attempt(self, &request.to_successor(), access).await
     }
 
     async fn signing_keys(&self, issuer: &str) -> Result<String, String> {
@@ -120,7 +140,7 @@ impl MetricSource for HttpMetricSource {
         query: &MetricQuery,
         credentials: Option<&Credentials>,
     ) -> Result<MeasuredValue, String> {
-        Ok(self.ask(query, credentials).await?.measured)
+        Ok(self.ask(&query.to_successor(), credentials).await?.measured)
     }
 
     async fn score(
@@ -144,11 +164,11 @@ impl MetricSource for SimulatedMetrics {
         request: &MeasurementRequest,
         access: &dyn MeasurementAccess,
     ) -> Result<Observation, String> {
-        self.take(request, access).await
+        self.take(&request.to_successor(), access).await
     }
 
     async fn attempt(&self, request: &MeasurementRequest, access: &dyn MeasurementAccess) -> MeasurementAttempt {
-        source::MetricSource::attempt(self, request, access).await
+        source::MetricSource::attempt(self, &request.to_successor(), access).await
     }
 
     async fn signing_keys(&self, issuer: &str) -> Result<String, String> {
@@ -161,7 +181,7 @@ impl MetricSource for SimulatedMetrics {
         _query: &MetricQuery,
         _credentials: Option<&Credentials>,
     ) -> Result<MeasuredValue, String> {
-        (self.script.lock())(request)
+        (self.script.lock())(&request.to_successor())
     }
 
     async fn score(
@@ -170,7 +190,7 @@ impl MetricSource for SimulatedMetrics {
         _evaluation: &str,
         _session_api: Result<SessionApi, String>,
     ) -> Result<MeasuredValue, String> {
-        (self.script.lock())(request)
+        (self.script.lock())(&request.to_successor())
     }
 
     async fn count_connections(&self, _pods: &[String]) -> Result<MeasuredValue, String> {

@@ -76,6 +76,7 @@ pub fn evaluate(world: &World, now: Timestamp) -> Evaluation {
         state: RolloutState::of(&report.state)
     });
     let facts = facts.into_iter().map(Fact::of).collect();
+    let measurements = measurements.iter().map(MeasurementRequest::of).collect();
     Evaluation { plan, facts, decision, wake_at, measurements, report }
 }
 
@@ -146,10 +147,10 @@ pub mod freeze {
 
 /// Requests for measurements, and their results.
 pub mod measurement {
+    pub use crate::released::measurement_request::{MeasuredQuantity, MeasurementRequest};
     pub use crate::released::measurements::{MetricRecord, TakenMeasurement};
     pub use crate::rollout::input::measurement::{
-        AnalysisRun, MeasuredDetails, MeasuredQuantity, MeasuredValue, Measurement, MeasurementRequest,
-        MeasurementTarget,
+        AnalysisRun, MeasuredDetails, MeasuredValue, Measurement, MeasurementTarget,
     };
     pub use crate::rollout::state::measurements::TemplateVersion;
 }

@@ -6,14 +6,15 @@ use serde::Serialize;
 use crate::api::duration::after;
 use crate::api::switches::emergency_abort;
 use crate::api::workload::Isolation;
+use crate::api::workload::progress_deadline;
 use crate::api::{AgentRuntime, Pause, RollbackMode, Step};
 use crate::object::Object;
+use crate::rollout::Deployment;
 use crate::rollout::rules::waiting::WaitCause;
 use crate::rollout::state::PodProgress;
 use crate::rollout::state::active::{Phase, StepProgress};
 use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::status::waits_for::WaitsFor;
-use crate::rollout::{Deployment, progress_deadline};
 use crate::workload::AgentSide;
 
 /// What happens next to an agent.

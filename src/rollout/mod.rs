@@ -43,19 +43,19 @@ mod tests;
 pub(crate) mod writes;
 
 pub use crate::released::fact::{self, Fact};
+pub use crate::released::measurement_request::MeasurementRequest;
 pub use crate::released::measurements::Phase;
 pub use crate::released::rollout::{
     Evaluation, RolloutReport, after, background, conversations, evaluate, freeze, measurement, on_edit, report, untold,
 };
 pub use crate::released::state::{ActiveRollout, RolloutState, RoutingMode};
 pub use crate::released::world::{self, World};
-pub(crate) use input::context::progress_deadline;
 pub(crate) use input::deployment::{Deployment, own_deployments};
 pub use input::git::{
     AgentOrigin, CandidateRemoval, DecisionProgress, EditStage, GitView, ManifestStatus, MovedBase, OverlayView,
     PendingEdit, Veto,
 };
-pub use input::measurement::{MeasuredValue, Measurement, MeasurementRequest};
+pub use input::measurement::{MeasuredValue, Measurement};
 pub(crate) use input::routes::{hides_candidate, reaching_users};
 pub use input::world::{SigningKeysResult, WriteRefusal};
 pub use plan::{Plan, PlannedWrite, Stage, Write};

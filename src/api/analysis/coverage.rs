@@ -1,6 +1,6 @@
 //! What a set of metrics does not check.
 
-use super::rollout_analysis::{Metric, MetricQuery};
+use super::{Metric, MetricQuery};
 
 /// One line for people. `None`: the metrics cover both the answers and the live traffic.
 pub(crate) fn not_checked(metrics: &[Metric]) -> Option<String> {

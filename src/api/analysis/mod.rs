@@ -9,7 +9,10 @@ pub(crate) mod pairwise;
 pub(crate) mod placeholders;
 pub(crate) mod promql;
 pub(crate) mod provider_text;
-pub mod rollout_analysis;
+pub(crate) mod rollout_analysis;
 pub(crate) mod several_series;
 pub mod success_condition;
 pub(crate) mod verdict;
+
+pub(crate) use metric_providers::MetricQuery;
+pub(crate) use rollout_analysis::{Metric, RolloutAnalysis};

@@ -45,6 +45,11 @@ pub(crate) fn argument_names(text: &str) -> impl Iterator<Item = &str> {
     iter::successors(split(text), |(_, _, rest)| split(rest)).map(|(_, name, _)| name)
 }
 
+/// The name of the argument, if `text` is one placeholder and nothing else.
+pub(crate) fn only_argument(text: &str) -> Option<&str> {
+    if let ("", name, "") = split(text)? { Some(name) } else { None }
+}
+
 /// Replaces all placeholders, but none within a value. `None` if an argument has no value, or if
 /// the values make the text longer than [`MAX_FILLED`].
 pub(crate) fn fill<'a>(text: &str, value_of: impl Fn(&str) -> Option<&'a str>) -> Option<String> {
@@ -60,7 +65,7 @@ pub(crate) fn fill<'a>(text: &str, value_of: impl Fn(&str) -> Option<&'a str>) -
 }
 
 /// Replaces the placeholders whose arguments have a value, and keeps the others.
-pub(crate) fn fill_known(text: &str, value_of: impl Fn(&str) -> Option<&'static str>) -> String {
+pub(crate) fn fill_known<'a>(text: &str, value_of: impl Fn(&str) -> Option<&'a str>) -> String {
     let (mut filled, mut rest) = (String::new(), text);
     while let Some((before, name, after)) = split(rest) {
         filled.extend([before, value_of(name).unwrap_or(&rest[before.len()..rest.len() - after.len()])]);

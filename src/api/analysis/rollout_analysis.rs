@@ -5,7 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use jiff::SignedDuration;
 use serde_json::Value;
 
-use crate::api::analysis::placeholders::{BuiltInArguments, MAX_FILLED, argument_names, check_filled, fill};
+use crate::api::analysis::metric_providers::MetricQuery;
+use crate::api::analysis::placeholders::{
+    BuiltInArguments, MAX_FILLED, argument_names, check_filled, fill, fill_known,
+};
 use crate::api::analysis::provider_text::ProviderText;
 use crate::api::analysis::success_condition::SuccessCondition;
 use crate::api::analysis::verdict::VerdictRule;
@@ -13,38 +16,36 @@ use crate::api::analysis::verdict::comparison::{STABLE_SUFFIX, StableComparison}
 use crate::api::reader::{FieldError, InvalidFields, SpecReader};
 use crate::object::{Object, non_null};
 
-pub use crate::api::analysis::metric_providers::{MetricQuery, WebMethod, WebQuery};
-
 /// A read-only view of a RolloutAnalysis.
 #[derive(Clone, Debug, PartialEq)]
-pub struct RolloutAnalysis {
+pub(crate) struct RolloutAnalysis {
     /// `spec.args`: the arguments and their default values.
-    pub arguments: BTreeMap<String, Option<String>>,
+    pub(crate) arguments: BTreeMap<String, Option<String>>,
     /// `spec.metrics`, at least one.
-    pub metrics: Vec<Metric>,
+    pub(crate) metrics: Vec<Metric>,
 }
 
 /// An entry of `spec.metrics`.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Metric {
+pub(crate) struct Metric {
     /// Its name.
-    pub name: String,
+    pub(crate) name: String,
     /// The time between two measurements.
-    pub interval: SignedDuration,
+    pub(crate) interval: SignedDuration,
     /// The time before the first measurement.
-    pub initial_delay: SignedDuration,
+    pub(crate) initial_delay: SignedDuration,
     /// Whether the metric is only reported, and never decides.
-    pub is_dry_run: bool,
+    pub(crate) is_dry_run: bool,
     /// The number of measurements. In the background: how many of the last ones count.
-    pub count: u32,
+    pub(crate) count: u32,
     /// How many of them may fail.
-    pub failure_limit: u32,
+    pub(crate) failure_limit: u32,
     /// What each measurement has to meet.
-    pub condition: SuccessCondition,
+    pub(crate) condition: SuccessCondition,
     /// Where the value comes from.
-    pub query: MetricQuery,
+    pub(crate) query: MetricQuery,
     /// If set, the samples decide. `count` is then 1, and `failure_limit` is 0.
-    pub verdict: Option<VerdictRule>,
+    pub(crate) verdict: Option<VerdictRule>,
 }
 
 /// Why the arguments do not fit a template.
@@ -80,7 +81,7 @@ impl RolloutAnalysis {
     ///
     /// # Errors
     /// All invalid fields.
-    pub fn read(object: &Object) -> Result<Self, Vec<FieldError>> {
+    pub(crate) fn read(object: &Object) -> Result<Self, Vec<FieldError>> {
         Self::read_with_hints(object).map_err(|invalid| invalid.errors)
     }
 
@@ -136,17 +137,8 @@ impl RolloutAnalysis {
             let set = of_step.get(name).or_else(|| self.arguments.get(name)?.as_ref());
             set.map(String::as_str).or_else(|| built_in.get(name))
         };
-        if let Some(name) = used.into_iter().find(|name| value_of(name).is_none()) {
-            return Err(ArgumentError::Missing(name.to_owned()));
-        }
-        for Metric { name, query, verdict, .. } in &mut resolved {
-            let of_stable = verdict.iter_mut().flat_map(|rule| &mut rule.comparison).flat_map(|it| &mut it.live_query);
-            for (kind, text) in of_stable.chain([query]).flat_map(MetricQuery::texts_mut) {
-                *text = fill(text, value_of).ok_or_else(|| ArgumentError::TooLong { metric: name.clone() })?;
-                if kind != ProviderText::Request {
-                    check_filled(text).map_err(|why| ArgumentError::NotReplaced { metric: name.clone(), why })?;
-                }
-            }
+        for metric in &mut resolved {
+            metric.fill_arguments(value_of)?;
         }
         Ok(resolved)
     }
@@ -166,6 +158,26 @@ pub(crate) fn check_background(metrics: &[Metric]) -> Result<(), String> {
 }
 
 impl Metric {
+    /// Replaces the placeholders. Those for times remain, unless they have a value.
+    fn fill_arguments<'a>(&mut self, value_of: impl Fn(&str) -> Option<&'a str>) -> Result<(), ArgumentError> {
+        let Self { name, query, verdict, .. } = self;
+        let times = query.time_arguments();
+        let any_value = |name: &str| value_of(name).or_else(|| times.contains(&name).then_some("0"));
+        let comparison = verdict.iter_mut().flat_map(|rule| &mut rule.comparison);
+        let of_stable = comparison.flat_map(|comparison| &mut comparison.live_query);
+        for (kind, text) in of_stable.chain([query]).flat_map(MetricQuery::texts_mut) {
+            if let Some(missing) = argument_names(text).find(|name| any_value(name).is_none()) {
+                return Err(ArgumentError::Missing(missing.to_owned()));
+            }
+            let example = fill(text, any_value).ok_or_else(|| ArgumentError::TooLong { metric: name.clone() })?;
+            if kind != ProviderText::Request {
+                check_filled(&example).map_err(|why| ArgumentError::NotReplaced { metric: name.clone(), why })?;
+            }
+            *text = fill_known(text, &value_of);
+        }
+        Ok(())
+    }
+
     /// `verdict.compareWithStable`.
     pub(crate) fn comparison(&self) -> Option<&StableComparison> {
         self.verdict.as_ref()?.comparison.as_ref()
@@ -182,7 +194,7 @@ impl Metric {
     }
 
     /// The time from the start of an analysis to the last measurement.
-    pub fn duration(&self) -> SignedDuration {
+    pub(crate) fn duration(&self) -> SignedDuration {
         let intervals = i32::try_from(self.count.saturating_sub(1)).unwrap_or(i32::MAX);
         self.interval.saturating_mul(intervals).saturating_add(self.initial_delay)
     }
@@ -332,7 +344,10 @@ mod tests {
         for (written, filled) in providers("{{ args.a }}").into_iter().zip(providers("b")) {
             let mut template = template(json!([{"name": "a", "value": "b"}]), "x");
             template.metrics[0].query = written;
-            assert_eq!(template.resolve(&BTreeMap::new()).unwrap()[0].query, filled);
+            assert_eq!(
+                template.resolved_metrics(&BTreeMap::new(), BuiltInArguments::default()).unwrap()[0].query,
+                filled
+            );
         }
     }
 

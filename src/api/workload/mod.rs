@@ -7,6 +7,7 @@
 pub mod autoscaling;
 pub(crate) mod facade;
 mod cut_off;
+mod deadline;
 mod deployment;
 mod floating_tags;
 mod followed;
@@ -25,6 +26,7 @@ use crate::ids::AgentKey;
 use crate::object::{Kind, Object, ObjectKey, non_null};
 
 pub(crate) use cut_off::CutOff;
+pub(crate) use deadline::progress_deadline;
 pub(crate) use deployment::{
     AGENT_OF_PART, AUTOSCALER_KINDS, MANAGER_OF_PODS, SCALED_NAME, SCALING_KINDS, WORKLOAD, WORKLOAD_KINDS, Workload,
     as_agent, join_image, scaled_deployment, take_image, with_pods_of, with_template_of,

@@ -1,7 +1,8 @@
 //! What the analyses in the manifests of an agent do not check.
 
+use crate::api::AgentRuntime;
+use crate::api::analysis::RolloutAnalysis;
 use crate::api::analysis::coverage::not_checked;
-use crate::api::{AgentRuntime, RolloutAnalysis};
 use crate::object::{Kind, Object, ObjectKey};
 
 /// `None` also if `find` lacks a template.

@@ -9,7 +9,7 @@ use serde_json::json;
 
 use super::EvalFormat;
 use super::pairwise::PairwiseReport;
-use crate::api::Metric;
+use crate::api::analysis::Metric;
 use crate::api::analysis::conversation::TestCase;
 use crate::api::analysis::pairwise::PairOutcome;
 use crate::api::analysis::verdict::rounded;

@@ -7,11 +7,12 @@ use std::sync::Arc;
 use serde_json::Value;
 
 use super::{EvalArgs, invalid};
+use crate::api::ConversationQuery;
 use crate::api::analysis::conversation::{JudgeModel, Pricing, TestCase};
 use crate::api::analysis::placeholders::BuiltInArguments;
+use crate::api::analysis::rollout_analysis::ArgumentError;
+use crate::api::analysis::{Metric, RolloutAnalysis};
 use crate::api::references::references;
-use crate::api::rollout_analysis::ArgumentError;
-use crate::api::{ConversationQuery, Metric, RolloutAnalysis};
 use crate::cli::common::conversations::judge_model;
 use crate::cli::common::manifest_files::manifests_below;
 use crate::cli::common::rendered::read_rendered;

@@ -3,9 +3,10 @@
 use jiff::SignedDuration;
 use serde::Serialize;
 
+use crate::api::VerdictRule;
+use crate::api::analysis::Metric;
 use crate::api::analysis::verdict::{OnUndecided, rounded};
 use crate::api::duration::render_duration;
-use crate::api::{Metric, VerdictRule};
 use crate::ids::MetricValue;
 use crate::text::{counted, one_line};
 

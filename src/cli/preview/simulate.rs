@@ -8,11 +8,13 @@ use serde::Serialize;
 use serde_json::json;
 
 use super::rendered::RenderedObjects;
+use crate::api::analysis::RolloutAnalysis;
 use crate::api::duration::after;
 use crate::api::preset::Preset;
 use crate::api::version::FIELDS;
 use crate::api::version::content::with_content_of;
-use crate::api::{AgentRuntime, AnalysisStep, Pause, Rollout, RolloutAnalysis, Step, Version};
+use crate::api::workload::progress_deadline;
+use crate::api::{AgentRuntime, AnalysisStep, Pause, Rollout, Step, Version};
 use crate::cli::common::gaps::gaps_of;
 use crate::cli::common::rollout_row::{RolloutRow, message_of, view_of};
 use crate::cli::preview::metric::PreviewedMetric;
@@ -26,10 +28,10 @@ use crate::manifest::rules::{KindRule, Rules};
 use crate::object::{Kind, Object, ObjectKey};
 use crate::report::status::AgentStatus;
 use crate::report::view::AgentView;
+use crate::rollout::ClusterManifest;
 use crate::rollout::rules::waiting::WaitCause;
 use crate::rollout::state::active::{ActiveRollout, Phase};
 use crate::rollout::state::recorded::RolloutState;
-use crate::rollout::{ClusterManifest, progress_deadline};
 use crate::settings::SourceOptions;
 use crate::simulation::scenario_file::Scenario;
 use crate::simulation::{FileTexts, ScenarioError, Simulation, commit_diff, find_manifest, passing_value};
@@ -245,7 +247,7 @@ impl PlannedPush<'_> {
         let pod_start = self.pod_start(speed);
         simulation.cluster.set_pod_script(Box::new(move |_, _| PodBehaviour::ReadyAfter(pod_start)));
         let cluster = Arc::clone(&simulation.cluster);
-        simulation.metrics.set_script(Box::new(move |request| passing_value(&cluster, request)));
+        simulation.metrics.set_values(Box::new(move |request| passing_value(&cluster, request)));
     }
 
     /// How long each pod takes to become available.

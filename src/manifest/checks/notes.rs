@@ -2,10 +2,13 @@
 
 use super::conversation_cases::test_file_notes;
 use super::references::of_kind;
+use crate::api::analysis::{Metric, RolloutAnalysis};
+use crate::api::duration::render_duration;
+use crate::api::names::PROGRESS_DEADLINE_ANNOTATION;
 use crate::api::preset::Preset;
 use crate::api::version::OnEdit;
-use crate::api::workload::Isolation;
-use crate::api::{AgentRuntime, ConversationQuery, Metric, Rollout, RolloutAnalysis, Step};
+use crate::api::workload::{Isolation, progress_deadline};
+use crate::api::{AgentRuntime, ConversationQuery, Rollout, Step};
 use crate::ids::Weight;
 use crate::manifest::assemble::Desired;
 use crate::object::{Kind, Object, ObjectKey};
@@ -16,11 +19,12 @@ pub(crate) fn manifest_notes(desired: &Desired) -> Vec<String> {
         let agent = manifest.object();
         let found =
             unguarded_content(&agent).into_iter().chain(blocked_drain(&agent)).chain(of_headers(desired, &agent));
-        notes.extend(found.map(|it| format!("{key}: {it}")));
+        notes.extend(found.map(str::to_owned).chain(short_deadline(desired, &agent)).map(|it| format!("{key}: {it}")));
     }
     for (key, manifest) in of_kind(desired, &Kind::ROLLOUT_ANALYSIS) {
         let metrics = RolloutAnalysis::read(&manifest.object()).map(|it| it.metrics).unwrap_or_default();
         notes.extend(metrics.iter().filter_map(wide_margin).map(|it| format!("{key}: {it}")));
+        notes.extend(metrics.iter().filter_map(no_time_range).map(|note| format!("{key}: {note}")));
         notes.extend(test_file_notes(desired, key, &manifest.object()));
     }
     notes
@@ -32,6 +36,39 @@ fn wide_margin(Metric { name, condition, verdict, .. }: &Metric) -> Option<Strin
         "metric {name:?} passes a candidate that is up to {margin} worse than stable, which is more than \
          `{condition}` allows; set `verdict.compareWithStable.margin` to {allowed} or less"
     ))
+}
+
+fn no_time_range(Metric { name, query, .. }: &Metric) -> Option<String> {
+    if !query.reads_scores() || query.fields_without(&["since", "sinceMs"]).is_empty() {
+        return None;
+    }
+    Some(format!(
+        "metric {name:?} may count the scores of earlier candidates and of test conversations; \
+         start its time range at `{{{{args.since}}}}` or `{{{{args.sinceMs}}}}`"
+    ))
+}
+
+/// The preset withdraws the traffic of a candidate that has no scores within the progress deadline.
+fn short_deadline(desired: &Desired, agent: &Object) -> Option<String> {
+    if !Preset::of(agent).safeguards().withholds_traffic {
+        return None;
+    }
+    let metrics_of = |name: &str| {
+        let template = desired.objects.get(&ObjectKey::new(Kind::ROLLOUT_ANALYSIS, agent.namespace(), name))?;
+        Some(RolloutAnalysis::read(&template.object()).ok()?.metrics)
+    };
+    let rollout = AgentRuntime::read(agent).ok()?.rollout?;
+    let metrics = rollout.analyses().filter_map(|(_, step)| metrics_of(&step.template)).flatten();
+    let deciding = metrics.filter(|metric| metric.query.reads_scores() && !metric.is_dry_run);
+    let Metric { name, interval, .. } = deciding.max_by_key(|metric| metric.interval)?;
+    let needed = interval.saturating_mul(2);
+    (progress_deadline(agent) < needed).then(|| {
+        format!(
+            "the progress deadline is below two intervals of metric {name:?}, so late scores withdraw the \
+             candidate's traffic; set the annotation `{PROGRESS_DEADLINE_ANNOTATION}` to {} or more",
+            render_duration(needed)
+        )
+    })
 }
 
 fn unguarded_content(agent: &Object) -> Option<&'static str> {

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::api::analysis::promql::{SeriesSelector, selectors};
 use crate::api::analysis::provider_text::parse_url;
+use crate::api::analysis::{Metric, MetricQuery};
 use crate::api::names::{CANARY, candidate_deployment};
-use crate::api::{Metric, MetricQuery};
 use crate::object::ObjectKey;
 
 /// Parts of the names of labels whose values begin with the name of a Deployment.

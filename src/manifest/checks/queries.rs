@@ -8,10 +8,11 @@ use jiff::SignedDuration;
 
 use crate::api::analysis::placeholders::fill_with_any;
 use crate::api::analysis::promql::selectors;
+use crate::api::analysis::rollout_analysis::check_background;
+use crate::api::analysis::{Metric, RolloutAnalysis};
 use crate::api::duration::{parse_duration, render_duration};
-use crate::api::rollout_analysis::check_background;
 use crate::api::workload::workload_kind;
-use crate::api::{AgentRuntime, AnalysisStep, Metric, Pause, Rollout, RolloutAnalysis, Step};
+use crate::api::{AgentRuntime, AnalysisStep, Pause, Rollout, Step};
 use crate::object::{Kind, Object, ObjectKey};
 
 use super::omnia_images::{has_facade, lacks_agent_metrics};

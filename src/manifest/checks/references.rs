@@ -5,9 +5,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use crate::api::analysis::RolloutAnalysis;
 use crate::api::names::IGNORE_ANNOTATION;
 use crate::api::prompt_pack::{how_to_publish, is_same_version, resolve_pack};
-use crate::api::{AgentRuntime, PromptPackRef, ProviderRef, Rollout, RolloutAnalysis};
+use crate::api::{AgentRuntime, PromptPackRef, ProviderRef, Rollout};
 use crate::ids::TreePath;
 use crate::manifest::checks::adoption::exclusive_claims;
 use crate::manifest::file::about_field;

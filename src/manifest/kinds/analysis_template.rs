@@ -2,12 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::api::analysis::metric_providers::{MetricProvider, PROVIDERS, prometheus};
+use crate::api::AnalysisStep;
+use crate::api::analysis::metric_providers::{MetricProvider, PROVIDERS, prometheus, web};
 use crate::api::analysis::placeholders::{BuiltInArguments, argument_names, check_filled, fill, fill_with_any};
 use crate::api::analysis::promql::{returns_range, selectors};
 use crate::api::analysis::provider_text::{ProviderText, is_header_name, parse_url};
 use crate::api::analysis::verdict::comparison::VERSION_ARGUMENTS;
-use crate::api::{AnalysisStep, Metric, RolloutAnalysis};
+use crate::api::analysis::{Metric, RolloutAnalysis};
 use crate::ids::AgentKey;
 use crate::object::{Object, ObjectKey};
 use crate::spelling::did_you_mean;
@@ -31,7 +32,7 @@ pub(crate) fn check(object: &Object, root: &Node) -> Vec<Diagnostic> {
     let Some(spec) = root.get("spec") else { return found };
     let arguments = spec.items("args").iter().filter_map(|item| Some((item.text("name")?, item.text("value"))));
     let agent = AgentKey::new(object.namespace(), "agent");
-    let mut check = Check { root, arguments: arguments.collect(), agent, is_compared: false, found };
+    let mut check = Check { root, arguments: arguments.collect(), agent, of_metric: Vec::new(), found };
     for (i, metric) in spec.items("metrics").iter().enumerate() {
         check.metric(&format!("spec.metrics[{i}]"), metric);
     }
@@ -72,8 +73,8 @@ struct Check<'a> {
     arguments: BTreeMap<&'a str, Option<&'a str>>,
     /// An example of an agent that uses the template.
     agent: AgentKey,
-    /// Whether the metric in progress has `compareWithStable`.
-    is_compared: bool,
+    /// The built-in arguments of the metric in progress.
+    of_metric: Vec<&'static str>,
     found: Vec<Diagnostic>,
 }
 
@@ -107,7 +108,10 @@ impl Check<'_> {
             self.warn(&format!("{path}.successCondition"), message, "write a query that returns this value alone");
         }
         let has_verdict = metric.is_set("verdict");
-        self.is_compared = metric.get("verdict").is_some_and(|verdict| verdict.is_set("compareWithStable"));
+        self.of_metric = BuiltInArguments::NAMES.to_vec();
+        if metric.get("verdict").is_some_and(|verdict| verdict.is_set("compareWithStable")) {
+            self.of_metric.extend(VERSION_ARGUMENTS.map(|(name, _)| name));
+        }
         if !has_verdict && !metric.is_set("count") {
             // The schema cannot require it only without a verdict.
             let field = format!("{path}.count");
@@ -149,6 +153,14 @@ impl Check<'_> {
     }
 
     fn provider(&mut self, path: &str, provider: &MetricProvider, settings: &Node) {
+        if provider.name == web::PROVIDER.name {
+            self.of_metric.extend(web::TIME_ARGUMENTS);
+            for key in ["params", "body", "totalBody"] {
+                if let Some(node) = settings.get(key) {
+                    self.nested_texts(&format!("{path}.{key}"), node);
+                }
+            }
+        }
         for &(key, kind) in provider.texts {
             if let Some(text) = settings.text(key).filter(|text| !text.is_empty()) {
                 self.text(&format!("{path}.{key}"), kind, text);
@@ -164,6 +176,26 @@ impl Check<'_> {
         }
         if provider.name == prometheus::PROVIDER.name {
             self.prometheus(path, settings);
+        }
+    }
+
+    fn nested_texts(&mut self, field: &str, node: &Node) {
+        if self.found.len() >= MAX_DIAGNOSTICS {
+            return;
+        }
+        match &node.content {
+            Content::String(text) => self.text(field, ProviderText::Name, text),
+            Content::List(items) => {
+                for (index, item) in items.iter().enumerate() {
+                    self.nested_texts(&format!("{field}[{index}]"), item);
+                }
+            }
+            Content::Map(entries) => {
+                for entry in entries {
+                    self.nested_texts(&format!("{field}.{}", entry.key), &entry.value);
+                }
+            }
+            _ => {}
         }
     }
 
@@ -208,13 +240,10 @@ impl Check<'_> {
     }
 
     fn argument_names(&mut self, field: &str, text: &str) {
-        let selects_version = |name: &str| self.is_compared && VERSION_ARGUMENTS.iter().any(|it| it.0 == name);
-        let is_known = |name: &&str| {
-            self.arguments.contains_key(name) || selects_version(name) || BuiltInArguments::NAMES.contains(name)
-        };
+        let is_known = |name: &&str| self.arguments.contains_key(name) || self.of_metric.contains(name);
         let unknown: BTreeSet<&str> = argument_names(text).filter(|name| !is_known(name)).collect();
         for name in unknown.into_iter().take(MAX_DIAGNOSTICS.saturating_sub(self.found.len())) {
-            let hint = did_you_mean(name, self.arguments.keys().copied().chain(BuiltInArguments::NAMES));
+            let hint = did_you_mean(name, self.arguments.keys().copied().chain(self.of_metric.iter().copied()));
             let hint =
                 hint.as_deref().unwrap_or("add it to `spec.args`, or set it in each step that uses this template");
             self.warn(field, format!("argument {name:?} not found in spec.args"), hint);

@@ -1,7 +1,8 @@
 //! Test conversations in CSV and JSON Lines, and in files that name each other.
 
+use crate::api::ConversationQuery;
+use crate::api::analysis::RolloutAnalysis;
 use crate::api::analysis::conversation::TestCase;
-use crate::api::{ConversationQuery, RolloutAnalysis};
 use crate::manifest::read_cases;
 use crate::object::{Kind, Object, ObjectKey};
 

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::{TestServer, json_response, source};
 use crate::ids::RolloutId;
 use crate::measure::{Explanations, HttpMetricSource, MetricSource as _, SessionApi};
-use crate::rollout::input::measurement::{MeasuredQuantity, MeasurementRequest, MeasurementTarget};
+use crate::rollout::measurement::{MeasuredQuantity, MeasurementRequest, MeasurementTarget};
 use crate::workload::AgentSide;
 
 /// A session-api with these sessions and results. Only newer versions filter by variant, so no

@@ -13,17 +13,17 @@ use tokio::sync::Barrier;
 use tokio_tungstenite::tungstenite::Message;
 
 use super::{Reply, TestServer, json_response, source};
+use crate::api::MetricQuery;
+use crate::api::analysis::RolloutAnalysis;
 use crate::api::analysis::conversation::ChatProtocol;
-use crate::api::{MetricQuery, RolloutAnalysis};
 use crate::ids::{AgentKey, RolloutId};
 use crate::measure::port_forward::PortForwarder;
 use crate::measure::{
     Credentials, FailedAnswers, FinishedConversations, MeasurementAccess, MetricSource, Observation, SessionApi,
 };
 use crate::object::{Kind, Object, ObjectKey};
-use crate::rollout::input::measurement::{
-    ConversationPurpose, ConversationRequest, MeasuredQuantity, MeasuredValue, MeasurementRequest, MeasurementTarget,
-};
+use crate::rollout::input::measurement::{ConversationPurpose, ConversationRequest, MeasuredValue, MeasurementTarget};
+use crate::rollout::measurement::{MeasuredQuantity, MeasurementRequest};
 use crate::rollout::state::cases::TestedCases;
 use crate::workload::AgentSide;
 
@@ -444,7 +444,7 @@ async fn a_source_without_observe_gets_each_request_through_an_earlier_method() 
     let agent = Agent::new("http://127.0.0.1:1", "http://127.0.0.1:1", &format!("tests: [{REFUND}]"));
     let metric = |query| MeasuredQuantity::Metric { query, credentials: None };
     for (quantity, called) in [
-        (metric(super::prometheus("http://127.0.0.1:1")), "measure up == 1"),
+        (metric(MetricQuery::Prometheus { address: "http://a".to_owned(), query: "up".to_owned() }), "measure up == 1"),
         (metric(MetricQuery::ArenaEval { evaluation: "tone".to_owned() }), "score tone"),
         (MeasuredQuantity::Conversations(Box::new(agent.request.clone())), "measure test conversations"),
         (MeasuredQuantity::Connections(AgentSide::Stable), "count"),

@@ -1,5 +1,6 @@
 mod arena_eval;
 mod conversation;
+mod live_scores;
 mod login;
 mod pairwise;
 mod port_forward;
@@ -27,7 +28,7 @@ use tokio::net::TcpListener;
 use tokio::sync::Barrier;
 
 use super::*;
-use crate::api::{WebMethod, WebQuery};
+use crate::api::analysis::metric_providers::web::{WebMethod, WebQuery};
 use crate::object::Object;
 
 use server::{Reply, Shown, TestServer, certificate, response};
@@ -48,6 +49,9 @@ fn web(url: impl Into<String>) -> WebQuery {
         method: WebMethod::Get,
         headers: BTreeMap::new(),
         json_path: None,
+        params: BTreeMap::new(),
+        body: None,
+        total: None,
         timeout: SignedDuration::from_secs(30),
     }
 }
@@ -58,7 +62,7 @@ fn prometheus(address: impl Into<String>) -> MetricQuery {
 
 /// The value, or the error.
 async fn measure(query: WebQuery, credentials: Option<&Credentials>) -> Result<f64, String> {
-    Ok(source().value_of(&MetricQuery::Web(query), credentials).await?.value.get())
+    Ok(source().value_of(&MetricQuery::Web(query.into()), credentials).await?.value.get())
 }
 
 /// The error without the address of the server.
@@ -325,7 +329,7 @@ async fn link_local_addresses_and_metadata_services_are_refused() {
         assert!(why.ends_with(refused), "{why}");
         let mut source = source();
         Arc::get_mut(&mut source.client).unwrap().dns = Arc::new(FixedDns(address));
-        let found = source.value_of(&MetricQuery::Web(web("http://metrics.example/x")), None).await;
+        let found = source.value_of(&MetricQuery::Web(web("http://metrics.example/x").into()), None).await;
         assert_eq!(found, Err(format!("request to http://metrics.example failed: metrics.example {refused}")));
     }
     // Other spellings of 169.254.169.254.
@@ -347,7 +351,7 @@ async fn host_names_are_resolved() {
 #[tokio::test]
 async fn a_server_gets_16_requests_at_a_time() {
     let server = TestServer::always(Reply::Together(Arc::new(Barrier::new(16)))).await;
-    let (source, query) = (source(), MetricQuery::Web(web(&server.url)));
+    let (source, query) = (source(), MetricQuery::Web(web(&server.url).into()));
     let found = join_all((0..48).map(|_| source.value_of(&query, None))).await;
     assert!(found.iter().all(Result::is_ok), "{found:?}");
     assert_eq!(server.most_running(), 16);
@@ -358,7 +362,7 @@ async fn a_slow_server_only_delays_its_own_measurements() {
     let slow = TestServer::always(Reply::Silence).await;
     let fast = TestServer::always(Reply::Response(response("200 OK", "text/plain", "1"))).await;
     let source = source();
-    let of = |url: &str| MetricQuery::Web(WebQuery { timeout: SignedDuration::from_millis(500), ..web(url) });
+    let of = |url: &str| MetricQuery::Web(WebQuery { timeout: SignedDuration::from_millis(500), ..web(url) }.into());
     let (of_slow, of_fast) = (of(&slow.url), of(&fast.url));
     // The time limit of the last one starts when the others have ended.
     let late = join_all((0..17).map(|_| source.value_of(&of_slow, None)));

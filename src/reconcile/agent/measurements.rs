@@ -195,7 +195,7 @@ mod tests {
     use crate::cluster::simulated::SimulatedCluster;
     use crate::ids::RolloutId;
     use crate::measure::SimulatedMetrics;
-    use crate::rollout::measurement::{MeasuredQuantity, MeasurementTarget};
+    use crate::rollout::input::measurement::{MeasuredQuantity, MeasurementTarget};
     use crate::workload::AgentSide;
 
     #[test]

@@ -3,11 +3,11 @@
 use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
 
-use crate::api::duration::{after, parse_duration};
+use crate::api::duration::after;
 use crate::api::preset::{Preset, Safeguards};
 use crate::api::switches::is_suspended;
 use crate::api::version::maintains_stable;
-use crate::api::workload::{Isolation, has_workload_ref, pod_source, service_key};
+use crate::api::workload::{Isolation, has_workload_ref, progress_deadline, service_key};
 use crate::api::{AgentRuntime, AutoscalerKind, Autoscaling, FieldError, Rollout, Step, Version, names};
 use crate::ids::{AgentKey, Uid, Weight};
 use crate::object::{Kind, Object, ObjectKey};
@@ -25,26 +25,11 @@ use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::state::routing::{RouteRecord, Routing};
 use crate::workload::AgentSide;
 
-/// The default of `progressDeadlineSeconds` in Kubernetes.
-const DEFAULT_PROGRESS_DEADLINE: SignedDuration = SignedDuration::from_secs(600);
-
 /// How long proxies may need to follow a change of the routes.
 pub(crate) const PROPAGATION_TIME: SignedDuration = SignedDuration::from_secs(10);
 
 /// When to look again at routes that are not accepted.
 const ACCEPTANCE_RETRY: SignedDuration = SignedDuration::from_mins(1);
-
-/// How long the number of available candidate pods of `agent` may stay too small without growing.
-pub(crate) fn progress_deadline(agent: &Object) -> SignedDuration {
-    // Kubernetes only reports a missed deadline, while Serin reverts. So only a longer one counts.
-    let of_deployment =
-        pod_source(agent).template().and_then(|it| it.deployment_spec()["progressDeadlineSeconds"].as_i64());
-    agent
-        .annotation(names::PROGRESS_DEADLINE_ANNOTATION)
-        .and_then(|text| parse_duration(text).ok())
-        .filter(|deadline| !deadline.is_zero())
-        .unwrap_or_else(|| SignedDuration::from_secs(of_deployment.unwrap_or(0)).max(DEFAULT_PROGRESS_DEADLINE))
-}
 
 /// One agent with a valid spec.
 pub(crate) struct AgentContext<'a> {

@@ -1,13 +1,15 @@
 //! Requests for measurements. The engine finds their results in the next `World`.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use jiff::Timestamp;
 
+use crate::api::ConversationQuery;
+use crate::api::analysis::MetricQuery;
 use crate::api::analysis::conversation::{ChatProtocol, Pricing};
 use crate::api::analysis::verdict::Samples;
 use crate::api::analysis::verdict::comparison::PairCounts;
-use crate::api::{ConversationQuery, MetricQuery};
 use crate::decision::AnalysisPlace;
 use crate::ids::{AgentKey, MetricValue, RolloutId};
 use crate::object::Object;
@@ -63,13 +65,13 @@ pub struct AnalysisRun {
 
 /// A measurement that is due.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct MeasurementRequest {
+pub(crate) struct MeasurementRequest {
     /// Identifies the measurement.
-    pub target: MeasurementTarget,
+    pub(crate) target: MeasurementTarget,
     /// If this request is a retry, the time of the attempt that had no value.
-    pub repeats: Option<Timestamp>,
+    pub(crate) repeats: Option<Timestamp>,
     /// What to measure.
-    pub quantity: MeasuredQuantity,
+    pub(crate) quantity: MeasuredQuantity,
 }
 
 /// A measurement that will be due, if nothing changes before.
@@ -81,7 +83,7 @@ pub(crate) struct UpcomingMeasurement {
 
 /// What a measurement is about.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum MeasuredQuantity {
+pub(crate) enum MeasuredQuantity {
     /// A metric of a template.
     Metric {
         /// Where the value comes from, with all arguments replaced.
@@ -175,6 +177,8 @@ pub struct MeasuredDetails {
     pub(crate) sessions: Vec<ScoredSession>,
     /// Whether there is no value because the server has no data, as without requests.
     pub(crate) lacks_data: bool,
+    /// `Retry-After` of a response without a value.
+    pub(crate) retry_after: Option<Duration>,
 }
 
 /// A session with the mean of its scores.

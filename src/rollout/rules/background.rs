@@ -12,9 +12,10 @@ use std::mem;
 
 use jiff::Timestamp;
 
+use crate::api::analysis::Metric;
+use crate::api::analysis::rollout_analysis::check_background;
 use crate::api::duration::after;
-use crate::api::rollout_analysis::check_background;
-use crate::api::{AnalysisStep, Evidence, Metric, Standing, Step};
+use crate::api::{AnalysisStep, Evidence, Standing, Step};
 use crate::decision::{AnalysisPlace, RollbackReason};
 use crate::ids::Weight;
 use crate::object::Object;

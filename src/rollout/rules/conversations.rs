@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use crate::api::analysis::conversation::Pricing;
 use crate::api::analysis::placeholders::BuiltInArguments;
+use crate::api::analysis::{Metric, RolloutAnalysis};
 use crate::api::version::maintains_stable;
-use crate::api::{AgentRuntime, ConversationQuery, Evidence, Metric, Rollout, RolloutAnalysis};
+use crate::api::{AgentRuntime, ConversationQuery, Evidence, Rollout};
 use crate::ids::RolloutId;
 use crate::object::{Object, ObjectKey, short_hash};
 use crate::rollout::input::context::AgentContext;

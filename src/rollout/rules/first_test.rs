@@ -6,8 +6,9 @@
 
 use jiff::SignedDuration;
 
+use crate::api::Step;
+use crate::api::analysis::Metric;
 use crate::api::duration::after;
-use crate::api::{Metric, Step};
 use crate::object::short_hash;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::measurement::{ConversationPurpose, Measurement};

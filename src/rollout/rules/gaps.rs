@@ -1,7 +1,7 @@
 //! What a rollout has not checked before its promotion.
 
 use crate::api::analysis::coverage::not_checked;
-use crate::api::{Metric, RolloutAnalysis};
+use crate::api::analysis::{Metric, RolloutAnalysis};
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::state::side_records::SideRecord;
 use crate::text::some_of;

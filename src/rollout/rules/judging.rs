@@ -1,10 +1,11 @@
 //! What the result of a measurement counts as, and how a failure is worded.
 
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 
+use crate::api::analysis::Metric;
 use crate::api::analysis::verdict::Samples;
 use crate::api::analysis::verdict::comparison::ComparedSamples;
-use crate::api::{Evidence, Metric, Standing, SuccessCondition, VerdictRule};
+use crate::api::{Evidence, Standing, SuccessCondition, VerdictRule};
 use crate::ids::MetricValue;
 use crate::rollout::input::measurement::{MeasuredDetails, MeasuredValue, Measurement};
 use crate::rollout::state::cases::TestedCases;
@@ -47,6 +48,12 @@ impl MeasuredVersions<'_> {
     /// has a value.
     pub(super) fn lacks_data(self) -> bool {
         self.stable.into_iter().chain([self.candidate]).all(|it| it.details.lacks_data || it.result.is_ok())
+    }
+
+    /// How long a server has asked Serin to wait.
+    pub(super) fn retry_after(self) -> SignedDuration {
+        let waits = self.stable.into_iter().chain([self.candidate]).filter_map(|result| result.details.retry_after);
+        waits.max().unwrap_or_default().try_into().unwrap_or(SignedDuration::MAX)
     }
 
     fn compared(self, before: MetricRecords<'_>) -> Result<ComparedSamples, String> {

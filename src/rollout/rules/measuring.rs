@@ -7,9 +7,10 @@
 use jiff::{SignedDuration, Timestamp};
 
 use crate::api::analysis::placeholders::BuiltInArguments;
+use crate::api::analysis::{Metric, MetricQuery, RolloutAnalysis};
 use crate::api::duration::after;
 use crate::api::names::CREDENTIALS_ANNOTATION;
-use crate::api::{AnalysisStep, FieldError, Metric, MetricQuery, RolloutAnalysis};
+use crate::api::{AnalysisStep, FieldError};
 use crate::ids::{AgentKey, RolloutId};
 use crate::object::Object;
 use crate::rollout::facts::Fact;
@@ -33,6 +34,9 @@ pub(super) const RETRY: SignedDuration = SignedDuration::from_secs(30);
 /// The longest wait after an error of test conversations. It doubles until then, because each
 /// attempt costs money.
 const MAX_RETRY: SignedDuration = SignedDuration::from_mins(10);
+
+/// The longest `Retry-After` that Serin honours. Some stores have daily limits.
+const MAX_RETRY_AFTER: SignedDuration = SignedDuration::from_hours(24);
 
 /// The shortest time between two measurements of a metric.
 pub(super) const MIN_INTERVAL: SignedDuration = SignedDuration::from_secs(1);
@@ -152,9 +156,7 @@ impl<'a> Measuring<'a> {
                     let lacks_data = measured.is_some_and(MeasuredVersions::lacks_data);
                     self.note(format!("{}: {why}", metric.name), if lacks_data { Lack::Data } else { Lack::Answer });
                 }
-                let backs_off = metric.query.conversation().is_some() && !has_active_hotfix(self.agent);
-                let lasted = self.problem_since.filter(|_| backs_off);
-                let retry = lasted.map_or(retry, |since| at.duration_since(since).min(MAX_RETRY).max(retry));
+                let retry = measured.map_or(retry, |measured| self.wait_after_error(&next, measured));
                 // A comparison with stable can succeed now, because a hotfix does not need it.
                 let precedes_takeover =
                     matches!(self.agent.takeover, Some(TakeoverCause::NoAnswer { since }) if at < since);
@@ -163,7 +165,8 @@ impl<'a> Measuring<'a> {
             }
             None => {
                 // A share has no samples at the start.
-                let is_share = matches!(metric.query, MetricQuery::PrometheusShare { .. });
+                let is_share =
+                    matches!(metric.query, MetricQuery::PrometheusShare { .. }) || metric.query.reads_scores();
                 let first_at = after(since, if is_share { delay.max(interval) } else { delay });
                 record.last.last().map_or(first_at, |last| after(last.at, interval))
             }
@@ -192,6 +195,19 @@ impl<'a> Measuring<'a> {
             self.awaits_answer |= !metric.is_dry_run;
         }
         if measured.is_some() { Reading::Error } else { Reading::Open }
+    }
+
+    fn wait_after_error(&self, next: &NextMeasurement<'_>, measured: MeasuredVersions<'_>) -> SignedDuration {
+        let Metric { query, interval, .. } = next.metric;
+        if query.reads_scores() {
+            // Stores have rate limits, for which users choose the interval.
+            return measured.retry_after().clamp(MIN_INTERVAL, MAX_RETRY_AFTER).max(*interval);
+        }
+        let backs_off = query.conversation().is_some() && !has_active_hotfix(self.agent);
+        match self.problem_since {
+            Some(since) if backs_off => measured.candidate.at.duration_since(since).min(MAX_RETRY).max(next.retry),
+            _ => next.retry,
+        }
     }
 
     /// Plans the first attempt at a measurement. Conversations cost money, so the engine looks at

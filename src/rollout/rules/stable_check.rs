@@ -14,8 +14,9 @@
 
 use jiff::{SignedDuration, Timestamp};
 
+use crate::api::analysis::Metric;
 use crate::api::duration::{after, elapsed};
-use crate::api::{Metric, Pause, Step};
+use crate::api::{Pause, Step};
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::measurement::{ConversationPurpose, StableReply};
 use crate::rollout::input::pod::{Pod, PodState};

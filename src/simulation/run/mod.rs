@@ -10,10 +10,10 @@ use jiff::{SignedDuration, Timestamp};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 
+use crate::api::analysis::{Metric, RolloutAnalysis};
 use crate::api::candidate::pack_refs;
 use crate::api::names::candidate_deployment;
 use crate::api::prompt_pack::{PromptPack, resolve_pack};
-use crate::api::{Metric, RolloutAnalysis};
 use crate::clock::Clock;
 use crate::cluster::ClusterError;
 use crate::cluster::simulated::{ClusterFault, PodBehaviour, PodCount, SimulatedCluster};
@@ -147,7 +147,7 @@ impl Run {
         let agent = scenario.agent.clone();
         let metrics = Arc::new(Mutex::new(Vec::new()));
         let (values, cluster, key) = (Arc::clone(&metrics), Arc::clone(&simulation.cluster), agent.clone());
-        simulation.metrics.set_script(Box::new(move |request| {
+        simulation.metrics.set_values(Box::new(move |request| {
             let set = measure(&values.lock(), &request.target.metric, candidate_weight(&cluster, &key));
             set.unwrap_or_else(|| passing_value(&cluster, request))
         }));

@@ -146,7 +146,7 @@ fn is_history(value: &Value) -> bool {
 }
 
 /// The strings in `value`, but not its keys.
-pub(super) fn strings_mut(value: &mut Value) -> Vec<&mut String> {
+pub(crate) fn strings_mut(value: &mut Value) -> Vec<&mut String> {
     match value {
         Value::String(text) => vec![text],
         Value::Array(items) => items.iter_mut().flat_map(strings_mut).collect(),

@@ -4,18 +4,15 @@
 //! To add a provider:
 //!
 //! 1. Add a file here with a [`MetricProvider`], and list it in [`PROVIDERS`]. A service with its
-//!    own API becomes a [`WebQuery`]: a URL, headers, and the JSONPath of the number. API keys come
+//!    own API becomes a [`web::WebQuery`]: a request, and the JSONPath of the number. API keys come
 //!    from the fields `header.<name>` of the template's Secret.
 //! 2. Add its fields to `rolloutanalyses.yaml`, marked as `apply/added_fields.rs` describes.
 //! 3. If the request contains a time, write a variable in its place, and replace that in
 //!    [`MetricQuery::at`].
-//!
-//! `MetricQuery` and `WebQuery` are released and cannot grow. A provider that needs a request body,
-//! a signature or samples first needs successors of them and of `MeasurementRequest`.
 
 pub(crate) mod prometheus;
 mod query;
-mod web;
+pub(crate) mod web;
 
 use serde_json::Value;
 
@@ -24,7 +21,7 @@ use crate::api::analysis::provider_text::ProviderText;
 use crate::api::reader::SpecReader;
 use crate::object::Object;
 
-pub use query::{MetricQuery, WebMethod, WebQuery};
+pub(crate) use query::MetricQuery;
 
 /// If a metric sets several providers, the first in this list is used.
 pub(crate) const PROVIDERS: &[MetricProvider] = &[prometheus::PROVIDER, web::PROVIDER, ARENA_EVAL, CONVERSATION];

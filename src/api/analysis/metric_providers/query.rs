@@ -1,11 +1,10 @@
 //! What Serin asks a server for the value of a metric.
 
-use std::collections::BTreeMap;
-use std::fmt;
+use jiff::Timestamp;
 
-use jiff::{SignedDuration, Timestamp};
-
+use super::web::{TIME_ARGUMENTS, WebQuery};
 use crate::api::analysis::conversation::ConversationQuery;
+use crate::api::analysis::placeholders::argument_names;
 use crate::api::analysis::provider_text::{ProviderText, without_secrets};
 use crate::text::one_line;
 
@@ -15,7 +14,7 @@ pub(super) const RANGE_VARIABLE: &str = "$__range";
 
 /// Where the value of a metric comes from. Several providers can share a variant.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum MetricQuery {
+pub(crate) enum MetricQuery {
     /// The first sample of an instant query.
     Prometheus {
         /// The address of the server.
@@ -24,7 +23,7 @@ pub enum MetricQuery {
         query: String,
     },
     /// A number in the response of an HTTP endpoint.
-    Web(WebQuery),
+    Web(Box<WebQuery>),
     /// The average score of an evaluation of the candidate's sessions.
     ArenaEval {
         /// The id of the evaluation definition.
@@ -45,10 +44,10 @@ pub enum MetricQuery {
 
 impl MetricQuery {
     /// The query or URL for people. It ends up in commits, so URLs are shown without secrets.
-    pub fn describe(&self) -> String {
+    pub(crate) fn describe(&self) -> String {
         match self {
             Self::Prometheus { query, .. } => one_line(query),
-            Self::Web(WebQuery { url, .. }) => without_secrets(url).unwrap_or_else(|| "invalid URL".to_owned()),
+            Self::Web(web) => without_secrets(&web.url).unwrap_or_else(|| "invalid URL".to_owned()),
             Self::ArenaEval { evaluation } => one_line(evaluation),
             Self::PrometheusShare { events, total, .. } => one_line(&format!("({events}) / ({total})")),
             Self::Conversation(conversation) => one_line(&conversation.describe()),
@@ -65,6 +64,11 @@ impl MetricQuery {
         self.conversation().is_some_and(ConversationQuery::is_pairwise)
     }
 
+    /// Whether it reads a mean and a count from a store of scores.
+    pub(crate) fn reads_scores(&self) -> bool {
+        matches!(self, Self::Web(web) if web.total.is_some())
+    }
+
     /// `query` of the provider `prometheus`.
     pub(crate) fn promql(&self) -> Option<&str> {
         match self {
@@ -76,58 +80,45 @@ impl MetricQuery {
     /// The query for a measurement at `now`, in an analysis that began at `since`. The range is
     /// rounded down, so that it includes no sample from before the analysis.
     pub(crate) fn at(&self, since: Timestamp, now: Timestamp) -> Self {
-        let Self::PrometheusShare { address, events, total } = self else { return self.clone() };
-        let range = format!("{}s", now.duration_since(since).as_secs().max(1));
-        let [events, total] = [events, total].map(|query| query.replace(RANGE_VARIABLE, &range));
-        Self::PrometheusShare { address: address.clone(), events, total }
+        match self {
+            Self::PrometheusShare { address, events, total } => {
+                let range = format!("{}s", now.duration_since(since).as_secs().max(1));
+                let [events, total] = [events, total].map(|query| query.replace(RANGE_VARIABLE, &range));
+                Self::PrometheusShare { address: address.clone(), events, total }
+            }
+            Self::Web(web) => Self::Web(Box::new(web.at(since, now))),
+            Self::Prometheus { .. } | Self::ArenaEval { .. } | Self::Conversation(_) => self.clone(),
+        }
+    }
+
+    /// The arguments that only [`Self::at`] replaces.
+    pub(crate) fn time_arguments(&self) -> &'static [&'static str] {
+        if matches!(self, Self::Web(_)) { &TIME_ARGUMENTS } else { &[] }
+    }
+
+    /// The fields with a count or a mean that depends on none of the `arguments`.
+    pub(crate) fn fields_without(&self, arguments: &[&str]) -> Vec<&'static str> {
+        let fields = match self {
+            Self::PrometheusShare { events, total, .. } => {
+                vec![("prometheus.query", events.clone()), ("prometheus.totalQuery", total.clone())]
+            }
+            Self::Web(web) => web.sample_texts(),
+            Self::Prometheus { .. } | Self::ArenaEval { .. } | Self::Conversation(_) => Vec::new(),
+        };
+        let has_any = |text: &str| argument_names(text).any(|name| arguments.contains(&name));
+        fields.into_iter().filter(|(_, text)| !has_any(text)).map(|(field, _)| field).collect()
     }
 
     /// The texts that can have placeholders.
     pub(crate) fn texts_mut(&mut self) -> Vec<(ProviderText, &mut String)> {
         match self {
             Self::Prometheus { address, query } => vec![(ProviderText::Url, address), (ProviderText::Query, query)],
-            Self::Web(WebQuery { url, headers, json_path, .. }) => {
-                let headers = headers.values_mut().map(|value| (ProviderText::HeaderValue, value));
-                let path = json_path.iter_mut().map(|path| (ProviderText::JsonPath, path));
-                headers.chain([(ProviderText::Url, url)]).chain(path).collect()
-            }
+            Self::Web(web) => web.texts_mut(),
             Self::ArenaEval { evaluation } => vec![(ProviderText::Name, evaluation)],
             Self::PrometheusShare { address, events, total } => {
                 vec![(ProviderText::Url, address), (ProviderText::Query, events), (ProviderText::Query, total)]
             }
             Self::Conversation(query) => query.texts_mut(),
         }
-    }
-}
-
-/// `provider.web`.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct WebQuery {
-    /// The URL.
-    pub url: String,
-    /// The request method.
-    pub method: WebMethod,
-    /// The request headers.
-    pub headers: BTreeMap<String, String>,
-    /// The path of the number in a JSON response. `None`: the response is the number.
-    pub json_path: Option<String>,
-    /// How long the request may take.
-    pub timeout: SignedDuration,
-}
-
-/// `provider.web.method`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[expect(missing_docs, reason = "the names explain themselves")]
-pub enum WebMethod {
-    Get,
-    Post,
-}
-
-impl fmt::Display for WebMethod {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Get => "GET",
-            Self::Post => "POST",
-        })
     }
 }

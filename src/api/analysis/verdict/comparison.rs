@@ -3,8 +3,8 @@
 use serde_json::Value;
 
 use super::{Evidence, Samples, Standing, VerdictRule, rounded};
-use crate::api::analysis::placeholders::{argument_names, fill_known};
-use crate::api::analysis::rollout_analysis::MetricQuery;
+use crate::api::analysis::MetricQuery;
+use crate::api::analysis::placeholders::fill_known;
 use crate::api::analysis::success_condition::SuccessCondition;
 use crate::api::reader::SpecReader;
 use crate::ids::MetricValue;
@@ -177,12 +177,11 @@ impl SpecReader {
             );
         }
         let mut live_query = query.conversation().is_none().then(|| query.clone());
-        if let MetricQuery::PrometheusShare { events, total, .. } = query {
-            let selects = |text| argument_names(text).any(|name| VERSION_ARGUMENTS.iter().any(|it| it.0 == name));
-            for (field, _) in [("query", &*events), ("totalQuery", &*total)].iter().filter(|it| !selects(it.1)) {
-                let why = "must select the version to compare, as in track=\"{{args.track}}\"";
-                self.error(format!("{path}.provider.prometheus.{field}"), why);
-            }
+        for field in query.fields_without(&VERSION_ARGUMENTS.map(|(name, _)| name)) {
+            let why = "must select the version to compare, as in track=\"{{args.track}}\"";
+            self.error(format!("{path}.provider.{field}"), why);
+        }
+        if matches!(query, MetricQuery::PrometheusShare { .. } | MetricQuery::Web(_)) {
             for (side, query) in [query].into_iter().chain(&mut live_query).enumerate() {
                 let value_of = |name: &str| Some(VERSION_ARGUMENTS.iter().find(|it| it.0 == name)?.1[side]);
                 query.texts_mut().into_iter().for_each(|(_, text)| *text = fill_known(text, value_of));

@@ -11,7 +11,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::api::analysis::metric_providers::{MetricProvider, MetricQuery};
+use crate::api::analysis::metric_providers::MetricQuery;
 use crate::api::analysis::success_condition::SuccessCondition;
 use crate::api::reader::SpecReader;
 use crate::ids::MetricValue;
@@ -229,12 +229,10 @@ impl SpecReader {
                 self.error(format!("{path}.provider.prometheus"), "a verdict needs samples; set `totalQuery`");
                 return None;
             }
+            MetricQuery::Web(web) if web.total.is_some() => u32::MAX,
             MetricQuery::Web(_) => {
-                let name = MetricProvider::of(&metric["provider"])?.name;
-                self.error(
-                    format!("{path}.verdict"),
-                    format!("a verdict needs samples, and the provider `{name}` has none"),
-                );
+                let why = "a verdict needs samples, and the provider `web` has none without `totalPath`";
+                self.error(format!("{path}.verdict"), why);
                 return None;
             }
         };

@@ -9,10 +9,11 @@
 
 use jiff::{SignedDuration, Timestamp};
 
+use crate::api::analysis::Metric;
 use crate::api::analysis::several_series::SeveralSeries;
 use crate::api::duration::after;
 use crate::api::names::resume_value;
-use crate::api::{AnalysisStep, Metric, Standing};
+use crate::api::{AnalysisStep, Standing};
 use crate::decision::{AnalysisPlace, MetricSummary, RollbackReason};
 use crate::object::Object;
 use crate::rollout::facts::Fact;

@@ -120,7 +120,7 @@ spec:
                           compareWithStable: # not in Omnia
                             description: >-
                               Compares the candidate's mean with the stable version's mean instead of the threshold in successCondition.
-                              Prometheus queries select the version with {{args.track}} or {{args.variant}}.
+                              Prometheus and web queries select the version with {{args.track}} or {{args.variant}}.
                             type: object
                             properties:
                               margin: { type: number, description: "The amount by which the candidate's mean may be worse, between 0 and 1. Defaults to 0.1." }
@@ -150,6 +150,13 @@ spec:
                                 type: object
                                 additionalProperties: { type: string }
                               jsonPath: { type: string, description: "The path to the number in a JSON response, such as {.data.score}. If omitted, the response must be a number." }
+                              params: # not in Omnia
+                                description: Parameters to add to the URL. Values support {{args.<name>}} placeholders, and are then URL-encoded.
+                                type: object
+                                additionalProperties: { type: string }
+                              body: { type: object, x-kubernetes-preserve-unknown-fields: true, description: "The JSON request body. Requires the POST method. Strings support {{args.<name>}} placeholders." } # not in Omnia
+                              totalPath: { type: string, minLength: 1, description: "The path to the number of scores. If set, jsonPath selects their mean, from 0 to 1, and the metric can have a verdict." } # not in Omnia
+                              totalBody: { type: object, x-kubernetes-preserve-unknown-fields: true, description: "The JSON body of a separate request, whose response contains totalPath." } # not in Omnia
                               timeout: { type: integer, format: int32, default: 30, description: "The timeout in seconds, at most 300." }
                           arenaEval:
                             description: The average evaluation score of the candidate's sessions.
