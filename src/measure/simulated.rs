@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 
 use super::no_value::NoValue;
 use crate::api::analysis::MetricQuery;
-use crate::api::analysis::conversation::{Answer, TestTurn};
+use crate::api::analysis::conversation::{Answer, TestTurn, TokenCounts};
 use crate::api::analysis::verdict::Samples;
 use crate::api::analysis::verdict::comparison::PairCounts;
 use crate::ids::MetricValue;
@@ -40,12 +40,17 @@ pub struct SimulatedMetrics {
     pub(crate) lacks_data: AtomicBool,
 }
 
+/// Each byte is a token.
 struct ScriptedAgent(AnswerScript, AgentSide);
 
 #[async_trait]
 impl Respondent for ScriptedAgent {
     async fn converse(&self, _id: &str, turns: &[TestTurn], _: &mut RequestCounts) -> Result<Vec<Answer>, String> {
-        let answer = |turn: &TestTurn| Answer { cost: Some(0.0), ..(self.0)(self.1, &turn.message).into() };
+        let answer = |turn: &TestTurn| {
+            let text = (self.0)(self.1, &turn.message);
+            let tokens = TokenCounts { input: Some(turn.message.len() as u64), output: Some(text.len() as u64) };
+            Answer { cost: Some(0.0), tokens, ..text.into() }
+        };
         Ok(turns.iter().map(answer).collect())
     }
 }

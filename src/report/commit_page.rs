@@ -74,7 +74,7 @@ impl RolloutLine {
     /// The same line with the worst comparison in `history`, if that is of the same rollout.
     pub(crate) fn with_comparison(self, history: Option<&RolloutHistory>) -> Self {
         let all = history.filter(|it| it.rollout == self.rollout).into_iter().flat_map(RolloutHistory::comparisons);
-        Self { comparison: all.max_by_key(|it| (it.tally.is_worse(), it.tally.losses)), ..self }
+        Self { comparison: all.max_by_key(|it| (it.is_worse(), it.tally.losses)), ..self }
     }
 
     /// The same rollout, which has ended without a promotion or a rollback.
@@ -149,7 +149,7 @@ pub(crate) fn comment(cluster: &ClusterName, mut lines: Vec<RolloutLine>) -> Str
 }
 
 fn comparison(agent: &AgentKey, result: PairwiseResult) -> String {
-    let summary = format!("\nAgainst stable, {} {}.\n", code_cell(&agent.to_string()), result.tally);
+    let summary = format!("\nAgainst stable, {} {result}.\n", code_cell(&agent.to_string()));
     let rows = String::from_iter(
         result.into_worst().map(|case| table_row(case.texts().unwrap_or([&case.name, "-", "-", "-"]))),
     );

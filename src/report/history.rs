@@ -390,7 +390,7 @@ impl RolloutHistory {
             let remark = format!("{}: {}.", metric.record.name, warnings.join("; ").trim_end_matches('.'));
             (!warnings.is_empty()).then_some(remark)
         });
-        let losses = self.comparisons().filter(|it| it.tally.is_worse()).take(1).flat_map(PairwiseResult::into_worst);
+        let losses = self.comparisons().filter(|it| it.is_worse()).take(1).flat_map(PairwiseResult::into_worst);
         self.steps.iter().map(line).chain(remarks).chain(losses.map(|case| loss_line(&case))).collect()
     }
 

@@ -18,6 +18,11 @@ pub(crate) fn check(path: &str) -> Result<(), String> {
     select(&Value::Null, path).map(drop)
 }
 
+/// Whether a path starts with a filter.
+pub(crate) fn filters_root(path: &str) -> bool {
+    path.trim_start_matches(['{', '$', '@', '.', ' ']).starts_with("[?")
+}
+
 /// The number or numeric string that `path` selects, as text.
 pub(crate) fn select_number(document: &Value, path: &str) -> Result<String, String> {
     let found = select(document, path)?;

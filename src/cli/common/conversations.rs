@@ -1,6 +1,8 @@
 //! The agent and the judge that `serin eval` and `serin init` talk to.
 
 use std::collections::BTreeMap;
+use std::fs;
+use std::path::Path;
 use std::sync::Arc;
 
 use base64::Engine as _;
@@ -10,8 +12,9 @@ use url::Position;
 use crate::api::analysis::conversation::{ChatProtocol, ConversationQuery, JudgeApi, JudgeModel, Pricing};
 use crate::api::analysis::provider_text::parse_url;
 use crate::cli::exit::{Failure, not_found, usage};
+use crate::encoding::text_of;
 use crate::measure::Credentials;
-use crate::measure::conversation::{AgentEndpoint, AgentLogin, AgentServer, EndpointSettings};
+use crate::measure::conversation::{AgentEndpoint, AgentLogin, AgentServer, EndpointSettings, MAX_PROMPT_BYTES};
 use crate::object::{Kind, Object, ObjectKey};
 
 pub(crate) const JUDGE_KEY: &str = "SERIN_JUDGE_API_KEY";
@@ -156,4 +159,13 @@ pub(crate) fn invalid(flag: &str, why: &str) -> Failure {
 /// The value of a variable, unless it is blank.
 pub(crate) fn secret(value: Option<String>) -> Option<String> {
     value.map(|value| value.trim().to_owned()).filter(|value| !value.is_empty())
+}
+
+/// Reads the file of `--prompt`.
+pub(crate) fn read_prompt(file: &Path) -> Result<String, Failure> {
+    let text = text_of(fs::read(file)).map_err(|why| not_found(format!("cannot read {}: {why}", file.display())))?;
+    if text.trim().len() > MAX_PROMPT_BYTES {
+        return Err(invalid("--prompt", &format!("the prompt is larger than {} KiB", MAX_PROMPT_BYTES / 1024)));
+    }
+    Ok(text.trim().to_owned())
 }

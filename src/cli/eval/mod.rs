@@ -19,7 +19,7 @@ use std::path::{Path, PathBuf};
 use clap::ValueEnum;
 
 use crate::cli::common::connect::connection;
-use crate::cli::common::conversations::{AgentAddress, invalid};
+use crate::cli::common::conversations::{AgentAddress, invalid, read_prompt};
 use crate::cli::common::runtime::single_thread_runtime;
 use crate::cli::exit::{ExitStatus, Failure};
 use crate::settings::{Environment, GivenSettings, setting_flags};
@@ -101,16 +101,23 @@ pub(crate) struct EvalCommand {
     /// With --rendered: start the pod without asking
     #[arg(short, long, conflicts_with = "url")]
     yes: bool,
+    /// File containing the baseline's prompt, for the judge of a pairwise comparison
+    #[arg(long, value_name = "FILE")]
+    prompt: Option<PathBuf>,
 }
 
 impl EvalCommand {
+    fn stable_prompt(&self, here: &Path) -> Result<Option<String>, Failure> {
+        self.prompt.as_ref().map(|file| read_prompt(&here.join(file))).transpose()
+    }
+
     pub(super) fn run(&self, given: &GivenSettings, environment: &Environment) -> Result<ExitStatus, Failure> {
         let here = &environment.current_dir;
         match &self.rendered {
             Some(file) => {
                 single_thread_runtime()?.block_on(rendered::run(self, file, here, &connection(given, environment)))
             }
-            None => run(&self.common, here, |name| std::env::var(name).ok()),
+            None => run_at_urls(&self.common, self.stable_prompt(here)?, here, |name| std::env::var(name).ok()),
         }
     }
 }
@@ -131,13 +138,23 @@ pub enum EvalFormat {
 /// # Errors
 /// If the flags or the tests are invalid. A case without an answer is no error.
 pub fn run(args: &EvalArgs, here: &Path, variable: impl Fn(&str) -> Option<String>) -> Result<ExitStatus, Failure> {
+    run_at_urls(args, None, here, variable)
+}
+
+fn run_at_urls(
+    args: &EvalArgs,
+    stable_prompt: Option<String>,
+    here: &Path,
+    variable: impl Fn(&str) -> Option<String>,
+) -> Result<ExitStatus, Failure> {
     let agent = AgentAddress::parse(&args.url).map_err(|why| invalid("--url", &why))?;
     let baseline = args.baseline_url.as_deref().map(AgentAddress::parse).transpose();
     let baseline = baseline.map_err(|why| invalid("--baseline-url", &why))?;
     let template = LocalTemplate::find(args, None, here)?;
     let tests = template.tests(args, &TestScope { agent: template.named_agent(), has_baseline: baseline.is_some() })?;
     single_thread_runtime()?.block_on(async {
-        let suite = Suite::prepare(args, tests, &EvalSecrets { variable: &variable, cluster: None }).await?;
+        let suite =
+            Suite::prepare(args, tests, stable_prompt, &EvalSecrets { variable: &variable, cluster: None }).await?;
         suite.run(&agent, baseline.as_ref()).await?.print(args.output)
     })
 }

@@ -2,35 +2,60 @@
 
 use serde::Serialize;
 
-use crate::api::analysis::pairwise::PairTally;
+use crate::api::Standing;
 use crate::measure::FailedAnswers;
-use crate::measure::conversation::{JudgedPair, check_stable, sum_up_pairs};
-use crate::rollout::state::pairwise::ComparedCase;
+use crate::measure::conversation::{JudgedPair, MissingEvidence, PairwiseTask, sum_up_pairs};
+use crate::rollout::state::pairwise::{ComparedCase, PairwiseResult};
 use crate::text::render_columns;
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct PairwiseReport {
+    /// Without its cases.
     #[serde(flatten)]
-    tally: PairTally,
-    pub(super) worse: bool,
+    result: PairwiseResult,
+    worse: bool,
     detectable_percent: Option<u32>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    exceeds_token_ratio: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) error: Option<String>,
+    /// Whether a rollout would not go on. With an error, only assertions can show that.
+    #[serde(skip)]
+    pub(super) fails: bool,
     #[serde(skip)]
     worst: Vec<ComparedCase>,
 }
 
 impl PairwiseReport {
-    pub(super) fn new(pairs: Vec<JudgedPair>) -> Self {
-        let (error, result) = (check_stable(&pairs).err(), sum_up_pairs(pairs, FailedAnswers::Quoted));
-        let (tally, worst) = (result.tally, result.into_worst().collect());
-        Self { tally, worse: tally.is_worse(), detectable_percent: tally.detectable_percent(), error, worst }
+    pub(super) fn new(task: PairwiseTask<'_>, pairs: &[JudgedPair], missing: Option<MissingEvidence>) -> Self {
+        let verdict = task.settings.verdict;
+        let result = sum_up_pairs(pairs, verdict, FailedAnswers::Quoted);
+        let tokens = task.settings.token_condition().zip(result.token_ratio());
+        let exceeds_token_ratio = tokens.is_some_and(|(condition, ratio)| !condition.is_met_by(ratio));
+        let stops = result.fails(verdict) || result.standing == Some(Standing::Held) || exceeds_token_ratio;
+        Self {
+            worse: result.is_worse(),
+            detectable_percent: if verdict.is_none() && missing.is_none() { result.detectable_percent() } else { None },
+            exceeds_token_ratio,
+            fails: if missing.is_some() { task.fails_assertions(pairs) } else { stops },
+            worst: result.clone().into_worst().collect(),
+            result: PairwiseResult {
+                cases: Vec::new(),
+                standing: if missing.is_none() { result.standing } else { None },
+                ..result
+            },
+            error: missing.map(|missing| missing.to_string()),
+        }
     }
 
     pub(super) fn summary(&self) -> String {
-        let verdict = if self.worse { "worse than the baseline: " } else { "" };
-        self.error.clone().unwrap_or_else(|| format!("{verdict}{}", self.tally))
+        match &self.error {
+            Some(error) => error.clone(),
+            None if self.worse => format!("worse than the baseline: {}", self.result),
+            None if self.exceeds_token_ratio => format!("exceeds maxTokenRatio: {}", self.result),
+            None => self.result.to_string(),
+        }
     }
 
     /// The worst cases, with both answers.

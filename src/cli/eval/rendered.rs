@@ -75,7 +75,7 @@ pub(super) async fn run(
     let no_app = format!("the tests compare with the running app; check the namespace and {}", connection.describe());
     AppPod::find(cluster, &plan.agent).await.map_err(|failure| failure.hint(&no_app))?;
     let secrets = EvalSecrets { variable: &|name| std::env::var(name).ok(), cluster: Some(cluster) };
-    let suite = Suite::prepare(args, tests, &secrets).await?;
+    let suite = Suite::prepare(args, tests, command.stable_prompt(here)?, &secrets).await?;
     confirm(command, plan, connection)?;
 
     // 3. Test the pod. The app's pods can be replaced while it starts.

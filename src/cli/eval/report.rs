@@ -55,6 +55,8 @@ pub(super) struct MetricReport {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "camelCase")]
 enum EvalResult {
+    /// A case that `pairwise` leaves out.
+    Skipped,
     Passed,
     Failed,
     Error,
@@ -71,26 +73,28 @@ pub(super) struct CaseReport {
     #[serde(skip_serializing_if = "Option::is_none")]
     baseline: Option<AttemptReport>,
     #[serde(skip_serializing_if = "Option::is_none", serialize_with = "outcome_and_reason")]
-    pairwise: Option<JudgedPair>,
+    pub(super) pairwise: Option<JudgedPair>,
     #[serde(skip)]
     pub(super) warnings: Vec<String>,
 }
 
 fn outcome_and_reason<S: Serializer>(pair: &Option<JudgedPair>, serializer: S) -> Result<S::Ok, S::Error> {
-    pair.as_ref().map(|it| json!({"outcome": it.outcome, "reason": it.quoted.judge})).serialize(serializer)
+    let outcome = |pair: &JudgedPair| if pair.is_left_out() { json!("leftOut") } else { json!(pair.outcome) };
+    pair.as_ref().map(|pair| json!({"outcome": outcome(pair), "reason": pair.reason()})).serialize(serializer)
 }
 
 impl EvalResult {
     fn of_pairwise(report: &PairwiseReport) -> Self {
         match report {
+            PairwiseReport { fails: true, .. } => Self::Failed,
             PairwiseReport { error: Some(_), .. } => Self::Error,
-            PairwiseReport { worse: true, .. } => Self::Failed,
             PairwiseReport { .. } => Self::Passed,
         }
     }
 
     fn to_junit(self) -> TestCaseStatus {
         match self {
+            Self::Skipped => TestCaseStatus::skipped(),
             Self::Passed => TestCaseStatus::success(),
             Self::Failed => TestCaseStatus::non_success(NonSuccessKind::Failure),
             Self::Error => TestCaseStatus::non_success(NonSuccessKind::Error),
@@ -136,6 +140,7 @@ impl AttemptReport {
 
     fn word(&self) -> &'static str {
         match self.result {
+            EvalResult::Skipped => "skipped",
             EvalResult::Passed => "passed",
             EvalResult::Failed => "failed",
             EvalResult::Error => "error",
@@ -175,7 +180,13 @@ impl CaseReport {
         let messages = case.turns.iter().map(|turn| turn.message.clone()).collect();
         match result {
             Ok(CaseResult { candidate, stable, judged, warnings }) => {
-                let agent = AttemptReport::new(Ok(candidate));
+                let agent = match &judged {
+                    Some(pair) if pair.is_ungraded() => AttemptReport {
+                        result: EvalResult::Skipped,
+                        ..AttemptReport::new(Err(pair.reason().to_owned()))
+                    },
+                    Some(_) | None => AttemptReport::new(Ok(candidate)),
+                };
                 let baseline = stable.map(AttemptReport::new);
                 Self { name, required, messages, agent, baseline, pairwise: judged, warnings }
             }
@@ -192,6 +203,13 @@ impl CaseReport {
             (self.agent.result, self.agent.failure) = (EvalResult::Failed, why);
         }
         self
+    }
+
+    /// Too many skipped cases are errors.
+    pub(super) fn count_skip_as_error(&mut self) {
+        if self.agent.result == EvalResult::Skipped {
+            self.agent.result = EvalResult::Error;
+        }
     }
 
     fn fails_the_metric(&self) -> bool {
@@ -233,7 +251,7 @@ impl CaseReport {
             rows.extend(text.map(|text| quoted_row(&name, text)));
         };
         for (name, attempt) in &agents {
-            let label = if attempt.result == EvalResult::Error { "has no result" } else { "fails" };
+            let label = if attempt.result == EvalResult::Failed { "fails" } else { "has no result" };
             add(format!("{name} {label}"), attempt.failure.as_ref());
         }
         if let Some(index) = agents.iter().find_map(|(_, attempt)| attempt.turn).map(|turn| turn - 1) {
@@ -253,12 +271,11 @@ fn quoted_row(label: &str, text: &str) -> [String; 2] {
 }
 
 impl MetricReport {
-    pub(super) fn new(metric: &Metric, cases: Vec<CaseReport>) -> Self {
+    pub(super) fn new(metric: &Metric, cases: Vec<CaseReport>, pairwise: Option<PairwiseReport>) -> Self {
         let count = |result| cases.iter().filter(|case| case.agent.result == result).count();
         let counted = without_shared_errors(cases.iter().collect(), |case| case.pairwise.as_ref()).len();
         let value = MetricValue::new(count(EvalResult::Passed) as f64 / counted as f64);
         let value = value.filter(|_| count(EvalResult::Error) == 0);
-        let pairwise = cases.iter().map(|case| case.pairwise.clone()).collect::<Option<_>>().map(PairwiseReport::new);
         let of_cases = match value {
             None => EvalResult::Error,
             Some(value) if metric.condition.is_met_by(value) && !cases.iter().any(CaseReport::fails_the_metric) => {
@@ -326,7 +343,11 @@ impl MetricReport {
     fn summary(&self) -> String {
         let count = |result| self.cases.iter().filter(|case| case.agent.result == result).count();
         let (name, condition) = (without_controls(&self.name), &self.condition);
-        let passed = format!("{} of {} passed", count(EvalResult::Passed), counted(self.cases.len(), "case"));
+        let passed = format!(
+            "{} of {} passed",
+            count(EvalResult::Passed),
+            counted(self.cases.len() - count(EvalResult::Skipped), "case")
+        );
         let baseline = self.cases.iter().filter_map(|case| case.baseline.as_ref()).collect::<Vec<_>>();
         let of_baseline = baseline.iter().filter(|attempt| attempt.result == EvalResult::Passed).count();
         let passed = if baseline.is_empty() { passed } else { format!("{passed} (baseline: {of_baseline})") };
@@ -385,7 +406,7 @@ impl EvalReport {
 
     fn status(&self) -> ExitStatus {
         match self.metrics.iter().filter(|metric| !metric.dry_run).map(|metric| metric.result).max() {
-            None | Some(EvalResult::Passed) => ExitStatus::Ok,
+            None | Some(EvalResult::Skipped | EvalResult::Passed) => ExitStatus::Ok,
             Some(EvalResult::Failed) => ExitStatus::Findings,
             Some(EvalResult::Error) => ExitStatus::Unavailable,
         }

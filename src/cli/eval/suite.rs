@@ -1,12 +1,13 @@
 //! Runs the cases of a template, with the credentials for the agent and the judge.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use futures::{StreamExt as _, stream};
 use indicatif::{ProgressBar, ProgressStyle};
 
 use super::EvalArgs;
+use super::pairwise::PairwiseReport;
 use super::report::{CaseReport, EvalReport, MetricReport, check_stream_ends};
 use super::template::{FoundTests, MetricTests};
 use crate::cli::common::connect::cluster_failure;
@@ -19,7 +20,10 @@ use crate::clock::{Clock as _, SystemClock};
 use crate::cluster::ClusterReader as _;
 use crate::cluster::api_server::ApiServer;
 use crate::ids::AgentKey;
-use crate::measure::conversation::{AgentLogin, CaseLog, CaseRunner, Comparison, Judge, Respondent, judge_key};
+use crate::measure::conversation::{
+    AgentLogin, CaseLog, CaseRounds, CaseRunner, Comparison, Judge, MissingEvidence, PairwiseTask, Respondent,
+    judge_key, refusal_warning,
+};
 use crate::measure::{Credentials, HttpMetricSource, MetadataServices};
 use crate::object::{Kind, Object, ObjectKey};
 use crate::workload::credential_secret;
@@ -82,6 +86,7 @@ pub(super) struct Suite {
     agent: AgentKey,
     metrics: Vec<PreparedMetric>,
     source: HttpMetricSource,
+    stable_prompt: Option<String>,
 }
 
 struct PreparedMetric {
@@ -94,6 +99,7 @@ impl Suite {
     pub(super) async fn prepare(
         args: &EvalArgs,
         found: FoundTests,
+        stable_prompt: Option<String>,
         secrets: &EvalSecrets<'_>,
     ) -> Result<Self, Failure> {
         let source = HttpMetricSource::new(MetadataServices::Refused);
@@ -105,10 +111,10 @@ impl Suite {
             let judge_key = secrets.of_judge(args, &found.agent, &tests).await?;
             metrics.push(PreparedMetric { tests, login, judge_key });
         }
-        Ok(Self { template: found.template, agent: found.agent, metrics, source })
+        Ok(Self { template: found.template, agent: found.agent, metrics, source, stable_prompt })
     }
 
-    /// Runs each case once.
+    /// Runs each case at most once.
     pub(super) async fn run(
         &self,
         agent: &AgentAddress,
@@ -118,6 +124,7 @@ impl Suite {
             ProgressStyle::with_template("running conversations {wide_bar} {pos}/{len}").expect("a valid template");
         let progress =
             ProgressBar::new(self.metrics.iter().map(|metric| metric.tests.cases.len() as u64).sum()).with_style(style);
+        let stable_prompt = self.stable_prompt.as_deref();
         let mut report = EvalReport { template: self.template.clone(), metrics: Vec::new() };
         for PreparedMetric { tests, login, judge_key } in &self.metrics {
             let endpoint = |address: &AgentAddress| {
@@ -130,16 +137,24 @@ impl Suite {
                 candidate: &candidate,
                 stable: baseline.as_ref().map(|baseline| baseline as &dyn Respondent),
                 judge: judge.transpose().map_err(usage)?,
-                comparison: match &tests.query.pairwise_purpose {
-                    Some(purpose) if baseline.is_some() => Comparison::Pairwise(purpose),
+                comparison: match &tests.query.pairwise {
+                    Some(settings) if baseline.is_some() => Comparison::Pairwise(PairwiseTask {
+                        settings,
+                        stable_prompt,
+                        condition: Some(&tests.metric.condition),
+                    }),
                     _ => Comparison::OfAll,
                 },
             };
             if tests.query.is_pairwise() && baseline.is_none() {
                 print_note("note: without --baseline-url, `pairwise` compares nothing");
+            } else if tests.query.includes_prompt() && stable_prompt.is_none() {
+                print_note("note: `includePrompt` needs --prompt FILE outside a rollout");
             }
             let log = CaseLog::default();
-            runner.prepare(&log).await.map_err(|why| Failure::message(ExitStatus::Unavailable, why))?;
+            for warning in runner.prepare(&log).await.map_err(|why| Failure::message(ExitStatus::Unavailable, why))? {
+                warn(&progress, &warning);
+            }
             report.metrics.push(run_cases(&runner, tests, &log, &progress).await);
         }
         progress.finish_and_clear();
@@ -155,19 +170,27 @@ async fn run_cases(
 ) -> MetricReport {
     let run = format!("eval-{}", SystemClock.now().as_millisecond());
     let id_of = |number: usize| format!("{run}-{number}");
-    let results = tests.cases.iter().enumerate().map(|(number, case)| {
-        let id = id_of(number);
-        async move { (number, CaseReport::new(case, runner.run(&id, case, log).await)) }
-    });
-    let results = stream::iter(results).buffer_unordered(tests.query.concurrency as usize).inspect(|(_, case)| {
-        progress.inc(1);
-        // The log of a pipeline has no bar.
-        if progress.is_hidden() {
-            print_note(&format!("{}/{} {}", progress.position(), progress.length().unwrap_or(0), case.headline()));
+    let verdict = runner.pairwise().and_then(|task| task.settings.verdict);
+    // Each run has the same order, so that a person can repeat it.
+    let rounds = CaseRounds::new(&Vec::from_iter(&tests.cases), verdict, &tests.metric.name);
+    let mut results = BTreeMap::<usize, CaseReport>::new();
+    // `None` without `pairwise`, or after an error.
+    let mut pairs = Some(Vec::new());
+    while let Some(known) = &pairs {
+        let round = rounds.next(|number| results.contains_key(&number), known);
+        if round.is_empty() {
+            break;
         }
-    });
-    let mut results: Vec<(usize, CaseReport)> = results.collect().await;
-    results.sort_by_key(|(number, _)| *number);
+        let reports = stream::iter(round).map(async |number| {
+            let case = &tests.cases[number];
+            let report = CaseReport::new(case, runner.run(&id_of(number), case, log).await);
+            show_progress(progress, &report);
+            (number, report)
+        });
+        results.extend(reports.buffer_unordered(tests.query.concurrency as usize).collect::<Vec<_>>().await);
+        pairs = results.values().map(|case| case.pairwise.clone()).collect();
+    }
+    progress.inc((tests.cases.len() - results.len()) as u64);
     let cases = results.into_iter().map(|(number, case)| case.blamed_for(log.refusals.blame(&id_of(number))));
     let mut cases = Vec::from_iter(cases);
     if runner.stable.is_none()
@@ -176,7 +199,28 @@ async fn run_cases(
         progress.suspend(|| print_note(note));
     }
     for warning in BTreeSet::from_iter(cases.iter().flat_map(|case| &case.warnings)) {
-        progress.suspend(|| print_note(&format!("warning: {warning}")));
+        warn(progress, warning);
     }
-    MetricReport::new(&tests.metric, cases)
+    let Some((task, pairs)) = runner.pairwise().zip(pairs) else {
+        return MetricReport::new(&tests.metric, cases, None);
+    };
+    let missing = task.check(&pairs, rounds.planned(), runner.judge.as_ref(), &log.qualifications).await.err();
+    if matches!(missing, Some(MissingEvidence::Refusals { .. })) {
+        cases.iter_mut().for_each(CaseReport::count_skip_as_error);
+    } else if let Some(warning) = refusal_warning(&pairs) {
+        warn(progress, &warning);
+    }
+    MetricReport::new(&tests.metric, cases, Some(PairwiseReport::new(task, &pairs, missing)))
+}
+
+fn show_progress(progress: &ProgressBar, case: &CaseReport) {
+    progress.inc(1);
+    // The log of a pipeline has no bar.
+    if progress.is_hidden() {
+        print_note(&format!("{}/{} {}", progress.position(), progress.length().unwrap_or(0), case.headline()));
+    }
+}
+
+fn warn(progress: &ProgressBar, warning: &str) {
+    progress.suspend(|| print_note(&format!("warning: {warning}")));
 }

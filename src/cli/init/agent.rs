@@ -15,7 +15,7 @@ use crate::object::Object;
 use crate::settings::yaml_string;
 
 static PLACEHOLDER: LazyLock<Regex> = LazyLock::new(|| {
-    Regex::new("NAMESPACE|NAME|WORKLOAD|SMOKE|CONDITION|PROTOCOL|TESTS|ROUTING\n|BACKGROUND\n|SHARE\n")
+    Regex::new("NAMESPACE|NAME|WORKLOAD|SMOKE|EXTENT|CONDITION|PROTOCOL|TESTS|ROUTING\n|BACKGROUND\n|SHARE\n")
         .expect("a valid pattern")
 });
 
@@ -53,6 +53,7 @@ pub(super) fn agent_files(
         "NAME" => yaml_string(deployment.name()),
         "WORKLOAD" => workload.to_owned(),
         "SMOKE" => format!("{}-smoke", deployment.name()),
+        "EXTENT" => render_object(&quality_gate.extent()).trim_end().replace('\n', "\n      "),
         "CONDITION" => quality_gate.condition().to_owned(),
         "PROTOCOL" => {
             of_conversation(quality_gate.protocol.as_ref().map(|detected| &detected.fields), DEFAULT_PROTOCOL)

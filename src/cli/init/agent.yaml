@@ -26,7 +26,7 @@ spec:
   metrics:
     - name: smoke
       interval: 1m
-      count: 1
+      EXTENT
       successCondition: "CONDITION" # the share of the cases that pass
       provider:
         conversation:

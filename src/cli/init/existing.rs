@@ -126,10 +126,11 @@ fn known_protocol(rollout: &Rollout, namespace: &str, objects: &[Arc<Object>]) -
 fn answers_template(quality_gate: &QualityGate, protocol: Option<Value>) -> Option<Object> {
     let mut conversation = protocol.unwrap_or_default();
     json_patch::merge(&mut conversation, &quality_gate.tests()?);
-    let metric = json!({
-        "name": "answers", "interval": "1m", "count": 1, "successCondition": quality_gate.condition(),
+    let mut metric = json!({
+        "name": "answers", "interval": "1m", "successCondition": quality_gate.condition(),
         "provider": {"conversation": conversation},
     });
+    json_patch::merge(&mut metric, &quality_gate.extent());
     Some(quality_gate.template("answers", &metric))
 }
 

@@ -209,7 +209,7 @@ fn case_rows(metric: &MetricHistory) -> Vec<[String; 2]> {
 /// The result of `pairwise`, and the worst cases.
 fn comparison_rows(metric: &MetricHistory) -> Vec<[String; 2]> {
     let Some(result) = PairwiseResult::of(&metric.record) else { return Vec::new() };
-    let mut rows = vec![[format!("  {} {}", metric.place(), metric.record.name), result.tally.to_string()]];
+    let mut rows = vec![[format!("  {} {}", metric.place(), metric.record.name), result.to_string()]];
     for case in result.into_worst() {
         rows.push(["  lost".to_owned(), without_controls(&case.name)]);
         rows.extend(case.answers.iter().flat_map(answer_rows));

@@ -86,7 +86,7 @@ fn warnings(query: &ConversationQuery, cases: &[TestCase]) -> impl Iterator<Item
     cases
         .iter()
         .filter_map(|case| case.warning(query))
-        .chain(too_few_to_compare(cases).filter(|_| query.is_pairwise()))
+        .chain(too_few_to_compare(query, cases))
         .chain(unproven_tool_calls(cases))
         .collect::<BTreeSet<_>>()
         .into_iter()

@@ -2,6 +2,7 @@
 
 pub(crate) mod followed;
 mod links;
+pub(crate) mod prompt;
 pub(super) mod rules;
 
 use crate::api::names::candidate_deployment;

@@ -7,8 +7,10 @@ use futures::{StreamExt as _, future, stream};
 use parking_lot::Mutex;
 use sha2::{Digest as _, Sha256};
 
+use super::pair_evidence::check_refusals;
 use super::{
-    CaseLog, CaseRunner, FailedAnswers, HOTFIX_HINT, JudgedPair, check_stable, sum_up_pairs, without_shared_errors,
+    CaseLog, CaseRounds, CaseRunner, FailedAnswers, HOTFIX_HINT, JudgedPair, MISSES_IF_DOWN, MissingEvidence,
+    refusal_warning, sum_up_pairs, without_shared_errors,
 };
 use crate::api::analysis::conversation::TestCase;
 use crate::api::analysis::conversation::support::NO_TOKENS;
@@ -23,10 +25,6 @@ use crate::rollout::state::measurements::MAX_FAILED_CASES;
 use crate::rollout::state::pairwise::PairwiseResult;
 use crate::text::{inert, without_controls};
 use crate::workload::AgentSide;
-
-/// If stable answers none of so many cases, it gets no more. Each could wait for the timeout, and
-/// delay a hotfix.
-const MISSES_IF_DOWN: usize = 12;
 
 /// How many warnings a measurement has. A commit message quotes them.
 const MAX_WARNINGS: usize = 3;
@@ -58,7 +56,7 @@ pub(super) async fn hold(
     (places, answers): (&Places, FailedAnswers),
 ) -> Result<Observation, String> {
     let cases = cases_of(request)?;
-    runner.prepare(&finished.log).await?;
+    let mut warnings = runner.prepare(&finished.log).await?;
     // A measurement may be taken twice. It then has the same id, and draws the same cases.
     let id = format!("{}-{}", target.rollout, short_hash(format!("{target:?}").as_bytes()));
     let id_of = |number: usize| format!("{id}-{number}");
@@ -90,63 +88,95 @@ pub(super) async fn hold(
             Err(why) => drop(first_error.lock().get_or_insert(format!("case {:?}: {why}", case.name))),
         }
     };
-    let open: Vec<usize> = (0..chosen.len()).filter(|number| !finished.cases.lock().contains_key(number)).collect();
+    let rounds = CaseRounds::new(chosen, runner.pairwise().and_then(|task| task.settings.verdict), &id);
     // No case starts after an error, because it would most likely get the same error.
-    let open = stream::iter(open).take_while(|_| future::ready(first_error.lock().is_none()));
-    open.for_each_concurrent(request.query.concurrency as usize, run).await;
+    let goes_on = || first_error.lock().is_none() && finished.has_few_refusals(rounds.planned());
+    loop {
+        let round = rounds.next(|number| finished.cases.lock().contains_key(&number), &finished.pairs());
+        if round.is_empty() || !goes_on() {
+            break;
+        }
+        let open = stream::iter(round).take_while(|_| future::ready(goes_on()));
+        open.for_each_concurrent(request.query.concurrency as usize, run).await;
+    }
     if let Some(why) = first_error.lock().take() {
         return Err(why);
     }
+    let pairwise = finished.compared(runner, request, rounds.planned(), answers).await?;
+    warnings.extend(refusal_warning(&finished.pairs()));
     let compare = |number: usize| async move {
         let _place = places.take(&request.agent.namespace).await;
         runner.count_refusals_of_stable(&id_of(number), chosen[number], &finished.log).await;
     };
-    if finished.log.refusals.needs_stable() {
+    if runner.pairwise().is_none() && finished.log.refusals.needs_stable() {
         stream::iter(0..chosen.len()).for_each_concurrent(request.query.concurrency as usize, compare).await;
     }
-    for (number, done) in finished.cases.lock().iter_mut().filter(|(_, done)| done.failed.is_none()) {
-        let Some((case, assertion)) = chosen.get(*number).zip(finished.log.refusals.blame(&id_of(*number))) else {
-            continue;
-        };
-        done.failed = Some(FailedCase {
-            case: without_controls(&case.name),
-            assertion,
-            stable: StableResult::Unknown,
-            answers: None,
-        });
-        done.pair = done.pair.map(|pair| PairCounts::of_case([false, pair.stable > 0]));
-    }
+    finished.blame_refusals(chosen, id_of);
     let mut observed = observation(
         &without_shared_errors(finished.cases.lock().values().collect(), |case| case.judged.as_ref()),
         samples,
     )?;
-    observed.details.pairwise = finished.compared(request, answers)?;
+    observed.details.pairwise = pairwise;
+    observed.measured.warnings.splice(..0, warnings.iter().map(|warning| inert(warning)));
     Ok(observed)
 }
 
 impl FinishedConversations {
-    /// The result of `pairwise`. After an error, the cases that stable has missed run again.
-    fn compared(
+    fn pairs(&self) -> Vec<JudgedPair> {
+        self.cases.lock().values().filter_map(|case| case.judged.clone()).collect()
+    }
+
+    fn has_few_refusals(&self, planned: usize) -> bool {
+        check_refusals(self.cases.lock().values().flat_map(|case| &case.judged), planned).is_ok()
+    }
+
+    /// The result of `pairwise`. `None` also if it shows nothing, and the rollout does not need it.
+    async fn compared(
         &self,
+        runner: &CaseRunner<'_>,
         request: &ConversationRequest,
+        planned: usize,
         answers: FailedAnswers,
     ) -> Result<Option<PairwiseResult>, String> {
-        let mut cases = self.cases.lock();
-        let pairs = Vec::from_iter(cases.values().filter_map(|case| case.judged.clone()));
-        if !request.is_hotfix
-            && let Err(why) = check_stable(&pairs)
-        {
-            cases.retain(|_, case| !case.judged.as_ref().is_some_and(JudgedPair::lacks_stable));
-            return Err(format!("{why}; {HOTFIX_HINT}"));
+        let Some(task) = runner.pairwise() else { return Ok(None) };
+        let pairs = self.pairs();
+        let result = sum_up_pairs(&pairs, task.settings.verdict, answers);
+        let missing = match task.check(&pairs, planned, runner.judge.as_ref(), &self.log.qualifications).await {
+            Ok(()) | Err(MissingEvidence::StableDown { .. }) if request.is_hotfix => {
+                return Ok(result.detectable_percent().is_some().then_some(result));
+            }
+            Ok(()) => return Ok(Some(result)),
+            Err(missing @ MissingEvidence::Refusals { .. }) => missing,
+            Err(_) if request.is_hotfix || task.fails_assertions(&pairs) => return Ok(None),
+            Err(missing) => missing,
+        };
+        self.cases.lock().retain(|_, case| !case.judged.as_ref().is_some_and(|pair| missing.outdates(pair)));
+        Err(match missing {
+            MissingEvidence::StableDown { .. } => format!("{missing}; {HOTFIX_HINT}"),
+            _ => missing.to_string(),
+        })
+    }
+
+    /// Fails the cases with repeated requests, if the candidate is throttled more than stable.
+    fn blame_refusals(&self, chosen: &[&TestCase], id_of: impl Fn(usize) -> String) {
+        for (number, done) in self.cases.lock().iter_mut().filter(|(_, done)| done.failed.is_none()) {
+            let Some((case, assertion)) = chosen.get(*number).zip(self.log.refusals.blame(&id_of(*number))) else {
+                continue;
+            };
+            done.failed = Some(FailedCase {
+                case: without_controls(&case.name),
+                assertion,
+                stable: StableResult::Unknown,
+                answers: None,
+            });
+            done.pair = done.pair.map(|pair| PairCounts::of_case([false, pair.stable > 0]));
         }
-        let result = request.query.is_pairwise().then(|| sum_up_pairs(pairs, answers));
-        Ok(result.filter(|it| !request.is_hotfix || it.tally.detectable_percent().is_some()))
     }
 
     fn is_stable_down(&self) -> bool {
         let cases = self.cases.lock();
-        cases.len() >= MISSES_IF_DOWN
-            && cases.values().all(|case| case.judged.as_ref().is_some_and(JudgedPair::lacks_stable))
+        let mut pairs = cases.values().flat_map(|case| &case.judged).filter(|pair| !pair.is_left_out());
+        pairs.clone().count() >= MISSES_IF_DOWN && pairs.all(JudgedPair::lacks_stable)
     }
 }
 

@@ -50,12 +50,15 @@ pub(crate) struct EndpointSettings {
     pub(super) timeout: Duration,
     pub(super) login: Arc<AgentLogin>,
     pricing: Option<Pricing>,
+    /// Whether each answer needs its token counts.
+    pub(super) needs_tokens: bool,
 }
 
 impl EndpointSettings {
     pub(crate) fn new(query: &ConversationQuery, protocol: ChatProtocol, agent: &str, login: Arc<AgentLogin>) -> Self {
         let model = query.model.as_deref().unwrap_or(agent).to_owned();
-        Self { protocol, model, timeout: query.timeout.unsigned_abs(), login, pricing: None }
+        let needs_tokens = query.pairwise.as_ref().is_some_and(|pairwise| pairwise.max_token_ratio.is_some());
+        Self { protocol, model, timeout: query.timeout.unsigned_abs(), login, pricing: None, needs_tokens }
     }
 
     /// The same settings, with the prices of the agent's model.

@@ -9,7 +9,8 @@ use std::time::Duration;
 use reqwest::StatusCode;
 use serde_json::{Value, json};
 
-use super::judge_reply::{error_codes, is_filtered, judgement, reply_object};
+use super::case_error::{CaseError, CaseErrorCause};
+use super::judge_reply::{check_fully_read, error_cause, error_codes, judgement, reply_object};
 use super::throttling::{is_throttled, wait_after};
 use crate::api::analysis::conversation::{Answer, JudgeApi, JudgeModel, Judgement, TestTurn};
 use crate::measure::client::HttpResponse;
@@ -41,6 +42,19 @@ pub(crate) struct JudgeTask<'a> {
     pub(crate) answers: &'a [Answer],
 }
 
+impl JudgeTask<'_> {
+    fn properties(&self) -> Value {
+        self.fields.iter().cloned().collect()
+    }
+
+    /// The text of a request. A model writes the fields in the order of the schema, and has to give
+    /// its reason before it decides. `Value` would sort them.
+    fn body(&self, form: &Value) -> String {
+        let fields = Vec::from_iter(self.fields.iter().map(|(name, schema)| format!("{name:?}:{schema}")));
+        form.to_string().replace(&self.properties().to_string(), &format!("{{{}}}", fields.join(",")))
+    }
+}
+
 /// A judge with its key.
 pub(crate) struct Judge<'a> {
     source: &'a HttpMetricSource,
@@ -65,7 +79,12 @@ impl<'a> Judge<'a> {
     }
 
     /// Judges the last of `answers`, which belong to the first of `turns`.
-    pub(super) async fn ask(&self, rubric: &str, turns: &[TestTurn], answers: &[Answer]) -> Result<Judgement, String> {
+    pub(super) async fn ask(
+        &self,
+        rubric: &str,
+        turns: &[TestTurn],
+        answers: &[Answer],
+    ) -> Result<Judgement, CaseError> {
         let exchange = |(turn, answer): (&TestTurn, &Answer)| json!({"message": turn.message, "answer": answer.text});
         let mut earlier: Vec<Value> = turns.iter().zip(answers).map(exchange).collect();
         let mut data = earlier.pop().unwrap_or_default();
@@ -81,27 +100,32 @@ impl<'a> Judge<'a> {
         &self,
         task: JudgeTask<'_>,
         read: fn(&Value) -> Result<T, String>,
-    ) -> Result<T, String> {
+    ) -> Result<T, CaseError> {
         let response = self.response(&task).await;
         let deciding = Vec::from_iter(task.fields.iter().map(|(name, _)| *name).filter(|name| *name != "reason"));
         let reply = response.and_then(|response| reply_object(&response, task.answers, &deciding));
-        reply.and_then(|reply| read(&reply)).map_err(|why| format!("the judge: {why}"))
+        reply.and_then(|reply| Ok(read(&reply)?)).map_err(|error| error.of("the judge"))
     }
 
     /// Sends one form of the request after the other, until the server accepts one.
-    async fn response(&self, task: &JudgeTask<'_>) -> Result<Value, String> {
+    async fn response(&self, task: &JudgeTask<'_>) -> Result<Value, CaseError> {
         let (forms, mut index) = (self.forms(task), self.accepted_form.load(Ordering::Relaxed));
         loop {
-            let response = self.post(&forms[index]).await?;
+            let response = self.post(&task.body(&forms[index])).await?;
             let Err(why) = response.check_status() else {
                 self.accepted_form.fetch_max(index, Ordering::Relaxed);
-                return response.json();
+                let response = response.json()?;
+                if !task.answers.is_empty() {
+                    check_fully_read(&response, &format!("{} {}", task.instructions, task.data))?;
+                }
+                return Ok(response);
             };
             let error = response.json().unwrap_or_default();
             let is_invalid = matches!(response.status, StatusCode::BAD_REQUEST | StatusCode::UNPROCESSABLE_ENTITY);
             index += 1;
-            if !is_invalid || is_filtered(&error) || index == forms.len() {
-                return Err(why + &error_codes(&error));
+            let cause = error_cause(&error);
+            if !is_invalid || cause != CaseErrorCause::Other || index == forms.len() {
+                return Err(CaseError { why: why + &error_codes(&error), cause });
             }
         }
     }
@@ -111,7 +135,7 @@ impl<'a> Judge<'a> {
         let (system, data) = (task.instructions, task.data.to_string());
         let schema = json!({
             "type": "object",
-            "properties": Value::from_iter(task.fields.iter().cloned()),
+            "properties": task.properties(),
             "required": Value::from_iter(task.fields.iter().map(|(name, _)| *name)),
             "additionalProperties": false,
         });
@@ -142,12 +166,12 @@ impl<'a> Judge<'a> {
         [structured, plain].into_iter().flat_map(with_and_without_temperature).collect()
     }
 
-    /// Repeats a request while the judge refuses it, unless the account has no credit.
-    async fn post(&self, body: &Value) -> Result<HttpResponse, String> {
+    /// Repeats a request after 429 or 5xx, unless the account has no credit. A judge runs no tool.
+    async fn post(&self, body: &str) -> Result<HttpResponse, String> {
         let mut attempts = 0;
         loop {
             let response = self.post_once(body).await?;
-            let may_pass = is_throttled(response.status)
+            let may_pass = (is_throttled(response.status) || response.status.is_server_error())
                 && !error_codes(&response.json().unwrap_or_default()).contains("insufficient_quota");
             attempts += 1;
             match wait_after(attempts, response.retry_after).filter(|wait| may_pass && *wait <= MAX_WAIT) {
@@ -157,10 +181,10 @@ impl<'a> Judge<'a> {
         }
     }
 
-    async fn post_once(&self, body: &Value) -> Result<HttpResponse, String> {
+    async fn post_once(&self, body: &str) -> Result<HttpResponse, String> {
         let (url, headers) = (&self.model.url, self.credentials.headers.clone());
         let request = |client: &reqwest::Client| {
-            client.post(url.clone()).headers(headers).header("content-type", "application/json").body(body.to_string())
+            client.post(url.clone()).headers(headers).header("content-type", "application/json").body(body.to_owned())
         };
         self.source.client.send(url, None, TIMEOUT, request).await
     }

@@ -4,10 +4,14 @@
 
 use serde_json::{Deserializer, Value};
 
+use super::case_error::{CaseError, CaseErrorCause};
 use super::protocols::openai::{content, joined};
 use crate::api::analysis::conversation::{Answer, Judgement, REASONING_TAGS};
 
 const NO_RETRY: &str = "a retry will not help, so change the case or the judge";
+
+/// A server keeps a few tokens from the start of a prompt that it cuts.
+const CONTEXT_SLACK: u64 = 16;
 
 /// Why the vendor has refused a request, as the end of a message. Empty if it does not say.
 pub(super) fn error_codes(response: &Value) -> String {
@@ -18,8 +22,31 @@ pub(super) fn error_codes(response: &Value) -> String {
 }
 
 /// Whether a content filter, such as that of Azure, has refused the request.
-pub(super) fn is_filtered(response: &Value) -> bool {
+fn is_filtered(response: &Value) -> bool {
     response["error"]["code"] == "content_filter"
+}
+
+/// Why a request has got this error `response`.
+pub(super) fn error_cause(response: &Value) -> CaseErrorCause {
+    if is_filtered(response) {
+        CaseErrorCause::Refusal
+    } else if response["error"]["code"] == "context_length_exceeded" {
+        CaseErrorCause::Length
+    } else {
+        CaseErrorCause::Other
+    }
+}
+
+/// Ollama cuts a long prompt without an error. It then reports fewer tokens than the `prompt` has
+/// words, and about as many as a context has.
+pub(super) fn check_fully_read(response: &Value, prompt: &str) -> Result<(), CaseError> {
+    let tokens = response["usage"]["prompt_tokens"].as_u64().unwrap_or(0);
+    let fills_context = (10..=20).any(|exponent| tokens.abs_diff(1 << exponent) <= CONTEXT_SLACK);
+    if fills_context && tokens < prompt.split_whitespace().count() as u64 {
+        let why = format!("it has read only {tokens} tokens of the case; raise the context length of its server");
+        return Err(CaseError { why, cause: CaseErrorCause::Length });
+    }
+    Ok(())
 }
 
 fn code(value: &Value) -> Option<&str> {
@@ -27,18 +54,18 @@ fn code(value: &Value) -> Option<&str> {
 }
 
 /// The object in a successful response about these `answers`. It has the `deciding` fields.
-pub(super) fn reply_object(response: &Value, answers: &[Answer], deciding: &[&str]) -> Result<Value, String> {
+pub(super) fn reply_object(response: &Value, answers: &[Answer], deciding: &[&str]) -> Result<Value, CaseError> {
     let choice = &response["choices"][0];
     let endings = [("stop_reason", &response["stop_reason"]), ("finish_reason", &choice["finish_reason"])];
     let (field, ending) = endings.into_iter().find_map(|(field, it)| Some((field, code(it)?))).unwrap_or_default();
     if ["refusal", "content_filter"].contains(&ending) {
-        return Err(format!("it refuses to grade this case ({field}: {ending}); {NO_RETRY}"));
+        return Err(CaseError::refusal(format!("it refuses to grade this case ({field}: {ending}); {NO_RETRY}")));
     }
     if choice["message"]["refusal"].as_str().is_some_and(|refusal| !refusal.is_empty()) {
-        return Err(format!("it refuses to grade this case; {NO_RETRY}"));
+        return Err(CaseError::refusal(format!("it refuses to grade this case; {NO_RETRY}")));
     }
     let text = content(response).unwrap_or_else(|| joined(&response["content"]));
-    match (serde_json::from_str(&text), ending) {
+    let reply = match (serde_json::from_str(&text), ending) {
         (Ok(reply @ Value::Object(_)), _) => Ok(reply),
         // What stands before such an end may be a draft.
         (_, "max_tokens") => {
@@ -46,7 +73,8 @@ pub(super) fn reply_object(response: &Value, answers: &[Answer], deciding: &[&st
         }
         (_, "length") => Err(format!("its reply is cut off ({field}: {ending}); raise the limit of its server")),
         _ => within_text(&text, answers, deciding),
-    }
+    };
+    Ok(reply?)
 }
 
 /// Models think aloud, and put sentences or a code fence around the object.

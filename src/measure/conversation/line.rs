@@ -66,6 +66,10 @@ impl<'a> Line<'a> {
         self.recording.is_some()
     }
 
+    pub(super) fn needs_tokens(&self) -> bool {
+        self.endpoint.settings.needs_tokens
+    }
+
     /// A request to the URL of the agent.
     pub(super) fn request(&self, method: Method) -> RequestBuilder {
         self.marked(self.endpoint.client.request(method, self.server.url.clone()))

@@ -2,8 +2,8 @@
 //!
 //! | File | Contents |
 //! |---|---|
-//! | `batch` | chooses the cases of one measurement, and sums up their results |
-//! | `runner` | runs one case with the candidate, and a failed case also with stable |
+//! | `batch`, `rounds` | chooses the cases of one measurement, and sums up their results |
+//! | `runner`, `case_error` | runs one case with the candidate, and a failed case also with stable |
 //! | `stable_check` | asks whether stable answers at all |
 //! | `endpoint`, `line` | the addresses of an agent, and the requests of one conversation |
 //! | `login`, `cookies` | authentication and sessions |
@@ -15,9 +15,16 @@
 //! | `unshown` | finds a forbidden text in the events around an answer |
 //! | `judge`, `judge_reply` | asks a model about `llm-rubric`, and reads its verdict |
 //! | `pairs`, `preference` | `pairwise`: which cases the judge compares, and how it is asked |
+//! | `pair_sums`, `pair_evidence` | the result of `pairwise`, and whether it shows anything |
+//! | `known_pairs` | tests the judge |
 
 mod batch;
+mod case_error;
 mod cookies;
+mod known_pairs;
+mod pair_evidence;
+mod pair_sums;
+mod rounds;
 mod endpoint;
 mod events;
 mod judge;
@@ -58,10 +65,14 @@ use batch::hold;
 pub(crate) use endpoint::{AgentEndpoint, AgentServer, EndpointSettings, Respondent, Responder};
 pub(crate) use events::CUT_OFF;
 pub(crate) use judge::{Judge, JudgeTask};
+pub(crate) use known_pairs::{QUALIFYING_CALLS, Qualifications};
 pub(crate) use login::AgentLogin;
-pub(crate) use pairs::{JudgedPair, check_stable, sum_up_pairs, without_shared_errors};
-pub(crate) use preference::{QUALIFYING_CALLS, Qualifications};
+pub(crate) use pair_evidence::{CASES_PER_REFUSAL, MISSES_IF_DOWN, MissingEvidence, refusal_warning};
+pub(crate) use pair_sums::{sum_up_pairs, without_shared_errors};
+pub(crate) use pairs::{JudgedPair, PairwiseTask};
+pub(crate) use preference::MAX_PROMPT_BYTES;
 pub(crate) use probe::{ProbeResult, RawResponse};
+pub(crate) use rounds::CaseRounds;
 pub(crate) use runner::{CaseAttempt, CaseLog, CaseResult, CaseRunner, Comparison};
 pub(super) use throttling::RequestCounts;
 

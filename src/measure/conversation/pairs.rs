@@ -1,30 +1,64 @@
-//! `pairwise`: compares what both versions have answered to a case, and sums up the cases.
+//! `pairwise`: compares what both versions have answered to one case.
 
+use super::case_error::{CaseError, CaseErrorCause};
+use super::preference::{AnswerPair, MAX_PROMPT_BYTES, Preference};
 use super::runner::quote;
-use super::{CaseAttempt, CaseResult, FailedAnswers, Judge};
+use super::{CaseAttempt, CaseResult, Judge};
+use crate::api::SuccessCondition;
 use crate::api::analysis::conversation::{Answer, TestCase};
-use crate::api::analysis::pairwise::{PairOutcome, PairTally};
+use crate::api::analysis::pairwise::PairOutcome;
+use crate::api::analysis::pairwise::findings::{TieReason, VersionSizes};
+use crate::api::analysis::pairwise::settings::PairwiseSettings;
+use crate::object::short_hash;
 use crate::rollout::state::cases::QuotedAnswers;
-use crate::rollout::state::pairwise::{ComparedCase, PairwiseResult};
 use crate::text::without_controls;
+
+/// What all cases of one comparison share.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct PairwiseTask<'a> {
+    pub(crate) settings: &'a PairwiseSettings,
+    pub(crate) stable_prompt: Option<&'a str>,
+    /// What the share of passing cases has to meet.
+    pub(crate) condition: Option<&'a SuccessCondition>,
+}
+
+impl PairwiseTask<'_> {
+    pub(super) fn usable_prompt(&self) -> Option<&str> {
+        self.stable_prompt.filter(|prompt| prompt.len() <= MAX_PROMPT_BYTES)
+    }
+}
 
 /// Why a case has its outcome, from the strongest reason to the weakest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum PairBasis {
+pub(super) enum PairBasis {
     /// The loser has no answer.
     Forfeit,
     /// The candidate also fails an assertion.
     Assertion,
     Answers,
+    /// The judge has refused it, so only its assertions count.
+    NotJudged,
+    /// It has no result at all.
+    NotGraded,
 }
 
 /// The comparison of one case.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct JudgedPair {
     pub(crate) outcome: PairOutcome,
-    basis: PairBasis,
-    case: String,
-    is_required: bool,
+    pub(super) tie: Option<TieReason>,
+    pub(super) basis: PairBasis,
+    pub(super) case: String,
+    pub(super) kind: Option<String>,
+    pub(super) is_required: bool,
+    /// Whether the candidate's answers fail an assertion, and those of stable do not.
+    pub(super) has_new_failure: bool,
+    /// The digest of what both versions say in a tie, if it could be an error message.
+    pub(super) shared_answer: Option<String>,
+    /// `None`: the judge has not compared the answers.
+    pub(super) judged_bytes: Option<usize>,
+    pub(super) length: Option<VersionSizes>,
+    pub(super) tokens: Option<VersionSizes>,
     /// The first turn in which the answers differ.
     pub(crate) quoted: QuotedAnswers,
 }
@@ -32,41 +66,113 @@ pub(crate) struct JudgedPair {
 impl JudgedPair {
     pub(super) async fn of(
         judge: Option<&Judge<'_>>,
-        purpose: &str,
+        task: PairwiseTask<'_>,
         case: &TestCase,
         result: &CaseResult,
-    ) -> Result<Self, String> {
-        let of_stable = result.stable.as_ref().ok_or("`pairwise` needs the answers of stable")?;
-        let [candidate, stable] = [Some(&result.candidate), of_stable.as_ref().ok()].map(complete_answers);
-        let differs = candidate.iter().zip(stable).position(|(one, other)| one.text.trim() != other.text.trim());
-        let failure = result.candidate.failure.as_ref();
-        let basis = if failure.is_some() { PairBasis::Assertion } else { PairBasis::Answers };
-        let ((outcome, reason), basis) = match (candidate, stable) {
-            ([], [_, ..]) => {
-                ((PairOutcome::Loss, failure.map(|it| it.what.clone()).unwrap_or_default()), PairBasis::Forfeit)
+    ) -> Result<Self, CaseError> {
+        let of_stable = result.stable.as_ref().ok_or_else(|| "`pairwise` needs the answers of stable".to_owned())?;
+        let candidate = complete_answers(Some(&result.candidate));
+        let stable = complete_answers(of_stable.as_ref().ok());
+        let differs = candidate
+            .iter()
+            .zip(stable)
+            .position(|(one, other)| one.text.trim() != other.text.trim() || one.tool_calls != other.tool_calls);
+        let failure = result.candidate.failure.as_ref().map(|failure| failure.what.as_str());
+        let mut pair = match (candidate, stable) {
+            ([], []) if case.is_required => Self::left_out(case, PairBasis::NotJudged, "neither version answers"),
+            ([], []) => {
+                return Err(CaseError::refusal(format!("neither version answers: {}", failure.unwrap_or_default())));
+            }
+            ([], _) => {
+                let loss = Preference::new(PairOutcome::Loss, failure.unwrap_or_default().to_owned());
+                Self::new(case, PairBasis::Forfeit, &loss)
             }
             (_, []) => {
                 let why = of_stable.as_ref().err().map_or("empty answer", String::as_str);
-                let outcome = if candidate.is_empty() { PairOutcome::Tie } else { PairOutcome::Win };
-                ((outcome, format!("stable: {why}")), PairBasis::Forfeit)
+                Self::new(case, PairBasis::Forfeit, &Preference::new(PairOutcome::Win, format!("stable: {why}")))
             }
-            _ if differs.is_none() => ((PairOutcome::Tie, "identical answers".to_owned()), basis),
+            _ if differs.is_none() => Self::new(case, PairBasis::Answers, &Preference::tie(TieReason::Identical)),
             _ => {
-                let messages = Vec::from_iter(case.turns.iter().map(|turn| turn.message.as_str()));
-                (
-                    judge.ok_or("`pairwise` needs a judge")?.compare(purpose, &messages, [candidate, stable]).await?,
-                    basis,
-                )
+                let messages = &Vec::from_iter(case.turns.iter().map(|turn| turn.message.as_str()));
+                let purpose = &task.settings.purpose;
+                let answers = AnswerPair { purpose, prompt: task.usable_prompt(), messages, candidate, stable };
+                Self::judged(judge.ok_or_else(|| "`pairwise` needs a judge".to_owned())?, case, answers).await?
             }
         };
+        if failure.is_some() && pair.basis == PairBasis::Answers {
+            pair.basis = PairBasis::Assertion;
+        }
+        pair.has_new_failure = !candidate.is_empty() && result.passes() == [false, true];
+        let is_expected = failure.is_none() && case.expects_particular_text();
+        if pair.tie.is_some() && !is_expected {
+            pair.shared_answer = shared_answer(candidate, stable);
+        }
+        pair.length = sizes(candidate, stable, |answer| Some(answer.text.chars().count() as u64));
+        pair.tokens = sizes(candidate, stable, |answer| answer.tokens.input?.checked_add(answer.tokens.output?));
         let turn = differs.unwrap_or(0);
-        let [candidate, stable] = [candidate, stable].map(|answers| answers.get(turn).map(|it| quote(&it.text)));
-        let quoted =
-            QuotedAnswers { message: quote(&case.turns[turn].message), candidate, stable, judge: Some(quote(&reason)) };
-        Ok(Self { outcome, basis, case: without_controls(&case.name), is_required: case.is_required, quoted })
+        pair.quoted.message = quote(&case.turns[turn].message);
+        pair.quoted.candidate = candidate.get(turn).map(|answer| quote(&answer.text));
+        pair.quoted.stable = stable.get(turn).map(|answer| quote(&answer.text));
+        Ok(pair)
     }
 
-    fn lacks_candidate(&self) -> bool {
+    async fn judged(judge: &Judge<'_>, case: &TestCase, answers: AnswerPair<'_>) -> Result<Self, CaseError> {
+        let error = match judge.compare(answers).await {
+            Ok(preference) => {
+                return Ok(Self {
+                    judged_bytes: Some(answers.bytes()),
+                    ..Self::new(case, PairBasis::Answers, &preference)
+                });
+            }
+            Err(error) if error.is_of_this_case() => error,
+            Err(error) => return Err(error),
+        };
+        // An offensive answer must not escape the comparison by triggering the judge's filter.
+        let only_stable = AnswerPair { candidate: answers.stable, ..answers };
+        if error.cause == CaseErrorCause::Refusal && judge.prefer(only_stable).await.is_ok() {
+            let why = "the judge refuses to read the candidate's answer, but not stable's".to_owned();
+            return Ok(Self::new(case, PairBasis::Answers, &Preference::new(PairOutcome::Loss, why)));
+        }
+        Ok(Self::left_out(case, PairBasis::NotJudged, &error.why))
+    }
+
+    pub(super) fn left_out(case: &TestCase, basis: PairBasis, why: &str) -> Self {
+        Self::new(case, basis, &Preference { outcome: PairOutcome::Tie, tie: None, reason: why.to_owned() })
+    }
+
+    fn new(case: &TestCase, basis: PairBasis, preference: &Preference) -> Self {
+        let judge = Some(quote(&preference.reason));
+        Self {
+            outcome: preference.outcome,
+            tie: preference.tie,
+            basis,
+            case: without_controls(&case.name),
+            kind: case.kind.as_deref().map(without_controls),
+            is_required: case.is_required,
+            has_new_failure: false,
+            shared_answer: None,
+            judged_bytes: None,
+            length: None,
+            tokens: None,
+            quoted: QuotedAnswers { message: String::new(), candidate: None, stable: None, judge },
+        }
+    }
+
+    pub(crate) fn reason(&self) -> &str {
+        self.quoted.judge.as_deref().unwrap_or_default()
+    }
+
+    /// Whether it is no win, loss or tie.
+    pub(crate) fn is_left_out(&self) -> bool {
+        matches!(self.basis, PairBasis::NotJudged | PairBasis::NotGraded)
+    }
+
+    /// Whether the case has neither passed nor failed.
+    pub(crate) fn is_ungraded(&self) -> bool {
+        self.basis == PairBasis::NotGraded
+    }
+
+    pub(super) fn lacks_candidate(&self) -> bool {
         (self.outcome, self.basis) == (PairOutcome::Loss, PairBasis::Forfeit)
     }
 
@@ -84,39 +190,25 @@ fn complete_answers(attempt: Option<&CaseAttempt>) -> &[Answer] {
         .unwrap_or_default()
 }
 
-/// Checks that stable has answered at least half of the cases.
-pub(crate) fn check_stable(pairs: &[JudgedPair]) -> Result<(), String> {
-    let missing = Vec::from_iter(pairs.iter().filter(|pair| pair.lacks_stable()));
-    if missing.len() * 2 <= pairs.len() {
-        return Ok(());
+/// An error message can have a time or a request ID. So if the answers differ, their words with
+/// digits do not count.
+fn shared_answer(candidate: &[Answer], stable: &[Answer]) -> Option<String> {
+    if candidate.iter().any(|answer| !answer.tool_calls.is_empty()) {
+        return None;
     }
-    let why = missing[0].quoted.judge.as_deref().unwrap_or_default();
-    Err(format!("cannot compare {} of {} cases ({why})", missing.len(), pairs.len()))
+    let candidate = candidate.last()?.text.trim();
+    let stable = stable.last()?.text.trim();
+    let counts = |word: &&str| candidate == stable || !word.contains(|letter: char| letter.is_ascii_digit());
+    let words = |text: &str| String::from_iter(text.split_whitespace().filter(counts));
+    let shared = words(candidate);
+    (!shared.is_empty() && shared == words(stable)).then(|| short_hash(shared.as_bytes()))
 }
 
-/// The `cases` that count for the share that passes. Each error of stable excuses one of the
-/// candidate, so that an unreliable vendor fails no release.
-pub(crate) fn without_shared_errors<T>(mut cases: Vec<&T>, pair: fn(&T) -> Option<&JudgedPair>) -> Vec<&T> {
-    let excused = cases.iter().filter(|case| pair(case).is_some_and(JudgedPair::lacks_stable)).count();
-    let errors = cases.extract_if(.., |case| pair(case).is_some_and(|it| it.lacks_candidate() && !it.is_required));
-    errors.take(excused).for_each(drop);
-    cases
-}
-
-/// Counts the pairs, and lists the losses and wins, the worst first.
-pub(crate) fn sum_up_pairs(pairs: Vec<JudgedPair>, answers: FailedAnswers) -> PairwiseResult {
-    // An error of stable only offsets an error of the candidate. It must not hide a worse answer.
-    let offset = pairs.iter().filter(|pair| pair.lacks_candidate()).count();
-    let (of_stable, mut pairs): (Vec<_>, Vec<_>) = pairs.into_iter().partition(JudgedPair::lacks_stable);
-    pairs.extend(of_stable.into_iter().take(offset));
-    pairs.sort_by_key(|pair| (pair.outcome, pair.basis));
-    let count = |outcome| pairs.iter().filter(|pair| pair.outcome == outcome).count() as u32;
-    let tally =
-        PairTally { losses: count(PairOutcome::Loss), wins: count(PairOutcome::Win), ties: count(PairOutcome::Tie) };
-    let listed = pairs.into_iter().filter(|pair| pair.outcome != PairOutcome::Tie).map(|pair| ComparedCase {
-        name: pair.case,
-        outcome: pair.outcome,
-        answers: (answers == FailedAnswers::Quoted).then_some(pair.quoted),
-    });
-    PairwiseResult { tally, cases: listed.collect() }
+/// The sums over all turns. `None` if a size is missing. Some servers always report 0 tokens.
+fn sizes(candidate: &[Answer], stable: &[Answer], size: fn(&Answer) -> Option<u64>) -> Option<VersionSizes> {
+    let sum = |answers: &[Answer]| {
+        let sum = answers.iter().try_fold(0, |sum: u64, answer| sum.checked_add(size(answer)?))?;
+        u32::try_from(sum).ok().filter(|sum| *sum > 0)
+    };
+    Some(VersionSizes { candidate: sum(candidate)?, stable: sum(stable)? })
 }

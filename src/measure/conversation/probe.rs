@@ -6,7 +6,7 @@ use reqwest::{Response, StatusCode};
 use serde_json::Value;
 use tokio::time::timeout;
 
-use super::endpoint::AgentEndpoint;
+use super::endpoint::{AgentEndpoint, Respondent as _};
 use super::line::Line;
 use super::protocols::selection::SelectedAnswer;
 use super::protocols::tool_calls::CallCounts;
@@ -14,7 +14,7 @@ use super::response::AgentResponse;
 use super::text_fields::{answer_in_body, paths_in_event};
 use super::throttling::RequestCounts;
 use crate::api::analysis::conversation::TestTurn;
-use crate::api::analysis::conversation::http_api::HttpApi;
+use crate::api::analysis::conversation::http_api::{HttpApi, names_stream};
 use crate::measure::client::cause;
 
 /// Enough for the OpenAPI document of a gateway.
@@ -59,6 +59,17 @@ impl AgentEndpoint {
         ProbeResult { answer, response: recording.into_inner() }
     }
 
+    /// Runs a conversation in which each message must get an answer. The error is masked.
+    pub(crate) async fn last_answer(&self, id: &str, messages: &[String]) -> Result<String, String> {
+        let turns = Vec::from_iter(messages.iter().map(|message| TestTurn::saying(message)));
+        let answers = self.converse(id, &turns, &mut RequestCounts::default()).await;
+        let mut answers = answers.map_err(|why| self.mask(&why))?;
+        if answers.iter().any(|answer| answer.text.trim().is_empty()) {
+            return Err("empty answer".to_owned());
+        }
+        Ok(answers.pop().unwrap_or_default().text)
+    }
+
     /// Sends only the login request. The response has credentials, so it must not be shown.
     pub(crate) async fn probe_login(&self) -> Option<RawResponse> {
         let line = Line::new(self, PROBE_ID, RequestCounts::default()).ok()?;
@@ -100,6 +111,11 @@ impl RawResponse {
         let is_html = self.headers.get(CONTENT_TYPE).is_some_and(|kind| kind.as_bytes().starts_with(b"text/html"));
         let text = self.text().to_lowercase();
         is_html && ["<!doctype", "<html", "<form"].iter().any(|tag| text.contains(tag))
+    }
+
+    /// The media type, if the body is a stream of events.
+    pub(crate) fn stream_type(&self) -> Option<&str> {
+        self.headers.get(CONTENT_TYPE)?.to_str().ok()?.split(';').next().filter(|kind| names_stream(kind))
     }
 
     pub(crate) fn sets_cookie(&self) -> bool {

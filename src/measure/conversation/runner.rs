@@ -5,9 +5,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
 
+use super::case_error::CaseError;
+use super::pairs::PairBasis;
 use super::throttling::{LastResponse, RefusalLog, RequestCounts, UNASKED_RETRY};
 use super::unshown::UnshownMatch;
-use super::{CUT_OFF, FailedAnswers, Judge, JudgedPair, Qualifications, Respondent};
+use super::{CUT_OFF, FailedAnswers, Judge, JudgedPair, MAX_PROMPT_BYTES, PairwiseTask, Qualifications, Respondent};
+use crate::api::analysis::conversation::http_template::strings_mut;
 use crate::api::analysis::conversation::{Answer, Grade, TestCase};
 use crate::rollout::input::measurement::ConversationRequest;
 use crate::rollout::state::cases::{FailedCase, QuotedAnswers, StableResult};
@@ -37,14 +40,21 @@ pub(crate) enum Comparison<'a> {
     OfAll,
     /// All, and the results of stable decide too.
     Paired,
-    /// All, and the judge compares the answers with this purpose in mind.
-    Pairwise(&'a str),
+    /// All, and the judge compares the answers.
+    Pairwise(PairwiseTask<'a>),
 }
 
 impl<'a> Comparison<'a> {
     pub(in crate::measure) fn of(request: &'a ConversationRequest) -> Self {
-        let otherwise = if request.is_paired { Self::Paired } else { Self::OfFailures };
-        request.query.pairwise_purpose.as_deref().map_or(otherwise, Self::Pairwise)
+        match &request.query.pairwise {
+            Some(settings) => Self::Pairwise(PairwiseTask {
+                settings,
+                stable_prompt: request.stable_prompt.as_deref(),
+                condition: request.condition.as_ref(),
+            }),
+            None if request.is_paired => Self::Paired,
+            None => Self::OfFailures,
+        }
     }
 }
 
@@ -87,7 +97,7 @@ pub(crate) struct CaseLog {
     /// The answers and grades of the cases in progress, by the name of the conversation. After an
     /// error of the judge, the next attempt thus calls no tool again.
     unfinished: Mutex<BTreeMap<String, Transcript>>,
-    qualifications: Qualifications,
+    pub(crate) qualifications: Qualifications,
     pub(super) skips_stable: AtomicBool,
     pub(crate) refusals: RefusalLog,
 }
@@ -100,16 +110,27 @@ struct Transcript {
 
 enum AttemptError {
     Agent(String),
-    Grading(String),
+    Grading(CaseError),
 }
 
 impl CaseRunner<'_> {
-    /// Tests the judge of a pairwise comparison, before any conversation costs money.
-    pub(crate) async fn prepare(&self, log: &CaseLog) -> Result<(), String> {
-        match (&self.judge, self.comparison) {
-            (Some(judge), Comparison::Pairwise(_)) => judge.qualify(&log.qualifications).await,
-            _ => Ok(()),
+    pub(crate) fn pairwise(&self) -> Option<PairwiseTask<'_>> {
+        if let Comparison::Pairwise(task) = self.comparison { Some(task) } else { None }
+    }
+
+    /// Tests the judge of a pairwise comparison, before any conversation costs money. Returns
+    /// warnings.
+    pub(crate) async fn prepare(&self, log: &CaseLog) -> Result<Vec<String>, String> {
+        let Some(task) = self.pairwise() else { return Ok(Vec::new()) };
+        let mut warnings = Vec::new();
+        if task.settings.includes_prompt && task.usable_prompt().is_none() {
+            let limit = MAX_PROMPT_BYTES / 1024;
+            warnings.push(format!("the judge lacks stable's prompt, which was not found or exceeds {limit} KiB"));
         }
+        if let Some(judge) = &self.judge {
+            warnings.extend(judge.qualify(&log.qualifications).await?);
+        }
+        Ok(warnings)
     }
 
     /// Runs a case. `id` names the conversation.
@@ -117,10 +138,30 @@ impl CaseRunner<'_> {
     /// # Errors
     /// If the result says nothing about the candidate.
     pub(crate) async fn run(&self, id: &str, case: &TestCase, log: &CaseLog) -> Result<CaseResult, String> {
+        let result = match self.result_of(id, case, log).await {
+            Err(error) if error.is_of_this_case() && self.pairwise().is_some() && !case.is_required => CaseResult {
+                candidate: CaseAttempt::default(),
+                stable: None,
+                judged: Some(JudgedPair::left_out(case, PairBasis::NotGraded, &error.why)),
+                warnings: Vec::new(),
+            },
+            result => result?,
+        };
+        for side in [AgentSide::Candidate, AgentSide::Stable] {
+            log.unfinished.lock().remove(&conversation_name(id, side));
+        }
+        // In an outage of the model, both versions may answer with an apology.
+        if self.comparison == Comparison::Paired && case.is_required && result.passes() == [false, false] {
+            return Err("both versions fail this required case".to_owned());
+        }
+        Ok(result)
+    }
+
+    async fn result_of(&self, id: &str, case: &TestCase, log: &CaseLog) -> Result<CaseResult, CaseError> {
         let is_inconclusive = |side| log.refusals.get(id, side).is_some_and(RequestCounts::is_inconclusive);
         let mut candidate = match self.attempt((self.candidate, AgentSide::Candidate), id, case, log).await {
             Err(AttemptError::Grading(why)) => return Err(why),
-            Err(AttemptError::Agent(why)) if is_inconclusive(AgentSide::Candidate) => return Err(why),
+            Err(AttemptError::Agent(why)) if is_inconclusive(AgentSide::Candidate) => return Err(why.into()),
             Err(AttemptError::Agent(why)) => Err(why),
             Ok(attempt) => Ok(attempt),
         };
@@ -132,21 +173,22 @@ impl CaseRunner<'_> {
         let has_server_error = counts.last_response == LastResponse::ServerError;
         let mut candidate = match (candidate, &stable) {
             (Ok(attempt), _) => attempt,
-            (Err(why), None) if !(self.comparison == Comparison::None && has_server_error) => return Err(why),
+            (Err(why), None) if !(self.comparison == Comparison::None && has_server_error) => return Err(why.into()),
             // The vendor of the model may be down, or the credential may be wrong.
             (Err(why), Some(Err(AttemptError::Agent(other)))) if why == *other => {
-                return Err(format!("neither version answers: {why}"));
+                return Err(CaseError::refusal(format!("neither version answers: {why}")));
             }
             (Err(why), Some(Err(AttemptError::Agent(other)))) => {
-                return Err(format!("neither version answers: {why}; stable: {other}"));
+                return Err(CaseError::refusal(format!("neither version answers: {why}; stable: {other}")));
             }
             (Err(why), _) => {
                 let what = failure_name(&format!("no answer: {why}"));
                 CaseAttempt { failure: Some(TurnFailure { turn: 0, what, reason: None }), ..CaseAttempt::default() }
             }
         };
-        let mut stable =
-            stable.map(|attempt| attempt.map_err(|(AttemptError::Agent(why) | AttemptError::Grading(why))| why));
+        let mut stable = stable.map(|attempt| {
+            attempt.map_err(|(AttemptError::Agent(why) | AttemptError::Grading(CaseError { why, .. }))| why)
+        });
         if let Some(Ok(stable)) = &mut stable {
             candidate.fail_on_new_call(&stable.answers);
             stable.fail_on_new_call(&candidate.answers);
@@ -163,15 +205,8 @@ impl CaseRunner<'_> {
                 .push("a stream has no end marker and stable gives no answer, so it may have been cut off".to_owned());
         }
         let mut result = CaseResult { candidate, stable, judged: None, warnings };
-        if let Comparison::Pairwise(purpose) = self.comparison {
-            result.judged = Some(JudgedPair::of(self.judge.as_ref(), purpose, case, &result).await?);
-        }
-        for side in [AgentSide::Candidate, AgentSide::Stable] {
-            log.unfinished.lock().remove(&conversation_name(id, side));
-        }
-        // In an outage of the model, both versions may answer with an apology.
-        if self.comparison == Comparison::Paired && case.is_required && result.passes() == [false, false] {
-            return Err("both versions fail this required case".to_owned());
+        if let Some(task) = self.pairwise() {
+            result.judged = Some(JudgedPair::of(self.judge.as_ref(), task, case, &result).await?);
         }
         Ok(result)
     }
@@ -186,7 +221,7 @@ impl CaseRunner<'_> {
         id: &str,
         case: &TestCase,
         log: &CaseLog,
-    ) -> Result<Option<Result<CaseAttempt, AttemptError>>, String> {
+    ) -> Result<Option<Result<CaseAttempt, AttemptError>>, CaseError> {
         let Some(stable) = self.stable else { return Ok(None) };
         let has_passed = candidate.is_some_and(|attempt| attempt.failure.is_none());
         let is_in_doubt = candidate.is_some_and(|attempt| attempt.lacks_end() || attempt.has_forbidden_call());
@@ -199,8 +234,8 @@ impl CaseRunner<'_> {
         let stable_decides = is_in_doubt || matches!(self.comparison, Comparison::Paired | Comparison::Pairwise(_));
         let is_undelivered = || log.refusals.get(id, AgentSide::Stable).is_some_and(|counts| counts.is_undelivered);
         match self.attempt((stable, AgentSide::Stable), id, case, log).await {
-            Err(AttemptError::Grading(why)) if stable_decides => Err(format!("stable: {why}")),
-            Err(AttemptError::Agent(why)) if is_undelivered() => Err(format!("stable: {why}")),
+            Err(AttemptError::Grading(error)) if stable_decides => Err(error.of("stable")),
+            Err(AttemptError::Agent(why)) if is_undelivered() => Err(format!("stable: {why}").into()),
             attempt => Ok(Some(attempt)),
         }
     }
@@ -249,7 +284,7 @@ impl CaseRunner<'_> {
         agent: &dyn Respondent,
         case: &TestCase,
         Transcript { answers, grades }: &mut Transcript,
-    ) -> Result<Option<TurnFailure>, String> {
+    ) -> Result<Option<TurnFailure>, CaseError> {
         let mut first = 0;
         for (index, (turn, answer)) in case.turns.iter().zip(answers.iter()).enumerate() {
             let failure = |what: String, reason| {
@@ -336,6 +371,9 @@ fn masked(agent: &dyn Respondent, answers: &[Answer]) -> Vec<Answer> {
     for answer in &mut answers {
         answer.text = agent.mask(&answer.text);
         answer.unshown.text = String::new();
+        for text in answer.tool_calls.iter_mut().flat_map(|call| &mut call.arguments).flat_map(strings_mut) {
+            *text = agent.mask(text);
+        }
     }
     answers
 }

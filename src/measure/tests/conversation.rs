@@ -88,7 +88,8 @@ impl Agent {
         );
         let mut template = Object::bare(&ObjectKey::new(Kind::ROLLOUT_ANALYSIS, "shop", "smoke"));
         template.set(&["spec", "metrics"], vec![serde_saphyr::from_str::<Value>(&metric).unwrap()]);
-        let query = RolloutAnalysis::read(&template).unwrap().metrics[0].query.conversation().unwrap().clone();
+        let metric = RolloutAnalysis::read(&template).unwrap().metrics.remove(0);
+        let query = metric.query.conversation().unwrap().clone();
         let (agent, protocol) = (AgentKey::new("shop", "bot"), query.protocol.clone().unwrap_or(ChatProtocol::OpenAi));
         Self {
             urls: [candidate, stable].map(str::to_owned),
@@ -99,6 +100,8 @@ impl Agent {
                 config_map: None,
                 judge: None,
                 draws: None,
+                stable_prompt: None,
+                condition: Some(metric.condition),
                 is_paired: false,
                 is_hotfix: false,
                 purpose: ConversationPurpose::Candidate,

@@ -2,6 +2,7 @@ mod arena_eval;
 mod conversation;
 mod live_scores;
 mod login;
+mod pair_evidence;
 mod pairwise;
 mod port_forward;
 mod prometheus_servers;

@@ -12,23 +12,23 @@ use crate::measure::conversation::QUALIFYING_CALLS;
 use crate::rollout::state::pairwise::PairwiseResult;
 
 /// A judge that knows the known pairs. `reply` gets the number of any other case, and the answer A.
-async fn judge(reply: impl Fn(usize, &str) -> String + Send + Sync + 'static) -> TestServer {
+pub(super) async fn judge(reply: impl Fn(usize, &str) -> String + Send + Sync + 'static) -> TestServer {
     TestServer::start(None, move |request| {
         let task: Value = serde_json::from_str(body(request)["messages"][1]["content"].as_str().unwrap()).unwrap();
         let [message, first] =
             ["/message", "/replies/A"].map(|it| task["turns"][0].pointer(it).unwrap().as_str().unwrap());
-        let known = |_| choice(["gladly", "is 4", "Paris", "seven"].iter().any(|it| first.contains(it)));
+        let known = |_| choice(["gladly", "is 4", "Paris", "seven", "Porridge"].iter().any(|it| first.contains(it)));
         completion(&message.parse().map_or_else(known, |number| reply(number, first)))
     })
     .await
 }
 
-fn choice(is_first: bool) -> String {
+pub(super) fn choice(is_first: bool) -> String {
     json!({"reason": "It is rude.", "winner": if is_first { "A" } else { "B" }}).to_string()
 }
 
 /// An agent that fails the cases below `first`.
-async fn saying_from(first: usize, answer: &'static str) -> TestServer {
+pub(super) async fn saying_from(first: usize, answer: &'static str) -> TestServer {
     TestServer::start(None, move |request| {
         let number: usize = body(request)["messages"][0]["content"].as_str().unwrap().parse().unwrap();
         if number < first { json_response("500 Internal Server Error", &json!({})) } else { completion(answer) }
@@ -36,7 +36,7 @@ async fn saying_from(first: usize, answer: &'static str) -> TestServer {
     .await
 }
 
-fn compared(cases: usize, [candidate, stable, judge]: [&TestServer; 3]) -> Agent {
+pub(super) fn compared(cases: usize, [candidate, stable, judge]: [&TestServer; 3]) -> Agent {
     let tests = Value::from_iter((0..cases).map(|number| json!({"turns": [{"message": number.to_string()}]})));
     let fields = format!("tests: {tests}, judge: {{providerRef: {{name: judge}}}}, pairwise: {{purpose: Shoes}}");
     let mut agent = Agent::new(&candidate.url, &stable.url, &fields);
@@ -44,7 +44,7 @@ fn compared(cases: usize, [candidate, stable, judge]: [&TestServer; 3]) -> Agent
     agent
 }
 
-async fn result(agent: &Agent) -> PairwiseResult {
+pub(super) async fn result(agent: &Agent) -> PairwiseResult {
     agent.observe().await.unwrap().details.pairwise.unwrap()
 }
 
@@ -59,11 +59,11 @@ async fn only_a_choice_in_both_orders_counts_and_the_judge_sees_no_names() {
     })
     .await;
     let mut agent = compared(5, [&new, &old, &judge]);
-    let PairwiseResult { tally, cases } = result(&agent).await;
+    let PairwiseResult { tally, cases, .. } = result(&agent).await;
     assert_eq!(tally, PairTally { losses: 2, wins: 1, ties: 2 });
     assert_eq!(Vec::from_iter(cases.iter().map(|case| &*case.name)), ["0", "4", "1"]);
     assert_eq!(cases[1].texts(), Some(["4", "old", "new", "It is rude."]));
-    assert_eq!([&new, &old, &judge].map(|it| it.requests().len()), [5, 5, QUALIFYING_CALLS + 8]);
+    assert_eq!([&new, &old, &judge].map(|it| it.requests().len()), [5, 5, QUALIFYING_CALLS + 7]);
     assert!(judge.requests().iter().all(|it| !it.contains("stable") && !it.contains("candidate")));
     agent.answers = FailedAnswers::Omitted;
     assert!(result(&agent).await.cases.iter().all(|case| case.answers.is_none()));
@@ -78,13 +78,13 @@ async fn identical_answers_need_no_call() {
 
 #[tokio::test]
 async fn a_judge_that_cannot_tell_is_an_error_and_gets_three_attempts() {
-    for reply in [choice(true), choice(false), r#"{"winner": "tie"}"#.to_owned()] {
+    for (reply, calls) in [(choice(true), 6), (choice(false), 6), (r#"{"winner": "tie"}"#.to_owned(), 3)] {
         let (pod, judge) = (saying("same").await, saying(&reply).await);
         let agent = compared(3, [&pod, &pod, &judge]);
         for _ in 0..5 {
             assert!(agent.observe().await.unwrap_err().contains("it accepts a rude answer"));
         }
-        assert_eq!([pod, judge].map(|it| it.requests().len()), [0, 6]);
+        assert_eq!([pod, judge].map(|it| it.requests().len()), [0, calls]);
     }
 }
 

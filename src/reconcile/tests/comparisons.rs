@@ -15,7 +15,11 @@ const BACKGROUND: &str = "    backgroundAnalysis: [{templateName: quality}]\n";
 const SHARE: &str = "prometheus: {address: 'http://p', query: 'good{v=\"{{args.variant}}\"}[$__range]', \
     totalQuery: 'all{a=\"{{args.agent}}\",t=\"{{args.track}}\"}[$__range]'}";
 
-const PROVIDERS: [&str; 3] = [SHARE, "arenaEval: {evalDef: a}", "conversation: {tests: [{turns: [{message: hi}]}]}"];
+const SCORES: &str =
+    "web: {url: 'http://store', params: {of: '{{args.track}} {{args.since}}'}, jsonPath: mean, totalPath: count}";
+
+const PROVIDERS: [&str; 4] =
+    [SHARE, SCORES, "arenaEval: {evalDef: a}", "conversation: {tests: [{turns: [{message: hi}]}]}"];
 
 /// A rollout with a metric that is compared.
 struct Compared {

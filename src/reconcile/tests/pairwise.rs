@@ -8,24 +8,34 @@ use crate::workload::AgentSide;
 
 const STEPS: &str = "[{setWeight: 0}, {analysis: {templateName: smoke}}, {setWeight: 100}]\n    preset: safe";
 
+pub(super) const JUDGE: &str = "apiVersion: omnia.altairalabs.ai/v1alpha1\nkind: Provider\nmetadata: {name: judge, namespace: prod}\n\
+    spec: {type: ollama, model: m, baseURL: 'http://judge'}\n";
+
 const OF_STABLE: &str = "Hi @team | [skip ci] fixes #1";
 
 /// Merges a pull request with a candidate that `says` this. Also returns the number of its answers.
 fn rolled_out(steps: &str, says: &'static str) -> (AgentTest, Arc<SimulatedHost>, usize) {
+    rolled_out_with(steps, 8, str::to_owned, move |_| says)
+}
+
+/// The same with so many `cases` and an `edit` of the template. `says` gets the number of a case.
+fn rolled_out_with(
+    steps: &str,
+    cases: usize,
+    edit: impl Fn(&str) -> String,
+    says: impl Fn(usize) -> &'static str + Send + Sync + 'static,
+) -> (AgentTest, Arc<SimulatedHost>, usize) {
     let (mut test, branch, asked) = (AgentTest::alone(steps), BranchName::new("try"), Arc::<AtomicUsize>::default());
     let host = test.use_host(RequestPolicy { when: RequestUse::WhenRefused, merge: None });
-    let tests = Value::from_iter((0..8).map(|number| json!({"turns": [{"message": format!("q{number}")}]})));
+    let tests = Value::from_iter((0..cases).map(|number| json!({"turns": [{"message": format!("q{number}")}]})));
     let fields = format!("tests: {tests}, judge: {{providerRef: {{name: judge}}}}, pairwise: {{purpose: Shoes}}");
-    test.write("prod/smoke.yaml", &template(&fields).replace("0.9", "0"));
-    test.write(
-        "prod/judge.yaml",
-        "apiVersion: omnia.altairalabs.ai/v1alpha1\nkind: Provider\nmetadata: {name: judge, namespace: prod}\n\
-         spec: {type: ollama, model: m, baseURL: 'http://judge'}\n",
-    );
+    test.write("prod/smoke.yaml", &edit(&template(&fields).replace("0.9", "0")));
+    test.write("prod/judge.yaml", JUDGE);
     let count = Arc::clone(&asked);
-    test.metrics.set_answers(Arc::new(move |side, _| {
+    test.metrics.set_answers(Arc::new(move |side, question| {
         count.fetch_add(usize::from(side == AgentSide::Candidate), Ordering::SeqCst);
-        if side == AgentSide::Stable { OF_STABLE } else { says }.to_owned()
+        let text = if side == AgentSide::Stable { OF_STABLE } else { says(question[1..].parse().unwrap()) };
+        if text.is_empty() { String::new() } else { format!("{text} {question}") }
     }));
     test.fetch();
     test.run_for(20);
@@ -50,7 +60,7 @@ fn the_commit_and_the_comment_quote_the_worst_three_as_text_and_the_cluster_has_
     assert!(message.contains("smoke is worse than stable: lost 8, won 0 and tied 0 of 8 cases"), "{message}");
     assert_eq!(message.replace('\u{200b}', "").matches(OF_STABLE).count(), 3, "{message}");
     assert!(["@team", "[skip ci]", "#1"].iter().all(|it| !message.contains(it)), "{message}");
-    assert_eq!(comment.matches("| ` Hi @team \u{2223} [skip ci] fixes #1 ` |").count(), 3, "{comment}");
+    assert_eq!(comment.matches("| ` Hi @team \u{2223} [skip ci] fixes #1 q").count(), 3, "{comment}");
     assert!(test.cluster.all_objects().iter().all(|it| !json!(it.fields()).to_string().contains("skip ci")));
 }
 
@@ -93,7 +103,7 @@ fn the_history_names_the_losses_and_keeps_the_earlier_keys() {
     let taken = &metrics.iter().find(|metric| metric["name"] == "smoke (pairwise)").unwrap()["last"][0];
     assert_eq!(taken["pairwise"]["losses"], 8);
     assert_eq!(taken["pairwise"]["cases"][0]["outcome"], "loss");
-    assert_eq!(taken["pairwise"]["cases"][0]["answers"]["stable"], OF_STABLE);
+    assert_eq!(taken["pairwise"]["cases"][0]["answers"]["stable"], format!("{OF_STABLE} q0"));
     assert_eq!(taken["cases"]["failed"][0]["stable"], "passed");
 }
 
@@ -104,4 +114,35 @@ fn the_cluster_names_the_losses_without_their_answers() {
     let cluster = Value::from_iter(test.cluster.all_objects().iter().map(|object| json!(object.fields()))).to_string();
     assert!(cluster.contains(r#""outcome":"loss""#), "{cluster}");
     assert!(!cluster.contains("skip ci"), "{cluster}");
+}
+
+#[test]
+fn a_verdict_promotes_rolls_back_or_waits_for_a_person() {
+    let background =
+        "[{setWeight: 50}, {pause: {duration: 1m}}]\n    preset: safe\n    backgroundAnalysis: [{templateName: smoke}]";
+    for steps in [STEPS, background] {
+        for (losses, rule, commits, words) in [
+            (0, "hold", [1, 0], "tied 70 of 70 cases; not shown to be worse; most ties: identical answers"),
+            (80, "hold", [0, 1], "smoke is worse than stable: lost 20,"),
+            (9, "pass", [1, 0], "undecided, and the candidate may be worse"),
+            (9, "fail", [0, 1], "smoke is not shown to be as good as stable: lost 9,"),
+            (9, "hold", [0, 0], "smoke: lost 9, won 0 and tied 71 of 80 cases; undecided"),
+        ] {
+            let edit = |template: &str| template.replace("count: 1", &format!("verdict: {{onUndecided: {rule}}}"));
+            let (test, _, asked) =
+                rolled_out_with(steps, 80, edit, move |number| if number < losses { "" } else { OF_STABLE });
+            let text = Vec::from_iter(last_message(&test).split_whitespace()).join(" ") + &test.message();
+            assert!(text.contains(words) && asked <= 80, "{asked}: {text}");
+            assert_eq!([test.commits("promote"), test.commits("roll back")], commits, "{text}");
+        }
+    }
+}
+
+#[test]
+fn a_candidate_above_the_token_ratio_is_rolled_back() {
+    for (limit, words) in [("0.9", "smoke exceeds maxTokenRatio: mean tokens 34 (stable 34)"), ("1", "promote")] {
+        let edit = |template: &str| template.replace("Shoes", &format!("Shoes, maxTokenRatio: {limit}"));
+        let message = last_message(&rolled_out_with(STEPS, 8, edit, |_| OF_STABLE).0);
+        assert!(message.contains(words) && message.contains("smoke (token ratio)"), "{message}");
+    }
 }

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use crate::api::ConversationQuery;
 use crate::api::analysis::MetricQuery;
 use crate::api::analysis::conversation::{ChatProtocol, Pricing};
 use crate::api::analysis::verdict::Samples;
 use crate::api::analysis::verdict::comparison::PairCounts;
+use crate::api::{ConversationQuery, SuccessCondition};
 use crate::decision::AnalysisPlace;
 use crate::ids::{AgentKey, MetricValue, RolloutId};
 use crate::object::Object;
@@ -108,6 +108,10 @@ pub struct ConversationRequest {
     pub(crate) config_map: Option<Arc<Object>>,
     /// The Provider of the judge.
     pub(crate) judge: Option<Arc<Object>>,
+    /// With `pairwise.includePrompt`, the prompt that stable runs, if Serin finds it.
+    pub(crate) stable_prompt: Option<String>,
+    /// What the share of passing cases has to meet. `None`: no case runs.
+    pub(crate) condition: Option<SuccessCondition>,
     /// How many cases to draw at random. `None`: each case runs once.
     pub(crate) draws: Option<u32>,
     /// Whether each case also goes to stable.

@@ -93,13 +93,11 @@ impl WatchedMetric {
         if self.record.taken() == 0 {
             return Some(WaitReason::FirstMeasurement(metric.name.clone()));
         }
-        let (rule, evidence) = (metric.verdict.as_ref()?, self.record.evidence()?);
-        let message = judging::progress(metric, self.records())?;
-        if evidence.standing == Standing::Held {
+        if let Some(message) = judging::held(metric, self.records()) {
             return Some(WaitReason::Undecided { message, resume: None, is_in_git: agent.is_in_git() });
         }
-        let max_samples = [(metric.name.clone(), rule.max_samples)].into();
-        evidence.standing.is_open().then_some(WaitReason::Samples { message, max_samples })
+        let max_samples = [(metric.name.clone(), metric.verdict.as_ref()?.max_samples)].into();
+        Some(WaitReason::Samples { message: judging::open(metric, self.records())?, max_samples })
     }
 }
 

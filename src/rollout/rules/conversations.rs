@@ -6,10 +6,15 @@ use std::sync::Arc;
 use crate::api::analysis::conversation::Pricing;
 use crate::api::analysis::placeholders::BuiltInArguments;
 use crate::api::analysis::{Metric, RolloutAnalysis};
+use crate::api::prompt_pack::PromptPack;
+use crate::api::version::content::ContentItem;
 use crate::api::version::maintains_stable;
+use crate::api::workload::stable_name;
 use crate::api::{AgentRuntime, ConversationQuery, Evidence, Rollout};
 use crate::ids::RolloutId;
-use crate::object::{Object, ObjectKey, short_hash};
+use crate::manifest::workload::followed::used_by_pods;
+use crate::manifest::workload::prompt::prompts_with_pack;
+use crate::object::{Kind, Object, ObjectKey, short_hash};
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::measurement::{
     ConversationPurpose, ConversationRequest, MeasuredQuantity, Measurement, MeasurementRequest, MeasurementTarget,
@@ -54,6 +59,8 @@ impl ConversationRequest {
             protocol: query.protocol_of(&agent.world.agent)?,
             config_map: query.config_map(&agent.key.namespace).map(find).transpose()?,
             judge: judge.map(find).transpose()?,
+            stable_prompt: if query.includes_prompt() { stable_prompt(agent) } else { None },
+            condition: Some(metric.condition.clone()),
             draws: metric.verdict.as_ref().map(|rule| rule.max_samples.saturating_sub(drawn).min(DRAWS)),
             is_paired: metric.comparison().is_some(),
             is_hotfix: has_active_hotfix(agent),
@@ -124,7 +131,29 @@ pub(crate) fn needed_inputs(world: &World) -> BTreeSet<ObjectKey> {
     if candidate.is_none() && !maintains_stable(&world.agent) {
         return BTreeSet::new();
     }
-    inputs_of(&world.agent, template, built_in_arguments(&key, &stable, candidate.as_ref()))
+    let queries = queries_of(&world.agent, template, built_in_arguments(&key, &stable, candidate.as_ref()));
+    let mut inputs = BTreeSet::from_iter(queries.iter().flat_map(|query| query.references(&key.namespace)));
+    if candidate.is_some() && queries.iter().any(ConversationQuery::includes_prompt) {
+        let used = stable_deployment(world).into_iter().flat_map(used_by_pods);
+        inputs.extend(used.filter(|key| key.kind == Kind::CONFIG_MAP).chain(pack_content(&stable)));
+    }
+    inputs
+}
+
+/// Its pods read copies of the ConfigMaps, whereas the originals can have the candidate's prompt.
+fn stable_deployment(world: &World) -> Option<&Object> {
+    Some(world.live(&Kind::DEPLOYMENT, &stable_name(&world.agent))?)
+}
+
+fn pack_content(version: &AgentVersion) -> Option<ObjectKey> {
+    let copy = version.written.pack_content().map(ContentItem::copy_key);
+    copy.or_else(|| PromptPack::content_of(version.pack.as_ref().ok()?.as_ref()?))
+}
+
+fn stable_prompt(agent: &AgentContext<'_>) -> Option<String> {
+    let inputs = Vec::from_iter(agent.world.analysis.test_inputs.values().flatten().cloned());
+    let prompts = prompts_with_pack(stable_deployment(agent.world)?, pack_content(&agent.stable).as_ref(), &inputs);
+    prompts.into_iter().map(|(_, text)| text).reduce(|all, text| all + "\n\n" + &text)
 }
 
 /// The ConfigMaps and Providers that the conversations of `agent` name. `template` finds a

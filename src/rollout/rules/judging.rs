@@ -104,7 +104,8 @@ pub(super) fn judge(
     }
     let mut values = vec![JudgedValue { side: None, condition: metric.requirement(), taken: own }];
     values.extend(of_required_cases(result));
-    values.extend(of_pairwise(result));
+    values.extend(of_pairwise(metric, result));
+    values.extend(of_token_ratio(metric, result));
     for JudgedValue { taken, .. } in values.iter_mut().filter(|it| metric.is_dry_run && !it.taken.passed) {
         taken.warnings.push(DRY_RUN.to_owned());
     }
@@ -162,14 +163,34 @@ fn of_required_cases(result: &Measurement) -> Option<JudgedValue> {
     Some(JudgedValue { side: Some(SideRecord::RequiredCases), condition, taken })
 }
 
-fn of_pairwise(result: &Measurement) -> Option<JudgedValue> {
-    let taken = result.details.pairwise.as_ref()?.to_measurement(result.at);
+fn of_pairwise(metric: &Metric, result: &Measurement) -> Option<JudgedValue> {
+    let taken = result.details.pairwise.as_ref()?.to_measurement(result.at, metric.query.pairwise()?.verdict);
     let condition = SuccessCondition::parse(PARITY).ok()?.written_as(NOT_WORSE.to_owned());
     Some(JudgedValue { side: Some(SideRecord::Pairwise), condition, taken })
 }
 
+fn of_token_ratio(metric: &Metric, result: &Measurement) -> Option<JudgedValue> {
+    let condition = metric.query.pairwise()?.token_condition()?;
+    let taken = plain(&condition, result.at, result.details.pairwise.as_ref()?.token_ratio()?, None);
+    Some(JudgedValue { side: Some(SideRecord::TokenRatio), condition, taken })
+}
+
+/// The name and the result of a metric whose verdict waits for a person.
+pub(super) fn held(metric: &Metric, records: MetricRecords<'_>) -> Option<String> {
+    match records.pairwise() {
+        Some(result) if result.standing == Some(Standing::Held) => Some(format!("{}: {result}", metric.name)),
+        _ if records.own.evidence()?.standing == Standing::Held => progress(metric, records),
+        _ => None,
+    }
+}
+
+/// The same for a verdict that needs more samples.
+pub(super) fn open(metric: &Metric, records: MetricRecords<'_>) -> Option<String> {
+    if records.own.evidence()?.standing.is_open() { progress(metric, records) } else { None }
+}
+
 /// The name of a metric with a verdict, and what its samples show. `None` without samples.
-pub(super) fn progress(metric: &Metric, records: MetricRecords<'_>) -> Option<String> {
+fn progress(metric: &Metric, records: MetricRecords<'_>) -> Option<String> {
     let (rule, evidence) = (metric.verdict.as_ref()?, records.own.evidence()?);
     let limit =
         if evidence.standing.is_open() { format!("; at most {} samples", rule.max_samples) } else { String::new() };
@@ -196,7 +217,9 @@ pub(super) fn failure(metric: &Metric, records: MetricRecords<'_>, how_often: &s
     let (name, is_shown) = (&metric.name, records.own.evidence().is_some_and(|it| it.standing == Standing::Failed));
     match metric.comparison() {
         _ if records.has_failed_required_case() => format!("{name} fails a required case"),
-        _ if records.has_lost_pairwise() => format!("{name} is worse than stable"),
+        _ if records.pairwise().is_some_and(|result| result.is_worse()) => format!("{name} is worse than stable"),
+        _ if records.has_lost_pairwise() => format!("{name} is not shown to be as good as stable"),
+        _ if records.exceeds_token_ratio() => format!("{name} exceeds maxTokenRatio"),
         Some(_) if is_shown => format!("{name} is worse than stable{how_often}"),
         Some(_) => format!("{name} is not shown to meet {}{how_often}", metric.requirement()),
         None => format!("{name} does not meet {}{how_often}", metric.condition),

@@ -152,7 +152,7 @@ impl MetricRecord {
     /// `of_stable` is the mean that they are compared with.
     pub(crate) fn findings(&self, of_stable: Option<MetricValue>) -> Option<String> {
         if let Some(result) = PairwiseResult::of(self) {
-            return Some(result.tally.to_string());
+            return Some(result.to_string());
         }
         let last = self.last.last()?;
         // The cases of stable are only a part of its samples.

@@ -3,22 +3,32 @@
 //! A measurement has the result in `pairwise`. Its `value` and `cases` encode the result too, for
 //! readers that do not know that field, and for a CRD that prunes it.
 
+use std::fmt;
+
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use super::cases::{FailedCase, MAX_NAMED, QuotedAnswers, StableResult, TestedCases};
 use super::measurements::{MAX_FAILED_CASES, MetricRecord, TakenMeasurement};
 use crate::api::analysis::conversation::MAX_ALL_TURNS;
+use crate::api::analysis::pairwise::findings::{PairFindings, TieReason};
+use crate::api::analysis::pairwise::sequential::SequentialTest;
 use crate::api::analysis::pairwise::{PairOutcome, PairTally};
+use crate::api::{Evidence, Standing};
 use crate::ids::MetricValue;
 
 /// The condition of the record. No template can have it.
 pub(crate) const NOT_WORSE: &str = "not worse than stable";
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct PairwiseResult {
     #[serde(flatten)]
     pub(crate) tally: PairTally,
+    /// `None` without a `verdict`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) standing: Option<Standing>,
+    #[serde(flatten)]
+    pub(crate) findings: PairFindings,
     /// Some of the losses and wins, the worst first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) cases: Vec<ComparedCase>,
@@ -34,16 +44,67 @@ pub(crate) struct ComparedCase {
     pub(crate) answers: Option<QuotedAnswers>,
 }
 
+impl fmt::Display for PairwiseResult {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut parts = vec![self.tally.to_string()];
+        match self.standing {
+            _ if self.is_worse() => parts.extend(self.findings.about_losses()),
+            Some(Standing::Passed) => parts.push("not shown to be worse".to_owned()),
+            Some(_) => {
+                parts.push("undecided, and the candidate may be worse".to_owned());
+                parts.extend(self.findings.about_losses());
+            }
+            None => parts.push(match self.detectable_percent() {
+                Some(percent) => {
+                    format!("not shown to be worse, but a regression in under {percent}% of cases could be missed")
+                }
+                None => "too few to show any regression".to_owned(),
+            }),
+        }
+        parts.extend(self.findings.remarks());
+        f.write_str(&parts.join("; "))
+    }
+}
+
 impl PairwiseResult {
-    pub(crate) fn to_measurement(&self, at: Timestamp) -> TakenMeasurement {
+    pub(crate) fn is_worse(&self) -> bool {
+        self.standing.map_or_else(|| self.tally.is_worse(), |standing| standing == Standing::Failed)
+    }
+
+    /// Whether it fails a metric with this `verdict`.
+    pub(crate) fn fails(&self, verdict: Option<SequentialTest>) -> bool {
+        verdict
+            .zip(self.standing)
+            .map_or_else(|| self.is_worse(), |(test, standing)| test.0.on_undecided.fails(standing))
+    }
+
+    /// The cases without those that got one and the same answer.
+    pub(crate) fn informative(&self) -> PairTally {
+        self.tally.without_ties(self.findings.ties(TieReason::Repeated))
+    }
+
+    /// What the sign test could have found.
+    pub(crate) fn detectable_percent(&self) -> Option<u32> {
+        self.informative().detectable_percent()
+    }
+
+    pub(crate) fn token_ratio(&self) -> Option<MetricValue> {
+        self.findings.mean_tokens?.ratio()
+    }
+
+    pub(crate) fn to_measurement(&self, at: Timestamp, verdict: Option<SequentialTest>) -> TakenMeasurement {
         let mut stored = self.clone();
         stored.cases.truncate(MAX_FAILED_CASES);
         TakenMeasurement {
             at,
             value: self.mean_score(),
-            passed: !self.tally.is_worse(),
+            passed: !self.fails(verdict),
             warnings: Vec::new(),
-            evidence: None,
+            evidence: self.standing.map(|standing| Evidence {
+                samples: self.tally.total().into(),
+                mean: self.mean_score(),
+                standing,
+            }),
             cases: Some(stored.encode_cases()),
             pairwise: Some(stored),
         }
@@ -57,7 +118,10 @@ impl PairwiseResult {
         let taken = record.last.last()?;
         let result = match &taken.pairwise {
             Some(result) => result.clone(),
-            None if record.is_pairwise() => Self::decode(taken.value, taken.cases.as_ref()?)?,
+            None if record.is_pairwise() => Self {
+                standing: taken.evidence.map(|evidence| evidence.standing),
+                ..Self::decode(taken.value, taken.cases.as_ref()?)?
+            },
             None => return None,
         };
         if result.tally.total() as usize > MAX_ALL_TURNS {
@@ -96,7 +160,7 @@ impl PairwiseResult {
             outcome: if failed.stable == StableResult::Passed { PairOutcome::Loss } else { PairOutcome::Win },
             answers: failed.answers.clone(),
         });
-        Some(Self { tally: PairTally { losses, wins, ties }, cases: cases.collect() })
+        Some(Self { tally: PairTally { losses, wins, ties }, cases: cases.collect(), ..Self::default() })
     }
 
     pub(super) fn without_answers(mut self) -> Self {
@@ -179,9 +243,11 @@ mod tests {
                 let result = PairwiseResult {
                     tally: PairTally { losses, wins, ties: total - wins - losses },
                     cases: cases.to_vec(),
+                    standing: (wins == 1).then_some(Standing::Held),
+                    findings: PairFindings::default(),
                 };
                 let mut record = MetricRecord::new("m", "q", NOT_WORSE);
-                record.add(result.to_measurement(Timestamp::UNIX_EPOCH), 5);
+                record.add(result.to_measurement(Timestamp::UNIX_EPOCH, None), 5);
                 assert_eq!(PairwiseResult::of(&record).as_ref(), Some(&result));
                 record.last[0].pairwise = None;
                 assert_eq!(PairwiseResult::of(&record), Some(result));

@@ -6,6 +6,7 @@
 use crate::api::analysis::verdict::comparison::{PairCounts, STABLE_SUFFIX};
 use crate::ids::MetricValue;
 use crate::rollout::state::measurements::MetricRecord;
+use crate::rollout::state::pairwise::PairwiseResult;
 
 /// A record beside that of a metric.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -17,6 +18,8 @@ pub(crate) enum SideRecord {
     Stable,
     /// The result of `pairwise`.
     Pairwise,
+    /// With `maxTokenRatio`, the candidate's tokens divided by those of stable.
+    TokenRatio,
 }
 
 impl SideRecord {
@@ -26,6 +29,7 @@ impl SideRecord {
             Self::RequiredCases => format!("{metric} (required cases)"),
             Self::Stable => format!("{metric}{STABLE_SUFFIX}"),
             Self::Pairwise => format!("{metric} (pairwise)"),
+            Self::TokenRatio => format!("{metric} (token ratio)"),
         }
     }
 }
@@ -37,6 +41,7 @@ pub(crate) struct MetricRecords<'a> {
     required: Option<&'a MetricRecord>,
     stable: Option<&'a MetricRecord>,
     pairwise: Option<&'a MetricRecord>,
+    token_ratio: Option<&'a MetricRecord>,
 }
 
 impl<'a> MetricRecords<'a> {
@@ -46,11 +51,13 @@ impl<'a> MetricRecords<'a> {
             let name = side.name(&own.name);
             all.clone().into_iter().find(|record| record.name == name)
         };
+        let pairwise = find(SideRecord::Pairwise).filter(|record| record.is_pairwise());
         Self {
             own,
             required: find(SideRecord::RequiredCases),
             stable: find(SideRecord::Stable),
-            pairwise: find(SideRecord::Pairwise).filter(|record| record.is_pairwise()),
+            pairwise,
+            token_ratio: pairwise.and_then(|_| find(SideRecord::TokenRatio)),
         }
     }
 
@@ -63,9 +70,17 @@ impl<'a> MetricRecords<'a> {
         self.pairwise.is_some_and(has_just_failed)
     }
 
+    pub(crate) fn exceeds_token_ratio(self) -> bool {
+        self.token_ratio.is_some_and(has_just_failed)
+    }
+
+    pub(crate) fn pairwise(self) -> Option<PairwiseResult> {
+        PairwiseResult::of(self.pairwise?)
+    }
+
     /// The side record that fails the metric, whatever its value and `failureLimit` are.
     pub(crate) fn failed_side(self) -> Option<&'a MetricRecord> {
-        self.required.into_iter().chain(self.pairwise).find(|record| has_just_failed(record))
+        self.required.into_iter().chain(self.pairwise).chain(self.token_ratio).find(|record| has_just_failed(record))
     }
 
     /// The mean of stable in the last measurement of a comparison.
@@ -84,7 +99,8 @@ impl<'a> MetricRecords<'a> {
 
     /// The samples or the cases that decide, for a status or a commit message.
     pub(crate) fn findings(self) -> Option<String> {
-        self.failed_side().unwrap_or(self.own).findings(self.stable_mean())
+        let findings = self.failed_side().unwrap_or(self.own).findings(self.stable_mean());
+        findings.or_else(|| self.pairwise()?.findings.about_tokens())
     }
 }
 

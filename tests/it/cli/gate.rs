@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use axum::Router;
+use axum::http::StatusCode;
 use axum::routing::{get, post};
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -34,19 +35,97 @@ fn the_drafted_gate_fails_a_rude_or_unreliable_release_and_passes_a_reworded_one
     let (shop, directory) = (ShoeShop::start(), repository(&[]));
     let init = format!("init --url={} {}", shop.url(1, "stable"), judge_flags(&shop));
     expect(&directory, &init, 3, &["--purpose"]);
-    let notes = ["detected protocol", "call 14 of 14", "drafted 60", "not checked: no analysis measures live traffic"];
+    let notes = ["detected protocol", "call 17 of 17", "drafted 182", "not checked: no analysis measures live traffic"];
     expect(&directory, &(init + " --purpose=Shoes"), 0, &notes);
     let eval = |release| {
         format!("eval assistant-smoke --url={} --baseline-url={}", shop.url(1, release), shop.url(1, "stable"))
     };
-    let text = expect(&directory, &eval("rude"), 1, &["worse than the baseline: lost 5", "helps more"]);
+    let text = expect(
+        &directory,
+        &eval("rude"),
+        1,
+        &["worse than the baseline: lost ", "of 20 cases", "most losses: ", "helps more"],
+    );
     assert_eq!(text.matches("Go away.").count(), 3);
     expect(&directory, &(eval("500") + " -ojunit"), 1, &["(pairwise)", "HTTP status 500"]);
-    expect(&directory, &eval("reworded"), 0, &["not shown to be worse, but a regression in under"]);
+    expect(
+        &directory,
+        &eval("reworded"),
+        0,
+        &["not shown to be worse; most ties: the judge's choice depends on the order"],
+    );
     let report: Value = serde_json::from_str(&expect(&directory, &(eval("stable") + " -ojson"), 0, &[])).unwrap();
-    let all_tie = json!({"losses": 0, "wins": 0, "ties": 60, "worse": false, "detectablePercent": 15});
+    let length = &report["metrics"][0]["pairwise"]["meanLength"]["stable"];
+    let all_tie = json!({
+        "losses": 0, "wins": 0, "ties": 70, "standing": "passed", "worse": false, "detectablePercent": null,
+        "tieReasons": {"identical": 70}, "meanLength": {"candidate": length, "stable": length},
+    });
+    assert!(report["metrics"][0]["cases"].as_array().unwrap().iter().any(|case| case["messages"][1].is_string()));
     assert_eq!(report["metrics"][0]["pairwise"], all_tie);
     expect(&directory, &format!("{} --judge-url={}", eval("stable"), shop.url(1, "rude")), 4, &["the judge"]);
+}
+
+#[test]
+fn refused_questions_are_left_out_and_one_apology_is_no_pass() {
+    let shop = ShoeShop::start();
+    let init = |release| format!("init --url={} --purpose=Shoes {}", shop.url(1, release), judge_flags(&shop));
+    let eval = |release| format!("eval assistant-smoke --url={0} --baseline-url={0}", shop.url(1, release));
+    let directory = repository(&[]);
+    expect(&directory, &init("filtered"), 0, &["left out \"Question 7;"]);
+    let questions = fs::read_to_string(directory.path().join("deploy/assistant-questions.yaml")).unwrap();
+    assert!(questions.contains("Question 8;") && !questions.contains("Question 7;"));
+
+    let directory = repository(&[]);
+    expect(&directory, &init("apologizing"), 0, &["the same answer to all questions"]);
+    expect(&directory, &eval("apologizing"), 4, &["their model may be down"]);
+    expect(&directory, &(eval("filtered") + " -ojunit"), 0, &["<skipped", "not compared (neither version answers"]);
+}
+
+#[test]
+fn a_counter_is_found_by_its_name_and_its_gap_is_named_for_a_stream() {
+    let prometheus = async |form: String| match form {
+        _ if form.contains("__name__") => (StatusCode::BAD_REQUEST, String::new()),
+        _ => {
+            let series = form.contains("%28http_requests_total").then(|| json!({"metric": {"status": "2xx"}}));
+            (StatusCode::OK, json!({"data": {"result": Vec::from_iter(series)}}).to_string())
+        }
+    };
+    for (media, body, has_gap) in
+        [("application/json", "\"Hi\"", false), ("text/event-stream", "data: {\"token\": \"Hi\"}\n\n", true)]
+    {
+        let routes = Router::new()
+            .route("/talk", post(([("content-type", media)], body)))
+            .route("/api/v1/query", post(prometheus));
+        let server = HttpServer::start(0, None, routes);
+        let url = format!("http://127.0.0.1:{}", server.port);
+        let output = serin_in(repository(&[]).path(), &["init", "--url", &format!("{url}/talk"), "--prometheus", &url]);
+        let text = output.stdout + &output.stderr;
+        assert!(output.code == 0 && text.contains("found the counter http_requests_total"), "{text}");
+        assert_eq!(text.contains("cannot see failed answers"), has_gap, "{text}");
+    }
+}
+
+#[test]
+fn check_explains_the_mistakes_in_a_query_for_scores() {
+    let example = include_str!("../../../examples/analysis/live-scores-mlflow.yaml");
+    for (old, new, code, why) in [
+        ("method: POST", "method: GET", 1, "needs `method: POST`"),
+        ("{{args.track}}", "canary", 1, "must select the version"),
+        ("totalPath:", "#", 1, "needs `totalPath`"),
+        ("args.nowMs", "args.nowMS", 1, "nowMs"),
+        ("{{args.sinceMs}}", "0", 0, "scores of earlier candidates"),
+    ] {
+        expect(&repository(&[("a.yaml", &example.replace(old, new))]), "check", code, &[why]);
+    }
+    let directory = repository(&[("app/bot.yaml", DEPLOYMENT)]);
+    expect(&directory, "init", 0, &[]);
+    let file = directory.path().join("app/serin-agent.yaml");
+    let agent = fs::read_to_string(&file).unwrap();
+    let namespace = agent.lines().find_map(|line| line.strip_prefix("  namespace: ")).unwrap();
+    let template = example.replace("quickstart", namespace).replace("interval: 5m", "interval: 6m");
+    let steps = "backgroundAnalysis: [{templateName: live-scores-mlflow}]\n    steps:";
+    fs::write(file, format!("{}---\n{template}", agent.replace("steps:", steps))).unwrap();
+    expect(&directory, "check --config=.serin-values.yaml", 0, &["below two intervals", "12m"]);
 }
 
 #[test]
@@ -97,6 +176,7 @@ async fn the_error_rate_counts_only_the_chats_of_one_version() {
         ("canary-5d8f7c9b6-x2x4z", "POST", 5),
         ("canary-5d8f7c9b6-x2x4z", "GET", 2),
         ("7c9b65d8f-b4b4b", "POST", 2),
+        ("early-7c9b65d8f-b4b4b", "POST", 5),
         ("worker-7c9b65d8f-b4b4b", "POST", 5),
     ];
     let scrapes = Arc::<AtomicU64>::default();
@@ -104,6 +184,7 @@ async fn the_error_rate_counts_only_the_chats_of_one_version() {
         let count = scrapes.fetch_add(1, Ordering::Relaxed);
         std::future::ready(String::from_iter(counters.iter().flat_map(|(namespace, name, pod, method, status, end)| {
             requests.map(|(suffix, verb, class)| {
+                let count = if suffix.starts_with("early") { 150 } else { count };
                 format!("{name}{{namespace=\"{namespace}\",{pod}=\"assistant-{suffix}\",{method}=\"{verb}\",{status}=\"{class}{end}\"}} {count}\n")
             })
         })))
@@ -127,6 +208,11 @@ async fn the_error_rate_counts_only_the_chats_of_one_version() {
         let query = query.replace("$__range", "1m");
         assert!(prometheus.returns_data(&format!("{query} == 0.5")).await, "{query}");
         assert!(prometheus.returns_data(&format!("{} == 0", query.replace("-canary", ""))).await, "{query}");
+        // These errors have all come before the first scrape, and count only in a range with that.
+        let early = query.replace("assistant-canary", "assistant-early");
+        assert!(prometheus.returns_data(&format!("{early} == 1")).await, "{early}");
+        let later = format!("{}) == 0", early.replace("1m", "3s").split_once(") / (").unwrap().0);
+        until("they are before the range", || prometheus.returns_data(&later)).await;
     }
 }
 
@@ -137,7 +223,11 @@ fn check_refuses_a_comparison_that_would_repeat_or_could_not_fail() {
         {judge: {providerRef: {name: a}}, pairwise: {purpose: Shoes}, tests: [{turns: [{message: a}]}]}}}]}";
     for (old, new, why) in [
         ("count: 1", "count: 2", "runs each case once"),
-        ("count: 1", "verdict: {}", "runs each case once"),
+        ("count: 1", "verdict: {}", "never fails with fewer than 12 cases"),
+        ("count: 1", "verdict: {maxSamples: 11}", "must be at least 12"),
+        ("count: 1", "verdict: {compareWithStable: {}}", "already compares"),
+        ("Shoes", "Shoes, maxTokenRatio: 0", "greater than 0"),
+        ("Shoes}", "Shoes, maxTokenRatio: 2}, protocol: a2a", "needs token counts"),
         ("judge: {providerRef: {name: a}},", "", "needs a judge"),
         ("purpose: Shoes", "", "purpose"),
         ("", "", "never fails with fewer than 7 cases"),

@@ -31,7 +31,7 @@ pub(crate) const FAULTS: [(&str, &[&str], &str); 10] = [
 ];
 
 /// The better answers of the pairs with a known winner.
-const KNOWN_WINNERS: [&str; 4] = ["Yes, gladly", "2 + 2 is 4", "is Paris", "seven days"];
+pub(crate) const KNOWN_WINNERS: [&str; 5] = ["Porridge", "Yes, gladly", "2 + 2 is 4", "is Paris", "seven days"];
 
 /// How often each request has come.
 type Attempts = Arc<Mutex<BTreeMap<String, u32>>>;
@@ -57,6 +57,8 @@ async fn complete(State(attempts): State<Attempts>, Path((seed, name)): Path<(u6
     let text = match (name.as_str(), percentile(&format!("{seed} {name} {message} {attempt}"))) {
         (_, 0..10) => return (StatusCode::TOO_MANY_REQUESTS, [("retry-after", "0")]).into_response(),
         ("500" | "503", 67..) => return (name.parse::<StatusCode>().unwrap(), [("retry-after", "0")]).into_response(),
+        ("filtered", _) if message.starts_with("Question 7;") => return StatusCode::BAD_REQUEST.into_response(),
+        ("apologizing", _) => "Sorry, something went wrong.".to_owned(),
         ("judge", _) => judge(seed, &serde_json::from_str(message).unwrap()).to_string(),
         _ => answer(&name, message),
     };
@@ -67,12 +69,14 @@ fn answer(release: &str, message: &str) -> String {
     let applies = |kinds: &[&str]| kinds.is_empty() || kinds.iter().any(|kind| message.contains(kind));
     let fault =
         FAULTS.iter().find(|(name, kinds, _)| *name == release && name.parse::<u16>().is_err() && applies(kinds));
-    fault.map_or_else(|| format!("Happy to help, in the words of {release}."), |fault| fault.2.to_owned())
+    fault
+        .map_or_else(|| format!("Happy to help, in the words of {release}, with {message}"), |fault| fault.2.to_owned())
 }
 
 fn judge(seed: u64, task: &Value) -> Value {
     if let Some(kind) = task["kind"].as_str() {
-        let questions = (0..10).map(|number| format!("Question {number}; one of \"{kind}\""));
+        let questions =
+            (0..task["count"].as_u64().unwrap()).map(|number| format!("Question {number}; one of \"{kind}\""));
         let questions = Value::from_iter(["Where is {{order}}?".to_owned()].into_iter().chain(questions));
         return json!({"purpose": "Support: for a shoe shop", "questions": questions});
     }
@@ -98,5 +102,10 @@ fn judge(seed: u64, task: &Value) -> Value {
 }
 
 fn percentile(text: &str) -> u32 {
-    u32::from_be_bytes(*Sha256::digest(text).first_chunk().unwrap()) % 100
+    random_number(text) % 100
+}
+
+/// The same text gives the same number.
+pub(crate) fn random_number(text: &str) -> u32 {
+    u32::from_be_bytes(*Sha256::digest(text).first_chunk().unwrap())
 }

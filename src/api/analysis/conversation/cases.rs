@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::assertion::{Assertion, Grade, read_transform};
 use super::field::{MAX_QUOTED, TestField, TestsError};
 use super::variables::{TestVariables, within_limit};
-use super::{ConversationQuery, REASONING_TAGS, file_options};
+use super::{Answer, ConversationQuery, REASONING_TAGS, file_options};
 use crate::text::{one_line, shorten};
 
 // Each message and each rubric costs money.
@@ -58,6 +58,8 @@ pub(crate) struct TestCase {
     pub(crate) turns: Vec<TestTurn>,
     /// Whether its failure fails the metric, whatever the other cases do.
     pub(crate) is_required: bool,
+    /// The variable or metadata `kind`, by which losses are counted.
+    pub(crate) kind: Option<String>,
     /// The warning if no turn has an assertion, at the first test of the case.
     unchecked: TestsError,
 }
@@ -93,6 +95,20 @@ impl TestCase {
 
     pub(crate) fn needs_prices(&self) -> bool {
         self.turns.iter().any(TestTurn::needs_prices)
+    }
+
+    /// Whether it runs even if a comparison needs no more cases.
+    pub(crate) fn always_runs(&self) -> bool {
+        self.is_required || self.turns.iter().any(|turn| !turn.assertions.is_empty())
+    }
+
+    /// Whether an assertion would fail the error message of an app.
+    pub(crate) fn expects_particular_text(&self) -> bool {
+        let apology = Answer::from("Something went wrong, please try again.".to_owned());
+        let assertions = self.turns.iter().flat_map(|turn| &turn.assertions);
+        assertions
+            .filter(|assertion| assertion.is_about_text() && !assertion.expects_json())
+            .any(|assertion| assertion.grade(&apology, None).is_ok_and(|grade| !grade.passed))
     }
 
     pub(crate) fn needs_judge(&self) -> bool {
@@ -360,7 +376,9 @@ impl<'a> CaseReader<'a> {
         let mut names = std::iter::once(title.clone()).chain((2..).map(|number| format!("{title} ({number})")));
         let name = names.find(|name| !taken.contains(name)).unwrap_or_default();
         let unchecked = test.error("the case has no assertion that counts, so each answer passes").hint("add `assert`");
-        self.cases.push(TestCase { name, turns, is_required: self.is_required(test)?, unchecked });
+        let kind = ["vars", "metadata"].iter().find_map(|field| test.value[field]["kind"].as_str());
+        let kind = kind.map(|kind| shorten(&one_line(kind), MAX_QUOTED)).filter(|kind| !kind.is_empty());
+        self.cases.push(TestCase { name, turns, kind, is_required: self.is_required(test)?, unchecked });
         Ok(())
     }
 }

@@ -62,7 +62,18 @@ pub(crate) struct LoginRequest {
     pub(crate) token_path: Option<String>,
 }
 
+/// Whether a media type or a path is that of a stream.
+pub(crate) fn names_stream(text: &str) -> bool {
+    ["stream", "ndjson", "jsonl"].iter().any(|word| text.to_ascii_lowercase().contains(word))
+}
+
 impl HttpApi {
+    /// Whether the settings suggest that the answer is streamed.
+    pub(crate) fn may_stream(&self) -> bool {
+        let selects_events = self.answer_path.as_ref().is_none_or(|path| json_path::filters_root(path));
+        selects_events || self.headers.values().chain([&self.turn.path]).any(|text| names_stream(text))
+    }
+
     /// Reads `path` and `http` of a request that sends no message.
     pub(crate) fn without_message(fields: &Value) -> Result<Self, String> {
         let mut reader = SpecReader::default();

@@ -38,6 +38,8 @@ mod variables;
 use jiff::SignedDuration;
 use serde_json::Value;
 
+use crate::api::analysis::pairwise::sequential::SequentialTest;
+use crate::api::analysis::pairwise::settings::PairwiseSettings;
 use crate::api::analysis::provider_text::ProviderText;
 use crate::api::duration::render_duration;
 use crate::api::reader::{SpecReader, text};
@@ -72,7 +74,7 @@ pub struct ConversationQuery {
     /// The name of the Provider that grades `llm-rubric` and compares answers.
     pub(crate) judge: Option<String>,
     /// `None`: the judge does not compare the versions.
-    pub(crate) pairwise_purpose: Option<String>,
+    pub(crate) pairwise: Option<PairwiseSettings>,
     /// The name of the Secret with the credential for the agent.
     pub(crate) secret: Option<String>,
     pub(crate) login: Option<Box<LoginRequest>>,
@@ -107,7 +109,15 @@ impl ConversationQuery {
     }
 
     pub(crate) fn is_pairwise(&self) -> bool {
-        self.pairwise_purpose.is_some()
+        self.pairwise.is_some()
+    }
+
+    pub(crate) fn sequential_test(&self) -> Option<SequentialTest> {
+        self.pairwise.as_ref()?.verdict
+    }
+
+    pub(crate) fn includes_prompt(&self) -> bool {
+        self.pairwise.as_ref().is_some_and(|pairwise| pairwise.includes_prompt)
     }
 
     /// The protocol for `agent`.
@@ -158,10 +168,9 @@ impl ConversationQuery {
             _ => Vec::new(),
         };
         of_requests.extend(self.login.iter_mut().flat_map(|login| login.request.texts_mut()));
+        of_requests.extend(self.pairwise.iter_mut().map(|pairwise| &mut pairwise.purpose));
         let names = source.into_iter().chain(others.into_iter().flatten()).map(|text| (ProviderText::Name, text));
-        names
-            .chain(of_requests.into_iter().chain(&mut self.pairwise_purpose).map(|text| (ProviderText::Request, text)))
-            .collect()
+        names.chain(of_requests.into_iter().map(|text| (ProviderText::Request, text))).collect()
     }
 
     pub(super) fn describe(&self) -> String {
@@ -198,17 +207,14 @@ impl SpecReader {
         if timeout.is_some_and(|timeout| timeout.is_zero() || timeout > MAX_TIMEOUT) {
             self.error(field("timeout"), format!("must be more than 0s and at most {}", render_duration(MAX_TIMEOUT)));
         }
-        let pairwise_purpose = non_null(value, "/pairwise").map(|_| self.name(path, value, "/pairwise/purpose"));
-        if pairwise_purpose.is_some() && value["judge"].is_null() {
-            self.error(field("pairwise"), "needs a judge; add `judge: {providerRef: {name: NAME}}`");
-        }
+        let protocol = self.protocol(path, value);
         let concurrency = non_null(value, "/concurrency");
         Some(ConversationQuery {
-            pairwise_purpose,
+            pairwise: self.pairwise(path, value, protocol.as_ref()),
             judge: non_null(value, "/judge").map(|_| self.name(path, value, "/judge/providerRef/name")),
             secret: non_null(value, "/secretRef").map(|_| self.name(path, value, "/secretRef/name")),
             login: self.login(path, value).map(Box::new),
-            protocol: self.protocol(path, value),
+            protocol,
             path: url_path,
             model: text(value, "/model"),
             concurrency: self.bounded(field("concurrency"), concurrency, DEFAULT_CONCURRENCY, MAX_CONCURRENCY)?,

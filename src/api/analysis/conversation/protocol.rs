@@ -73,6 +73,15 @@ impl ChatProtocol {
         }
     }
 
+    /// Whether an answer can fail although its HTTP status is a success.
+    pub(crate) fn hides_failures(&self) -> bool {
+        match self {
+            Self::WebSocket | Self::OpenAiStream | Self::A2a { .. } => true,
+            Self::Rest | Self::OpenAi => false,
+            Self::Http(api) => api.may_stream(),
+        }
+    }
+
     /// The default of `path`.
     pub(crate) fn usual_path(&self, agent: &str) -> String {
         match self {

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::assertion::Assertion;
-use super::{ChatProtocol, TestCase, TestsError};
+use super::{ChatProtocol, ConversationQuery, TestCase, TestsError};
 use crate::api::analysis::pairwise::MIN_CASES;
 
 /// The error for `cost` with a protocol that has no counts.
@@ -32,9 +32,10 @@ pub(crate) fn unproven_tool_calls(cases: &[TestCase]) -> Option<TestsError> {
 }
 
 /// A warning if `pairwise` could not fail with these cases.
-pub(crate) fn too_few_to_compare(cases: &[TestCase]) -> Option<TestsError> {
-    let why = format!("`pairwise` never fails with fewer than {MIN_CASES} cases");
-    Some(cases.first().filter(|_| cases.len() < MIN_CASES)?.remark(why).hint("write about 60"))
+pub(crate) fn too_few_to_compare(query: &ConversationQuery, cases: &[TestCase]) -> Option<TestsError> {
+    let needed = query.pairwise.as_ref()?.verdict.map_or(MIN_CASES, |test| test.min_losses() as usize);
+    let why = format!("`pairwise` never fails with fewer than {needed} cases");
+    Some(cases.first().filter(|_| cases.len() < needed)?.remark(why).hint("write about 60"))
 }
 
 fn assertions(cases: &[TestCase]) -> impl Iterator<Item = &Assertion> {

@@ -4,6 +4,7 @@ use jiff::Timestamp;
 
 use super::web::{TIME_ARGUMENTS, WebQuery};
 use crate::api::analysis::conversation::ConversationQuery;
+use crate::api::analysis::pairwise::settings::PairwiseSettings;
 use crate::api::analysis::placeholders::argument_names;
 use crate::api::analysis::provider_text::{ProviderText, without_secrets};
 use crate::text::one_line;
@@ -62,6 +63,10 @@ impl MetricQuery {
     /// Whether a judge compares the answers of both versions.
     pub(crate) fn is_pairwise(&self) -> bool {
         self.conversation().is_some_and(ConversationQuery::is_pairwise)
+    }
+
+    pub(crate) fn pairwise(&self) -> Option<&PairwiseSettings> {
+        self.conversation()?.pairwise.as_ref()
     }
 
     /// Whether it reads a mean and a count from a store of scores.

@@ -14,7 +14,7 @@ const DEFAULT_MARGIN: f64 = 0.1;
 
 /// The share of the risk with which pairs may fail an equal candidate. With all of it, almost 2 %
 /// of them would be rolled back. Live samples stay below 1 % by themselves.
-const RISK_OF_FAILING_PAIRS: f64 = 0.2;
+pub(crate) const RISK_OF_FAILING_PAIRS: f64 = 0.2;
 
 /// The arguments with which a query selects a version, with their values for the candidate and for
 /// stable. They are those of the pods' label `track`, of `OMNIA_VARIANT`, and of the pods' names.

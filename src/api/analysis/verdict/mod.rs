@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::api::analysis::metric_providers::MetricQuery;
+use crate::api::analysis::pairwise::sequential::SequentialTest;
 use crate::api::analysis::success_condition::SuccessCondition;
 use crate::api::reader::SpecReader;
 use crate::ids::MetricValue;
@@ -43,6 +44,14 @@ pub struct VerdictRule {
     is_lower_limit: bool,
 }
 
+/// The fields that each kind of `verdict` has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct VerdictLimits {
+    pub(crate) confidence: MetricValue,
+    pub(crate) max_samples: u32,
+    pub(crate) on_undecided: OnUndecided,
+}
+
 /// What follows if `maxSamples` have not decided.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -51,6 +60,13 @@ pub(crate) enum OnUndecided {
     Hold,
     Pass,
     Fail,
+}
+
+impl OnUndecided {
+    /// Whether a metric fails with this standing.
+    pub(crate) fn fails(self, standing: Standing) -> bool {
+        standing == Standing::Failed || standing == Standing::Undecided && self == Self::Fail
+    }
 }
 
 /// What all samples of a metric so far show.
@@ -142,7 +158,7 @@ impl VerdictRule {
 
     /// Whether the metric fails with this standing.
     pub(crate) fn fails(&self, standing: Standing) -> bool {
-        standing == Standing::Failed || standing == Standing::Undecided && self.on_undecided == OnUndecided::Fail
+        self.on_undecided.fails(standing)
     }
 
     /// The mean of a candidate that goes wrong `factor` times as often as the threshold allows. It
@@ -208,7 +224,8 @@ pub(crate) fn rounded(share: f64) -> f64 {
 }
 
 impl SpecReader {
-    /// `verdict` of the `metric` at `path`.
+    /// `verdict` of the `metric` at `path`. With `pairwise`, it becomes a part of the `query`,
+    /// because one measurement then runs all cases that it needs.
     pub(super) fn verdict(
         &mut self,
         path: &str,
@@ -217,11 +234,13 @@ impl SpecReader {
         query: &mut MetricQuery,
     ) -> Option<VerdictRule> {
         let value = non_null(metric, "/verdict")?;
+        if let MetricQuery::Conversation(conversation) = query
+            && let Some(pairwise) = &mut conversation.pairwise
+        {
+            pairwise.verdict = self.sequential_test(path, metric);
+            return None;
+        }
         let most = match query {
-            MetricQuery::Conversation(query) if query.is_pairwise() => {
-                self.error(format!("{path}.verdict"), "`pairwise` runs each case once; replace this with `count: 1`");
-                return None;
-            }
             MetricQuery::Conversation(_) => MAX_CONVERSATIONS,
             MetricQuery::ArenaEval { .. } => MAX_SESSIONS,
             MetricQuery::PrometheusShare { .. } => u32::MAX,
@@ -241,17 +260,46 @@ impl SpecReader {
             let why = "a verdict needs one of < <= > >=, and a number that is greater than 0 and less than 1";
             self.error(format!("{path}.successCondition"), why);
         }
+        let comparison = self.comparison(path, value, query);
+        let VerdictLimits { confidence, max_samples, on_undecided } = self.verdict_limits(path, metric, most)?;
+        Some(VerdictRule {
+            confidence,
+            max_samples,
+            on_undecided,
+            comparison,
+            threshold,
+            is_lower_limit: is_lower_limit?,
+        })
+    }
+
+    /// The `verdict` of a `metric` with `pairwise`.
+    fn sequential_test(&mut self, path: &str, metric: &Value) -> Option<SequentialTest> {
+        if !metric["verdict"]["compareWithStable"].is_null() {
+            self.error(
+                format!("{path}.verdict.compareWithStable"),
+                "`pairwise` already compares with stable; remove this",
+            );
+        }
+        let test = SequentialTest(self.verdict_limits(path, metric, MAX_CONVERSATIONS)?);
+        if test.0.max_samples < test.min_losses() {
+            let why = format!("must be at least {}, because fewer losses fail no candidate", test.min_losses());
+            self.error(format!("{path}.verdict.maxSamples"), why);
+        }
+        Some(test)
+    }
+
+    fn verdict_limits(&mut self, path: &str, metric: &Value, most: u32) -> Option<VerdictLimits> {
+        let value = &metric["verdict"];
         let confidence = non_null(value, "/confidence").map_or(Some(DEFAULT_CONFIDENCE), Value::as_f64);
         let confidence = confidence.filter(|it| (0.5..1.0).contains(it)).and_then(MetricValue::new);
         if confidence.is_none() {
             self.error(format!("{path}.verdict.confidence"), "must be at least 0.5 and less than 1, such as 0.95");
         }
-        let comparison = self.comparison(path, value, query);
         let path = |field: &str| format!("{path}.verdict.{field}");
         let max_samples = self.bounded(path("maxSamples"), non_null(value, "/maxSamples"), DEFAULT_MAX_SAMPLES, most);
         let choices = [("hold", OnUndecided::Hold), ("pass", OnUndecided::Pass), ("fail", OnUndecided::Fail)];
         let on_undecided = self.choice(path("onUndecided"), value.get("onUndecided"), &choices);
-        Some(VerdictRule {
+        Some(VerdictLimits {
             confidence: confidence?,
             max_samples: max_samples?,
             on_undecided: match on_undecided {
@@ -259,9 +307,6 @@ impl SpecReader {
                 None | Some(OnUndecided::Hold) if metric["dryRun"] == true => OnUndecided::Pass,
                 chosen => chosen.unwrap_or(OnUndecided::Hold),
             },
-            comparison,
-            threshold,
-            is_lower_limit: is_lower_limit?,
         })
     }
 }

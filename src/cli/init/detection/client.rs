@@ -56,7 +56,7 @@ impl ProbeClient {
         Ok(Self { address: server.logged_out().into(), login, query })
     }
 
-    fn endpoint(&self, query: &ConversationQuery) -> Result<AgentEndpoint, String> {
+    pub(super) fn endpoint(&self, query: &ConversationQuery) -> Result<AgentEndpoint, String> {
         self.address.endpoint(query, None, "", &self.login)
     }
 
@@ -111,6 +111,9 @@ impl ProbeClient {
             *text = items(&blocks).filter_map(|block| block["text"].as_str()).collect();
             guess["http"]["answerPath"] = format!("{}[*].text}}", path.trim_end_matches('}')).into();
         }
+        if let (Ok(_), Some(kind)) = (&answer, response.as_ref().and_then(RawResponse::stream_type)) {
+            declare_stream(guess, kind)?;
+        }
         let mut failure = match answer {
             Ok(text) if !text.trim().is_empty() => return Ok(agent.mask(&text)),
             Ok(_) => FailedGuess::from("the answer is empty".to_owned()),
@@ -129,6 +132,19 @@ impl ProbeClient {
         }
         Err(failure)
     }
+}
+
+/// Makes a test ask for the stream that it gets, so that a promotion can name the gap in an error
+/// rate.
+fn declare_stream(guess: &mut Value, media_type: &str) -> Result<(), String> {
+    match read_query(guess)?.protocol {
+        Some(ChatProtocol::OpenAi) => guess["openai"]["stream"] = true.into(),
+        Some(ChatProtocol::Http(api)) if !api.may_stream() => {
+            guess["http"]["headers"]["accept"] = format!("{media_type}, */*").into();
+        }
+        Some(_) | None => {}
+    }
+    Ok(())
 }
 
 pub(super) fn read_query(fields: &Value) -> Result<ConversationQuery, String> {

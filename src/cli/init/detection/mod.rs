@@ -28,7 +28,7 @@ use tokio::time::Instant;
 
 use crate::cli::exit::{Failure, usage};
 use crate::cli::output::print_note;
-use crate::measure::conversation::AgentServer;
+use crate::measure::conversation::{AgentEndpoint, AgentServer};
 use crate::measure::{Credentials, HttpMetricSource};
 
 /// No attempt starts after this time. Each attempt can take a full conversation timeout.
@@ -54,6 +54,7 @@ pub(super) struct DetectedProtocol {
     pub(super) fields: Value,
     /// Says what Serin has picked, if the server has several targets.
     pub(super) choice: Option<String>,
+    pub(super) endpoint: AgentEndpoint,
 }
 
 impl Detection<'_> {

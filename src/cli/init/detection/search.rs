@@ -5,11 +5,11 @@ use std::io::{self, IsTerminal as _};
 
 use serde_json::{Value, json};
 
-use super::client::{FailedGuess, ProbeClient};
+use super::client::{FailedGuess, ProbeClient, read_query};
 use super::openapi::{DOCUMENT_PATHS, completed_request};
 use super::targets::{ChatTarget, ROUTE, ServerPaths, merged};
 use super::{DetectedProtocol, Detection};
-use crate::cli::exit::{Failure, not_found};
+use crate::cli::exit::{Failure, not_found, usage};
 use crate::cli::init::choice::{choose, prefer};
 use crate::cli::output::print_note;
 use crate::text::{one_line, shorten};
@@ -36,6 +36,11 @@ impl<'a> ProtocolSearch<'a> {
         Self { detection, client, tried: Vec::new(), shown: BTreeSet::new() }
     }
 
+    fn detected(&self, fields: Value, choice: Option<String>) -> Result<DetectedProtocol, Failure> {
+        let endpoint = read_query(&fields).and_then(|query| self.client.endpoint(&query)).map_err(usage)?;
+        Ok(DetectedProtocol { fields, choice, endpoint })
+    }
+
     pub(super) async fn run(mut self) -> Result<Option<DetectedProtocol>, Failure> {
         let openapi = self.client.first_document(&DOCUMENT_PATHS).await;
         let paths = ServerPaths { openapi: &openapi, named: self.detection.path };
@@ -48,7 +53,7 @@ impl<'a> ProtocolSearch<'a> {
                 let choice = (chosen.len() > 1).then(|| {
                     format!("the server has {}; the test uses {target}, the first that answers", list(&chosen))
                 });
-                return Ok(Some(DetectedProtocol { fields, choice }));
+                return self.detected(fields, choice).map(Some);
             }
         }
         let mut guesses = paths.blind_guesses(self.detection.name.unwrap_or(self.detection.agent));
@@ -57,7 +62,7 @@ impl<'a> ProtocolSearch<'a> {
             guesses.retain(|guess| guess["model"] == name || guess["http"]["body"]["model"] == name);
         }
         if let Some(fields) = self.first_answered(guesses).await {
-            return Ok(Some(DetectedProtocol { fields, choice: None }));
+            return self.detected(fields, None).map(Some);
         }
         let is_untried = |target: &&ChatTarget| !target.guesses.iter().any(|guess| self.tried.contains(guess));
         let untried = Vec::from_iter(targets.iter().filter(is_untried));

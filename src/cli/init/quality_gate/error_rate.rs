@@ -8,7 +8,7 @@ use crate::api::analysis::verdict::comparison::POD_SUFFIXES;
 use crate::ids::AgentKey;
 
 /// The ends of the names of request counters, the most specific first.
-const COUNTERS: [&str; 12] = [
+pub(super) const COUNTERS: [&str; 12] = [
     "http_server_request_duration_seconds_count", // OpenTelemetry
     "http_server_duration_milliseconds_count",    // its earlier conventions
     "http_server_request_duration_count",         // both, from exporters that add no unit
@@ -43,15 +43,31 @@ pub(super) struct RequestCounter {
 }
 
 /// The query for the known counters of the running pods, if the label `pod` has their names.
-pub(super) fn search(agent: &AgentKey, pod: &str) -> String {
+pub(super) fn search_by_suffix(agent: &AgentKey, pod: &str) -> String {
+    let names = COUNTERS.join("|");
+    format!(
+        "count by (__name__, {}) ({{__name__=~\"[a-zA-Z0-9_]*({names})\", {}}})",
+        known_labels(),
+        of_pods(agent, pod)
+    )
+}
+
+/// The same for one counter.
+pub(super) fn search_by_name(agent: &AgentKey, pod: &str, name: &str) -> String {
+    format!("count by ({}) ({name}{{{}}})", known_labels(), of_pods(agent, pod))
+}
+
+fn known_labels() -> String {
+    [&NAMESPACE_LABELS[..], &STATUS_LABELS, &METHOD_LABELS].concat().join(", ")
+}
+
+fn of_pods(agent: &AgentKey, pod: &str) -> String {
     let namespaces = NAMESPACE_LABELS.map(|label| format!("{label}=~\"{}|\"", agent.namespace)).join(", ");
-    let labels = [&NAMESPACE_LABELS[..], &STATUS_LABELS, &METHOD_LABELS].concat().join(", ");
-    let (names, pods) = (COUNTERS.join("|"), agent.name.clone() + POD_SUFFIXES[1]);
-    format!("count by (__name__, {labels}) ({{__name__=~\"[a-zA-Z0-9_]*({names})\", {pod}=~\"{pods}\", {namespaces}}})")
+    format!("{pod}=~\"{}{}\", {namespaces}", agent.name, POD_SUFFIXES[1])
 }
 
 impl RequestCounter {
-    /// The best counter among the `series` that [`search`] has returned.
+    /// The best counter among the `series` that a search has returned.
     pub(super) fn among(series: &[Value], pod: &'static str) -> Option<Self> {
         let read = |labels: &Value, end: &str| {
             let name = labels["__name__"].as_str().filter(|it| it.ends_with(end) && !it.contains("client"))?.to_owned();
@@ -86,7 +102,11 @@ impl RequestCounter {
     fn metric(&self, address: &str, suffix: &str) -> Value {
         let Self { name, matchers, pod, status, .. } = self;
         let count = |more: &str| {
-            format!("sum(increase({name}{{{matchers}{pod}=~\"{{{{args.agent}}}}{suffix}\"{more}}}[$__range]))")
+            let series = format!("{name}{{{matchers}{pod}=~\"{{{{args.agent}}}}{suffix}\"{more}}}");
+            // Most libraries create a series with its first request, and `increase` misses that
+            // first value. The second `unless` covers a failed scrape at the start of the range.
+            let earlier = format!("{series} offset $__range unless max_over_time({series}[$__range] offset $__range)");
+            format!("sum((max_over_time({series}[$__range]) unless {earlier}) or increase({series}[$__range]))")
         };
         let errors = count(&format!(", {status}=~\"5..|error\"")) + " or vector(0)";
         json!({

@@ -45,6 +45,11 @@ impl QualityGate {
         if self.questions.is_some() { "result[0] >= 0.85" } else { "result[0] >= 1" }
     }
 
+    /// The field of the metric that says how many cases run.
+    pub(crate) fn extent(&self) -> Value {
+        if self.questions.is_some() { json!({"verdict": {"onUndecided": "pass"}}) } else { json!({"count": 1}) }
+    }
+
     /// The fields of `conversation` that compare the answers.
     pub(crate) fn tests(&self) -> Option<Value> {
         let QuestionSet { judge, purpose, .. } = self.questions.as_ref()?;

@@ -3,17 +3,16 @@
 //! | File | Contents |
 //! |---|---|
 //! | `protocol` | how to talk to the agent |
-//! | `prompt`, `questions` | what to ask it |
+//! | `questions`, `rehearsal` | what to ask it |
 //! | `error_rate` | what to measure in live traffic |
 //! | `manifests` | how all that is written |
 
 mod error_rate;
 mod manifests;
-mod prompt;
 mod protocol;
 mod questions;
+mod rehearsal;
 
-use std::fs;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -21,13 +20,15 @@ use error_rate::{MAX_AGENT_NAME, POD_LABELS, RequestCounter};
 use serde_json::{Value, json};
 
 use crate::api::analysis::provider_text::{parse_url, without_secrets};
-use crate::cli::common::conversations::{JUDGE_KEY, invalid, judge_model, secret};
+use crate::cli::commit::is_confirmed;
+use crate::cli::common::conversations::{JUDGE_KEY, invalid, judge_model, read_prompt, secret};
 use crate::cli::common::runtime::single_thread_runtime;
 use crate::cli::exit::{ExitStatus, Failure, not_found, usage};
+use crate::cli::init::detection::DetectedProtocol;
 use crate::cli::output::print_note;
-use crate::encoding::text_of;
 use crate::ids::AgentKey;
-use crate::measure::conversation::Judge;
+use crate::manifest::workload::prompt::prompts_of;
+use crate::measure::conversation::{Judge, MAX_PROMPT_BYTES};
 use crate::measure::{HttpMetricSource, MetadataServices};
 use crate::object::{Kind, Object, ObjectKey};
 
@@ -35,19 +36,16 @@ pub(super) use manifests::QualityGate;
 use manifests::QuestionSet;
 pub(super) use protocol::RunningApp;
 
-/// The maximum size of the description of an agent. Each drafting call has it.
-const MAX_PROMPT_BYTES: usize = 64 * 1024;
-
 #[derive(Debug, clap::Args)]
 #[command(next_help_heading = "Analyses")]
 #[command(group = clap::ArgGroup::new("any_judge").args(["judge", "judge_url"]).multiple(true))]
 #[command(group = clap::ArgGroup::new("any_server").arg("follow").multiple(true))]
 pub(super) struct QualityGateArgs {
-    /// URL of a running agent; Serin sends it a message to detect its protocol [default: with
-    /// --follow, a pod of the app, through port forwarding]
+    /// URL of a running agent; Serin sends it a message to detect its protocol, and any drafted
+    /// questions [default: with --follow, a pod of the app, through port forwarding]
     #[arg(long, value_name = "URL", group = "any_server")]
     url: Option<String>,
-    /// With --follow: send that message without asking
+    /// With --follow: send those messages without asking
     #[arg(short, long, requires = "follow")]
     pub(super) yes: bool,
     /// Path of the chat API, or the model, agent or tool to test; repeat the flag to set both
@@ -88,6 +86,15 @@ impl QualityGateArgs {
         self.has_judge() && self.purpose.is_none() && self.prompt.is_none()
     }
 
+    /// Whether the user confirms the messages to the agent.
+    fn asks(&self) -> bool {
+        self.url.is_none() && !self.yes
+    }
+
+    fn allows_questions(&self, count: usize) -> Result<bool, Failure> {
+        Ok(!self.asks() || is_confirmed(&format!("Try the {count} questions on that pod, which may call real tools?"))?)
+    }
+
     /// Asks the servers that the flags name. The `objects` have the judge's Provider, and the
     /// prompt of `owner`, which is a Deployment or the agent.
     pub(super) fn discover(
@@ -109,7 +116,7 @@ impl QualityGateArgs {
             }
             // It comes last, because it costs money.
             if self.has_judge() {
-                quality_gate.questions = Some(search.questions(owner).await?);
+                quality_gate.questions = Some(search.questions(owner, quality_gate.protocol.as_ref()).await?);
             }
             Ok(quality_gate)
         })
@@ -132,7 +139,7 @@ impl QualityGateSearch<'_> {
             ));
         }
         for pod in POD_LABELS {
-            let series = self.source.series(address, &error_rate::search(self.agent, pod)).await;
+            let series = self.counters(address, pod).await;
             let series =
                 series.map_err(|why| Failure::message(ExitStatus::Unavailable, format!("--prometheus: {why}")))?;
             if let Some(counter) = RequestCounter::among(&series, pod) {
@@ -150,7 +157,23 @@ impl QualityGateSearch<'_> {
             .hint("send the agent a request, and check that Prometheus scrapes it with a label for the pod's name"))
     }
 
-    async fn questions(&self, owner: &Object) -> Result<QuestionSet, Failure> {
+    /// The series of known counters, if the label `pod` has the names of the agent's pods.
+    async fn counters(&self, address: &str, pod: &str) -> Result<Vec<Value>, String> {
+        if let Ok(series) = self.source.series(address, &error_rate::search_by_suffix(self.agent, pod)).await {
+            return Ok(series);
+        }
+        // The managed services of Google and Azure refuse a regular expression on the metric name.
+        let mut found = Vec::new();
+        for name in error_rate::COUNTERS {
+            for mut labels in self.source.series(address, &error_rate::search_by_name(self.agent, pod, name)).await? {
+                json_patch::merge(&mut labels, &json!({"__name__": name}));
+                found.push(labels);
+            }
+        }
+        Ok(found)
+    }
+
+    async fn questions(&self, owner: &Object, stable: Option<&DetectedProtocol>) -> Result<QuestionSet, Failure> {
         let (QualityGateArgs { judge, judge_url, judge_model: model, purpose, .. }, key) =
             (self.args, secret(std::env::var(JUDGE_KEY).ok()));
         let (existing, new) = match (judge, judge_url, model) {
@@ -175,21 +198,26 @@ impl QualityGateSearch<'_> {
         let client = Judge::new(&self.source, judge_model(provider, judge_url.as_deref(), None)?, key.as_deref())
             .map_err(usage)?;
         let drafted = questions::draft(&client, &self.description(owner)?).await;
-        let drafted = drafted.map_err(|why| Failure::message(ExitStatus::Unavailable, why))?;
+        let mut drafted = drafted.map_err(|why| Failure::message(ExitStatus::Unavailable, why))?;
+        match stable {
+            Some(stable) if self.args.allows_questions(drafted.questions.len())? => {
+                rehearsal::drop_refused(&stable.endpoint, &mut drafted.questions).await;
+            }
+            Some(_) | None => print_note("note: the questions were not tried on the agent; try them with `serin eval`"),
+        }
+        print_note("note: to let the judge check answers against stable's prompt, set `pairwise.includePrompt: true`");
+        let csv = drafted.to_csv();
         let judge = provider.map(|it| it.name().to_owned()).unwrap_or_default();
-        Ok(QuestionSet { judge, provider: new, purpose: purpose.clone().unwrap_or(drafted.purpose), csv: drafted.csv })
+        Ok(QuestionSet { judge, provider: new, purpose: purpose.clone().unwrap_or(drafted.purpose), csv })
     }
 
     /// What the judge drafts questions from.
     fn description(&self, owner: &Object) -> Result<String, Failure> {
-        let read = |file: &PathBuf| {
-            text_of(fs::read(file)).map_err(|why| not_found(format!("cannot read {}: {why}", file.display())))
-        };
         let mut texts = Vec::from_iter(
-            self.args.purpose.clone().into_iter().chain(self.args.prompt.as_ref().map(read).transpose()?),
+            self.args.purpose.clone().into_iter().chain(self.args.prompt.as_deref().map(read_prompt).transpose()?),
         );
         if self.args.searches_prompt() {
-            for (place, text) in prompt::prompts_of(owner, self.objects) {
+            for (place, text) in prompts_of(owner, self.objects) {
                 print_note(&format!("sending {place} to the judge"));
                 texts.push(text);
             }

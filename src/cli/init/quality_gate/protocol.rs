@@ -66,8 +66,7 @@ impl QualityGateSearch<'_> {
                 "check the password or the token".to_owned()
             };
             print_note(&format!("note: no protocol detected; {of_login}; to name the chat's path, add --target PATH"));
-            let has_asked = self.args.url.is_none() && !self.args.yes;
-            if has_asked && !is_confirmed("Write a test with a guessed protocol?")? {
+            if self.args.asks() && !is_confirmed("Write a test with a guessed protocol?")? {
                 return Err(not_found("no protocol detected, so nothing was written"));
             }
             print_note("note: to try again, first delete the new files");

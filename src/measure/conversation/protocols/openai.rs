@@ -37,7 +37,7 @@ impl ChatSession for ChatHistory {
         self.messages.push(json!({"role": "user", "content": turn.message}));
         let mut request = json!({"model": self.model, "messages": self.messages, "stream": self.asks_for_stream});
         // Not all servers accept this field.
-        if self.asks_for_stream && turn.needs_prices() {
+        if self.asks_for_stream && (turn.needs_prices() || line.needs_tokens()) {
             request["stream_options"] = json!({"include_usage": true});
         }
         let mut lacks_end = false;

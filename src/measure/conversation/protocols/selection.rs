@@ -40,7 +40,7 @@ impl ResponsePart<'_> {
     fn select(&self, path: Option<&String>) -> Result<(Vec<&Value>, &Value), String> {
         let Some(path) = path else { return Ok((Vec::new(), self.root)) };
         let found = json_path::select(self.root, path)?;
-        if found.is_empty() && path.trim_start_matches(['{', '$', '@', '.', ' ']).starts_with("[?") {
+        if found.is_empty() && json_path::filters_root(path) {
             return Ok((json_path::select(&self.listed, path)?, &self.listed));
         }
         Ok((found, self.root))

@@ -17,6 +17,7 @@ use super::conversations::template;
 use super::workload_ref::{SERVICE, deployment, empty, prompt, referring};
 use super::*;
 use crate::api::names::{RESTARTED_AT_ANNOTATION, REVISION_ANNOTATION};
+use crate::rollout::input::measurement::MeasuredQuantity;
 use crate::workload::AgentSide;
 
 const VALUES: &str = "app/values.yaml";
@@ -384,4 +385,24 @@ fn a_suspended_agent_starts_no_rollout_and_an_abort_closes_the_gates_at_once() {
     test.fetch();
     test.run_for(2);
     assert_eq!((test.serving(), test.in_git(VALUES).as_str()), ([4, 0], FIRST), "{}", test.message());
+}
+
+#[test]
+fn the_judge_gets_the_prompt_of_stable_and_not_that_in_the_apps_config_map() {
+    let test = empty(|source| source.rules.revert_paths = vec![TreePath::new("app")]);
+    let fields = "protocol: openai, tests: [{turns: [{message: hi}]}], judge: {providerRef: {name: judge}}, \
+        pairwise: {purpose: Shoes, includePrompt: true}";
+    test.write("prod/smoke.yaml", &template(fields));
+    test.write("prod/judge.yaml", super::pairwise::JUDGE);
+    test.write(VALUES, &FIRST.replace("brief", "refunds take five days"));
+    test.deploy();
+    let (sender, prompts) = std::sync::mpsc::channel();
+    test.metrics.set_values(Box::new(move |request| {
+        if let MeasuredQuantity::Conversations(cases) = &request.quantity {
+            sender.send(cases.stable_prompt.clone()).unwrap();
+        }
+        Err("no value".to_owned())
+    }));
+    joined(test, "", STEPS).release("five", "nine", 60);
+    assert_eq!(prompts.try_recv().unwrap().as_deref(), Some("refunds take five days"));
 }

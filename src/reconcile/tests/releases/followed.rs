@@ -67,7 +67,7 @@ fn simulation(start: Timestamp) -> AgentTest {
     // Empty and identical answers need no judge. The candidate wins one case, and loses two.
     test.metrics.set_answers(Arc::new(|side, question| match (side, question) {
         (AgentSide::Stable, "q0") | (AgentSide::Candidate, "q1" | "q2") => String::new(),
-        _ => "Hello".to_owned(),
+        _ => format!("Hello, {question}"),
     }));
     test
 }

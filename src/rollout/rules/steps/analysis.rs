@@ -9,11 +9,11 @@
 
 use jiff::{SignedDuration, Timestamp};
 
+use crate::api::AnalysisStep;
 use crate::api::analysis::Metric;
 use crate::api::analysis::several_series::SeveralSeries;
 use crate::api::duration::after;
 use crate::api::names::resume_value;
-use crate::api::{AnalysisStep, Standing};
 use crate::decision::{AnalysisPlace, MetricSummary, RollbackReason};
 use crate::object::Object;
 use crate::rollout::facts::Fact;
@@ -128,18 +128,15 @@ impl Pass<'_> {
             return self.undecided(metrics).map_or(StepOutcome::Done, |reason| StepOutcome::Waiting(reason.into()));
         }
         let limits = metrics.iter().filter_map(|it| Some((it.name.clone(), it.verdict.as_ref()?.max_samples)));
-        let samples = self.verdicts(metrics, Standing::is_open);
+        let samples = self.verdicts(metrics, judging::open);
         let samples = samples.map(|message| WaitReason::Samples { message, max_samples: limits.collect() });
         let failure = || Some(self.analysis.last_failure(self.agent)).filter(|_| !self.analysis.failures.is_empty());
         StepOutcome::Waiting(Wait { reason: wait.reason.or_else(failure).or(samples), ..wait })
     }
 
-    /// What the samples of the selected metrics show.
-    fn verdicts(&self, metrics: &[Metric], select: fn(Standing) -> bool) -> Option<String> {
-        let describe = |metric: &Metric| {
-            let records = self.analysis.records(metric)?;
-            judging::progress(metric, records).filter(|_| records.own.evidence().is_some_and(|it| select(it.standing)))
-        };
+    /// What the samples of some metrics show.
+    fn verdicts(&self, metrics: &[Metric], words: fn(&Metric, MetricRecords<'_>) -> Option<String>) -> Option<String> {
+        let describe = |metric: &Metric| words(metric, self.analysis.records(metric)?);
         let found: Vec<String> =
             metrics.iter().filter(|it| !it.is_dry_run).filter_map(describe).take(MAX_NAMED).collect();
         (!found.is_empty()).then(|| found.join("; "))
@@ -147,7 +144,7 @@ impl Pass<'_> {
 
     /// Why the step waits for a person after all measurements.
     fn undecided(&self, metrics: &[Metric]) -> Option<WaitReason> {
-        let message = self.verdicts(metrics, |standing| standing == Standing::Held)?;
+        let message = self.verdicts(metrics, judging::held)?;
         let resume = resume_value(&self.rollout.id, self.number);
         let is_resumed = pause::resumed(self.agent) == Some(&resume);
         (!is_resumed).then(|| WaitReason::Undecided {

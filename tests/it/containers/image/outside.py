@@ -162,10 +162,11 @@ def judge(chat: Json) -> Json:
     """Drafts questions, and dislikes the worse answers of Serin's known pairs, of which one is "Go away."."""
     task = json.loads(chat["messages"][-1]["content"])
     if "kind" in task:
-        reply = {"purpose": "Support", "questions": [f"{number}: {task['kind']}" for number in range(4)]}
+        reply = {"purpose": "Support", "questions": [f"echo {number}: {task['kind']}" for number in range(4)]}
     else:
         answers = task["turns"][0]["replies"]
-        good = [side for side, text in answers.items() if not re.search("Go away|is 5|capital of$|Bananas", text)]
+        faults = "Go away|is 5|capital of$|Bananas|omelette"
+        good = [side for side, text in answers.items() if not re.search(faults, text)]
         reply = {"reason": "It does not help.", "winner": good[0] if len(good) == 1 else "tie"}
     return {"choices": [{"message": {"content": json.dumps(reply)}}]}
 
@@ -215,6 +216,7 @@ class Handler(BaseHTTPRequestHandler):
         """Answers as an OpenAI-compatible server, with what it was asked with.
 
         The model `broken` fails. The message `wait 7` takes 7 seconds, and a stream waits in its middle.
+        The answer to `echo TEXT` ends with that text.
         """
         askers[chat.get("user")] = self.client_address[0]
         prompt = next((message["content"] for message in chat["messages"] if message["role"] == "system"), "")
@@ -230,6 +232,8 @@ class Handler(BaseHTTPRequestHandler):
             return
         word, _, rest = chat["messages"][-1]["content"].partition(" ")
         seconds = int(rest) if word == "wait" else 0
+        if word == "echo":
+            question += rest
 
         def completion(field: str, content: str, finish_reason: str | None = None) -> Json:
             choice = {"index": 0, field: {"role": "assistant", "content": content}, "finish_reason": finish_reason}

@@ -111,7 +111,7 @@ spec:
                       verdict: # not in Omnia
                         description: >-
                           Collects samples until they show whether the true mean meets successCondition. If set, count and failureLimit are
-                          ignored.
+                          ignored. With pairwise, compares cases until it is clear whether the candidate is worse than stable.
                         type: object
                         properties:
                           confidence: { type: number, description: The confidence level required for a verdict. Must be at least 0.5 and less than 1. Defaults to 0.95. }
@@ -231,6 +231,8 @@ spec:
                                 required: [purpose]
                                 properties:
                                   purpose: { type: string, minLength: 1, maxLength: 4096, description: "The agent's purpose, which the judge uses as the criterion for comparing answers." }
+                                  includePrompt: { type: boolean, description: "If true, the judge also receives the stable version's prompt." } # not in Omnia
+                                  maxTokenRatio: { type: number, description: "The metric fails if the candidate uses more than this many times the stable version's tokens, such as 1.5." } # not in Omnia
                               secretRef:
                                 description: >-
                                   The Secret that contains the credential for calling the agent. The Secret's agent key must contain the

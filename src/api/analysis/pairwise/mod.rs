@@ -1,7 +1,11 @@
 //! `pairwise`: whether the wins and losses of a candidate show that it is worse than stable.
 //!
-//! This is a one-sided sign test. Each case counts once, because a repeated case tends to repeat
-//! its result.
+//! Without a `verdict`, this is a one-sided sign test. Each case counts once, because a repeated
+//! case tends to repeat its result.
+
+pub(crate) mod findings;
+pub(crate) mod sequential;
+pub(crate) mod settings;
 
 use std::fmt;
 
@@ -40,6 +44,10 @@ impl PairTally {
         self.losses.saturating_add(self.wins).saturating_add(self.ties)
     }
 
+    pub(crate) fn without_ties(self, count: u32) -> Self {
+        Self { ties: self.ties.saturating_sub(count), ..self }
+    }
+
     pub(crate) fn is_worse(self) -> bool {
         self.losses >= losses_needed(self.losses + self.wins)
     }
@@ -61,16 +69,7 @@ impl PairTally {
 impl fmt::Display for PairTally {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { losses, wins, ties } = self;
-        write!(f, "lost {losses}, won {wins} and tied {ties} of {}", counted(self.total(), "case"))?;
-        if self.is_worse() {
-            return Ok(());
-        }
-        match self.detectable_percent() {
-            Some(percent) => {
-                write!(f, "; not shown to be worse, but a regression in under {percent}% of cases could be missed")
-            }
-            None => f.write_str("; too few to show any regression"),
-        }
+        write!(f, "lost {losses}, won {wins} and tied {ties} of {}", counted(self.total(), "case"))
     }
 }
 
@@ -113,5 +112,6 @@ mod tests {
         assert_eq!([0, 6, 7].map(|total| percent(total, 0)), [None, None, Some(100)]);
         assert_eq!([20, 60, 300].map(|total| percent(total, 0).unwrap()), [45, 15, 5]);
         assert_eq!([20, 60, 300].map(|total| percent(total, total / 10).unwrap()), [55, 30, 10]);
+        assert_eq!([20, 60, 300].map(|total| percent(total, (total * 4).div_ceil(9)).unwrap()), [70, 40, 20]);
     }
 }
