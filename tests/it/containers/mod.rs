@@ -12,6 +12,7 @@ mod gate;
 mod gateway;
 mod get_started;
 mod leader;
+mod live_scores;
 mod own_agent;
 mod own_api;
 mod pods;
