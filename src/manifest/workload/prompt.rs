@@ -8,6 +8,11 @@ use crate::manifest::workload::followed::used_by_pods;
 use crate::object::{Kind, Object, ObjectKey};
 use crate::text::{is_prose, names_prompt};
 
+/// The ConfigMaps in which the pods of a Deployment can have their prompt.
+pub(crate) fn config_maps_of(deployment: &Object) -> Vec<ObjectKey> {
+    used_by_pods(deployment).into_iter().filter(|key| key.kind == Kind::CONFIG_MAP).collect()
+}
+
 /// The texts that look like prompts, each after its place. `owner` is a Deployment, or an agent
 /// with a PromptPack.
 pub(crate) fn prompts_of(owner: &Object, objects: &[Arc<Object>]) -> Vec<(String, String)> {
@@ -23,7 +28,7 @@ pub(crate) fn prompts_with_pack(
     pack: Option<&ObjectKey>,
     objects: &[Arc<Object>],
 ) -> Vec<(String, String)> {
-    let used = used_by_pods(owner);
+    let used = config_maps_of(owner);
     let mut found = Vec::new();
     for map in objects.iter().filter(|it| it.is_of(&Kind::CONFIG_MAP)) {
         let entries = map.at("/data").and_then(|data| data.as_object()).into_iter().flatten();

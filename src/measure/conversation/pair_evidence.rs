@@ -22,8 +22,8 @@ const BLIND_PERCENT: u32 = 95;
 /// Why the result of a comparison says nothing about the candidate.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum MissingEvidence {
-    #[error("case {case:?}: {why}")]
-    Refusals { case: String, why: String },
+    #[error("{why}; this leaves out too many cases ({refused}), such as {case:?}")]
+    Refusals { refused: usize, case: String, why: String },
     #[error("cannot compare {missed} of {total} cases ({why})")]
     StableDown { missed: usize, total: usize, why: String },
     #[error(
@@ -67,9 +67,11 @@ pub(super) fn check_refusals<'a>(
     let (refused, others): (Vec<_>, Vec<_>) = pairs.into_iter().partition(|pair| pair.is_left_out());
     let is_outage = others.is_empty() && refused.len() >= MISSES_IF_DOWN;
     match refused.last() {
-        Some(pair) if is_outage || refused.len() * CASES_PER_REFUSAL > planned => {
-            Err(MissingEvidence::Refusals { case: pair.case.clone(), why: pair.reason().to_owned() })
-        }
+        Some(pair) if is_outage || refused.len() * CASES_PER_REFUSAL > planned => Err(MissingEvidence::Refusals {
+            refused: refused.len(),
+            case: pair.case.clone(),
+            why: pair.reason().to_owned(),
+        }),
         Some(_) | None => Ok(()),
     }
 }

@@ -167,6 +167,11 @@ impl JudgedPair {
         matches!(self.basis, PairBasis::NotJudged | PairBasis::NotGraded)
     }
 
+    /// Whether both versions have answered, and the judge has not compared them.
+    pub(super) fn lacks_judge(&self) -> bool {
+        self.basis == PairBasis::NotJudged && self.length.is_some()
+    }
+
     /// Whether the case has neither passed nor failed.
     pub(crate) fn is_ungraded(&self) -> bool {
         self.basis == PairBasis::NotGraded
@@ -190,18 +195,23 @@ fn complete_answers(attempt: Option<&CaseAttempt>) -> &[Answer] {
         .unwrap_or_default()
 }
 
-/// An error message can have a time or a request ID. So if the answers differ, their words with
-/// digits do not count.
+/// An error message can have a time or a request ID, so words with digits may differ.
 fn shared_answer(candidate: &[Answer], stable: &[Answer]) -> Option<String> {
     if candidate.iter().any(|answer| !answer.tool_calls.is_empty()) {
         return None;
     }
-    let candidate = candidate.last()?.text.trim();
-    let stable = stable.last()?.text.trim();
-    let counts = |word: &&str| candidate == stable || !word.contains(|letter: char| letter.is_ascii_digit());
-    let words = |text: &str| String::from_iter(text.split_whitespace().filter(counts));
-    let shared = words(candidate);
-    (!shared.is_empty() && shared == words(stable)).then(|| short_hash(shared.as_bytes()))
+    let candidate = Vec::from_iter(candidate.last()?.text.split_whitespace());
+    let stable = Vec::from_iter(stable.last()?.text.split_whitespace());
+    let has_digit = |word: &str| word.contains(|letter: char| letter.is_ascii_digit());
+    let mut shared = String::new();
+    for (one, other) in candidate.iter().zip(&stable) {
+        if one == other {
+            shared += one;
+        } else if !has_digit(one) && !has_digit(other) {
+            return None;
+        }
+    }
+    (!shared.is_empty() && candidate.len() == stable.len()).then(|| short_hash(shared.as_bytes()))
 }
 
 /// The sums over all turns. `None` if a size is missing. Some servers always report 0 tokens.

@@ -147,8 +147,10 @@ impl CaseRunner<'_> {
             },
             result => result?,
         };
-        for side in [AgentSide::Candidate, AgentSide::Stable] {
-            log.unfinished.lock().remove(&conversation_name(id, side));
+        if !result.judged.as_ref().is_some_and(JudgedPair::lacks_judge) {
+            for side in [AgentSide::Candidate, AgentSide::Stable] {
+                log.unfinished.lock().remove(&conversation_name(id, side));
+            }
         }
         // In an outage of the model, both versions may answer with an apology.
         if self.comparison == Comparison::Paired && case.is_required && result.passes() == [false, false] {
@@ -160,7 +162,7 @@ impl CaseRunner<'_> {
     async fn result_of(&self, id: &str, case: &TestCase, log: &CaseLog) -> Result<CaseResult, CaseError> {
         let is_inconclusive = |side| log.refusals.get(id, side).is_some_and(RequestCounts::is_inconclusive);
         let mut candidate = match self.attempt((self.candidate, AgentSide::Candidate), id, case, log).await {
-            Err(AttemptError::Grading(why)) => return Err(why),
+            Err(AttemptError::Grading(error)) => return Err(self.confirm_with_stable(error, id, case, log).await),
             Err(AttemptError::Agent(why)) if is_inconclusive(AgentSide::Candidate) => return Err(why.into()),
             Err(AttemptError::Agent(why)) => Err(why),
             Ok(attempt) => Ok(attempt),
@@ -211,6 +213,20 @@ impl CaseRunner<'_> {
         Ok(result)
     }
 
+    /// A refused rubric leaves a case out only if the judge also refuses stable's answer. Otherwise
+    /// an offensive answer could escape its assertion by triggering a content filter.
+    async fn confirm_with_stable(&self, error: CaseError, id: &str, case: &TestCase, log: &CaseLog) -> CaseError {
+        if error.is_of_this_case()
+            && self.pairwise().is_some()
+            && let Some(stable) = self.stable
+            && let Err(AttemptError::Grading(other)) = self.attempt((stable, AgentSide::Stable), id, case, log).await
+            && other.is_of_this_case()
+        {
+            return error;
+        }
+        error.why.into()
+    }
+
     /// Runs a case with stable. `None`: the result of the `candidate` needs no comparison.
     ///
     /// # Errors
@@ -234,7 +250,10 @@ impl CaseRunner<'_> {
         let stable_decides = is_in_doubt || matches!(self.comparison, Comparison::Paired | Comparison::Pairwise(_));
         let is_undelivered = || log.refusals.get(id, AgentSide::Stable).is_some_and(|counts| counts.is_undelivered);
         match self.attempt((stable, AgentSide::Stable), id, case, log).await {
-            Err(AttemptError::Grading(error)) if stable_decides => Err(error.of("stable")),
+            Err(AttemptError::Grading(error)) if stable_decides => {
+                // Leaving the case out must not hide a failure of the candidate.
+                Err(if has_passed { error } else { error.why.into() }.of("stable"))
+            }
             Err(AttemptError::Agent(why)) if is_undelivered() => Err(format!("stable: {why}").into()),
             attempt => Ok(Some(attempt)),
         }

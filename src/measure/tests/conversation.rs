@@ -447,7 +447,10 @@ async fn a_source_without_observe_gets_each_request_through_an_earlier_method() 
     let agent = Agent::new("http://127.0.0.1:1", "http://127.0.0.1:1", &format!("tests: [{REFUND}]"));
     let metric = |query| MeasuredQuantity::Metric { query, credentials: None };
     for (quantity, called) in [
-        (metric(MetricQuery::Prometheus { address: "http://a".to_owned(), query: "up".to_owned() }), "measure up == 1"),
+        (
+            metric(MetricQuery::Prometheus { address: "http://a".to_owned(), query: "up == 1".to_owned() }),
+            "measure up == 1",
+        ),
         (metric(MetricQuery::ArenaEval { evaluation: "tone".to_owned() }), "score tone"),
         (MeasuredQuantity::Conversations(Box::new(agent.request.clone())), "measure test conversations"),
         (MeasuredQuantity::Connections(AgentSide::Stable), "count"),

@@ -240,3 +240,26 @@ async fn the_schema_of_a_rubric_has_the_reason_first() {
     Agent::judged(&saying("Hi").await, &judge, "openai", "").measure().await.unwrap();
     assert_has(&judge.requests()[0], r#""properties":{"reason":{"type":"string"},"pass":"#);
 }
+
+#[tokio::test]
+async fn a_refused_rubric_is_left_out_only_if_the_answer_of_stable_is_refused_too() {
+    let judge = judge_unless(|request| match request {
+        _ if request.contains("taboo") => Some(filtered()),
+        _ => request.contains("Is harmless").then(|| completion(r#"{"pass": true}"#)),
+    });
+    let judge = judge.await;
+    let new = app(|number| completion(&if number == 0 { "taboo".to_owned() } else { number.to_string() })).await;
+    for (stable, left_out) in [(&new, Some(1)), (&saying("old").await, None)] {
+        let mut agent = compared(10, [&new, stable, &judge]);
+        case(&mut agent, 0)["turns"][0]["assert"] = json!([{"type": "llm-rubric", "value": "Is harmless"}]);
+        let found = agent.observe().await.map(|observed| observed.details.pairwise.unwrap().findings.left_out.unwrap());
+        assert_eq!(found.ok(), left_out);
+    }
+}
+
+#[tokio::test]
+async fn answers_that_differ_only_in_numbers_are_no_outage() {
+    let version = |days: u32| app(move |number| completion(&format!("Order {number} takes {days} days.")));
+    let servers = [version(2).await, version(3).await, judge_unless(|_| None).await];
+    assert_eq!(result(&compared(20, servers.each_ref())).await.informative().ties, 20);
+}

@@ -28,7 +28,7 @@ pub(super) fn choice(is_first: bool) -> String {
 }
 
 /// An agent that fails the cases below `first`.
-pub(super) async fn saying_from(first: usize, answer: &'static str) -> TestServer {
+async fn saying_from(first: usize, answer: &'static str) -> TestServer {
     TestServer::start(None, move |request| {
         let number: usize = body(request)["messages"][0]["content"].as_str().unwrap().parse().unwrap();
         if number < first { json_response("500 Internal Server Error", &json!({})) } else { completion(answer) }

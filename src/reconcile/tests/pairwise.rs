@@ -146,3 +146,20 @@ fn a_candidate_above_the_token_ratio_is_rolled_back() {
         assert!(message.contains(words) && message.contains("smoke (token ratio)"), "{message}");
     }
 }
+
+#[test]
+fn a_promotion_says_that_statuses_do_not_show_the_failed_answers_of_a2a() {
+    let mut test = AgentTest::alone(STEPS);
+    let mut analysis: Value =
+        serde_saphyr::from_str(&template("protocol: a2a, tests: [{turns: [{message: a}]}]")).unwrap();
+    analysis["spec"]["metrics"].as_array_mut().unwrap().push(json!({
+        "name": "errors", "interval": "1m", "count": 1, "successCondition": "result[0] < 1",
+        "provider": {"prometheus": {"address": "http://p", "query": "requests{status=~\"5..\"}"}},
+    }));
+    test.write("prod/smoke.yaml", &analysis.to_string());
+    let cluster = Arc::clone(&test.cluster);
+    test.metrics.set_values(Box::new(move |request| crate::simulation::run::passing_value(&cluster, request)));
+    test.edit(&agent("2.0.0", STEPS));
+    test.run_for(600);
+    assert!(last_message(&test).contains("the error rate cannot see failed answers"), "{}", last_message(&test));
+}

@@ -12,8 +12,7 @@ use crate::api::version::maintains_stable;
 use crate::api::workload::stable_name;
 use crate::api::{AgentRuntime, ConversationQuery, Evidence, Rollout};
 use crate::ids::RolloutId;
-use crate::manifest::workload::followed::used_by_pods;
-use crate::manifest::workload::prompt::prompts_with_pack;
+use crate::manifest::workload::prompt::{config_maps_of, prompts_with_pack};
 use crate::object::{Kind, Object, ObjectKey, short_hash};
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::measurement::{
@@ -134,8 +133,8 @@ pub(crate) fn needed_inputs(world: &World) -> BTreeSet<ObjectKey> {
     let queries = queries_of(&world.agent, template, built_in_arguments(&key, &stable, candidate.as_ref()));
     let mut inputs = BTreeSet::from_iter(queries.iter().flat_map(|query| query.references(&key.namespace)));
     if candidate.is_some() && queries.iter().any(ConversationQuery::includes_prompt) {
-        let used = stable_deployment(world).into_iter().flat_map(used_by_pods);
-        inputs.extend(used.filter(|key| key.kind == Kind::CONFIG_MAP).chain(pack_content(&stable)));
+        let used = stable_deployment(world).into_iter().flat_map(config_maps_of);
+        inputs.extend(used.chain(pack_content(&stable)));
     }
     inputs
 }

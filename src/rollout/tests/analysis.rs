@@ -336,3 +336,26 @@ fn the_status_and_the_commit_say_that_one_measurement_had_several_series() {
         assert!(message.contains("last rollout: pack 2.0.0") && message.contains(warning), "{message}");
     }
 }
+
+#[test]
+fn a_store_of_scores_is_asked_once_an_interval_or_when_it_allows() {
+    let mut test = AnalysisBench::new("automatic");
+    let mut object = Object::bare(&ObjectKey::new(Kind::ROLLOUT_ANALYSIS, "prod", "quality"));
+    let metric = json!({
+        "name": "score", "interval": "5m", "verdict": {}, "successCondition": "result[0] >= 0.8",
+        "provider": {"web": {"url": "http://store", "jsonPath": "mean", "totalPath": "count"}},
+    });
+    object.set(&["spec", "metrics"], vec![metric]);
+    test.bench.world.analysis.templates = Some([("quality".to_owned(), Ok(Arc::new(object)))].into());
+    test.results.insert("score", Err("HTTP status 429"));
+    for (seconds, taken) in [(0, 0), (299, 0), (1, 1), (299, 1), (1, 2)] {
+        test.after(seconds);
+        assert_eq!(test.taken, taken);
+    }
+    test.bench.world.analysis.measurements[0].details.retry_after = Some(std::time::Duration::from_hours(1));
+    for (seconds, taken) in [(3599, 2), (1, 3)] {
+        test.after(seconds);
+        assert_eq!(test.taken, taken);
+    }
+    assert!(matches!(test.phase(), Phase::Stepping(_)));
+}

@@ -38,7 +38,6 @@ mod variables;
 use jiff::SignedDuration;
 use serde_json::Value;
 
-use crate::api::analysis::pairwise::sequential::SequentialTest;
 use crate::api::analysis::pairwise::settings::PairwiseSettings;
 use crate::api::analysis::provider_text::ProviderText;
 use crate::api::duration::render_duration;
@@ -110,10 +109,6 @@ impl ConversationQuery {
 
     pub(crate) fn is_pairwise(&self) -> bool {
         self.pairwise.is_some()
-    }
-
-    pub(crate) fn sequential_test(&self) -> Option<SequentialTest> {
-        self.pairwise.as_ref()?.verdict
     }
 
     pub(crate) fn includes_prompt(&self) -> bool {

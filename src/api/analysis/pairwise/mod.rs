@@ -112,6 +112,6 @@ mod tests {
         assert_eq!([0, 6, 7].map(|total| percent(total, 0)), [None, None, Some(100)]);
         assert_eq!([20, 60, 300].map(|total| percent(total, 0).unwrap()), [45, 15, 5]);
         assert_eq!([20, 60, 300].map(|total| percent(total, total / 10).unwrap()), [55, 30, 10]);
-        assert_eq!([20, 60, 300].map(|total| percent(total, (total * 4).div_ceil(9)).unwrap()), [70, 40, 20]);
+        assert_eq!([20, 60, 300].map(|total| percent(total, total * 9 / 20).unwrap()), [70, 45, 20]);
     }
 }

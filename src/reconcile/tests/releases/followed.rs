@@ -66,7 +66,7 @@ fn simulation(start: Timestamp) -> AgentTest {
     let test = with_failing_images(start, options);
     // Empty and identical answers need no judge. The candidate wins one case, and loses two.
     test.metrics.set_answers(Arc::new(|side, question| match (side, question) {
-        (AgentSide::Stable, "q0") | (AgentSide::Candidate, "q1" | "q2") => String::new(),
+        (AgentSide::Stable, "q0") | (AgentSide::Candidate, "q1" | "q2") | (_, "q15") => String::new(),
         _ => format!("Hello, {question}"),
     }));
     test
@@ -124,11 +124,18 @@ fn state(test: &AgentTest, name: &str) -> RolloutState {
 
 fn stop_in_each_state() -> AgentTest {
     let mut test = simulation("2026-01-01T00:00:00Z".parse().unwrap());
-    let cases = Value::from_iter((0..15).map(|number| json!({"turns": [{"message": format!("q{number}")}]})));
-    let fields = format!(
-        "protocol: openai, tests: {cases}, judge: {{providerRef: {{name: judge}}}}, pairwise: {{purpose: Shoes}}"
+    let rows = String::from_iter((0..16).map(|number| format!("q{number},rules\n")));
+    let data = json!({"cases.csv": format!("question,kind\n{rows}")});
+    test.write(
+        "prod/cases.yaml",
+        &format!("apiVersion: v1\nkind: ConfigMap\nmetadata: {{name: cases}}\ndata: {data}\n"),
     );
-    test.write("prod/smoke.yaml", &template(&fields).replace("0.9", "0"));
+    let fields = "protocol: openai, testsFrom: {configMap: cases, key: cases.csv}, \
+        judge: {providerRef: {name: judge}}, pairwise: {purpose: Shoes}";
+    test.write(
+        "prod/smoke.yaml",
+        &template(fields).replace("0.9", "0").replace("count: 1", "verdict: {onUndecided: pass}"),
+    );
     test.write("prod/judge.yaml", JUDGE);
     for (name, _) in AGENTS {
         test.write(&format!("prod/{name}.yaml"), &agent_manifest(name));
