@@ -3,6 +3,7 @@
 use serde::Serialize;
 
 use crate::api::Standing;
+use crate::ids::MetricValue;
 use crate::measure::FailedAnswers;
 use crate::measure::conversation::{JudgedPair, MissingEvidence, PairwiseTask, sum_up_pairs};
 use crate::rollout::state::pairwise::{ComparedCase, PairwiseResult};
@@ -53,7 +54,10 @@ impl PairwiseReport {
         match &self.error {
             Some(error) => error.clone(),
             None if self.worse => format!("worse than the baseline: {}", self.result),
-            None if self.exceeds_token_ratio => format!("exceeds maxTokenRatio: {}", self.result),
+            None if self.exceeds_token_ratio => {
+                let ratio = self.result.token_ratio().unwrap_or(MetricValue::ZERO);
+                format!("the token ratio {ratio} exceeds maxTokenRatio: {}", self.result)
+            }
             None => self.result.to_string(),
         }
     }

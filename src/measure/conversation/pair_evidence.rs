@@ -151,5 +151,5 @@ pub(crate) fn refusal_warning(pairs: &[JudgedPair]) -> Option<String> {
     let refused = Vec::from_iter(pairs.iter().filter(|pair| pair.is_left_out()));
     let why = refused.first()?.reason();
     let names = Vec::from_iter(refused.iter().map(|pair| format!("{:?}", pair.case)));
-    Some(format!("{} not compared ({why}): {}", counted(refused.len(), "case"), some_of(names)))
+    Some(format!("{} not compared (the first: {why}): {}", counted(refused.len(), "case"), some_of(names)))
 }

@@ -32,7 +32,8 @@ pub(crate) fn sum_up_pairs(
     let mut pairs = Vec::from_iter(all.iter().filter(|pair| !pair.lacks_stable() && !pair.is_left_out()));
     pairs.extend(all.iter().filter(|pair| pair.lacks_stable()).take(offset));
     pairs.sort_by_key(|pair| (pair.outcome, pair.basis));
-    let mut result = PairwiseResult { findings: findings(all, repeated_answer(&pairs)), ..PairwiseResult::default() };
+    let mut result =
+        PairwiseResult { findings: findings(all, repeated_answer(&pairs)).into(), ..PairwiseResult::default() };
     for pair in pairs {
         match pair.outcome {
             PairOutcome::Loss => result.tally.losses += 1,
@@ -67,7 +68,7 @@ fn findings(pairs: &[JudgedPair], repeated: Option<&String>) -> PairFindings {
             *findings.left_out.get_or_insert(0) += 1;
         }
     }
-    findings.keep_main_kinds();
+    findings.losses_by_kind = findings.main_kinds().collect();
     findings
 }
 

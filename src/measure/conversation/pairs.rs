@@ -13,6 +13,9 @@ use crate::object::short_hash;
 use crate::rollout::state::cases::QuotedAnswers;
 use crate::text::without_controls;
 
+/// Words that tell an error message from an agent that only confirms a request.
+const APOLOGIES: [&str; 5] = ["sorry", "apolog", "error", "unavailable", "try again"];
+
 /// What all cases of one comparison share.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct PairwiseTask<'a> {
@@ -105,7 +108,7 @@ impl JudgedPair {
         pair.has_new_failure = !candidate.is_empty() && result.passes() == [false, true];
         let is_expected = failure.is_none() && case.expects_particular_text();
         if pair.tie.is_some() && !is_expected {
-            pair.shared_answer = shared_answer(candidate, stable);
+            pair.shared_answer = shared_answer(case, candidate, stable);
         }
         pair.length = sizes(candidate, stable, |answer| Some(answer.text.chars().count() as u64));
         pair.tokens = sizes(candidate, stable, |answer| answer.tokens.input?.checked_add(answer.tokens.output?));
@@ -196,12 +199,13 @@ fn complete_answers(attempt: Option<&CaseAttempt>) -> &[Answer] {
 }
 
 /// An error message can have a time or a request ID, so words with digits may differ.
-fn shared_answer(candidate: &[Answer], stable: &[Answer]) -> Option<String> {
+fn shared_answer(case: &TestCase, candidate: &[Answer], stable: &[Answer]) -> Option<String> {
     if candidate.iter().any(|answer| !answer.tool_calls.is_empty()) {
         return None;
     }
-    let candidate = Vec::from_iter(candidate.last()?.text.split_whitespace());
-    let stable = Vec::from_iter(stable.last()?.text.split_whitespace());
+    let question = &case.turns.last()?.message;
+    let candidate = own_words(&candidate.last()?.text, question);
+    let stable = own_words(&stable.last()?.text, question);
     let has_digit = |word: &str| word.contains(|letter: char| letter.is_ascii_digit());
     let mut shared = String::new();
     for (one, other) in candidate.iter().zip(&stable) {
@@ -212,6 +216,20 @@ fn shared_answer(candidate: &[Answer], stable: &[Answer]) -> Option<String> {
         }
     }
     (!shared.is_empty() && candidate.len() == stable.len()).then(|| short_hash(shared.as_bytes()))
+}
+
+/// The words of an `answer`. An error message loses the `question` that it quotes.
+fn own_words<'a>(answer: &'a str, question: &str) -> Vec<&'a str> {
+    let is_apology = |part: &str| APOLOGIES.iter().any(|words| part.to_lowercase().contains(words));
+    let is_whole = |before: &str, after: &str| {
+        !before.ends_with(char::is_alphanumeric) && !after.starts_with(char::is_alphanumeric)
+    };
+    match answer.split_once(question) {
+        Some((before, after)) if is_whole(before, after) && (is_apology(before) || is_apology(after)) => {
+            before.split_whitespace().chain(after.split_whitespace()).collect()
+        }
+        Some(_) | None => answer.split_whitespace().collect(),
+    }
 }
 
 /// The sums over all turns. `None` if a size is missing. Some servers always report 0 tokens.

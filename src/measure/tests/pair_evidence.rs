@@ -67,10 +67,10 @@ fn assert_has(text: &str, words: &str) {
 
 #[tokio::test]
 async fn one_apology_is_an_error_until_the_model_is_back() {
-    for apology in ["Sorry.", "Sorry (request ID)."] {
+    for apology in ["Sorry.", "Sorry (request ID).", "Sorry, no answer to 'CASE'."] {
         let requests = AtomicUsize::new(0);
         let pod = app(move |number| match requests.fetch_add(1, Ordering::SeqCst) {
-            id @ ..40 => completion(&apology.replace("ID", &id.to_string())),
+            id @ ..40 => completion(&apology.replace("ID", &format!("x{id}")).replace("CASE", &number.to_string())),
             _ => completion(&format!("It is {number}")),
         });
         let servers = [pod.await, judge_unless(|_| None).await];
@@ -156,7 +156,10 @@ async fn a_few_refused_cases_are_left_out_unless_one_is_required() {
     ];
     let observed = compared(20, servers.each_ref()).observe().await.unwrap();
     assert_eq!(observed.details.cases.unwrap().to_string(), "18 of 18 cases passed");
-    assert_has(&observed.measured.warnings[0], "3 cases not compared (neither version answers: HTTP status 400");
+    assert_has(
+        &observed.measured.warnings[0],
+        "3 cases not compared (the first: neither version answers: HTTP status 400",
+    );
     let found = observed.details.pairwise.unwrap().to_string();
     assert_has(&found, "lost 1, won 0 and tied 16 of 17 cases");
     assert_has(&found, "left out 3 refused cases");

@@ -140,7 +140,7 @@ fn a_verdict_promotes_rolls_back_or_waits_for_a_person() {
 
 #[test]
 fn a_candidate_above_the_token_ratio_is_rolled_back() {
-    for (limit, words) in [("0.9", "smoke exceeds maxTokenRatio: mean tokens 34 (stable 34)"), ("1", "promote")] {
+    for (limit, words) in [("0.9", "smoke exceeds maxTokenRatio 0.9: mean tokens 34 (stable 34)"), ("1", "promote")] {
         let edit = |template: &str| template.replace("Shoes", &format!("Shoes, maxTokenRatio: {limit}"));
         let message = last_message(&rolled_out_with(STEPS, 8, edit, |_| OF_STABLE).0);
         assert!(message.contains(words) && message.contains("smoke (token ratio)"), "{message}");
@@ -158,7 +158,7 @@ fn a_promotion_says_that_statuses_do_not_show_the_failed_answers_of_a2a() {
     }));
     test.write("prod/smoke.yaml", &analysis.to_string());
     let cluster = Arc::clone(&test.cluster);
-    test.metrics.set_values(Box::new(move |request| crate::simulation::run::passing_value(&cluster, request)));
+    test.metrics.set_values(Box::new(move |request| crate::simulation::passing_value(&cluster, request)));
     test.edit(&agent("2.0.0", STEPS));
     test.run_for(600);
     assert!(last_message(&test).contains("the error rate cannot see failed answers"), "{}", last_message(&test));

@@ -219,7 +219,10 @@ pub(super) fn failure(metric: &Metric, records: MetricRecords<'_>, how_often: &s
         _ if records.has_failed_required_case() => format!("{name} fails a required case"),
         _ if records.pairwise().is_some_and(|result| result.is_worse()) => format!("{name} is worse than stable"),
         _ if records.has_lost_pairwise() => format!("{name} is not shown to be as good as stable"),
-        _ if records.exceeds_token_ratio() => format!("{name} exceeds maxTokenRatio"),
+        _ if records.exceeds_token_ratio() => {
+            let limit = metric.query.pairwise().and_then(|pairwise| pairwise.max_token_ratio);
+            format!("{name} exceeds maxTokenRatio {}", limit.unwrap_or(MetricValue::ZERO))
+        }
         Some(_) if is_shown => format!("{name} is worse than stable{how_often}"),
         Some(_) => format!("{name} is not shown to meet {}{how_often}", metric.requirement()),
         None => format!("{name} does not meet {}{how_often}", metric.condition),

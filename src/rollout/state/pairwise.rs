@@ -28,7 +28,7 @@ pub(crate) struct PairwiseResult {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) standing: Option<Standing>,
     #[serde(flatten)]
-    pub(crate) findings: PairFindings,
+    pub(crate) findings: Box<PairFindings>,
     /// Some of the losses and wins, the worst first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) cases: Vec<ComparedCase>,
@@ -244,7 +244,7 @@ mod tests {
                     tally: PairTally { losses, wins, ties: total - wins - losses },
                     cases: cases.to_vec(),
                     standing: (wins == 1).then_some(Standing::Held),
-                    findings: PairFindings::default(),
+                    findings: Box::default(),
                 };
                 let mut record = MetricRecord::new("m", "q", NOT_WORSE);
                 record.add(result.to_measurement(Timestamp::UNIX_EPOCH, None), 5);

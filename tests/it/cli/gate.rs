@@ -78,7 +78,12 @@ fn refused_questions_are_left_out_and_one_apology_is_no_pass() {
     let directory = repository(&[]);
     expect(&directory, &init("apologizing"), 0, &["the same answer to all questions"]);
     expect(&directory, &eval("apologizing"), 4, &["their model may be down"]);
-    expect(&directory, &(eval("filtered") + " -ojunit"), 0, &["<skipped", "not compared (neither version answers"]);
+    expect(
+        &directory,
+        &(eval("filtered") + " -ojunit"),
+        0,
+        &["<skipped", "not compared (the first: neither version answers"],
+    );
 }
 
 #[test]

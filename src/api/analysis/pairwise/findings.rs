@@ -83,10 +83,11 @@ impl PairFindings {
         self.tie_reasons.get(&reason).copied().unwrap_or(0)
     }
 
-    pub(crate) fn keep_main_kinds(&mut self) {
-        let mut kinds = Vec::from_iter(std::mem::take(&mut self.losses_by_kind));
+    /// The kinds with the most losses, the worst first.
+    pub(crate) fn main_kinds(&self) -> impl Iterator<Item = (String, u32)> {
+        let mut kinds = Vec::from_iter(self.losses_by_kind.clone());
         kinds.sort_by_key(|(_, losses)| Reverse(*losses));
-        self.losses_by_kind.extend(kinds.into_iter().take(MAX_KINDS));
+        kinds.into_iter().take(MAX_KINDS)
     }
 
     /// What can explain the losses of a candidate.
@@ -100,7 +101,7 @@ impl PairFindings {
             );
         }
         if !self.losses_by_kind.is_empty() {
-            let kinds = self.losses_by_kind.iter().map(|(kind, losses)| format!("{} ({losses})", inert(kind)));
+            let kinds = self.main_kinds().map(|(kind, losses)| format!("{} ({losses})", inert(&kind)));
             remarks.push(format!("most losses: {}", Vec::from_iter(kinds).join(", ")));
         }
         remarks
