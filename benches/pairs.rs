@@ -39,7 +39,7 @@ struct Rates {
 }
 
 fn main() {
-    let Ok(directory) = env::var("SERIN_PAIRS") else { return println!("not run: SERIN_PAIRS is not set") };
+    let directory = env::var("SERIN_PAIRS").expect("SERIN_PAIRS names the directory of the data set");
     let read = |name: &str| -> Vec<RecordedPair> {
         let text = fs::read_to_string(format!("{directory}/{name}.jsonl")).expect("the data set");
         text.lines().map(|line| serde_json::from_str(line).expect("a pair")).collect()

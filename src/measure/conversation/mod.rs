@@ -16,6 +16,7 @@
 //! | `judge`, `judge_reply` | asks a model about `llm-rubric`, and reads its verdict |
 //! | `pairs`, `preference` | `pairwise`: which cases the judge compares, and how it is asked |
 //! | `pair_sums`, `pair_evidence` | the result of `pairwise`, and whether it shows anything |
+//! | `shared_answer` | recognizes the error message of an app |
 //! | `known_pairs` | tests the judge |
 
 mod batch;
@@ -39,6 +40,7 @@ mod protocols;
 mod reasoning;
 mod response;
 mod runner;
+mod shared_answer;
 pub(super) mod stable_check;
 mod throttling;
 mod unshown;

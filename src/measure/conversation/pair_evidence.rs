@@ -27,7 +27,7 @@ pub(crate) enum MissingEvidence {
     #[error("cannot compare {missed} of {total} cases ({why})")]
     StableDown { missed: usize, total: usize, why: String },
     #[error(
-        "both versions give the same answer to {repeated} of {total} different questions, so their model may be \
+        "each version gives the same answer to {repeated} of {total} different questions, so their model may be \
          down; if that answer is right, expect it with an assertion such as `contains`"
     )]
     OneAnswer { repeated: u32, total: u32 },

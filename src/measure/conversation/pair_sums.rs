@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{FailedAnswers, JudgedPair};
-use crate::api::analysis::pairwise::PairOutcome;
 use crate::api::analysis::pairwise::findings::{PairFindings, TieReason, VersionSizes};
 use crate::api::analysis::pairwise::sequential::SequentialTest;
+use crate::api::analysis::pairwise::{PairOutcome, PairTally};
 use crate::rollout::state::pairwise::{ComparedCase, PairwiseResult};
 
 /// Fewer questions can well have the same right answer.
@@ -32,44 +32,43 @@ pub(crate) fn sum_up_pairs(
     let mut pairs = Vec::from_iter(all.iter().filter(|pair| !pair.lacks_stable() && !pair.is_left_out()));
     pairs.extend(all.iter().filter(|pair| pair.lacks_stable()).take(offset));
     pairs.sort_by_key(|pair| (pair.outcome, pair.basis));
-    let mut result =
-        PairwiseResult { findings: findings(all, repeated_answer(&pairs)).into(), ..PairwiseResult::default() };
+    let repeated = repeated_answer(&pairs);
+    let mut tally = PairTally::default();
+    let mut findings = findings(all);
+    let mut cases = Vec::new();
     for pair in pairs {
-        match pair.outcome {
-            PairOutcome::Loss => result.tally.losses += 1,
-            PairOutcome::Win => result.tally.wins += 1,
-            PairOutcome::Tie => {
-                result.tally.ties += 1;
-                continue;
+        let is_repeated = repeated.is_some() && pair.shared_answer.as_ref() == repeated;
+        if let Some(reason) = is_repeated.then_some(TieReason::Repeated).or(pair.tie) {
+            tally.ties += 1;
+            *findings.tie_reasons.entry(reason).or_default() += 1;
+            continue;
+        }
+        if pair.outcome == PairOutcome::Win {
+            tally.wins += 1;
+        } else {
+            tally.losses += 1;
+            if let Some(kind) = &pair.kind {
+                *findings.losses_by_kind.entry(kind.clone()).or_default() += 1;
             }
         }
         let answers = (answers == FailedAnswers::Quoted).then(|| pair.quoted.clone());
-        result.cases.push(ComparedCase { name: pair.case.clone(), outcome: pair.outcome, answers });
+        cases.push(ComparedCase { name: pair.case.clone(), outcome: pair.outcome, answers });
     }
+    findings.losses_by_kind = findings.main_kinds().collect();
+    let mut result = PairwiseResult { tally, standing: None, findings: Box::new(findings), cases };
     result.standing = verdict.map(|test| test.standing(result.informative()));
     result
 }
 
-fn findings(pairs: &[JudgedPair], repeated: Option<&String>) -> PairFindings {
-    let mut findings = PairFindings {
+/// The findings that do not depend on the outcomes.
+fn findings(pairs: &[JudgedPair]) -> PairFindings {
+    let left_out = pairs.iter().filter(|pair| pair.is_left_out()).count() as u32;
+    PairFindings {
+        left_out: (left_out > 0).then_some(left_out),
         mean_length: VersionSizes::mean(&Vec::from_iter(pairs.iter().filter_map(|pair| pair.length))),
         mean_tokens: VersionSizes::mean(&Vec::from_iter(pairs.iter().filter_map(|pair| pair.tokens))),
         ..PairFindings::default()
-    };
-    for pair in pairs {
-        if let Some(reason) = pair.tie {
-            let is_repeated = repeated.is_some() && pair.shared_answer.as_ref() == repeated;
-            *findings.tie_reasons.entry(if is_repeated { TieReason::Repeated } else { reason }).or_default() += 1;
-        }
-        if let (PairOutcome::Loss, Some(kind)) = (pair.outcome, &pair.kind) {
-            *findings.losses_by_kind.entry(kind.clone()).or_default() += 1;
-        }
-        if pair.is_left_out() {
-            *findings.left_out.get_or_insert(0) += 1;
-        }
     }
-    findings.losses_by_kind = findings.main_kinds().collect();
-    findings
 }
 
 /// The digest of the answer that both versions give in most cases, if their questions differ.

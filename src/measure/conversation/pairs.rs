@@ -3,18 +3,15 @@
 use super::case_error::{CaseError, CaseErrorCause};
 use super::preference::{AnswerPair, MAX_PROMPT_BYTES, Preference};
 use super::runner::quote;
+use super::shared_answer::shared_answer;
 use super::{CaseAttempt, CaseResult, Judge};
 use crate::api::SuccessCondition;
 use crate::api::analysis::conversation::{Answer, TestCase};
 use crate::api::analysis::pairwise::PairOutcome;
 use crate::api::analysis::pairwise::findings::{TieReason, VersionSizes};
 use crate::api::analysis::pairwise::settings::PairwiseSettings;
-use crate::object::short_hash;
 use crate::rollout::state::cases::QuotedAnswers;
 use crate::text::without_controls;
-
-/// Words that tell an error message from an agent that only confirms a request.
-const APOLOGIES: [&str; 5] = ["sorry", "apolog", "error", "unavailable", "try again"];
 
 /// What all cases of one comparison share.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,7 +53,7 @@ pub(crate) struct JudgedPair {
     pub(super) is_required: bool,
     /// Whether the candidate's answers fail an assertion, and those of stable do not.
     pub(super) has_new_failure: bool,
-    /// The digest of what both versions say in a tie, if it could be an error message.
+    /// The digest of what both versions say, if it could be an error message.
     pub(super) shared_answer: Option<String>,
     /// `None`: the judge has not compared the answers.
     pub(super) judged_bytes: Option<usize>,
@@ -107,8 +104,8 @@ impl JudgedPair {
         }
         pair.has_new_failure = !candidate.is_empty() && result.passes() == [false, true];
         let is_expected = failure.is_none() && case.expects_particular_text();
-        if pair.tie.is_some() && !is_expected {
-            pair.shared_answer = shared_answer(case, candidate, stable);
+        if !is_expected && !pair.has_new_failure {
+            pair.shared_answer = shared_answer(case, pair.outcome, candidate, stable);
         }
         pair.length = sizes(candidate, stable, |answer| Some(answer.text.chars().count() as u64));
         pair.tokens = sizes(candidate, stable, |answer| answer.tokens.input?.checked_add(answer.tokens.output?));
@@ -196,40 +193,6 @@ fn complete_answers(attempt: Option<&CaseAttempt>) -> &[Answer] {
         .map(|it| it.answers.as_slice())
         .filter(|all| all.iter().all(|it| !it.text.trim().is_empty()))
         .unwrap_or_default()
-}
-
-/// An error message can have a time or a request ID, so words with digits may differ.
-fn shared_answer(case: &TestCase, candidate: &[Answer], stable: &[Answer]) -> Option<String> {
-    if candidate.iter().any(|answer| !answer.tool_calls.is_empty()) {
-        return None;
-    }
-    let question = &case.turns.last()?.message;
-    let candidate = own_words(&candidate.last()?.text, question);
-    let stable = own_words(&stable.last()?.text, question);
-    let has_digit = |word: &str| word.contains(|letter: char| letter.is_ascii_digit());
-    let mut shared = String::new();
-    for (one, other) in candidate.iter().zip(&stable) {
-        if one == other {
-            shared += one;
-        } else if !has_digit(one) && !has_digit(other) {
-            return None;
-        }
-    }
-    (!shared.is_empty() && candidate.len() == stable.len()).then(|| short_hash(shared.as_bytes()))
-}
-
-/// The words of an `answer`. An error message loses the `question` that it quotes.
-fn own_words<'a>(answer: &'a str, question: &str) -> Vec<&'a str> {
-    let is_apology = |part: &str| APOLOGIES.iter().any(|words| part.to_lowercase().contains(words));
-    let is_whole = |before: &str, after: &str| {
-        !before.ends_with(char::is_alphanumeric) && !after.starts_with(char::is_alphanumeric)
-    };
-    match answer.split_once(question) {
-        Some((before, after)) if is_whole(before, after) && (is_apology(before) || is_apology(after)) => {
-            before.split_whitespace().chain(after.split_whitespace()).collect()
-        }
-        Some(_) | None => answer.split_whitespace().collect(),
-    }
 }
 
 /// The sums over all turns. `None` if a size is missing. Some servers always report 0 tokens.

@@ -67,7 +67,7 @@ fn assert_has(text: &str, words: &str) {
 
 #[tokio::test]
 async fn one_apology_is_an_error_until_the_model_is_back() {
-    for apology in ["Sorry.", "Sorry (request ID).", "Sorry, no answer to 'CASE'."] {
+    for apology in ["Sorry.", "Fehler (Anfrage ID).", "Sorry, no answer to 'CASE'."] {
         let requests = AtomicUsize::new(0);
         let pod = app(move |number| match requests.fetch_add(1, Ordering::SeqCst) {
             id @ ..40 => completion(&apology.replace("ID", &format!("x{id}")).replace("CASE", &number.to_string())),
@@ -225,7 +225,8 @@ async fn a_loss_names_its_kinds_and_a_difference_in_length() {
     case(&mut agent, 0)["metadata"] = json!({"kind": "rules"});
     assert_has(
         &result(&agent).await.to_string(),
-        "say so in `pairwise.purpose`; most losses: rules (1); mean length 3 characters (stable 10); mean tokens 11 (stable 14)",
+        "most losses: rules (1); the answers are also much shorter, and judges favour length, so if only brevity has \
+         changed, state that intent in `pairwise.purpose`; mean length 3 characters (stable 10); mean tokens 11 (stable 14)",
     );
 }
 
@@ -265,4 +266,15 @@ async fn answers_that_differ_only_in_numbers_are_no_outage() {
     let version = |days: u32| app(move |number| completion(&format!("Order {number} takes {days} days.")));
     let servers = [version(2).await, version(3).await, judge_unless(|_| None).await];
     assert_eq!(result(&compared(20, servers.each_ref())).await.informative().ties, 20);
+}
+
+#[tokio::test]
+async fn a_reworded_apology_neither_wins_nor_loses_but_one_of_the_candidate_alone_loses() {
+    let oops = saying("Oops, try later.").await;
+    let sorry = saying("Sorry, something went wrong.").await;
+    let judge = judge(|_, first| choice(!first.starts_with("Oops"))).await;
+    for servers in [[&oops, &sorry, &judge], [&sorry, &oops, &judge]] {
+        assert_has(&compared(20, servers).observe().await.unwrap_err(), "their model may be down");
+    }
+    assert!(result(&compared(20, [&oops, &saying("Five days.").await, &judge])).await.is_worse());
 }

@@ -93,16 +93,16 @@ impl PairFindings {
     /// What can explain the losses of a candidate.
     pub(crate) fn about_losses(&self) -> Vec<String> {
         let mut remarks = Vec::new();
-        if self.mean_length.and_then(VersionSizes::ratio).is_some_and(|ratio| ratio.get() < MUCH_SHORTER) {
-            remarks.push(
-                "the answers are much shorter, and judges favour length, so if you want brief answers, \
-                 say so in `pairwise.purpose`"
-                    .to_owned(),
-            );
-        }
         if !self.losses_by_kind.is_empty() {
             let kinds = self.main_kinds().map(|(kind, losses)| format!("{} ({losses})", inert(&kind)));
             remarks.push(format!("most losses: {}", Vec::from_iter(kinds).join(", ")));
+        }
+        if self.mean_length.and_then(VersionSizes::ratio).is_some_and(|ratio| ratio.get() < MUCH_SHORTER) {
+            remarks.push(
+                "the answers are also much shorter, and judges favour length, so if only brevity has changed, \
+                 state that intent in `pairwise.purpose`"
+                    .to_owned(),
+            );
         }
         remarks
     }
