@@ -386,7 +386,7 @@ impl DecisionView {
 }
 
 /// The measurements of the background analysis and of the current step.
-fn measurements(state: &RolloutState) -> Vec<MetricHistory> {
+pub(crate) fn measurements(state: &RolloutState) -> Vec<MetricHistory> {
     let background = state.background.iter().flat_map(BackgroundProgress::records);
     let mut all: Vec<_> = background.map(|record| (AnalysisPlace::Background, record)).collect();
     if let Some(Phase::Stepping(progress)) = state.active.as_ref().map(|rollout| &rollout.phase) {

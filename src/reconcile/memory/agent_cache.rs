@@ -16,8 +16,9 @@ use crate::ids::{AgentKey, CommitSha, RolloutId, SourceName, TreePath};
 use crate::object::{Object, ObjectKey, short_hash};
 use crate::reconcile::memory::start_of_wait;
 use crate::reconcile::sources::LoadedCommit;
-use crate::report::history::RolloutHistory;
+use crate::report::history::{RolloutHistory, add_measurements};
 use crate::report::status::AgentStatus;
+use crate::report::view::measurements;
 use crate::report::{RolloutOutcome, RolloutStart};
 use crate::rollout::engine::Evaluation;
 use crate::rollout::facts::Fact;
@@ -211,6 +212,9 @@ impl AgentCache {
         known.status = Some(Arc::new(status));
         known.is_unpublished |= is_changed;
         let before = known.report.replace(evaluation.report.clone());
+        if before.is_none() {
+            known.recover_measurements(agent, &evaluation.report);
+        }
         StatusUpdate { before, left: source_before.filter(|_| has_moved), is_changed, problem }
     }
 
@@ -458,6 +462,18 @@ impl CachedAgent {
             self.add_history(CachedHistory { history, is_partial: true, is_own: false })
         });
         &mut self.histories[index].history
+    }
+
+    /// A restart loses the measurements that the status branch has not got yet, but the state still
+    /// has those of the current step.
+    fn recover_measurements(&mut self, agent: &AgentKey, report: &RolloutReport) {
+        let recorded = measurements(&report.state);
+        if let Some(active) = &report.state.active
+            && !recorded.is_empty()
+        {
+            let history = self.history_of(agent, &active.id, &active.candidate.title, active.started_at);
+            add_measurements(&mut history.metrics, &recorded);
+        }
     }
 
     /// Returns the index of the history.

@@ -163,3 +163,17 @@ fn a_promotion_says_that_statuses_do_not_show_the_failed_answers_of_a2a() {
     test.run_for(600);
     assert!(last_message(&test).contains("the error rate cannot see failed answers"), "{}", last_message(&test));
 }
+
+#[test]
+fn an_undecided_verdict_reaches_the_history_although_serin_restarts_before_its_push() {
+    let steps = STEPS.replace("{analysis", "{pause: {duration: 11m}}, {analysis");
+    let edit = |template: &str| template.replace("count: 1", "verdict: {}");
+    let (mut test, ..) = rolled_out_with(&steps, 20, edit, |number| if number < 7 { "" } else { OF_STABLE });
+    test.repository.refuse_pushes(Some("busy"));
+    test.run_for(200);
+    assert!(test.message().contains("undecided") && !test.last_history().contains("held"), "{}", test.message());
+    test.restart();
+    test.repository.refuse_pushes(None);
+    test.run_for(120);
+    assert!(test.last_history().contains("standing: held"), "{}", test.last_history());
+}
