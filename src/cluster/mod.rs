@@ -100,7 +100,7 @@ pub trait ClusterReader: Send + Sync {
     }
 
     /// The keys of objects that change from now on. Keys may repeat, and every key of a kind may
-    /// come after a lost watch.
+    /// come after a lost watch. Unread keys stay in memory until the stream is dropped.
     fn changes(&self) -> BoxStream<'static, ObjectKey>;
 }
 

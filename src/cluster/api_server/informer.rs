@@ -1,9 +1,12 @@
 //! The objects of one watch and the state of the watch.
 
+use std::sync::Arc;
+
 use parking_lot::{Mutex, RwLock};
-use tokio::sync::{broadcast, watch};
+use tokio::sync::watch;
 use tokio::time::Instant;
 
+use super::changes::ChangeFeed;
 use super::freshness::Freshness;
 use super::options::WatchedKind;
 use super::request::REQUEST_TIMEOUT;
@@ -35,11 +38,11 @@ pub(super) struct Informer {
     store: RwLock<Store>,
     state: watch::Sender<WatchState>,
     freshness: Mutex<Freshness>,
-    changes: broadcast::Sender<ObjectKey>,
+    changes: Arc<ChangeFeed>,
 }
 
 impl Informer {
-    pub(super) fn new(watched: &WatchedKind, namespace: Option<String>, changes: broadcast::Sender<ObjectKey>) -> Self {
+    pub(super) fn new(watched: &WatchedKind, namespace: Option<String>, changes: Arc<ChangeFeed>) -> Self {
         Self {
             watched: watched.clone(),
             namespace,
@@ -103,8 +106,7 @@ impl Informer {
     pub(super) fn update<C: IntoIterator<Item = ObjectKey>>(&self, update: impl FnOnce(&mut Store) -> C) {
         let changed = update(&mut self.store.write());
         for key in changed {
-            // Fails if there is no receiver.
-            let _ = self.changes.send(key);
+            self.changes.send(&key);
         }
     }
 

@@ -4,6 +4,7 @@
 //! answer to a write is stored too: no read is older than Serin's own writes. Requests are not
 //! retried here, because the next reconcile does that.
 
+mod changes;
 mod connect;
 mod discovery;
 mod error;
@@ -33,10 +34,9 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use futures::StreamExt as _;
-use futures::stream::{self, BoxStream};
+use futures::stream::BoxStream;
 use kube::api::ListParams;
 use serde_json::{Value, json};
-use tokio::sync::broadcast;
 use tokio::task::JoinSet;
 
 use super::{ClusterError, ClusterReader, one_or_all, with_text};
@@ -45,14 +45,11 @@ use crate::api::neighbours::{ROUTE_NEIGHBOURS, watched_neighbours};
 use crate::manifest::Namespaces;
 use crate::manifest::workload::followed::PUBLISHES_UNREADY;
 use crate::object::{Kind, Object, ObjectKey};
+use changes::ChangeFeed;
 use discovery::{Discovery, Resource};
 use hidden_names::HiddenNames;
 use informer::Informer;
 use request::{ApiOperation, Http, RequestTarget};
-
-/// How many changes a reader of [`ClusterReader::changes`] may lag behind. After that it gets the
-/// keys of all objects.
-const CHANGES_CAPACITY: usize = 1024;
 
 /// A Kubernetes API server. Clones share everything but the user who writes.
 #[derive(Clone)]
@@ -64,7 +61,7 @@ pub struct ApiServer {
     informers: Arc<BTreeMap<Kind, Vec<Arc<Informer>>>>,
     /// The namespaces that a list without a namespace covers. `None`: all namespaces of the server.
     namespaces: Arc<[Option<String>]>,
-    changes: broadcast::Sender<ObjectKey>,
+    changes: Arc<ChangeFeed>,
     hidden_names: Arc<HiddenNames>,
     recheck: Duration,
     /// Its watches start with the first read, by an agent with a `workloadRef` or Istio routes.
@@ -90,7 +87,6 @@ impl ApiServer {
         let ApiServerOptions { watches: watched_kinds, namespaces, recheck, observer } = options;
         let http = Http::new(client, observer);
         let discovery = Arc::new(Discovery::new(http.clone(), recheck));
-        let (changes, _) = broadcast::channel(CHANGES_CAPACITY);
         let namespaces: Vec<Option<String>> = match namespaces {
             Namespaces::Any => vec![None],
             Namespaces::Only(names) => names.into_iter().map(Some).collect(),
@@ -101,7 +97,7 @@ impl ApiServer {
             discovery,
             informers: Arc::default(),
             namespaces: namespaces.into(),
-            changes,
+            changes: Arc::default(),
             hidden_names: Arc::default(),
             recheck,
             of_other_tools: Arc::default(),
@@ -117,7 +113,7 @@ impl ApiServer {
         let mut watches = JoinSet::new();
         for watched in watched_kinds {
             let informer = |namespace: &Option<String>| {
-                let informer = Arc::new(Informer::new(watched, namespace.clone(), changes.clone()));
+                let informer = Arc::new(Informer::new(watched, namespace.clone(), Arc::clone(changes)));
                 watches.spawn(watch::run(Arc::clone(&informer), http.clone(), Arc::clone(discovery), self.recheck));
                 informer
             };
@@ -359,19 +355,7 @@ impl ClusterReader for ApiServer {
     }
 
     fn changes(&self) -> BoxStream<'static, ObjectKey> {
-        let keys =
-            stream::unfold((self.changes.subscribe(), self.informers.clone()), |(mut changes, informers)| async {
-                let keys = match changes.recv().await {
-                    Ok(key) => vec![key],
-                    Err(broadcast::error::RecvError::Lagged(_)) => {
-                        let informers = informers.values().flatten();
-                        informers.flat_map(|informer| informer.read_now(|store| store.keys(None))).collect()
-                    }
-                    Err(broadcast::error::RecvError::Closed) => return None,
-                };
-                Some((stream::iter(keys), (changes, informers)))
-            });
-        keys.flatten().boxed()
+        self.changes.subscribe().boxed()
     }
 }
 

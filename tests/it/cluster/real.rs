@@ -170,21 +170,23 @@ async fn of_two_processes_that_create_an_object_the_second_changes_nothing() {
 
 #[tokio::test]
 #[ignore = "needs a control plane"]
-async fn a_reader_that_lags_behind_gets_every_key() {
+async fn a_reader_that_lags_behind_gets_the_key_of_every_change_and_no_other() {
     let plane = ControlPlane::shared();
     let namespace = plane.namespace().await;
     let cluster = connect_to(plane, &namespace).await;
-    let mut changes = cluster.changes();
+    create(&cluster, config_map(&namespace, "unchanged", json!({}))).await;
+    let deleted = create(&cluster, config_map(&namespace, "deleted", json!({}))).await;
+    let changes = cluster.changes();
+    cluster.delete(&deleted.key(), &uid(&deleted)).await.expect("a deletion");
     let mut live = create(&cluster, config_map(&namespace, "one", json!({"n": "0"}))).await;
     create(&cluster, config_map(&namespace, "two", json!({}))).await;
     for n in 0..1100 {
         let next = config_map(&namespace, "one", json!({"n": format!("x{n}")}));
         live = cluster.apply(&write(next, Expect::Uid(uid(&live)))).await.expect("an update");
     }
-    let (mut keys, expected) = (Vec::new(), [key(&namespace, "one"), key(&namespace, "two")]);
-    while !expected.iter().all(|key| keys.contains(key)) {
-        keys.push(changes.next().await.expect("it never ends"));
-    }
+    let names: Vec<String> = changes.take(1000).map(|key| key.name).collect().await;
+    let is_reported = |name: &str| names.iter().any(|reported| reported == name);
+    assert_eq!(["deleted", "one", "two", "unchanged"].map(is_reported), [true, true, true, false]);
 }
 
 #[tokio::test]
