@@ -44,6 +44,8 @@ struct State {
 struct Branch {
     /// When the first commit began to wait for the statuses of agents.
     waiting_since: Option<Timestamp>,
+    /// Whether it still waits. Then the next check is queued already.
+    is_waiting: bool,
     /// Whether all agents had a pass. From then on, statuses of unknown agents are deleted.
     knows_all_agents: bool,
     /// The newest commit that was fetched. `Some(None)`: the branch does not exist.
@@ -177,7 +179,14 @@ impl StatusBranches {
             let until = since.saturating_add(FIRST_PASS_TIMEOUT).unwrap_or(now);
             (until > now).then(|| after(now, FIRST_PASS_POLL).min(until))
         };
-        self.with(pass, wait).flatten()
+        let next_check = self.with(pass, wait).flatten();
+        self.with(pass, |branch| branch.is_waiting = next_check.is_some());
+        next_check
+    }
+
+    /// Whether the last [`Self::wait_for_agents`] for the branch of `source` has returned a time.
+    pub(crate) fn is_waiting(&self, source: &SourceName) -> bool {
+        self.state.lock().branches.get(self.writer_of(source)).is_some_and(|branch| branch.is_waiting)
     }
 
     /// Stores the tip of the branch. `None`: it does not exist.

@@ -39,9 +39,12 @@ impl Controller {
             branches.agent_left(&left, agent);
             due.push((Task::Status(left), now));
         }
-        if let Some((writer, at)) = source
-            .filter(|_| update.is_changed || self.failures.of(&Task::Agent(agent.clone())).is_some())
-            .and_then(|source| branches.next_write(source, now))
+        let has_news = update.is_changed || self.failures.of(&Task::Agent(agent.clone())).is_some();
+        // A waiting branch checks all agents, so waking it for each would take quadratic time.
+        if has_news
+            && let Some(source) = source
+            && !branches.is_waiting(&source.options.name)
+            && let Some((writer, at)) = branches.next_write(source, now)
         {
             due.push((Task::Status(writer), at));
         }

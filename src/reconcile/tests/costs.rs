@@ -39,7 +39,7 @@ impl AgentTest {
         }
     }
 
-    fn push_agents(&mut self, agents: std::ops::Range<usize>, manifest: impl Fn(&str) -> String) {
+    pub(super) fn push_agents(&mut self, agents: std::ops::Range<usize>, manifest: impl Fn(&str) -> String) {
         let file = |i| (TreePath::new(format!("prod/{i}.yaml")), Some(manifest(&format!("agent-{i}")).into_bytes()));
         self.commit(agents.map(file).collect());
         self.fetch();
@@ -122,4 +122,25 @@ fn a_round_of_measurements_that_changes_no_verdict_costs_one_pass_for_each_write
         assert_eq!(taken.lock().len(), 3 * 6);
         assert_eq!([reconciles, requests], [6 * writes; 2], "{steps}");
     }
+}
+
+#[test]
+fn the_wait_for_the_first_status_commit_does_not_list_the_agents_after_each_pass() {
+    let lists_of_restart = |size| {
+        let mut test = AgentTest::alone(STEPS);
+        test.push_agents(0..size, |name| agent_named(name, "", STEPS));
+        test.run_for(60);
+        test.restart();
+        let lists = Arc::new(AtomicUsize::new(0));
+        let counter = Arc::clone(&lists);
+        test.cluster.inject_faults(Box::new(move |call| {
+            if call.verb == Verb::List && call.key.kind == Kind::AGENT_RUNTIME {
+                counter.fetch_add(1, Ordering::Relaxed);
+            }
+            ClusterFault::None
+        }));
+        test.run_for(60);
+        lists.load(Ordering::Relaxed)
+    };
+    assert_eq!(lists_of_restart(SIZES[0]), lists_of_restart(SIZES[1]));
 }
