@@ -392,7 +392,8 @@ impl Controller {
         2 * self.sources.iter().filter(|source| source.host.is_some()).count() + self.telling.recipients.len()
     }
 
-    /// Whether a rollout of the agent was in progress in its last pass.
+    /// Whether a rollout of the agent was in progress in its last pass. Before its first pass,
+    /// whether [`Self::all_tasks`] has found one.
     pub fn is_rolling_out(&self, agent: &AgentKey) -> bool {
         self.status.cache.is_rolling_out(agent)
     }

@@ -4,10 +4,11 @@
 //! A panic ends one pass. It is logged and counted, and the task is retried like after an error.
 //!
 //! While another Serin leads, tasks only keep the mirrors up to date. A process that is elected
-//! queues everything.
+//! queues everything, and the agents that `urgent` finds come first.
 
 mod page;
 pub mod serve;
+mod urgent;
 mod wake;
 
 use std::collections::BTreeMap;

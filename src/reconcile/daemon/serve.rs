@@ -25,6 +25,7 @@ use crate::manifest::Namespaces;
 use crate::measure::source::MetricSource;
 use crate::object::{Kind, ObjectKey};
 use crate::reconcile::agent::pods::AGENT_OF_POD;
+use crate::reconcile::daemon::urgent::ACTIVE_PHASE;
 use crate::reconcile::daemon::{Daemon, StopReason};
 use crate::reconcile::leader::{Elector, HolderIdentity, Leadership};
 use crate::reconcile::sources::Source;
@@ -296,7 +297,7 @@ pub(crate) fn workload_settings(settings: &Settings) -> WorkloadSettings {
 
 /// The kinds that are watched. Of workload kinds and Secrets, only objects with our labels are.
 fn watched() -> Vec<WatchedKind> {
-    let all = [Kind::AGENT_ROLLOUT, Kind::CONFIG_MAP];
+    let states = WatchedKind::all(Kind::AGENT_ROLLOUT).indexed_by(ACTIVE_PHASE);
     let agents = PACKS_OF_AGENT
         .into_iter()
         .chain([SUSPEND_FIELD])
@@ -318,9 +319,8 @@ fn watched() -> Vec<WatchedKind> {
         SCALING_KINDS.map(|kind| WatchedKind::all(kind).optional().indexed_by(AGENT_OF_PART).indexed_by(SCALED_NAME));
     let pods = ours(Kind::POD).optional().read_only().indexed_by(AGENT_OF_POD).indexed_by(AGENT_OF_PART);
     let workspaces = WatchedKind::all(Kind::WORKSPACE).cluster_scoped().optional();
-    [agents]
+    [agents, states, WatchedKind::all(Kind::CONFIG_MAP)]
         .into_iter()
-        .chain(all.map(WatchedKind::all))
         .chain(referred)
         .chain(routes)
         .chain(scaling)

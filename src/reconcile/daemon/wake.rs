@@ -111,7 +111,7 @@ impl Controller {
         }))
     }
 
-    /// All tasks, for the start and for the regular resync.
+    /// All tasks, for the start and for the regular resync. Rollouts come before idle agents.
     ///
     /// # Errors
     /// If the agents cannot be listed.
@@ -123,7 +123,13 @@ impl Controller {
         // The event that an agent was deleted may have been lost.
         let mut agents: BTreeSet<AgentKey> = live.chain(self.status.cache.keys()).collect();
         agents.extend(self.keys(&Kind::DEPLOYMENT).await?.iter().filter_map(agent_of_stable));
-        tasks.extend(agents.into_iter().map(Task::Agent));
+        // Only the order depends on this read. The passes report an error.
+        let urgent = self.urgent_agents().await.unwrap_or_default();
+        self.status.cache.set_recorded_rollouts(&urgent);
+        for agent in &urgent {
+            agents.remove(agent);
+        }
+        tasks.extend(urgent.into_iter().chain(agents).map(Task::Agent));
         for source in self.sources.iter() {
             let name = &source.options.name;
             if source.outbox.has_decisions() {

@@ -42,6 +42,8 @@ struct Agents {
     live: BTreeMap<AgentKey, Box<CachedAgent>>,
     /// Deleted agents whose histories are not on the status branch yet.
     deleted: Vec<(AgentKey, Box<CachedAgent>)>,
+    /// The agents whose AgentRollout had a rollout at the last resync.
+    recorded_rollouts: BTreeSet<AgentKey>,
 }
 
 #[derive(Default)]
@@ -111,11 +113,18 @@ impl AgentCache {
         self.0.lock().live.keys().cloned().collect()
     }
 
+    /// Sets the answers of [`Self::is_rolling_out`] for agents that had no pass yet.
+    pub(crate) fn set_recorded_rollouts(&self, agents: &[AgentKey]) {
+        self.0.lock().recorded_rollouts = agents.iter().cloned().collect();
+    }
+
     /// Whether a rollout of the agent was in progress in its last pass.
     pub(crate) fn is_rolling_out(&self, agent: &AgentKey) -> bool {
         let agents = self.0.lock();
-        let report = agents.live.get(agent).and_then(|known| known.report.as_ref());
-        report.is_some_and(|report| report.state.active.is_some())
+        match agents.live.get(agent) {
+            Some(known) if known.report.is_some() => known.is_rolling_out(),
+            _ => agents.recorded_rollouts.contains(agent),
+        }
     }
 
     /// The source that the agent belongs to.
@@ -156,8 +165,10 @@ impl AgentCache {
     pub(crate) fn waiting_for(&self, source: &SourceName, loaded: &LoadedCommit) -> Vec<AgentKey> {
         let (invalid, has_unreadable_file) = (&loaded.desired.invalid, !loaded.desired.allows_pruning());
         let is_waiting = |agent: &AgentKey, known: &CachedAgent| {
+            // A revert that was pushed during a restart must not wait for the sync of all objects.
+            let may_be_reverted = !known.is_confirmed && known.is_rolling_out();
             known.shows_sync_problem()
-                || known.has_decision && loaded.contains(&ObjectKey::agent(agent))
+                || (known.has_decision || may_be_reverted) && loaded.contains(&ObjectKey::agent(agent))
                 || !invalid.is_empty() && invalid.contains(&ObjectKey::agent(agent))
                 || has_unreadable_file
                     && known.source.as_ref() == Some(source)
@@ -326,7 +337,7 @@ impl AgentCache {
     /// Ends the rollouts of agents that were deleted while Serin was not running. `files` are those
     /// of the status branch that `writer` writes. Call this only after all agents had a pass.
     pub(crate) fn end_deleted(&self, writer: &SourceName, files: &BTreeMap<TreePath, Vec<u8>>, now: Timestamp) {
-        let Agents { live, deleted } = &mut *self.0.lock();
+        let Agents { live, deleted, .. } = &mut *self.0.lock();
         let statuses = files.iter().filter(|(path, _)| is_status_path(path));
         for published in statuses.filter_map(|(_, file)| parse::<AgentStatus>(file).ok()) {
             let AgentStatus { agent, rollout: Some(rollout), created_at, .. } = published else { continue };
@@ -440,6 +451,10 @@ impl CachedHistory {
 impl CachedAgent {
     fn is_of(&self, sources: &BTreeSet<SourceName>) -> bool {
         self.source.as_ref().is_some_and(|source| sources.contains(source))
+    }
+
+    fn is_rolling_out(&self) -> bool {
+        self.report.as_ref().is_some_and(|report| report.state.active.is_some())
     }
 
     /// Whether its status says that its manifest is not applied.

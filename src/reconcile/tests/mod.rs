@@ -36,6 +36,7 @@ mod prune;
 mod references;
 mod releases;
 mod requests;
+mod restart_order;
 mod reverts;
 mod rights;
 mod routes;

@@ -1,0 +1,41 @@
+//! Finds the agents whose traffic may depend on their first pass after a start or an election.
+
+use crate::api::switches::emergency_abort;
+use crate::cluster::if_served;
+use crate::ids::AgentKey;
+use crate::object::{Kind, Object, ObjectKey};
+use crate::reconcile::{Controller, PassError};
+use crate::rollout::state::active::PhaseName;
+use crate::rollout::state::recorded::RolloutState;
+
+/// The phase in an AgentRollout. The watch indexes it, so no idle agent has to be read.
+pub(super) const ACTIVE_PHASE: &str = "/status/active/phase";
+
+/// In the order of their passes.
+const ACTIVE_PHASES: [PhaseName; 4] =
+    [PhaseName::RollingBack, PhaseName::Stepping, PhaseName::AwaitingPromotion, PhaseName::Promoting];
+
+impl Controller {
+    /// The agents with a rollout in progress. Emergency aborts are first, and then rollbacks.
+    pub(super) async fn urgent_agents(&self) -> Result<Vec<AgentKey>, PassError> {
+        let mut aborted = Vec::new();
+        let mut others = Vec::new();
+        for phase in ACTIVE_PHASES {
+            let listed = self.cluster.list_where(&Kind::AGENT_ROLLOUT, "", ACTIVE_PHASE, &phase.to_string()).await;
+            for recorded in if_served(listed)? {
+                let agent = recorded.agent_key();
+                match self.get(&ObjectKey::agent(&agent)).await? {
+                    Some(live) if is_aborted(&live, &recorded) => aborted.push(agent),
+                    Some(_) => others.push(agent),
+                    None => {}
+                }
+            }
+        }
+        Ok([aborted, others].concat())
+    }
+}
+
+fn is_aborted(live: &Object, recorded: &Object) -> bool {
+    let state = RolloutState::read(live, Some(recorded));
+    state.rollout().is_some_and(|rollout| emergency_abort(live, rollout).is_some())
+}
