@@ -18,9 +18,13 @@ mod support;
 use std::time::Duration;
 
 use agents::{Agents, until_at_rest};
-use common::{Goal, Process, Table, application, now, option, repeat};
+use common::{Goal, Process, Table, application, now, option, patiently, repeat};
+use jiff::Timestamp;
+use serde_json::json;
+use support::control_plane::{AuditEvent, User};
+use support::manifests::{Manifest, pack};
 use support::rights;
-use support::site::Site;
+use support::site::{AGENT, Site};
 
 fn main() {
     let (agents, seconds) = (option("agents", 1000), option("seconds", 20));
@@ -61,6 +65,8 @@ async fn measure(agents: u64, namespaces: u64, seconds: u64, table: &mut Table) 
     agents::start_also_in(&site, &others).await;
     let ready = started.elapsed();
     agents::until_synced(&site, agents).await;
+    let synced = started.elapsed();
+    patiently(agents, "all had a pass", || async { agents::rollout_gauges(&site).len() as u64 == agents }).await;
     let looked_at = started.elapsed();
     until_at_rest(&site, agents).await;
 
@@ -92,7 +98,43 @@ async fn measure(agents: u64, namespaces: u64, seconds: u64, table: &mut Table) 
         Goal::None,
     );
     table.row("restart, to ready", ready.as_secs_f64(), None, "s", Goal::None);
+    table.row("restart, until a new commit is applied", synced.as_secs_f64(), None, "s", Goal::None);
     table.row("restart, until all agents had a pass", looked_at.as_secs_f64(), None, "s", Goal::None);
     table.row("restart, CPU time until at rest", cpu_of_restart.as_secs_f64(), None, "s", Goal::None);
     table.row("restart, maximum RSS", process.mib("VmHWM"), None, "MiB", Goal::None);
+    let abort = abort_during_restart(&site, &others, agents).await;
+    table.row("restart, from the last list to a pending rollback", abort, None, "s", Goal::AtMost(3.0));
+}
+
+/// Aborts the rollout of one more agent while Serin is down. Returns the seconds from the last list
+/// of a watch to the first write to one of the agent's Deployments.
+async fn abort_during_restart(site: &Site, others: &[String], agents: u64) -> f64 {
+    for version in ["1.0.0", "2.0.0"] {
+        site.push_file(&format!("packs/{version}.yaml"), &pack(&site.namespace, version), "a pack");
+    }
+    let manifest = Manifest::new(&["50", "forever"]);
+    site.push(&manifest, "an agent with pods");
+    site.until_stable(&manifest.version, manifest.replicas).await;
+    site.push(&manifest.candidate("2.0.0"), "a candidate");
+    let stable_has = async |pods| site.replicas(AGENT).await.is_some_and(|(wanted, _)| wanted == pods);
+    patiently(agents, "the candidate has its weight", || stable_has(manifest.replicas / 2)).await;
+    until_at_rest(site, agents).await;
+
+    site.kill();
+    let recorded = site.get("agentrollouts", AGENT).await.expect("a state");
+    let abort = json!({"metadata": {"annotations": {"serin.dev/abort": recorded["status"]["active"]["id"]}}});
+    site.edit("agentruntimes", AGENT, &abort).await;
+    let mark = site.plane.audit_mark();
+    agents::start_also_in(site, others).await;
+    patiently(agents, "stable has all pods", || stable_has(manifest.replicas)).await;
+
+    let mut requests = site.plane.audit_with(mark, &["\"serin\""]);
+    requests.retain(|request| request.user() == User::Serin.name());
+    let is_rollback = |request: &AuditEvent| request.is_write() && request.resource() == "deployments";
+    let rollback = requests.iter().position(is_rollback).expect("a rollback");
+    // A selector with `!` looks for objects that the watches hide, and the start does not wait for it.
+    let is_of_watch = |request: &&AuditEvent| request.verb() == "list" && !request.uri().contains("%21");
+    let last_list = requests[..rollback].iter().rfind(is_of_watch).expect("a list");
+    let end_of = |request: &AuditEvent| request.text("/stageTimestamp").parse::<Timestamp>().expect("a time");
+    end_of(&requests[rollback]).duration_since(end_of(last_list)).as_secs_f64()
 }

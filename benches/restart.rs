@@ -86,9 +86,7 @@ async fn restart(site: &Site, agents: u64, table: &mut Table) {
 /// Waits until the metrics of the daemon have all rollouts.
 async fn until_resumed(site: &Site, agents: u64) {
     patiently(1, "all are resumed", || async {
-        let metrics = site.http("/metrics").unwrap_or_default();
-        let active = metrics.lines().filter(|line| line.starts_with("omnia_rollout_active{"));
-        active.filter(|line| line.ends_with(" 1")).count() as u64 == agents
+        agents::rollout_gauges(site).into_iter().filter(|is_active| *is_active).count() as u64 == agents
     })
     .await;
 }

@@ -87,6 +87,13 @@ pub(crate) async fn start_also_in(site: &Site, others: &[String]) {
     site.start_with_flags(&Vec::from_iter(flags)).await;
 }
 
+/// For each agent that had a pass, whether the daemon's metrics show a rollout.
+pub(crate) fn rollout_gauges(site: &Site) -> Vec<bool> {
+    let metrics = site.http("/metrics").unwrap_or_default();
+    let series = metrics.lines().filter(|line| line.starts_with("omnia_rollout_active{"));
+    series.map(|line| line.ends_with(" 1")).collect()
+}
+
 /// The API server of a site.
 pub(crate) fn api_server(site: &Site) -> Process {
     Process::api_server(site.plane.address().port())

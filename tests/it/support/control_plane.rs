@@ -60,7 +60,7 @@ impl User {
 pub(crate) struct AuditEvent(Value);
 
 impl AuditEvent {
-    fn text(&self, pointer: &str) -> &str {
+    pub(crate) fn text(&self, pointer: &str) -> &str {
         self.0.pointer(pointer).and_then(Value::as_str).unwrap_or_default()
     }
 
@@ -374,7 +374,7 @@ impl ControlPlane {
     }
 
     /// The requests since `mark` whose lines have all these texts. Only those are parsed.
-    pub(super) fn audit_with(&self, mark: AuditMark, texts: &[&str]) -> Vec<AuditEvent> {
+    pub(crate) fn audit_with(&self, mark: AuditMark, texts: &[&str]) -> Vec<AuditEvent> {
         let mut file = std::fs::File::open(self.audit_log()).expect("the audit log");
         // The mark can be within a line, which was before it.
         let before = mark.0.saturating_sub(1);
