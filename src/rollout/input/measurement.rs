@@ -151,7 +151,7 @@ impl ConversationRequest {
     }
 }
 
-/// A result of a [`MeasurementRequest`].
+/// A result of a `MeasurementRequest`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Measurement {
     /// What was measured.
