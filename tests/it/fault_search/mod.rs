@@ -32,7 +32,7 @@ use trial::number;
 use crate::support::random;
 
 /// How many seeds run by default. Each has about 15 rollouts. `tests/run --full` runs more.
-const SEEDS: u64 = 10;
+const SEEDS: u64 = 14;
 
 #[test]
 #[ignore = "slow"]
