@@ -39,8 +39,10 @@ mod released {
     pub(crate) mod decision;
     pub mod fact;
     pub(crate) mod manifest;
+    pub(crate) mod measurement_request;
     pub(crate) mod measurements;
     pub(crate) mod rollout;
+    pub mod rollout_analysis;
     pub(crate) mod routing;
     pub(crate) mod state;
     pub mod world;
