@@ -11,7 +11,7 @@ use crate::rollout::state::recorded::RolloutState;
 /// The phase in an AgentRollout. The watch indexes it, so no idle agent has to be read.
 pub(super) const ACTIVE_PHASE: &str = "/status/active/phase";
 
-/// In the order of their passes.
+/// The phases of an active rollout, highest priority first.
 const ACTIVE_PHASES: [PhaseName; 4] =
     [PhaseName::RollingBack, PhaseName::Stepping, PhaseName::AwaitingPromotion, PhaseName::Promoting];
 

@@ -123,7 +123,7 @@ impl Controller {
         // The event that an agent was deleted may have been lost.
         let mut agents: BTreeSet<AgentKey> = live.chain(self.status.cache.keys()).collect();
         agents.extend(self.keys(&Kind::DEPLOYMENT).await?.iter().filter_map(agent_of_stable));
-        // Only the order depends on this read. The passes report an error.
+        // An error is ignored, because it only affects the order. All agents are still queued.
         let urgent = self.urgent_agents().await.unwrap_or_default();
         self.status.cache.set_recorded_rollouts(&urgent);
         for agent in &urgent {

@@ -113,12 +113,13 @@ impl AgentCache {
         self.0.lock().live.keys().cloned().collect()
     }
 
-    /// Sets the answers of [`Self::is_rolling_out`] for agents that had no pass yet.
+    /// Stores the agents whose AgentRollout has an active rollout.
     pub(crate) fn set_recorded_rollouts(&self, agents: &[AgentKey]) {
         self.0.lock().recorded_rollouts = agents.iter().cloned().collect();
     }
 
-    /// Whether a rollout of the agent was in progress in its last pass.
+    /// Whether a rollout of the agent was in progress in its last pass, or at the last resync if
+    /// the agent had no pass yet.
     pub(crate) fn is_rolling_out(&self, agent: &AgentKey) -> bool {
         let agents = self.0.lock();
         match agents.live.get(agent) {

@@ -44,7 +44,7 @@ struct State {
 struct Branch {
     /// When the first commit began to wait for the statuses of agents.
     waiting_since: Option<Timestamp>,
-    /// Whether it still waits. Then the next check is queued already.
+    /// Whether the first commit is still waiting. If so, the next check is already queued.
     is_waiting: bool,
     /// Whether all agents had a pass. From then on, statuses of unknown agents are deleted.
     knows_all_agents: bool,
@@ -184,7 +184,7 @@ impl StatusBranches {
         next_check
     }
 
-    /// Whether the last [`Self::wait_for_agents`] for the branch of `source` has returned a time.
+    /// Whether the first commit to the status branch of `source` is still waiting for agents.
     pub(crate) fn is_waiting(&self, source: &SourceName) -> bool {
         self.state.lock().branches.get(self.writer_of(source)).is_some_and(|branch| branch.is_waiting)
     }

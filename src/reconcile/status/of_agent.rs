@@ -40,7 +40,8 @@ impl Controller {
             due.push((Task::Status(left), now));
         }
         let has_news = update.is_changed || self.failures.of(&Task::Agent(agent.clone())).is_some();
-        // A waiting branch checks all agents, so waking it for each would take quadratic time.
+        // Before its first commit, the status task polls all agents. Waking it for each agent would
+        // take quadratic time.
         if has_news
             && let Some(source) = source
             && !branches.is_waiting(&source.options.name)

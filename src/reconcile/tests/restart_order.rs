@@ -1,8 +1,7 @@
 //! Which agents come first after a restart or a failover.
 
+use super::background::PAUSED;
 use super::*;
-
-const PAUSED: &str = "[{setWeight: 50}, {pause: {}}]";
 
 fn key(name: &str) -> AgentKey {
     AgentKey::new("prod", name)
