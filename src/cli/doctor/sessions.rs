@@ -10,6 +10,7 @@ use crate::cluster::api_server::ApiServer;
 use crate::manifest::Namespaces;
 use crate::measure::{HttpMetricSource, MetadataServices, SessionApi};
 use crate::object::{Kind, Object, ObjectKey};
+use crate::reconcile::agent::observe::WORKSPACE_NAMESPACE;
 use crate::settings::Environment;
 use crate::workload::SESSION_API_AUDIENCE;
 
@@ -19,7 +20,7 @@ pub(super) async fn check(server: &ApiServer, watched: &Namespaces) -> Vec<Docto
     let Ok(workspaces) = server.list(&Kind::WORKSPACE, None).await else { return Vec::new() };
     let mut checks = Vec::new();
     for workspace in &workspaces {
-        let namespace = workspace.text("/spec/namespace/name").filter(|namespace| watched.permit(namespace));
+        let namespace = workspace.text(WORKSPACE_NAMESPACE).filter(|namespace| watched.permit(namespace));
         let Some(namespace) = namespace else { continue };
         let account = ObjectKey::new(Kind::SERVICE_ACCOUNT, namespace, SESSIONS_ACCOUNT);
         match server.token(&account, SESSION_API_AUDIENCE).await {

@@ -36,7 +36,7 @@ pub use faults::{ClusterCall, ClusterFault, Delivery, DeliveryRule, FaultRule, V
 use crate::api::workload::stable_name;
 use crate::clock::Clock;
 use crate::cluster::secrecy::without_values;
-use crate::cluster::{Cluster, ClusterError, ClusterReader, with_label};
+use crate::cluster::{Cluster, ClusterError, ClusterReader, one_or_all, with_label, with_text};
 use crate::ids::{AgentKey, Uid};
 use crate::object::{Apply, EventRecord, Kind, MergePatch, Object, ObjectKey, Part};
 pub use field_set::managed_fields;
@@ -403,6 +403,27 @@ impl SimulatedCluster {
         };
         outcome.map_err(|error| without_values(&key.kind, error))
     }
+
+    fn list_some(
+        &self,
+        kind: &Kind,
+        namespace: Option<&str>,
+        select: impl FnOnce(Vec<Arc<Object>>) -> Vec<Arc<Object>>,
+    ) -> Result<Vec<Arc<Object>>, ClusterError> {
+        let key = ObjectKey::new(kind.clone(), namespace.unwrap_or_default(), "");
+        self.call(Verb::List, &key, |state, _| {
+            state.check_served(kind)?;
+            let objects = select(state.all_visible(kind, namespace));
+            state.listed_objects += objects.len();
+            Ok(objects)
+        })
+    }
+
+    /// How many objects all lists have returned.
+    #[cfg(test)]
+    pub(crate) fn listed_objects(&self) -> usize {
+        self.state.lock().listed_objects
+    }
 }
 
 /// The longest wait without a notification. A write ends the wait at once.
@@ -422,11 +443,17 @@ impl ClusterReader for SimulatedCluster {
     }
 
     async fn list(&self, kind: &Kind, namespace: Option<&str>) -> Result<Vec<Arc<Object>>, ClusterError> {
-        let key = ObjectKey::new(kind.clone(), namespace.unwrap_or_default(), "");
-        self.call(Verb::List, &key, |state, _| {
-            state.check_served(kind)?;
-            Ok(state.all_visible(kind, namespace))
-        })
+        self.list_some(kind, namespace, |all| all)
+    }
+
+    async fn list_where(
+        &self,
+        kind: &Kind,
+        namespace: &str,
+        field: &str,
+        text: &str,
+    ) -> Result<Vec<Arc<Object>>, ClusterError> {
+        self.list_some(kind, one_or_all(namespace), |all| with_text(all, field, text))
     }
 
     async fn list_labelled(
@@ -435,7 +462,7 @@ impl ClusterReader for SimulatedCluster {
         namespace: Option<&str>,
         label: (&str, &str),
     ) -> Result<Vec<Arc<Object>>, ClusterError> {
-        let mut objects = with_label(self.list(kind, namespace).await?, label);
+        let mut objects = self.list_some(kind, namespace, |all| with_label(all, label))?;
         if *kind == Kind::POD {
             objects.extend(controllers::pod_objects(&self.state.lock(), namespace, label));
         }

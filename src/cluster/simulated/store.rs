@@ -76,6 +76,8 @@ pub(super) struct ClusterState {
     pub(super) delivery_rule: Option<DeliveryRule>,
     pub(super) is_crashed: bool,
     pub(super) subscribers: Vec<UnboundedSender<ObjectKey>>,
+    /// For the cost tests.
+    pub(super) listed_objects: usize,
     pub(super) revision: u64,
     uids: u64,
     lag: u64,
@@ -109,6 +111,7 @@ impl ClusterState {
             delivery_rule: None,
             is_crashed: false,
             subscribers: Vec::new(),
+            listed_objects: 0,
             // A new cluster already has objects of its own.
             revision: 100,
             uids: 0,

@@ -218,19 +218,18 @@ async fn missing_eval_worker(
     }))
 }
 
+/// The namespace that a Workspace owns. The watch indexes it.
+pub(crate) const WORKSPACE_NAMESPACE: &str = "/spec/namespace/name";
+
 /// The Workspace that owns a namespace. `None` also if Serin may not read Workspaces.
 pub(crate) async fn workspace_of(
     cluster: &dyn ClusterReader,
     namespace: &str,
 ) -> Result<Option<Arc<Object>>, ClusterError> {
-    let all = match cluster.list(&Kind::WORKSPACE, None).await {
-        Err(ClusterError::NotServed { .. } | ClusterError::Forbidden { .. }) => return Ok(None),
-        all => all?,
-    };
-    let of_namespace = all.into_iter().filter(|workspace| workspace.text("/spec/namespace/name") == Some(namespace));
+    let owners = list_if_readable(cluster, &Kind::WORKSPACE, "", (WORKSPACE_NAMESPACE, namespace)).await?;
     // The oldest Workspace counts, so that nobody gets tokens for its sessions by adding another.
     let age = |workspace: &Arc<Object>| workspace.text("/metadata/creationTimestamp").map(str::to_owned);
-    Ok(of_namespace.min_by_key(age))
+    Ok(owners.into_iter().min_by_key(age))
 }
 
 /// The objects that an agent refers to.

@@ -24,6 +24,7 @@ use crate::ids::SourceName;
 use crate::manifest::Namespaces;
 use crate::measure::source::MetricSource;
 use crate::object::{Kind, ObjectKey};
+use crate::reconcile::agent::observe::WORKSPACE_NAMESPACE;
 use crate::reconcile::agent::pods::AGENT_OF_POD;
 use crate::reconcile::daemon::urgent::ACTIVE_PHASE;
 use crate::reconcile::daemon::{Daemon, StopReason};
@@ -318,7 +319,7 @@ fn watched() -> Vec<WatchedKind> {
     let scaling =
         SCALING_KINDS.map(|kind| WatchedKind::all(kind).optional().indexed_by(AGENT_OF_PART).indexed_by(SCALED_NAME));
     let pods = ours(Kind::POD).optional().read_only().indexed_by(AGENT_OF_POD).indexed_by(AGENT_OF_PART);
-    let workspaces = WatchedKind::all(Kind::WORKSPACE).cluster_scoped().optional();
+    let workspaces = WatchedKind::all(Kind::WORKSPACE).cluster_scoped().optional().indexed_by(WORKSPACE_NAMESPACE);
     [agents, states, WatchedKind::all(Kind::CONFIG_MAP)]
         .into_iter()
         .chain(referred)

@@ -11,6 +11,7 @@ use crate::api::workload::{AUTOSCALER_KINDS, agent_of_pod, scaled_deployment};
 use crate::apply::is_of_source;
 use crate::ids::AgentKey;
 use crate::object::{Kind, ObjectKey};
+use crate::reconcile::agent::observe::WORKSPACE_NAMESPACE;
 use crate::reconcile::fetch::agents_of;
 use crate::reconcile::follow::orphan::agent_of_stable;
 use crate::reconcile::memory::reference_index::Referent;
@@ -188,7 +189,7 @@ impl Controller {
     /// finds them.
     async fn agents_in_workspace(&self, changed: &ObjectKey) -> Result<BTreeSet<AgentKey>, PassError> {
         let workspace = self.get(changed).await?;
-        let Some(namespace) = workspace.as_ref().and_then(|workspace| workspace.text("/spec/namespace/name")) else {
+        let Some(namespace) = workspace.as_ref().and_then(|workspace| workspace.text(WORKSPACE_NAMESPACE)) else {
             return Ok(BTreeSet::new());
         };
         let agents = self.keys(&Kind::AGENT_RUNTIME).await?.into_iter().filter(|agent| agent.namespace == namespace);

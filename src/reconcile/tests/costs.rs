@@ -5,7 +5,7 @@ use super::workload_ref::{application, running};
 use super::*;
 
 /// The numbers of agents.
-const SIZES: [usize; 2] = [8, 32];
+pub(super) const SIZES: [usize; 2] = [8, 32];
 
 const THREE_WEIGHTS: &str = "[{setWeight: 25}, {setWeight: 50}, {setWeight: 100}]";
 
@@ -37,6 +37,13 @@ impl AgentTest {
                 return [reconciles, requests.load(Ordering::Relaxed), calls.load(Ordering::Relaxed)];
             }
         }
+    }
+
+    /// How many objects Serin lists in the minute after `event`.
+    pub(super) fn objects_listed_after(&mut self, event: impl FnOnce(&mut Self)) -> usize {
+        let before = self.cluster.listed_objects();
+        self.cost_of(event);
+        self.cluster.listed_objects() - before
     }
 
     pub(super) fn push_agents(&mut self, agents: std::ops::Range<usize>, manifest: impl Fn(&str) -> String) {
@@ -143,4 +150,19 @@ fn the_wait_for_the_first_status_commit_does_not_list_the_agents_after_each_pass
         lists.load(Ordering::Relaxed)
     };
     assert_eq!(lists_of_restart(SIZES[0]), lists_of_restart(SIZES[1]));
+}
+
+#[test]
+fn a_pass_does_not_read_the_workspaces_of_other_namespaces() {
+    let [few, many] = SIZES.map(|size| {
+        let mut test = AgentTest::alone(STEPS);
+        for name in (0..size).map(|index| format!("team-{index}")) {
+            let mut workspace = Object::bare(&ObjectKey::new(Kind::WORKSPACE, "", &name));
+            workspace.set(&["spec", "namespace", "name"], name);
+            test.cluster.create("kubectl", &workspace).unwrap();
+        }
+        test.run_for(60);
+        test.objects_listed_after(|test| test.restart())
+    });
+    assert_eq!(few, many);
 }
