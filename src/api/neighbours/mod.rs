@@ -6,6 +6,7 @@
 //! | File | Checks |
 //! |---|---|
 //! | `kinds` | which kinds to read from a cluster |
+//! | `index` | which of their objects can concern an agent |
 //! | `selectors` | Services, budgets, monitors and mesh policies, which select the pods |
 //! | `network_policy` | whether test conversations can reach the pods |
 //! | `load_balancer` | load balancers that ignore the readiness gate |
@@ -13,6 +14,7 @@
 //! | `sharing` | volumes, and other workloads with the same image or ConfigMap |
 //! | `queues` | Dapr, and pods that pull jobs |
 
+mod index;
 mod kinds;
 mod load_balancer;
 mod network_policy;
@@ -33,6 +35,7 @@ use crate::api::version::Edit;
 use crate::api::workload::{Isolation, Workload, pod_source, scaled_deployment};
 use crate::object::{Kind, Object, ObjectKey, items};
 
+pub(crate) use index::{NeighbourIndex, PodLabels};
 pub(crate) use kinds::{INGRESS, ROUTE_NEIGHBOURS, SIDECAR, kinds_for_init, needs_neighbours_role, watched_neighbours};
 pub(crate) use network_policy::is_network_policy;
 pub(crate) use selectors::may_block_tests;

@@ -1,46 +1,72 @@
 //! Reads the objects around the Deployment and the routes of an agent, for its status.
 
-use std::collections::BTreeMap;
-use std::sync::{Arc, OnceLock};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use parking_lot::Mutex;
 
 use crate::api::ConversationQuery;
-use crate::api::neighbours::{NeighbourFindings, Neighbours, TestTraffic, watched_neighbours};
+use crate::api::neighbours::{
+    NeighbourFindings, NeighbourIndex, Neighbours, PodLabels, TestTraffic, watched_neighbours,
+};
 use crate::api::workload::{AUTOSCALER_KINDS, SCALED_NAME, has_workload_ref, stable_name};
 use crate::cluster::{ClusterError, ClusterReader, one_or_all};
 use crate::object::{Kind, Object, ObjectKey};
-use crate::reconcile::Controller;
 use crate::reconcile::follow::live::of_others;
 use crate::reconcile::memory::reference_index::Referent;
 use crate::reconcile::sources::Source;
+use crate::reconcile::{Controller, all_of};
 use crate::rollout::input::world::World;
 use crate::rollout::routing::{RelatedLookup, RouterKind, router_of};
 
 type Listed = Vec<Arc<Object>>;
-type ListCell = Arc<OnceLock<Listed>>;
 
-/// The objects of each kind and namespace. The watches store them packed, and no index can find a
+/// The objects of each kind and namespace. The watches store them packed, and cannot find a
 /// selector, so each pass would otherwise unpack all Services of its namespace.
 #[derive(Default)]
-pub(crate) struct NeighbourLists(Mutex<BTreeMap<(Kind, String), ListCell>>);
+pub(crate) struct NeighbourLists(Mutex<BTreeMap<(Kind, String), Arc<CachedList>>>);
+
+#[derive(Default)]
+struct CachedList {
+    /// `None`: the last read has failed, or there was none.
+    index: futures::lock::Mutex<Option<NeighbourIndex>>,
+    /// The objects that have changed since the last read began.
+    changed: Mutex<BTreeSet<ObjectKey>>,
+}
 
 impl NeighbourLists {
-    async fn list(&self, cluster: &dyn ClusterReader, kind: &Kind, namespace: &str) -> Result<Listed, ClusterError> {
-        // An invalidation during the read removes this cell, so a stale result is not cached.
-        let cell = Arc::clone(self.0.lock().entry((kind.clone(), namespace.to_owned())).or_default());
-        if let Some(known) = cell.get() {
-            return Ok(known.clone());
-        }
+    /// See [`NeighbourIndex::around`].
+    async fn list(
+        &self,
+        cluster: &dyn ClusterReader,
+        kind: &Kind,
+        namespace: &str,
+        pods: &PodLabels,
+    ) -> Result<Listed, ClusterError> {
         let reader = if RouterKind::includes(kind) { cluster } else { of_others(cluster) };
-        let listed = reader.list(kind, one_or_all(namespace)).await?;
-        Ok(cell.get_or_init(|| listed).clone())
+        let cached = Arc::clone(self.0.lock().entry((kind.clone(), namespace.to_owned())).or_default());
+        let mut stored = cached.index.lock().await;
+        let changed = std::mem::take(&mut *cached.changed.lock());
+        let (mut index, current) = match stored.take() {
+            Some(index) => (index, all_of(reader, &changed).await?),
+            None => (NeighbourIndex::default(), reader.list(kind, one_or_all(namespace)).await?),
+        };
+        for key in &changed {
+            index.remove(key);
+        }
+        for object in current {
+            index.insert(object);
+        }
+        Ok(stored.insert(index).around(pods))
     }
 
     pub(crate) fn invalidate(&self, changed: &ObjectKey) {
-        let mut lists = self.0.lock();
-        lists.remove(&(changed.kind.clone(), changed.namespace.clone()));
-        lists.remove(&(changed.kind.clone(), String::new()));
+        let lists = self.0.lock();
+        for namespace in [changed.namespace.clone(), String::new()] {
+            if let Some(cached) = lists.get(&(changed.kind.clone(), namespace)) {
+                cached.changed.lock().insert(changed.clone());
+            }
+        }
     }
 
     pub(crate) fn clear(&self) {
@@ -69,7 +95,8 @@ impl Controller {
                 }
                 RelatedLookup::List { kind, namespace } => {
                     self.reference_index.add(&agent, [Referent::Neighbours(namespace.clone())].into_iter());
-                    let listed = self.agents.neighbours.list(&*self.cluster, &kind, &namespace).await;
+                    let pods = PodLabels::of(&world.agent);
+                    let listed = self.agents.neighbours.list(&*self.cluster, &kind, &namespace, &pods).await;
                     add_listed(&mut related, kind, listed);
                 }
             }
@@ -86,8 +113,9 @@ impl Controller {
         let namespace = agent.namespace();
         self.reference_index.add(&agent.agent_key(), [Referent::Neighbours(namespace.to_owned())].into_iter());
         let mut neighbours = Neighbours::default();
+        let pods = PodLabels::of(agent);
         for kind in watched_neighbours() {
-            let listed = self.agents.neighbours.list(&*self.cluster, &kind, namespace).await;
+            let listed = self.agents.neighbours.list(&*self.cluster, &kind, namespace, &pods).await;
             add_listed(&mut neighbours, kind, listed);
         }
         if let Some(of_tool) = &world.other_tool {
