@@ -7,8 +7,8 @@ use futures::StreamExt;
 use futures::stream::{self, BoxStream};
 use git2::{Oid, Repository, RepositoryOpenFlags};
 
-/// Reading a ref takes a fraction of a millisecond.
-const INTERVAL: Duration = Duration::from_millis(250);
+/// Shorter than a push and a fetch. Reading a ref takes a fraction of a millisecond.
+const INTERVAL: Duration = Duration::from_millis(100);
 
 /// Yields when the ref `name` of the repository at `path` has moved. Never ends. Needs a tokio
 /// runtime.
