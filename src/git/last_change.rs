@@ -1,6 +1,6 @@
 //! Finds the commit that has last changed a file.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 
 use git2::{Commit, ErrorCode, Oid, Repository};
 use parking_lot::Mutex;
@@ -83,6 +83,22 @@ impl ChangeLog {
     }
 }
 
+/// See [`super::Repository::paths_changed_since`]. A later commit may have undone a change, so this
+/// compares each commit with its parent.
+pub(super) fn paths_changed_since(repo: &Repository, commit: Oid, since: Oid) -> Option<Vec<TreePath>> {
+    let mut paths = BTreeSet::new();
+    let mut commit = read_commit(repo, commit).ok()?;
+    for _ in 0..MAX_COMMITS {
+        if commit.id() == since {
+            return Some(paths.into_iter().collect());
+        }
+        let parent = read_commit(repo, commit.parent_ids().next()?).ok()?;
+        paths.extend(changed_paths(repo, [&parent, &commit])?);
+        commit = parent;
+    }
+    None
+}
+
 fn changed_paths(repo: &Repository, commits: [&Commit<'_>; 2]) -> Option<Box<[TreePath]>> {
     let [before, after] = commits.map(|commit| read_tree(repo, commit.tree_id()).ok());
     let found = differences(repo, "", [&before?, &after?])?;
@@ -95,11 +111,8 @@ mod tests {
     use super::*;
     use crate::git::objects::tests::count_reads;
 
-    /// The numbers of the last commit that changed `a` and of its parent, after commits that write
-    /// these texts into it.
-    fn found(texts: &[&str]) -> Option<(usize, Option<usize>)> {
-        let directory = tempfile::tempdir().unwrap();
-        let repo = Repository::init_bare(directory.path()).unwrap();
+    /// Commits that write these texts into `a`. Each also changes `other`.
+    fn write_commits(repo: &Repository, texts: &[&str]) -> Vec<Oid> {
         let who = git2::Signature::new("Ann", "ann@example.com", &git2::Time::new(60, 0)).unwrap();
         let mut commits: Vec<Oid> = Vec::new();
         for (i, text) in texts.iter().enumerate() {
@@ -111,6 +124,14 @@ mod tests {
             let parents: Vec<&Commit<'_>> = parent.iter().collect();
             commits.push(repo.commit(None, &who, &who, "x", &tree, &parents).unwrap());
         }
+        commits
+    }
+
+    /// The numbers of the last commit that changed `a` and of its parent.
+    fn found(texts: &[&str]) -> Option<(usize, Option<usize>)> {
+        let directory = tempfile::tempdir().unwrap();
+        let repo = Repository::init_bare(directory.path()).unwrap();
+        let commits = write_commits(&repo, texts);
         let number = |commit: &CommitSha| commits.iter().position(|known| sha(*known) == *commit).unwrap();
         let tip = sha(*commits.last().unwrap());
         let change = ChangeLog::default().last_change(&repo, &tip, &TreePath::new("a"), None).unwrap()?;
@@ -122,6 +143,17 @@ mod tests {
         assert_eq!(found(&["1", "2", "2", "2"]), Some((1, Some(0))));
         assert_eq!(found(&["1", "2", "1"]), Some((2, Some(1))));
         assert_eq!(found(&["1", "1"]), Some((0, None)));
+    }
+
+    #[test]
+    fn the_changed_paths_include_an_undone_change_and_are_unknown_after_a_force_push() {
+        let directory = tempfile::tempdir().unwrap();
+        let repo = Repository::init_bare(directory.path()).unwrap();
+        let commits = write_commits(&repo, &["1", "2", "1", "1"]);
+        let between = |since: usize, tip: usize| paths_changed_since(&repo, commits[tip], commits[since]);
+        assert_eq!(between(0, 3).unwrap(), ["a", "other"].map(TreePath::new));
+        assert_eq!(between(2, 3).unwrap(), [TreePath::new("other")]);
+        assert_eq!(between(3, 2), None);
     }
 
     #[test]

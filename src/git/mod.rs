@@ -219,6 +219,13 @@ pub trait Repository: Send + Sync + 'static {
         self.last_change(commit, path).await
     }
 
+    /// The files and directories that the commits after `since` have changed, up to `commit`.
+    /// `None`: there are too many, or the first parents of `commit` do not lead to `since`.
+    #[doc(hidden)]
+    async fn paths_changed_since(&self, _commit: &CommitSha, _since: &CommitSha) -> Option<Vec<TreePath>> {
+        None
+    }
+
     /// The value of a trailer in the message of a commit. If the message does not have it and the
     /// commit is by `author`, the message of its first parent counts, and so on.
     async fn trailer(

@@ -25,7 +25,7 @@ use futures::stream::{self, BoxStream};
 
 use super::access::Access;
 use super::earlier_versions::earlier_versions;
-use super::last_change::ChangeLog;
+use super::last_change::{ChangeLog, paths_changed_since};
 use super::listing::{Endings, LastListing};
 use super::objects::{self, ReadFailure, sha};
 use super::remote::Remote;
@@ -225,6 +225,12 @@ impl Repository for Mirror {
         let (commit, path, since, log) = (commit.clone(), path.clone(), since.clone(), Arc::clone(&self.change_log));
         let found = self.read_mirror(move |mirror| log.last_change(mirror, &commit, &path, Some(&since))).await?;
         found.map_err(|failure| self.read_error(failure))
+    }
+
+    async fn paths_changed_since(&self, commit: &CommitSha, since: &CommitSha) -> Option<Vec<TreePath>> {
+        let commit = objects::oid(commit)?;
+        let since = objects::oid(since)?;
+        self.read_mirror(move |mirror| Ok(paths_changed_since(mirror, commit, since))).await.ok()?.ok()?
     }
 
     async fn trailer(

@@ -413,6 +413,18 @@ impl Repository for SimulatedRepository {
         Ok(None)
     }
 
+    async fn paths_changed_since(&self, commit: &CommitSha, since: &CommitSha) -> Option<Vec<TreePath>> {
+        self.check_fetched(commit).ok()?;
+        let mut paths = Vec::new();
+        let mut commit = commit.clone();
+        while commit != *since {
+            let parent = self.remote.state().history.commit(&commit)?.logged.parent.clone()?;
+            paths.extend(self.edits_between(&parent, &commit).into_keys());
+            commit = parent;
+        }
+        Some(paths)
+    }
+
     async fn commit_info(&self, commit: &CommitSha) -> Result<Option<CommitInfo>, RepositoryError> {
         let logged = self.remote.state().history.commit(commit).map(|found| found.logged.clone());
         Ok(logged.map(|it| CommitInfo {

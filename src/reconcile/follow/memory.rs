@@ -69,6 +69,7 @@ impl FollowMemory {
 
     /// The agents whose `revertPaths` may have changed since their last pass.
     pub(crate) async fn changed_by(&self, source: &Source, loaded: &LoadedCommit) -> Vec<AgentKey> {
+        self.skip_unrelated_commits(source, loaded).await;
         let searches = self.searches.lock().clone();
         let mut agents = Vec::new();
         for (agent, PathSearch { paths, found, .. }) in searches {
@@ -78,6 +79,30 @@ impl FollowMemory {
             }
         }
         agents
+    }
+
+    /// Moves each search to the `loaded` commit if its paths are unchanged. Most searches have the
+    /// same tip, so one read of the new commits serves them all.
+    async fn skip_unrelated_commits(&self, source: &Source, loaded: &LoadedCommit) {
+        let mut agents_by_tip = BTreeMap::<CommitSha, Vec<AgentKey>>::new();
+        for (agent, search) in self.searches.lock().iter() {
+            if search.tip != loaded.commit && loaded.has_manifest(agent) {
+                agents_by_tip.entry(search.tip.clone()).or_default().push(agent.clone());
+            }
+        }
+        for (tip, agents) in agents_by_tip {
+            let Some(changed) = source.repository.paths_changed_since(&loaded.commit, &tip).await else { continue };
+            let is_changed = |path: &TreePath| changed.iter().any(|changed| changed.overlaps(path));
+            let mut searches = self.searches.lock();
+            for agent in agents {
+                if let Some(search) = searches.get_mut(&agent)
+                    && search.tip == tip
+                    && !search.paths.iter().any(is_changed)
+                {
+                    search.tip = loaded.commit.clone();
+                }
+            }
+        }
     }
 
     /// The agents whose `revertPaths` include a file.

@@ -1,5 +1,6 @@
 //! Agents that follow a Deployment of another tool. The tests play that tool.
 
+mod costs;
 mod failure_modes;
 mod fault_search;
 mod first_version;
