@@ -1,6 +1,7 @@
 //! A metric family with series for each agent, which can be removed with the agent.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
@@ -32,21 +33,52 @@ impl<const N: usize, Metric: Clone + Default> AgentFamily<N, Metric> {
     /// The series of an agent with these further labels. There are `N - 2` of them.
     pub(super) fn of<const M: usize>(&self, agent: &AgentKey, further: [(&'static str, &str); M]) -> Metric {
         const { assert!(M + 2 == N, "namespace and agentruntime are the first two labels") };
-        let mut labels = further.iter();
-        let labels: Labels<N> = std::array::from_fn(|i| match i {
-            0 => ("namespace", agent.namespace.clone()),
-            1 => ("agentruntime", agent.name.clone()),
-            _ => labels.next().map(|(name, value)| (*name, (*value).to_owned())).unwrap_or_default(),
-        });
+        let labels = labels_of(agent, &further);
         self.series.lock().insert(labels.clone());
         self.family.get_or_create_owned(&labels)
     }
 
     /// Removes all series of an agent.
     pub(super) fn forget(&self, agent: &AgentKey) {
-        let is_own = |labels: &Labels<N>| labels[0].1 == agent.namespace && labels[1].1 == agent.name;
-        for labels in self.series.lock().extract_if(.., is_own) {
+        for labels in self.series.lock().extract_if(series_of(agent), |_| true) {
             self.family.remove(&labels);
         }
+    }
+}
+
+/// Missing `further` labels are empty.
+fn labels_of<const N: usize>(agent: &AgentKey, further: &[(&'static str, &str)]) -> Labels<N> {
+    std::array::from_fn(|index| match index {
+        0 => ("namespace", agent.namespace.clone()),
+        1 => ("agentruntime", agent.name.clone()),
+        _ => further.get(index - 2).map(|(name, value)| (*name, (*value).to_owned())).unwrap_or_default(),
+    })
+}
+
+/// The part of the sorted series that belongs to an agent.
+fn series_of<const N: usize>(agent: &AgentKey) -> Range<Labels<N>> {
+    let next_name = AgentKey::new(&agent.namespace, format!("{}\0", agent.name));
+    labels_of(agent, &[])..labels_of(&next_name, &[])
+}
+
+#[cfg(test)]
+mod tests {
+    use prometheus_client::metrics::gauge::Gauge;
+
+    use super::*;
+
+    #[test]
+    fn the_removal_of_an_agent_visits_only_its_own_series() {
+        let family = AgentFamily::<3, Gauge>::default();
+        let agent = |number: usize| AgentKey::new("shop", format!("agent-{number}"));
+        for number in 0..100 {
+            for track in ["stable", "canary"] {
+                family.of(&agent(number), [("track", track)]).set(1);
+            }
+        }
+        assert_eq!(family.series.lock().range(series_of(&agent(1))).count(), 2);
+        family.forget(&agent(1));
+        let has_series = |number| family.family.get(&labels_of(&agent(number), &[("track", "canary")])).is_some();
+        assert_eq!([0, 1, 10].map(has_series), [true, false, true]);
     }
 }
