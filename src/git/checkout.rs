@@ -37,7 +37,7 @@ pub struct Checkout {
     listed: Option<Snapshot>,
     /// Whether a missing directory counts as one without files.
     allows_missing: bool,
-    change_log: ChangeLog,
+    change_log: Box<ChangeLog>,
 }
 
 impl Checkout {
@@ -69,7 +69,7 @@ impl Checkout {
             files: Mutex::default(),
             listed: None,
             allows_missing: false,
-            change_log: ChangeLog::default(),
+            change_log: Box::default(),
         })
     }
 
@@ -273,7 +273,7 @@ impl Repository for Checkout {
             return if file.is_file() { self.add_file(file).map(Some) } else { Ok(None) };
         }
         let git = self.lock_git().ok_or_else(|| self.not_found(format!("commit {commit}")))?;
-        objects::blob_at(&git, commit, path.as_str()).map_err(|failure| self.read_error(failure))
+        self.change_log.directories.blob_at(&git, commit, path.as_str()).map_err(|failure| self.read_error(failure))
     }
 
     async fn link_target(&self, commit: &CommitSha, link: &TreePath) -> Result<Option<String>, RepositoryError> {

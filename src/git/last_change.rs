@@ -7,7 +7,8 @@ use parking_lot::Mutex;
 
 use super::LastChange;
 use super::difference::differences;
-use super::objects::{ReadFailure, entry_at, find_commit, oid, read_commit, read_tree, sha};
+use super::directories::LargeDirectories;
+use super::objects::{ReadFailure, find_commit, oid, read_commit, read_tree, sha};
 use crate::ids::{CommitSha, TreePath};
 
 /// How many commits are searched. Callers look for a change that was fetched just now.
@@ -21,7 +22,10 @@ const MAX_PATH_BYTES: usize = 2_048;
 
 /// What the commits that were searched have changed. So one walk of the history serves all files.
 #[derive(Debug, Default)]
-pub(super) struct ChangeLog(Mutex<HashMap<Oid, LoggedChange>>);
+pub(super) struct ChangeLog {
+    changes: Mutex<HashMap<Oid, LoggedChange>>,
+    pub(super) directories: LargeDirectories,
+}
 
 #[derive(Debug)]
 struct LoggedChange {
@@ -47,11 +51,11 @@ impl ChangeLog {
             if path.as_str().is_empty() {
                 return Ok(Some(tree));
             }
-            Ok(entry_at(repo, &read_tree(repo, tree)?, path.as_str())?.map(|entry| entry.id()))
+            Ok(self.directories.entry_at(repo, tree, path.as_str())?.map(|entry| entry.id))
         };
         let (mut id, end) = (find_commit(repo, commit)?.id(), since.and_then(oid));
         // Searches that run at the same time would all read the same commits.
-        let mut known = self.0.lock();
+        let mut known = self.changes.lock();
         for _ in 0..if end.is_some() { usize::MAX } else { MAX_COMMITS } {
             if end == Some(id) {
                 break;

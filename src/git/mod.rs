@@ -12,6 +12,7 @@ pub mod checkout;
 mod command;
 mod commit;
 mod difference;
+mod directories;
 mod earlier_versions;
 mod environment;
 mod error;

@@ -128,13 +128,6 @@ pub(super) fn entry_at(
     }
 }
 
-/// The file at a path of a commit. `None`: there is none.
-pub(super) fn blob_at(repo: &Repository, commit: &CommitSha, path: &str) -> Result<Option<BlobId>, ReadFailure> {
-    let root = read_tree(repo, find_commit(repo, commit)?.tree_id())?;
-    let found = entry_at(repo, &root, path)?.filter(|entry| entry.kind() == Some(ObjectType::Blob));
-    Ok(found.map(|entry| BlobId::new(entry.id().to_string())))
-}
-
 /// The tree of a commit, and in it the tree of a directory. `None`: the directory has no files any
 /// more, so git has no tree for it.
 pub(super) fn directory_at<'r>(

@@ -180,7 +180,8 @@ impl Repository for Mirror {
 
     async fn blob_at(&self, commit: &CommitSha, path: &TreePath) -> Result<Option<BlobId>, RepositoryError> {
         let (commit, path) = (commit.clone(), path.clone());
-        let found = self.read_mirror(move |mirror| objects::blob_at(mirror, &commit, path.as_str())).await?;
+        let log = Arc::clone(&self.change_log);
+        let found = self.read_mirror(move |mirror| log.directories.blob_at(mirror, &commit, path.as_str())).await?;
         found.map_err(|failure| self.read_error(failure))
     }
 
