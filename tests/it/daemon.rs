@@ -1,4 +1,4 @@
-//! The daemon with a simulated cluster, in real time: a panic, and a stop while git does not answer.
+//! The daemon with a simulated cluster, in real time: a restart, a panic, and git that hangs.
 
 use std::collections::BTreeMap;
 use std::net::TcpListener;
@@ -22,7 +22,7 @@ use serin::reconcile::daemon::{Daemon, StopReason};
 use serin::reconcile::leader::{Elector, HolderIdentity, Leadership};
 use serin::reconcile::source::Source;
 use serin::reconcile::{Controller, ControllerOptions};
-use serin::simulation;
+use serin::simulation::{self, Simulation};
 use serin::telemetry::Metrics;
 use serin::web::Health;
 use serin::workload::WorkloadSettings;
@@ -67,20 +67,25 @@ fn daemon(
     Daemon::new(controller, shared, clock, metrics.clone(), leadership)
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_stopped_daemon_releases_its_lease_although_the_git_server_does_not_answer() {
-    let (cluster, metrics) = (Arc::new(SimulatedCluster::new(Arc::new(SystemClock))), Metrics::new());
-    let directory = tempfile::tempdir().expect("a directory");
+fn hanging_repository(directory: &Path) -> (TcpListener, Arc<dyn Repository>) {
     // The system accepts connections to it, and nobody reads them.
     let server = TcpListener::bind("127.0.0.1:0").expect("a port");
     let address = format!("git://{}/config", server.local_addr().expect("an address"));
     let repository = Mirror::open(MirrorSettings {
         address: RepoAddress::parse(&address, Path::new("/")).expect("a URL"),
         revision: Revision::Branch(BranchName::new("main")),
-        directory: directory.path().join("mirror"),
+        directory: directory.join("mirror"),
         access: Access::default(),
         limits: NetworkLimits::default(),
     });
+    (server, Arc::new(repository.expect("a mirror")))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_stopped_daemon_releases_its_lease_although_the_git_server_does_not_answer() {
+    let (cluster, metrics) = (Arc::new(SimulatedCluster::new(Arc::new(SystemClock))), Metrics::new());
+    let directory = tempfile::tempdir().expect("a directory");
+    let (server, repository) = hanging_repository(directory.path());
     let lease = ObjectKey::new(Kind::LEASE, "serin", "serin");
     let elector = Elector::new(
         Arc::clone(&cluster) as Arc<dyn Cluster>,
@@ -91,7 +96,7 @@ async fn a_stopped_daemon_releases_its_lease_although_the_git_server_does_not_an
         Health::new().check("lease", ""),
     );
     let leadership = Leadership::Elected(Box::new(elector));
-    let daemon = daemon(&cluster, Arc::new(repository.expect("a mirror")), &metrics, leadership);
+    let daemon = daemon(&cluster, repository, &metrics, leadership);
     let holder = || cluster.live(&lease).and_then(|lease| lease.text("/spec/holderIdentity").map(str::to_owned));
     let stopped = async {
         until("it leads", || async { holder().is_some_and(|holder| !holder.is_empty()) }).await;
@@ -146,4 +151,34 @@ async fn a_panic_in_the_pass_of_one_agent_affects_no_other() {
     stop.send(()).expect("a running daemon");
     running.await.expect("the daemon ends without a panic");
     pods.abort();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn after_a_restart_an_idle_agent_gets_one_pass_also_if_git_hangs() {
+    const AGENTS: usize = 40;
+    let manifests = (0..AGENTS).fold(PACK.to_owned(), |all, number| all + &agent(&format!("agent-{number}")));
+    let mut installed =
+        Simulation::new(SystemClock.now() - Duration::from_secs(60), vec![simulation::source("main", "")]);
+    installed.push("add the agents", BTreeMap::from([(TreePath::new("agents.yaml"), Some(manifests.into_bytes()))]));
+    installed.run_until(SystemClock.now());
+
+    let directory = tempfile::tempdir().expect("a directory");
+    let (_server, hanging) = hanging_repository(directory.path());
+    for repository in [Arc::new(installed.repository.clone()), hanging] {
+        let metrics = Metrics::new();
+        let values = |name: &str| -> Vec<usize> {
+            let text = metrics.render();
+            let series = text.lines().filter(|line| line.starts_with(name));
+            series.map(|line| line.rsplit(' ').next().unwrap().parse().unwrap()).collect()
+        };
+        let rests = async {
+            until("all agents had a pass", || async { values("omnia_rollout_active{").len() == AGENTS }).await;
+            until("the queue is empty", || async { values("serin_queue_depth") == [0] }).await;
+            StopReason::Shutdown
+        };
+        daemon(&installed.cluster, repository, &metrics, Leadership::Alone).run(4, rests).await;
+        let passes: usize = values("serin_reconciles_total{kind=\"agent\"").iter().sum();
+        // Each worker can be at the beginning of a pass when the wait for the sync ends.
+        assert!((AGENTS..=AGENTS + 4).contains(&passes), "{passes}");
+    }
 }

@@ -39,7 +39,9 @@ impl Controller {
         let commit = match (source.zip(world.origin.synced()), &world.version_origin) {
             (Some(_), VersionOrigin::Cluster(_)) => evaluation.report.state.deployed_commit().cloned(),
             (Some((source, tip)), VersionOrigin::Git) => {
-                Some(self.last_change(source, &world.agent, tip, !evaluation.facts.is_empty()).await)
+                let has_changed = world.agent.at("/status").is_some() && !evaluation.plan.writes().is_empty();
+                let has_news = has_changed || !evaluation.facts.is_empty();
+                Some(self.last_change(source, &world.agent, tip, has_news).await)
             }
             (None, _) => None,
         };

@@ -13,7 +13,7 @@ use crate::rollout::facts::Fact;
 
 impl Controller {
     /// The commit that has last changed the spec of the agent `live`. Its manifest was applied from
-    /// the commit `tip`. `has_news`: something has happened to its rollout.
+    /// the commit `tip`. `has_news`: its status may differ from the one on the status branch.
     pub(crate) async fn last_change(
         &self,
         source: &Source,

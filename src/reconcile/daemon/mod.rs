@@ -47,6 +47,13 @@ pub(crate) const LONGEST_RETRY: Duration = Duration::from_secs(30);
 /// reads the Secrets that are not watched.
 pub(crate) const RESYNC: Duration = Duration::from_secs(600);
 
+/// How long idle agents wait for the first sync after a start, because a git server can hang. A
+/// change of their objects still wakes them at once.
+const FIRST_SYNC_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// How often that wait looks at the sources.
+const FIRST_SYNC_POLL: Duration = Duration::from_millis(100);
+
 /// The delay of the pass after a measurement. Results that arrive together then need only one pass.
 const MEASUREMENTS_TOGETHER: Duration = Duration::from_millis(100);
 
@@ -278,11 +285,8 @@ impl Daemon {
     /// Queues everything at the start, after an election, and every [`RESYNC`].
     async fn resync(self: Arc<Self>) {
         loop {
-            let wait = match self.controller.all_tasks().await {
-                Ok(tasks) => {
-                    tasks.into_iter().for_each(|task| self.wake(task));
-                    RESYNC
-                }
+            let wait = match self.wake_all().await {
+                Ok(()) => RESYNC,
                 Err(error) => {
                     self.log_lost_event("resync", &error, LONGEST_RETRY);
                     LONGEST_RETRY
@@ -290,6 +294,26 @@ impl Daemon {
             };
             let _elapsed = tokio::time::timeout(wait, self.elected.notified()).await;
         }
+    }
+
+    /// The first sync of a source queues all its agents. An earlier pass over an idle agent would
+    /// be repeated, and would take CPU time from the rollouts and from that sync.
+    async fn wake_all(&self) -> Result<(), PassError> {
+        let is_leading = self.leading().is_some();
+        let can_wait = |task: &Task| self.controller.can_await_first_sync(task);
+        let (idle, others): (Vec<_>, Vec<_>) = self.controller.all_tasks().await?.into_iter().partition(can_wait);
+        others.into_iter().for_each(|task| self.wake(task));
+        if !is_leading {
+            return Ok(());
+        }
+        let first_syncs = async {
+            while self.controller.expects_first_sync() {
+                tokio::time::sleep(FIRST_SYNC_POLL).await;
+            }
+        };
+        let _elapsed = tokio::time::timeout(FIRST_SYNC_TIMEOUT, first_syncs).await;
+        idle.into_iter().filter(can_wait).for_each(|task| self.wake(task));
+        Ok(())
     }
 
     /// Takes the measurements that agents wait for.

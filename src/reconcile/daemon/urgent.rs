@@ -4,7 +4,7 @@ use crate::api::switches::emergency_abort;
 use crate::cluster::if_served;
 use crate::ids::AgentKey;
 use crate::object::{Kind, Object, ObjectKey};
-use crate::reconcile::{Controller, PassError};
+use crate::reconcile::{Controller, PassError, Task};
 use crate::rollout::state::active::PhaseName;
 use crate::rollout::state::recorded::RolloutState;
 
@@ -32,6 +32,16 @@ impl Controller {
             }
         }
         Ok([aborted, others].concat())
+    }
+
+    /// Whether a task is the first pass over an agent without a rollout.
+    pub(super) fn can_await_first_sync(&self, task: &Task) -> bool {
+        matches!(task, Task::Agent(agent) if !self.reference_index.has(agent) && !self.is_rolling_out(agent))
+    }
+
+    /// Whether a source has had no sync yet, and no fetch or load of it has failed.
+    pub(super) fn expects_first_sync(&self) -> bool {
+        self.sources.iter().any(|source| !source.has_synced() && source.remote.error().is_none())
     }
 }
 
