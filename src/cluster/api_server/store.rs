@@ -136,6 +136,9 @@ impl Store {
         let gone: Vec<NamespacedName> = self.objects.iter().filter(is_gone).map(|(name, _)| name.clone()).collect();
         changed.extend(gone.iter().filter_map(|name| self.remove(name)));
         self.objects.values_mut().for_each(|entry| entry.is_old = false);
+        // Inserts in sorted order leave each node of a B-tree half empty, and `collect` fills them.
+        self.objects = std::mem::take(&mut self.objects).into_iter().collect();
+        self.index = std::mem::take(&mut self.index).into_iter().collect();
         changed
     }
 
