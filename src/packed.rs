@@ -6,9 +6,12 @@
 //! hundred bytes.
 
 use std::fmt;
+use std::marker::PhantomData;
 use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::object::Object;
@@ -109,6 +112,22 @@ impl ObjectPacker {
             self.uses = 0;
         }
         packed
+    }
+}
+
+/// Any value that is rarely read, as compressed JSON.
+#[derive(PartialEq, Eq)]
+pub(crate) struct PackedValue<T>(Box<[u8]>, PhantomData<T>);
+
+impl<T: Serialize + DeserializeOwned> PackedValue<T> {
+    pub(crate) fn new(value: &T) -> Self {
+        let text = serde_json::to_vec(value).expect("only maps with string keys");
+        Self(lz4_flex::block::compress_prepend_size(&text).into(), PhantomData)
+    }
+
+    pub(crate) fn unpack(&self) -> T {
+        let text = lz4_flex::block::decompress_size_prepended(&self.0).expect("it was compressed here");
+        serde_json::from_slice(&text).expect("it was packed from this type")
     }
 }
 

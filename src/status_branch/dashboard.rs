@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 
 use crate::ids::{AgentKey, ClusterName};
 use crate::report::status::AgentStatus;
-use crate::report::{LastOutcome, RolloutStatus};
+use crate::report::{AgentHealth, LastOutcome, RolloutStatus};
 use crate::status_branch::{history_path, status_path};
 use crate::text::counted;
 
@@ -33,23 +33,45 @@ pub struct Overview {
     pub(crate) problems: Vec<String>,
 }
 
+/// If the agents do not fit on one page, those with a rollout in progress come first, then those
+/// with the worst health, then those that were rolled back.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct DashboardRank {
+    has_rollout: bool,
+    health: AgentHealth,
+    was_rolled_back: bool,
+}
+
+impl DashboardRank {
+    pub(crate) fn of(status: &AgentStatus) -> Self {
+        Self {
+            has_rollout: status.rollout.is_some(),
+            health: status.health(),
+            was_rolled_back: status.last_outcome.as_ref().is_some_and(|last| last.reason.is_some()),
+        }
+    }
+}
+
 impl Overview {
-    /// The overview of all agents. If they do not fit on one page, agents with a rollout in
-    /// progress come first, then agents with the worst health, then agents that were rolled back.
+    /// The overview of all agents.
     pub(crate) fn of_agents<'a>(statuses: impl IntoIterator<Item = &'a AgentStatus>) -> Self {
         let mut all: Vec<&AgentStatus> = statuses.into_iter().collect();
-        let (agents, rollouts) = (all.len(), all.iter().filter(|status| status.rollout.is_some()).count());
-        let was_rolled_back =
-            |status: &AgentStatus| status.last_outcome.as_ref().is_some_and(|last| last.reason.is_some());
-        // `false` sorts before `true`.
-        let rank =
-            |status: &AgentStatus| (status.rollout.is_none(), Reverse(status.health()), !was_rolled_back(status));
-        if agents > MOST_ROWS {
-            all.sort_by(|a, b| (rank(a), &a.agent).cmp(&(rank(b), &b.agent)));
-            all.truncate(MOST_ROWS);
-        }
-        all.sort_by(|a, b| a.agent.cmp(&b.agent));
-        Self { agents, rollouts, rows: all.into_iter().map(row).collect(), ..Self::default() }
+        all.sort_by_key(|status| &status.agent);
+        Self::of_sorted(all, |status| DashboardRank::of(status), AgentStatus::clone)
+    }
+
+    /// The overview of `all` agents, sorted by key. Reads only the statuses that it shows.
+    pub(crate) fn of_sorted<T>(
+        mut all: Vec<T>,
+        rank: impl Fn(&T) -> DashboardRank,
+        status: impl Fn(T) -> AgentStatus,
+    ) -> Self {
+        let agents = all.len();
+        let rollouts = all.iter().filter(|agent| rank(agent).has_rollout).count();
+        all.sort_by_key(|agent| Reverse(rank(agent)));
+        let mut shown: Vec<AgentStatus> = all.into_iter().take(MOST_ROWS).map(status).collect();
+        shown.sort_by(|a, b| a.agent.cmp(&b.agent));
+        Self { agents, rollouts, rows: shown.iter().map(row).collect(), ..Self::default() }
     }
 }
 

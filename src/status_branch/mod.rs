@@ -17,6 +17,7 @@ mod retention;
 #[cfg(test)]
 mod tests;
 
+use std::borrow::Borrow;
 use std::collections::BTreeMap;
 
 use serde::Serialize;
@@ -30,6 +31,7 @@ use crate::report::status::AgentStatus;
 use crate::report::{ClusterRecord, deprecated};
 use crate::text::one_line;
 
+pub(crate) use self::dashboard::DashboardRank;
 pub use self::dashboard::Overview;
 pub use self::message::commit_message;
 pub use self::retention::limit_histories;
@@ -51,13 +53,13 @@ pub const DASHBOARD: &str = "README.md";
 const HEADER: &str = "# Written by Serin. Changes to this file are overwritten: edit the config branch instead.\n";
 
 /// Renders the dashboard and the files of these agents and rollouts.
-pub(crate) fn render_files<'a>(
+pub(crate) fn render_files(
     cluster: &ClusterName,
     overview: &Overview,
-    statuses: impl IntoIterator<Item = &'a AgentStatus>,
+    statuses: impl IntoIterator<Item = impl Borrow<AgentStatus>>,
     histories: &[RolloutHistory],
 ) -> BTreeMap<TreePath, Vec<u8>> {
-    let statuses = statuses.into_iter().map(|status| (status_path(&status.agent), to_yaml(status)));
+    let statuses = statuses.into_iter().map(|status| (status_path(&status.borrow().agent), to_yaml(status.borrow())));
     let histories = histories.iter().map(|history| (history_path(&history.agent, &history.rollout), to_yaml(history)));
     let dashboard = (TreePath::new(DASHBOARD), dashboard::render(cluster, overview));
     let files = statuses.chain(histories).chain([dashboard]);

@@ -9,11 +9,12 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use parking_lot::Mutex;
 
-use crate::api::conditions::ConditionType;
 use crate::api::names::{CONTENT_ANNOTATION, EDIT_ANNOTATION};
 use crate::decision::{Decision, Outcome};
 use crate::ids::{AgentKey, CommitSha, RolloutId, SourceName, TreePath};
 use crate::object::{Object, ObjectKey, short_hash};
+use crate::packed::PackedValue;
+use crate::reconcile::memory::cached_status::CachedStatus;
 use crate::reconcile::memory::start_of_wait;
 use crate::reconcile::sources::LoadedCommit;
 use crate::report::history::{RolloutHistory, add_measurements};
@@ -24,7 +25,7 @@ use crate::rollout::engine::Evaluation;
 use crate::rollout::facts::Fact;
 use crate::rollout::plan::MAX_DELAY;
 use crate::rollout::status::report::RolloutReport;
-use crate::status_branch::{Overview, history_path, is_status_path, parse, status_path};
+use crate::status_branch::{Overview, history_path, parse};
 
 /// How many rollouts of each agent are remembered. Several can end between two commits to the
 /// status branch.
@@ -56,9 +57,10 @@ struct CachedAgent {
     spec: Option<SpecStamp>,
     /// The commit of a decision, until a pass has seen the new spec.
     unseen_decision: Option<CommitSha>,
-    report: Option<RolloutReport>,
-    /// Shared, so that a commit of all statuses needs no copy of them.
-    status: Option<Arc<AgentStatus>>,
+    report: Option<PackedValue<RolloutReport>>,
+    /// Whether that report has a rollout in progress.
+    is_rolling_out: bool,
+    status: Option<Arc<CachedStatus>>,
     /// See [`AgentCache::confirm_status`].
     is_confirmed: bool,
     /// The last rollouts, oldest first.
@@ -104,7 +106,7 @@ pub(crate) struct StatusUpdate {
 /// The data for a commit on a status branch.
 pub(crate) struct StatusData {
     pub(crate) overview: Overview,
-    pub(crate) statuses: Vec<Arc<AgentStatus>>,
+    pub(crate) statuses: Vec<Arc<CachedStatus>>,
     pub(crate) histories: Vec<RolloutHistory>,
 }
 
@@ -123,7 +125,7 @@ impl AgentCache {
     pub(crate) fn is_rolling_out(&self, agent: &AgentKey) -> bool {
         let agents = self.0.lock();
         match agents.live.get(agent) {
-            Some(known) if known.report.is_some() => known.is_rolling_out(),
+            Some(known) if known.report.is_some() => known.is_rolling_out,
             _ => agents.recorded_rollouts.contains(agent),
         }
     }
@@ -167,8 +169,8 @@ impl AgentCache {
         let (invalid, has_unreadable_file) = (&loaded.desired.invalid, !loaded.desired.allows_pruning());
         let is_waiting = |agent: &AgentKey, known: &CachedAgent| {
             // A revert that was pushed during a restart must not wait for the sync of all objects.
-            let may_be_reverted = !known.is_confirmed && known.is_rolling_out();
-            known.shows_sync_problem()
+            let may_be_reverted = !known.is_confirmed && known.is_rolling_out;
+            known.status.as_ref().is_some_and(|status| status.shows_sync_problem)
                 || (known.has_decision || may_be_reverted) && loaded.contains(&ObjectKey::agent(agent))
                 || !invalid.is_empty() && invalid.contains(&ObjectKey::agent(agent))
                 || has_unreadable_file
@@ -219,11 +221,13 @@ impl AgentCache {
         }
         let commit_before = known.status.as_ref().filter(|_| is_same_spec).and_then(|it| it.config_commit.clone());
         status.config_commit = config_commit.cloned().or(commit_before);
-        let is_changed = has_moved || known.status.as_deref() != Some(&status);
         let problem = status.lasting_problem().map(|reason| (reason.to_owned(), status.message.clone()));
-        known.status = Some(Arc::new(status));
+        let status_before = known.status.replace(CachedStatus::new(&status));
+        let is_changed = has_moved || known.status != status_before;
         known.is_unpublished |= is_changed;
-        let before = known.report.replace(evaluation.report.clone());
+        let before = known.report();
+        known.report = Some(PackedValue::new(&evaluation.report));
+        known.is_rolling_out = evaluation.report.state.active.is_some();
         if before.is_none() {
             known.recover_measurements(agent, &evaluation.report);
         }
@@ -247,18 +251,19 @@ impl AgentCache {
     pub(crate) fn set_failing(&self, source: Option<&SourceName>, mut status: AgentStatus) {
         let mut agents = self.0.lock();
         let known = agents.live.entry(status.agent.clone()).or_default();
-        if known.status.as_ref().is_some_and(|before| before.message == status.message) {
+        if known.status().is_some_and(|before| before.message == status.message) {
             return;
         }
         known.add_decision_commit(&mut status);
         status.config_commit = known.status.as_ref().and_then(|before| before.config_commit.clone());
         known.source = known.source.take().or_else(|| source.cloned());
-        (known.status, known.is_unpublished) = (Some(Arc::new(status)), true);
+        known.status = Some(CachedStatus::new(&status));
+        known.is_unpublished = true;
     }
 
     /// The report of the last pass that the engine has evaluated.
     pub(crate) fn report(&self, agent: &AgentKey) -> Option<RolloutReport> {
-        self.0.lock().live.get(agent)?.report.clone()
+        self.0.lock().live.get(agent)?.report()
     }
 
     /// Adds a fact to the history of its rollout.
@@ -322,7 +327,7 @@ impl AgentCache {
     pub(crate) fn remove(&self, agent: &AgentKey, now: Timestamp) -> bool {
         let mut agents = self.0.lock();
         let Some(mut known) = agents.live.remove(agent) else { return false };
-        if let Some(active) = known.report.take().and_then(|report| report.state.active) {
+        if let Some(active) = known.report().and_then(|report| report.state.active) {
             known.history_of(agent, &active.id, &active.candidate.title, now);
         }
         known.end_rollouts(RolloutOutcome::AgentDeleted, now);
@@ -335,25 +340,22 @@ impl AgentCache {
         true
     }
 
-    /// Ends the rollouts of agents that were deleted while Serin was not running. `files` are those
-    /// of the status branch that `writer` writes. Call this only after all agents had a pass.
-    pub(crate) fn end_deleted(&self, writer: &SourceName, files: &BTreeMap<TreePath, Vec<u8>>, now: Timestamp) {
+    /// Ends the rollout in a status that `writer` has `published`, if its agent was deleted while
+    /// Serin was not running. Call this only after all agents had a pass.
+    pub(crate) fn end_deleted(&self, writer: &SourceName, published: AgentStatus, now: Timestamp) {
+        let AgentStatus { agent, rollout: Some(rollout), created_at, .. } = published else { return };
         let Agents { live, deleted, .. } = &mut *self.0.lock();
-        let statuses = files.iter().filter(|(path, _)| is_status_path(path));
-        for published in statuses.filter_map(|(_, file)| parse::<AgentStatus>(file).ok()) {
-            let AgentStatus { agent, rollout: Some(rollout), created_at, .. } = published else { continue };
-            // An agent that was created again does not continue the rollout.
-            let status = live.get(&agent).and_then(|known| known.status.as_ref());
-            let is_live = status.is_some_and(|status| status.created_at == created_at);
-            if !is_live && deleted.iter().all(|(other, _)| *other != agent) {
-                let mut known = CachedAgent { source: Some(writer.clone()), ..CachedAgent::default() };
-                known.history_of(&agent, &rollout.id, &rollout.candidate_version, now);
-                // The build c76c927 wrote no `createdAt`, and its rollouts start again.
-                let is_upgraded = status.is_some() && created_at.is_none();
-                let outcome = if is_upgraded { RolloutOutcome::Restarted } else { RolloutOutcome::AgentDeleted };
-                known.end_rollouts(outcome, now);
-                deleted.push((agent, Box::new(known)));
-            }
+        // An agent that was created again does not continue the rollout.
+        let status = live.get(&agent).and_then(|known| known.status());
+        let is_live = status.as_ref().is_some_and(|status| status.created_at == created_at);
+        if !is_live && deleted.iter().all(|(other, _)| *other != agent) {
+            let mut known = CachedAgent { source: Some(writer.clone()), ..CachedAgent::default() };
+            known.history_of(&agent, &rollout.id, &rollout.candidate_version, now);
+            // The build c76c927 wrote no `createdAt`, and its rollouts start again.
+            let is_upgraded = status.is_some() && created_at.is_none();
+            let outcome = if is_upgraded { RolloutOutcome::Restarted } else { RolloutOutcome::AgentDeleted };
+            known.end_rollouts(outcome, now);
+            deleted.push((agent, Box::new(known)));
         }
     }
 
@@ -388,18 +390,24 @@ impl AgentCache {
         histories.filter(|known| is_wanted(known)).map(CachedHistory::path).collect()
     }
 
-    /// Restores what a restart has lost, from the files of a status branch. `searched` are the
-    /// paths of all histories that were looked for.
-    pub(crate) fn restore_published(
+    /// Completes histories from the files of a status branch. `searched` are the paths of all
+    /// histories that were looked for.
+    pub(crate) fn restore_histories(
         &self,
         sources: &BTreeSet<SourceName>,
         files: &BTreeMap<TreePath, Vec<u8>>,
         searched: &BTreeSet<TreePath>,
     ) {
         let mut agents = self.0.lock();
-        for (agent, known) in agents.of(sources) {
+        for (_, known) in agents.of(sources) {
             known.restore_histories(files, searched);
-            known.restore_status(files.get(&status_path(agent)).and_then(|file| parse(file).ok()));
+        }
+    }
+
+    /// See [`CachedAgent::restore_status`].
+    pub(crate) fn restore_status(&self, sources: &BTreeSet<SourceName>, published: &AgentStatus) {
+        if let Some(known) = self.0.lock().live.get_mut(&published.agent).filter(|known| known.is_of(sources)) {
+            known.restore_status(published);
         }
     }
 
@@ -425,8 +433,9 @@ impl AgentCache {
             histories.extend(complete.map(|known| known.history.clone()));
             known.is_unpublished = known.histories.iter().any(|known| known.is_partial);
         }
-        let all: Vec<&CachedAgent> = agents.of(sources).map(|(_, known)| &*known).collect();
-        let overview = Overview::of_agents(all.into_iter().filter_map(|known| known.status.as_deref()));
+        let all = Vec::from_iter(agents.of(sources).filter_map(|(_, known)| known.status.clone()));
+        drop(agents);
+        let overview = Overview::of_sorted(all, |status| status.rank, |status| status.unpack());
         StatusData { overview, statuses, histories }
     }
 }
@@ -454,14 +463,12 @@ impl CachedAgent {
         self.source.as_ref().is_some_and(|source| sources.contains(source))
     }
 
-    fn is_rolling_out(&self) -> bool {
-        self.report.as_ref().is_some_and(|report| report.state.active.is_some())
+    fn status(&self) -> Option<AgentStatus> {
+        self.status.as_deref().map(CachedStatus::unpack)
     }
 
-    /// Whether its status says that its manifest is not applied.
-    fn shows_sync_problem(&self) -> bool {
-        let synced = ConditionType::Synced.to_string();
-        self.status.as_ref().is_some_and(|status| status.conditions.iter().any(|condition| condition.kind == synced))
+    fn report(&self) -> Option<RolloutReport> {
+        self.report.as_ref().map(PackedValue::unpack)
     }
 
     /// The history of a rollout. If it began before this process did, the history is partial.
@@ -513,8 +520,8 @@ impl CachedAgent {
         let Some(last) = &mut status.last_outcome else { return };
         let history = self.histories.iter().find(|known| known.history.rollout == last.rollout);
         last.decision_commit = history.and_then(|known| known.history.commit_of(last.outcome)).cloned();
-        if let Some(before) = self.status.as_ref().and_then(|before| before.last_outcome.as_ref()) {
-            last.keep_commit(before);
+        if let Some(before) = self.status().and_then(|before| before.last_outcome) {
+            last.keep_commit(&before);
         }
     }
 
@@ -530,14 +537,15 @@ impl CachedAgent {
 
     /// Restores two commits from the published status: the one of the last decision, and the one
     /// that has last changed the agent.
-    fn restore_status(&mut self, published: Option<AgentStatus>) {
-        let (Some(status), Some(published)) = (self.status.as_mut().map(Arc::make_mut), published) else { return };
+    fn restore_status(&mut self, published: &AgentStatus) {
+        let Some(mut status) = self.status() else { return };
         if let (Some(last), Some(before)) = (&mut status.last_outcome, &published.last_outcome) {
             last.keep_commit(before);
         }
         // If the agent has changed since the restart, its commit is newer.
-        if *status == (AgentStatus { config_commit: status.config_commit.clone(), ..published.clone() }) {
-            status.config_commit = published.config_commit;
+        if status == (AgentStatus { config_commit: status.config_commit.clone(), ..published.clone() }) {
+            status.config_commit.clone_from(&published.config_commit);
         }
+        self.status = Some(CachedStatus::new(&status));
     }
 }

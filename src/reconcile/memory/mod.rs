@@ -3,6 +3,7 @@
 pub(crate) mod agent_cache;
 pub(crate) mod applied;
 pub(crate) mod branches;
+pub(crate) mod cached_status;
 pub(crate) mod copies;
 mod drift;
 pub(crate) mod reference_index;

@@ -9,7 +9,6 @@ mod other_clusters;
 mod sources;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use crate::api::duration::after;
 use crate::git::{NewCommit, Publication, PublishOutcome, with_prefix};
@@ -18,12 +17,13 @@ use crate::object::{Kind, ObjectKey};
 use crate::reconcile::leader::Leading;
 use crate::reconcile::memory::agent_cache::StatusData;
 use crate::reconcile::memory::branches::{ComparedFiles, StatusPass};
+use crate::reconcile::memory::cached_status::CachedStatus;
 use crate::reconcile::sources::Source;
 use crate::reconcile::sources::status_files::{read_files, read_status};
 use crate::reconcile::{Controller, NextTasks, PassError, Task};
 use crate::report::status::AgentStatus;
 use crate::status_branch::{
-    CLUSTER, DASHBOARD, Overview, SOURCES, commit_message, is_status_path, limit_histories, render_cluster,
+    CLUSTER, DASHBOARD, Overview, SOURCES, commit_message, is_status_path, limit_histories, parse, render_cluster,
     render_files, render_source,
 };
 use crate::telemetry::event;
@@ -166,7 +166,7 @@ impl Controller {
                     }
                     None => known,
                 };
-                statuses.extend(status.map(Arc::new));
+                statuses.extend(status.as_ref().map(CachedStatus::new));
             }
             overview.invalid = invalid;
             let all = sources.iter().filter_map(|source| self.sources.get(source));
@@ -175,8 +175,8 @@ impl Controller {
                 // A source without agents needs no branch.
                 return Ok(());
             }
-            let mut files =
-                render_files(&self.options.cluster_name, &overview, statuses.iter().map(Arc::as_ref), &histories);
+            let unpacked = statuses.iter().map(|status| status.unpack());
+            let mut files = render_files(&self.options.cluster_name, &overview, unpacked, &histories);
             files.extend([render_cluster(&self.cluster_record(target))]);
             files.extend(records);
             let mut edits = self.status.branches.edits(pass, &extent, &files);
@@ -229,7 +229,7 @@ impl Controller {
         let partial = self.status.cache.partial_history_paths(sources);
         let Some(tip) = tip else {
             self.status.branches.read(pass, None, &BTreeMap::new());
-            self.status.cache.restore_published(sources, &BTreeMap::new(), &partial);
+            self.status.cache.restore_histories(sources, &BTreeMap::new(), &partial);
             return Ok(());
         };
         let is_known = self.status.branches.is_at(pass, tip);
@@ -239,7 +239,7 @@ impl Controller {
         let snapshot = writer.repository.snapshot(tip, &TreePath::new("")).await?;
         if is_known {
             let files = read_files(writer, &snapshot, |path| partial.contains(path)).await?;
-            self.status.cache.restore_published(sources, &files, &partial);
+            self.status.cache.restore_histories(sources, &files, &partial);
             return Ok(());
         }
         let histories = self.status.cache.history_paths(sources);
@@ -250,9 +250,15 @@ impl Controller {
                 || histories.contains(path)
         };
         let files = read_files(writer, &snapshot, is_wanted).await?;
-        self.status.cache.restore_published(sources, &files, &histories);
-        if self.status.branches.knows_all_agents(pass) {
-            self.status.cache.end_deleted(&writer.options.name, &files, self.clock.now());
+        self.status.cache.restore_histories(sources, &files, &histories);
+        let knows_all_agents = self.status.branches.knows_all_agents(pass);
+        // One at a time and outside the lock of the cache, which each pass needs.
+        let statuses = files.iter().filter(|(path, _)| is_status_path(path));
+        for published in statuses.filter_map(|(_, file)| parse::<AgentStatus>(file).ok()) {
+            self.status.cache.restore_status(sources, &published);
+            if knows_all_agents {
+                self.status.cache.end_deleted(&writer.options.name, published, self.clock.now());
+            }
         }
         self.status.branches.read(pass, Some(tip), &files);
         Ok(())

@@ -202,7 +202,7 @@ pub(crate) enum WaitCause {
 }
 
 /// The kind of a wait that a person should hear of if it lasts too long.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Awaited {
     /// A person who resumes the rollout or solves a problem.
     Person,

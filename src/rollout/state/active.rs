@@ -122,7 +122,7 @@ impl ActiveRollout {
 }
 
 /// The position of a step as people count: from 1.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StepPosition {
     /// The number of the step, from 1.
     pub number: usize,

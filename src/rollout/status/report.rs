@@ -1,6 +1,8 @@
 //! The state of an agent in words: for `status.rollout`, the log, metrics and the status branch.
 
 use super::{first_version, guarded, images, traffic};
+use serde::{Deserialize, Serialize};
+
 use crate::api::conditions::Reason;
 use crate::api::workload::revert_paths;
 use crate::decision::{Decision, Outcome};
@@ -35,7 +37,7 @@ pub(crate) const SEARCHING: &str = "Serin is looking for a commit to revert";
 pub(crate) const DEPLOYMENT_HAS: &str = "the Deployment has the rejected version";
 
 /// The state of an agent in words.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct RolloutReport {
     /// The phase of the rollout.
     pub(crate) phase: PhaseName,

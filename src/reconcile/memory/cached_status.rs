@@ -1,0 +1,38 @@
+//! The last status of an agent, compressed to about a tenth of its memory.
+
+use std::sync::Arc;
+
+use crate::api::conditions::ConditionType;
+use crate::ids::{AgentKey, CommitSha};
+use crate::packed::PackedValue;
+use crate::report::status::AgentStatus;
+use crate::status_branch::DashboardRank;
+
+/// An [`AgentStatus`]. The other fields repeat what is read often, or for all agents.
+#[derive(PartialEq, Eq)]
+pub(crate) struct CachedStatus {
+    pub(crate) agent: AgentKey,
+    pub(super) config_commit: Option<CommitSha>,
+    /// Whether it says that the manifest is not applied.
+    pub(super) shows_sync_problem: bool,
+    pub(super) rank: DashboardRank,
+    whole: PackedValue<AgentStatus>,
+}
+
+impl CachedStatus {
+    /// Shared, so that a commit of all statuses needs no copy of them.
+    pub(crate) fn new(status: &AgentStatus) -> Arc<Self> {
+        let synced = ConditionType::Synced.to_string();
+        Arc::new(Self {
+            agent: status.agent.clone(),
+            config_commit: status.config_commit.clone(),
+            shows_sync_problem: status.conditions.iter().any(|condition| condition.kind == synced),
+            rank: DashboardRank::of(status),
+            whole: PackedValue::new(status),
+        })
+    }
+
+    pub(crate) fn unpack(&self) -> AgentStatus {
+        self.whole.unpack()
+    }
+}
