@@ -1,6 +1,7 @@
 //! Measures agents that follow a Deployment, beside agents with the same Deployment in git.
 //!
-//! Only the first agent has a pod, so that a small machine holds many.
+//! Only the first agent has a pod, so that a small machine holds many. At the end, one more agent
+//! gets a bad and a good release.
 //!
 //! `cargo bench --bench follow -- --agents=1000 --config-maps=10000`
 
@@ -9,6 +10,8 @@
 mod agents;
 #[expect(dead_code, reason = "each program uses a part of it")]
 mod common;
+#[path = "common/releases.rs"]
+mod releases;
 #[expect(dead_code, reason = "each program uses a part of it")]
 #[path = "../tests/it/support/mod.rs"]
 mod support;
@@ -36,6 +39,7 @@ fn main() {
             table.row(&format!("writes at rest{beside}"), writes, None, "", Goal::AtMost(0.0));
         }
         table.row("from the apply to the candidate's Deployment", reaction(&site).await, None, "s", Goal::AtMost(10.0));
+        releases::measure(&site, count, table).await;
     });
     table.print("the same Deployments in git");
 }

@@ -48,6 +48,8 @@ async fn measure(agents: u64, namespaces: u64, seconds: u64, table: &mut Table) 
     site.clone.commit("all of them");
     site.clone.push();
     let watched = Agents::also_in(&site, &others).await;
+    let api_server = agents::api_server(&site);
+    let server_before_install = api_server.cpu();
     let started = now();
     agents::start_also_in(&site, &others).await;
     watched.until(agents, "all run", |agent| !agent["status"]["serviceEndpoint"].is_null()).await;
@@ -58,7 +60,10 @@ async fn measure(agents: u64, namespaces: u64, seconds: u64, table: &mut Table) 
     until_at_rest(&site, agents).await;
     let process = Process::of(&site.namespace);
     let (peak, spent) = (process.mib("VmHWM"), process.cpu());
-    let server = agents::api_server(&site).mib("VmHWM");
+    let server = api_server.mib("VmHWM");
+    let server_before_restart = api_server.cpu();
+    let metrics = site.http("/metrics").expect("metrics");
+    assert!(!metrics.contains("serin_agent_problem{"), "an idle agent has no problem");
     // After a restart, the memory of the first install does not count.
     site.kill();
     let started = now();
@@ -68,6 +73,7 @@ async fn measure(agents: u64, namespaces: u64, seconds: u64, table: &mut Table) 
     let synced = started.elapsed();
     patiently(agents, "all had a pass", || async { agents::rollout_gauges(&site).len() as u64 == agents }).await;
     let looked_at = started.elapsed();
+    let server_in_restart = api_server.cpu() - server_before_restart;
     until_at_rest(&site, agents).await;
 
     let process = Process::of(&site.namespace);
@@ -97,10 +103,13 @@ async fn measure(agents: u64, namespaces: u64, seconds: u64, table: &mut Table) 
         "ms",
         Goal::None,
     );
+    let of_server = 1e3 * (server_before_restart - server_before_install).as_secs_f64() / agents as f64;
+    table.row("first install, CPU time of the API server for each agent", of_server, None, "ms", Goal::None);
     table.row("restart, to ready", ready.as_secs_f64(), None, "s", Goal::None);
     table.row("restart, until a new commit is applied", synced.as_secs_f64(), None, "s", Goal::None);
     table.row("restart, until all agents had a pass", looked_at.as_secs_f64(), None, "s", Goal::None);
     table.row("restart, CPU time until at rest", cpu_of_restart.as_secs_f64(), None, "s", Goal::None);
+    table.row("restart, CPU time of the API server", server_in_restart.as_secs_f64(), None, "s", Goal::None);
     table.row("restart, maximum RSS", process.mib("VmHWM"), None, "MiB", Goal::None);
     let abort = abort_during_restart(&site, &others, agents).await;
     table.row("restart, from the last list to a pending rollback", abort, None, "s", Goal::AtMost(3.0));

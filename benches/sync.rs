@@ -7,7 +7,8 @@
 //!
 //! The change of one application is timed from the start of `git push`. Its floor is the same push,
 //! a `git fetch` and one apply. The change is a field, a field and a new file, or the prompt of an
-//! agent with `preset: safe`. With `--grow-to`, it is measured again at the end, among more agents.
+//! agent with `preset: safe`. A field is also changed without a signal, so that Serin has to poll.
+//! With `--grow-to`, these changes are measured again at the end, among more agents.
 //! These lack their packs, so they have no workloads and take a third of the time to install.
 //!
 //! `cargo bench --bench sync -- --applications=1000`
@@ -97,8 +98,7 @@ async fn measure(applications: u64, grow_to: u64, table: &mut Table) {
     table.row("first install, CPU time of the API server", cpu, floor_cpu, "s", Goal::None);
     table.row("first install, peak memory of the API server", memory, floor_memory, "MiB", Goal::None);
 
-    let floor_agent = (bare.plane.client(User::Serin).await, floor_agents[0].clone());
-    change_one(&site, &agents, applications, &floor_agent, table).await;
+    until_quiet(&site).await;
     table.row(
         "memory at rest after the install",
         Process::with_id(site.process()).mib("VmRSS"),
@@ -106,6 +106,8 @@ async fn measure(applications: u64, grow_to: u64, table: &mut Table) {
         "MiB",
         Goal::None,
     );
+    let floor_agent = (bare.plane.client(User::Serin).await, floor_agents[0].clone());
+    change_one(&site, &agents, applications, &floor_agent, table).await;
 
     let floor_all = floor_of_a_field(&bare, floor_agents).await;
     let mark = site.plane.audit_mark();
@@ -153,6 +155,50 @@ impl ServerLoad {
     }
 }
 
+/// How the daemon learns of a push.
+#[derive(Clone, Copy, PartialEq)]
+enum Trigger {
+    /// A SIGHUP, which has the same effect as a webhook.
+    Signal,
+    Poll,
+    LocalRepository,
+}
+
+impl Trigger {
+    /// The longest wait for the next poll, in milliseconds.
+    fn interval(self) -> f64 {
+        match self {
+            Self::Signal => 0.0,
+            Self::Poll => 1000.0,
+            Self::LocalRepository => 100.0,
+        }
+    }
+
+    /// Restarts the daemon, which has `count` agents, with this trigger.
+    async fn restart(self, site: &Site, count: u64) {
+        site.terminate().await;
+        match self {
+            Self::Signal => agents::start(site).await,
+            Self::Poll => agents::start_from(site, &site.repo(), vec!["--poll-interval=1s".to_owned()]).await,
+            Self::LocalRepository => {
+                let path = site.server_git(&["rev-parse", "--absolute-git-dir"]);
+                agents::start_from(site, path.trim(), Vec::new()).await;
+            }
+        }
+        agents::until_synced(site, count).await;
+        agents::until_at_rest(site, count).await;
+    }
+}
+
+/// The changes of one agent. The last one leaves the daemon with its usual trigger.
+const CASES: [(Change, Trigger, &str); 5] = [
+    (Change::Field, Trigger::Poll, "a field, with a poll each second"),
+    (Change::Field, Trigger::LocalRepository, "a field, in a local repository"),
+    (Change::Field, Trigger::Signal, "a field"),
+    (Change::FieldAndNewFile, Trigger::Signal, "a field and a new file"),
+    (Change::Prompt, Trigger::Signal, "the prompt"),
+];
+
 /// What a commit changes.
 #[derive(Clone, Copy)]
 enum Change {
@@ -162,9 +208,6 @@ enum Change {
 }
 
 impl Change {
-    const ALL: [(Self, &str); 3] =
-        [(Self::Field, "a field"), (Self::FieldAndNewFile, "a field and a new file"), (Self::Prompt, "the prompt")];
-
     /// Edits the files, with a text that is new.
     fn write(self, site: &Site, text: &str) {
         match self {
@@ -192,8 +235,9 @@ async fn change_one(site: &Site, agents: &Agents, count: u64, floor_agent: &(kub
     let ((client, floor_agent), mirror) = (floor_agent, git_clone::Clone::of(&site.repo()));
     // The daemon is connected already.
     send_all(client, [vec![floor_agent.clone()]]).await;
-    until_quiet(site).await;
-    for (change, name) in Change::ALL {
+    for (change, trigger, name) in CASES {
+        trigger.restart(site, count).await;
+        mirror.git(&["fetch", "--quiet", "origin", "main"]);
         let key = ObjectKey::new(Kind::AGENT_RUNTIME, &site.namespace, change.agent());
         let (mut ours, mut floor) = (Vec::new(), Vec::new());
         for run in 0..SINGLE_CHANGES {
@@ -204,7 +248,9 @@ async fn change_one(site: &Site, agents: &Agents, count: u64, floor_agent: &(kub
             let started = now();
             site.clone.push();
             let pushed = started.elapsed();
-            site.announce();
+            if trigger == Trigger::Signal {
+                site.announce();
+            }
             agents.until_one(&key, |agent| agent["metadata"]["annotations"] != before["metadata"]["annotations"]).await;
             ours.push(1e3 * started.elapsed().as_secs_f64());
             until_quiet(site).await;
@@ -217,7 +263,8 @@ async fn change_one(site: &Site, agents: &Agents, count: u64, floor_agent: &(kub
             floor.push(1e3 * (pushed + started.elapsed()).as_secs_f64());
         }
         let what = format!("one of {count}, {name}, from the push to applied");
-        table.row(&what, median(ours), Some(median(floor)), "ms", Goal::Ratio(1.2));
+        let floor = median(floor);
+        table.row(&what, median(ours), Some(floor), "ms", Goal::AtMost(1.2 * floor + trigger.interval()));
     }
     site.clone.git(&["rm", "--quiet", AGENT_FILE]);
     site.clone.commit("no guarded agent");

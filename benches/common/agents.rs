@@ -80,8 +80,13 @@ pub(crate) async fn start(site: &Site) {
 
 /// Like [`start`], but the daemon also watches the namespaces in `others`.
 pub(crate) async fn start_also_in(site: &Site, others: &[String]) {
-    let mut flags = vec![format!("--repo={}", site.repo()), format!("--default-namespace={}", site.namespace)];
-    flags.extend(others.iter().map(|namespace| format!("--watch-namespace={namespace}")));
+    let flags = Vec::from_iter(others.iter().map(|namespace| format!("--watch-namespace={namespace}")));
+    start_from(site, &site.repo(), flags).await;
+}
+
+/// Like [`start`], with this address of the repository and further flags.
+pub(crate) async fn start_from(site: &Site, repo: &str, mut flags: Vec<String>) {
+    flags.extend([format!("--repo={repo}"), format!("--default-namespace={}", site.namespace)]);
     let flags =
         flags.iter().map(String::as_str).chain(["--log-level=info", "--status-interval=10s", "--revert-path=apps"]);
     site.start_with_flags(&Vec::from_iter(flags)).await;

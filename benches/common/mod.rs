@@ -65,6 +65,12 @@ pub(crate) async fn patiently<F: Future<Output = bool>>(count: u64, what: &str, 
     }
 }
 
+/// A valid pack. With an invalid one, each agent would be degraded, and have a long message.
+const PACK_JSON: &str = concat!(
+    r#"{"id": "pack", "name": "Pack", "version": "1.0.0", "template_engine": {"version": "v1", "syntax": "{{variable}}"}, "#,
+    r#""prompts": {"default": {"id": "default", "name": "Default", "version": "1.0.0", "system_template": "Be brief."}}}"#,
+);
+
 /// The files of an application without pods: an agent, a pack and a ConfigMap. `note` is an
 /// annotation of the agent.
 pub(crate) fn application(namespace: &str, i: u64, note: &str) -> [(String, String); 2] {
@@ -74,7 +80,7 @@ pub(crate) fn application(namespace: &str, i: u64, note: &str) -> [(String, Stri
          name: pack-{i}\n    version: 1.0.0\n  runtime:\n    replicas: 0\n"
     );
     let pack = format!(
-        "apiVersion: v1\nkind: ConfigMap\nmetadata:\n  name: pack-{i}\n  namespace: {namespace}\ndata:\n  pack.json: '{{}}'\n---\n\
+        "apiVersion: v1\nkind: ConfigMap\nmetadata:\n  name: pack-{i}\n  namespace: {namespace}\ndata:\n  pack.json: '{PACK_JSON}'\n---\n\
          apiVersion: omnia.altairalabs.ai/v1alpha1\nkind: PromptPack\nmetadata:\n  name: pack-{i}\n  namespace: {namespace}\nspec:\n  \
          packName: pack-{i}\n  version: 1.0.0\n  source:\n    type: configmap\n    configMapRef:\n      name: pack-{i}\n"
     );
