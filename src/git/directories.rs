@@ -14,7 +14,7 @@ use crate::ids::{BlobId, CommitSha};
 /// A smaller directory takes less time to read than the repository takes to open.
 const MIN_ENTRIES: usize = 100;
 
-/// The entries of all remembered directories, in a few megabytes.
+/// The maximum number of cached entries. This limits the cache to a few megabytes.
 const MAX_ENTRIES: usize = 50_000;
 
 /// Directories by their hash, so none can become outdated.

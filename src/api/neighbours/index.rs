@@ -1,7 +1,7 @@
 //! Finds the objects that can concern the pods of an agent, without testing each selector.
 //!
 //! A namespace can have a Service and a budget for each of a thousand apps, but their selectors use
-//! few different label names. For each set of names, the values of the pods are one lookup.
+//! few different label names. A search needs one lookup for each set of names.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -61,7 +61,7 @@ impl NeighbourIndex {
         }
     }
 
-    /// All objects but those that select only other pods, sorted by key.
+    /// The objects whose `matchLabels` are empty or match these pods, sorted by key.
     pub(crate) fn around(&self, pods: &PodLabels) -> Vec<Arc<Object>> {
         let mut keys = BTreeSet::new();
         for labels in [&pods.stable, &pods.newest] {

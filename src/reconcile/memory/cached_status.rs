@@ -1,4 +1,4 @@
-//! The last status of an agent, compressed to about a tenth of its memory.
+//! The last status of an agent, compressed to save memory.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use crate::packed::PackedValue;
 use crate::report::status::AgentStatus;
 use crate::status_branch::DashboardRank;
 
-/// An [`AgentStatus`]. The other fields repeat what is read often, or for all agents.
+/// A compressed [`AgentStatus`], with uncompressed copies of the frequently read fields.
 #[derive(PartialEq, Eq)]
 pub(crate) struct CachedStatus {
     pub(crate) agent: AgentKey,

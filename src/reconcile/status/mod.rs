@@ -252,7 +252,7 @@ impl Controller {
         let files = read_files(writer, &snapshot, is_wanted).await?;
         self.status.cache.restore_histories(sources, &files, &histories);
         let knows_all_agents = self.status.branches.knows_all_agents(pass);
-        // One at a time and outside the lock of the cache, which each pass needs.
+        // Parse outside the cache's lock, which each pass needs. One file at a time saves memory.
         let statuses = files.iter().filter(|(path, _)| is_status_path(path));
         for published in statuses.filter_map(|(_, file)| parse::<AgentStatus>(file).ok()) {
             self.status.cache.restore_status(sources, &published);

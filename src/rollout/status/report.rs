@@ -1,8 +1,8 @@
 //! The state of an agent in words: for `status.rollout`, the log, metrics and the status branch.
 
-use super::{first_version, guarded, images, traffic};
 use serde::{Deserialize, Serialize};
 
+use super::{first_version, guarded, images, traffic};
 use crate::api::conditions::Reason;
 use crate::api::workload::revert_paths;
 use crate::decision::{Decision, Outcome};
