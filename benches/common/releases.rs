@@ -63,7 +63,11 @@ async fn install(site: &Site, scores_port: u16) {
     for (path, object) in app(&site.namespace, AGENT, "1.0.0") {
         site.plane.create(&path, &object).await;
     }
-    let manifest = |kind: &str, spec: Value| json!({"apiVersion": "omnia.altairalabs.ai/v1alpha1", "kind": kind, "metadata": {"name": AGENT}, "spec": spec});
+    let manifest = |kind: &str, spec: Value| {
+        json!({
+            "apiVersion": "omnia.altairalabs.ai/v1alpha1", "kind": kind, "metadata": {"name": AGENT}, "spec": spec,
+        })
+    };
     let metric = json!({
         "name": "score", "interval": "10s", "count": 1, "successCondition": "result[0] == 1",
         "provider": {"web": {"url": format!("http://127.0.0.1:{scores_port}/")}},
