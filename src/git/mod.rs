@@ -220,6 +220,12 @@ pub trait Repository: Send + Sync + 'static {
         self.last_change(commit, path).await
     }
 
+    /// Fetches the commits that a shallow repository lacks.
+    #[doc(hidden)]
+    async fn fetch_history(&self) -> Result<(), RepositoryError> {
+        Ok(())
+    }
+
     /// The files and directories that the commits after `since` have changed, up to `commit`.
     /// `None`: there are too many, or the first parents of `commit` do not lead to `since`.
     #[doc(hidden)]

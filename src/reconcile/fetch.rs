@@ -34,6 +34,13 @@ impl Controller {
         let (fetched_before, failure) = source.remote.fetch_succeeded(&commit);
         failure.iter().for_each(|failure| event::source::fetch_recovered(name, failure.since));
         event::source::fetched(&self.metrics, name, &commit, fetched_before.as_ref(), took, now);
+        // The first fetch is shallow, and followed agents need the last commit to `revertPaths`.
+        if fetched_before.is_none()
+            && !source.options.rules.revert_paths.is_empty()
+            && let Err(error) = source.repository.fetch_history().await
+        {
+            event::source::history_not_fetched(name, &error);
+        }
         let later = vec![(Task::Fetch(name.clone()), with_jitter(now, source.options.poll_interval))];
         let is_applied = !source.awaits_sync() && source.remote.load_error().is_none();
         let is_new = before.as_ref() != Some(&commit) || !is_applied;

@@ -228,6 +228,10 @@ impl Repository for Mirror {
         found.map_err(|failure| self.read_error(failure))
     }
 
+    async fn fetch_history(&self) -> Result<(), RepositoryError> {
+        self.read_with_history(|_| Ok(()), |_| true).await?.map_err(|failure| self.read_error(failure))
+    }
+
     async fn paths_changed_since(&self, commit: &CommitSha, since: &CommitSha) -> Option<Vec<TreePath>> {
         let commit = objects::oid(commit)?;
         let since = objects::oid(since)?;

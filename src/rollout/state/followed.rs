@@ -131,7 +131,7 @@ impl DeployRecord {
     /// Whether the tool is known to lack the last change.
     pub(crate) fn lags(&self) -> bool {
         let LastChanges { pushed, applied, .. } = &self.changes;
-        applied.is_some() && pushed != applied && pushed.as_ref() != self.commit()
+        pushed.is_some() && applied.is_some() && pushed != applied && pushed.as_ref() != self.commit()
     }
 }
 

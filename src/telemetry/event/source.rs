@@ -114,9 +114,9 @@ pub(crate) fn policy_note(source: &SourceName, object: &ObjectKey, note: &str) {
     warn!(%source, %object, "{note}");
 }
 
-/// Logged once, until the owner changes. `reason` names the owner.
+/// Logged once, until the reason changes.
 pub(crate) fn not_owned(source: &SourceName, object: &ObjectKey, reason: &str) {
-    warn!(%source, %object, reason, "not applied: the object does not belong to this source");
+    warn!(%source, %object, reason, "not applied: the object is refused, or does not belong to this source");
 }
 
 /// Logged once, until the reason changes.
@@ -136,6 +136,11 @@ pub(crate) fn skipped_changed(source: &SourceName, commit: &CommitSha, change: &
 /// Nothing is pruned until the next full sync.
 pub(crate) fn history_unread(source: &SourceName, error: &RepositoryError) {
     warn!(%source, error = %Chain(error), "cannot read the earlier versions of an unreadable file; not pruning");
+}
+
+/// The next rollout of a followed Deployment tries again.
+pub(crate) fn history_not_fetched(source: &SourceName, error: &RepositoryError) {
+    warn!(%source, error = %Chain(error), "cannot fetch the history of the branch");
 }
 
 /// The commit would delete too many objects.

@@ -262,3 +262,25 @@ async fn without_any_push_releases_are_promoted_and_rolled_back_and_reverts_can_
     wait(1, "rolled back image bot:4.0.0");
     assert_eq!(site.server_file(VALUES), "tag: 2.0.0\nhost: shop\n");
 }
+
+#[tokio::test]
+#[ignore = "needs a control plane"]
+async fn a_new_pod_finds_a_commit_that_was_deployed_before_its_first_fetch() {
+    let site = Site::empty().await;
+    let flags = [&format!("--repo={}", site.repo()), "--path=serin", "--revert-path=app"];
+    let wait = || {
+        let output = serin_in(site.clone.directory(), &["wait", "--timeout=2m"]);
+        assert_eq!(output.code, 0, "{}{}", output.stdout, output.stderr);
+    };
+    add_app(&site).await;
+    site.start_with_flags(&flags).await;
+    wait();
+
+    site.terminate().await;
+    std::fs::remove_dir_all(site.directory.join("mirror")).unwrap();
+    let commit = site.push_file(VALUES, "tag: 1.0.0\nhost: store\n", "a release with the same pods");
+    site.edit("deployments", AGENT, &json!({"metadata": {"annotations": {"serin.dev/revision": commit}}})).await;
+    site.start_with_flags(&flags).await;
+    wait();
+    assert_eq!(site.get("agentrollouts", AGENT).await.unwrap()["status"]["followed"]["searched"], commit);
+}
