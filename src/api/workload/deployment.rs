@@ -5,6 +5,7 @@
 
 use serde_json::{Value, json};
 
+use super::CutOff;
 use super::autoscaling::Autoscaling;
 use super::pod_template::{containers, main_container, rights_on_node};
 use super::{PodSource, WorkloadKind, WorkloadOwner};
@@ -155,6 +156,11 @@ impl<'a> Workload<'a> {
     /// Whether its Service selects its pods.
     pub(crate) fn is_selected(self) -> bool {
         self.selects(&self.0["template"])
+    }
+
+    /// Like [`Self::cuts_off`], for another state of its `service`.
+    pub(crate) fn cuts_off_with(self, service: &Object, template: &Value) -> Option<CutOff> {
+        Workload(&json!({"objects": [service.fields()], "port": self.0["port"]})).cuts_off(template)
     }
 
     pub(super) fn selects(self, template: &Value) -> bool {

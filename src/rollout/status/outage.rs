@@ -1,8 +1,9 @@
 //! What the status says about a stable version that cannot serve. Notifications quote it, so each
 //! message has the command that ends the outage.
 
+use super::conditions::why_not_synced;
 use crate::api::conditions::Reason;
-use crate::api::workload::CutOff;
+use crate::api::workload::{CutOff, pod_source};
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::rules::rollback;
 use crate::rollout::state::active::{ActiveRollout, Phase};
@@ -17,11 +18,7 @@ pub(super) fn problem(agent: &AgentContext<'_>, state: &RolloutState) -> Option<
     }
     let deployment = format!("deployment/{} -n {}", agent.key.name, agent.key.namespace);
     if let Some(cut_off) = agent.cut_off(AgentSide::Stable) {
-        let cause = match cut_off {
-            CutOff::Selector => "the Service no longer selects the stable pods".to_owned(),
-            CutOff::PortName(name) => format!("the Service targets port {name}, which the stable pods lack"),
-            CutOff::PortNumber(number) => format!("the Service targets port {number}, which the stable pods lack"),
-        };
+        let cause = describe(&cut_off);
         if agent.is_served_by_original() {
             let advice = format!(
                 "the pods of your Deployment serve instead; when their version is promoted, and before the next \
@@ -40,6 +37,10 @@ pub(super) fn problem(agent: &AgentContext<'_>, state: &RolloutState) -> Option<
         });
         return Some((Reason::StableCutOff, format!("{cause}; {advice}")));
     }
+    if let Some(cut_off) = cut_off_while_not_synced(agent) {
+        let advice = "deploy the previous Service, or correct the error in the condition Synced";
+        return Some((Reason::StableCutOff, format!("{}; {advice}", describe(&cut_off))));
+    }
     // `ReferenceLost` has the cause, and a restart would not help.
     if agent.world.other_tool.as_ref().is_some_and(|objects| !objects.lost.is_empty()) && state.active.is_none() {
         return None;
@@ -51,6 +52,21 @@ pub(super) fn problem(agent: &AgentContext<'_>, state: &RolloutState) -> Option<
         None => format!("check its Secrets and backends; {restart}"),
     };
     Some((Reason::StableNotAnswering, format!("stable does not answer test messages ({why}); {advice}")))
+}
+
+/// A spec that is not applied keeps the previous Service, so only the live one shows the outage.
+fn cut_off_while_not_synced(agent: &AgentContext<'_>) -> Option<CutOff> {
+    why_not_synced(agent.world)?;
+    let service = agent.world.other_tool.as_ref()?.service.as_ref()?;
+    pod_source(&agent.world.agent).template()?.cuts_off_with(service, agent.live_template(AgentSide::Stable))
+}
+
+fn describe(cut_off: &CutOff) -> String {
+    match cut_off {
+        CutOff::Selector => "the Service no longer selects the stable pods".to_owned(),
+        CutOff::PortName(name) => format!("the Service targets port {name}, which the stable pods lack"),
+        CutOff::PortNumber(number) => format!("the Service targets port {number}, which the stable pods lack"),
+    }
 }
 
 /// How the candidate of a rollout ends the outage. `None`: it does not.

@@ -88,3 +88,19 @@ fn a_release_that_serin_does_not_process_never_gets_the_earlier_verdict() {
     test.patch(Kind::DEPLOYMENT, &json!({"spec": {"strategy": {"type": "Recreate"}}}));
     test.assert_verdict("Unknown: Failed(\"not applied");
 }
+
+#[test]
+fn a_refused_service_fails_the_wait_only_if_it_cuts_off_stable() {
+    for (spec, verdict) in [
+        (json!({"selector": {"app": "other"}}), "True: Failed(\"the Service no longer selects the stable pods"),
+        (
+            json!({"publishNotReadyAddresses": true, "ports": [{"port": 80, "targetPort": "web"}]}),
+            "True: Failed(\"the Service targets port web",
+        ),
+        (json!({"publishNotReadyAddresses": true}), "True: Live("),
+    ] {
+        let mut test = guarded("replicas: 2", STEPS);
+        test.patch(Kind::SERVICE, &json!({"spec": spec}));
+        test.assert_verdict(verdict);
+    }
+}
