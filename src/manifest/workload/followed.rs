@@ -71,7 +71,7 @@ pub(crate) fn join(
 
 /// Refuses a Service among the `objects` that sends requests to unready pods of `deployment`.
 pub(crate) fn check_readiness_is_used(deployment: &Object, objects: &[Arc<Object>]) -> Result<(), String> {
-    let mut publishing = objects.iter().filter(|object| object.at(PUBLISHES_UNREADY) == Some(&Value::Bool(true)));
+    let mut publishing = objects.iter().filter(|object| ignores_readiness(object));
     match publishing.find(|object| serves_pods_of(object, deployment)) {
         Some(service) => Err(format!(
             "{} has `publishNotReadyAddresses`, so it would send requests to an untested candidate; turn that off",
@@ -79,6 +79,11 @@ pub(crate) fn check_readiness_is_used(deployment: &Object, objects: &[Arc<Object
         )),
         None => Ok(()),
     }
+}
+
+/// Whether this is a Service that also sends requests to unready pods.
+pub(crate) fn ignores_readiness(object: &Object) -> bool {
+    object.at(PUBLISHES_UNREADY) == Some(&Value::Bool(true))
 }
 
 /// Whether pods read this ConfigMap itself, so that it is no part of a version.

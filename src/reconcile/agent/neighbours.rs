@@ -11,6 +11,7 @@ use crate::api::neighbours::{
 };
 use crate::api::workload::{AUTOSCALER_KINDS, SCALED_NAME, has_workload_ref, stable_name};
 use crate::cluster::{ClusterError, ClusterReader, one_or_all};
+use crate::manifest::workload::followed::ignores_readiness;
 use crate::object::{Kind, Object, ObjectKey};
 use crate::reconcile::follow::live::of_others;
 use crate::reconcile::memory::reference_index::Referent;
@@ -129,7 +130,9 @@ impl Controller {
         let has_tests = templates.any(|template| ConversationQuery::is_in(template));
         let tests = if has_tests { source.options.rules.test_traffic() } else { TestTraffic::None };
         let findings = neighbours.check(agent, tests);
-        self.reference_index.add(&agent.agent_key(), findings.causes.iter().cloned().map(Referent::Object));
+        let refused = neighbours.objects.iter().filter(|object| ignores_readiness(object)).map(|service| service.key());
+        let causes = findings.causes.iter().cloned().chain(refused);
+        self.reference_index.add(&agent.agent_key(), causes.map(Referent::Object));
         findings
     }
 }

@@ -10,9 +10,11 @@ use crate::api::prompt_pack::PACK_NAME;
 use crate::api::workload::{AUTOSCALER_KINDS, agent_of_pod, scaled_deployment};
 use crate::apply::is_of_source;
 use crate::ids::AgentKey;
+use crate::manifest::workload::followed::ignores_readiness;
 use crate::object::{Kind, ObjectKey};
 use crate::reconcile::agent::observe::WORKSPACE_NAMESPACE;
 use crate::reconcile::fetch::agents_of;
+use crate::reconcile::follow::live::foreign;
 use crate::reconcile::follow::orphan::agent_of_stable;
 use crate::reconcile::memory::reference_index::Referent;
 use crate::reconcile::sources::Source;
@@ -50,6 +52,12 @@ impl Controller {
             if live.is_some_and(|live| ROUTERS.iter().any(|router| router.affects_all_agents(&live))) {
                 agents.extend(self.reference_index.agents());
             }
+        }
+        if changed.kind == Kind::SERVICE
+            && let Ok(Some(service)) = foreign(&*self.cluster, changed).await
+            && ignores_readiness(&service)
+        {
+            agents.extend(self.reference_index.to(&Referent::Neighbours(changed.namespace.clone())));
         }
         if AUTOSCALER_KINDS.contains(&changed.kind)
             && let Ok(Some(autoscaler)) = self.get(changed).await

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 
+use crate::api::conditions::{ConditionType, Reason};
 use crate::api::version::{Version, maintains_stable};
 use crate::api::workload::{pod_source, revert_paths};
 use crate::ids::{CommitSha, Digest};
@@ -164,6 +165,11 @@ fn with_finding(version: DeployedVersion, finding: HistoryFinding) -> DeployedVe
     }
 }
 
+fn is_refused(live: &Object) -> bool {
+    let synced = live.condition(&ConditionType::Synced.to_string());
+    synced.is_some_and(|condition| condition["reason"] == *Reason::ManifestRefused.to_string())
+}
+
 impl Sighting<'_> {
     /// Whether the live version is not the recorded one.
     pub(super) fn is_new(&self) -> bool {
@@ -250,7 +256,12 @@ impl Sighting<'_> {
     /// Serin can wait only if the live agent still has the recorded version to go on with.
     fn settling(&self) -> Option<DeployState> {
         let until = self.settles_at?;
-        let last = JoinedAgent::new(rejoin(self.manifest, self.live?));
+        let live = self.live?;
+        // The record does not have a refusal, so it would settle again after each restart.
+        if self.joined.is_err() && is_refused(live) {
+            return None;
+        }
+        let last = JoinedAgent::new(rejoin(self.manifest, live));
         let is_recorded = self.before.digest() == Some(&last.digest);
         is_recorded.then_some(DeployState::Settling { manifest: last.manifest, until })
     }

@@ -31,8 +31,8 @@ pub(crate) enum Referent {
     Pods(AgentKey),
     /// The end of any pod of an agent in this namespace, which frees room in its quota.
     DeletedPods(String),
-    /// The NetworkPolicies and Ingresses of a namespace. The empty namespace stands for the
-    /// Sidecars in all namespaces.
+    /// The NetworkPolicies and Ingresses of a namespace, and its Services that ignore readiness.
+    /// The empty namespace stands for the Sidecars in all namespaces.
     Neighbours(String),
 }
 

@@ -134,6 +134,31 @@ fn a_template_or_service_that_serin_must_not_run_is_refused_and_stable_stays() {
 }
 
 #[test]
+fn a_refused_deployment_stays_invalid_during_a_restart() {
+    for tag in ["1.0.0", "2.0.0"] {
+        let mut test = guarded("replicas: 2", STEPS);
+        test.release("1.0.0", tag, 60);
+        test.patch(Kind::SERVICE, &json!({"spec": {"publishNotReadyAddresses": true}}));
+        test.run_for(30);
+        test.restart();
+        test.run_looking(30, |test| test.assert_status(Invalid, "publishNotReadyAddresses"));
+    }
+}
+
+#[test]
+fn a_second_service_that_ignores_readiness_is_noticed_at_once_and_so_is_its_deletion() {
+    let mut test = guarded("replicas: 2", STEPS);
+    test.run_for(120);
+    let spec = "{selector: {app: bot}, publishNotReadyAddresses: true, ports: [{port: 80}]}";
+    test.install(&format!("{{apiVersion: v1, kind: Service, metadata: {{name: peers}}, spec: {spec}}}"), &json!({}));
+    test.run_for(10);
+    test.assert_status(Invalid, "Service prod/peers has `publishNotReadyAddresses`");
+    test.cluster.delete_by_hand("other", &key(Kind::SERVICE, "peers"));
+    test.run_for(10);
+    assert_eq!(test.health().0, Healthy);
+}
+
+#[test]
 fn a_read_write_once_claim_is_a_warning() {
     let mut test = guarded("replicas: 1", STEPS);
     test.install(
