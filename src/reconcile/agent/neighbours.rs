@@ -61,6 +61,11 @@ impl NeighbourLists {
         Ok(stored.insert(index).around(pods))
     }
 
+    /// Whether a pass has listed this kind in a namespace.
+    pub(crate) fn has_list(&self, kind: &Kind, namespace: &str) -> bool {
+        self.0.lock().contains_key(&(kind.clone(), namespace.to_owned()))
+    }
+
     pub(crate) fn invalidate(&self, changed: &ObjectKey) {
         let lists = self.0.lock();
         for namespace in [changed.namespace.clone(), String::new()] {
