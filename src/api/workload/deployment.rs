@@ -158,7 +158,7 @@ impl<'a> Workload<'a> {
         self.selects(&self.0["template"])
     }
 
-    /// Like [`Self::cuts_off`], for another state of its `service`.
+    /// Like [`Self::cuts_off`], but checks this `service` instead of the one in the spec.
     pub(crate) fn cuts_off_with(self, service: &Object, template: &Value) -> Option<CutOff> {
         Workload(&json!({"objects": [service.fields()], "port": self.0["port"]})).cuts_off(template)
     }

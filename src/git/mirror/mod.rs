@@ -229,6 +229,7 @@ impl Repository for Mirror {
     }
 
     async fn fetch_history(&self) -> Result<(), RepositoryError> {
+        // An empty read that always requires the history. It fetches only if the mirror is shallow.
         self.read_with_history(|_| Ok(()), |_| true).await?.map_err(|failure| self.read_error(failure))
     }
 

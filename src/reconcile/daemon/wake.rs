@@ -53,7 +53,8 @@ impl Controller {
                 agents.extend(self.reference_index.agents());
             }
         }
-        // The first read of another tool's object starts watches, which only some agents need.
+        // A Service that ignores readiness can make any followed agent in its namespace invalid.
+        // Check `has_list` first, because `foreign` starts watches that only some agents need.
         if changed.kind == Kind::SERVICE
             && self.agents.neighbours.has_list(&changed.kind, &changed.namespace)
             && let Ok(Some(service)) = foreign(&*self.cluster, changed).await

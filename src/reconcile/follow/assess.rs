@@ -257,7 +257,8 @@ impl Sighting<'_> {
     fn settling(&self) -> Option<DeployState> {
         let until = self.settles_at?;
         let live = self.live?;
-        // The record does not have a refusal, so it would settle again after each restart.
+        // A refused version is never recorded, so it looks new after a restart. Waiting for it to
+        // settle would remove the refusal from the status.
         if self.joined.is_err() && is_refused(live) {
             return None;
         }
