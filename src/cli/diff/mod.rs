@@ -65,7 +65,8 @@ create and patch the objects.";
 #[command(args(setting_flags("diff")))]
 #[command(mut_arg("repo", |arg| arg.help("URL or path of a repository to compare, instead of a local directory")))]
 pub struct DiffArgs {
-    /// Manifest directory in a git clone [default: the current directory, or --repo if set]
+    /// Manifest directory in a git clone [default: the current directory, or the repository that
+    /// --repo or --config names]
     #[arg(value_name = "PATH")]
     pub directory: Option<String>,
 

@@ -39,7 +39,8 @@ For the agent, set SERIN_AGENT_TOKEN, or SERIN_AGENT_USERNAME and SERIN_AGENT_PA
 judge, set SERIN_JUDGE_API_KEY. Without them, --rendered reads the Secrets that the template names.
 
 Exit codes: 0 all conditions met, 1 a condition failed, 2 invalid flags, tests or manifests,
-3 template or app not found, 4 no result because the pod, the agent or the judge did not respond";
+3 template or app not found, 4 no result: the pod, the agent or the judge did not respond, or a
+comparison lacks evidence";
 
 /// Flags of `serin eval`.
 #[derive(Clone, Debug, clap::Args)]
@@ -49,9 +50,9 @@ pub struct EvalArgs {
     #[arg(value_name = "TEMPLATE")]
     pub template: String,
 
-    /// Agent URL. A ws:// URL selects the WebSocket facade; other URLs use the template's protocol.
-    /// If no protocol is set, /functions/NAME is called as a function, and other paths as an
-    /// OpenAI-compatible chat endpoint
+    /// Agent URL. ws:// and wss:// select the WebSocket facade; other URLs use the template's
+    /// protocol. If no protocol is set, /ws is the facade, /functions/NAME a function, and any
+    /// other path an OpenAI-compatible chat endpoint. A URL without a path gets the default path
     #[arg(long, value_name = "URL")]
     pub url: String,
 

@@ -91,7 +91,8 @@ pub(crate) struct InitArgs {
     /// Helm values of an existing Serin installation; the generated values keep its sources
     #[arg(long, value_name = "FILE")]
     extend: Option<PathBuf>,
-    /// Namespace to read with --follow or --agent, and the default for manifests that specify none
+    /// With --follow: namespace in which to find the running Deployment. Also the namespace of
+    /// --agent, and of manifests that specify none
     #[arg(short, long, default_value = "default")]
     namespace: String,
 

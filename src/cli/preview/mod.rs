@@ -60,6 +60,8 @@ failures, use --scenario.";
 /// Flags of `serin preview`.
 #[derive(Clone, Debug, Default, clap::Args)]
 #[command(args(setting_flags("preview")))]
+#[command(mut_arg("branch", |arg| arg.help("Branch that Serin follows [default: read from the status branch, or main]")))]
+#[command(mut_arg("status-branch", |arg| arg.help("Status branch [default: the only branch under serin/status/]")))]
 #[command(mut_arg("context", |arg| arg.help("Kubeconfig context to compare with [default: compare with git]")))]
 pub struct PreviewArgs {
     /// Manifest directory in a git clone [default: the current directory]

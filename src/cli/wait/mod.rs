@@ -76,7 +76,7 @@ pub struct WaitArgs {
     pub timeout: Option<Duration>,
 
     /// Has no effect, because the status branch is the default
-    #[arg(long)]
+    #[arg(long, hide = true)]
     pub from_git: bool,
 }
 
