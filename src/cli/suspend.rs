@@ -46,7 +46,7 @@ impl NamedAgent {
 pub(crate) struct SuspendArgs {
     #[command(flatten)]
     agent: NamedAgent,
-    /// Reason to show in the status
+    /// Reason for the suspension; the status shows up to 200 characters
     #[arg(long, value_name = "TEXT")]
     reason: Option<String>,
 }

@@ -35,7 +35,7 @@ Examples:
 /// Flags of `serin test`.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub struct TestArgs {
-    /// Scenario files, or directories to search for them [default: the current directory]
+    /// Scenario files, or directories to search recursively [default: the current directory]
     #[arg(value_name = "PATH")]
     pub paths: Vec<PathBuf>,
 

@@ -58,7 +58,7 @@ pub struct UiArgs {
     #[arg(long, value_name = "PORT", default_value_t = 8082)]
     pub port: u16,
 
-    /// Namespace to watch [default: all namespaces]
+    /// Namespace to watch; cannot be used with --from-git [default: all namespaces]
     #[arg(short, long, value_name = "NAME", conflicts_with = "from_git")]
     pub namespace: Option<String>,
 

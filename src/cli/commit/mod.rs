@@ -79,7 +79,8 @@ const AGAIN: &str = "run the command again";
 #[command(mut_arg("repo", |arg| arg.help("URL or path of a repository to commit to, instead of a local clone")))]
 #[command(mut_arg("branch", |arg| arg.help("Branch that Serin follows [default: read from the status branch, or main]")))]
 #[command(mut_arg("path", |arg| arg.help(
-    "Manifest directory [default: the current directory, or the whole repository with --repo]"
+    "Manifest directory; set it if the repository has several manifests for the agent \
+     [default: the current directory, or the whole repository with --repo]"
 )))]
 #[command(mut_arg("cluster-name", |arg| arg.help("Cluster whose status branch to read if there is no cluster connection")))]
 #[command(mut_arg("status-branch", |arg| arg.help("Status branch [default: the only branch under serin/status/]")))]

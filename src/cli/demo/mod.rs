@@ -44,7 +44,8 @@ pub struct DemoArgs {
     #[arg(long, value_name = "DIR", default_value = "./serin-demo")]
     pub dir: PathBuf,
 
-    /// Serve the web page, and keep running at the end, so that you can push from the clone
+    /// Serve the web page and print its address, and keep running at the end, so that you can push
+    /// from the clone
     #[arg(long)]
     pub keep_running: bool,
 }

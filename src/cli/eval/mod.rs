@@ -56,7 +56,8 @@ pub struct EvalArgs {
     #[arg(long, value_name = "URL")]
     pub url: String,
 
-    /// Baseline agent to compare with, such as the stable version; it receives the same cases
+    /// Baseline agent to compare with, such as the stable version; it receives the same cases. Its
+    /// results affect the exit code only in a pairwise comparison
     #[arg(long, value_name = "URL")]
     pub baseline_url: Option<String>,
 
@@ -64,7 +65,8 @@ pub struct EvalArgs {
     #[arg(short = 'H', long = "header", value_name = "HEADER")]
     pub headers: Vec<String>,
 
-    /// Template argument; can be repeated
+    /// Template argument; can be repeated. The argument agent defaults to "agent". With --rendered,
+    /// it selects the Deployment, by default that of the agent that uses the template
     #[arg(long = "arg", value_name = "NAME=VALUE")]
     pub arguments: Vec<String>,
 
@@ -76,11 +78,12 @@ pub struct EvalArgs {
     #[arg(long, value_name = "URL")]
     pub judge_url: Option<String>,
 
-    /// Judge model. With this flag and --judge-url, an OpenAI-compatible judge needs no Provider
+    /// Judge model; overrides the model in its Provider. With this flag and --judge-url, an
+    /// OpenAI-compatible judge needs no Provider
     #[arg(long, value_name = "MODEL")]
     pub judge_model: Option<String>,
 
-    /// Output format: text, json or junit
+    /// Output format: text, json or junit; progress is written to stderr
     #[arg(short, long, value_enum, default_value_t = EvalFormat::Text, hide_possible_values = true, value_name = "FORMAT")]
     pub output: EvalFormat,
 }
@@ -92,14 +95,14 @@ pub struct EvalArgs {
 pub(crate) struct EvalCommand {
     #[command(flatten)]
     common: EvalArgs,
-    /// Start a temporary pod from these manifests (- for stdin), and test it against the running
-    /// app
+    /// Instead of --url: start a temporary pod from up to 32 MiB of manifests (- for stdin), and
+    /// test it with a running pod of the app as the baseline
     #[arg(long, value_name = "FILE", conflicts_with_all = ["url", "baseline_url"])]
     rendered: Option<PathBuf>,
     /// With --rendered: namespace of the app [default: that of the manifests, or of the template]
     #[arg(short, long, value_name = "NAME", conflicts_with = "url")]
     namespace: Option<String>,
-    /// With --rendered: start the pod without asking
+    /// With --rendered: start the pod without asking; required without a terminal
     #[arg(short, long, conflicts_with = "url")]
     yes: bool,
     /// File containing the baseline's prompt, for the judge of a pairwise comparison

@@ -58,16 +58,19 @@ Examples:
 #[derive(Debug, clap::Args)]
 #[command(args(setting_flags("init")))]
 pub(crate) struct InitArgs {
-    /// Let Argo CD, Flux or Helm keep applying the Deployment
+    /// Let Argo CD, Flux or Helm keep applying the Deployment (recommended). PATH and -f then set
+    /// the agent's revertPaths
     #[arg(long, conflicts_with_all = ["skip", "release", "set", "helm_skip_kind"])]
     follow: bool,
     /// With --follow: write values for a read-only git token. Serin rolls back, and you revert
     #[arg(long, requires = "follow")]
     read_only: bool,
-    /// Add analyses to an existing AgentRuntime in the repository, instead of generating an agent
+    /// Add analyses to this AgentRuntime in the repository, instead of generating an agent: NAME or
+    /// NAMESPACE/NAME
     #[arg(long, value_name = "NAME", conflicts_with_all = ["follow", "deployment", "extend"])]
     agent: Option<String>,
-    /// With --follow: read rendered manifests from this file (- for stdin) instead of the cluster
+    /// With --follow: read up to 32 MiB of rendered manifests from this file (- for stdin) instead
+    /// of the cluster
     #[arg(long, value_name = "FILE", requires = "follow")]
     rendered: Option<PathBuf>,
     /// Directory containing the chart, kustomization or manifests [default: search the current

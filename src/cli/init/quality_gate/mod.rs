@@ -45,7 +45,8 @@ pub(super) struct QualityGateArgs {
     /// questions [default: with --follow, a pod of the app, through port forwarding]
     #[arg(long, value_name = "URL", group = "any_server")]
     url: Option<String>,
-    /// With --follow: send those messages without asking
+    /// With --follow: send those messages to the pod without asking. Without a terminal, or with
+    /// --rendered, they are sent only with this flag
     #[arg(short, long, requires = "follow")]
     pub(super) yes: bool,
     /// Path of the chat API, or the model, agent or tool to test; repeat the flag to set both
@@ -58,7 +59,8 @@ pub(super) struct QualityGateArgs {
     /// Model to use at --judge-url. The API key is read from SERIN_JUDGE_API_KEY
     #[arg(long, value_name = "MODEL", requires = "judge_url", conflicts_with = "judge")]
     judge_model: Option<String>,
-    /// Provider in this repository to use as the judge
+    /// Provider in this repository to use as the judge; --judge-url then applies only to this
+    /// command
     #[arg(long, value_name = "NAME")]
     judge: Option<String>,
     /// Purpose of the agent, used to draft test questions [default: its prompt]
