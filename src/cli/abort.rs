@@ -23,9 +23,9 @@ use crate::settings::{Environment, GivenSettings};
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
-  serin abort support-agent
-  serin abort support-agent --in-cluster
-  serin abort support-agent --yes --message 'wrong prices in the answers'";
+  serin abort shop/bot
+  serin abort shop/bot --in-cluster
+  serin abort shop/bot --yes --message 'wrong prices in the answers'";
 
 /// Commits the removal of a candidate.
 ///

@@ -24,7 +24,7 @@ use crate::text::counted;
 
 pub(super) const EXAMPLES: &str = "\
 Example:
-  serin leave --config .serin-values.yaml";
+  serin leave --config .serin-values.yaml   not needed for a followed Deployment";
 
 pub(super) const HELP: &str = "\
 First remove the AgentRuntime from git, and wait until it is deleted. Then remove the source from Serin, or uninstall Serin. \

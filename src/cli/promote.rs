@@ -15,9 +15,9 @@ use crate::settings::{Environment, GivenSettings};
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
-  serin promote support-agent --dry-run       show the commit and its effect on traffic
-  serin promote support-agent --after-tests   release a hotfix
-  serin resume support-agent                  end only the current pause";
+  serin promote shop/bot --dry-run       show the commit and its effect on traffic
+  serin promote shop/bot --after-tests   release a hotfix
+  serin resume shop/bot                  end only the current pause";
 
 /// Commits the promotion of a candidate.
 ///

@@ -14,8 +14,8 @@ use crate::settings::{Environment, GivenSettings};
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
-  serin resume support-agent --dry-run   show the commit and its effect on traffic
-  serin promote support-agent            skip all remaining steps";
+  serin resume shop/bot --dry-run   show the commit and its effect on traffic
+  serin promote shop/bot            skip all remaining steps";
 
 const PROMOTE_HINT: &str = "to skip all remaining steps, run serin promote";
 

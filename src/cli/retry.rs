@@ -15,7 +15,7 @@ use crate::settings::{Environment, GivenSettings};
 
 pub(crate) const EXAMPLES: &str = "\
 Example:
-  serin retry support-agent   restore the candidate that the last rollback removed";
+  serin retry shop/bot   restart the version that was rolled back";
 
 /// Commits the candidate that was removed last.
 ///

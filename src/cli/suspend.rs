@@ -18,8 +18,8 @@ use crate::text::one_line;
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
-  serin suspend support-agent --reason 'incident 4711'
-  serin unsuspend support-agent --dry-run   show the manual changes that Serin would overwrite";
+  serin suspend shop/bot --reason 'incident 4711'
+  serin unsuspend shop/bot --dry-run   show the manual changes that Serin would overwrite";
 
 const UNDO_WARNING: &str = "warning: overwriting a manual rollback deploys the bad version again; \
     revert that version in git first, and wait until your change is no longer listed";

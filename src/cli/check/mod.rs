@@ -45,10 +45,11 @@ pub(crate) use crate::cli::check::before::{behind_note, commit_before};
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
-  serin check                           check the current directory
-  serin check clusters/prod -o github   annotate a pull request in GitHub Actions
-  serin check prod --build kustomize    check an overlay
-  helm template chart | serin check -   check rendered manifests";
+  serin check --config .serin-values.yaml   check the source that serin init has set up
+  serin check                               check the current directory
+  serin check clusters/prod -o github       annotate a pull request in GitHub Actions
+  serin check prod --build kustomize        check an overlay
+  helm template chart | serin check -       check rendered manifests";
 
 /// Flags of `serin check`.
 #[derive(Debug, clap::Args)]

@@ -63,6 +63,7 @@ By default, Serin fetches once a minute. To wait for the result, run serin wait.
 
 The commit changes the agent's manifest. A rollback also restores edited and deleted objects.
 For a followed Deployment, abort only annotates the manifest, and Serin commits the revert.
+After that revert, retry does not apply: run git revert on Serin's commit instead.
 The command runs your git binary, so your git configuration, keys and hooks apply.";
 
 /// How often a commit is made again after somebody else has pushed first.

@@ -53,8 +53,9 @@ use crate::settings::{Environment, GivenSettings, setting_flags};
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
-  serin diff clusters/prod          compare the working tree with the cluster
-  serin diff --revision my-branch   compare a branch, tag or commit";
+  serin diff . --config .serin-values.yaml   compare the working tree with the cluster
+  serin diff clusters/prod                   compare one directory
+  serin diff --revision my-branch            compare a branch, tag or commit";
 
 pub(crate) const HELP: &str = "\
 The command uses server-side dry runs, so it changes nothing. You still need permission to list,

@@ -45,6 +45,7 @@ use crate::simulation::scenario_file::Scenario;
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
+  helm template bot apps/bot -n shop | serin preview --rendered - --rendered-before before.yaml
   serin preview                          preview the working tree
   serin preview --watch                  rerun whenever a file changes
   serin preview --rev main...my-branch   preview merging a branch

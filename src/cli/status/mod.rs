@@ -40,11 +40,11 @@ pub(crate) use current::{AgentInCluster, BranchStatuses, live_agent, status_on_b
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
-  serin status                      list all agents
-  serin status shop/support-agent   show one agent
-  serin status --watch              watch for changes
-  serin status -l team=shop         filter agents by label
-  serin status --from-git           read the status branch in this clone instead of the cluster";
+  serin status                list all agents
+  serin status shop/bot       show one agent
+  serin status --watch        watch for changes
+  serin status -l team=shop   filter agents by label
+  serin status --from-git     read the status branch in this clone instead of the cluster";
 
 const REPO_HELP: &str =
     "URL or clone of the repository to read the status branch from [default with --from-git: the current directory]";

@@ -31,10 +31,10 @@ use replay::AwaitedSource;
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
-  git push && serin wait                      wait for the current commit
-  serin wait support-agent --commit 4f2a1c9   report one agent's result, even for a past rollout
-  serin wait --since HEAD~3 --timeout 2h      wait for three commits in a pipeline
-  serin wait shop/bot --in-cluster            wait for the verdict on a followed Deployment";
+  git push && serin wait                   wait for the current commit
+  serin wait shop/bot --commit 4f2a1c9     report one agent's result, even for a past rollout
+  serin wait --since HEAD~3 --timeout 2h   wait for three commits in a pipeline
+  serin wait shop/bot --in-cluster         wait for the verdict on a followed Deployment";
 
 pub(crate) const HELP: &str = "\
 The command reads the status branches with your git binary, and does not need cluster access.
