@@ -85,8 +85,8 @@ pub struct StatusArgs {
     #[arg(short, long)]
     pub watch: bool,
 
-    /// Read the status branch instead of the cluster; pod counts are not available. In a clone, the
-    /// branch is not updated: run git fetch first, or add --watch
+    /// Read the status branch instead of the cluster; pod counts are not available. Does not fetch
+    /// in a clone that already has the branch; run git fetch first, or add --watch
     #[arg(long)]
     pub from_git: bool,
 }
