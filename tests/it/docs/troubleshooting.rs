@@ -1,11 +1,125 @@
-//! `docs/guides/troubleshooting.md` quotes messages that Serin has.
+//! `docs/guides/troubleshooting.md` quotes only messages that Serin has, and every message that
+//! blocks a rollout or a revert.
 
 use regex::Regex;
 
-use super::{page, product_code, rows};
+use super::{code_spans, page, product_code, rows};
 
 /// A text that is more common in the code would still be found after its message was removed.
 const MOST_PLACES: usize = 5;
+
+/// A string with fewer words is a name, or only joins other messages.
+const FEWEST_WORDS: usize = 3;
+
+/// The code that writes blocking messages: a directory or a file in `src`, or `file::function` if
+/// the file also has other texts.
+const PLACES: &[&str] = &[
+    // A rollout does not start or advance.
+    "rollout/rules/waiting.rs::cause_and_words",
+    "rollout/rules/waiting.rs::fmt",
+    "rollout/rules/after.rs",
+    "rollout/rules/trigger.rs::fmt",
+    "rollout/rules/pack_content.rs::why_refused",
+    "rollout/rules/measuring.rs",
+    "rollout/rules/conversations.rs::new",
+    "rollout/input/context.rs",
+    "rollout/input/deployed.rs::rival_autoscaler",
+    "rollout/input/version.rs",
+    "rollout/writes/readiness_gate.rs",
+    "rollout/writes/rendering.rs::check_origin",
+    "rollout/routing/gateway",
+    "rollout/routing/istio/external.rs",
+    "rollout/routing/istio/mod.rs",
+    "api/routing/gateway",
+    // A followed Deployment is refused or not guarded.
+    "reconcile/follow/live.rs",
+    "manifest/workload/followed.rs",
+    "manifest/workload/mod.rs::choose_service",
+    "manifest/workload/mod.rs::complete",
+    "rollout/status/guarded.rs::problem",
+    "rollout/status/first_version.rs::problem",
+    "rollout/status/outage.rs::problem",
+    "rollout/status/outage.rs::describe",
+    // A revert or another decision is not committed.
+    "blame",
+    "reconcile/decisions",
+    "reconcile/sources/request_book.rs",
+    "rollout/input/git.rs",
+    "rollout/status/report.rs::waiting_for",
+    "rollout/status/report.rs::reverting",
+    "rollout/status/report.rs::not_reverting",
+    "decision/candidate.rs",
+    "decision/content.rs",
+    "decision/edit",
+    "decision/promote.rs::plan",
+    "decision/revert.rs",
+    "decision/trigger.rs::plan",
+    "render/revert/mod.rs",
+    "render/overlay.rs",
+    "render/kustomize/restore.rs",
+    "render/kustomize/write_back.rs",
+];
+
+/// How the other strings in these places begin. None of them is shown as a message of its own.
+const OTHER_TEXTS: &[&str] = &[
+    "Not reverted: ",
+    "This undoes changes",
+    "# Serin has restored",
+    "add it again",
+    "add the Service",
+    "correct `targetPort`",
+    "deploy the Service",
+    "imageTag ",
+    "removal of the patch",
+    "run `serin resume`",
+    "the number of documents",
+    "the version of ...",
+];
+
+fn quoted_fragments(page: &str) -> Vec<&str> {
+    rows(page).iter().flat_map(|row| code_spans(row[0])).collect()
+}
+
+/// The product code in a directory or file, with `...` for each value in a message.
+fn code_in(path: &str) -> String {
+    let code = product_code(path).join("\n");
+    let value = Regex::new(r"\{[\w:?]*\}").unwrap();
+    let code = value.replace_all(&code, "...");
+    // `WaitReason` puts these words before each thing that it can wait for.
+    let causes = "Pods|Routes|Connections|Measurements|Commit|State|WaitCause::\\w+";
+    let awaited = Regex::new(&format!(r#"\((?:{causes}), (?:format!\()?""#)).unwrap();
+    awaited.replace_all(&code, "(\"waiting for ").into_owned()
+}
+
+/// The first function with this name. It ends at the first brace with the indentation of its start.
+fn function<'a>(code: &'a str, name: &str) -> Option<&'a str> {
+    let signature = Regex::new(&format!(r"(?m)^( *)\S*? ?(?:async )?fn {name}[(<]")).unwrap();
+    let found = signature.captures(code)?;
+    let rest = &code[found.get(0)?.start()..];
+    let end = rest.find(&format!("\n{}}}", &found[1]))?;
+    Some(&rest[..end])
+}
+
+/// Whether a string has enough words for a message, and does not continue another one.
+fn is_message(text: &str) -> bool {
+    let words = text.split(' ').filter(|word| word.starts_with(char::is_alphabetic));
+    words.count() >= FEWEST_WORDS && !text.starts_with([';', ',', ' '])
+}
+
+fn messages_in(place: &str) -> Vec<String> {
+    let mut parts = place.split("::");
+    let path = parts.next().unwrap();
+    let whole = code_in(&format!("src/{path}"));
+    let code = match parts.next() {
+        Some(name) => function(&whole, name).unwrap_or_else(|| panic!("{place} not found")),
+        None => whole.as_str(),
+    };
+    // Raw strings, characters and the reasons of panics are matched only to skip their quotes.
+    let skipped = r##"r#".*?"#|\br"[^"]*"|'(?:\\.|[^'\\])'|\.expect\("[^"]*""##;
+    let literal = Regex::new(&format!(r#"(?s){skipped}|"((?:\\.|[^"\\])*)""#)).unwrap();
+    let strings = literal.captures_iter(code).filter_map(|found| found.get(1));
+    strings.map(|string| string.as_str().to_owned()).filter(|text| is_message(text)).collect()
+}
 
 /// Whether `quoted` identifies a message. In both texts, `...` stands for a value. In `quoted`, it
 /// can also be the gap between two messages that are shown together.
@@ -17,14 +131,33 @@ fn is_known(quoted: &str, code: &str) -> bool {
 
 #[test]
 fn each_quoted_message_is_in_the_code() {
-    let (page, code) = (page("guides/troubleshooting.md"), product_code("src").concat());
-    let code = Regex::new(r"\{[\w:?]*\}").unwrap().replace_all(&code, "...");
-    // `WaitReason` puts these words before each thing that it can wait for.
-    let awaited = Regex::new(r#"\((?:Pods|Routes|Connections|Measurements|Commit|State), (?:format!\()?""#).unwrap();
-    let code = awaited.replace_all(&code, "waiting for ");
-    let messages: Vec<&str> = rows(&page).iter().map(|row| row[0].trim_matches('`')).collect();
-    assert!(!messages.is_empty());
+    let page = page("guides/troubleshooting.md");
+    let code = code_in("src");
+    let fragments = quoted_fragments(&page);
+    assert!(!fragments.is_empty());
     assert!(!is_known("not found", &code) && !is_known("pods of ... have vanished", &code));
-    let unknown: Vec<&str> = messages.into_iter().filter(|message| !is_known(message, &code)).collect();
+    let unknown: Vec<&str> = fragments.into_iter().filter(|fragment| !is_known(fragment, &code)).collect();
     assert!(unknown.is_empty(), "Serin has no such messages, or too many: {unknown:#?}");
+}
+
+#[test]
+fn each_blocking_message_is_on_the_page() {
+    let page = page("guides/troubleshooting.md");
+    let fragments = quoted_fragments(&page);
+    let mut unquoted = Vec::new();
+    for place in PLACES {
+        let messages = messages_in(place);
+        assert!(!messages.is_empty(), "{place} has no messages; name their new place in PLACES");
+        for message in messages {
+            if !fragments.iter().any(|fragment| message.contains(*fragment)) {
+                unquoted.push(message);
+            }
+        }
+    }
+    for start in OTHER_TEXTS {
+        let before = unquoted.len();
+        unquoted.retain(|message| !message.starts_with(*start));
+        assert!(unquoted.len() < before, "remove {start:?} from OTHER_TEXTS");
+    }
+    assert!(unquoted.is_empty(), "quote a part of each message in docs/guides/troubleshooting.md: {unquoted:#?}");
 }
