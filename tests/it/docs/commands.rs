@@ -1,73 +1,68 @@
-//! `docs/reference/commands.md` has the commands and flags of the program.
-
-use std::collections::{BTreeMap, BTreeSet};
+//! Generates `docs/reference/commands.md` from the help of the binary.
 
 use clap::{Command, CommandFactory as _};
+use regex::Regex;
 use serin::cli::Cli;
 
-use super::{code_spans, page, rows, sections};
+use super::check_or_update;
+use crate::cli::program;
 
-type Flags = BTreeSet<String>;
+const INTRODUCTION: &str = "# Commands
 
-fn flags_of(command: &Command) -> Flags {
-    let mut flags = Flags::new();
-    for argument in command.get_arguments().filter(|argument| !argument.is_hide_set()) {
-        let long = argument.get_long_and_visible_aliases().into_iter().flatten();
-        flags.extend(long.map(|long| format!("--{long}")).chain(argument.get_short().map(|short| format!("-{short}"))));
-    }
-    flags
-}
+<!-- Generated from the output of `serin COMMAND --help`. Edit the help in src/cli and src/settings/list.rs. -->
 
-/// The commands below `command` that a person can run, with their own flags.
-fn commands(name: &str, command: &Command) -> BTreeMap<String, Flags> {
-    if !command.has_subcommands() {
-        return [(name.to_owned(), flags_of(command))].into();
-    }
-    command.get_subcommands().flat_map(|inner| commands(&format!("{name} {}", inner.get_name()), inner)).collect()
-}
+This page has the output of `--help` for each command. `-h` prints a summary that omits the credential flags. All commands accept `--log-format` and
+`--log-level`, which are listed only under [`serin`](#serin).
 
-fn flags_in(text: &str) -> Flags {
-    let words = code_spans(text).into_iter().filter_map(|code| code.split(' ').next());
-    words.filter(|word| word.starts_with('-')).map(str::to_owned).collect()
-}
+[Command details](command-details.md) has the [exit codes](command-details.md#exit-codes), the
+[settings that commands read from Serin](command-details.md#settings-of-the-source) before they use a default, and other behavior that the help omits.
+[Settings](settings.md) has the environment variables and the fields of the settings file.
+";
 
-fn flags_in_tables(text: &str) -> Flags {
-    rows(text).iter().flat_map(|row| flags_in(row[0])).collect()
-}
-
-/// The flags in the table of a section, and those that its paragraph "Settings:" names or links to.
-fn documented_flags(section: &str) -> Flags {
-    let settings = page("reference/settings.md");
-    let shared = section.split("\n\n").find(|paragraph| paragraph.starts_with("Settings:")).unwrap_or_default();
-    let mut flags = &flags_in_tables(section) | &flags_in(shared);
-    if shared.contains("(settings.md)") {
-        flags.extend(flags_in_tables(&settings));
-    }
-    for (title, table) in sections(&settings) {
-        if shared.contains(&format!("(settings.md#{})", title.to_lowercase().replace(' ', "-"))) {
-            flags.extend(flags_in_tables(table));
+/// The names of the runnable commands below `parent`, such as `["pack", "publish"]`.
+fn runnable_commands(parent: &Command) -> Vec<Vec<&str>> {
+    let mut commands = Vec::new();
+    for command in parent.get_subcommands() {
+        let name = command.get_name();
+        if !command.has_subcommands() {
+            commands.push(vec![name]);
+        }
+        for mut names in runnable_commands(command) {
+            names.insert(0, name);
+            commands.push(names);
         }
     }
-    flags
+    commands
+}
+
+/// The help is the same on each machine, because `program` sets the width and the environment.
+fn help_of(names: &[&str]) -> String {
+    let mut args = names.to_vec();
+    args.push("--help");
+    let output = program::serin(&args);
+    assert_eq!(output.code, 0, "{}", output.stderr);
+
+    // clap indents some empty lines.
+    let lines = Vec::from_iter(output.stdout.lines().map(str::trim_end));
+    lines.join("\n") + "\n"
+}
+
+fn section(title: &str, help: &str) -> String {
+    format!("\n## `{title}`\n\n```text\n{}\n```\n", help.trim_end())
 }
 
 #[test]
-fn the_reference_has_exactly_the_commands_and_flags_of_the_program() {
-    let page = page("reference/commands.md");
-    let global = flags_of(&Cli::command());
-    let (introduction, _) = page.split_once("\n## ").unwrap();
-    assert!(flags_in(introduction).is_superset(&global), "the introduction must name {global:?}");
+fn the_command_reference_is_generated_from_the_help() {
+    // The heading, and the indented or empty lines after it.
+    let log_flags = Regex::new(r"(?m)^Log:\n(?: .*\n|\n)*").unwrap();
+    let cli = Cli::command();
 
-    let mut documented = BTreeMap::<_, BTreeSet<_>>::new();
-    for (title, section) in sections(&page) {
-        for command in code_spans(title) {
-            documented.entry(command).or_default().extend(documented_flags(section));
-        }
+    let mut page = INTRODUCTION.to_owned();
+    page.push_str(&section("serin", &help_of(&[])));
+    for names in runnable_commands(&cli) {
+        let title = format!("serin {}", names.join(" "));
+        let help = help_of(&names);
+        page.push_str(&section(&title, &log_flags.replace(&help, "")));
     }
-    let commands = commands("serin", &Cli::command());
-    assert_eq!(Vec::from_iter(documented.keys().copied()), Vec::from_iter(commands.keys()));
-    for (command, flags) in &commands {
-        let differences = &(flags ^ &documented[command.as_str()]) - &global;
-        assert!(differences.is_empty(), "{command}: only the program or only the page has {differences:?}");
-    }
+    check_or_update("reference/commands.md", &page);
 }
