@@ -93,7 +93,7 @@ impl GuiltyCommits {
                     None => return revert,
                 }
             }
-            Err(doubt) if app.has_other_secrets => format!("{doubt}, which could restore a revoked key"),
+            Err(doubt) if app.has_other_secrets => format!("{doubt}, and a revert could restore a revoked key"),
             Err(doubt) => doubt,
         };
         PlannedRevert { files: self.files.clone(), kept: Vec::new(), doubt: Some(doubt) }

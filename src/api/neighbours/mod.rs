@@ -108,7 +108,8 @@ impl Neighbours {
 
     pub(crate) fn why_incomplete(&self) -> Option<String> {
         let kinds = Vec::from_iter(self.unread.iter().map(|kind| &*kind.kind)).join(", ");
-        (!kinds.is_empty()).then(|| format!("not checked: {kinds}; cannot list them, so check the permissions"))
+        let advice = "check the permissions, which the controller gets from the Helm value `rbac.neighbours`";
+        (!kinds.is_empty()).then(|| format!("not checked: {kinds}; cannot list them, so {advice}"))
     }
 }
 

@@ -126,7 +126,7 @@ impl RequestBook {
             (None, RequestStage::Declined(_)) if key.promotion().is_some() => return None,
             (None, RequestStage::Declined(url)) => DecisionProgress::Blocked {
                 rollout,
-                why: format!("a person has closed {url}; open it again, or edit the manifest"),
+                why: format!("a person has closed {url}; open it again, or commit the change yourself"),
             },
             (None, RequestStage::Unknown | RequestStage::Missing | RequestStage::Merged(_)) => return None,
         })

@@ -240,7 +240,8 @@ fn a_candidate_that_loses_its_node_is_not_rejected() {
     test.cluster.edit("drain", &candidate, |live| live.set(&["spec", "replicas"], 0)).unwrap();
     test.cluster.advance();
     test.run_for(1800);
-    assert!(test.message().ends_with("does not count while the cluster has no place for them"), "{}", test.message());
+    let cause = "does not count while their node is unreachable, or the cluster has no place for them";
+    assert!(test.message().ends_with(cause), "{}", test.message());
     assert!(test.health().0 == AgentHealth::Degraded && test.health().1.contains("cannot be scheduled"));
     test.set_node_room(5);
     assert!((230..260).contains(&test.seconds_until(|test| test.commits("promote") == 1)));

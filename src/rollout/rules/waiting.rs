@@ -360,7 +360,7 @@ impl fmt::Display for WaitReason {
             Self::OtherFault(fault) => {
                 let why = match fault {
                     OtherFault::Shared => "the pods of stable fail too, or have failed recently",
-                    OtherFault::Disruption => "the cluster has no place for them",
+                    OtherFault::Disruption => "their node is unreachable, or the cluster has no place for them",
                 };
                 write!(f, "waiting for {what}; the progress deadline does not count while {why}")
             }

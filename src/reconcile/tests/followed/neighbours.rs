@@ -82,4 +82,5 @@ fn a_kind_that_cannot_be_read_is_reported_as_not_checked_and_holds_no_rollout() 
     test.release("1.0.0", "2.0.0", 700);
     assert_eq!((test.health().0, test.message().as_str()), (AgentHealth::Healthy, "promoted"));
     assert!(warnings(&test).starts_with("not checked: Canary, NetworkPolicy;"), "{}", warnings(&test));
+    assert!(warnings(&test).contains("`rbac.neighbours`"), "{}", warnings(&test));
 }

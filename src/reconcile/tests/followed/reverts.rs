@@ -266,7 +266,7 @@ fn a_revert_never_restores_a_key_that_was_rotated_together_with_a_bad_change() {
         );
         test.run_for(60);
         assert_eq!(test.in_git(VALUES), failed);
-        test.assert_status(AgentHealth::Degraded, "could restore a revoked key");
+        test.assert_status(AgentHealth::Degraded, "a revert could restore a revoked key");
         test.assert_status(AgentHealth::Degraded, &format!("run `git revert {}`", commit.short()));
     }
 }
