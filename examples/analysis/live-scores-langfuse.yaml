@@ -1,4 +1,4 @@
-# Compares the candidate's live scores in Langfuse with stable's. See docs/guides/live-scores.md.
+# Compares the candidate's live scores in Langfuse with stable's. See docs/reference/live-scores.md.
 # This request follows the API reference in Langfuse's SDK 5.4. It has not run against a real server.
 #
 # Mark the version in the agent's container, and use a project that only this agent writes to:

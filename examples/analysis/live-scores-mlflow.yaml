@@ -1,4 +1,4 @@
-# Compares the candidate's live scores in MLflow with stable's. See docs/guides/live-scores.md.
+# Compares the candidate's live scores in MLflow with stable's. See docs/reference/live-scores.md.
 # These requests ran against a real MLflow 3.19, without authentication.
 #
 # Mark the version in the agent's container. MLflow turns resource attributes into trace tags:

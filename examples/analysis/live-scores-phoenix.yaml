@@ -1,4 +1,4 @@
-# Compares the candidate's live scores in Phoenix with stable's. See docs/guides/live-scores.md.
+# Compares the candidate's live scores in Phoenix with stable's. See docs/reference/live-scores.md.
 # This request ran against a real Phoenix 20.26, without authentication.
 #
 # Mark the version in the agent's container, with one project for each track. Replace support-agent

@@ -1,4 +1,4 @@
-# Runs test conversations against the agent's Service every day. See docs/guides/live-scores.md.
+# Runs test conversations against the agent's Service every day. See docs/reference/live-scores.md.
 apiVersion: batch/v1
 kind: CronJob
 metadata: { name: test-stable, namespace: shop }

@@ -2,7 +2,7 @@
 //!
 //! A selector cannot change, so the pods of the candidate have all labels of stable, and another
 //! track. The Service, the autoscaler and the disruption budget thus count the pods of both
-//! versions, as they do for any agent. `docs/guides/existing-deployment.md` is the contract.
+//! versions, as they do for any agent. `docs/reference/adopted-deployments.md` is the contract.
 
 use serde_json::{Value, json};
 

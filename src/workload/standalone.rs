@@ -1,4 +1,5 @@
-//! The container of a standalone agent. `docs/guides/own-container.md` is its contract.
+//! The container of a standalone agent. `docs/guides/own-container.md` and
+//! `docs/reference/generated-pods.md` are its contract.
 //!
 //! It has no access to Kubernetes, so everything that it needs is in its variables and mounts.
 

@@ -55,7 +55,14 @@ fn the_quickstart_has_four_versions_of_its_pack() {
 
 #[test]
 fn the_manifests_in_the_documentation_are_valid() {
-    for page in ["README.md", "docs/guides/own-container.md", "docs/concepts/rollouts.md"] {
+    let pages = [
+        "README.md",
+        "docs/guides/follow.md",
+        "docs/guides/traffic.md",
+        "docs/guides/own-container.md",
+        "docs/concepts/rollouts.md",
+    ];
+    for page in pages {
         let text = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join(page)).expect("a page");
         let blocks = text.split("```yaml\n").skip(1).filter_map(|rest| rest.split("```").next());
         let manifests: Vec<&str> = blocks.filter(|block| block.contains("kind: AgentRuntime")).collect();
@@ -63,7 +70,7 @@ fn the_manifests_in_the_documentation_are_valid() {
         for manifest in manifests {
             let directory = tempfile::tempdir().expect("a directory");
             fs::write(directory.path().join("agent.yaml"), manifest).expect("a file");
-            let output = serin_in(directory.path(), &["check", "--fail-on=error", "--revert-path=assistant"]);
+            let output = serin_in(directory.path(), &["check", "--fail-on=error", "--revert-path=assistant,apps/bot"]);
             assert_eq!(output.code, 0, "{page}: {}{}", output.stdout, output.stderr);
         }
     }

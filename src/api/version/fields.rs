@@ -1,4 +1,4 @@
-//! The fields of a spec that make a version. `docs/guides/starting-a-rollout.md` lists them too.
+//! The fields of a spec that make a version. `docs/reference/versions.md` lists them too.
 
 use serde_json::{Map, Value};
 

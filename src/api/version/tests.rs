@@ -102,7 +102,7 @@ fn each_field_is_compared_written_and_removed() {
 
 /// The fields in the row of the table in the documentation that begins with `row`.
 fn documented(row: &str) -> BTreeSet<&'static str> {
-    let rows = include_str!("../../../docs/guides/starting-a-rollout.md").lines().filter(|line| line.starts_with(row));
+    let rows = include_str!("../../../docs/reference/versions.md").lines().filter(|line| line.starts_with(row));
     rows.flat_map(|line| line.rsplit('|').nth(1).unwrap().split('`').skip(1).step_by(2)).collect()
 }
 

@@ -130,7 +130,7 @@ fn first_step(virtual_service: &Object, routes: &[IngressRoute<'_>], routing: &I
     }
     lines.push(
         "   A tool that applies it must ignore the weights, and Helm 4 needs --force-conflicts.\n   \
-         See \"Routes that the other tool applies\" in docs/guides/argo-cd-and-flux.md.\n\n"
+         See \"Keep your tool from resetting the weights\" in docs/guides/traffic.md.\n\n"
             .to_owned(),
     );
     lines.join("\n")

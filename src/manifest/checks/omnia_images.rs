@@ -1,5 +1,5 @@
 //! Finds agents that Omnia's facade and runtime do not run as their manifests suggest. Only `serin
-//! check` and `serin preview` need this. `docs/guides/omnia-images.md` explains the warnings.
+//! check` and `serin preview` need this. `docs/reference/omnia.md` explains the warnings.
 
 use serde_json::Value;
 

@@ -1,4 +1,4 @@
-//! What an agent asks of the Omnia operator and Serin does not do: `docs/guides/omnia-operator.md`.
+//! What an agent asks of the Omnia operator and Serin does not do: `docs/reference/omnia.md`.
 
 use serde_json::Value;
 

@@ -146,7 +146,7 @@ fn a_promotion_is_pushed_and_other_changes_of_the_user_stay() {
 fn documented_searches() -> Vec<String> {
     let page = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/concepts/history.md")).unwrap();
     let commands = page.lines().filter_map(|line| line.strip_prefix("$ ")).filter(|line| line.starts_with("git log"));
-    let names = [("shop/support-agent", "shop/assistant"), ("clusters/prod/support-agent.yaml", FILE)];
+    let names = [("shop/bot", "shop/assistant"), ("clusters/prod/support-agent.yaml", FILE)];
     let adapt = |command: &str| names.iter().fold(command.to_owned(), |command, (from, to)| command.replace(from, to));
     commands.map(adapt).collect()
 }
@@ -165,7 +165,7 @@ fn git_log_says_what_runs_and_who_has_decided_it() {
         String::from_utf8(output.stdout).unwrap()
     };
     let searches = documented_searches();
-    let [version, decisions, rollout] = &searches[..] else { panic!("{searches:?}") };
+    let [decisions, rollout, version] = &searches[..] else { panic!("{searches:?}") };
     let subject = "promote shop/assistant to pack 2.0.0 at step 2 of 4";
     let version = log(version);
     for part in ["Author: Test Person", subject, "It is Friday", "-    version: 1.0.0", "+    version: 2.0.0"] {

@@ -11,7 +11,7 @@ use crate::cli::program::serin_in;
 use crate::support::control_plane::tool;
 use crate::support::process::{self, Running};
 
-const PAGES: [&str; 2] = ["guides/agent-protocols.md", "reference/agent-servers.md"];
+const PAGES: [&str; 2] = ["reference/agent-protocols.md", "reference/agent-servers.md"];
 
 /// An agent with a Provider, whose prices `cost` needs.
 const AGENT: &str = "apiVersion: omnia.altairalabs.ai/v1alpha1

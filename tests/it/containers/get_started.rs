@@ -28,17 +28,19 @@ async fn the_tutorial_reverts_a_bad_prompt_and_promotes_a_good_one_with_the_outp
     let home = reader.home.path();
     fs::create_dir(home.join(".kube")).unwrap();
     fs::copy(cluster::kubeconfig(), home.join(".kube/config")).unwrap();
-    for file in ["git-token", "model-key"] {
+    for file in ["read-token", "write-token", "model-key"] {
         fs::write(home.join(file), "secret").unwrap();
     }
     let mut page = fs::read_to_string(home.join("serin/docs/guides/tutorial.md")).unwrap();
     // The node has no registry. `tests/tools/build-images` has built these two images.
     let serin = concat!("serin:", env!("CARGO_PKG_VERSION"));
-    for (image, context) in [(serin, "serin"), ("own-agent:1.0.0", "../serin/examples/own-agent")] {
+    for (image, context) in [(serin, "../serin"), ("own-agent:1.0.0", "../serin/examples/own-agent")] {
         let command = format!("docker build --push --tag registry.example.com/{image} {context}\n");
         assert!(page.contains(&command), "{command}");
         page = page.replace(&command, "");
     }
+    // The tests of `serin demo` run that command.
+    let page = page.replace("serin demo\n", "");
     let page = page.replace("https://git.example.com/team/config.git", &repository);
     reader.follow(&page.replace("https://llm.example.com/v1", &site.outside.model_url()));
 

@@ -33,6 +33,8 @@ impl Installation {
         let output = command
             .env("NS", &self.namespace)
             .env("AGENT", AGENT)
+            // These agents do not follow a Deployment, so "Other setups" applies.
+            .env("STABLE", AGENT)
             .env("KUBECACHEDIR", self.clone.path(".git/kube"))
             .output()
             .unwrap();
@@ -206,7 +208,8 @@ async fn the_only_pod_of_a_hotfix_serves_until_it_is_promoted() {
     site.until("the fix answers", || async { traffic.after(broken_at, 1).await.iter().any(|it| it.is_ok()) }).await;
     let fixed_at = site.outside.now().await;
     site.until_step(3).await;
-    assert!(site.follow_runbook("Stable is broken", 0).contains("promoted"));
+    site.follow_runbook("Stable is broken", 0);
+    assert!(site.follow_runbook("Stable is broken", 1).contains("promoted"));
     let exchanges = traffic.finish().await;
     assert_none_failed(exchanges.iter().filter(|it| it.sent > fixed_at));
 }

@@ -11,8 +11,8 @@ const INTRODUCTION: &str = "# Agent servers
 
 <!-- Generated from src/cli/init/detection/recipes. -->
 
-`serin init` [detects](protocol-detection.md) these servers, and those with [A2A](../guides/agent-protocols.md#a2a). To configure a test yourself, copy
-the settings into its metric. [Agent protocols](../guides/agent-protocols.md) explains the fields.
+`serin init` [detects](protocol-detection.md) these servers, and those with [A2A](agent-protocols.md#a2a). To configure a test yourself, copy
+the settings into its metric. [Agent protocols](agent-protocols.md) explains the fields.
 ";
 
 #[test]

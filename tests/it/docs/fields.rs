@@ -14,13 +14,13 @@ const INTRODUCTION: &str = "\
 # Resource fields
 
 This page lists the fields of Serin's CRDs. The same descriptions are available in `kubectl explain` and in
-[your editor](../guides/editor-setup.md). A field is required only if its parent object is set.
+[your editor](checks.md#editor-setup). A field is required only if its parent object is set.
 ";
 
 const ABOUT_ADDED_FIELDS: &str = "\
 AgentRollout is Serin's own resource. The other kinds come from Omnia, and Serin adds the following fields to their
 `spec`. The tables mark these fields as **Serin only**.
-[Limitations](../guides/installation.md#fields-that-omnias-crds-lack) apply in a cluster that uses Omnia's CRDs.
+[Limitations](installation.md#fields-that-omnias-crds-lack) apply in a cluster that uses Omnia's CRDs.
 ";
 
 /// An object with more fields below it has a table of its own, so that paths stay short.

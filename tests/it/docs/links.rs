@@ -5,11 +5,24 @@ use std::path::Path;
 
 use super::{ROOT, files, find_all, page};
 
-/// The pages that the chart, the manifests or the code of a released version name.
-const RELEASED_PAGES: [&str; 6] =
-    ["edits.md", "omnia.md", "omnia-agents.md", "own-container.md", "security.md", "settings.md"];
+/// The moved pages that the chart, the manifests or the code of a released version name.
+const MOVED_PAGES: [&str; 10] = [
+    "edits.md",
+    "omnia.md",
+    "omnia-agents.md",
+    "own-container.md",
+    "security.md",
+    "settings.md",
+    "guides/agent-protocols.md",
+    "guides/omnia-images.md",
+    "guides/omnia-operator.md",
+    "guides/starting-a-rollout.md",
+];
 
-const DIRECTORIES: [&str; 3] = ["docs/guides", "docs/concepts", "docs/reference"];
+const DIRECTORIES: [&str; 3] = ["guides/", "concepts/", "reference/"];
+
+/// A new user can read all guides in about an hour and a half.
+const MAX_WORDS_IN_GUIDES: usize = 20_000;
 
 /// The lines outside of code blocks.
 fn prose(path: &Path) -> String {
@@ -42,29 +55,42 @@ fn each_relative_link_has_its_file_and_its_heading() {
     assert!(broken.is_empty(), "broken links:\n{}", broken.join("\n"));
 }
 
+/// The pages in a directory of `docs`, relative to `docs`, without the moved ones.
+fn current_pages(directory: &str) -> Vec<String> {
+    let docs = Path::new(ROOT).join("docs");
+    let found = files(&format!("docs/{directory}"), "md");
+    let names = found.iter().map(|file| file.strip_prefix(&docs).unwrap().display().to_string());
+    names.filter(|name| !MOVED_PAGES.contains(&name.as_str())).collect()
+}
+
 #[test]
 fn the_index_and_the_navigation_list_each_page() {
-    for list in ["README.md", "SUMMARY.md"] {
-        let text = page(list);
-        for file in DIRECTORIES.iter().flat_map(|directory| files(directory, "md")) {
-            let path = file.strip_prefix(Path::new(ROOT).join("docs")).unwrap().display();
-            assert!(text.contains(&format!("]({path})")), "add {path} to docs/{list}");
+    let lists = ["README.md", "SUMMARY.md"];
+    let mut pages = current_pages("");
+    pages.retain(|name| !lists.contains(&name.as_str()));
+    for name in pages {
+        assert!(
+            DIRECTORIES.iter().any(|directory| name.starts_with(directory)),
+            "move {name} to one of {DIRECTORIES:?}"
+        );
+        for list in lists {
+            assert!(page(list).contains(&format!("]({name})")), "add {name} to docs/{list}");
         }
     }
 }
 
 #[test]
-fn only_the_pages_that_releases_name_are_outside_of_the_directories() {
-    let root = Path::new(ROOT);
-    let mut others = files("docs", "md");
-    others.retain(|file| !DIRECTORIES.iter().any(|directory| file.starts_with(root.join(directory))));
-    let mut expected = [&RELEASED_PAGES[..], &["README.md", "SUMMARY.md"]].concat();
-    expected.sort_unstable();
-    others.sort_by_key(|file| file.display().to_string());
-    assert_eq!(others, Vec::from_iter(expected.iter().map(|name| root.join("docs").join(name))));
-    for name in RELEASED_PAGES {
-        assert_eq!(find_all(r"has moved to \[.+\]\((\w+/.+\.md)", &page(name)).len(), 1, "{name}");
+fn each_moved_page_links_to_its_successor() {
+    for name in MOVED_PAGES {
+        assert_eq!(find_all(r"^This page has moved to \[.+\]\((.+)\)\.\n$", &page(name)).len(), 1, "{name}");
     }
+}
+
+#[test]
+fn the_guides_stay_short() {
+    let guides = current_pages("guides");
+    let words: usize = guides.iter().map(|name| page(name).split_whitespace().count()).sum();
+    assert!(words <= MAX_WORDS_IN_GUIDES, "the guides have {words} words; move limits and edge cases to the reference");
 }
 
 #[test]
@@ -77,6 +103,6 @@ fn code_and_manifests_name_only_current_pages_and_headings() {
     assert!(named.contains(&"docs/reference/settings.md"), "{named:?}");
     for link in named {
         assert!(exists(&Path::new(ROOT).join("README.md"), link), "{link} not found");
-        assert!(!RELEASED_PAGES.iter().any(|old| link.starts_with(&format!("docs/{old}"))), "{link} has moved");
+        assert!(!MOVED_PAGES.iter().any(|old| link.starts_with(&format!("docs/{old}"))), "{link} has moved");
     }
 }

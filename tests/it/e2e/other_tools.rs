@@ -1,4 +1,4 @@
-//! What `docs/guides/argo-cd-and-flux.md` says about agents that Argo CD or Flux applies.
+//! What `docs/reference/other-tools.md` says about agents that Argo CD or Flux applies.
 
 use std::path::Path;
 
@@ -36,7 +36,7 @@ spec:
 ";
 
 fn page() -> String {
-    std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/guides/argo-cd-and-flux.md")).unwrap()
+    std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/reference/other-tools.md")).unwrap()
 }
 
 /// All objects in the YAML blocks of a page.

@@ -1,4 +1,4 @@
-//! Two installations with different namespaces follow one branch: `docs/guides/scaling-serin.md`.
+//! Two installations with different namespaces follow one branch: `docs/reference/clusters.md`.
 
 use std::collections::BTreeSet;
 
@@ -156,7 +156,7 @@ async fn a_namespace_moves_to_a_second_installation_with_its_pods_and_its_rollou
 #[test]
 #[ignore = "needs Helm"]
 fn the_releases_in_the_documentation_share_only_the_custom_resource_definitions() {
-    let page = include_str!("../../../docs/guides/scaling-serin.md");
+    let page = include_str!("../../../docs/reference/clusters.md");
     for name in ["shop", "tools"] {
         let values = page.split(&format!("# {name}.yaml\n")).nth(1).and_then(|rest| rest.split("```").next());
         let (file, release) = (scratch("values").join("values.yaml"), format!("serin-{name}"));

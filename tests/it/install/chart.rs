@@ -75,8 +75,10 @@ fn with_notes(arguments: [&str; 2]) -> String {
 #[ignore = "needs Helm and a control plane"]
 fn the_values_in_the_documentation_are_valid() {
     let file = scratch("values").join("values.yaml");
-    for page in ["docs/guides/installation.md", "docs/guides/git-access.md"] {
-        let text = std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join(page)).unwrap();
+    for page in
+        ["guides/installation", "guides/own-container", "guides/watching", "reference/installation", "reference/git"]
+    {
+        let text = std::fs::read_to_string(format!("{}/docs/{page}.md", env!("CARGO_MANIFEST_DIR"))).unwrap();
         let blocks = text.split("```yaml\n").skip(1).filter_map(|rest| rest.split("```").next());
         let values: Vec<_> = blocks.filter(|block| !block.contains("kind:") && !block.contains("resources:")).collect();
         assert!(!values.is_empty(), "{page}");

@@ -1,6 +1,6 @@
 title: LangGraph
 about: |
-  `NAME` is a graph. First read the [warning about queues](../guides/agent-protocols.md).
+  `NAME` is a graph. First read the [warning about queues](agent-protocols.md).
 
   `answerPath` selects the last message only if the model wrote it. Otherwise a graph that adds no message would echo the question. If your model
   returns content blocks, end the path with `.content[*].text`.
