@@ -28,6 +28,9 @@ use support::site::Site;
 /// The pods of each agent in the second rollout. Half of them are the candidate's.
 const PODS: u64 = 2;
 
+/// On a slow machine, Kubernetes needs more than the default deadline to start all candidates.
+const DEADLINE: &str = "1h";
+
 fn main() {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().expect("a runtime");
     let table = runtime.block_on(measure(option("agents", 1000)));
@@ -35,11 +38,12 @@ fn main() {
 }
 
 async fn measure(agents: u64) -> Table {
-    let first = Manifest { replicas: 1, ..Manifest::new(&["100"]) };
+    let first = Manifest { replicas: 1, progress_deadline: DEADLINE, ..Manifest::new(&["100"]) };
     let fleet = Fleet::running(agents, &first).await;
     fleet.push(&first.candidate("2.0.0"));
     fleet.until_at_rest("2.0.0").await;
-    fleet.push(&Manifest { replicas: PODS, ..Manifest::new(&["50", "forever"]) }.version("2.0.0").candidate("3.0.0"));
+    let second = Manifest { replicas: PODS, progress_deadline: DEADLINE, ..Manifest::new(&["50", "forever"]) };
+    fleet.push(&second.version("2.0.0").candidate("3.0.0"));
     fleet.until_second_step().await;
     // The controllers of Kubernetes can be minutes behind. Their late changes would count as writes.
     fleet.watched.until(agents, "stable has its share", |agent| agent["status"]["replicas"]["ready"] == PODS / 2).await;
