@@ -1,5 +1,6 @@
 # .gitlab-ci.yml: checks the manifests of each merge request, and keeps the preview of the merge as an
-# artifact.
+# artifact. To preview the release of a followed Deployment too, pass its rendered manifests, as
+# docs/guides/ci-pipelines.md shows.
 preview:
   image:
     name: registry.example.com/serin:0.5.0 # the image that your cluster runs
@@ -11,8 +12,8 @@ preview:
     HOME: /tmp # for the configuration of git
   script:
     - git config --global --add safe.directory "$CI_PROJECT_DIR" # GitLab clones as another user
-    - serin preview -o markdown --rev "origin/$CI_MERGE_REQUEST_TARGET_BRANCH_NAME...HEAD" clusters/prod > preview.md
-    - serin check clusters/prod
+    - serin preview --config .serin-values.yaml -o markdown --rev "origin/$CI_MERGE_REQUEST_TARGET_BRANCH_NAME...HEAD" > preview.md
+    - serin check --config .serin-values.yaml
     # - serin test -o junit rollout-tests > scenarios.xml # if you have scenarios
   artifacts:
     when: always
