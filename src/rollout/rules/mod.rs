@@ -49,7 +49,7 @@ pub(crate) mod replicas;
 pub(crate) mod rollback;
 pub(crate) mod routes;
 mod settled;
-mod stable_check;
+pub(crate) mod stable_check;
 mod start;
 pub(crate) mod steps;
 pub(crate) mod transition;

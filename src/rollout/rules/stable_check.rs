@@ -44,7 +44,7 @@ const CONFIRMING_MESSAGES: usize = 3;
 
 /// Requests the question that is due, or records its result.
 pub(super) fn update(agent: &AgentContext<'_>, next: &mut Transition) {
-    if !agent.safeguards.maintains_stable || agent.total_replicas() == 0 {
+    if !is_maintained(agent) {
         next.state.pods.stable_check = None;
         return;
     }
@@ -91,6 +91,21 @@ pub(super) fn update(agent: &AgentContext<'_>, next: &mut Transition) {
     let check = StableCheck { version: agent.stable.digest.clone(), occasion, since, at: result.at, finding };
     next.state.pods.stable_check = Some(Box::new(check));
     next.wake_by(agent.now);
+}
+
+/// Whether Serin is asking a restarted stable version, and has no clear result yet.
+pub(crate) fn is_pending_after_restart(agent: &AgentContext<'_>, next: &Transition) -> bool {
+    if !is_maintained(agent) || agent.last_restart(AgentSide::Stable).is_none() {
+        return false;
+    }
+    let occasion = agent.occasion(next.state.active.as_ref());
+    let check = next.state.pods.stable_check.as_deref();
+    let has_result = check.is_some_and(|check| check.occasion == occasion && check.finding != StableFinding::Missed);
+    !has_result && can_ask(agent, next) && first_conversation_metric(agent).is_some()
+}
+
+fn is_maintained(agent: &AgentContext<'_>) -> bool {
+    agent.safeguards.maintains_stable && agent.total_replicas() > 0
 }
 
 fn finding(

@@ -9,6 +9,7 @@ use crate::api::conditions::{ConditionType, Reason};
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::deployed::{DeployUpdate, ReleaseId, VersionOrigin};
 use crate::rollout::rules::floating_tags::awaits_pull;
+use crate::rollout::rules::stable_check::is_pending_after_restart;
 use crate::rollout::rules::transition::Transition;
 use crate::rollout::rules::waiting::WaitReason;
 use crate::rollout::state::active::Phase;
@@ -65,10 +66,18 @@ fn verdict(agent: &AgentContext<'_>, next: &Transition) -> (Reason, String) {
     if !has_run || is_promoting || state.active.is_some() && agent.candidate_available() > 0 {
         return pending("waiting for stable to serve all requests with this version");
     }
-    match first_version::pending_test(agent, state) {
-        Some(message) => pending(&message),
-        None => (Reason::Stable, format!("stable runs {}", agent.stable.title())),
+    if let Some(message) = first_version::pending_test(agent, state) {
+        return pending(&message);
     }
+    // People revoke the old key once a restart has this verdict.
+    if is_pending_after_restart(agent, next) {
+        return pending("waiting for stable to answer a test message");
+    }
+    let mut message = format!("stable runs {}", agent.stable.title());
+    if let Some(warning) = first_version::warning(state) {
+        message = format!("{message}; warning: {warning}");
+    }
+    (Reason::Stable, message)
 }
 
 /// The spec may have another version than the Deployment, so only an earlier verdict can count.

@@ -68,6 +68,24 @@ fn another_version_ends_the_wait_but_a_restart_does_not() {
 }
 
 #[test]
+fn a_restart_is_released_only_after_the_new_pods_have_answered() {
+    let mut test = guarded("replicas: 2", STEPS);
+    test.metrics.set_answers(Arc::new(|_, _| String::new()));
+    test.restart_app();
+    test.assert_verdict("True: Pending(\"stable does not answer test messages");
+}
+
+#[test]
+fn the_verdict_says_that_the_first_version_could_not_be_tested() {
+    let test = installed();
+    test.remove(&["prod/smoke.yaml"]);
+    let mut test = joined(test, "replicas: 1", STEPS);
+    test.assert_verdict(
+        "True: Live(\"live: stable runs image bot:1.0.0; warning: the first version could not be tested",
+    );
+}
+
+#[test]
 fn a_restart_with_a_moved_tag_is_released_only_after_its_rollout() {
     let mut test = with_latest();
     push_image(&test, "02");
