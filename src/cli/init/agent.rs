@@ -21,7 +21,7 @@ static PLACEHOLDER: LazyLock<Regex> = LazyLock::new(|| {
 
 const DEFAULT_PROTOCOL: &str = r#"# This is a guess: no answer of your app has confirmed it.
 protocol: openai # POST /v1/chat/completions
-# For another API, see docs/reference/agent-protocols.md in Serin's repository. For example:
+# For another API, see docs/reference/agent-servers.md in Serin's repository. For example:
 # protocol: http
 # path: /ask
 # http: { body: { question: "{{message}}" }, answerPath: "{.answer}" }"#;

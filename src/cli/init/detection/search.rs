@@ -64,12 +64,17 @@ impl<'a> ProtocolSearch<'a> {
         if let Some(fields) = self.first_answered(guesses).await {
             return self.detected(fields, None).map(Some);
         }
-        let is_untried = |target: &&ChatTarget| !target.guesses.iter().any(|guess| self.tried.contains(guess));
-        let untried = Vec::from_iter(targets.iter().filter(is_untried));
+        let untried = Vec::from_iter(targets.iter().filter(|target| !self.has_tried(target)));
         if !untried.is_empty() {
             print_note(&format!("not tried without --target: {}", list(&untried)));
         }
         Ok(None)
+    }
+
+    /// A route can also get requests that are not among its own guesses.
+    fn has_tried(&self, target: &ChatTarget) -> bool {
+        let has_tried_route = target.kind == ROUTE && self.tried.iter().any(|guess| guess["path"] == target.name);
+        has_tried_route || target.guesses.iter().any(|guess| self.tried.contains(guess))
     }
 
     async fn described_targets(&self, paths: ServerPaths<'_>) -> Vec<ChatTarget> {

@@ -3,7 +3,7 @@
 use std::io::{self, IsTerminal as _};
 use std::sync::Arc;
 
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::QualityGateSearch;
@@ -60,14 +60,21 @@ impl QualityGateSearch<'_> {
             started: Instant::now(),
         };
         let Some(mut detected) = detection.run().await? else {
-            let of_login = if variables.is_empty() && secret.is_none() {
-                format!("if the app needs a login, {CREDENTIALS_HINT}")
+            let has_credentials = !variables.is_empty() || secret.is_some();
+            let mut advice = if has_credentials {
+                "after status 401 or 403, check the password or the token".to_owned()
             } else {
-                "check the password or the token".to_owned()
+                format!("if the app needs a login, {CREDENTIALS_HINT}")
             };
-            print_note(&format!("note: no protocol detected; {of_login}; to name the chat's path, add --target PATH"));
+            if detection.path.is_empty() {
+                advice.push_str("; to name the chat's path, add --target PATH");
+            }
+            print_note(&format!("note: no protocol detected; {advice}"));
             if self.args.asks() && !is_confirmed("Write a test with a guessed protocol?")? {
                 return Err(not_found("no protocol detected, so nothing was written"));
+            }
+            if let Some(reference) = self.secret_ref(secret.as_deref(), &variables) {
+                print_note(&format!("note: for the login, add `secretRef: {reference}` to the test's `conversation`"));
             }
             print_note("note: to try again, first delete the new files");
             return Ok(None);
@@ -75,13 +82,22 @@ impl QualityGateSearch<'_> {
         if let Some(choice) = &detected.choice {
             print_note(&format!("note: {choice}; for another one, delete the new files and add --target NAME"));
         }
-        if let Some(secret) = secret {
-            detected.fields["secretRef"] = json!({"name": secret.name()});
-        } else if !variables.is_empty() {
-            let flags = format!("--from-literal=agent={agent} {}", variables.kubectl_flags());
-            detected.fields["secretRef"] = self.secret(SECRET_SUFFIX, &flags);
+        if let Some(reference) = self.secret_ref(secret.as_deref(), &variables) {
+            detected.fields["secretRef"] = reference;
         }
         Ok(Some(detected))
+    }
+
+    /// The test's `secretRef`. If the cluster lacks the Secret, this prints how to create it.
+    fn secret_ref(&self, in_cluster: Option<&Object>, variables: &CredentialVariables) -> Option<Value> {
+        if let Some(secret) = in_cluster {
+            return Some(json!({"name": secret.name()}));
+        }
+        if variables.is_empty() {
+            return None;
+        }
+        let flags = format!("--from-literal=agent={} {}", self.agent.name, variables.kubectl_flags());
+        Some(self.secret(SECRET_SUFFIX, &flags))
     }
 
     async fn reach(&self, app: Option<&RunningApp<'_>>) -> Result<Option<ReachedAgent>, Failure> {

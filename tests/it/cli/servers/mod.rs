@@ -3,6 +3,7 @@
 mod recording;
 
 use std::fs;
+use std::process::Command;
 
 use axum::Router;
 use axum::http::StatusCode;
@@ -13,6 +14,7 @@ use serde_json::{Value, json};
 use super::frameworks::Framework;
 use super::gate::expect;
 use super::init::repository;
+use super::program::{in_clone, run};
 use crate::support::http_server::HttpServer;
 
 /// What a server of `servers.py` has.
@@ -170,4 +172,22 @@ fn a_target_can_be_the_root_or_end_with_a_slash_and_is_never_ignored() {
     {
         expect(&repository(&[]), &format!("init --url=http://127.0.0.1:{} --target={target}", server.port), 0, &[note]);
     }
+}
+
+#[test]
+fn a_failed_detection_names_the_secret_for_the_login_and_no_route_that_it_has_tried() {
+    let openapi = json!({"openapi": "3.1.0", "paths": {"/v1/responses": {"post": {}}}}).to_string();
+    let app = Router::new()
+        .route("/openapi.json", get(([("content-type", "application/json")], openapi)))
+        .route("/v1/responses", post((StatusCode::BAD_REQUEST, "missing entity_id")));
+    let server = HttpServer::start(0, None, app);
+    let directory = repository(&[]);
+    let url = format!("--url=http://127.0.0.1:{}", server.port);
+    let mut command = Command::new(env!("CARGO_BIN_EXE_serin"));
+    in_clone(&mut command, directory.path()).args(["init", &url, "--target=/v1/responses", "--target=helpdesk"]);
+
+    let notes = run(command.env("SERIN_AGENT_TOKEN", "token")).stderr;
+    assert!(notes.contains("missing entity_id") && notes.contains("no protocol detected"), "{notes}");
+    assert!(notes.contains("kubectl create secret generic assistant-tests") && notes.contains("secretRef"), "{notes}");
+    assert!(!notes.contains("not tried") && !notes.contains("add --target PATH"), "{notes}");
 }
