@@ -23,7 +23,7 @@ use crate::api::version::content::VersionContent;
 use crate::api::{AgentRuntime, Step};
 use crate::cli::commit::manifest::AgentManifest;
 use crate::cli::commit::request::HostOfClone;
-use crate::cli::commit::waiting::{RolloutWait, hint_if_slow};
+use crate::cli::commit::waiting::{RolloutWait, check_release_is_seen, hint_if_slow};
 use crate::cli::common::clone::{CloneDepth, FileContents, PushOutcome, UserClone, not_ready};
 use crate::cli::common::connect::repository_failure;
 use crate::cli::common::paint::Paint;
@@ -354,6 +354,9 @@ pub(crate) fn run(
             let state = agent.status.as_mut().ok().and_then(|status| status.state.as_deref_mut());
             if let Some(state) = state.filter(|state| remembered::are_needed(state, &as_written)) {
                 manifest.restore_proven_pods(&clone, state).await?;
+            }
+            if awaits_rollout {
+                check_release_is_seen(&agent, &clone, &tip)?;
             }
             let is_early = awaits_rollout
                 && agent.candidate().is_ok()

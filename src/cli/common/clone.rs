@@ -204,6 +204,14 @@ impl UserClone {
         header.contains("\ngpgsig -----BEGIN SSH SIGNATURE-----")
     }
 
+    /// Whether `path` has changed after the commit `since`. `false` if the clone lacks that commit.
+    pub(crate) fn has_changed(&self, path: &TreePath, since: &CommitSha, tip: &CommitSha) -> bool {
+        let range = format!("{}..{}", since.as_str(), tip.as_str());
+        let commits = self.read(&["rev-list", "-1", &range, "--", &literal(path)]);
+        // Without the second test, a shallow clone would count its first commit as a change.
+        commits.is_ok_and(|commits| !commits.is_empty()) && !self.is_same(path, since, tip)
+    }
+
     /// Whether a file is the same in two commits.
     pub(crate) fn is_same(&self, path: &TreePath, a: &CommitSha, b: &CommitSha) -> bool {
         self.read(&["diff", "--quiet", a.as_str(), b.as_str(), "--", &literal(path)]).is_ok()

@@ -105,6 +105,15 @@ async fn a_pipeline_waits_for_its_commits_and_people_abort_retry_and_promote() {
     deploy("2.0.0").await;
     until("the commit is no longer live", || async { wait(&repeated, 0, "promoted").contains("was live") }).await;
 
+    // A promotion right after the push of a hotfix must not name the rollout before it.
+    release("4.0.0", "store").await;
+    site.until_step(1).await;
+    site.terminate().await;
+    site.clone.push_file(VALUES, "tag: 4.0.1\nhost: store\n", "a hotfix");
+    serin(&["promote", AGENT, "-n", &site.namespace, "--yes", &kubeconfig], 3, "has not picked up the last commit");
+    deploy("2.0.0").await;
+    site.start_with_flags(&flags).await;
+
     site.clone.pull();
     site.push_file("serin/agent.yaml", "", "remove the agent too early");
     until("wait says what holds the deletion", || async {
