@@ -35,7 +35,7 @@ pub(super) fn hint_if_slow(hint: &str) -> Sender<()> {
 /// progress may then be that of an earlier release.
 pub(super) fn check_release_is_seen(agent: &AgentInGit, clone: &UserClone, tip: &CommitSha) -> Result<(), Failure> {
     let Some(seen) = agent.deploy_record().and_then(|record| record.changes.pushed.as_ref()) else { return Ok(()) };
-    // The record of a suspended agent stays as it is.
+    // Serin records no commits for a suspended agent, so this check would always refuse.
     let is_suspended = agent.status.as_ref().is_ok_and(|status| status.suspension().is_some());
     let has_changed = revert_paths(&agent.manifest).iter().any(|path| clone.has_changed(path, seen, tip));
     if is_suspended || !has_changed {

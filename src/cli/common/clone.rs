@@ -208,7 +208,8 @@ impl UserClone {
     pub(crate) fn has_changed(&self, path: &TreePath, since: &CommitSha, tip: &CommitSha) -> bool {
         let range = format!("{}..{}", since.as_str(), tip.as_str());
         let commits = self.read(&["rev-list", "-1", &range, "--", &literal(path)]);
-        // Without the second test, a shallow clone would count its first commit as a change.
+        // `is_same` alone would report a missing commit as a change. The list alone would count
+        // the first commit of a shallow clone.
         commits.is_ok_and(|commits| !commits.is_empty()) && !self.is_same(path, since, tip)
     }
 

@@ -93,7 +93,7 @@ pub(super) fn update(agent: &AgentContext<'_>, next: &mut Transition) {
     next.wake_by(agent.now);
 }
 
-/// Whether Serin is asking a restarted stable version, and has no clear result yet.
+/// Whether the test message after a restart of stable is due, or a missed answer is unconfirmed.
 pub(crate) fn is_pending_after_restart(agent: &AgentContext<'_>, next: &Transition) -> bool {
     if !is_maintained(agent) || agent.last_restart(AgentSide::Stable).is_none() {
         return false;

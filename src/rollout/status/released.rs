@@ -69,7 +69,7 @@ fn verdict(agent: &AgentContext<'_>, next: &Transition) -> (Reason, String) {
     if let Some(message) = first_version::pending_test(agent, state) {
         return pending(&message);
     }
-    // People revoke the old key once a restart has this verdict.
+    // After a key rotation, `Stable` tells users that they can revoke the old key.
     if is_pending_after_restart(agent, next) {
         return pending("waiting for stable to answer a test message");
     }

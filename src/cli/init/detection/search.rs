@@ -71,7 +71,7 @@ impl<'a> ProtocolSearch<'a> {
         Ok(None)
     }
 
-    /// A route can also get requests that are not among its own guesses.
+    /// Whether the target has received a request. For a route, any request to its path counts.
     fn has_tried(&self, target: &ChatTarget) -> bool {
         let has_tried_route = target.kind == ROUTE && self.tried.iter().any(|guess| guess["path"] == target.name);
         has_tried_route || target.guesses.iter().any(|guess| self.tried.contains(guess))
