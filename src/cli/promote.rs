@@ -61,7 +61,8 @@ fn plan_after_tests(agent: &AgentInGit) -> Result<PlannedCommit, Failure> {
     let effect = format!(
         "{candidate} is promoted as soon as its analyses at weight 0 have passed, and the other steps are skipped"
     );
-    Ok(PlannedCommit { edit, content: None, effect, during_freeze: DuringFreeze::Waits, notes: Vec::new(), hint: None })
+    let notes = Vec::from_iter(agent.newer_commit_note());
+    Ok(PlannedCommit { edit, content: None, effect, during_freeze: DuringFreeze::Waits, notes, hint: None })
 }
 
 fn promotable_candidate(agent: &AgentInGit) -> Result<String, Failure> {
@@ -119,7 +120,8 @@ fn notes(agent: &AgentInGit) -> Vec<String> {
     let status = agent.status.as_ref().ok().filter(|status| status.rollout.is_some());
     // At a `pause`, the candidate is ready.
     let status = status.filter(|status| status.health() != AgentHealth::Paused && !status.message.is_empty());
-    freeze.chain(status.map(|status| format!("state of the rollout: {}", status.message))).collect()
+    let state = status.map(|status| format!("state of the rollout: {}", status.message));
+    freeze.chain(state).chain(agent.newer_commit_note()).collect()
 }
 
 /// The edit for an agent whose edits are rolled out. Git may already have the version as the spec,

@@ -4,6 +4,7 @@
 //! Each of them is a function from `AgentInGit` to `PlannedCommit`.
 
 mod cluster;
+mod current_rollout;
 mod manifest;
 mod request;
 mod waiting;
@@ -17,13 +18,13 @@ use std::sync::Arc;
 
 use similar::TextDiff;
 
-use crate::api::prompt_pack::is_same_version;
 use crate::api::version::OnEdit;
 use crate::api::version::content::VersionContent;
 use crate::api::{AgentRuntime, Step};
+use crate::cli::commit::current_rollout::has_unrecorded_commit;
 use crate::cli::commit::manifest::AgentManifest;
 use crate::cli::commit::request::HostOfClone;
-use crate::cli::commit::waiting::{RolloutWait, check_release_is_seen, hint_if_slow};
+use crate::cli::commit::waiting::{RolloutWait, hint_if_slow};
 use crate::cli::common::clone::{CloneDepth, FileContents, PushOutcome, UserClone, not_ready};
 use crate::cli::common::connect::repository_failure;
 use crate::cli::common::paint::Paint;
@@ -140,6 +141,9 @@ pub(crate) struct AgentInGit {
     pub(crate) freeze: Option<ActiveFreeze>,
     /// The last commit that has changed the manifest, if the clone has it.
     pub(crate) last_change: Option<String>,
+    /// Whether the branch has a commit to `revertPaths` that Serin has not recorded. Only commands
+    /// that wait for a rollout look for one.
+    pub(crate) has_unrecorded_commit: bool,
 }
 
 impl AgentInGit {
@@ -160,25 +164,6 @@ impl AgentInGit {
     pub(crate) fn deployed_rejection(&self) -> Option<&RejectedCandidate> {
         let digest = self.deploy_record().filter(|record| !record.is_reverted())?.digest()?;
         self.status.as_ref().ok()?.state.as_ref()?.rejection(digest)
-    }
-
-    /// Checks that the rollout in progress is that of `candidate`, the one in git.
-    pub(crate) fn check_rollout_of(&self, candidate: &str) -> Result<(), Failure> {
-        if self.deploy_record().is_some_and(DeployRecord::lags) {
-            return Err(nothing_to_do("the last commit to `revertPaths` is not deployed yet")
-                .hint("sync the app, and run the command again"));
-        }
-        let Some(rollout) = self.rollout() else { return Ok(()) };
-        let on_trial = self.as_applied().on_trial().unwrap_or_default();
-        // If the candidate pins no version, its version depends on the PromptPacks in the cluster.
-        let started = rollout.candidate_version.split(' ').next().unwrap_or_default();
-        let has_its_pack = on_trial.pack_ref().version.is_none_or(|version| is_same_version(&version, started));
-        let digest = on_trial.known_digest(&self.key.namespace).filter(|_| on_trial.has_pods());
-        if has_its_pack && !digest.is_some_and(|digest| rollout.id.is_of_other_than(&digest)) {
-            return Ok(());
-        }
-        let why = format!("the rollout of {} is still in progress, and that of", rollout.candidate_version);
-        Err(nothing_to_do(&format!("{why} {candidate} has not started")).hint("serin status shows when it starts"))
     }
 
     /// Whether an edit of the versions in the spec is rolled out.
@@ -349,17 +334,16 @@ pub(crate) fn run(
                 status: cluster.status_of(&manifest.agent, live, &given, environment).await,
                 freeze: cluster.freeze.clone(),
                 last_change: clone.last_change(&tip, &manifest.file_in_git()),
+                has_unrecorded_commit: false,
             };
+            agent.has_unrecorded_commit = awaits_rollout && has_unrecorded_commit(&agent, &clone, &tip);
             let as_written = agent.with_settings();
             let state = agent.status.as_mut().ok().and_then(|status| status.state.as_deref_mut());
             if let Some(state) = state.filter(|state| remembered::are_needed(state, &as_written)) {
                 manifest.restore_proven_pods(&clone, state).await?;
             }
-            if awaits_rollout {
-                check_release_is_seen(&agent, &clone, &tip)?;
-            }
             let is_early = awaits_rollout
-                && agent.candidate().is_ok()
+                && agent.expects_rollout()
                 && plan(&agent).is_err_and(|it| it.status() == ExitStatus::NotFound);
             if !is_early || !wait.goes_on(&agent, &tip, fetched.as_ref()).await? {
                 break (cluster, agent);

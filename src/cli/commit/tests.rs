@@ -50,6 +50,7 @@ pub(crate) fn agent(candidate: &str) -> AgentInGit {
         status: Ok(status),
         freeze: None,
         last_change: None,
+        has_unrecorded_commit: false,
     }
 }
 

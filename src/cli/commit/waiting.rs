@@ -5,9 +5,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use crate::api::workload::revert_paths;
 use crate::cli::commit::{AgentInGit, nothing_to_do};
-use crate::cli::common::clone::UserClone;
 use crate::cli::exit::Failure;
 use crate::cli::output::print_note;
 use crate::ids::CommitSha;
@@ -29,20 +27,6 @@ pub(super) fn hint_if_slow(hint: &str) -> Sender<()> {
         }
     });
     guard
-}
-
-/// Refuses while Serin has not recorded the last release of a followed Deployment. The rollout in
-/// progress may then be that of an earlier release.
-pub(super) fn check_release_is_seen(agent: &AgentInGit, clone: &UserClone, tip: &CommitSha) -> Result<(), Failure> {
-    let Some(seen) = agent.deploy_record().and_then(|record| record.changes.pushed.as_ref()) else { return Ok(()) };
-    // Serin records no commits for a suspended agent, so this check would always refuse.
-    let is_suspended = agent.status.as_ref().is_ok_and(|status| status.suspension().is_some());
-    let has_changed = revert_paths(&agent.manifest).iter().any(|path| clone.has_changed(path, seen, tip));
-    if is_suspended || !has_changed {
-        return Ok(());
-    }
-    let hint = format!("deploy it, and run the command again when `serin status {}` shows its rollout", agent.key);
-    Err(nothing_to_do("Serin has not picked up the last commit to `revertPaths` yet").hint(&hint))
 }
 
 /// The wait for the rollout of a commit that was just pushed.

@@ -128,6 +128,14 @@ impl DeployRecord {
         }
     }
 
+    /// The last change, if it is newer than the version, and the tool reports no commits.
+    pub(crate) fn possibly_undeployed_change(&self) -> Option<&CommitSha> {
+        let version = self.version.as_ref()?;
+        let LastChanges { pushed, applied, .. } = &self.changes;
+        let is_newer = *pushed != version.commit && *pushed != version.appeared_at;
+        pushed.as_ref().filter(|_| applied.is_none() && is_newer)
+    }
+
     /// Whether the tool is known to lack the last change.
     pub(crate) fn lags(&self) -> bool {
         let LastChanges { pushed, applied, .. } = &self.changes;

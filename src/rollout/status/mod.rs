@@ -7,7 +7,7 @@ mod first_version;
 mod guarded;
 mod images;
 mod outage;
-mod released;
+pub(crate) mod released;
 pub(crate) mod report;
 mod traffic;
 mod unsupported;

@@ -17,6 +17,9 @@ use crate::rollout::writes::pod_template::is_restart_due;
 
 const KIND: ConditionType = ConditionType::Released;
 
+/// How the message begins while the rest of the status is still about the previous release.
+pub(crate) const JUST_CHANGED: &str = "the Deployment or its ConfigMaps have just changed";
+
 /// `None`: no other tool deploys the agent.
 pub(super) fn condition(agent: &AgentContext<'_>, next: &Transition) -> Option<Condition> {
     let Some(release) = &agent.world.other_tool.as_ref()?.release else {
@@ -35,7 +38,7 @@ fn verdict(agent: &AgentContext<'_>, next: &Transition) -> (Reason, String) {
     let state = &next.state;
     let pending = |message: &str| (Reason::Progressing, message.to_owned());
     if agent.is_settling() {
-        return pending("the Deployment or its ConfigMaps have just changed");
+        return pending(JUST_CHANGED);
     }
     // The result of a pull becomes a version only in the next pass.
     if is_restart_due(agent) || awaits_pull(agent, &agent.state.pods.images) && !agent.is_switched_off() {

@@ -1,8 +1,11 @@
 //! The commands for an agent that follows a Deployment.
 
+use std::io::{BufRead as _, BufReader};
+use std::process::{Command, Stdio};
+
 use serde_json::json;
 
-use crate::cli::program::serin_in;
+use crate::cli::program::{in_clone, serin_in};
 use crate::support::control_plane::User;
 use crate::support::manifests::app;
 use crate::support::site::{AGENT, Site};
@@ -109,10 +112,21 @@ async fn a_pipeline_waits_for_its_commits_and_people_abort_retry_and_promote() {
     release("4.0.0", "store").await;
     site.until_step(1).await;
     site.terminate().await;
-    site.clone.push_file(VALUES, "tag: 4.0.1\nhost: store\n", "a hotfix");
-    serin(&["promote", AGENT, "-n", &site.namespace, "--yes", &kubeconfig], 3, "has not picked up the last commit");
-    deploy("2.0.0").await;
+    let hotfix = release("4.0.1", "store").await;
+    let mut promote = Command::new(env!("CARGO_BIN_EXE_serin"));
+    promote.args(["promote", AGENT, "-n", &site.namespace, "--yes", &kubeconfig]);
+    in_clone(&mut promote, site.clone.directory());
+    let mut promote = promote.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
+    let mut notes = BufReader::new(promote.stderr.take().unwrap()).lines().map(Result::unwrap);
+    assert!(notes.any(|note| note.contains("waiting for Serin to start the rollout")));
     site.start_with_flags(&flags).await;
+    let notes = tokio::task::spawn_blocking(|| Vec::from_iter(notes).join("\n")).await.unwrap();
+    assert!(promote.wait().unwrap().success() && notes.contains("bot:4.0.1 gets all traffic"), "{notes}");
+    site.announce();
+    until("the hotfix is promoted", || async {
+        serin_in(site.clone.directory(), &["wait", "--timeout=5s", "--commit", &hotfix]).code == 0
+    })
+    .await;
 
     site.clone.pull();
     site.push_file("serin/agent.yaml", "", "remove the agent too early");

@@ -1,0 +1,153 @@
+//! Whether the rollout in the status is that of the newest version.
+//!
+//! A promotion or a resume names one rollout. Right after a push or a deploy, the status still has
+//! the previous one, so the commit would be about the wrong version.
+
+use crate::api::conditions::{ConditionType, Reason};
+use crate::api::prompt_pack::is_same_version;
+use crate::api::workload::revert_paths;
+use crate::cli::commit::{AgentInGit, nothing_to_do};
+use crate::cli::common::clone::UserClone;
+use crate::cli::exit::Failure;
+use crate::ids::CommitSha;
+use crate::report::status::{AgentCondition, RolloutStatus};
+use crate::rollout::state::followed::DeployRecord;
+use crate::rollout::status::released::JUST_CHANGED;
+
+impl AgentInGit {
+    /// Checks that the rollout in progress is that of `candidate`, the one in git, or of the
+    /// version that the followed Deployment has.
+    pub(crate) fn check_rollout_of(&self, candidate: &str) -> Result<(), Failure> {
+        if let Some(record) = self.deploy_record() {
+            self.check_record_is_current(record)?;
+        }
+        let Some(rollout) = self.rollout() else { return Ok(()) };
+        let deployed = self.deploy_record().and_then(DeployRecord::digest);
+        let awaited = if deployed.is_some_and(|digest| rollout.id.is_of_other_than(digest)) {
+            "the deployed version"
+        } else if self.has_other_candidate_than(rollout) {
+            candidate
+        } else {
+            return Ok(());
+        };
+        let why = format!("the rollout of {} is still in progress, and that of", rollout.candidate_version);
+        Err(nothing_to_do(&format!("{why} {awaited} has not started")).hint("serin status shows when it starts"))
+    }
+
+    /// Whether there is a version whose rollout is in progress, or may start soon.
+    pub(super) fn expects_rollout(&self) -> bool {
+        self.candidate().is_ok() || self.pending_release().is_some()
+    }
+
+    /// A warning for a user who may take the candidate for a later commit.
+    pub(crate) fn newer_commit_note(&self) -> Option<String> {
+        let commit = self.deploy_record()?.possibly_undeployed_change()?.short();
+        Some(format!("commit {commit} is newer than this version; if it has your fix, deploy it first"))
+    }
+
+    fn check_record_is_current(&self, record: &DeployRecord) -> Result<(), Failure> {
+        if record.lags() {
+            return Err(nothing_to_do("the last commit to `revertPaths` is not deployed yet")
+                .hint("sync the app, and run the command again"));
+        }
+        // The record of a suspended agent does not change, so the command would always refuse.
+        if self.status.as_ref().is_ok_and(|status| status.suspension().is_some()) {
+            return Ok(());
+        }
+        if self.has_unrecorded_commit {
+            let why = "Serin has not picked up the last commit to `revertPaths` yet";
+            return Err(nothing_to_do(why).hint("run the command again after its next fetch"));
+        }
+        if self.pending_release().is_some_and(|released| released.message.starts_with(JUST_CHANGED)) {
+            return Err(nothing_to_do(JUST_CHANGED).hint("run the command again in a few seconds"));
+        }
+        Ok(())
+    }
+
+    /// The condition `Released`, while it has no verdict.
+    fn pending_release(&self) -> Option<&AgentCondition> {
+        let (kind, reason) = (ConditionType::Released.to_string(), Reason::Progressing.to_string());
+        self.status.as_ref().ok()?.conditions.iter().find(|it| it.kind == kind && it.reason == reason)
+    }
+
+    fn has_other_candidate_than(&self, rollout: &RolloutStatus) -> bool {
+        let on_trial = self.as_applied().on_trial().unwrap_or_default();
+        // If the candidate pins no version, its version depends on the PromptPacks in the cluster.
+        let started = rollout.candidate_version.split(' ').next().unwrap_or_default();
+        let has_its_pack = on_trial.pack_ref().version.is_none_or(|version| is_same_version(&version, started));
+        let digest = on_trial.known_digest(&self.key.namespace).filter(|_| on_trial.has_pods());
+        !has_its_pack || digest.is_some_and(|digest| rollout.id.is_of_other_than(&digest))
+    }
+}
+
+/// See [`AgentInGit::has_unrecorded_commit`].
+pub(super) fn has_unrecorded_commit(agent: &AgentInGit, clone: &UserClone, tip: &CommitSha) -> bool {
+    let Some(recorded) = agent.deploy_record().and_then(|record| record.changes.pushed.as_ref()) else { return false };
+    revert_paths(&agent.manifest).iter().any(|path| clone.has_changed(path, recorded, tip))
+}
+
+#[cfg(test)]
+mod tests {
+    use jiff::Timestamp;
+    use serde_json::{Value, json};
+
+    use super::*;
+    use crate::cli::commit::tests::agent;
+    use crate::ids::{Digest, RolloutId};
+
+    const FIRST: &str = "1111111111111111";
+    const HOTFIX: &str = "2222222222222222";
+
+    /// An agent with this record, whose rollout is that of [`FIRST`].
+    fn followed(record: Value) -> AgentInGit {
+        let mut agent = agent("");
+        agent.manifest.set(&["spec", "promptPackRef"], Value::Null);
+        let status = agent.status.as_mut().unwrap();
+        status.rollout.as_mut().unwrap().id = RolloutId::of(Timestamp::UNIX_EPOCH, &Digest::new(FIRST), 1);
+        status.state.get_or_insert_default().record_deploy(&serde_json::from_value(record).unwrap());
+        agent
+    }
+
+    fn with_pending_release(mut agent: AgentInGit, message: &str) -> AgentInGit {
+        let released = json!({"type": "Released", "status": "Unknown", "reason": "Progressing", "message": message});
+        agent.status.as_mut().unwrap().conditions.push(serde_json::from_value(released).unwrap());
+        agent
+    }
+
+    fn refusal(agent: &AgentInGit) -> String {
+        agent.check_rollout_of("1.1.0").unwrap_err().text().to_owned()
+    }
+
+    #[test]
+    fn the_previous_rollout_is_refused_in_each_stage_of_a_hotfix() {
+        let first = || followed(json!({"digest": FIRST, "commit": "a", "searched": "a"}));
+        assert!(with_pending_release(first(), "the version is not promoted yet").check_rollout_of("1.1.0").is_ok());
+
+        let pushed = AgentInGit { has_unrecorded_commit: true, ..first() };
+        assert!(refusal(&pushed).contains("has not picked up the last commit"));
+        let fetched = followed(json!({"digest": FIRST, "commit": "a", "searched": "b", "applied": "a"}));
+        assert!(refusal(&fetched).contains("is not deployed yet"));
+        let settling = with_pending_release(first(), &format!("{JUST_CHANGED} (release 1)"));
+        assert!(refusal(&settling).contains("have just changed"));
+        let recorded = followed(json!({"digest": HOTFIX, "commit": "b", "searched": "b", "applied": "b"}));
+        assert!(refusal(&recorded).contains("that of the deployed version has not started"));
+    }
+
+    #[test]
+    fn a_rollout_is_expected_only_while_the_release_has_no_verdict() {
+        let mut idle = followed(json!({"digest": HOTFIX}));
+        idle.status.as_mut().unwrap().rollout = None;
+        assert!(!idle.expects_rollout());
+        assert!(with_pending_release(idle, "the version is not promoted yet").expects_rollout());
+    }
+
+    #[test]
+    fn a_newer_commit_is_named_if_the_tool_reports_none() {
+        let note = |record| followed(record).newer_commit_note();
+        let newer = note(json!({"digest": FIRST, "commit": "a", "appearedAt": "a", "searched": "b"}));
+        assert!(newer.unwrap().starts_with("commit b is newer than this version"));
+        assert_eq!(note(json!({"digest": FIRST, "commit": "b", "appearedAt": "a", "searched": "b"})), None);
+        assert_eq!(note(json!({"digest": FIRST, "commit": "a", "appearedAt": "b", "searched": "b"})), None);
+        assert_eq!(note(json!({"digest": FIRST, "commit": "a", "searched": "b", "applied": "b"})), None);
+    }
+}
