@@ -9,6 +9,10 @@ use super::*;
 /// Serin asks stable once a minute, and a fault can make it repeat any step.
 const TIME_TO_NOTICE: SignedDuration = SignedDuration::from_mins(2);
 
+/// How late a watch may be. The lag of the simulated cluster is a number of writes, so a quiet
+/// cluster would hide its last writes for longer than any time to notice.
+const WATCH_DELAY: SignedDuration = SignedDuration::from_secs(15);
+
 #[test]
 #[ignore = "slow"]
 fn a_pod_serves_whenever_the_live_template_could_or_the_status_says_why_not() {
@@ -77,13 +81,21 @@ impl OutageSearch {
                 20..25 => self.rotate_key("checksum/key", turn),
                 25..40 => self.run.deploy(),
                 40..43 => self.run.trial.restart(),
-                _ => {
-                    self.run_for(SignedDuration::from_secs([1, 15, 90][pick(random, 3)]))?;
-                    self.check()?;
-                }
+                _ => self.run_with_late_watches(SignedDuration::from_secs([1, 15, 90][pick(random, 3)]))?,
             }
         }
         Ok(())
+    }
+
+    fn run_with_late_watches(&mut self, mut time: SignedDuration) -> Result<(), String> {
+        while time >= WATCH_DELAY {
+            self.run_for(WATCH_DELAY)?;
+            self.run.trial.simulation.cluster.catch_up();
+            self.run.trial.simulation.follow();
+            time -= WATCH_DELAY;
+        }
+        self.run_for(time)?;
+        self.check()
     }
 
     /// A good release ends any outage without a person.
