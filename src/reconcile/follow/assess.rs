@@ -280,7 +280,7 @@ impl Sighting<'_> {
             Some(known) if known.digest == joined.digest => {
                 // A pipeline can annotate the Deployment after it has changed the template.
                 let is_unexplained =
-                    known.commit.is_none() && self.before.changes.applied == self.before.stable.applied;
+                    known.commit.is_none() && (known.revision.is_none() || !self.has_unproven_change());
                 let is_new_annotation = self.tool.is_annotation && self.tool.applied != self.before.changes.applied;
                 // Flux names the commit of an artifact only after its health checks.
                 let is_resolved = foreign.len() < known.foreign.len() && known.foreign.is_subset(&self.tool.revisions);
@@ -291,6 +291,7 @@ impl Sighting<'_> {
                 }
             }
             Some(_) | None => {
+                let revision = revision.filter(|_| !self.has_annotation_of_previous_version());
                 let commit = if self.has_paths() { None } else { revision.clone() };
                 let appeared_at = self.other_stable_version(joined).and(self.pushed.clone());
                 DeployedVersion {
@@ -303,6 +304,19 @@ impl Sighting<'_> {
                 }
             }
         }
+    }
+
+    /// Whether the tool has reported a change that stable lacks.
+    fn has_unproven_change(&self) -> bool {
+        self.before.changes.applied != self.before.stable.applied
+    }
+
+    /// Whether the annotation has not changed since it named an unproven version. That commit must
+    /// not be blamed for the next version.
+    fn has_annotation_of_previous_version(&self) -> bool {
+        let is_unchanged = self.tool.applied == self.before.changes.applied
+            && self.before.revision().is_none_or(|revision| self.tool.attempted.as_ref() == Some(revision));
+        self.tool.is_annotation && is_unchanged && self.has_unproven_change()
     }
 
     fn record(&self, version: DeployedVersion) -> DeployRecord {

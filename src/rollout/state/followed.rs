@@ -42,8 +42,8 @@ pub(crate) struct DeployRecord {
 pub(crate) struct DeployedVersion {
     pub(crate) digest: Digest,
     /// The commit that the tool was applying when this version appeared. `None`: it reported none,
-    /// or has returned to stable without another commit. While `commit` is unknown, the annotation
-    /// of a pipeline can still replace it.
+    /// or has replaced an unproven version without another commit. While `commit` is unknown, the
+    /// annotation of a pipeline can still replace it.
     pub(crate) revision: Option<CommitSha>,
     /// The newest change that has made this version, by the last clear search. It stays after a
     /// promotion. `None`: no search was clear, or the version was stable when it appeared. Without

@@ -141,6 +141,29 @@ fn a_chart_version_is_only_a_suspect_until_the_pipeline_names_its_commit() {
     assert_eq!(test.in_git(VALUES), FIRST.replace("shop", "store"), "{}", test.message());
 }
 
+#[test]
+fn a_late_annotation_counts_for_a_release_that_replaces_a_rollout() {
+    let mut test = guarded("replicas: 2", STEPS);
+    for (old, new) in [("1.0.0", "2.0.0"), ("brief", "rude")] {
+        let commit = test.release(old, new, 20);
+        test.patch(Kind::DEPLOYMENT, &json!({"metadata": {"annotations": {REVISION_ANNOTATION: commit}}}));
+    }
+    test.run_for(60);
+    assert_eq!(test.in_git(VALUES), FIRST, "{}", test.message());
+}
+
+#[test]
+fn the_annotation_of_the_previous_release_does_not_get_its_commit_reverted() {
+    let mut test = guarded("replicas: 2", STEPS);
+    let first = test.set("host: shop", "host: store");
+    let template = json!({"metadata": {"annotations": {"rendered": "1f"}}});
+    let release = json!({"metadata": {"annotations": {REVISION_ANNOTATION: first}}, "spec": {"template": template}});
+    test.patch(Kind::DEPLOYMENT, &release);
+    let second = test.release("chart: 7", "chart: 8", 60);
+    assert_eq!((test.commits("roll back"), test.serving()), (0, [2, 0]));
+    test.assert_status(AgentHealth::Degraded, &format!("these suspects: {}", second.short()));
+}
+
 /// Deploys an innocent commit to `revertPaths`, after one that has made the prompt rude elsewhere.
 fn with_cause_outside(text: &str) -> AgentTest {
     let mut test = guarded("replicas: 2", STEPS);
