@@ -47,6 +47,12 @@ impl AgentStatus {
         self.conditions.iter().find(|condition| known(&condition.kind) == Some(ConditionType::Suspended))
     }
 
+    /// The condition `Released`, if the release has no verdict yet.
+    pub(crate) fn pending_release(&self) -> Option<&AgentCondition> {
+        let released = self.conditions.iter().find(|condition| known(&condition.kind) == Some(ConditionType::Released));
+        released.filter(|condition| known(&condition.reason) == Some(Reason::Progressing))
+    }
+
     /// The conditions that say that something is wrong.
     pub(crate) fn problems(&self) -> impl Iterator<Item = &AgentCondition> {
         self.conditions.iter().filter(|condition| condition.is_problem())

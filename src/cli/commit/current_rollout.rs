@@ -3,7 +3,6 @@
 //! A promotion or a resume names one rollout. Right after a push or a deploy, the status still has
 //! the previous one, so the commit would be about the wrong version.
 
-use crate::api::conditions::{ConditionType, Reason};
 use crate::api::prompt_pack::is_same_version;
 use crate::api::workload::revert_paths;
 use crate::cli::commit::{AgentInGit, nothing_to_do};
@@ -15,8 +14,8 @@ use crate::rollout::state::followed::DeployRecord;
 use crate::rollout::status::released::JUST_CHANGED;
 
 impl AgentInGit {
-    /// Checks that the rollout in progress is that of `candidate`, the one in git, or of the
-    /// version that the followed Deployment has.
+    /// Checks that the rollout in progress is for the newest version. For a followed Deployment,
+    /// that is the deployed version. Otherwise, it is `candidate`, the version in git.
     pub(crate) fn check_rollout_of(&self, candidate: &str) -> Result<(), Failure> {
         if let Some(record) = self.deploy_record() {
             self.check_record_is_current(record)?;
@@ -39,7 +38,7 @@ impl AgentInGit {
         self.candidate().is_ok() || self.pending_release().is_some()
     }
 
-    /// A warning for a user who may take the candidate for a later commit.
+    /// Warns that git has a newer commit, which the candidate may not include.
     pub(crate) fn newer_commit_note(&self) -> Option<String> {
         let commit = self.deploy_record()?.possibly_undeployed_change()?.short();
         Some(format!("commit {commit} is newer than this version; if it has your fix, deploy it first"))
@@ -51,7 +50,7 @@ impl AgentInGit {
                 .hint("sync the app, and run the command again"));
         }
         // The record of a suspended agent does not change, so the command would always refuse.
-        if self.status.as_ref().is_ok_and(|status| status.suspension().is_some()) {
+        if self.is_suspended() {
             return Ok(());
         }
         if self.has_unrecorded_commit {
@@ -64,10 +63,8 @@ impl AgentInGit {
         Ok(())
     }
 
-    /// The condition `Released`, while it has no verdict.
     fn pending_release(&self) -> Option<&AgentCondition> {
-        let (kind, reason) = (ConditionType::Released.to_string(), Reason::Progressing.to_string());
-        self.status.as_ref().ok()?.conditions.iter().find(|it| it.kind == kind && it.reason == reason)
+        self.status.as_ref().ok()?.pending_release()
     }
 
     fn has_other_candidate_than(&self, rollout: &RolloutStatus) -> bool {

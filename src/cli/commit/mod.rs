@@ -233,6 +233,10 @@ impl AgentInGit {
         nothing_to_do(&format!("{} has no candidate in git", self.key))
     }
 
+    fn is_suspended(&self) -> bool {
+        self.status.as_ref().is_ok_and(|status| status.suspension().is_some())
+    }
+
     /// The rollout in progress, if that is known.
     pub(crate) fn rollout(&self) -> Option<&RolloutStatus> {
         self.status.as_ref().ok()?.rollout.as_ref()
@@ -357,7 +361,7 @@ pub(crate) fn run(
         let message = agent.commit_message(&planned.edit, args.commit.message.as_deref());
         let others = manifest.other_objects(&clone, &planned).await?;
         planned.notes.extend_from_slice(&others.notes);
-        if agent.status.as_ref().is_ok_and(|status| status.suspension().is_some()) {
+        if agent.is_suspended() {
             planned.notes.push("the agent is suspended, so this takes effect only after `serin unsuspend`".to_owned());
         }
         Ok::<_, Failure>((manifest, cluster, planned, message, others, agent.progress().map(|it| it.rollout)))

@@ -311,8 +311,8 @@ impl Sighting<'_> {
         self.before.changes.applied != self.before.stable.applied
     }
 
-    /// Whether the annotation has not changed since it named an unproven version. That commit must
-    /// not be blamed for the next version.
+    /// Whether the annotation still names the commit of the previous version, which was not
+    /// promoted. That commit must not be recorded as the revision of the new version.
     fn has_annotation_of_previous_version(&self) -> bool {
         let is_unchanged = self.tool.applied == self.before.changes.applied
             && self.before.revision().is_none_or(|revision| self.tool.attempted.as_ref() == Some(revision));

@@ -41,9 +41,9 @@ pub(crate) struct DeployRecord {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct DeployedVersion {
     pub(crate) digest: Digest,
-    /// The commit that the tool was applying when this version appeared. `None`: it reported none,
-    /// or has replaced an unproven version without another commit. While `commit` is unknown, the
-    /// annotation of a pipeline can still replace it.
+    /// The commit that the tool was applying when this version appeared. `None`: the tool
+    /// reported no commit, or still reported the commit of the previous, unproven version. While
+    /// `commit` is unknown, a later annotation of a pipeline can replace this value.
     pub(crate) revision: Option<CommitSha>,
     /// The newest change that has made this version, by the last clear search. It stays after a
     /// promotion. `None`: no search was clear, or the version was stable when it appeared. Without

@@ -17,7 +17,8 @@ use crate::rollout::writes::pod_template::is_restart_due;
 
 const KIND: ConditionType = ConditionType::Released;
 
-/// How the message begins while the rest of the status is still about the previous release.
+/// The message while a change settles. The rest of the status then describes the previous release,
+/// so `serin promote` and `serin resume` check for this text.
 pub(crate) const JUST_CHANGED: &str = "the Deployment or its ConfigMaps have just changed";
 
 /// `None`: no other tool deploys the agent.
