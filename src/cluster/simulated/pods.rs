@@ -3,6 +3,8 @@
 //! Pods get faults from objects of the kind `PodFault` in `simulation.serin.dev/v1alpha1`, which
 //! only this cluster has. See [`PodFault`] for its `spec`.
 
+use std::collections::BTreeMap;
+
 use jiff::{SignedDuration, Timestamp};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -40,6 +42,12 @@ pub(super) struct PodFault {
     times: Option<u32>,
     /// The digest that each image tag points to. `None`: the pods report none.
     image_digest: Option<String>,
+    /// The digests of the repositories that differ from `image_digest`.
+    repository_digests: BTreeMap<String, String>,
+    /// The digest that a tag points to when the container restarts, and pulls it again.
+    digest_after_restart: Option<String>,
+    /// The digest that the node reports in place of another digest of the same image.
+    reported_as: BTreeMap<String, String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
@@ -228,8 +236,8 @@ impl SimulatedPod {
         }
         pod.set(&["metadata", "creationTimestamp"], seconds(self.created));
         let containers = template["spec"]["containers"].as_array().map(Vec::as_slice).unwrap_or_default();
-        let probes = |it: &Value| json!({"name": it["name"], "livenessProbe": it["livenessProbe"]});
-        pod.set(&["spec", "containers"], containers.iter().map(probes).collect::<Value>());
+        let used_fields = |container: &Value| json!({"name": container["name"], "image": container["image"], "livenessProbe": container["livenessProbe"]});
+        pod.set(&["spec", "containers"], containers.iter().map(used_fields).collect::<Value>());
         let condition = |kind: &str, is_true: bool, since: Timestamp| {
             let status = if is_true { "True" } else { "False" };
             json!({"type": kind, "status": status, "lastTransitionTime": seconds(since)})
@@ -272,8 +280,12 @@ impl SimulatedPod {
 
     fn image_id(&self, image: &str) -> Option<String> {
         let ImageRef { repository, digest, .. } = ImageRef::parse(image);
-        let of_tag = self.fault.image_digest.as_deref()?;
-        Some(format!("{repository}@{}", if digest.is_empty() { of_tag } else { digest }))
+        let fault = &self.fault;
+        let after_restart = self.restart().and(fault.digest_after_restart.as_ref());
+        let of_tag = after_restart.or(fault.repository_digests.get(repository)).or(fault.image_digest.as_ref())?;
+        let pulled = if digest.is_empty() { of_tag } else { digest };
+        let reported = fault.reported_as.get(pulled).map_or(pulled, String::as_str);
+        Some(format!("{repository}@{reported}"))
     }
 
     fn container_status(&self, scheduled: Timestamp, now: Timestamp) -> Value {

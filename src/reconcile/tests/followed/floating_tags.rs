@@ -10,7 +10,7 @@ pub(super) fn push_image(test: &AgentTest, digest: &str) {
     set_fault(test, "registry", &json!({"imageDigest": format!("sha256:{digest}")}));
 }
 
-fn set_fault(test: &AgentTest, name: &str, spec: &Value) {
+pub(super) fn set_fault(test: &AgentTest, name: &str, spec: &Value) {
     let mut fault = Object::bare(&key(Kind::from_api_version("simulation.serin.dev/v1alpha1", "PodFault"), name));
     fault.set(&["spec"], spec.clone());
     test.cluster.apply_as("registry", &fault).unwrap();
@@ -23,7 +23,7 @@ pub(super) fn with_latest() -> AgentTest {
     joined(test, "replicas: 2", STEPS)
 }
 
-fn push_and_restart(test: &mut AgentTest, digest: &str, seconds: i64) {
+pub(super) fn push_and_restart(test: &mut AgentTest, digest: &str, seconds: i64) {
     push_image(test, digest);
     test.restart_app();
     test.run_for(seconds);

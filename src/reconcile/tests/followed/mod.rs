@@ -7,6 +7,7 @@ mod first_version;
 mod floating_tags;
 mod istio;
 mod neighbours;
+mod pins;
 mod released;
 mod restarts;
 mod reverts;
@@ -70,12 +71,14 @@ fn joined(mut test: AgentTest, runtime: &str, rollout: &str) -> AgentTest {
 
 impl AgentTest {
     /// Renders the values in git, and applies them. Chart 8 has a rude prompt. The values `port`
-    /// and `tier` are optional, and change both the pods and the Service.
+    /// and `tier` are optional, and change both the pods and the Service. `helper` adds a sidecar.
     fn deploy(&self) {
         let values: Value = serde_saphyr::from_str(&self.in_git(VALUES)).unwrap();
         let text = if values["chart"] == 8 { "rude" } else { values["prompt"].as_str().unwrap() };
         let all = deployment(&format!("bot:{}", values["tag"].as_str().unwrap()))
             .replace("replicas: 4", &format!("replicas: {}", values["replicas"]));
+        let helper = values["helper"].as_str().map(|image| format!("        - {{name: helper, image: {image}}}\n"));
+        let all = all + &helper.unwrap_or_default();
         let mut all = format!("{all}---\n{SERVICE}{}", prompt(text));
         if let Some(port) = values["port"].as_u64() {
             all = all.replace("8000", &port.to_string()).replace("targetPort: http", &format!("targetPort: {port}"));

@@ -2,11 +2,23 @@
 
 use super::*;
 
-/// What Reloader does with its default strategy.
 fn reload(test: &AgentTest) {
+    reload_by_variable(test, "SECRET", "key");
+}
+
+/// What Reloader does with the strategy `annotations`.
+fn reload_by_annotation(test: &AgentTest, kind: &str, name: &str) {
+    let source = json!({"type": kind, "name": name, "namespace": "prod", "hash": test.clock.now().to_string()});
+    let path = ["spec", "template", "metadata", "annotations", "reloader.stakater.com/last-reloaded-from"];
+    test.cluster.edit("reloader", &key(Kind::DEPLOYMENT, "agent"), |live| live.set(&path, source.to_string())).unwrap();
+}
+
+/// What Reloader does with its default strategy.
+fn reload_by_variable(test: &AgentTest, kind: &str, name: &str) {
+    let name = format!("STAKATER_{}_{kind}", name.to_uppercase());
     let add_variable = |live: &mut Object| {
         let mut containers = live.spec()["template"]["spec"]["containers"].clone();
-        containers[0]["env"] = json!([{"name": "STAKATER_KEY_SECRET", "value": test.clock.now().to_string()}]);
+        containers[0]["env"] = json!([{"name": name, "value": test.clock.now().to_string()}]);
         live.set(&["spec", "template", "spec", "containers"], containers);
     };
     test.cluster.edit("reloader", &key(Kind::DEPLOYMENT, "agent"), add_variable).unwrap();
@@ -92,4 +104,27 @@ fn a_restart_that_breaks_stable_degrades_the_agent() {
     test.restart_app();
     test.run_for(20);
     test.assert_status(AgentHealth::Degraded, "stable does not answer test messages");
+}
+
+#[test]
+fn reloader_restarts_stable_only_for_what_its_pods_do_not_read_from_a_copy() {
+    for reload in [reload_by_variable, reload_by_annotation] {
+        let mut test = guarded("replicas: 2", STEPS);
+        test.restart_app();
+        reload(&test, "SECRET", "prompt");
+        test.run_for(60);
+        let stable = test.templates()[0].clone();
+        test.set("brief", "rude");
+        for _ in ["the edit", "its revert"] {
+            test.deploy();
+            reload(&test, "CONFIGMAP", "prompt");
+            test.run_for(60);
+            assert_eq!(test.templates()[0], stable);
+        }
+        assert_eq!((test.commits("roll back"), test.health().0), (1, AgentHealth::Healthy));
+
+        reload(&test, "CONFIGMAP", "flags");
+        test.run_for(1);
+        assert_ne!(test.templates()[0], stable);
+    }
 }
