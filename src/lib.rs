@@ -65,7 +65,7 @@
 //! | `revertPaths` | the files in git that the other tool renders, and that a rollback may restore |
 //! | gate | the readiness gate that keeps a candidate pod out of all Services. The analyses that `serin init` writes are the *quality gate* |
 //! | stable, candidate | the two versions of an agent: the one in the live `spec`, and the one on trial, from `spec.rollout.candidate` or from an edit in git |
-//! | takeover | the candidate replaces a stable version that cannot serve, and skips the timed pauses (`rollout/input/takeover.rs`) |
+//! | takeover | the candidate replaces a stable version that cannot serve, and skips the timed pauses (`rollout/input/serving.rs`) |
 //! | step, phase | a step is an entry of `spec.rollout.steps`; a phase says where a rollout stands, such as `Promoting` |
 //! | promotion, rollback | the two ends of a rollout. A promotion is a commit that gives stable the candidate's version, and the change of the pods that follows. An edit of the spec is already in git, and needs no commit |
 //! | unstable | a version whose pods have restarted or lost their readiness, and have not stayed ready long enough since |

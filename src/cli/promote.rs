@@ -10,7 +10,7 @@ use crate::ids::{RolloutId, Weight};
 use crate::manifest::ACCEPT_INVALID_PACK;
 use crate::report::AgentHealth;
 use crate::rollout::PhaseName;
-use crate::rollout::rules::hotfix::test_steps;
+use crate::rollout::rules::step_selection::test_steps;
 use crate::settings::{Environment, GivenSettings};
 
 pub(crate) const EXAMPLES: &str = "\

@@ -16,7 +16,7 @@ use crate::rollout::input::freeze::{ActiveFreeze, active_freeze};
 use crate::rollout::input::git::{AgentOrigin, DecisionProgress, GitReach, GitView};
 use crate::rollout::input::pod::{Pod, read_pods};
 use crate::rollout::input::routes::{LiveRoutes, RoutingFindings, hides_candidate, reaching_users};
-use crate::rollout::input::takeover::TakeoverCause;
+use crate::rollout::input::serving::{Serving, StableFault};
 use crate::rollout::input::version::{AgentVersion, read_versions};
 use crate::rollout::input::world::World;
 use crate::rollout::state::ObservedRoutes;
@@ -66,8 +66,8 @@ pub(crate) struct AgentContext<'a> {
     pub(crate) routers_know_pods: bool,
     pub(crate) route_record: RouteRecord,
     pub(crate) routing_findings: RoutingFindings,
-    /// Set if stable cannot serve, and the candidate can.
-    pub(crate) takeover: Option<TakeoverCause>,
+    /// The rules get it through [`Self::serving`].
+    pub(super) stable_fault: Option<StableFault>,
 }
 
 impl<'a> AgentContext<'a> {
@@ -103,14 +103,14 @@ impl<'a> AgentContext<'a> {
             routers_know_pods: true,
             route_record: RouteRecord::default(),
             routing_findings: RoutingFindings::default(),
-            takeover: None,
+            stable_fault: None,
             state,
             key,
             service: service_key(agent),
             uid,
             spec,
         }
-        .with_takeover()
+        .with_stable_fault()
         .with_gate())
     }
 
@@ -233,14 +233,14 @@ impl<'a> AgentContext<'a> {
     /// The weight that the candidate is to get: that of its step, unless it takes over or its
     /// traffic is withheld.
     pub(crate) fn granted_weight(&self, rollout: &ActiveRollout) -> Option<Weight> {
-        let desired = self.takeover_weight(rollout).or(rollout.desired_weight(self.total_replicas()));
+        let desired = self.serving(Some(rollout)).weight().or(rollout.desired_weight(self.total_replicas()));
         if self.withholds_traffic(rollout) { Some(Weight::ZERO) } else { desired }
     }
 
     /// Whether the candidate is on trial, and has no traffic because it cannot be measured.
     pub(crate) fn withholds_traffic(&self, rollout: &ActiveRollout) -> bool {
         self.state.pods.withholds_traffic()
-            && self.takeover.is_none()
+            && self.serving(Some(rollout)) == Serving::AsPlanned
             && self.state.rollout() == Some(&rollout.id)
             && matches!(rollout.phase, Phase::Stepping(_) | Phase::AwaitingPromotion { .. })
     }

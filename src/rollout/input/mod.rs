@@ -10,7 +10,7 @@ pub(crate) mod measurement;
 pub(crate) mod pod;
 mod readiness_gate;
 pub(crate) mod routes;
-pub(crate) mod takeover;
+pub(crate) mod serving;
 mod templates;
 pub(crate) mod version;
 pub(crate) mod world;

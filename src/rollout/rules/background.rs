@@ -22,11 +22,11 @@ use crate::object::Object;
 use crate::rollout::facts::Fact;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::measurement::AnalysisRun;
-use crate::rollout::rules::hotfix::is_hotfix;
 use crate::rollout::rules::judging;
 use crate::rollout::rules::measuring::{
     FoundTemplate, MIN_INTERVAL, Measuring, NextMeasurement, RETRY, Reading, find_template, new_record,
 };
+use crate::rollout::rules::step_selection::StepSelection;
 use crate::rollout::rules::steps::CandidateFailure;
 use crate::rollout::rules::transition::{PhaseOutcome, Transition};
 use crate::rollout::rules::waiting::{Wait, WaitReason};
@@ -161,8 +161,8 @@ pub(super) fn watch(
             }
             Some(waiting)
         }
-        // A hotfix waits for no further measurement.
-        None if is_hotfix(agent, rollout) => None,
+        // A hotfix or a takeover waits for no further measurement.
+        None if StepSelection::of(agent, rollout) != StepSelection::All => None,
         None => {
             let ends_stable = matches!(outcome, PhaseOutcome::StartStep(index)
                 if rollout.steps.get(index).and_then(Step::read) == Some(Step::SetWeight(Weight::FULL)));

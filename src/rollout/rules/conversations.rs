@@ -20,8 +20,8 @@ use crate::rollout::input::measurement::{
 };
 use crate::rollout::input::version::{AgentVersion, read_versions};
 use crate::rollout::input::world::World;
-use crate::rollout::rules::hotfix::has_active_hotfix;
 use crate::rollout::rules::measuring::built_in_arguments;
+use crate::rollout::rules::step_selection::StepSelection;
 
 /// How many cases one measurement of a metric with a `verdict` draws. More would go on long after
 /// the verdict is clear, and fewer would need many intervals.
@@ -62,7 +62,7 @@ impl ConversationRequest {
             condition: Some(metric.condition.clone()),
             draws: metric.verdict.as_ref().map(|rule| rule.max_samples.saturating_sub(drawn).min(DRAWS)),
             is_paired: metric.comparison().is_some(),
-            is_hotfix: has_active_hotfix(agent),
+            is_hotfix: StepSelection::of_recorded(agent) != StepSelection::All,
             prices: [agent.candidate.as_ref().unwrap_or(&agent.stable), &agent.stable].map(pricing),
         })
     }

@@ -3,6 +3,7 @@
 use crate::api::analysis::coverage::not_checked;
 use crate::api::analysis::{Metric, RolloutAnalysis};
 use crate::rollout::input::context::AgentContext;
+use crate::rollout::input::serving::Serving;
 use crate::rollout::state::side_records::SideRecord;
 use crate::text::some_of;
 
@@ -21,10 +22,12 @@ pub(crate) fn of_rollout(agent: &AgentContext<'_>) -> Option<String> {
     };
     let skipped = Vec::from_iter(metrics.iter().filter(|it| !it.is_dry_run).filter_map(missing));
     let skipped = (!skipped.is_empty()).then(|| format!("not measured: {}", some_of(skipped)));
-    let takeover = agent
-        .takeover
-        .as_ref()
-        .map(|_| "stable could not serve, so any remaining timed pauses were skipped".to_owned());
+    let takeover = match agent.serving(agent.state.active.as_ref()) {
+        Serving::AsPlanned => None,
+        Serving::StableSilent { .. } | Serving::StableCutOff { .. } => {
+            Some("stable could not serve, so any remaining timed pauses were skipped".to_owned())
+        }
+    };
     takeover
         .into_iter()
         .chain(not_checked(&metrics))

@@ -2,6 +2,7 @@
 
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::git::GitReach;
+use crate::rollout::input::serving::Serving;
 use crate::rollout::rules::transition::{PhaseOutcome, Transition, at_step};
 use crate::rollout::rules::waiting::{Wait, WaitReason};
 use crate::rollout::state::active::{ActiveRollout, PhaseName};
@@ -50,7 +51,9 @@ pub(crate) fn wait_for_revert(agent: &AgentContext<'_>, state: &RolloutState) ->
 fn wait_for_git(agent: &AgentContext<'_>, rollout: &ActiveRollout, outcome: &PhaseOutcome) -> Option<Wait> {
     let (git, total) = (agent.world.blockers.git, agent.total_replicas());
     let needs_git = match outcome {
-        PhaseOutcome::StartStep(index) if agent.safeguards.needs_git && agent.takeover.is_none() => {
+        PhaseOutcome::StartStep(index)
+            if agent.safeguards.needs_git && agent.serving(Some(rollout)) == Serving::AsPlanned =>
+        {
             let next = ActiveRollout { phase: at_step(agent, *index), ..rollout.clone() };
             next.desired_weight(total) > rollout.desired_weight(total)
         }

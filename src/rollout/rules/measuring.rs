@@ -18,10 +18,10 @@ use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::measurement::{
     AnalysisRun, ConversationRequest, MeasuredQuantity, MeasurementRequest, MeasurementTarget, UpcomingMeasurement,
 };
-use crate::rollout::input::takeover::TakeoverCause;
+use crate::rollout::input::serving::Serving;
 use crate::rollout::input::version::AgentVersion;
-use crate::rollout::rules::hotfix::has_active_hotfix;
 use crate::rollout::rules::judging::{JudgedValue, MeasuredVersions, judge};
+use crate::rollout::rules::step_selection::StepSelection;
 use crate::rollout::rules::waiting::{Lack, Wait, WaitReason};
 use crate::rollout::state::AnalysisProblem;
 use crate::rollout::state::measurements::{MetricRecord, TakenMeasurement, TemplateVersion};
@@ -157,9 +157,9 @@ impl<'a> Measuring<'a> {
                     self.note(format!("{}: {why}", metric.name), if lacks_data { Lack::Data } else { Lack::Answer });
                 }
                 let retry = measured.map_or(retry, |measured| self.wait_after_error(&next, measured));
-                // A comparison with stable can succeed now, because a hotfix does not need it.
-                let precedes_takeover =
-                    matches!(self.agent.takeover, Some(TakeoverCause::NoAnswer { since }) if at < since);
+                // A comparison with stable can succeed now, because a takeover does not need it.
+                let serving = self.agent.serving(self.agent.state.active.as_ref());
+                let precedes_takeover = matches!(serving, Serving::StableSilent { since } if at < since);
                 // If the clock was set back, the retry is due.
                 if at > now || precedes_takeover { now } else { after(at, retry) }
             }
@@ -203,7 +203,7 @@ impl<'a> Measuring<'a> {
             // Stores have rate limits, for which users choose the interval.
             return measured.retry_after().clamp(MIN_INTERVAL, MAX_RETRY_AFTER).max(*interval);
         }
-        let backs_off = query.conversation().is_some() && !has_active_hotfix(self.agent);
+        let backs_off = query.conversation().is_some() && StepSelection::of_recorded(self.agent) == StepSelection::All;
         match self.problem_since {
             Some(since) if backs_off => measured.candidate.at.duration_since(since).min(MAX_RETRY).max(next.retry),
             _ => next.retry,

@@ -8,7 +8,7 @@
 //! | When does a new pack version become the candidate? | `trigger` |
 //! | What does a freeze, an outage of git or an undeployed revert hold? | `start`, `holds` |
 //! | How does an emergency abort work? | `veto` |
-//! | Which steps does a hotfix or a takeover skip? | `hotfix` |
+//! | Which steps does a hotfix or a takeover skip? | `step_selection` |
 //! | Does stable still answer? Does a first version pass? | `stable_check`, `first_test` |
 //! | Which image does a tag such as `latest` stand for? | `floating_tags` |
 //! | When is a step done? | `steps`, with one file for each kind |
@@ -35,7 +35,7 @@ mod first_test;
 pub(crate) mod floating_tags;
 pub(crate) mod gaps;
 pub(crate) mod holds;
-pub(crate) mod hotfix;
+pub(crate) mod step_selection;
 pub(crate) mod isolation;
 mod judging;
 pub(crate) mod known_template;

@@ -7,7 +7,7 @@
 use crate::ids::Weight;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::deployment::Deployment;
-use crate::rollout::input::takeover::TakeoverCause;
+use crate::rollout::input::serving::{Serving, Substitute};
 use crate::rollout::rules::pods::{registration, room, surge};
 use crate::rollout::rules::{floating_tags, isolation, rollback, routes};
 use crate::rollout::state::active::{ActiveRollout, Phase};
@@ -70,12 +70,16 @@ pub(crate) fn needed(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> Repli
         return Replicas { candidate: 1, stable: total };
     }
     let weight = agent.granted_weight(rollout);
-    if let Some(takeover) = &agent.takeover
-        && (weight == Some(Weight::FULL) || rollback::stands_in(agent, rollout))
-    {
+    let serving = agent.serving(Some(rollout));
+    let replaces_stable = match serving {
+        Serving::AsPlanned => false,
+        Serving::StableCutOff { substitute: Substitute::RolledBackCandidate, .. } => true,
+        Serving::StableCutOff { .. } | Serving::StableSilent { .. } => weight == Some(Weight::FULL),
+    };
+    if replaces_stable {
         let stable = if rollout.routing.has_routes() {
             total
-        } else if takeover.reaches_stable() {
+        } else if serving.reaches_stable() {
             0
         } else {
             // Tests can still compare the candidate with this pod.
@@ -110,8 +114,9 @@ fn targets_without_rollout(agent: &AgentContext<'_>, record: &PodRecord) -> Depl
     if !agent.is_synced() && running.is_some_and(|running| *running != agent.stable.digest) {
         targets.stable = DeploymentTarget::Scale { replicas: agent.total_replicas() };
     }
+    let serving = agent.serving(None);
     // Stable pods would fail their share of the requests.
-    if agent.takeover.as_ref().is_some_and(TakeoverCause::reaches_stable) && agent.is_served_by_original() {
+    if serving.substitute() == Some(Substitute::Original) && serving.reaches_stable() {
         targets.stable = targets.stable.at_most(0);
     }
     if floating_tags::due_pull(agent, &record.images).is_some() {
@@ -129,9 +134,11 @@ fn targets_of_rollout(agent: &AgentContext<'_>, rollout: &ActiveRollout, record:
         Phase::Stepping(_) | Phase::AwaitingPromotion { .. } => stepping(agent, rollout, record),
         Phase::Promoting if has_routes => routes::promoting(agent, rollout),
         Phase::Promoting => promoting(agent, rollout),
-        Phase::RollingBack { .. } if rollback::stands_in(agent, rollout) => standing_in(agent, rollout),
-        Phase::RollingBack { .. } if rollback::takes_traffic(agent, rollout) => back_to_stable(agent, 0),
-        Phase::RollingBack { .. } => back_to_stable(agent, rollback::room_for_candidate(agent, record)),
+        Phase::RollingBack { .. } => match agent.serving(Some(rollout)).substitute() {
+            Some(Substitute::RolledBackCandidate) => standing_in(agent, rollout),
+            _ if rollback::takes_traffic(agent, rollout) => back_to_stable(agent, 0),
+            _ => back_to_stable(agent, rollback::room_for_candidate(agent, record)),
+        },
     };
     let targets =
         surge::avoid(agent, rollout, record, targets, |targets| registration::keep_pods(agent, record, targets));
@@ -173,7 +180,7 @@ fn stepping(agent: &AgentContext<'_>, rollout: &ActiveRollout, record: &PodRecor
     DeploymentTargets {
         stable: DeploymentTarget::Update { replicas: stable },
         candidate: DeploymentTarget::Update { replicas: candidate },
-        scale_down_can_wait: available < needed.candidate && agent.takeover.is_none(),
+        scale_down_can_wait: available < needed.candidate && agent.serving(Some(rollout)) == Serving::AsPlanned,
     }
 }
 
@@ -209,7 +216,7 @@ fn promoting(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> DeploymentTar
         return DeploymentTargets {
             stable: DeploymentTarget::Scale { replicas: stable_replicas(agent, needed, total) },
             candidate: DeploymentTarget::Update { replicas: needed.candidate },
-            scale_down_can_wait: available < needed.candidate && agent.takeover.is_none(),
+            scale_down_can_wait: available < needed.candidate && agent.serving(Some(rollout)) == Serving::AsPlanned,
         };
     }
     let is_known = agent.world.deployments_are_current && stable.is_none_or(|stable| stable.is_observed);

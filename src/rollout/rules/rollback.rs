@@ -17,6 +17,7 @@ use crate::api::duration::after;
 use crate::decision::RollbackReason;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::pod::PodState;
+use crate::rollout::input::serving::Substitute;
 use crate::rollout::rules::pods::room;
 use crate::rollout::rules::veto::is_emergency;
 use crate::rollout::rules::waiting::{Wait, WaitReason};
@@ -81,19 +82,12 @@ fn has_no_room_for(pods: u32, agent: &AgentContext<'_>, record: &PodRecord) -> b
     placed < pods as usize && room::is_lacking(agent, record, AgentSide::Stable)
 }
 
-/// Whether the candidate of a rollback keeps the traffic, because stable is cut off.
-pub(crate) fn stands_in(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> bool {
-    let Phase::RollingBack { reason } = rollout.phase else { return false };
-    let is_aborted = reason == RollbackReason::Aborted || is_emergency(agent, rollout);
-    agent.is_stable_cut_off() && agent.candidate_available() > 0 && !is_aborted
-}
-
 /// The ready pods of stable that may take the traffic.
 fn ready_pods(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> u32 {
     let Some(stable) = &agent.stable_deployment else { return 0 };
     let is_shared = !rollout.routing.has_routes();
     match rollout.phase {
-        _ if stands_in(agent, rollout) => 0,
+        _ if agent.serving(Some(rollout)).substitute() == Some(Substitute::RolledBackCandidate) => 0,
         // Stable returns to the candidate's version, so its old pods are no replacement.
         _ if rollout.candidate.digest == agent.stable.digest => stable.available_of(&agent.stable.digest),
         // Some pods of stable may run the version that is rolled back.

@@ -10,6 +10,7 @@ use crate::apply::omitted_fields;
 use crate::ids::Weight;
 use crate::object::Kind;
 use crate::rollout::input::context::AgentContext;
+use crate::rollout::input::serving::Serving;
 use crate::rollout::rules::pods::room;
 use crate::rollout::rules::replicas::{self, DeploymentTarget, DeploymentTargets};
 use crate::rollout::rules::waiting::Wait;
@@ -85,8 +86,9 @@ fn weight(agent: &AgentContext<'_>, rollout: Option<&ActiveRollout>) -> Option<W
 /// The pods before the promotion. Stable keeps all of its own.
 pub(crate) fn stepping(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> DeploymentTargets {
     // Without routes, the Service would send traffic to the first pod. In an outage, that is right.
-    let may_start =
-        agent.candidate_deployment.is_some() || agent.effective_weight().is_some() || agent.is_stable_cut_off();
+    let may_start = agent.candidate_deployment.is_some()
+        || agent.effective_weight().is_some()
+        || matches!(agent.serving(Some(rollout)), Serving::StableCutOff { .. });
     let replicas = replicas::needed(agent, rollout);
     DeploymentTargets {
         stable: DeploymentTarget::Update { replicas: replicas.stable },
@@ -141,7 +143,7 @@ pub(crate) fn wait_for_connections(agent: &AgentContext<'_>, rollout: &ActiveRol
         return None;
     }
     match agent.effective_weight()? {
-        Weight::FULL if has_old_template(agent) && agent.takeover.is_none() => {
+        Weight::FULL if has_old_template(agent) && agent.serving(Some(rollout)) == Serving::AsPlanned => {
             draining::wait(agent, rollout, AgentSide::Stable)
         }
         Weight::ZERO if agent.candidate_deployment.is_some() => draining::wait(agent, rollout, AgentSide::Candidate),

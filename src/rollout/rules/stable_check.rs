@@ -10,7 +10,7 @@
 //! | an approval or a freeze holds the candidate | once a minute, for an hour |
 //! | in any other wait | every 10 minutes |
 //!
-//! `input/takeover.rs` says what a finding means for the rollout.
+//! `input/serving.rs` says what a finding means for the rollout.
 
 use jiff::{SignedDuration, Timestamp};
 

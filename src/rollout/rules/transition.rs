@@ -16,16 +16,17 @@ use crate::rollout::facts::Fact;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::deployed::{DeployUpdate, VersionOrigin};
 use crate::rollout::input::measurement::{MeasurementRequest, UpcomingMeasurement};
+use crate::rollout::input::serving::Substitute;
 use crate::rollout::routing::istio::replaced_load_balancer;
 use crate::rollout::rules::holds::held_by;
-use crate::rollout::rules::hotfix::is_skipped;
 use crate::rollout::rules::pods::{broken, registration, room, surge};
+use crate::rollout::rules::step_selection::{StepSelection, is_skipped, next_step};
 use crate::rollout::rules::steps::{self, CandidateFailure, StepOutcome};
 use crate::rollout::rules::veto::{is_emergency, veto};
 use crate::rollout::rules::waiting::{Wait, WaitReason};
 use crate::rollout::rules::{
-    background, first_test, floating_tags, hotfix, on_edit, rejection, replicas, rollback, routes, settled,
-    stable_check, start, trigger, unmeasured, untold,
+    background, first_test, floating_tags, on_edit, rejection, replicas, rollback, routes, settled, stable_check,
+    start, trigger, unmeasured, untold,
 };
 use crate::rollout::state::active::{ActiveRollout, Phase, StepProgress};
 use crate::rollout::state::pods::PodRecord;
@@ -214,7 +215,7 @@ fn decide(agent: &AgentContext<'_>) -> Transition {
                 rollout.completed_at.push(agent.now);
             }
             // The list has one entry for each step before the current one, even if it was skipped.
-            if index < rollout.steps.len() && hotfix::is_hotfix(agent, &rollout) {
+            if index < rollout.steps.len() && StepSelection::of(agent, &rollout) != StepSelection::All {
                 rollout.completed_at.resize(index, agent.now);
             }
             rollout.metrics = rollout.all_metrics();
@@ -242,7 +243,7 @@ fn decide(agent: &AgentContext<'_>) -> Transition {
             rejection::roll_back(agent, &mut next, rollout, reason, detail);
         }
         // Without a rollout, the routes would return to stable.
-        PhaseOutcome::Finish if rollback::stands_in(agent, &rollout) => {
+        PhaseOutcome::Finish if agent.serving(Some(&rollout)).substitute() == Some(Substitute::RolledBackCandidate) => {
             finish(agent, &mut next, rollout);
             start::start_unchecked(agent, &mut next, None);
         }
@@ -290,7 +291,7 @@ fn stepping(
         StepOutcome::Waiting(_) if is_skipped(agent, rollout) => StepOutcome::Done,
         outcome => outcome,
     };
-    let next_step = hotfix::next_step(agent, rollout, progress.steps_done.saturating_add(1));
+    let next_step = next_step(agent, rollout, progress.steps_done.saturating_add(1));
     rollout.phase = Phase::Stepping(progress);
     let spec_changed = has_baseline_changed(agent, rollout).then(|| spec_changed(agent, rollout));
     match outcome {
@@ -397,7 +398,8 @@ fn promoting(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> PhaseOutcome 
 
 /// Traffic and pods go back to stable.
 fn rolling_back(agent: &AgentContext<'_>, rollout: &ActiveRollout, state: &RolloutState) -> PhaseOutcome {
-    if agent.is_candidate_gone() || rollback::stands_in(agent, rollout) && start::can_start(agent, state) {
+    let keeps_serving = agent.serving(Some(rollout)).substitute() == Some(Substitute::RolledBackCandidate);
+    if agent.is_candidate_gone() || keeps_serving && start::can_start(agent, state) {
         return PhaseOutcome::Finish;
     }
     PhaseOutcome::Stay(rollback::wait(agent, rollout, &state.pods).unwrap_or_default())

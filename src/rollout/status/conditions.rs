@@ -12,6 +12,7 @@ use crate::object::Object;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::deployed::VersionOrigin;
 use crate::rollout::input::git::{AgentOrigin, EditStage, GitView, ManifestStatus};
+use crate::rollout::input::serving::Substitute;
 use crate::rollout::input::version::{AgentVersion, UnresolvedReference};
 use crate::rollout::input::world::World;
 use crate::rollout::rules::pods::{missing, room};
@@ -178,7 +179,7 @@ pub(super) fn conditions(
         conditions.push(Condition::is_false(ConditionType::Supported, Reason::FieldsNotSupported, message));
     }
     // Pods of either version count: at full weight, stable has none.
-    conditions.push(if ready > 0 || agent.is_served_by_original() {
+    conditions.push(if ready > 0 || agent.serving(None).substitute() == Some(Substitute::Original) {
         Condition::is_true(ConditionType::Ready, Reason::RuntimeReady, "at least one pod is ready")
     } else if agent.total_replicas() == 0 {
         Condition::is_true(ConditionType::Ready, Reason::RuntimeReady, "scaled to 0 pods")

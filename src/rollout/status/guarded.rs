@@ -10,6 +10,7 @@ use crate::object::fields::changed_leaves;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::deployed::ToolObjects;
 use crate::rollout::input::deployment::Deployment;
+use crate::rollout::input::serving::Serving;
 use crate::rollout::rules::replicas;
 use crate::rollout::state::active::Phase;
 use crate::rollout::state::recorded::RolloutState;
@@ -144,7 +145,7 @@ pub(super) fn real_share(agent: &AgentContext<'_>, state: &RolloutState) -> Opti
     if rollout.routing != Routing::ReplicaWeighted || !matches!(rollout.phase, Phase::Stepping(_)) {
         return None;
     }
-    if agent.is_stable_cut_off() {
+    if matches!(agent.serving(Some(rollout)), Serving::StableCutOff { .. }) {
         return None;
     }
     let Replicas { candidate, stable } = replicas::needed(agent, rollout);

@@ -5,7 +5,7 @@ use super::conditions::why_not_synced;
 use crate::api::conditions::Reason;
 use crate::api::workload::{CutOff, pod_source};
 use crate::rollout::input::context::AgentContext;
-use crate::rollout::rules::rollback;
+use crate::rollout::input::serving::Substitute;
 use crate::rollout::state::active::{ActiveRollout, Phase};
 use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::state::stable_check::StableFinding;
@@ -19,7 +19,7 @@ pub(super) fn problem(agent: &AgentContext<'_>, state: &RolloutState) -> Option<
     let deployment = format!("deployment/{} -n {}", agent.key.name, agent.key.namespace);
     if let Some(cut_off) = agent.cut_off(AgentSide::Stable) {
         let cause = describe(&cut_off);
-        if agent.is_served_by_original() {
+        if agent.serving(None).substitute() == Some(Substitute::Original) {
             let advice = format!(
                 "the pods of your Deployment serve instead; when their version is promoted, and before the next \
                  `helm upgrade`, run `kubectl scale {deployment} --replicas=0`"
@@ -71,26 +71,23 @@ fn describe(cut_off: &CutOff) -> String {
 
 /// How the candidate of a rollout ends the outage. `None`: it does not.
 fn by_candidate(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> Option<String> {
-    if rollback::stands_in(agent, rollout) {
-        let advice = "the rolled-back candidate keeps serving until you deploy the previous Service or a new version";
-        return Some(advice.to_owned());
-    }
-    if !matches!(rollout.phase, Phase::Stepping(_) | Phase::AwaitingPromotion { .. }) {
-        return None;
-    }
     let promote = format!("run `serin promote {}`", agent.key);
-    Some(if !agent.safeguards.maintains_stable {
-        format!("to end the outage, {promote}")
-    } else if agent.next_approval(rollout).is_some() {
-        format!("Serin does not skip a manual approval; to end the outage, {promote}")
-    } else if agent.takeover_weight(rollout).is_some() && agent.candidate_available() == 0 {
-        "the candidate takes the traffic once it has a ready pod; if it cannot start, deploy the previous Service"
-            .to_owned()
-    } else if agent.takeover_weight(rollout).is_some() {
-        "the candidate takes the traffic before its tests have ended".to_owned()
-    } else if agent.freeze().is_some() {
-        format!("a freeze holds the candidate; to end the outage, {promote}")
-    } else {
-        format!("the candidate takes all traffic if it passes its tests; to skip them, {promote}")
+    let is_on_trial = matches!(rollout.phase, Phase::Stepping(_) | Phase::AwaitingPromotion { .. });
+    Some(match agent.serving(Some(rollout)).substitute() {
+        Some(Substitute::RolledBackCandidate) => {
+            "the rolled-back candidate keeps serving until you deploy the previous Service or a new version".to_owned()
+        }
+        _ if !is_on_trial => return None,
+        _ if !agent.safeguards.maintains_stable => format!("to end the outage, {promote}"),
+        _ if agent.next_approval(rollout).is_some() => {
+            format!("Serin does not skip a manual approval; to end the outage, {promote}")
+        }
+        Some(Substitute::Candidate(_)) if agent.candidate_available() == 0 => {
+            "the candidate takes the traffic once it has a ready pod; if it cannot start, deploy the previous Service"
+                .to_owned()
+        }
+        Some(Substitute::Candidate(_)) => "the candidate takes the traffic before its tests have ended".to_owned(),
+        _ if agent.freeze().is_some() => format!("a freeze holds the candidate; to end the outage, {promote}"),
+        _ => format!("the candidate takes all traffic if it passes its tests; to skip them, {promote}"),
     })
 }

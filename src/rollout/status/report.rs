@@ -13,7 +13,6 @@ use crate::rollout::input::deployed::VersionOrigin;
 use crate::rollout::input::deployment::{Deployment, delivered_weight};
 use crate::rollout::input::git::{AgentOrigin, DecisionProgress, GitView, OverlayView};
 use crate::rollout::input::routes::{LiveRoutes, reaching_users};
-use crate::rollout::input::takeover::TakeoverCause;
 use crate::rollout::rules::decision::rollback;
 use crate::rollout::rules::gaps;
 use crate::rollout::rules::on_edit;
@@ -98,7 +97,7 @@ pub(crate) fn report(
     decision: Option<&Decision>,
     problem: Option<&String>,
 ) -> RolloutReport {
-    let is_reached = agent.takeover.as_ref().is_none_or(TakeoverCause::reaches_stable);
+    let is_reached = agent.serving(next.state.active.as_ref()).reaches_stable();
     let stable = if is_reached { agent.stable_deployment.as_ref() } else { None };
     let deployments = [stable, agent.candidate_deployment.as_ref()];
     let waiting_for = waiting_for(agent, next, decision);

@@ -22,6 +22,7 @@ use crate::ids::{AgentKey, Weight};
 use crate::object::{Kind, Object, ObjectKey};
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::routes::LiveRoutes;
+use crate::rollout::input::serving::Serving;
 use crate::rollout::input::world::World;
 use crate::rollout::plan::Stage;
 use crate::rollout::routing::owned_fields::LiveSplit;
@@ -158,7 +159,8 @@ impl Router for GatewayApi {
         };
         let is_known = |(side, service): &(AgentSide, String)| {
             let has_pods = agent.deployment(*side).is_some_and(|deployment| deployment.available > 0);
-            let is_cut_off = *side == AgentSide::Stable && agent.is_stable_cut_off();
+            let is_cut_off = *side == AgentSide::Stable
+                && matches!(agent.serving(agent.state.active.as_ref()), Serving::StableCutOff { .. });
             !has_pods || is_cut_off || has_endpoint(service)
         };
         in_use(&agent.state, None).is_none() || track_services(&agent.service.name).iter().all(is_known)

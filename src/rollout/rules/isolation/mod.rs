@@ -70,7 +70,7 @@ pub(crate) fn must_hide(agent: &AgentContext<'_>, rollout: Option<&ActiveRollout
     let total = agent.total_replicas();
     if agent.is_candidate_hidden {
         let gets_traffic = |rollout: &ActiveRollout| {
-            let weight = agent.takeover_weight(rollout).or(rollout.desired_weight(total));
+            let weight = agent.serving(Some(rollout)).weight().or(rollout.desired_weight(total));
             !matches!(rollout.phase, Phase::RollingBack { .. }) && weight != Some(Weight::ZERO)
         };
         let may_have_pods = !agent.is_candidate_gone() || !agent.world.deployments_are_current;

@@ -11,6 +11,7 @@ use crate::api::names::{REGISTRATION_DELAY_ANNOTATION, RESTARTED_AT_ANNOTATION};
 use crate::api::workload::pod_source;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::pod::{Pod, PodState};
+use crate::rollout::input::serving::Serving;
 use crate::rollout::rules::isolation;
 use crate::rollout::rules::replicas::{DeploymentTarget, DeploymentTargets};
 use crate::rollout::state::active::{ActiveRollout, Phase};
@@ -32,7 +33,7 @@ pub(crate) fn exposure(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> Opt
         return None;
     }
     // Keeping a pod that cannot serve helps no load balancer.
-    if agent.takeover.is_some() {
+    if agent.serving(Some(rollout)) != Serving::AsPlanned {
         return None;
     }
     match agent.state.pods.exposure {

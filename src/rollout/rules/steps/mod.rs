@@ -78,7 +78,7 @@ pub(crate) fn run(
             StepOutcome::Waiting(WaitReason::Registration.into())
         }
         Step::SetWeight(weight) => {
-            let weight = agent.takeover_weight(rollout).unwrap_or(*weight);
+            let weight = agent.serving(Some(rollout)).weight().unwrap_or(*weight);
             set_weight::run(agent, rollout, needed, weight, progress.step_started_at)
         }
         Step::Pause(pause) => {

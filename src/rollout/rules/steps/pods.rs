@@ -12,6 +12,7 @@ use crate::decision::RollbackReason;
 use crate::object::{Kind, ObjectKey};
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::pod::{Pod, PodState};
+use crate::rollout::input::serving::Serving;
 use crate::rollout::rules::pods::{self, room};
 use crate::rollout::rules::steps::{CandidateFailure, StepOutcome};
 use crate::rollout::rules::waiting::{OtherFault, Wait, WaitReason};
@@ -37,8 +38,8 @@ pub(crate) fn check(
     let deployment = agent.candidate_deployment.as_ref();
     let deployment = deployment.filter(|deployment| deployment.digest.as_ref() == Some(&rollout.candidate.digest));
     // Tests must not reach the pods of an earlier candidate that has stood in for stable.
-    let is_replacing =
-        agent.is_stable_cut_off() && deployment.is_some_and(|live| !live.is_observed || live.pods > live.updated);
+    let is_replacing = matches!(agent.serving(Some(rollout)), Serving::StableCutOff { .. })
+        && deployment.is_some_and(|live| !live.is_observed || live.pods > live.updated);
     // After a restart for readiness gates, the earlier pods do not count.
     let is_restarted = record.exposure.is_some_and(|exposure| exposure.restarted_at.is_some());
     let available = match deployment {

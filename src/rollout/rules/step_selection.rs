@@ -1,40 +1,53 @@
-//! Rollouts that run only their tests.
-//!
-//! After `serin promote --after-tests`, these are the analyses at weight 0. In a takeover, no
-//! person has decided. So it also keeps the test conversations at any weight, and whatever needs a
-//! person.
+//! Which steps of a rollout run.
 
 use crate::api::names::AFTER_TESTS_ANNOTATION;
 use crate::api::{Pause, Step};
 use crate::ids::Weight;
 use crate::rollout::input::context::AgentContext;
+use crate::rollout::input::serving::Serving;
 use crate::rollout::rules::isolation::has_conversations;
 use crate::rollout::state::active::{ActiveRollout, Phase};
 
-pub(super) fn is_hotfix(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> bool {
-    is_requested(agent, rollout) || agent.takeover.is_some()
+/// Which steps of a rollout run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum StepSelection {
+    All,
+    /// A person has run `serin promote --after-tests`, so only the analyses at weight 0 run.
+    Hotfix,
+    /// Stable cannot serve. No person has decided, so the test conversations at any weight run too,
+    /// and so does each step that needs a person.
+    Takeover,
 }
 
-fn is_requested(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> bool {
-    agent.steering(AFTER_TESTS_ANNOTATION) == Some(rollout.id.as_str())
-}
+impl StepSelection {
+    pub(super) fn of(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> Self {
+        if agent.steering(AFTER_TESTS_ANNOTATION) == Some(rollout.id.as_str()) {
+            return Self::Hotfix;
+        }
+        match agent.serving(Some(rollout)) {
+            Serving::AsPlanned => Self::All,
+            Serving::StableSilent { .. } | Serving::StableCutOff { .. } => Self::Takeover,
+        }
+    }
 
-/// Whether the rollout that was active before this reconcile is a hotfix.
-pub(super) fn has_active_hotfix(agent: &AgentContext<'_>) -> bool {
-    agent.state.active.as_ref().is_some_and(|rollout| is_hotfix(agent, rollout))
+    /// The selection for the rollout that was active before this reconcile.
+    pub(super) fn of_recorded(agent: &AgentContext<'_>) -> Self {
+        agent.state.active.as_ref().map_or(Self::All, |rollout| Self::of(agent, rollout))
+    }
 }
 
 /// The index of the first step that is not skipped, from `index` on.
 pub(super) fn next_step(agent: &AgentContext<'_>, rollout: &ActiveRollout, index: usize) -> usize {
-    if !is_hotfix(agent, rollout) {
-        return index;
-    }
-    let tests = test_steps(agent.steps());
     let end = agent.steps().len();
-    let is_kept = |step: &usize| {
-        tests.contains(step) || !is_requested(agent, rollout) && is_kept_in_takeover(agent, rollout, *step)
+    let is_test = |step: usize| test_steps(agent.steps()).contains(&step);
+    let next = match StepSelection::of(agent, rollout) {
+        StepSelection::All => Some(index),
+        StepSelection::Hotfix => (index..end).find(|step| is_test(*step)),
+        StepSelection::Takeover => {
+            (index..end).find(|step| is_test(*step) || is_kept_in_takeover(agent, rollout, *step))
+        }
     };
-    (index..end).find(is_kept).unwrap_or(end)
+    next.unwrap_or(end)
 }
 
 fn is_kept_in_takeover(agent: &AgentContext<'_>, rollout: &ActiveRollout, index: usize) -> bool {

@@ -1,0 +1,164 @@
+//! Who serves the users of an agent, and why. Only this file decides a takeover.
+//!
+//! Another tool applies Services and Secrets at once, which can break the version that Serin holds.
+//!
+//! | Stable | The candidate gets the traffic |
+//! |---|---|
+//! | is cut off from its Service | as soon as its containers are ready, and keeps it if it fails |
+//! | gives no answer (`rules/stable_tests`) | when it has passed its tests |
+//!
+//! It never gets more than the weight of the next approval. `rules/step_selection.rs` skips the
+//! other steps.
+
+use jiff::Timestamp;
+
+use super::context::AgentContext;
+use super::deployed::ToolObjects;
+use crate::api::switches::emergency_abort;
+use crate::api::workload::{CutOff, pod_source};
+use crate::api::{Pause, Step};
+use crate::decision::RollbackReason;
+use crate::ids::Weight;
+use crate::rollout::state::active::{ActiveRollout, Phase};
+use crate::workload::AgentSide;
+
+/// Who serves, and why.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Serving<'a> {
+    /// Stable serves, and the candidate gets the weight of its step.
+    AsPlanned,
+    /// Stable has given no answer `since` then, so the candidate takes all traffic after its tests.
+    /// Ends with an answer, or with the rollout.
+    StableSilent { since: Timestamp },
+    /// The Service does not fit the stable pods. Ends with another Service or stable version.
+    StableCutOff { cause: &'a CutOff, substitute: Substitute },
+}
+
+/// Who serves in place of a stable version that is cut off.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Substitute {
+    /// The candidate gets this weight instead of that of its step, even before its tests end.
+    Candidate(Weight),
+    /// The candidate serves until stable has its version.
+    PromotedCandidate,
+    /// The candidate serves until the next rollout starts.
+    RolledBackCandidate,
+    /// A person has scaled up the tool's Deployment.
+    Original,
+    /// No candidate runs, or a freeze, an approval or an abort holds it back.
+    Nobody,
+}
+
+impl Serving<'_> {
+    /// `None`: stable is not cut off.
+    pub(crate) fn substitute(self) -> Option<Substitute> {
+        match self {
+            Self::StableCutOff { substitute, .. } => Some(substitute),
+            Self::AsPlanned | Self::StableSilent { .. } => None,
+        }
+    }
+
+    /// The weight that replaces that of the step.
+    pub(crate) fn weight(self) -> Option<Weight> {
+        let Substitute::Candidate(weight) = self.substitute()? else { return None };
+        Some(weight)
+    }
+
+    /// Whether the Service still sends requests to the stable pods.
+    pub(crate) fn reaches_stable(self) -> bool {
+        match self {
+            Self::StableCutOff { cause: CutOff::Selector | CutOff::PortName(_), .. } => false,
+            Self::StableCutOff { cause: CutOff::PortNumber(_), .. } | Self::StableSilent { .. } | Self::AsPlanned => {
+                true
+            }
+        }
+    }
+}
+
+/// Why stable cannot serve although the candidate could. It is read once for each evaluation.
+pub(super) enum StableFault {
+    CutOff(CutOff),
+    Silent { since: Timestamp },
+}
+
+impl AgentContext<'_> {
+    /// Who serves during this `rollout`, or without one.
+    pub(crate) fn serving(&self, rollout: Option<&ActiveRollout>) -> Serving<'_> {
+        match &self.stable_fault {
+            None => Serving::AsPlanned,
+            Some(StableFault::Silent { since }) => Serving::StableSilent { since: *since },
+            Some(StableFault::CutOff(cause)) => Serving::StableCutOff { cause, substitute: self.substitute(rollout) },
+        }
+    }
+
+    /// Why the Service cannot reach the pods of a version.
+    pub(crate) fn cut_off(&self, side: AgentSide) -> Option<CutOff> {
+        pod_source(&self.world.agent).template()?.cuts_off(self.live_template(side))
+    }
+
+    /// The value of `StableCheck::occasion` with this rollout in progress.
+    pub(crate) fn occasion(&self, rollout: Option<&ActiveRollout>) -> String {
+        let version = &self.candidate.as_ref().unwrap_or(&self.stable).digest;
+        let cause = rollout.map_or(version.as_str(), |rollout| rollout.id.as_str());
+        format!("{cause}/{}", self.last_restart(AgentSide::Stable).unwrap_or_default())
+    }
+
+    /// The index of the first pause without a duration, from the current step on.
+    pub(crate) fn next_approval(&self, rollout: &ActiveRollout) -> Option<usize> {
+        (rollout.steps_done()?..self.steps().len()).find(|index| self.steps()[*index] == Step::Pause(Pause::Indefinite))
+    }
+
+    pub(super) fn with_stable_fault(mut self) -> Self {
+        if self.safeguards.maintains_stable && self.cut_off(AgentSide::Candidate).is_none() {
+            self.stable_fault =
+                self.cut_off(AgentSide::Stable).map(StableFault::CutOff).or_else(|| self.lack_of_answers());
+        }
+        self
+    }
+
+    fn substitute(&self, rollout: Option<&ActiveRollout>) -> Substitute {
+        let Some(rollout) = rollout else {
+            let has_pods = self.world.other_tool.as_ref().is_some_and(ToolObjects::has_pods);
+            // Without a candidate, the original has the template that the Service cuts off.
+            return if has_pods && self.candidate.is_some() { Substitute::Original } else { Substitute::Nobody };
+        };
+        match rollout.phase {
+            Phase::Stepping(_) | Phase::AwaitingPromotion { .. } => {
+                self.approved_weight(rollout).map_or(Substitute::Nobody, Substitute::Candidate)
+            }
+            Phase::Promoting => Substitute::PromotedCandidate,
+            Phase::RollingBack { reason } => {
+                let is_aborted =
+                    reason == RollbackReason::Aborted || emergency_abort(&self.world.agent, &rollout.id).is_some();
+                if is_aborted || self.candidate_available() == 0 {
+                    Substitute::Nobody
+                } else {
+                    Substitute::RolledBackCandidate
+                }
+            }
+        }
+    }
+
+    /// The weight that the candidate may get without a person.
+    fn approved_weight(&self, rollout: &ActiveRollout) -> Option<Weight> {
+        let has_traffic = self.candidate_deployment.as_ref().is_some_and(|candidate| candidate.ready > 0);
+        if self.freeze().is_some() && !has_traffic {
+            return None;
+        }
+        let Some(approval) = self.next_approval(rollout) else { return Some(Weight::FULL) };
+        let weight = self.steps()[..approval].iter().rev().find_map(|step| match step {
+            Step::SetWeight(weight) => Some(*weight),
+            Step::Pause(_) | Step::Analysis(_) => None,
+        });
+        weight.filter(|weight| *weight > Weight::ZERO)
+    }
+
+    /// Only a finding of this rollout counts, because its candidate has answered in between.
+    fn lack_of_answers(&self) -> Option<StableFault> {
+        let check = self.state.pods.stable_check.as_ref()?;
+        let rollout = self.state.active.as_ref()?;
+        let running = self.stable_deployment.as_ref()?.digest.as_ref()?;
+        let since = check.down_since(&self.occasion(Some(rollout)))?;
+        (check.version == *running).then_some(StableFault::Silent { since })
+    }
+}
