@@ -36,7 +36,8 @@ pub(super) fn next_event(
     now: Timestamp,
 ) -> Option<NextEvent> {
     let event = |at: Option<Timestamp>, what: &str| Some(NextEvent { at, what: what.to_owned() });
-    let rollout = state.active.as_ref().filter(|_| !agent.is_terminating() && !state.pods.suspended.is_stopped())?;
+    let rollout =
+        state.active.as_ref().filter(|_| !agent.is_terminating() && !state.pods.timers.suspended.is_stopped())?;
     let (started_at, pods) = match &rollout.phase {
         Phase::Stepping(StepProgress { step_started_at, pods, .. }) => (*step_started_at, pods),
         Phase::AwaitingPromotion { since, pods, .. } => (*since, pods),
@@ -61,7 +62,7 @@ pub(super) fn next_event(
     };
     let allowed = progress_deadline(agent);
     let at_deadline = |deadline: Timestamp, unless: &str| {
-        let deadline = state.pods.fails_at.map_or(deadline, |earlier| earlier.min(deadline));
+        let deadline = state.pods.timers.fails_at.map_or(deadline, |earlier| earlier.min(deadline));
         let mode = AgentRuntime::read(agent).ok().and_then(|spec| spec.rollout).map(|rollout| rollout.rollback.mode);
         let what = match mode {
             Some(RollbackMode::Automatic) => "rollback",
@@ -70,7 +71,7 @@ pub(super) fn next_event(
         event(Some(deadline), &format!("{what}, unless the candidate's pods {unless}")).filter(|_| deadline > now)
     };
     let goes_on = |at| event(at, "the rollout goes on, if the candidate's pods stay ready");
-    let is_timed = !state.pods.deadline_stopped.is_stopped();
+    let is_timed = !state.pods.timers.deadline_stopped.is_stopped();
     if let Some(failures) = state.pods.repeated_failures() {
         let rollback = at_deadline(after(failures.since, allowed), "stay ready").filter(|_| is_timed);
         return rollback.or_else(|| goes_on(failures.end(AgentSide::Candidate, allowed)));
@@ -78,7 +79,7 @@ pub(super) fn next_event(
     if are_pods_missing {
         return if is_timed { at_deadline(pods.deadline(started_at, allowed), "are available") } else { goes_on(None) };
     }
-    if let Some(failure) = &state.pods.candidate.instability {
+    if let Some(failure) = &state.pods.failures.candidate.instability {
         return goes_on(failure.end(AgentSide::Candidate, allowed));
     }
     let Phase::Stepping(StepProgress { steps_done, .. }) = rollout.phase else {
@@ -109,6 +110,7 @@ pub(super) fn end_of_pause(state: &RolloutState, now: Timestamp) -> Option<Times
     let rollout = state.active.as_ref()?;
     let Phase::Stepping(progress) = &rollout.phase else { return None };
     let Step::Pause(Pause::For(duration)) = Step::read(rollout.steps.get(progress.steps_done)?)? else { return None };
-    Some(after(progress.step_started_at, duration))
-        .filter(|end| *end > now && !state.pods.pause_stopped.is_stopped() && !state.pods.suspended.is_stopped())
+    Some(after(progress.step_started_at, duration)).filter(|end| {
+        *end > now && !state.pods.timers.pause_stopped.is_stopped() && !state.pods.timers.suspended.is_stopped()
+    })
 }

@@ -37,7 +37,7 @@ impl EditedFiles<'_> {
         let paths = RevertPaths::new(self.source, self.loaded, revert_paths(manifest));
         let [stable, failed] = decision.reverted_versions();
         let state = self.state_of(agent).await?.unwrap_or_default();
-        if let Some(tag) = state.pods.images.moved_tag(&stable, &failed, &agent.namespace) {
+        if let Some(tag) = state.pods.running.images.moved_tag(&stable, &failed, &agent.namespace) {
             return Ok(Err(format!(
                 "{DEPLOYMENT_HAS}; {tag} points to another image than stable runs, so Serin reverts no commit; \
                  push a good image to that tag and restart the Deployment, or revert a bad commit yourself"

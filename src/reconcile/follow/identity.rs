@@ -67,7 +67,7 @@ pub(super) fn identified(
 
 fn identify(plain: &Version, deployment: &Object, live: Option<&Object>, state: &RolloutState) -> Version {
     let namespace = deployment.namespace();
-    let images = &state.pods.images;
+    let images = &state.pods.running.images;
     let pulled = images.pulled_for(plain, namespace);
     let proven = state.proven_versions();
     let edit = live.and_then(Edit::of).map(|edit| edit.version);

@@ -155,7 +155,7 @@ impl AgentContext<'_> {
 
     /// Only a finding of this rollout counts, because its candidate has answered in between.
     fn lack_of_answers(&self) -> Option<StableFault> {
-        let check = self.state.pods.stable_check.as_ref()?;
+        let check = self.state.pods.running.stable_check.as_ref()?;
         let rollout = self.state.active.as_ref()?;
         let running = self.stable_deployment.as_ref()?.digest.as_ref()?;
         let since = check.down_since(&self.occasion(Some(rollout)))?;

@@ -25,12 +25,12 @@ impl<'a> AgentContext<'a> {
         deployment.map_or(&Value::Null, |live| &live.spec()["template"])
     }
 
-    /// The next value of `PodRecord::original`.
+    /// The next value of `RunningVersion::original`.
     pub(crate) fn original_identity(&self) -> Option<OriginalIdentity> {
         if !self.safeguards.maintains_stable {
             return None;
         }
-        let before = self.state.pods.original.clone();
+        let before = self.state.pods.running.original.clone();
         let Some(live) = &self.world.other_tool.as_ref()?.deployment else { return before };
         let uid = live.text("/metadata/uid")?.to_owned();
         let is_recreated = before.is_some_and(|before| before.is_recreated || before.uid != uid);

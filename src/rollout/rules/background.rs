@@ -135,8 +135,8 @@ pub(super) fn watch(
     let analyses = agent.rollout_spec().map(|spec| spec.background_analysis.as_slice()).unwrap_or_default();
     // Traffic that was withheld counts, also on its way back. Otherwise the rollout would go on
     // without measurements.
-    let was_withheld =
-        agent.state.pods.unmeasured.is_some() && rollout.desired_weight(agent.total_replicas()) != Some(Weight::ZERO);
+    let was_withheld = agent.state.pods.timers.unmeasured.is_some()
+        && rollout.desired_weight(agent.total_replicas()) != Some(Weight::ZERO);
     let has_traffic = agent.delivered_weight(rollout) > Weight::ZERO || was_withheld;
     let recorded = &mut next.state.background;
     if analyses.is_empty() && agent.is_synced() {

@@ -36,7 +36,7 @@ pub(super) fn update(agent: &AgentContext<'_>, next: &mut Transition) {
             result: FirstTestResult::Pending,
         }))
     } else {
-        agent.state.pods.first_test.clone()
+        agent.state.pods.running.first_test.clone()
     };
     let mut test = test.filter(|test| agent.safeguards.maintains_stable && test.version == agent.stable.digest);
     let can_run =
@@ -51,7 +51,7 @@ pub(super) fn update(agent: &AgentContext<'_>, next: &mut Transition) {
             Err(why) => test.result = FirstTestResult::NotRun(why),
         }
     }
-    next.state.pods.first_test = test;
+    next.state.pods.running.first_test = test;
 }
 
 fn templates<'a>(agent: &'a AgentContext<'_>) -> Result<Vec<FoundTemplate<'a>>, String> {

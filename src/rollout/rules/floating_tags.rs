@@ -22,7 +22,7 @@ const PULL_PREFIX: &str = "pull-";
 
 /// The record for the next `state`.
 pub(super) fn next(agent: &AgentContext<'_>, state: &RolloutState) -> ImageRecord {
-    let mut record = agent.state.pods.images.clone();
+    let mut record = agent.state.pods.running.images.clone();
     let templates = [agent.deployed_template(), agent.live_template(AgentSide::Stable)];
     let has_tags = templates.into_iter().any(|template| !floating_tags(template).is_empty());
     if !agent.safeguards.maintains_stable || !has_tags && record == ImageRecord::default() {

@@ -339,7 +339,8 @@ fn update_problem(agent: &AgentContext<'_>, before: &Option<AnalysisProblem>, me
 impl AnalysisProblem {
     fn to_wait_reason(&self, agent: &AgentContext<'_>) -> WaitReason {
         let (record, lasted) = (&agent.state.pods, agent.now.duration_since(self.since));
-        let (is_overdue, unmeasured) = (lasted >= PROBLEM_DEADLINE || record.withholds_traffic(), record.unmeasured);
+        let (is_overdue, unmeasured) =
+            (lasted >= PROBLEM_DEADLINE || record.withholds_traffic(), record.timers.unmeasured);
         WaitReason::CannotMeasure { message: self.message.clone(), since: self.since, is_overdue, unmeasured }
     }
 }

@@ -119,7 +119,7 @@ fn targets_without_rollout(agent: &AgentContext<'_>, record: &PodRecord) -> Depl
     if serving.substitute() == Some(Substitute::Original) && serving.reaches_stable() {
         targets.stable = targets.stable.at_most(0);
     }
-    if floating_tags::due_pull(agent, &record.images).is_some() {
+    if floating_tags::due_pull(agent, &record.running.images).is_some() {
         targets.candidate = DeploymentTarget::Update { replicas: 1 };
     } else if floating_tags::has_pull(agent) {
         targets.candidate = DeploymentTarget::Delete;

@@ -45,7 +45,7 @@ const CONFIRMING_MESSAGES: usize = 3;
 /// Requests the question that is due, or records its result.
 pub(super) fn update(agent: &AgentContext<'_>, next: &mut Transition) {
     if !is_maintained(agent) {
-        next.state.pods.stable_check = None;
+        next.state.pods.running.stable_check = None;
         return;
     }
     let running = agent.stable_deployment.as_ref().and_then(|stable| stable.digest.as_ref());
@@ -54,10 +54,11 @@ pub(super) fn update(agent: &AgentContext<'_>, next: &mut Transition) {
     let before = agent
         .state
         .pods
+        .running
         .stable_check
         .as_deref()
         .filter(|check| Some(&check.version) == running && (has_occasion || check.has_missed()));
-    next.state.pods.stable_check = before.cloned().map(Box::new);
+    next.state.pods.running.stable_check = before.cloned().map(Box::new);
     if !has_occasion && before.is_none() || !can_ask(agent, next) {
         return;
     }
@@ -73,7 +74,7 @@ pub(super) fn update(agent: &AgentContext<'_>, next: &mut Transition) {
     }
     let Some(metric) = first_conversation_metric(agent) else {
         // Nothing could end the finding.
-        next.state.pods.stable_check.take_if(|_| agent.is_synced());
+        next.state.pods.running.stable_check.take_if(|_| agent.is_synced());
         return;
     };
     let needs_confirmation = before.is_some_and(|check| check.has_missed() && check.down_since(&occasion).is_none());
@@ -89,7 +90,7 @@ pub(super) fn update(agent: &AgentContext<'_>, next: &mut Transition) {
     let finding = finding(result.details.stable_reply.as_ref(), before, &occasion, rollout, agent.now);
     let since = before.filter(|check| check.occasion == occasion).map_or(result.at, |check| check.since);
     let check = StableCheck { version: agent.stable.digest.clone(), occasion, since, at: result.at, finding };
-    next.state.pods.stable_check = Some(Box::new(check));
+    next.state.pods.running.stable_check = Some(Box::new(check));
     next.wake_by(agent.now);
 }
 
@@ -99,7 +100,7 @@ pub(crate) fn is_pending_after_restart(agent: &AgentContext<'_>, next: &Transiti
         return false;
     }
     let occasion = agent.occasion(next.state.active.as_ref());
-    let check = next.state.pods.stable_check.as_deref();
+    let check = next.state.pods.running.stable_check.as_deref();
     let has_result = check.is_some_and(|check| check.occasion == occasion && check.finding != StableFinding::Missed);
     !has_result && can_ask(agent, next) && first_conversation_metric(agent).is_some()
 }
@@ -187,7 +188,8 @@ fn has_settled_pods(agent: &AgentContext<'_>) -> bool {
 }
 
 fn was_tested(agent: &AgentContext<'_>) -> bool {
-    let has_passed = agent.state.pods.first_test.as_ref().is_some_and(|test| test.result == FirstTestResult::Passed);
+    let has_passed =
+        agent.state.pods.running.first_test.as_ref().is_some_and(|test| test.result == FirstTestResult::Passed);
     has_passed || agent.state.promotions.iter().any(|promotion| promotion.candidate.digest == agent.stable.digest)
 }
 

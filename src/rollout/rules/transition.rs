@@ -107,9 +107,9 @@ pub(crate) fn next(agent: &AgentContext<'_>) -> Transition {
     if !background::goes_on(&agent.state, &next.state) {
         next.state.background = None;
     }
-    next.state.pods = remembered_pods(agent, &next);
-    next.state.pods.original = agent.original_identity();
-    next.state.pods.images = floating_tags::next(agent, &next.state);
+    expire_pod_record(agent, &mut next.state);
+    next.state.pods.running.original = agent.original_identity();
+    next.state.pods.running.images = floating_tags::next(agent, &next.state);
     stable_check::update(agent, &mut next);
     first_test::update(agent, &mut next);
     untold::update(agent, &mut next);
@@ -125,25 +125,26 @@ pub(crate) fn next(agent: &AgentContext<'_>) -> Transition {
     }
 }
 
-/// The part of the record about the pods that matters in the next phase.
-fn remembered_pods(agent: &AgentContext<'_>, next: &Transition) -> PodRecord {
-    let pods = &next.state.pods;
-    let at_rest = PodRecord { room: pods.room, ..PodRecord::default() };
-    let Some(rollout) = &next.state.active else { return at_rest };
-    let of_same_pods = PodRecord { exposure: pods.exposure, cannot_surge: pods.cannot_surge, ..at_rest.clone() };
-    match rollout.phase {
-        Phase::Stepping(_) | Phase::AwaitingPromotion { .. } if next.state.rollout() == agent.state.rollout() => {
-            PodRecord { fails_at: broken::earliest_deadline(agent, pods), ..pods.clone() }
-        }
-        // A rollout that starts again keeps its pods.
-        Phase::Stepping(_) | Phase::AwaitingPromotion { .. } => {
-            PodRecord { candidate: pods.candidate.clone(), stable: pods.stable.clone(), ..of_same_pods }
-        }
-        Phase::Promoting => of_same_pods,
-        Phase::RollingBack { .. } => {
-            PodRecord { rollback_waits_since: rollback::waits_since(agent, rollout, pods), ..at_rest }
+/// Drops the parts of the record about the pods whose lifetime ends with the next phase.
+fn expire_pod_record(agent: &AgentContext<'_>, state: &mut RolloutState) {
+    let pods = &state.pods;
+    let mut kept = PodRecord { room: pods.room, running: pods.running.clone(), ..PodRecord::default() };
+    if let Some(rollout) = &state.active {
+        match rollout.phase {
+            Phase::Stepping(_) | Phase::AwaitingPromotion { .. } => {
+                // A rollout that starts again keeps its pods, but not its timers.
+                kept.failures = pods.failures.clone();
+                kept.placement = pods.placement.clone();
+                if state.rollout() == agent.state.rollout() {
+                    kept.timers = pods.timers.clone();
+                    kept.timers.fails_at = broken::earliest_deadline(agent, pods);
+                }
+            }
+            Phase::Promoting => kept.placement = pods.placement.clone(),
+            Phase::RollingBack { .. } => kept.rollback_waits_since = rollback::waits_since(agent, rollout, pods),
         }
     }
+    state.pods = kept;
 }
 
 /// The API server refuses the new state, so the rollout stays in the recorded one. Only a rollback
@@ -180,11 +181,11 @@ fn decide(agent: &AgentContext<'_>) -> Transition {
         return next;
     };
     if matches!(rollout.phase, Phase::Stepping(_) | Phase::AwaitingPromotion { .. }) {
-        next.state.pods.candidate.update(agent, AgentSide::Candidate, rollout.started_at);
-        next.state.pods.stable.update(agent, AgentSide::Stable, rollout.started_at);
+        next.state.pods.failures.candidate.update(agent, AgentSide::Candidate, rollout.started_at);
+        next.state.pods.failures.stable.update(agent, AgentSide::Stable, rollout.started_at);
     }
-    next.state.pods.cannot_surge = surge::is_impossible(agent, &rollout, &next.state.pods);
-    next.state.pods.exposure = registration::exposure(agent, &rollout);
+    next.state.pods.placement.cannot_surge = surge::is_impossible(agent, &rollout, &next.state.pods);
+    next.state.pods.placement.exposure = registration::exposure(agent, &rollout);
     let outcome = match rollout.phase.clone() {
         Phase::Stepping(progress) => stepping(agent, &mut rollout, progress, &mut next.state.pods, &mut next.facts),
         Phase::AwaitingPromotion { since, commit, pods } => {
@@ -252,7 +253,7 @@ fn decide(agent: &AgentContext<'_>) -> Transition {
     next.measurements.extend(watch.measurements);
     next.upcoming.extend(watch.upcoming);
     let (unmeasured, until) = unmeasured::next(agent, &next.state, lack);
-    next.state.pods.unmeasured = unmeasured;
+    next.state.pods.timers.unmeasured = unmeasured;
     next.wake_at = next.wake_at.into_iter().chain(watch.until).chain(until).min();
     next
 }

@@ -39,7 +39,7 @@ pub(super) fn next(
     let of_background = state.background.as_ref().and_then(|background| background.problem.as_ref());
     let has_weight = rollout.desired_weight(agent.total_replicas()) != Some(Weight::ZERO);
     let since = of_step.into_iter().chain(of_background).map(|problem| problem.since).min().filter(|_| has_weight);
-    advance(agent.state.pods.unmeasured, since, lack, agent.progress_deadline(), agent.now)
+    advance(agent.state.pods.timers.unmeasured, since, lack, agent.progress_deadline(), agent.now)
 }
 
 /// `since` is the time of the first measurement without a value. `None`: all have one.

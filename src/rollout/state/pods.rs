@@ -12,16 +12,30 @@ use crate::rollout::state::images::ImageRecord;
 use crate::rollout::state::stability::{Instability, Stability};
 use crate::rollout::state::stable_check::StableCheck;
 
-/// What Serin remembers about the pods of an agent.
+/// What Serin remembers about the pods of an agent, grouped by lifetime. The JSON has no groups.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct PodRecord {
-    /// The failures of the candidate's pods during its steps.
+    #[serde(flatten)]
+    pub(crate) timers: StepTimers,
+    #[serde(flatten)]
+    pub(crate) failures: PodFailures,
+    #[serde(flatten)]
+    pub(crate) placement: PodPlacement,
+    #[serde(flatten)]
+    pub(crate) running: RunningVersion,
+    /// Since when a rollback waits for pods of stable.
     #[serde(skip_serializing_if = "is_default")]
-    pub(crate) candidate: Stability,
-    /// The failures of stable's pods during the steps.
+    pub(crate) rollback_waits_since: Option<Timestamp>,
+    /// How many pods of the agent fit into a quota that has refused more.
     #[serde(skip_serializing_if = "is_default")]
-    pub(crate) stable: Stability,
+    pub(crate) room: Option<u32>,
+}
+
+/// The timers of one run through the steps. They start anew if the rollout starts again.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(crate) struct StepTimers {
     /// Since when the current pause does not count, because its weight is not delivered.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) pause_stopped: Stopped,
@@ -32,26 +46,44 @@ pub(crate) struct PodRecord {
     /// shown, and no decision reads it.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) fails_at: Option<Timestamp>,
-    /// Since when a rollback waits for pods of stable.
-    #[serde(skip_serializing_if = "is_default")]
-    pub(crate) rollback_waits_since: Option<Timestamp>,
-    /// How many pods of the agent fit into a quota that has refused more.
-    #[serde(skip_serializing_if = "is_default")]
-    pub(crate) room: Option<u32>,
     /// What has become of the traffic of a candidate that could not be measured.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) unmeasured: Option<Unmeasured>,
-    #[serde(skip_serializing_if = "is_default")]
-    pub(crate) exposure: Option<Exposure>,
-    /// Whether the cluster has had no capacity for an extra pod during this rollout.
-    #[serde(skip_serializing_if = "is_default")]
-    pub(crate) cannot_surge: bool,
     /// Since when all timers are stopped, because the agent is suspended.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) suspended: Stopped,
     /// The end of the last suspension. Times that Kubernetes has recorded count from then.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) unsuspended_at: Option<Timestamp>,
+}
+
+/// The failures of pods. They count until the promotion or the rollback begins.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(crate) struct PodFailures {
+    /// The failures of the candidate's pods during its steps.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) candidate: Stability,
+    /// The failures of stable's pods during the steps.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) stable: Stability,
+}
+
+/// How new pods join the agent. It lasts to the end of a promotion, or the start of a rollback.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(crate) struct PodPlacement {
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) exposure: Option<Exposure>,
+    /// Whether the cluster has had no capacity for an extra pod during this rollout.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) cannot_surge: bool,
+}
+
+/// What Serin knows about the pods that it runs for another tool. It outlasts rollouts.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(crate) struct RunningVersion {
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) images: ImageRecord,
     #[serde(skip_serializing_if = "is_default")]
@@ -98,12 +130,12 @@ pub(crate) enum Unmeasured {
 impl PodRecord {
     /// The failures of the candidate's pods, if there were several.
     pub(crate) fn repeated_failures(&self) -> Option<&Instability> {
-        self.candidate.instability.as_ref().filter(|instability| instability.is_repeated())
+        self.failures.candidate.instability.as_ref().filter(|instability| instability.is_repeated())
     }
 
     /// Whether the candidate has no traffic because it cannot be measured.
     pub(crate) fn withholds_traffic(&self) -> bool {
-        matches!(self.unmeasured, Some(Unmeasured::Withheld | Unmeasured::Suspended { .. }))
+        matches!(self.timers.unmeasured, Some(Unmeasured::Withheld | Unmeasured::Suspended { .. }))
     }
 }
 

@@ -11,10 +11,10 @@ impl RolloutState {
     /// Notes the start of a suspension. At its end, moves each timer by its duration.
     pub(crate) fn note_suspension(&mut self, is_suspended: bool, now: Timestamp) {
         if is_suspended && self.active.is_some() {
-            self.pods.suspended.stop(now);
-        } else if let Some(lost) = self.pods.suspended.resume(now) {
+            self.pods.timers.suspended.stop(now);
+        } else if let Some(lost) = self.pods.timers.suspended.resume(now) {
             self.timers().into_iter().for_each(|time| *time = after(*time, lost));
-            self.pods.unsuspended_at = Some(now);
+            self.pods.timers.unsuspended_at = Some(now);
         }
     }
 
@@ -36,15 +36,18 @@ impl RolloutState {
         if let Some(PodProgress::Missing { since, .. }) = progress {
             all.push(since);
         }
-        if let Some(Unmeasured::Suspended { until: time } | Unmeasured::Returned { since: time }) = &mut pods.unmeasured
+        if let Some(Unmeasured::Suspended { until: time } | Unmeasured::Returned { since: time }) =
+            &mut pods.timers.unmeasured
         {
             all.push(time);
         }
-        for failures in [&mut pods.candidate.instability, &mut pods.stable.instability].into_iter().flatten() {
+        for failures in
+            [&mut pods.failures.candidate.instability, &mut pods.failures.stable.instability].into_iter().flatten()
+        {
             all.extend([&mut failures.since, &mut failures.last_failure].into_iter().chain(&mut failures.recovered));
         }
         all.extend(
-            [&mut pods.pause_stopped.0, &mut pods.deadline_stopped.0, &mut pods.rollback_waits_since]
+            [&mut pods.timers.pause_stopped.0, &mut pods.timers.deadline_stopped.0, &mut pods.rollback_waits_since]
                 .into_iter()
                 .flatten(),
         );

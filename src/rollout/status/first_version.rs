@@ -36,12 +36,12 @@ pub(super) fn pending_test(agent: &AgentContext<'_>, state: &RolloutState) -> Op
 }
 
 fn result(state: &RolloutState) -> Option<&FirstTestResult> {
-    state.pods.first_test.as_ref().map(|test| &test.result)
+    state.pods.running.first_test.as_ref().map(|test| &test.result)
 }
 
 /// The image of a first version, if a rejected version has brought it, and no promoted one.
 fn rejected_image<'a>(agent: &AgentContext<'_>, state: &'a RolloutState) -> Option<(String, &'a RejectedCandidate)> {
-    let pins = state.pods.images.pins_of(&state.pods.first_test.as_ref()?.version);
+    let pins = state.pods.running.images.pins_of(&state.pods.running.first_test.as_ref()?.version);
     let pinned = agent.stable.written.with_pod_template(|template| pins.pin(template));
     [pinned.workload_image(), agent.stable.release.clone()].into_iter().flatten().find_map(|image| {
         if state.promotions.iter().any(|promotion| has_brought(&promotion.candidate, &image)) {

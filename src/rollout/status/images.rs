@@ -10,7 +10,7 @@ use crate::workload::AgentSide;
 pub(super) fn warnings(agent: &AgentContext<'_>, state: &RolloutState) -> Vec<String> {
     let template = agent.live_template(AgentSide::Stable);
     let version = agent.stable_deployment.as_ref().and_then(|stable| stable.digest.as_ref());
-    let pins = version.map(|version| state.pods.images.pins_of(version)).unwrap_or_default();
+    let pins = version.map(|version| state.pods.running.images.pins_of(version)).unwrap_or_default();
     let mut warnings = unpinnable_images(template);
     for tag in floating_tags(template) {
         warnings.push(if pins.has(tag) {
@@ -28,7 +28,7 @@ pub(super) fn warnings(agent: &AgentContext<'_>, state: &RolloutState) -> Vec<St
 
 /// What becomes of a restart whose tags are not pulled yet.
 pub(super) fn pending_pull(agent: &AgentContext<'_>, state: &RolloutState) -> Option<String> {
-    let images = &state.pods.images;
+    let images = &state.pods.running.images;
     if state.active.is_some() {
         return awaits_pull(agent, images).then(|| "Serin checks the image tags again after this rollout".to_owned());
     }

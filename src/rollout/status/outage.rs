@@ -45,7 +45,7 @@ pub(super) fn problem(agent: &AgentContext<'_>, state: &RolloutState) -> Option<
     if agent.world.other_tool.as_ref().is_some_and(|objects| !objects.lost.is_empty()) && state.active.is_none() {
         return None;
     }
-    let StableFinding::Down { why, .. } = &state.pods.stable_check.as_ref()?.finding else { return None };
+    let StableFinding::Down { why, .. } = &state.pods.running.stable_check.as_ref()?.finding else { return None };
     let restart = format!("if a Secret has changed, run `kubectl rollout restart {deployment}`");
     let advice = match state.active.as_ref().and_then(|rollout| by_candidate(agent, rollout)) {
         Some(advice) => format!("{advice}; {restart}"),

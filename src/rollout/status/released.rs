@@ -42,7 +42,7 @@ fn verdict(agent: &AgentContext<'_>, next: &Transition) -> (Reason, String) {
         return pending(JUST_CHANGED);
     }
     // The result of a pull becomes a version only in the next pass.
-    if is_restart_due(agent) || awaits_pull(agent, &agent.state.pods.images) && !agent.is_switched_off() {
+    if is_restart_due(agent) || awaits_pull(agent, &agent.state.pods.running.images) && !agent.is_switched_off() {
         return pending("Serin is processing a restart");
     }
     if matches!(agent.world.version_origin, VersionOrigin::Cluster(DeployUpdate::Record { is_retried: true, .. })) {

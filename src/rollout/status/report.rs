@@ -262,7 +262,7 @@ fn has_commit_to_revert(agent: &AgentContext<'_>, state: &RolloutState, rejected
     state.deployed_commit().is_some()
         && !revert_paths(&agent.world.agent).is_empty()
         && rejected.removed_by.is_none()
-        && state.pods.images.moved_tag(stable, &candidate.written, &agent.key.namespace).is_none()
+        && state.pods.running.images.moved_tag(stable, &candidate.written, &agent.key.namespace).is_none()
         && !candidate.written.has_other_secrets(stable)
 }
 

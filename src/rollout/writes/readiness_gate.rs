@@ -65,7 +65,7 @@ pub(super) fn plan(agent: &AgentContext<'_>, state: &RolloutState, plan: &mut Pl
         let opens = serving.is_some_and(|rollout| {
             let tested = &rollout.candidate.digest;
             version == Some(tested.as_str())
-                && floating_tags::runs_pinned_images(agent, pod, &state.pods.images.pins_of(tested))
+                && floating_tags::runs_pinned_images(agent, pod, &state.pods.running.images.pins_of(tested))
         });
         let (stage, status) = match pod.is_gated() {
             true if opens => (Stage::GiveWeight, "True"),

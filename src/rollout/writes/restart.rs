@@ -15,7 +15,7 @@ pub(super) fn annotate_restart(agent: &AgentContext<'_>, candidate: &mut Object)
     };
     let of_stable =
         agent.world.live(&Kind::DEPLOYMENT, &stable_name(&agent.world.agent)).and_then(|stable| restarted_at(stable));
-    let for_load_balancer = agent.state.pods.exposure.and_then(|exposure| exposure.restarted_at);
+    let for_load_balancer = agent.state.pods.placement.exposure.and_then(|exposure| exposure.restarted_at);
     if let Some(at) = of_stable.max(for_load_balancer).filter(|at| Some(*at) >= restarted_at(live)) {
         candidate.set(&["spec", "template", "metadata", "annotations", RESTARTED_AT_ANNOTATION], at.to_string());
     }

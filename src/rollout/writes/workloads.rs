@@ -157,7 +157,7 @@ impl Workloads<'_> {
                         self.agent,
                         AgentSide::Stable,
                         &self.agent.stable,
-                        &state.pods.images,
+                        &state.pods.running.images,
                         deployment,
                     );
                     if rollout.is_some_and(|rollout| routes::replaces_in_place(self.agent, rollout)) {
@@ -233,7 +233,7 @@ impl Workloads<'_> {
 
     fn update_candidate(&mut self, state: &RolloutState, name: &str, replicas: u32) -> Needed {
         let rollout = state.active.as_ref();
-        let pull = floating_tags::due_pull(self.agent, &state.pods.images);
+        let pull = floating_tags::due_pull(self.agent, &state.pods.running.images);
         let version = match rollout.map(|rollout| &rollout.phase) {
             // The commit of the promotion has moved the candidate into the spec.
             Some(Phase::Promoting) => Some(&self.agent.stable),
@@ -250,7 +250,13 @@ impl Workloads<'_> {
                 for deployment in objects.iter_mut().filter(|it| it.is_of(&Kind::DEPLOYMENT)) {
                     annotate_restart(self.agent, deployment);
                     readiness_gate::add(self.agent, rollout, &version.digest, deployment);
-                    pod_template::complete(self.agent, AgentSide::Candidate, version, &state.pods.images, deployment);
+                    pod_template::complete(
+                        self.agent,
+                        AgentSide::Candidate,
+                        version,
+                        &state.pods.running.images,
+                        deployment,
+                    );
                 }
                 let needed = objects.iter().map(Object::key).collect();
                 for object in objects {

@@ -214,7 +214,7 @@ fn restored(release: &Path) -> AgentTest {
     }
     // The tool has not recreated its Deployments.
     for (name, _) in AGENTS {
-        if let Some(original) = state(&test, name).pods.original {
+        if let Some(original) = state(&test, name).pods.running.original {
             test.cluster.set_identity(
                 &ObjectKey::new(Kind::DEPLOYMENT, "prod", name),
                 &crate::ids::Uid::new(original.uid),

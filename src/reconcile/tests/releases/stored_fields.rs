@@ -81,7 +81,7 @@ fn includes(written: &Value, stored: &Value) -> bool {
 fn each_field_of_the_stored_state_is_in_a_fixture() {
     let of_empty_state = unset_fields(&[RolloutState::default()]);
     assert!(of_empty_state.contains(&"RolloutState.followed".to_owned()));
-    assert!(of_empty_state.contains(&"PodRecord.suspended".to_owned()));
+    assert!(of_empty_state.contains(&"StepTimers.suspended".to_owned()));
 
     let states = Vec::from_iter(stored_states().iter().map(|stored| RolloutState::deserialize(stored).unwrap()));
     assert_eq!(unset_fields(&states), NEVER_STORED, "store each new field in a fixture of this version");

@@ -25,6 +25,6 @@ pub(crate) fn earliest_deadline(agent: &AgentContext<'_>, record: &PodRecord) ->
 
 fn broken_since(agent: &AgentContext<'_>, failures: Option<&Instability>) -> Option<Timestamp> {
     let cannot_run = agent.pods_of(AgentSide::Candidate).filter_map(Pod::broken_since);
-    let cannot_run = cannot_run.filter_map(|since| Some(since).max(agent.state.pods.unsuspended_at));
+    let cannot_run = cannot_run.filter_map(|since| Some(since).max(agent.state.pods.timers.unsuspended_at));
     cannot_run.chain(failures.filter(|it| it.restarts > 1).map(|it| it.since)).min()
 }

@@ -30,7 +30,7 @@ use crate::workload::AgentSide;
 /// When the pods have to be evaluated again, even if none of them changes.
 pub(crate) fn next_change(agent: &AgentContext<'_>, record: &PodRecord) -> Option<Timestamp> {
     let deadline = agent.progress_deadline();
-    let versions = [(AgentSide::Candidate, &record.candidate), (AgentSide::Stable, &record.stable)];
+    let versions = [(AgentSide::Candidate, &record.failures.candidate), (AgentSide::Stable, &record.failures.stable)];
     let unstable = versions.into_iter().filter_map(|(side, pods)| Some((side, pods.instability.as_ref()?)));
     let times = unstable.flat_map(|(side, it)| [it.end(side, deadline), Some(after(it.since, deadline))]);
     times

@@ -36,7 +36,7 @@ pub(crate) fn exposure(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> Opt
     if agent.serving(Some(rollout)) != Serving::AsPlanned {
         return None;
     }
-    match agent.state.pods.exposure {
+    match agent.state.pods.placement.exposure {
         before if agent.is_candidate_hidden => Some(Exposure { since: None, ..before.unwrap_or_default() }),
         Some(Exposure { since: None, .. }) => {
             let needs_restart = isolation::rules(agent).needs_restart(agent);
@@ -50,7 +50,7 @@ pub(crate) fn exposure(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> Opt
 
 /// How many available pods of a version the load balancer may not know yet.
 pub(crate) fn unregistered(agent: &AgentContext<'_>, record: &PodRecord, side: AgentSide) -> u32 {
-    let Some(Exposure { since: Some(since), restarted_at }) = record.exposure else { return 0 };
+    let Some(Exposure { since: Some(since), restarted_at }) = record.placement.exposure else { return 0 };
     let is_due = |time| agent.now >= after(time, delay(agent));
     let available = agent.deployment(side).map_or(0, |deployment| deployment.available);
     if side == AgentSide::Candidate && !is_due(since) {
@@ -81,5 +81,9 @@ pub(crate) fn keep_pods(agent: &AgentContext<'_>, record: &PodRecord, targets: D
 /// When the next pod counts as registered.
 pub(super) fn next_change(agent: &AgentContext<'_>, record: &PodRecord) -> Option<Timestamp> {
     let ready = agent.all_pods().filter(|pod| pod.state == PodState::Ready).map(|pod| pod.since);
-    ready.chain([record.exposure?.since?]).map(|since| after(since, delay(agent))).filter(|at| *at > agent.now).min()
+    ready
+        .chain([record.placement.exposure?.since?])
+        .map(|since| after(since, delay(agent)))
+        .filter(|at| *at > agent.now)
+        .min()
 }

@@ -18,17 +18,19 @@ fn limits(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> Option<UpdateLim
     (shares_pods && limits.max_unavailable > 0).then_some(limits)
 }
 
-/// The next value of [`PodRecord::cannot_surge`].
+/// The next value of `PodPlacement::cannot_surge`.
 pub(crate) fn is_impossible(agent: &AgentContext<'_>, rollout: &ActiveRollout, record: &PodRecord) -> bool {
     let is_lacking = |side| room::is_lacking(agent, record, side);
-    record.cannot_surge
+    record.placement.cannot_surge
         || limits(agent, rollout).is_some()
             && (is_lacking(AgentSide::Candidate) || rollout.phase == Phase::Promoting && is_lacking(AgentSide::Stable))
 }
 
 /// How many serving pods the agent may lack, to make room for new ones.
 pub(crate) fn may_lack(agent: &AgentContext<'_>, rollout: &ActiveRollout, record: &PodRecord) -> u32 {
-    limits(agent, rollout).filter(|it| it.max_surge == 0 || record.cannot_surge).map_or(0, |it| it.max_unavailable)
+    limits(agent, rollout)
+        .filter(|it| it.max_surge == 0 || record.placement.cannot_surge)
+        .map_or(0, |it| it.max_unavailable)
 }
 
 /// Lets one version shrink first, and the other grow only into that room. `keep` is the rule that

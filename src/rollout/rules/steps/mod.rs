@@ -65,7 +65,7 @@ pub(crate) fn run(
     let delivery = check_delivery(agent, rollout, needed, progress, record);
     if !matches!(delivery, StepOutcome::Done) {
         if had_pods && matches!(step, Step::Pause(Pause::For(_))) {
-            record.pause_stopped.stop(agent.now);
+            record.timers.pause_stopped.stop(agent.now);
         }
         return delivery;
     }
@@ -83,7 +83,7 @@ pub(crate) fn run(
         }
         Step::Pause(pause) => {
             // A first step begins without pods.
-            if !had_pods && !record.pause_stopped.is_stopped() && *pause != Pause::Indefinite {
+            if !had_pods && !record.timers.pause_stopped.is_stopped() && *pause != Pause::Indefinite {
                 progress.step_started_at = agent.now;
             }
             pause::run(agent, rollout, progress, record, *pause)
@@ -98,7 +98,7 @@ pub(crate) fn run(
 pub(crate) fn hold(agent: &AgentContext<'_>, rollout: &ActiveRollout, progress: &StepProgress, record: &mut PodRecord) {
     let step = rollout.steps.get(progress.steps_done).and_then(Step::read);
     if matches!(step, Some(Step::Pause(Pause::For(_)))) && !pause::is_delivered(agent, rollout, record) {
-        record.pause_stopped.stop(agent.now);
+        record.timers.pause_stopped.stop(agent.now);
     }
 }
 

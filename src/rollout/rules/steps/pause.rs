@@ -22,10 +22,10 @@ pub(super) fn run(
     let value = names::resume_value(&rollout.id, progress.number());
     let (found, is_in_git) = (resumed(agent), agent.is_in_git());
     if pause != Pause::Indefinite && found != Some(&value) && !is_delivered(agent, rollout, record) {
-        record.pause_stopped.stop(agent.now);
+        record.timers.pause_stopped.stop(agent.now);
         return StepOutcome::Waiting(WaitReason::Routes.into());
     }
-    if let Some(lost) = record.pause_stopped.resume(agent.now) {
+    if let Some(lost) = record.timers.pause_stopped.resume(agent.now) {
         progress.step_started_at = after(progress.step_started_at, lost).min(agent.now);
     }
     match pause {

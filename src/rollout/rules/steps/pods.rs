@@ -41,7 +41,7 @@ pub(crate) fn check(
     let is_replacing = matches!(agent.serving(Some(rollout)), Serving::StableCutOff { .. })
         && deployment.is_some_and(|live| !live.is_observed || live.pods > live.updated);
     // After a restart for readiness gates, the earlier pods do not count.
-    let is_restarted = record.exposure.is_some_and(|exposure| exposure.restarted_at.is_some());
+    let is_restarted = record.placement.exposure.is_some_and(|exposure| exposure.restarted_at.is_some());
     let available = match deployment {
         None => 0,
         Some(_) if is_replacing => 0,
@@ -57,15 +57,20 @@ pub(crate) fn check(
         PodProgress::Starting => PodProgress::Starting,
         PodProgress::Available | PodProgress::Missing { .. } => PodProgress::Available,
     };
-    let has_fault = available < needed || record.candidate.instability.is_some();
+    let has_fault = available < needed || record.failures.candidate.instability.is_some();
     if let Some(fault) = other_fault(agent, rollout, record).filter(|_| has_fault) {
-        record.deadline_stopped.stop(agent.now);
+        record.timers.deadline_stopped.stop(agent.now);
         let waiting = StepOutcome::Waiting(WaitReason::OtherFault(fault).into());
         return if available < needed { waiting } else { StepOutcome::Done };
     }
-    if let Some(stopped) = record.deadline_stopped.resume(agent.now) {
+    if let Some(stopped) = record.timers.deadline_stopped.resume(agent.now) {
         let later = |since| after(since, stopped).min(agent.now);
-        record.candidate.instability.iter_mut().for_each(|instability| instability.since = later(instability.since));
+        record
+            .failures
+            .candidate
+            .instability
+            .iter_mut()
+            .for_each(|instability| instability.since = later(instability.since));
         match progress {
             PodProgress::Missing { since, .. } => *since = later(*since),
             _ if available < needed => *progress = PodProgress::Missing { available, since: later(requested_at) },
@@ -89,7 +94,7 @@ pub(crate) fn check(
     // Kubernetes also counts the time in which the deadline was stopped.
     let has_exceeded = deployment.is_some_and(|it| it.has_exceeded_deadline)
         && due <= after(requested_at, allowed)
-        && record.unsuspended_at.is_none();
+        && record.timers.unsuspended_at.is_none();
     if has_exceeded && *progress == PodProgress::Starting {
         // No evaluation is scheduled after a failure, so the progress is recorded now.
         *progress = PodProgress::Missing { available, since: requested_at };
@@ -102,9 +107,9 @@ pub(crate) fn check(
 
 /// No step ends and nothing is promoted while the candidate is unstable.
 pub(crate) fn hold_if_unstable(agent: &AgentContext<'_>, record: &PodRecord, outcome: StepOutcome) -> StepOutcome {
-    let Some(instability) = &record.candidate.instability else { return outcome };
+    let Some(instability) = &record.failures.candidate.instability else { return outcome };
     let needed = instability.calm_needed(AgentSide::Candidate, agent.progress_deadline());
-    let of_stable = if record.stable.instability.is_some() { "; pods of stable have failed too" } else { "" };
+    let of_stable = if record.failures.stable.instability.is_some() { "; pods of stable have failed too" } else { "" };
     let calm = WaitReason::Calm { needed, failures: format!("{instability}{of_stable}") };
     match outcome {
         StepOutcome::Done => StepOutcome::Waiting(calm.into()),
@@ -120,8 +125,8 @@ pub(crate) fn hold_if_unstable(agent: &AgentContext<'_>, record: &PodRecord, out
 /// Why missing or failing pods are not the fault of the candidate.
 fn other_fault(agent: &AgentContext<'_>, rollout: &ActiveRollout, record: &PodRecord) -> Option<OtherFault> {
     let pods = || agent.pods_of(AgentSide::Candidate);
-    let fails_at_run_time = record.candidate.instability.is_some() || pods().any(Pod::runs_unready);
-    if fails_at_run_time && record.stable.is_stable_failing(agent) {
+    let fails_at_run_time = record.failures.candidate.instability.is_some() || pods().any(Pod::runs_unready);
+    if fails_at_run_time && record.failures.stable.is_stable_failing(agent) {
         return Some(OtherFault::Shared);
     }
     // A step that adds pods may ask for more than any node has.
