@@ -9,7 +9,7 @@
 //! | What does a freeze, an outage of git or an undeployed revert hold? | `start`, `holds` |
 //! | How does an emergency abort work? | `veto` |
 //! | Which steps does a hotfix or a takeover skip? | `step_selection` |
-//! | Does stable still answer? Does a first version pass? | `stable_check`, `first_test` |
+//! | Does stable still answer? Does a first version pass? | `stable_tests` |
 //! | Which image does a tag such as `latest` stand for? | `floating_tags` |
 //! | When is a step done? | `steps`, with one file for each kind |
 //! | When does an analysis pass? | `steps/analysis`, `background`, `measuring`, `judging`, `conversations` |
@@ -31,7 +31,6 @@ mod background;
 pub(crate) mod conversations;
 pub(crate) mod decision;
 pub(crate) mod draining;
-mod first_test;
 pub(crate) mod floating_tags;
 pub(crate) mod gaps;
 pub(crate) mod holds;
@@ -49,7 +48,7 @@ pub(crate) mod replicas;
 pub(crate) mod rollback;
 pub(crate) mod routes;
 mod settled;
-pub(crate) mod stable_check;
+pub(crate) mod stable_tests;
 mod start;
 pub(crate) mod steps;
 pub(crate) mod transition;

@@ -25,8 +25,8 @@ use crate::rollout::rules::steps::{self, CandidateFailure, StepOutcome};
 use crate::rollout::rules::veto::{is_emergency, veto};
 use crate::rollout::rules::waiting::{Wait, WaitReason};
 use crate::rollout::rules::{
-    background, first_test, floating_tags, on_edit, rejection, replicas, rollback, routes, settled, stable_check,
-    start, trigger, unmeasured, untold,
+    background, floating_tags, on_edit, rejection, replicas, rollback, routes, settled, stable_tests, start, trigger,
+    unmeasured, untold,
 };
 use crate::rollout::state::active::{ActiveRollout, Phase, StepProgress};
 use crate::rollout::state::pods::PodRecord;
@@ -110,8 +110,7 @@ pub(crate) fn next(agent: &AgentContext<'_>) -> Transition {
     expire_pod_record(agent, &mut next.state);
     next.state.pods.running.original = agent.original_identity();
     next.state.pods.running.images = floating_tags::next(agent, &next.state);
-    stable_check::update(agent, &mut next);
-    first_test::update(agent, &mut next);
+    stable_tests::update(agent, &mut next);
     untold::update(agent, &mut next);
     next.state.routes.clone_from(&agent.observed_routes);
     next.state.objections.clone_from(&agent.route_record);

@@ -9,7 +9,7 @@ use crate::api::conditions::{ConditionType, Reason};
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::deployed::{DeployUpdate, ReleaseId, VersionOrigin};
 use crate::rollout::rules::floating_tags::awaits_pull;
-use crate::rollout::rules::stable_check::is_pending_after_restart;
+use crate::rollout::rules::stable_tests::is_pending_after_restart;
 use crate::rollout::rules::transition::Transition;
 use crate::rollout::rules::waiting::WaitReason;
 use crate::rollout::state::active::Phase;

@@ -1,57 +1,50 @@
 //! Runs the test conversations of the steps with a first version, which no rollout has tested.
 //!
-//! The result changes only the status, because no other version could serve. In a rebuilt
-//! namespace, a backend may start later than the app. So the test is repeated until it passes, ever
-//! more rarely.
-
-use jiff::SignedDuration;
+//! The result changes only the status, because no other version could serve.
 
 use crate::api::Step;
 use crate::api::analysis::Metric;
-use crate::api::duration::after;
 use crate::object::short_hash;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::measurement::{ConversationPurpose, Measurement};
 use crate::rollout::rules::conversations::{StableQuestion, is_test};
 use crate::rollout::rules::isolation::has_conversations;
-use crate::rollout::rules::measuring::{FoundTemplate, RETRY, find_template};
+use crate::rollout::rules::measuring::{FoundTemplate, find_template};
 use crate::rollout::rules::transition::Transition;
 use crate::rollout::state::cases::TestedCases;
 use crate::rollout::state::first_test::{FirstTest, FirstTestResult};
 use crate::workload::AgentSide;
 
-/// The wait doubles up to this, because each attempt costs money.
-const LONGEST_WAIT: SignedDuration = SignedDuration::from_hours(24);
-
-/// Requests the conversations that are due, or records their result.
-pub(super) fn update(agent: &AgentContext<'_>, next: &mut Transition) {
-    let is_first = agent.state.stable.is_none() && next.state.stable.is_some();
-    let test = if is_first {
-        let version = agent.stable.digest.clone();
-        Some(Box::new(FirstTest {
-            version,
-            inputs: String::new(),
-            attempts: 0,
-            at: agent.now,
-            result: FirstTestResult::Pending,
-        }))
-    } else {
-        agent.state.pods.running.first_test.clone()
-    };
-    let mut test = test.filter(|test| agent.safeguards.maintains_stable && test.version == agent.stable.digest);
-    let can_run =
-        agent.is_synced() && next.state.active.is_none() && agent.is_stable_complete() && agent.total_replicas() > 0;
-    if let Some(test) = &mut test
-        && test.result != FirstTestResult::Passed
-        && can_run
-    {
-        match templates(agent) {
-            Ok(templates) => run(agent, &templates, test, next),
-            Err(_) if agent.world.analysis.awaits_source || matches!(test.result, FirstTestResult::Failed(_)) => {}
-            Err(why) => test.result = FirstTestResult::NotRun(why),
-        }
+/// The record of a version that has just become stable without a rollout.
+pub(super) fn untested(agent: &AgentContext<'_>) -> FirstTest {
+    FirstTest {
+        version: agent.stable.digest.clone(),
+        inputs: String::new(),
+        attempts: 0,
+        at: agent.now,
+        result: FirstTestResult::Pending,
     }
-    next.state.pods.running.first_test = test;
+}
+
+/// The current value of [`FirstTest::inputs`]. `None`: a template cannot be read.
+pub(super) fn current_inputs(agent: &AgentContext<'_>) -> Option<String> {
+    Some(hash_inputs(agent, &templates(agent).ok()?))
+}
+
+/// Requests the conversations, or records their result.
+pub(super) fn run(agent: &AgentContext<'_>, next: &mut Transition) {
+    let Some(mut test) = next.state.pods.running.first_test.take() else { return };
+    match templates(agent) {
+        Ok(templates) => attempt(agent, &templates, &mut test, next),
+        Err(_) if agent.world.analysis.awaits_source || matches!(test.result, FirstTestResult::Failed(_)) => {}
+        Err(why) => test.result = FirstTestResult::NotRun(why),
+    }
+    next.state.pods.running.first_test = Some(test);
+}
+
+fn hash_inputs(agent: &AgentContext<'_>, templates: &[FoundTemplate<'_>]) -> String {
+    let versions = Vec::from_iter(templates.iter().map(|template| &template.version));
+    short_hash(serde_json::json!([versions, agent.last_restart(AgentSide::Stable)]).to_string().as_bytes())
 }
 
 fn templates<'a>(agent: &'a AgentContext<'_>) -> Result<Vec<FoundTemplate<'a>>, String> {
@@ -65,19 +58,11 @@ fn templates<'a>(agent: &'a AgentContext<'_>) -> Result<Vec<FoundTemplate<'a>>, 
     Ok(found)
 }
 
-fn run(agent: &AgentContext<'_>, templates: &[FoundTemplate<'_>], test: &mut FirstTest, next: &mut Transition) {
-    let versions = Vec::from_iter(templates.iter().map(|template| &template.version));
-    let inputs =
-        short_hash(serde_json::json!([versions, agent.last_restart(AgentSide::Stable)]).to_string().as_bytes());
+fn attempt(agent: &AgentContext<'_>, templates: &[FoundTemplate<'_>], test: &mut FirstTest, next: &mut Transition) {
+    let inputs = hash_inputs(agent, templates);
     if test.inputs != inputs {
         test.inputs = inputs;
         test.attempts = 0;
-    }
-    if let Some(doublings) = test.attempts.checked_sub(1) {
-        let due = after(test.at, RETRY.saturating_mul(2_i32.saturating_pow(doublings)).min(LONGEST_WAIT));
-        if (test.at..due).contains(&agent.now) {
-            return next.wake_by(due);
-        }
     }
     let mut results = Vec::new();
     for (number, metric) in
