@@ -23,7 +23,7 @@
 //!    (`reconcile/daemon/wake.rs`), and `Controller::agent` runs one pass (`reconcile/agent`).
 //! 2. `Controller::follow` joins the AgentRuntime from git with the live template and the digests
 //!    of the live ConfigMaps (`manifest/workload/followed.rs`). Once these have not changed for 3
-//!    seconds, `reconcile/follow/assess.rs` finds the version `OnTrial`, and notes its commit.
+//!    seconds, `follow/assess.rs` finds the version `OnTrial`, and notes its commit.
 //! 3. `ClusterManifest::of` keeps the proven version in the spec, and puts the new one into an
 //!    annotation, as the candidate (`rollout/rules/on_edit.rs`). `reconcile/agent/apply.rs` applies
 //!    that, after a copy of the ConfigMap (`reconcile/sync/copies.rs`). Stable keeps its own copy.
@@ -105,6 +105,7 @@
 //! | `render` | renders a kustomize overlay or a Helm chart, and writes edits back to it |
 //! | `blame` | finds the commits behind a version that another tool has rendered, and plans their revert |
 //! | [`rollout`] | the engine: decides what happens next in a rollout |
+//! | `follow` | decides which version a followed Deployment has, and which commit its tool reports for it |
 //! | [`git_host`], [`notification`] | pull requests and commit statuses; messages to chats and webhooks |
 //! | [`report`], [`status_branch`] | what people read about agents, and its files in git |
 //! | `status_reader` | reads the files of a status branch from a repository |
@@ -136,7 +137,7 @@
 //! | How do people stop Serin without git? | `api/switches.rs`, then `rollout/rules/veto.rs` and `suspended` in `rollout/engine.rs` |
 //! | What does `preset: safe` mean? | `api/preset.rs` |
 //! | What does a `workloadRef` add to an agent? | `api/workload/deployment.rs` |
-//! | What do a restart and a floating tag mean for a followed Deployment? | `reconcile/follow/identity.rs`, `rollout/rules/floating_tags.rs` and `rollout/writes/pod_template.rs` |
+//! | What do a restart and a floating tag mean for a followed Deployment? | `follow/identity.rs`, `rollout/rules/floating_tags.rs` and `rollout/writes/pod_template.rs` |
 //! | Which objects around a Deployment cause a warning? | `api/neighbours` |
 //! | Which commit has Flux or Argo CD deployed? | `api/deploy_tool/status.rs`, then `reconcile/follow/tool.rs` |
 //! | How does the other tool learn the verdict? | `rollout/status/released.rs`, then `cli/wait/in_cluster.rs` |
@@ -208,6 +209,7 @@ pub mod decision;
 mod render;
 mod blame;
 pub mod rollout;
+mod follow;
 pub mod git_host;
 pub mod notification;
 pub mod report;

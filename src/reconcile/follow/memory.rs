@@ -6,9 +6,9 @@ use std::ops::Range;
 use jiff::{SignedDuration, Timestamp};
 use parking_lot::Mutex;
 
-use super::assess::UnrecordedChange;
 use super::history::RevertPaths;
 use crate::api::duration::after;
+use crate::follow::assess::UnrecordedChange;
 use crate::git::RepositoryError;
 use crate::ids::{AgentKey, CommitSha, TreePath};
 use crate::reconcile::sources::{LoadedCommit, Source};

@@ -1,4 +1,4 @@
-//! The part of a pass that follows a Deployment of another tool.
+//! The part of a pass that follows a Deployment of another tool. The module `follow` decides.
 //!
 //! It gives the manifest the live version, and finds the commit that has made that version. It
 //! writes nothing: the pass applies the manifest, and the engine stores the record with its state.
@@ -9,13 +9,9 @@
 //! | `history` | reads the commits to `revertPaths` |
 //! | `tool` | resolves the revisions of Flux and Argo CD to those commits |
 //! | `memory` | keeps what the next pass need not read again, and times the settling |
-//! | `identity` | decides which version the template is, whatever restarts it has had |
-//! | `assess` | decides what that version means |
 //! | `orphan` | deletes a stable Deployment without an agent. This is the only write |
 
-mod assess;
 pub(crate) mod history;
-mod identity;
 pub(crate) mod live;
 pub(super) mod memory;
 pub(super) mod orphan;
@@ -30,6 +26,9 @@ use super::{Controller, NextTasks, PassError, Task, all_of};
 use crate::api::version::Version;
 use crate::api::workload::{deployment_keys, followed_deployment, revert_paths};
 use crate::blame::LiveChange;
+use crate::follow::assess::{DeployState, FollowInput, HistoryFinding, HistorySearch, JoinedAgent, assess};
+use crate::follow::identity;
+use crate::follow::tool_report::ToolReport;
 use crate::git::RepositoryError;
 use crate::manifest::workload::followed::running_version;
 use crate::object::Object;
@@ -38,7 +37,6 @@ use crate::rollout::Deployment;
 use crate::rollout::input::deployed::DeployUpdate;
 use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::writes::adoption::is_earlier_stable;
-use assess::{DeployState, HistoryFinding, HistorySearch, JoinedAgent, Sighting, ToolReport, assess};
 use history::RevertPaths;
 use tool::ToolReader;
 
@@ -82,7 +80,7 @@ impl Controller {
             Some(deployment) => joined.map(|joined| identity::identified(joined, deployment, live, state)),
             None => joined,
         };
-        let mut seen = Sighting {
+        let mut seen = FollowInput {
             manifest: &manifest,
             live,
             state,
@@ -123,10 +121,10 @@ impl Controller {
         Ok(self.go_on_with(deploy_state, &seen, source))
     }
 
-    /// See [`Sighting::settles_at`]. An urgent change waits only for the fetch of its commit.
+    /// See [`FollowInput::settles_at`]. An urgent change waits only for the fetch of its commit.
     async fn settles_at(
         &self,
-        seen: &Sighting<'_>,
+        seen: &FollowInput<'_>,
         source: &Source,
         loaded: &LoadedCommit,
     ) -> Result<Option<Timestamp>, PassError> {
@@ -147,7 +145,7 @@ impl Controller {
     }
 
     /// What the rest of the pass gets in each state, and which tasks come after it.
-    fn go_on_with(&self, deploy_state: DeployState, seen: &Sighting<'_>, source: &Source) -> Followed {
+    fn go_on_with(&self, deploy_state: DeployState, seen: &FollowInput<'_>, source: &Source) -> Followed {
         let again = Task::Agent(seen.manifest.agent_key());
         let mut next = NextTasks::default();
         // No watch shows the objects of Flux and Argo CD. A read that has worked before is retried.
@@ -181,7 +179,11 @@ impl Controller {
         }
     }
 
-    async fn search_history(&self, seen: &Sighting<'_>, paths: &RevertPaths<'_>) -> Result<HistoryFinding, PassError> {
+    async fn search_history(
+        &self,
+        seen: &FollowInput<'_>,
+        paths: &RevertPaths<'_>,
+    ) -> Result<HistoryFinding, PassError> {
         Ok(match seen.history_search() {
             HistorySearch::Nothing => HistoryFinding::NotSearched,
             HistorySearch::Revert => match paths.history(&seen.before).await?.first_revert() {

@@ -6,13 +6,13 @@
 
 use std::collections::BTreeSet;
 
-use super::assess::ToolReport;
 use super::history::{MAX_COMMITS, RevertPaths};
 use super::live::applier_of;
 use crate::api::deploy_tool::{DeployTool, ToolRevision, ToolStatus};
 use crate::api::names::REVISION_ANNOTATION;
 use crate::blame::CommitEdit;
 use crate::cluster::ClusterReader;
+use crate::follow::tool_report::ToolReport;
 use crate::git::{LastChange, RepositoryError};
 use crate::ids::CommitSha;
 use crate::object::Object;

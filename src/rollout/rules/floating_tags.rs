@@ -3,7 +3,7 @@
 //! Serin never talks to a registry: it reads the digests that pods report. A new template starts
 //! from its tags, and its first pod decides. After a restart, a *pull* shows where the tags point
 //! now. It is one gated pod in the candidate's Deployment, without a rollout. If it reports another
-//! digest, `reconcile/follow/identity.rs` makes that a new version. `writes/pod_template.rs`
+//! digest, `follow/identity.rs` makes that a new version. `writes/pod_template.rs`
 //! decides when a Deployment gets its digests.
 
 use crate::api::workload::{ImagePins, floating_tags, has_pulled};

@@ -2,7 +2,7 @@
 //!
 //! A *change* is a commit that changes the `revertPaths` of the agent. The *tool* is whatever
 //! applies the Deployment. Flux, Argo CD and the annotation `serin.dev/revision` report its commit;
-//! plain `helm upgrade` does not. `reconcile/follow/assess.rs` decides each field. The record
+//! plain `helm upgrade` does not. `follow/assess.rs` decides each field. The record
 //! stays as it is while a change settles, and while the agent is suspended.
 //!
 //! For example, with a tool that reports commits, the change A is promoted, B fails, and R reverts

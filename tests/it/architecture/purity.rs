@@ -22,6 +22,7 @@ const PURE: &[&str] = &[
     "workload",
     "decision",
     "rollout",
+    "follow",
     "report",
     "status_branch",
     "released/api",
@@ -44,7 +45,6 @@ const PURE: &[&str] = &[
     "git/message",
     "git/revision",
     "git_host/status",
-    "reconcile/follow/assess",
     "reconcile/leader/lease",
 ];
 

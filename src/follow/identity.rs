@@ -51,7 +51,7 @@ enum KnownAs {
 
 /// The `joined` manifest with the version that its `deployment` stands for. `live` is the agent in
 /// the cluster.
-pub(super) fn identified(
+pub(crate) fn identified(
     mut joined: Object,
     deployment: &Object,
     live: Option<&Object>,

@@ -1,0 +1,11 @@
+//! Decides what the live state of a followed Deployment means. `reconcile/follow` reads it. Pure.
+//!
+//! | File | Decides |
+//! |---|---|
+//! | `identity` | which version the template is, whatever restarts it has had |
+//! | `tool_report` | which revision the deployment tool names for that version |
+//! | `assess` | whether the version is stable, on trial or reverted, and what to record |
+
+pub(crate) mod assess;
+pub(crate) mod identity;
+pub(crate) mod tool_report;

@@ -1,0 +1,109 @@
+//! Resolves what a deployment tool reports to the revision of the live version.
+//!
+//! Tools do not change their report and the Deployment at the same moment:
+//!
+//! * A pipeline can annotate the Deployment after it has changed the template.
+//! * Flux names the commit of an artifact only after its health checks.
+//! * `helm rollback` keeps the annotation of the release that it undoes.
+
+use std::collections::BTreeSet;
+
+use crate::ids::CommitSha;
+use crate::rollout::state::followed::{DeployRecord, DeployedVersion, LastChanges};
+
+/// What the tool that applies the Deployment reports.
+#[derive(Default)]
+pub(crate) struct ToolReport {
+    /// The commit that it has begun to apply.
+    pub(crate) attempted: Option<CommitSha>,
+    /// The last commit to `revertPaths` that it has completely applied.
+    pub(crate) applied: Option<CommitSha>,
+    /// All revisions that Flux or Argo CD has begun to apply.
+    pub(crate) revisions: BTreeSet<String>,
+    /// The attempted revisions that are no commits of the branch.
+    pub(crate) foreign: BTreeSet<String>,
+    /// The completely applied revisions that are no commits of the branch.
+    pub(crate) foreign_applied: BTreeSet<String>,
+    /// See [`LastChanges::unconfirmed`].
+    pub(crate) unconfirmed: Option<String>,
+    /// See [`LastChanges::overtaken`]. `None`: the recorded ones stay.
+    pub(crate) overtaken: Option<Vec<CommitSha>>,
+    /// Whether this is from an annotation on the Deployment, and not from Flux or Argo CD.
+    pub(crate) is_annotation: bool,
+}
+
+/// How the live version relates to the recorded one.
+#[derive(Clone, Copy)]
+pub(super) enum DeployChange<'a> {
+    Unchanged(&'a DeployedVersion),
+    ToStable,
+    ToCandidate,
+}
+
+/// The revision behind the live version. `foreign` has the revisions of other sources.
+pub(super) enum ResolvedRevision {
+    /// The tool was applying this commit.
+    Known { commit: CommitSha, foreign: BTreeSet<String> },
+    /// The tool still names the commit of the previous version. A later report can correct that.
+    Pending { foreign: BTreeSet<String> },
+    /// The tool names only revisions that are no commits, such as a chart version.
+    Foreign(BTreeSet<String>),
+    /// The tool names no revision.
+    Unknown,
+}
+
+impl ResolvedRevision {
+    fn of(commit: Option<&CommitSha>, foreign: &BTreeSet<String>) -> Self {
+        match commit {
+            Some(commit) => Self::Known { commit: commit.clone(), foreign: foreign.clone() },
+            None if foreign.is_empty() => Self::Unknown,
+            None => Self::Foreign(foreign.clone()),
+        }
+    }
+}
+
+impl ToolReport {
+    /// The revision of the live version. `before` is the record of the last pass.
+    pub(super) fn resolve(&self, change: DeployChange<'_>, before: &DeployRecord) -> ResolvedRevision {
+        let is_outdated = match change {
+            DeployChange::Unchanged(known) if !self.corrects(known, before) => {
+                return ResolvedRevision::of(known.revision.as_ref(), &known.foreign);
+            }
+            DeployChange::Unchanged(_) => false,
+            DeployChange::ToStable => self.attempted.as_ref() == before.revision() || self.is_annotation_late(before),
+            DeployChange::ToCandidate => self.is_annotation_late(before),
+        };
+        match ResolvedRevision::of(self.attempted.as_ref(), &self.foreign) {
+            ResolvedRevision::Known { foreign, .. } if is_outdated => ResolvedRevision::Pending { foreign },
+            resolved => resolved,
+        }
+    }
+
+    /// How far git and the tool have come. `pushed` is the last change on the branch.
+    pub(super) fn changes(&self, before: &LastChanges, pushed: Option<CommitSha>) -> LastChanges {
+        let applied = self.applied.clone().or_else(|| before.applied.clone());
+        let unconfirmed = if applied == pushed { None } else { self.unconfirmed.clone() };
+        let overtaken = self.overtaken.as_ref().unwrap_or(&before.overtaken).clone();
+        LastChanges { pushed, applied, unconfirmed, overtaken }
+    }
+
+    /// Whether this report says more about a `known` version than the one that came with it.
+    fn corrects(&self, known: &DeployedVersion, before: &DeployRecord) -> bool {
+        let is_unexplained = known.commit.is_none() && (known.revision.is_none() || !has_unproven_change(before));
+        let is_new_annotation = self.is_annotation && self.applied != before.changes.applied;
+        let resolves_artifact = self.foreign.len() < known.foreign.len() && known.foreign.is_subset(&self.revisions);
+        is_new_annotation && is_unexplained || resolves_artifact
+    }
+
+    /// Whether the annotation still names the commit of the previous, unproven version.
+    fn is_annotation_late(&self, before: &DeployRecord) -> bool {
+        let is_unchanged = self.applied == before.changes.applied
+            && before.revision().is_none_or(|revision| self.attempted.as_ref() == Some(revision));
+        self.is_annotation && is_unchanged && has_unproven_change(before)
+    }
+}
+
+/// Whether the tool has reported a change that stable lacks.
+fn has_unproven_change(record: &DeployRecord) -> bool {
+    record.changes.applied != record.stable.applied
+}
