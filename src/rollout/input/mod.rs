@@ -1,6 +1,7 @@
 //! The observations about one agent. `world` has the objects as `reconcile` has read them, and
 //! `context` has them parsed, with all references resolved.
 
+pub(crate) mod canary;
 pub(crate) mod context;
 pub(crate) mod deployed;
 pub(crate) mod deployment;

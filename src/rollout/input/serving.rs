@@ -100,7 +100,10 @@ impl AgentContext<'_> {
     pub(crate) fn occasion(&self, rollout: Option<&ActiveRollout>) -> String {
         let version = &self.candidate.as_ref().unwrap_or(&self.stable).digest;
         let cause = rollout.map_or(version.as_str(), |rollout| rollout.id.as_str());
-        format!("{cause}/{}", self.last_restart(AgentSide::Stable).unwrap_or_default())
+        match self.last_restart(AgentSide::Stable) {
+            Some(restart) => format!("{cause}/{restart}"),
+            None => format!("{cause}/"),
+        }
     }
 
     /// The index of the first pause without a duration, from the current step on.

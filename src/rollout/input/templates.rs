@@ -7,7 +7,7 @@ use super::deployed::{DeployUpdate, VersionOrigin};
 use super::pod::{Pod, PodState};
 use crate::api::names::{RESTART_ANNOTATION, VERSION_ANNOTATION};
 use crate::api::workload::deployment_keys;
-use crate::rollout::state::pods::OriginalIdentity;
+use crate::rollout::state::restart::RestartId;
 use crate::workload::AgentSide;
 
 impl<'a> AgentContext<'a> {
@@ -25,26 +25,14 @@ impl<'a> AgentContext<'a> {
         deployment.map_or(&Value::Null, |live| &live.spec()["template"])
     }
 
-    /// The next value of `RunningVersion::original`.
-    pub(crate) fn original_identity(&self) -> Option<OriginalIdentity> {
-        if !self.safeguards.maintains_stable {
-            return None;
-        }
-        let before = self.state.pods.running.original.clone();
-        let Some(live) = &self.world.other_tool.as_ref()?.deployment else { return before };
-        let uid = live.text("/metadata/uid")?.to_owned();
-        let is_recreated = before.is_some_and(|before| before.is_recreated || before.uid != uid);
-        Some(OriginalIdentity { uid, is_recreated })
-    }
-
     /// Whether the other tool has just applied a version that the spec does not have yet.
     pub(crate) fn is_settling(&self) -> bool {
         matches!(self.world.version_origin, VersionOrigin::Cluster(DeployUpdate::Settling))
     }
 
     /// Identifies the last restart that Serin has passed on to a version.
-    pub(crate) fn last_restart(&self, side: AgentSide) -> Option<&'a str> {
-        self.live_template(side)["metadata"]["annotations"][RESTART_ANNOTATION].as_str()
+    pub(crate) fn last_restart(&self, side: AgentSide) -> Option<RestartId> {
+        RestartId::read(self.live_template(side)["metadata"]["annotations"][RESTART_ANNOTATION].as_str()?)
     }
 
     /// The pods of a version, without those that a restart or another candidate replaces.

@@ -7,18 +7,14 @@
 //! decides when a Deployment gets its digests.
 
 use crate::api::workload::{ImagePins, floating_tags, has_pulled};
-use crate::ids::Digest;
-use crate::object::short_hash;
+use crate::rollout::input::canary::{CanaryPurpose, PullId};
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::pod::{Pod, created};
 use crate::rollout::input::version::AgentVersion;
 use crate::rollout::state::active::Phase;
-use crate::rollout::state::images::{ImageRecord, PulledTags};
+use crate::rollout::state::images::{ImageRecord, PullCause, PulledTags};
 use crate::rollout::state::recorded::RolloutState;
 use crate::workload::AgentSide;
-
-/// How the version of a pull begins. No rollout has such a version, so its gate never opens.
-const PULL_PREFIX: &str = "pull-";
 
 /// The record for the next `state`.
 pub(super) fn next(agent: &AgentContext<'_>, state: &RolloutState) -> ImageRecord {
@@ -35,7 +31,7 @@ pub(super) fn next(agent: &AgentContext<'_>, state: &RolloutState) -> ImageRecor
     let unresolved = deployed(agent).written.unresolved_digest(namespace);
     record.pulled.take_if(|pulled| pulled.version != unresolved);
     if let Some(digests) = result_of_pull(agent, &record) {
-        record.restart = last_restart(agent);
+        record.pulled_after = pull_cause(agent);
         record.pulled = Some(PulledTags { version: unresolved, digests });
     }
     learn(agent, AgentSide::Stable, &agent.stable, &mut record);
@@ -59,35 +55,34 @@ pub(super) fn next(agent: &AgentContext<'_>, state: &RolloutState) -> ImageRecor
 /// Whether the tags have not been pulled since the last restart. Without a known digest, a pull
 /// could not tell a new image from the rejected or the stable one.
 pub(crate) fn awaits_pull(agent: &AgentContext<'_>, record: &ImageRecord) -> bool {
-    if !agent.safeguards.maintains_stable || record.restart == last_restart(agent) {
+    if !agent.safeguards.maintains_stable || record.pulled_after == pull_cause(agent) {
         return false;
     }
     let known = record.run_by(&deployed(agent).written, &agent.key.namespace);
     floating_tags(agent.deployed_template()).into_iter().any(|tag| known.has(tag))
 }
 
-/// The version of the pod that pulls the tags now, for an agent without a rollout.
-pub(crate) fn due_pull(agent: &AgentContext<'_>, record: &ImageRecord) -> Option<AgentVersion> {
-    let is_free = agent.candidate_deployment.is_none() || has_pull(agent);
+/// The pull that is due, for an agent without a rollout.
+pub(crate) fn due_pull(agent: &AgentContext<'_>, record: &ImageRecord) -> Option<PullId> {
+    let is_free = agent.canary_purpose() != Some(CanaryPurpose::Rollout);
     if !is_free || !agent.is_synced() || agent.is_settling() || agent.is_switched_off() || !awaits_pull(agent, record) {
         return None;
     }
-    let mut version = deployed(agent).clone();
+    let version = deployed(agent);
     // The rollout of a retried version pulls the tags itself.
     let may_start = agent.candidate.is_some() && agent.state.rejection(&version.digest).is_none();
     if may_start && !floating_tags(&version.written.pod_template()).is_empty() {
         return None;
     }
-    let id = short_hash(format!("{}/{}", version.digest, last_restart(agent)).as_bytes());
-    version.digest = Digest::new(format!("{PULL_PREFIX}{id}"));
-    version.written = version.written.with_tags_of(agent.deployed_template());
-    Some(version)
+    Some(PullId::new(&version.digest, pull_cause(agent)))
 }
 
-/// Whether the candidate's Deployment is that of a pull.
-pub(crate) fn has_pull(agent: &AgentContext<'_>) -> bool {
-    let version = agent.candidate_deployment.as_ref().and_then(|deployment| deployment.digest.as_ref());
-    version.is_some_and(|version| version.as_str().starts_with(PULL_PREFIX))
+/// What the canary Deployment runs for a `pull`: the deployed version with its tags.
+pub(crate) fn version_of_pull(agent: &AgentContext<'_>, pull: &PullId) -> AgentVersion {
+    let mut version = deployed(agent).clone();
+    version.digest = pull.to_annotation();
+    version.written = version.written.with_tags_of(agent.deployed_template());
+    version
 }
 
 /// Whether a `pod` is known to run the images that the first pod of its version has pulled.
@@ -106,16 +101,18 @@ fn deployed<'a>(agent: &'a AgentContext<'_>) -> &'a AgentVersion {
 }
 
 /// Registries delete images that have lost their tag. So a failed pull counts as a restart.
-fn last_restart(agent: &AgentContext<'_>) -> String {
-    let restart = agent.last_restart(AgentSide::Stable).unwrap_or_default();
-    let has_lost_image = agent.pods_of(AgentSide::Stable).any(|pod| pod.failed_pull().is_some());
-    if has_lost_image { format!("{restart}-lost") } else { restart.to_owned() }
+fn pull_cause(agent: &AgentContext<'_>) -> PullCause {
+    let restart = agent.last_restart(AgentSide::Stable);
+    if agent.pods_of(AgentSide::Stable).any(|pod| pod.failed_pull().is_some()) {
+        return PullCause::LostImage(restart);
+    }
+    restart.map_or(PullCause::None, PullCause::Restart)
 }
 
 /// A moved image of an init container counts at once, because it may keep the others from starting.
 fn result_of_pull(agent: &AgentContext<'_>, record: &ImageRecord) -> Option<ImagePins> {
     let pull = due_pull(agent, record)?;
-    if agent.candidate_deployment.as_ref()?.digest != Some(pull.digest) {
+    if agent.canary_purpose()? != CanaryPurpose::Pull(pull) {
         return None;
     }
     let template = agent.live_template(AgentSide::Candidate);
@@ -135,7 +132,7 @@ fn start_from_tags(agent: &AgentContext<'_>, candidate: &AgentVersion, record: &
         pulled.digests = pulled.digests.clone().filtered(|tag| !tags.contains(tag));
     }
     if !tags.is_empty() {
-        record.restart = last_restart(agent);
+        record.pulled_after = pull_cause(agent);
     }
 }
 

@@ -10,6 +10,7 @@
 //! | How does an emergency abort work? | `veto` |
 //! | Which steps does a hotfix or a takeover skip? | `step_selection` |
 //! | Does stable still answer? Does a first version pass? | `stable_tests` |
+//! | When do the pods of a followed Deployment restart? | `restarts` |
 //! | Which image does a tag such as `latest` stand for? | `floating_tags` |
 //! | When is a step done? | `steps`, with one file for each kind |
 //! | When does an analysis pass? | `steps/analysis`, `background`, `measuring`, `judging`, `conversations` |
@@ -45,6 +46,7 @@ pub(crate) mod pods;
 mod rejection;
 pub(crate) mod remembered;
 pub(crate) mod replicas;
+pub(crate) mod restarts;
 pub(crate) mod rollback;
 pub(crate) mod routes;
 mod settled;

@@ -5,6 +5,7 @@
 //! and gets it back at once if that pod fails. `rollback` has the rules for the way back.
 
 use crate::ids::Weight;
+use crate::rollout::input::canary::CanaryPurpose;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::deployment::Deployment;
 use crate::rollout::input::serving::{Serving, Substitute};
@@ -121,7 +122,7 @@ fn targets_without_rollout(agent: &AgentContext<'_>, record: &PodRecord) -> Depl
     }
     if floating_tags::due_pull(agent, &record.running.images).is_some() {
         targets.candidate = DeploymentTarget::Update { replicas: 1 };
-    } else if floating_tags::has_pull(agent) {
+    } else if let Some(CanaryPurpose::Pull(_)) = agent.canary_purpose() {
         targets.candidate = DeploymentTarget::Delete;
     }
     targets

@@ -25,8 +25,8 @@ use crate::rollout::rules::steps::{self, CandidateFailure, StepOutcome};
 use crate::rollout::rules::veto::{is_emergency, veto};
 use crate::rollout::rules::waiting::{Wait, WaitReason};
 use crate::rollout::rules::{
-    background, floating_tags, on_edit, rejection, replicas, rollback, routes, settled, stable_tests, start, trigger,
-    unmeasured, untold,
+    background, floating_tags, on_edit, rejection, replicas, restarts, rollback, routes, settled, stable_tests, start,
+    trigger, unmeasured, untold,
 };
 use crate::rollout::state::active::{ActiveRollout, Phase, StepProgress};
 use crate::rollout::state::pods::PodRecord;
@@ -108,7 +108,7 @@ pub(crate) fn next(agent: &AgentContext<'_>) -> Transition {
         next.state.background = None;
     }
     expire_pod_record(agent, &mut next.state);
-    next.state.pods.running.original = agent.original_identity();
+    next.state.pods.running.original = restarts::original_identity(agent);
     next.state.pods.running.images = floating_tags::next(agent, &next.state);
     stable_tests::update(agent, &mut next);
     untold::update(agent, &mut next);

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::format::is_default;
+use super::restart::RestartId;
 use crate::api::Version;
 use crate::api::workload::ImagePins;
 use crate::ids::Digest;
@@ -16,12 +17,46 @@ pub(crate) struct ImageRecord {
     /// What the pods of each known version have run for its floating tags.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) pins: BTreeMap<Digest, ImagePins>,
-    /// The last restart after which a pod has pulled the tags.
-    #[serde(skip_serializing_if = "is_default")]
-    pub(crate) restart: String,
+    /// The last event after which a pod has pulled the tags.
+    #[serde(rename = "restart", skip_serializing_if = "is_default")]
+    pub(crate) pulled_after: PullCause,
     /// Dropped when the Deployment gets another template.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) pulled: Option<PulledTags>,
+}
+
+/// An event after which the tags are pulled again.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "String", into = "String")]
+pub(crate) enum PullCause {
+    #[default]
+    None,
+    Restart(RestartId),
+    /// A stable pod cannot pull its image. The value is the last restart before that.
+    LostImage(Option<RestartId>),
+}
+
+/// How the stored text of [`PullCause::LostImage`] ends.
+const LOST: &str = "-lost";
+
+impl From<String> for PullCause {
+    fn from(stored: String) -> Self {
+        match stored.strip_suffix(LOST) {
+            Some(restart) => Self::LostImage(RestartId::read(restart)),
+            None => RestartId::read(&stored).map_or(Self::None, Self::Restart),
+        }
+    }
+}
+
+impl From<PullCause> for String {
+    fn from(cause: PullCause) -> Self {
+        match cause {
+            PullCause::None => Self::new(),
+            PullCause::Restart(restart) => restart.to_string(),
+            PullCause::LostImage(None) => LOST.to_owned(),
+            PullCause::LostImage(Some(restart)) => format!("{restart}{LOST}"),
+        }
+    }
 }
 
 /// Where the tags pointed after a restart.
@@ -52,5 +87,24 @@ impl ImageRecord {
     pub(crate) fn moved_tag(&self, stable: &Version, candidate: &Version, namespace: &str) -> Option<String> {
         let of_candidate = self.pins_of(&candidate.digest(namespace)).or(self.pulled_for(candidate, namespace));
         of_candidate.moved_in(&self.run_by(stable, namespace)).map(str::to_owned)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_cause_keeps_the_text_that_0_5_0_stored() {
+        let restart = RestartId::read("1f-2e");
+        for (stored, cause) in [
+            ("", PullCause::None),
+            ("1f-2e", PullCause::Restart(restart.clone().unwrap())),
+            ("-lost", PullCause::LostImage(None)),
+            ("1f-2e-lost", PullCause::LostImage(restart)),
+        ] {
+            assert_eq!(PullCause::from(stored.to_owned()), cause);
+            assert_eq!(String::from(cause), stored);
+        }
     }
 }

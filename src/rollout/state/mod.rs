@@ -21,6 +21,7 @@ pub(crate) mod pairwise;
 pub(crate) mod pods;
 pub(crate) mod recorded;
 pub(crate) mod releases;
+pub(crate) mod restart;
 pub(crate) mod routing;
 pub(crate) mod side_records;
 pub(crate) mod stability;

@@ -9,6 +9,7 @@ use crate::api::duration::elapsed;
 use crate::rollout::state::first_test::FirstTest;
 use crate::rollout::state::format::is_default;
 use crate::rollout::state::images::ImageRecord;
+use crate::rollout::state::restart::OriginalIdentity;
 use crate::rollout::state::stability::{Instability, Stability};
 use crate::rollout::state::stable_check::StableCheck;
 
@@ -92,15 +93,6 @@ pub(crate) struct RunningVersion {
     pub(crate) first_test: Option<Box<FirstTest>>,
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) original: Option<OriginalIdentity>,
-}
-
-/// The Deployment of the other tool. A reinstallation would replace its pods, so it is a restart.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub(crate) struct OriginalIdentity {
-    pub(crate) uid: String,
-    /// Whether Serin has seen it with another uid.
-    pub(crate) is_recreated: bool,
 }
 
 /// When a candidate that was isolated has joined the Service.

@@ -9,11 +9,11 @@ use crate::api::conditions::{ConditionType, Reason};
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::deployed::{DeployUpdate, ReleaseId, VersionOrigin};
 use crate::rollout::rules::floating_tags::awaits_pull;
+use crate::rollout::rules::restarts;
 use crate::rollout::rules::stable_tests::is_pending_after_restart;
 use crate::rollout::rules::transition::Transition;
 use crate::rollout::rules::waiting::WaitReason;
 use crate::rollout::state::active::Phase;
-use crate::rollout::writes::pod_template::is_restart_due;
 
 const KIND: ConditionType = ConditionType::Released;
 
@@ -42,7 +42,7 @@ fn verdict(agent: &AgentContext<'_>, next: &Transition) -> (Reason, String) {
         return pending(JUST_CHANGED);
     }
     // The result of a pull becomes a version only in the next pass.
-    if is_restart_due(agent) || awaits_pull(agent, &agent.state.pods.running.images) && !agent.is_switched_off() {
+    if restarts::is_due(agent) || awaits_pull(agent, &agent.state.pods.running.images) && !agent.is_switched_off() {
         return pending("Serin is processing a restart");
     }
     if matches!(agent.world.version_origin, VersionOrigin::Cluster(DeployUpdate::Record { is_retried: true, .. })) {

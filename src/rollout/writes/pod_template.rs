@@ -4,10 +4,11 @@
 use serde_json::Value;
 
 use crate::api::names::{PORT_ANNOTATION, RESTART_ANNOTATION};
-use crate::api::workload::{ImagePins, RestartMarkers, Workload, has_traffic_gate, pod_source};
-use crate::object::{Object, short_hash};
+use crate::api::workload::{ImagePins, has_traffic_gate};
+use crate::object::Object;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::version::AgentVersion;
+use crate::rollout::rules::restarts;
 use crate::rollout::state::images::ImageRecord;
 use crate::workload::AgentSide;
 
@@ -25,8 +26,8 @@ pub(super) fn complete(
     let mut template = deployment.spec()["template"].clone();
     let live = agent.live_template(side);
     let keeps_version = agent.deployment(side).is_some_and(|live| live.digest.as_ref() == Some(&version.digest));
-    if let Some(restart) = restart(agent, side) {
-        template["metadata"]["annotations"][RESTART_ANNOTATION] = restart.into();
+    if let Some(restart) = restarts::desired(agent, side) {
+        template["metadata"]["annotations"][RESTART_ANNOTATION] = restart.to_string().into();
     }
     if keeps_version && agent.cut_off(side).is_some() {
         // The pods still listen on their own port.
@@ -41,35 +42,6 @@ pub(super) fn complete(
         pins.filtered(|tag| pinned.has(tag)).or(pinned).pin(&mut template);
     }
     deployment.set(&["spec", "template"], template);
-}
-
-/// Whether stable has yet to get the last restart of the other tool's Deployment.
-pub(crate) fn is_restart_due(agent: &AgentContext<'_>) -> bool {
-    let side = AgentSide::Stable;
-    agent.safeguards.maintains_stable && restart(agent, side).as_deref() != agent.last_restart(side)
-}
-
-/// The value of [`RESTART_ANNOTATION`]. It stays if a tool removes the markers again, as Flux does.
-fn restart(agent: &AgentContext<'_>, side: AgentSide) -> Option<String> {
-    let before = agent.last_restart(side);
-    let markers = RestartMarkers::of(agent.deployed_template()).digest();
-    if let Some(original) = agent.original_identity().filter(|original| original.is_recreated) {
-        let installation = short_hash(original.uid.as_bytes());
-        return Some(match (markers, before) {
-            (Some(markers), _) => format!("{installation}-{markers}"),
-            (None, Some(before)) if before.starts_with(&installation) => before.to_owned(),
-            (None, _) => installation,
-        });
-    }
-    let Some(restart) = markers else { return before.map(str::to_owned) };
-    // Serin 0.4.0 has made this restart a version, and an upgrade must replace no pod.
-    let of_stable = pod_source(&agent.world.agent).template().map(Workload::template);
-    let of_candidate = agent.candidate.as_ref().map(|candidate| candidate.written.pod_template());
-    let is_in_version = of_stable
-        .iter()
-        .chain(&of_candidate)
-        .any(|template| RestartMarkers::of(template).digest().as_ref() == Some(&restart));
-    (before.is_some() || !is_in_version).then_some(restart)
 }
 
 /// Whether two templates of one version differ.

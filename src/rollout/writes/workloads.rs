@@ -234,6 +234,7 @@ impl Workloads<'_> {
     fn update_candidate(&mut self, state: &RolloutState, name: &str, replicas: u32) -> Needed {
         let rollout = state.active.as_ref();
         let pull = floating_tags::due_pull(self.agent, &state.pods.running.images);
+        let pull = pull.map(|pull| floating_tags::version_of_pull(self.agent, &pull));
         let version = match rollout.map(|rollout| &rollout.phase) {
             // The commit of the promotion has moved the candidate into the spec.
             Some(Phase::Promoting) => Some(&self.agent.stable),

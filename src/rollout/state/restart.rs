@@ -1,0 +1,59 @@
+//! The restarts of a Deployment that another tool applies. `rules/restarts.rs` decides them.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use crate::object::short_hash;
+
+/// Identifies a restart. Pods have its text in an annotation, so another text would replace them.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct RestartId(String);
+
+/// What has restarted the pods. `markers` is the digest of the restart markers in the template.
+#[derive(Clone, Copy)]
+pub(crate) enum RestartCause<'a> {
+    Markers(&'a str),
+    /// The Deployment was created again with this `uid`.
+    Reinstallation {
+        uid: &'a str,
+        markers: Option<&'a str>,
+    },
+}
+
+impl RestartId {
+    pub(crate) fn new(cause: RestartCause<'_>) -> Self {
+        Self(match cause {
+            RestartCause::Markers(markers) => markers.to_owned(),
+            RestartCause::Reinstallation { uid, markers: None } => short_hash(uid.as_bytes()),
+            RestartCause::Reinstallation { uid, markers: Some(markers) } => {
+                format!("{}-{markers}", short_hash(uid.as_bytes()))
+            }
+        })
+    }
+
+    /// Reads a stored text. `None`: it is empty.
+    pub(crate) fn read(text: &str) -> Option<Self> {
+        (!text.is_empty()).then(|| Self(text.to_owned()))
+    }
+
+    /// Whether it is the reinstallation with this `uid`, or a later restart.
+    pub(crate) fn is_of_installation(&self, uid: &str) -> bool {
+        self.0.starts_with(&short_hash(uid.as_bytes()))
+    }
+}
+
+impl fmt::Display for RestartId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+/// The Deployment of the other tool. A reinstallation would replace its pods, so it is a restart.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct OriginalIdentity {
+    pub(crate) uid: String,
+    /// Whether Serin has seen it with another uid.
+    pub(crate) is_recreated: bool,
+}
