@@ -1,6 +1,6 @@
 //! The fields that tools write into a pod template only to restart its pods.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
@@ -9,12 +9,15 @@ use crate::object::short_hash;
 /// The end of the annotations of `kubectl rollout restart` and of the Vault Secrets Operator.
 const RESTARTED_AT: &str = "/restartedAt";
 
+/// Reloader's annotation. Its JSON names the last object that has changed.
+const RELOADED_FROM: &str = "reloader.stakater.com/last-reloaded-from";
+
 /// How the annotations of other tools begin. Some end with the name of a Secret.
 const ANNOTATION_PREFIXES: [&str; 6] = [
     "cattle.io/timestamp",
     "keel.sh/update-time",
     "operator.1password.io/last-restarted",
-    "reloader.stakater.com/last-reloaded-from",
+    RELOADED_FROM,
     "secrets.doppler.com/secretsupdate",
     "secrets.infisical.com/managed-secret",
 ];
@@ -68,6 +71,21 @@ impl RestartMarkers {
         Some(short_hash(json!([self.annotations, variables]).to_string().as_bytes()))
     }
 
+    /// A hash of each marker.
+    pub(crate) fn hashes(&self) -> BTreeSet<String> {
+        let annotations = self.annotations.iter().map(|annotation| json!(annotation));
+        let variables = self.variables.iter().map(|variable| variable.entry.clone());
+        annotations.chain(variables).map(|marker| short_hash(marker.to_string().as_bytes())).collect()
+    }
+
+    /// Drops the markers that Reloader has written for this ConfigMap.
+    pub(crate) fn ignore_config_map(&mut self, name: &str) {
+        let words = Vec::from_iter(name.split(['-', '.']).filter(|word| !word.is_empty()));
+        let ignored = format!("STAKATER_{}_CONFIGMAP", words.join("_").to_uppercase());
+        self.variables.retain(|variable| variable.entry["name"] != ignored);
+        self.annotations.retain(|key, value| key != RELOADED_FROM || !is_reload_of_config_map(value, name));
+    }
+
     /// Removes all markers, and the fields that only they have filled.
     pub(crate) fn remove_from(template: &mut Value) {
         if let Some(Value::Object(metadata)) = template.get_mut("metadata")
@@ -104,6 +122,13 @@ impl RestartMarkers {
 
 fn app_containers(template: &mut Value) -> impl Iterator<Item = &mut Value> {
     template.pointer_mut("/spec/containers").and_then(Value::as_array_mut).into_iter().flatten()
+}
+
+fn is_reload_of_config_map(annotation: &Value, name: &str) -> bool {
+    let source: Value = serde_json::from_str(annotation.as_str().unwrap_or_default()).unwrap_or_default();
+    // The key depends on the version of Reloader.
+    let kind = source["type"].as_str().or(source["kind"].as_str()).unwrap_or_default();
+    kind.eq_ignore_ascii_case("ConfigMap") && source["name"] == name
 }
 
 fn is_marker_annotation(name: &str) -> bool {

@@ -2,7 +2,7 @@
 
 use crate::api::workload::{RestartMarkers, Workload, pod_source};
 use crate::rollout::input::context::AgentContext;
-use crate::rollout::state::restart::{OriginalIdentity, RestartCause, RestartId};
+use crate::rollout::state::restart::{OriginalIdentity, RestartCause, RestartId, SeenMarkers};
 use crate::workload::AgentSide;
 
 /// The next value of `RunningVersion::original`.
@@ -14,7 +14,27 @@ pub(super) fn original_identity(agent: &AgentContext<'_>) -> Option<OriginalIden
     let Some(live) = &agent.world.other_tool.as_ref()?.deployment else { return before.cloned() };
     let uid = live.text("/metadata/uid")?.to_owned();
     let is_recreated = before.is_some_and(|before| before.is_recreated || before.uid != uid);
-    Some(OriginalIdentity { uid, is_recreated })
+    let markers = seen_markers(agent, before.and_then(|before| before.markers.as_ref()));
+    Some(OriginalIdentity { uid, is_recreated, markers })
+}
+
+/// A new marker is a restart, unless it is about a ConfigMap that the pods read from a copy.
+fn seen_markers(agent: &AgentContext<'_>, before: Option<&SeenMarkers>) -> Option<SeenMarkers> {
+    let all = RestartMarkers::of(agent.deployed_template());
+    let of_all = all.digest()?;
+    let mut relevant = all.clone();
+    let versions = agent.candidate.iter().chain([&agent.stable]);
+    for copied in versions.filter_map(|version| version.written.content()).flat_map(|content| &content.items) {
+        relevant.ignore_config_map(&copied.name);
+    }
+    let has_stable_all = agent.last_restart(AgentSide::Stable).is_some_and(|restart| restart.is_of_markers(&of_all));
+    let digest = match before {
+        Some(before) if relevant.hashes().is_subset(&before.hashes) => before.digest.clone(),
+        // Earlier releases counted all markers, and an upgrade must replace no pod.
+        None if has_stable_all || is_in_version(agent, &of_all) => Some(of_all),
+        Some(_) | None => relevant.digest(),
+    };
+    Some(SeenMarkers { hashes: all.hashes(), digest })
 }
 
 /// Whether stable has yet to get the last restart.
@@ -26,7 +46,7 @@ pub(crate) fn is_due(agent: &AgentContext<'_>) -> bool {
 pub(crate) fn desired(agent: &AgentContext<'_>, side: AgentSide) -> Option<RestartId> {
     let before = agent.last_restart(side);
     let Some(original) = original_identity(agent) else { return before };
-    let markers = RestartMarkers::of(agent.deployed_template()).digest();
+    let markers = original.markers.and_then(|markers| markers.digest);
     let cause = match markers.as_deref() {
         None if before.as_ref().is_some_and(|before| before.is_of_installation(&original.uid)) => return before,
         markers if original.is_recreated => RestartCause::Reinstallation { uid: &original.uid, markers },

@@ -1,5 +1,6 @@
 //! The restarts of a Deployment that another tool applies. `rules/restarts.rs` decides them.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
@@ -37,6 +38,11 @@ impl RestartId {
         (!text.is_empty()).then(|| Self(text.to_owned()))
     }
 
+    /// Whether the markers with this `digest` have caused it.
+    pub(crate) fn is_of_markers(&self, digest: &str) -> bool {
+        self.0.ends_with(digest)
+    }
+
     /// Whether it is the reinstallation with this `uid`, or a later restart.
     pub(crate) fn is_of_installation(&self, uid: &str) -> bool {
         self.0.starts_with(&short_hash(uid.as_bytes()))
@@ -56,4 +62,16 @@ pub(crate) struct OriginalIdentity {
     pub(crate) uid: String,
     /// Whether Serin has seen it with another uid.
     pub(crate) is_recreated: bool,
+    /// `None`: its template has no restart markers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) markers: Option<SeenMarkers>,
+}
+
+/// The restart markers of a template, so that the next pass can tell which of them are new.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct SeenMarkers {
+    pub(crate) hashes: BTreeSet<String>,
+    /// The digest of the markers at the last restart. `None`: none has restarted the pods.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) digest: Option<String>,
 }
