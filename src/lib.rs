@@ -137,7 +137,7 @@
 //! | How do people stop Serin without git? | `api/switches.rs`, then `rollout/rules/veto.rs` and `suspended` in `rollout/engine.rs` |
 //! | What does `preset: safe` mean? | `api/preset.rs` |
 //! | What does a `workloadRef` add to an agent? | `api/workload/deployment.rs` |
-//! | What do a restart and a floating tag mean for a followed Deployment? | `follow/identity.rs`, `rollout/rules/floating_tags.rs` and `rollout/writes/pod_template.rs` |
+//! | What do a restart and a floating tag mean for a followed Deployment? | `follow/identity.rs`, then `restarts.rs`, `floating_tags.rs` and `pins.rs` in `rollout/rules` |
 //! | Which objects around a Deployment cause a warning? | `api/neighbours` |
 //! | Which commit has Flux or Argo CD deployed? | `api/deploy_tool/status.rs`, then `reconcile/follow/tool.rs` |
 //! | How does the other tool learn the verdict? | `rollout/status/released.rs`, then `cli/wait/in_cluster.rs` |

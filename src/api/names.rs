@@ -150,6 +150,9 @@ pub(crate) const WORKLOAD_LABEL: &str = "serin.dev/agent";
 pub(crate) const PORT_ANNOTATION: &str = "serin.dev/port";
 /// Annotation on the pods of a followed Deployment: identifies its last restart.
 pub(crate) const RESTART_ANNOTATION: &str = "serin.dev/restart";
+/// Annotation on the pods of a followed Deployment: the containers whose `imagePullPolicy` Serin
+/// has changed from `Always` to `IfNotPresent`, separated by commas.
+pub(crate) const PINNED_ANNOTATION: &str = "serin.dev/pinned";
 /// Annotation on the manifests of the objects of a `workloadRef`: the name of the agent. A sync
 /// leaves them to this agent.
 pub(crate) const APPLIED_BY_ANNOTATION: &str = "serin.dev/applied-by";

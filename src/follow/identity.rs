@@ -94,7 +94,7 @@ fn identify(plain: &Version, deployment: &Object, live: Option<&Object>, state: 
     };
     let known = forms.into_iter().filter_map(|form| {
         let version = form.added_to(plain);
-        if images.run_by(&version, namespace).moved_in(&pulled).is_some() {
+        if images.moved(&images.run_by(&version, namespace), &pulled).is_some() {
             return None;
         }
         Some((known_as(form, &version.digest(namespace))?, version))

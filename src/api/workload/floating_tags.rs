@@ -6,14 +6,21 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
+use serde_json::{Value, json};
 
-use super::pod_template::{CONTAINER_LISTS, containers};
+use super::pod_template::{containers, containers_mut, main_container};
 use crate::object::{ImageRef, Object};
 
 /// The digest of each tag, such as `sha256:1f` for `bot:latest`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ImagePins(BTreeMap<String, String>);
+
+/// Two digests for one tag.
+pub(crate) struct DigestDifference<'a> {
+    pub(crate) tag: &'a str,
+    pub(crate) own: &'a str,
+    pub(crate) other: &'a str,
+}
 
 impl ImagePins {
     /// The digests in the image references of a template.
@@ -35,6 +42,26 @@ impl ImagePins {
         Self(containers(template).filter_map(|(_, container)| reported(container)).collect())
     }
 
+    /// The digests that the spec of a `pod` names for the floating tags of this template.
+    pub(crate) fn requested_by(pod: &Object, template: &Value) -> Self {
+        let pod = json!({"spec": pod.spec()});
+        let requested = |container: &Value| {
+            let (_, of_pod) = containers(&pod).find(|(_, of_pod)| of_pod["name"] == container["name"])?;
+            let (_, digest) = of_pod["image"].as_str()?.split_once('@')?;
+            Some((floating_tag(container)?.to_owned(), digest.to_owned()))
+        };
+        Self(containers(template).filter_map(|(_, container)| requested(container)).collect())
+    }
+
+    /// Each tag with its digest.
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.0.iter().map(|(tag, digest)| (tag.as_str(), digest.as_str()))
+    }
+
+    pub(crate) fn get(&self, tag: &str) -> Option<&str> {
+        self.0.get(tag).map(String::as_str)
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
@@ -54,10 +81,10 @@ impl ImagePins {
         self
     }
 
-    /// The first tag for which `other` has another digest.
-    pub(crate) fn moved_in(&self, other: &Self) -> Option<&str> {
-        let moved = self.0.iter().find(|(tag, digest)| other.0.get(*tag).is_some_and(|found| found != *digest));
-        moved.map(|(tag, _)| tag.as_str())
+    /// The tags for which `other` has another digest.
+    pub(crate) fn differences<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = DigestDifference<'a>> {
+        let both = self.iter().filter_map(|(tag, own)| Some(DigestDifference { tag, own, other: other.get(tag)? }));
+        both.filter(|digests| digests.own != digests.other)
     }
 
     /// Adds the digests to the floating tags of a template.
@@ -76,6 +103,23 @@ impl ImagePins {
 
 pub(crate) fn floating_tags(template: &Value) -> BTreeSet<&str> {
     containers(template).filter_map(|(_, container)| floating_tag(container)).collect()
+}
+
+/// The floating tags that are not built with the app, such as `busybox`. The app's own images are
+/// that of the main container, and those with the same tag in the same directory of a registry.
+pub(crate) fn helper_tags(template: &Value) -> BTreeSet<&str> {
+    let main = template.pointer(&main_container(template)).and_then(|main| main["image"].as_str());
+    let main = ImageRef::parse(main.unwrap_or_default());
+    let mut tags = floating_tags(template);
+    tags.retain(|tag| build_of(ImageRef::parse(tag)) != build_of(main));
+    tags
+}
+
+/// The directory and the tag of an image. Docker Hub's official images have no common directory.
+fn build_of(image: ImageRef<'_>) -> (&str, &str) {
+    let repository = short_repository(image);
+    let directory = repository.rsplit_once('/').map_or(repository, |(directory, _)| directory);
+    (directory, if image.tag.is_empty() { "latest" } else { image.tag })
 }
 
 /// Whether a `pod` of this template has pulled all floating tags.
@@ -97,7 +141,7 @@ pub(crate) fn unpinnable_images(template: &Value) -> Vec<String> {
 }
 
 /// The image of a container, if the kubelet asks the registry at each start.
-fn pulled_image(container: &Value) -> Option<&str> {
+pub(super) fn pulled_image(container: &Value) -> Option<&str> {
     let image = container["image"].as_str()?;
     let is_pulled = match container["imagePullPolicy"].as_str() {
         Some(policy) => policy == "Always",
@@ -123,22 +167,31 @@ fn short_repository(image: ImageRef<'_>) -> &str {
 }
 
 fn replace_images(template: &mut Value, replacement: impl Fn(&str) -> Option<String>) {
-    for list in CONTAINER_LISTS {
-        let list = template.pointer_mut(&format!("/spec/{list}")).and_then(Value::as_array_mut);
-        for container in list.into_iter().flatten() {
-            if let Some(image) = pulled_image(container).and_then(&replacement) {
-                container["image"] = image.into();
-            }
+    for container in containers_mut(template) {
+        if let Some(image) = pulled_image(container).and_then(&replacement) {
+            container["image"] = image.into();
         }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
     use crate::object::{Kind, ObjectKey};
+
+    #[test]
+    fn an_image_that_is_built_with_the_app_is_no_helper() {
+        for (main, other, is_helper) in [
+            ("bot:latest", "busybox", true),
+            ("bot:latest", "bot:latest", false),
+            ("host/team/bot:latest", "host/team/migrate", false),
+            ("host/team/bot:1.4", "host/team/busybox", true),
+            ("host/team/bot:latest", "host/other/proxy:latest", true),
+        ] {
+            let template = json!({"spec": {"containers": [{"image": main}], "initContainers": [{"image": other}]}});
+            assert_eq!(helper_tags(&template), BTreeSet::from_iter(is_helper.then_some(other)), "{main} {other}");
+        }
+    }
 
     #[test]
     fn only_a_digest_of_the_same_repository_pins_a_tag() {

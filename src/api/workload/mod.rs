@@ -14,6 +14,7 @@ mod followed;
 mod omnia;
 mod pod_template;
 mod properties;
+mod pull_policy;
 mod restart_markers;
 mod standalone;
 mod strategy;
@@ -31,13 +32,14 @@ pub(crate) use deployment::{
     AGENT_OF_PART, AUTOSCALER_KINDS, MANAGER_OF_PODS, SCALED_NAME, SCALING_KINDS, WORKLOAD, WORKLOAD_KINDS, Workload,
     as_agent, join_image, scaled_deployment, take_image, with_pods_of, with_template_of,
 };
-pub(crate) use floating_tags::{ImagePins, floating_tags, has_pulled, unpinnable_images};
+pub(crate) use floating_tags::{ImagePins, floating_tags, has_pulled, helper_tags, unpinnable_images};
 pub(crate) use followed::{STABLE_SUFFIX, followed_deployment, has_traffic_gate, revert_paths};
 pub(crate) use pod_template::{
     CONTAINER_LISTS, ISTIO_VOLUMES, NO_NODE_FILES, account_of, below_baseline, images_of, main_container,
     rights_on_node, template_in,
 };
 pub(crate) use properties::{Isolation, VersionSource, WorkloadOwner};
+pub(crate) use pull_policy::{CachedContainers, with_original_pull_policy};
 pub(crate) use restart_markers::RestartMarkers;
 pub(crate) use standalone::Standalone;
 pub(crate) use strategy::UpdateLimits;

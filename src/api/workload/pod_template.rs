@@ -37,6 +37,12 @@ pub(super) fn containers(template: &Value) -> impl Iterator<Item = (String, &Val
     CONTAINER_LISTS.into_iter().flat_map(|list| numbered(format!("spec.{list}"), &template["spec"][list]))
 }
 
+pub(super) fn containers_mut(template: &mut Value) -> impl Iterator<Item = &mut Value> {
+    let fields = template.get_mut("spec").and_then(Value::as_object_mut).into_iter().flatten();
+    let lists = fields.filter(|(name, _)| CONTAINER_LISTS.contains(&name.as_str()));
+    lists.filter_map(|(_, list)| list.as_array_mut()).flatten()
+}
+
 fn numbered(path: String, list: &Value) -> impl Iterator<Item = (String, &Value)> {
     list.as_array().into_iter().flatten().enumerate().map(move |(i, item)| (format!("{path}[{i}]"), item))
 }

@@ -353,7 +353,8 @@ fn findings(
     for tag in floating_tags(template) {
         found.push(format!(
             "each new pod pulls {tag}; it is not guarded against a moved tag until the first restart or release, \
-             when Serin pins stable to its digest"
+             when Serin pins stable to its digest. New nodes pull that digest, so let your registry keep untagged images. \
+             With CRI-O, the digest may fit only one CPU architecture"
         ));
     }
     found.extend(pre_stop_note(deployment));

@@ -8,14 +8,14 @@ use serde_json::{Value, json};
 use super::rules::check_part;
 use super::{WorkloadError, choose_service, complete};
 use crate::api::names::{
-    ON_EDIT_ANNOTATION, ON_EDIT_APPLY, PORT_ANNOTATION, RESTART_ANNOTATION, STANDALONE_LABEL, TRACK_LABEL,
-    WORKLOAD_LABEL,
+    ON_EDIT_ANNOTATION, ON_EDIT_APPLY, PINNED_ANNOTATION, PORT_ANNOTATION, RESTART_ANNOTATION, STANDALONE_LABEL,
+    TRACK_LABEL, WORKLOAD_LABEL,
 };
 use crate::api::other_tools::untracked_labels;
 use crate::api::references::read_by_pods;
 use crate::api::version::content::{ContentItem, VersionContent, original_of, references_to_content};
 use crate::api::version::{Edit, OnEdit, Version, annotate_pods, maintains_stable};
-use crate::api::workload::{RestartMarkers, WORKLOAD, as_agent, pod_source};
+use crate::api::workload::{RestartMarkers, WORKLOAD, as_agent, pod_source, with_original_pull_policy};
 use crate::manifest::rules::Rules;
 use crate::manifest::syntax::node::{Content, Node};
 use crate::manifest::syntax::source_text::Position;
@@ -157,10 +157,11 @@ pub(crate) fn serves_pods_of(object: &Object, deployment: &Object) -> bool {
 fn as_template(deployment: &Object) -> Object {
     let fields = ["template", "strategy", "minReadySeconds", "progressDeadlineSeconds", "revisionHistoryLimit"];
     let mut template = with_fields(deployment, &fields);
+    template.set(&["spec", "template"], with_original_pull_policy(&deployment.spec()["template"]));
     template.set(&["metadata", "labels"], untracked_labels(deployment));
     template.set(&["spec", "selector", "matchLabels", WORKLOAD_LABEL], deployment.name());
     let labels = json!({WORKLOAD_LABEL: null, TRACK_LABEL: null, STANDALONE_LABEL.0: null});
-    let own = json!({"labels": labels, "annotations": {PORT_ANNOTATION: null, RESTART_ANNOTATION: null}});
+    let own = json!({"labels": labels, "annotations": {PINNED_ANNOTATION: null, PORT_ANNOTATION: null, RESTART_ANNOTATION: null}});
     template.merge(&json!({"spec": {"template": {"metadata": own}}}));
     if template.at("/spec/template/metadata/annotations") == Some(&json!({})) {
         template.merge(&json!({"spec": {"template": {"metadata": {"annotations": null}}}}));

@@ -74,6 +74,12 @@ impl Deployment {
         self.refusal.as_ref().is_some_and(|refusal| refusal.why.contains("exceeded quota"))
     }
 
+    /// Whether an admission policy seems to refuse its pods for their `imagePullPolicy`.
+    pub(crate) fn has_refused_pull_policy(&self) -> bool {
+        let mentions_pull = |refusal: &PodRefusal| refusal.why.to_lowercase().contains("pull");
+        !self.is_over_quota() && self.refusal.as_ref().is_some_and(mentions_pull)
+    }
+
     /// Whether it waits for pods of its newest template.
     pub(crate) fn lacks_pods(&self) -> bool {
         self.available < self.desired || self.updated < self.desired || self.available < self.pods

@@ -1,16 +1,15 @@
 //! Finds out which images the floating tags of each version stand for.
 //!
-//! Serin never talks to a registry: it reads the digests that pods report. A new template starts
-//! from its tags, and its first pod decides. After a restart, a *pull* shows where the tags point
-//! now. It is one gated pod in the candidate's Deployment, without a rollout. If it reports another
-//! digest, `follow/identity.rs` makes that a new version. `writes/pod_template.rs`
-//! decides when a Deployment gets its digests.
+//! Serin never talks to a registry: `pins` reads the digests that pods report. A new template
+//! starts from the tags of the app's images, and from the helper images of stable. After a restart,
+//! a *pull* shows where all tags point now. It is one gated pod in the canary Deployment, without a
+//! rollout. If it reports another digest, `follow/identity.rs` makes that a new version.
 
-use crate::api::workload::{ImagePins, floating_tags, has_pulled};
+use crate::api::workload::{ImagePins, floating_tags, has_pulled, helper_tags};
 use crate::rollout::input::canary::{CanaryPurpose, PullId};
 use crate::rollout::input::context::AgentContext;
-use crate::rollout::input::pod::{Pod, created};
 use crate::rollout::input::version::AgentVersion;
+use crate::rollout::rules::pins;
 use crate::rollout::state::active::Phase;
 use crate::rollout::state::images::{ImageRecord, PullCause, PulledTags};
 use crate::rollout::state::recorded::RolloutState;
@@ -32,16 +31,20 @@ pub(super) fn next(agent: &AgentContext<'_>, state: &RolloutState) -> ImageRecor
     record.pulled.take_if(|pulled| pulled.version != unresolved);
     if let Some(digests) = result_of_pull(agent, &record) {
         record.pulled_after = pull_cause(agent);
+        record.needs_pull = false;
         record.pulled = Some(PulledTags { version: unresolved, digests });
     }
-    learn(agent, AgentSide::Stable, &agent.stable, &mut record);
+    pins::learn_stable(agent, &mut record);
+    // The release has kept the helper images of stable, so a newer one gets a rollout of its own.
+    let is_promoting = state.active.as_ref().is_some_and(|rollout| rollout.phase == Phase::Promoting);
+    record.needs_pull |= is_promoting && !helper_tags(&agent.stable.written.pod_template()).is_empty();
     if let Some(candidate) = &agent.candidate
         && let Some(rollout) = &state.active
     {
         if agent.state.rollout() != Some(&rollout.id) && agent.candidate_deployment.is_none() {
             start_from_tags(agent, candidate, &mut record);
-        } else if !matches!(rollout.phase, Phase::Promoting) {
-            learn(agent, AgentSide::Candidate, candidate, &mut record);
+        } else if !is_promoting {
+            pins::learn_candidate(agent, candidate, &mut record);
         }
     }
     let mut known = Vec::from_iter(state.proven_versions().iter().map(|version| version.digest(namespace)));
@@ -52,10 +55,10 @@ pub(super) fn next(agent: &AgentContext<'_>, state: &RolloutState) -> ImageRecor
     record
 }
 
-/// Whether the tags have not been pulled since the last restart. Without a known digest, a pull
+/// Whether the tags have to be pulled again. Without a known digest, a pull
 /// could not tell a new image from the rejected or the stable one.
 pub(crate) fn awaits_pull(agent: &AgentContext<'_>, record: &ImageRecord) -> bool {
-    if !agent.safeguards.maintains_stable || record.pulled_after == pull_cause(agent) {
+    if !agent.safeguards.maintains_stable || record.pulled_after == pull_cause(agent) && !record.needs_pull {
         return false;
     }
     let known = record.run_by(&deployed(agent).written, &agent.key.namespace);
@@ -85,16 +88,6 @@ pub(crate) fn version_of_pull(agent: &AgentContext<'_>, pull: &PullId) -> AgentV
     version
 }
 
-/// Whether a `pod` is known to run the images that the first pod of its version has pulled.
-pub(crate) fn runs_pinned_images(agent: &AgentContext<'_>, pod: &Pod<'_>, pins: &ImagePins) -> bool {
-    if pins.is_empty() {
-        return true;
-    }
-    let mut template = agent.live_template(pod.side).clone();
-    pins.unpin(&mut template);
-    has_pulled(pod.object, &template) && pins.moved_in(&ImagePins::reported_by(pod.object, &template)).is_none()
-}
-
 /// The version of the other tool's Deployment.
 fn deployed<'a>(agent: &'a AgentContext<'_>) -> &'a AgentVersion {
     agent.candidate.as_ref().unwrap_or(&agent.stable)
@@ -119,7 +112,7 @@ fn result_of_pull(agent: &AgentContext<'_>, record: &ImageRecord) -> Option<Imag
     let known = record.run_by(&deployed(agent).written, &agent.key.namespace);
     agent.current_pods(AgentSide::Candidate).find_map(|pod| {
         let digests = ImagePins::reported_by(pod.object, template);
-        (has_pulled(pod.object, template) || known.moved_in(&digests).is_some()).then_some(digests)
+        (has_pulled(pod.object, template) || record.moved(&known, &digests).is_some()).then_some(digests)
     })
 }
 
@@ -127,38 +120,12 @@ fn result_of_pull(agent: &AgentContext<'_>, record: &ImageRecord) -> Option<Imag
 fn start_from_tags(agent: &AgentContext<'_>, candidate: &AgentVersion, record: &mut ImageRecord) {
     let template = candidate.written.pod_template();
     let tags = floating_tags(&template);
-    record.pins.remove(&candidate.digest);
+    record.pins.insert(candidate.digest.clone(), pins::stable_helpers(agent, candidate, record));
     if let Some(pulled) = &mut record.pulled {
         pulled.digests = pulled.digests.clone().filtered(|tag| !tags.contains(tag));
     }
     if !tags.is_empty() {
         record.pulled_after = pull_cause(agent);
+        record.needs_pull = false;
     }
-}
-
-/// Records the digests that the pods of a version report. The oldest pod decides.
-fn learn(agent: &AgentContext<'_>, side: AgentSide, version: &AgentVersion, record: &mut ImageRecord) {
-    let has_only_this_version = agent.deployment(side).is_some_and(|deployment| {
-        deployment.digest.as_ref() == Some(&version.digest)
-            && deployment.is_observed
-            && deployment.pods <= deployment.updated
-    });
-    if !has_only_this_version {
-        return;
-    }
-    let live = agent.live_template(side);
-    let mut pods = Vec::from_iter(agent.current_pods(side));
-    pods.sort_by_key(|pod| created(pod.object));
-    let reported =
-        pods.iter().map(|pod| ImagePins::reported_by(pod.object, live)).fold(ImagePins::default(), ImagePins::or);
-    let recorded = record.pins_of(&version.digest);
-    let pins = match side {
-        // Until stable is pinned, it is whatever its pods run.
-        AgentSide::Stable => reported.or(recorded),
-        AgentSide::Candidate => recorded.or(reported),
-    };
-    let template = version.written.pod_template();
-    let tags = floating_tags(&template);
-    let pins = pins.or(ImagePins::written_in(live)).filtered(|tag| tags.contains(tag));
-    record.pins.insert(version.digest.clone(), pins);
 }

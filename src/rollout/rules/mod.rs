@@ -11,7 +11,7 @@
 //! | Which steps does a hotfix or a takeover skip? | `step_selection` |
 //! | Does stable still answer? Does a first version pass? | `stable_tests` |
 //! | When do the pods of a followed Deployment restart? | `restarts` |
-//! | Which image does a tag such as `latest` stand for? | `floating_tags` |
+//! | Which image does a tag such as `latest` stand for? | `floating_tags`, `pins` |
 //! | When is a step done? | `steps`, with one file for each kind |
 //! | When does an analysis pass? | `steps/analysis`, `background`, `measuring`, `judging`, `conversations` |
 //! | What has no analysis checked? | `gaps` |
@@ -42,6 +42,7 @@ pub(crate) mod known_template;
 mod measuring;
 pub(crate) mod on_edit;
 pub(crate) mod pack_content;
+pub(crate) mod pins;
 pub(crate) mod pods;
 mod rejection;
 pub(crate) mod remembered;

@@ -1,13 +1,14 @@
-//! The images behind the floating tags of an agent. `rules/floating_tags.rs` decides each field.
+//! The images behind the floating tags of an agent. `rules/floating_tags.rs` and `rules/pins.rs`
+//! decide each field.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
 use super::format::is_default;
 use super::restart::RestartId;
 use crate::api::Version;
-use crate::api::workload::ImagePins;
+use crate::api::workload::{ImagePins, helper_tags};
 use crate::ids::Digest;
 
 /// `status.pods.images` of an AgentRollout.
@@ -23,6 +24,17 @@ pub(crate) struct ImageRecord {
     /// Dropped when the Deployment gets another template.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) pulled: Option<PulledTags>,
+    /// Whether the tags have to be pulled without such an event: a stable pod has got another
+    /// image, or a release has kept the helper images of stable.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) needs_pull: bool,
+    /// The digests besides the recorded ones that unpinned stable pods reported from the start.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) tolerated: BTreeSet<String>,
+    /// Other digests of the stable images, each with the pinned digest. A node reports any digest
+    /// under which it has an image.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) aliases: BTreeMap<String, String>,
 }
 
 /// An event after which the tags are pulled again.
@@ -83,10 +95,20 @@ impl ImageRecord {
         pulled.map(|pulled| pulled.digests.clone()).unwrap_or_default()
     }
 
-    /// A floating tag that gives the `candidate` another image than `stable`.
+    /// The first tag whose two digests are not known to be the same image.
+    pub(crate) fn moved(&self, before: &ImagePins, after: &ImagePins) -> Option<String> {
+        let image = |digest: &str| self.aliases.get(digest).map_or(digest, String::as_str).to_owned();
+        let moved = before.differences(after).find(|digests| image(digests.own) != image(digests.other))?;
+        Some(moved.tag.to_owned())
+    }
+
+    /// A floating tag that gives the `candidate` another image than `stable`. A helper counts only
+    /// in its own rollout, whose template has its digest.
     pub(crate) fn moved_tag(&self, stable: &Version, candidate: &Version, namespace: &str) -> Option<String> {
         let of_candidate = self.pins_of(&candidate.digest(namespace)).or(self.pulled_for(candidate, namespace));
-        of_candidate.moved_in(&self.run_by(stable, namespace)).map(str::to_owned)
+        let template = candidate.pod_template();
+        let helpers = helper_tags(&template);
+        self.moved(&self.run_by(stable, namespace), &of_candidate.filtered(|tag| !helpers.contains(tag)))
     }
 }
 

@@ -41,9 +41,13 @@ fn verdict(agent: &AgentContext<'_>, next: &Transition) -> (Reason, String) {
     if agent.is_settling() {
         return pending(JUST_CHANGED);
     }
-    // The result of a pull becomes a version only in the next pass.
-    if restarts::is_due(agent) || awaits_pull(agent, &agent.state.pods.running.images) && !agent.is_switched_off() {
+    if restarts::is_due(agent) {
         return pending("Serin is processing a restart");
+    }
+    // The result of a pull becomes a version only in the next pass.
+    let records = [&agent.state.pods.running.images, &state.pods.running.images];
+    if records.into_iter().any(|record| awaits_pull(agent, record)) && !agent.is_switched_off() {
+        return pending("waiting for Serin to check whether an image tag has moved");
     }
     if matches!(agent.world.version_origin, VersionOrigin::Cluster(DeployUpdate::Record { is_retried: true, .. })) {
         return pending("the version is about to be retried");

@@ -4,11 +4,12 @@
 use serde_json::Value;
 
 use crate::api::names::{PORT_ANNOTATION, RESTART_ANNOTATION};
-use crate::api::workload::{ImagePins, has_traffic_gate};
+use crate::api::workload::{CachedContainers, ImagePins, has_traffic_gate};
 use crate::object::Object;
 use crate::rollout::input::context::AgentContext;
+use crate::rollout::input::deployment::Deployment;
 use crate::rollout::input::version::AgentVersion;
-use crate::rollout::rules::restarts;
+use crate::rollout::rules::{pins, restarts};
 use crate::rollout::state::images::ImageRecord;
 use crate::workload::AgentSide;
 
@@ -33,14 +34,29 @@ pub(super) fn complete(
         // The pods still listen on their own port.
         template["metadata"]["annotations"][PORT_ANNOTATION] = live["metadata"]["annotations"][PORT_ANNOTATION].clone();
     }
-    let pins = images.pins_of(&version.digest);
-    if !keeps_version || replaces_pods(live, &template) || has_moved(agent, side, images, &pins) {
-        pins.pin(&mut template);
+    let recorded = images.pins_of(&version.digest);
+    let has_new_pods = !keeps_version || replaces_pods(live, &template);
+    if has_new_pods || pins::has_moved(agent, side, images, &recorded) {
+        recorded.pin(&mut template);
     } else {
         // A digest alone is no reason to replace pods.
-        let pinned = ImagePins::written_in(live);
-        pins.filtered(|tag| pinned.has(tag)).or(pinned).pin(&mut template);
+        let kept = pins::kept(agent, side, images);
+        recorded.filtered(|tag| kept.has(tag)).or(kept).pin(&mut template);
     }
+
+    // Neither is a pull policy, unless it keeps a container from starting.
+    let has_new_pods = has_new_pods || ImagePins::written_in(&template) != pins::written(agent, side);
+    let cannot_pull = agent.current_pods(side).any(|pod| pod.failed_pull().is_some());
+    // An admission policy can require `Always`, for Deployments or only for pods.
+    let is_refused = agent.world.server.refused_applies.contains_key(&deployment.key());
+    let cached = if agent.deployment(side).is_some_and(Deployment::has_refused_pull_policy) && !cannot_pull {
+        CachedContainers::default()
+    } else if (has_new_pods || cannot_pull) && !is_refused {
+        CachedContainers::pinned_in(&template, agent.deployed_template())
+    } else {
+        CachedContainers::of(live)
+    };
+    cached.apply_to(&mut template);
     deployment.set(&["spec", "template"], template);
 }
 
@@ -50,16 +66,4 @@ fn replaces_pods(live: &Value, desired: &Value) -> bool {
     differs(RESTART_ANNOTATION)
         || differs(PORT_ANNOTATION)
         || has_traffic_gate(&live["spec"]) != has_traffic_gate(&desired["spec"])
-}
-
-/// Whether a new pod of this version is known to pull another image than its `pins`.
-fn has_moved(agent: &AgentContext<'_>, side: AgentSide, images: &ImageRecord, pins: &ImagePins) -> bool {
-    if pins.is_empty() {
-        return false;
-    }
-    let live = agent.live_template(side);
-    let of_own_pods = agent.current_pods(side).map(|pod| ImagePins::reported_by(pod.object, live));
-    let candidate = agent.candidate.as_ref().filter(|_| side == AgentSide::Stable);
-    let of_candidate = candidate.map(|candidate| images.run_by(&candidate.written, &agent.key.namespace));
-    of_own_pods.chain(of_candidate).any(|pulled| pins.moved_in(&pulled).is_some())
 }

@@ -14,7 +14,7 @@ use crate::object::{Object, Part};
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::pod::{Pod, PodState};
 use crate::rollout::plan::{Plan, Stage};
-use crate::rollout::rules::{floating_tags, isolation, rollback};
+use crate::rollout::rules::{isolation, pins, rollback};
 use crate::rollout::state::active::ActiveRollout;
 use crate::rollout::state::recorded::RolloutState;
 use crate::workload::AgentSide;
@@ -65,7 +65,7 @@ pub(super) fn plan(agent: &AgentContext<'_>, state: &RolloutState, plan: &mut Pl
         let opens = serving.is_some_and(|rollout| {
             let tested = &rollout.candidate.digest;
             version == Some(tested.as_str())
-                && floating_tags::runs_pinned_images(agent, pod, &state.pods.running.images.pins_of(tested))
+                && pins::runs_pinned_images(agent, pod, &state.pods.running.images.pins_of(tested))
         });
         let (stage, status) = match pod.is_gated() {
             true if opens => (Stage::GiveWeight, "True"),

@@ -24,7 +24,7 @@ fn use_other_node(test: &AgentTest) {
 }
 
 /// An app with this `tag`, and with a sidecar whose tag has moved since stable started.
-pub(super) fn with_moved_helper(tag: &str) -> AgentTest {
+fn with_moved_helper(tag: &str) -> AgentTest {
     let mut test = installed();
     test.release("1.0.0", &format!("{tag}\nhelper: busybox"), 0);
     push_image(&test, "01");
@@ -34,7 +34,7 @@ pub(super) fn with_moved_helper(tag: &str) -> AgentTest {
 }
 
 /// Serin has no record of the images, as after an upgrade from 0.4.0, and two nodes disagree.
-pub(super) fn upgraded_with_two_digests() -> AgentTest {
+fn upgraded_with_two_digests() -> AgentTest {
     let mut test = with_latest();
     use_other_node(&test);
     for replicas in [1, 2] {
@@ -47,6 +47,21 @@ pub(super) fn upgraded_with_two_digests() -> AgentTest {
     test.restart();
     test.run_for(120);
     test
+}
+
+/// Agents with a tolerated digest, with an alias, and with a pull that is still needed.
+pub(super) fn with_each_record() -> [AgentTest; 3] {
+    let mut aliased = upgraded_with_two_digests();
+    aliased.restart_app();
+    aliased.run_for(60);
+    let mut promoting = with_moved_helper("1.0.0");
+    promoting.release("1.0.0", "2.0.0", 0);
+    let has_begun = (0..600).any(|_| {
+        promoting.run_for(1);
+        promoting.message().starts_with("promoting")
+    });
+    assert!(has_begun);
+    [upgraded_with_two_digests(), aliased, promoting]
 }
 
 /// Stable is pinned with `Always`, as by 0.5.0, because the cluster has refused another policy.

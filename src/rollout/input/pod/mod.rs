@@ -247,6 +247,13 @@ impl<'a> Pod<'a> {
         Some((container["image"].as_str().unwrap_or_default(), message.unwrap_or_default()))
     }
 
+    /// When one of its containers last started, and so may have pulled its tag.
+    pub(crate) fn last_container_start(&self) -> Timestamp {
+        let statuses = self.object.at("/status/containerStatuses").and_then(Value::as_array).into_iter().flatten();
+        let runs = statuses.flat_map(|status| [&status["state"]["running"], &status["lastState"]["terminated"]]);
+        runs.filter_map(|run| time(&run["startedAt"])).max().unwrap_or_else(|| created(self.object))
+    }
+
     /// Since when the kubelet has tried to run the pod, if a container cannot start or keeps
     /// crashing. A container that only starts slowly is running.
     pub(crate) fn broken_since(&self) -> Option<Timestamp> {
