@@ -15,7 +15,7 @@ use crate::api::workload::{pod_source, revert_paths};
 use crate::ids::{CommitSha, Digest};
 use crate::manifest::workload::followed::rejoin;
 use crate::object::Object;
-use crate::rollout::state::RejectedCandidate;
+use crate::rollout::state::candidates::RejectedCandidate;
 use crate::rollout::state::followed::{DeployRecord, DeployedVersion, LastChanges, RevertProgress};
 use crate::rollout::state::recorded::RolloutState;
 

@@ -9,6 +9,7 @@
 mod convert;
 mod api;
 pub(crate) mod apply;
+pub(crate) mod candidates;
 pub(crate) mod cli;
 pub mod condition;
 pub(crate) mod controller;

@@ -101,7 +101,8 @@ impl RolloutState {
             Some(Phase::AwaitingPromotion { commit, .. }) => commit.as_ref(),
             _ => None,
         };
-        recorded::commits_of(&self.rejected, awaited)
+        // The result borrows from `self`, so it cannot come from a successor.
+        self.rejected.iter().flat_map(|rejected| rejected.commit.iter().chain(&rejected.removed_by)).chain(awaited)
     }
 
     /// The status to write: the state, and a summary for `kubectl get` that Serin never reads.
@@ -118,8 +119,10 @@ impl RolloutState {
 
     pub(super) fn of(state: &recorded::RolloutState) -> Self {
         convert!(state into Self {
-            started_rollouts, stable, background, rejected, promotions, settled, used_versions, last_result, untold,
+            started_rollouts, stable, background, settled, used_versions, last_result, untold,
             routes, load_balancer;
+            rejected: state.rejected.iter().map(RejectedCandidate::of).collect(),
+            promotions: state.promotions.iter().map(Promotion::of).collect(),
             proven: state.proven.iter().filter_map(through_json).collect(),
             active: state.active.as_ref().map(ActiveRollout::of)
         })
@@ -127,8 +130,10 @@ impl RolloutState {
 
     pub(super) fn to_successor(&self) -> recorded::RolloutState {
         convert!(self into recorded::RolloutState {
-            started_rollouts, stable, background, rejected, promotions, settled, used_versions, last_result, untold,
+            started_rollouts, stable, background, settled, used_versions, last_result, untold,
             routes, load_balancer;
+            rejected: self.rejected.iter().map(RejectedCandidate::to_successor).collect(),
+            promotions: self.promotions.iter().map(Promotion::to_successor).collect(),
             proven: self.proven.iter().filter_map(through_json).collect(),
             active: self.active.as_ref().map(ActiveRollout::to_successor),
             ..recorded::RolloutState::default()
@@ -187,16 +192,16 @@ impl ActiveRollout {
 
     fn of(rollout: &active::ActiveRollout) -> Self {
         convert!(rollout into Self {
-            id, started_at, candidate, stable, steps, completed_at, metrics;
-            phase: Phase::of(&rollout.phase),
+            id, started_at, stable, steps, completed_at, metrics;
+            candidate: CandidateVersion::of(&rollout.candidate), phase: Phase::of(&rollout.phase),
             baseline: json!(rollout.baseline), routing: through_json(&rollout.routing).unwrap_or(RoutingMode::Unrouted)
         })
     }
 
     fn to_successor(&self) -> active::ActiveRollout {
         convert!(self into active::ActiveRollout {
-            id, started_at, candidate, stable, steps, completed_at, metrics;
-            phase: self.phase.to_successor(),
+            id, started_at, stable, steps, completed_at, metrics;
+            candidate: self.candidate.to_successor(), phase: self.phase.to_successor(),
             baseline: through_json(&self.baseline), routing: through_json(&self.routing).unwrap_or(Routing::Unrouted)
         })
     }

@@ -42,6 +42,7 @@ pub(crate) mod status;
 mod tests;
 pub(crate) mod writes;
 
+pub use crate::released::candidates::RejectedCandidate;
 pub use crate::released::fact::{self, Fact};
 pub use crate::released::measurement_request::MeasurementRequest;
 pub use crate::released::measurements::Phase;
@@ -67,7 +68,7 @@ pub(crate) use rules::pods::missing::PATIENCE;
 pub(crate) use rules::steps::analysis::beyond_limit;
 pub(crate) use rules::transition::WATCH_RETRY;
 pub use rules::waiting::Awaited;
+pub use state::StepPosition;
 pub use state::active::PhaseName;
-pub use state::{RejectedCandidate, StepPosition};
 pub(crate) use status::with_failure;
 pub(crate) use writes::omnia_operator::is_contested;

@@ -9,8 +9,8 @@ use crate::report::{
     AgentCondition, FormatVersion, HistoryEvent, LastOutcome, RolloutOutcome, RolloutStatus, StepHistory,
 };
 use crate::rollout::PhaseName;
+use crate::rollout::state::candidates::{CandidateVersion, RejectedCandidate};
 use crate::rollout::state::recorded::RolloutState;
-use crate::rollout::state::{CandidateVersion, RejectedCandidate};
 
 fn at(time: &str) -> Timestamp {
     time.parse().unwrap()
@@ -86,6 +86,7 @@ fn in_flight() -> AgentStatus {
                     title: "support-pack 1.1.0".to_owned(),
                     version: "1.10".to_owned(),
                     pinned_version: Some("1.10".to_owned()),
+                    has_new_image: None,
                 },
                 reason: RollbackReason::PodUnhealthy,
                 detail: String::new(),

@@ -46,9 +46,10 @@ use crate::object::Object;
 use crate::report::status::{AgentStatus, RolloutStatus};
 use crate::rollout::input::freeze::ActiveFreeze;
 use crate::rollout::rules::remembered;
+use crate::rollout::state::candidates::RejectedCandidate;
 use crate::rollout::state::followed::DeployRecord;
 use crate::rollout::state::recorded::RolloutState;
-use crate::rollout::{ClusterManifest, EditStage, PhaseName, RejectedCandidate};
+use crate::rollout::{ClusterManifest, EditStage, PhaseName};
 use crate::settings::{Environment, GivenSettings, setting_flags};
 
 pub(crate) use cluster::{DecidingCluster, DuringFreeze, find_live_agent};

@@ -18,8 +18,8 @@ use crate::report::{
     FormatVersion, HistoryEvent, LastOutcome, PromotionRevert, RolloutOutcome, RolloutStatus, StepHistory,
 };
 use crate::rollout::PhaseName;
+use crate::rollout::state::candidates::{CandidateVersion, RejectedCandidate};
 use crate::rollout::state::recorded::RolloutState;
-use crate::rollout::state::{CandidateVersion, RejectedCandidate};
 
 fn now() -> Timestamp {
     at("10:12:30")
@@ -544,6 +544,7 @@ fn branch_status() -> AgentStatus {
                     title: "support-pack 1.0.9".to_owned(),
                     version: "1.0.9".to_owned(),
                     pinned_version: Some("1.0.9".to_owned()),
+                    has_new_image: None,
                 },
                 reason: RollbackReason::PodUnhealthy,
                 detail: String::new(),

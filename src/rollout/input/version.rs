@@ -16,7 +16,7 @@ use crate::ids::Digest;
 use crate::object::{Kind, Object, ObjectKey};
 use crate::rollout::input::git::{AgentOrigin, GitView};
 use crate::rollout::input::world::World;
-use crate::rollout::state::CandidateVersion;
+use crate::rollout::state::candidates::CandidateVersion;
 
 /// A version of an agent, with its references resolved.
 #[derive(Clone, Debug)]
@@ -87,6 +87,7 @@ impl AgentVersion {
             title: self.title(),
             version: difference.map_or_else(|| label.to_owned(), |what| format!("{label} ({what})")),
             pinned_version: version.clone(),
+            has_new_image: image.map(|image| self.difference.as_deref() == Some(image)),
         }
     }
 

@@ -13,8 +13,8 @@ use crate::rollout::rules::transition::Transition;
 use crate::rollout::rules::trigger::TriggerWait;
 use crate::rollout::rules::waiting::WaitReason;
 use crate::rollout::rules::{on_edit, settled};
-use crate::rollout::state::CandidateVersion;
 use crate::rollout::state::active::Phase;
+use crate::rollout::state::candidates::CandidateVersion;
 use crate::rollout::state::recorded::RolloutState;
 
 /// The decision that is due.

@@ -30,9 +30,10 @@ use crate::rollout::input::git::{AgentOrigin, GitView};
 use crate::rollout::input::version::AgentVersion;
 use crate::rollout::rules::transition::Transition;
 use crate::rollout::rules::{after, on_edit};
+use crate::rollout::state::RolloutResult;
 use crate::rollout::state::active::{ActiveRollout, Phase};
+use crate::rollout::state::candidates::{Promotion, RejectedCandidate};
 use crate::rollout::state::known_versions::RejectionUpdate;
-use crate::rollout::state::{Promotion, RejectedCandidate, RolloutResult};
 
 /// Starts the rollback of a rollout, and rejects the candidate if it failed or its promotion was
 /// reverted.

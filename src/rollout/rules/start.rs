@@ -16,9 +16,10 @@ use crate::rollout::rules::pods::missing;
 use crate::rollout::rules::transition::{Transition, at_step};
 use crate::rollout::rules::waiting::WaitReason;
 use crate::rollout::rules::{after, on_edit, pack_content, settled};
+use crate::rollout::state::StableVersion;
 use crate::rollout::state::active::{ActiveRollout, Baseline, OnTrial};
+use crate::rollout::state::candidates::RejectedCandidate;
 use crate::rollout::state::recorded::RolloutState;
-use crate::rollout::state::{RejectedCandidate, StableVersion};
 use crate::workload::AgentSide;
 
 /// The interval of evaluations while the CRD of AgentRollouts is missing. Its installation changes

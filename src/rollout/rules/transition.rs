@@ -29,10 +29,11 @@ use crate::rollout::rules::{
     trigger, unmeasured, untold,
 };
 use crate::rollout::state::active::{ActiveRollout, Phase, StepProgress};
+use crate::rollout::state::candidates::Promotion;
 use crate::rollout::state::pods::PodRecord;
 use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::state::routing::Routing;
-use crate::rollout::state::{PodProgress, Promotion, RolloutResult};
+use crate::rollout::state::{PodProgress, RolloutResult};
 use crate::workload::AgentSide;
 
 /// The interval of evaluations while the Deployment watch is failing. Its recovery changes no

@@ -10,6 +10,7 @@ use crate::api::duration::after;
 use crate::api::{Standing, Step, Version};
 use crate::decision::{AnalysisPlace, MetricSummary, RollbackReason};
 use crate::ids::{CommitSha, Digest, RolloutId, Weight};
+use crate::rollout::state::candidates::CandidateVersion;
 use crate::rollout::state::measurements::{MetricRecord, TemplateVersion};
 use crate::rollout::state::routing::Routing;
 
@@ -135,22 +136,6 @@ impl StepPosition {
     pub fn new(done: usize, of: usize) -> Self {
         Self { number: done.saturating_add(1).min(of), of }
     }
-}
-
-/// The version of a candidate, with its names for people.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct CandidateVersion {
-    /// Its digest.
-    pub digest: Digest,
-    /// What it changes, such as `support-pack 2.0.0`. Only for people.
-    pub title: String,
-    /// `status.rollout.candidateVersion`: the pack version, or else its track or name. A new image
-    /// follows in parentheses.
-    pub version: String,
-    /// The pack version, if the candidate sets one.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub pinned_version: Option<String>,
 }
 
 /// The phase of a rollout. `rules/transition.rs` has the rules of each phase.

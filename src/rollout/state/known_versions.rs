@@ -18,10 +18,10 @@ use crate::api::version::content::VersionContent;
 use crate::api::version::{Version, has_steps};
 use crate::ids::{CommitSha, Digest, RolloutId};
 use crate::object::Object;
+use crate::rollout::state::candidates::{Promotion, RejectedCandidate};
 use crate::rollout::state::format::or_default;
 use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::state::releases::{PastRelease, ReleaseRun};
-use crate::rollout::state::{Promotion, RejectedCandidate};
 
 /// The versions that an agent can return to without a rollout: the current one, and the one before.
 const MAX_PROVEN: usize = 2;

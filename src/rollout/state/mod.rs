@@ -10,6 +10,7 @@
 
 pub(crate) mod active;
 pub(crate) mod background;
+pub(crate) mod candidates;
 pub(crate) mod cases;
 pub(crate) mod first_test;
 pub(crate) mod followed;
@@ -33,13 +34,14 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::decision::{MetricSummary, RollbackReason};
-use crate::ids::{CommitSha, Digest, RolloutId};
+use crate::decision::RollbackReason;
+use crate::ids::{Digest, RolloutId};
 
+pub use crate::released::candidates::{CandidateVersion, Promotion, RejectedCandidate};
 pub use crate::released::measurements::{AnalysisProgress, Phase, StepProgress};
 pub use crate::released::state::{ActiveRollout, RolloutState};
 pub(crate) use active::PhaseName;
-pub use active::{AnalysisProblem, CandidateVersion, PodProgress, StepPosition};
+pub use active::{AnalysisProblem, PodProgress, StepPosition};
 
 /// The routes of an agent.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -71,45 +73,6 @@ pub struct StableVersion {
     /// Its pack version, if the reference matched one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
-}
-
-/// A candidate that was rolled back and does not start again.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct RejectedCandidate {
-    /// The rollout that was rolled back.
-    pub rollout: RolloutId,
-    /// The candidate.
-    pub candidate: CandidateVersion,
-    /// Why it was rolled back.
-    pub reason: RollbackReason,
-    /// A sentence for the commit message.
-    #[serde(default, skip_serializing_if = "String::is_empty")]
-    pub detail: String,
-    /// The measurements of the rollout, for the commit message.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub metrics: Vec<MetricSummary>,
-    /// When the rollback started.
-    pub at: Timestamp,
-    /// A commit that has the candidate. Only a later commit can have removed it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub commit: Option<CommitSha>,
-    /// The first commit without the candidate. If a later commit has it, a person added it again,
-    /// and it may start.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub removed_by: Option<CommitSha>,
-}
-
-/// A promotion. A revert of its commit puts the candidate back into the manifest, where it must not
-/// start again.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Promotion {
-    /// The rollout.
-    pub rollout: RolloutId,
-    /// The version of stable before.
-    pub from: Digest,
-    /// The promoted candidate.
-    pub candidate: CandidateVersion,
 }
 
 /// How a rollout ended.

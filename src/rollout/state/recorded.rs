@@ -14,10 +14,11 @@ use super::known_versions::ProvenVersion;
 use super::pods::PodRecord;
 use super::routing::{RouteRecord, Routing};
 use super::untold::UntoldOutcome;
-use super::{ObservedRoutes, Promotion, RejectedCandidate, ReplacedLoadBalancer, RolloutResult, StableVersion};
+use super::{ObservedRoutes, ReplacedLoadBalancer, RolloutResult, StableVersion};
 use crate::decision::{AnalysisPlace, MetricSummary, RollbackReason};
 use crate::ids::{CommitSha, Digest, RolloutId};
 use crate::object::Object;
+use crate::rollout::state::candidates::{Promotion, RejectedCandidate};
 
 /// `status` of an AgentRollout.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -169,7 +170,7 @@ impl RolloutState {
             Some(Phase::AwaitingPromotion { commit, .. }) => commit.as_ref(),
             _ => None,
         };
-        commits_of(&self.rejected, awaited)
+        self.rejected.iter().flat_map(|rejected| rejected.commit.iter().chain(&rejected.removed_by)).chain(awaited)
     }
 
     /// The rollouts for which the engine needs to know whether their candidate was removed, each
@@ -199,14 +200,6 @@ impl RolloutState {
         all.extend(background.filter_map(|record| record.summary(AnalysisPlace::Background)));
         all
     }
-}
-
-/// The commits of the `rejected` candidates, and that of an `awaited` promotion.
-pub(crate) fn commits_of<'a>(
-    rejected: &'a [RejectedCandidate],
-    awaited: Option<&'a CommitSha>,
-) -> impl Iterator<Item = &'a CommitSha> {
-    rejected.iter().flat_map(|rejected| rejected.commit.iter().chain(&rejected.removed_by)).chain(awaited)
 }
 
 /// The state that the AgentRollout of `agent` has. `None` if no state was written yet. One that

@@ -2,9 +2,9 @@
 
 use crate::api::conditions::Reason;
 use crate::rollout::input::context::AgentContext;
+use crate::rollout::state::candidates::{CandidateVersion, RejectedCandidate};
 use crate::rollout::state::first_test::FirstTestResult;
 use crate::rollout::state::recorded::RolloutState;
-use crate::rollout::state::{CandidateVersion, RejectedCandidate};
 
 pub(super) fn problem(agent: &AgentContext<'_>, state: &RolloutState) -> Option<(Reason, String)> {
     let rejection = state.rejection(&agent.stable.digest).map(|rejected| (rejected.candidate.title.clone(), rejected));
@@ -55,5 +55,7 @@ fn rejected_image<'a>(agent: &AgentContext<'_>, state: &'a RolloutState) -> Opti
 /// Whether a candidate had this image, and its stable version another one. Of a version, the status
 /// branch has only the names.
 fn has_brought(candidate: &CandidateVersion, image: &str) -> bool {
-    candidate.version == image && candidate.title.contains(&format!("{image} (was "))
+    // Releases before 0.6.0 recorded this only in the title.
+    let has_new_image = candidate.has_new_image.unwrap_or_else(|| candidate.title.contains(&format!("{image} (was ")));
+    candidate.version == image && has_new_image
 }

@@ -27,6 +27,7 @@ const PURE: &[&str] = &[
     "status_branch",
     "released/api",
     "released/apply",
+    "released/candidates",
     "released/condition",
     "released/decision",
     "released/fact",

@@ -106,6 +106,7 @@ spec:
                         title: { type: string, description: "The name used in messages, such as support-pack 1.1.0." }
                         version: { type: string, description: "The prompt pack version or, if there is none, the pack's track or name. A new image is appended in parentheses." }
                         pinnedVersion: { type: string, description: "The version of the prompt pack, if the candidate sets one." }
+                        hasNewImage: { type: boolean, description: Whether the image of the Deployment differs from that of stable. }
                     stable: { type: string, description: The digest of the stable version. }
                     baseline:
                       description: The spec fields that a candidate can change, as recorded at the start of the rollout, and the version under test.
