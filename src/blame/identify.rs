@@ -24,7 +24,14 @@ const UNCERTAIN: &str = "the commit behind this version is uncertain; revert the
 type Ages = BTreeSet<usize>;
 
 /// The guilty commits, or a message for a person.
-type Finding = Result<Ages, String>;
+type Finding = Result<Ages, Suspects>;
+
+/// No commit can be blamed with certainty.
+#[derive(Debug)]
+pub(crate) struct Suspects {
+    pub(crate) commits: Vec<CommitSha>,
+    pub(crate) message: String,
+}
 
 /// The recent commits that change `revertPaths`, newest first.
 pub(crate) struct PathHistory {
@@ -58,18 +65,18 @@ struct EditRun {
 }
 
 impl PathHistory {
-    /// The commits behind a `change`, or a message that lists the suspects.
-    pub(crate) fn blame(&self, change: &LiveChange) -> Result<GuiltyCommits, String> {
+    /// The commits behind a `change`, or the suspects.
+    pub(crate) fn blame(&self, change: &LiveChange) -> Result<GuiltyCommits, Suspects> {
         let by_values = self.by_values(change);
         let is_inferred = by_values.is_none();
         let ages = by_values.or_else(|| self.by_other_repository()).unwrap_or_else(|| self.by_revision())?;
-        let Some((files, &age)) = self.net_change(&ages).zip(ages.first()) else { return Err(self.uncertain(ages)) };
+        let Some((files, &age)) = self.net_change(&ages).zip(ages.first()) else { return Err(self.uncertain(&ages)) };
         let (shown, others): (Vec<_>, _) = edits_in(&files).into_iter().partition(|edit| change.overlap(edit) > 0);
         let evidence = if shown.is_empty() { others } else { shown };
         if evidence.is_empty() {
-            return Err(self.uncertain(ages));
+            return Err(self.uncertain(&ages));
         }
-        let commits = ages.iter().map(|age| self.commits[*age].commit.clone()).collect();
+        let commits = self.commits_at(&ages);
         Ok(GuiltyCommits { age, commits, files, evidence, is_inferred })
     }
 
@@ -87,7 +94,7 @@ impl PathHistory {
         }
         let heads = Ages::from_iter(runs.iter().filter_map(|run| run.ages.first().copied()));
         if heads.len() > 1 && !heads.iter().all(|age| self.deployed.contains(age)) {
-            return Some(Err(self.uncertain(heads)));
+            return Some(Err(self.uncertain(&heads)));
         }
         Some(Ok(runs.into_iter().flat_map(|run| run.ages).collect()))
     }
@@ -96,36 +103,40 @@ impl PathHistory {
         if self.foreign.is_empty() {
             return None;
         }
-        let suspects = self.suspects(&self.deployed);
-        let others = if suspects.is_empty() { String::new() } else { format!(", or in {}", self.names(suspects)) };
-        Some(Err(format!(
+        let commits = self.commits_at(&self.suspects(&self.deployed));
+        let others = if commits.is_empty() { String::new() } else { format!(", or in {}", names(&commits)) };
+        let message = format!(
             "this version came with revision {}, which is from another repository, branch or artifact; \
              undo the change in its source{others}",
             some_of(&self.foreign)
-        )))
+        );
+        Some(Err(Suspects { commits, message }))
     }
 
     fn by_revision(&self) -> Finding {
         let deployed = self.suspects(&self.deployed);
         if deployed.is_empty() {
-            return Err(self.uncertain(self.suspects(&self.possible)));
+            return Err(self.uncertain(&self.suspects(&self.possible)));
         }
         let edits = Vec::from_iter(deployed.iter().map(|age| self.suspected_edits(*age)));
         let places =
             BTreeSet::from_iter(edits.iter().map(|edits| Vec::from_iter(edits.iter().map(|edit| &edit.place))));
         let is_one_change = edits.len() == 1 || places.len() == 1 && edits.iter().flatten().all(CommitEdit::is_scalar);
-        if is_one_change { Ok(deployed) } else { Err(self.uncertain(deployed)) }
+        if is_one_change { Ok(deployed) } else { Err(self.uncertain(&deployed)) }
     }
 
     /// In a history of all files: why another deployed edit is as likely as the `guilty` ones.
-    pub(crate) fn rival_of(&self, guilty: &GuiltyCommits, change: &LiveChange) -> Option<String> {
+    pub(crate) fn rival_of(&self, guilty: &GuiltyCommits, change: &LiveChange) -> Option<Suspects> {
         let is_rival =
             |edit: &CommitEdit| !guilty.files.contains_key(&edit.place.file) && change.is_explained_by([edit]);
         self.deployed.clone().map(|age| &self.commits[age]).find_map(|other| {
             let file = other.edits().into_iter().find(is_rival)?.place.file;
             let suspects = guilty.commits.iter().filter(|commit| **commit != other.commit).chain([&other.commit]);
-            let suspects = some_of(suspects.map(CommitSha::short));
-            Some(format!("{file} has the new values, but is outside of `revertPaths`, so {UNCERTAIN}{suspects}"))
+            let commits = Vec::from_iter(suspects.cloned());
+            let suspects = names(&commits);
+            let message =
+                format!("{file} has the new values, but is outside of `revertPaths`, so {UNCERTAIN}{suspects}");
+            Some(Suspects { commits, message })
         })
     }
 
@@ -154,17 +165,23 @@ impl PathHistory {
             .collect()
     }
 
-    fn names(&self, ages: Ages) -> String {
-        some_of(ages.into_iter().map(|age| self.commits[age].commit.short()))
+    fn commits_at(&self, ages: &Ages) -> Vec<CommitSha> {
+        ages.iter().map(|age| self.commits[*age].commit.clone()).collect()
     }
 
-    fn uncertain(&self, suspects: Ages) -> String {
-        if suspects.is_empty() {
-            return "no recent commit to `revertPaths` accounts for this version; undo the change where it was made"
-                .to_owned();
-        }
-        format!("{UNCERTAIN}{}, or a change outside of `revertPaths`", self.names(suspects))
+    fn uncertain(&self, suspects: &Ages) -> Suspects {
+        let commits = self.commits_at(suspects);
+        let message = if commits.is_empty() {
+            "no recent commit to `revertPaths` accounts for this version; undo the change where it was made".to_owned()
+        } else {
+            format!("{UNCERTAIN}{}, or a change outside of `revertPaths`", names(&commits))
+        };
+        Suspects { commits, message }
     }
+}
+
+fn names(commits: &[CommitSha]) -> String {
+    some_of(commits.iter().map(CommitSha::short))
 }
 
 /// Among the `edits` of one value, the run that best leads from a stable value to a failed one.

@@ -26,6 +26,6 @@ mod words;
 pub(crate) use attribute::{FailedApp, PlannedRevert};
 pub(crate) use commits::ChangedPaths;
 pub(crate) use edits::{CommitEdit, FileChange, FileText, PathCommit, is_documentation, is_encrypted};
-pub(crate) use identify::{GuiltyCommits, PathHistory};
+pub(crate) use identify::{GuiltyCommits, PathHistory, Suspects};
 pub(crate) use later::cites_rollback;
 pub(crate) use words::LiveChange;

@@ -12,7 +12,6 @@ use crate::cli::common::selection::Selection;
 use crate::cli::common::switched_agent::SwitchedAgent;
 use crate::cli::exit::{ExitStatus, Failure, usage};
 use crate::cli::output::{print_note, print_result};
-use crate::rollout::status::OVERWRITES_NOTHING;
 use crate::settings::{Environment, GivenSettings, setting_flags};
 use crate::text::one_line;
 
@@ -97,7 +96,7 @@ pub(super) fn unsuspend(
         let changes =
             status.suspension().map_or("Serin has not reported what unsuspending overwrites", |it| &it.message);
         print_result(&one_line(changes).replace("; ", "\n  and "))?;
-        let may_overwrite = changes != OVERWRITES_NOTHING;
+        let may_overwrite = status.may_overwrite_changes();
         if may_overwrite {
             print_note(UNDO_WARNING);
         }

@@ -92,7 +92,8 @@ impl AgentStatus {
         convert!(self into status::AgentStatus {
             version, agent, labels, created_at, config_commit, rolls_out_edits, phase, rollout, stable_version, message,
             conditions, last_outcome;
-            state: self.state.as_deref().map(RolloutState::to_successor).map(Box::new), waits_for: None, preset: None
+            state: self.state.as_deref().map(RolloutState::to_successor).map(Box::new), waits_for: None, preset: None,
+            details: Box::default()
         })
     }
 }

@@ -60,7 +60,7 @@ impl RolloutReport {
     pub(super) fn to_successor(&self) -> status::report::RolloutReport {
         convert!(self into status::report::RolloutReport {
             phase, step, desired_weight, delivered_weight, message, waiting_for, awaited;
-            state: self.state.to_successor(), waits_for: None, gaps: None
+            state: self.state.to_successor(), waits_for: None, gaps: None, revert: None
         })
     }
 }

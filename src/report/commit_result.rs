@@ -2,6 +2,7 @@
 
 use serde_json::Value;
 
+use super::old_messages::revert_state;
 use super::status::AgentCondition;
 use crate::api::Version;
 use crate::api::conditions::{ConditionType, Reason};
@@ -18,10 +19,7 @@ use crate::report::status::AgentStatus;
 use crate::report::{AgentHealth, RolloutOutcome};
 use crate::rollout::PhaseName;
 use crate::rollout::status::BEING_DELETED;
-use crate::rollout::status::report::{DEPLOYMENT_HAS, REVERTING, SEARCHING};
-
-/// The start of the result of a refused manifest.
-pub(crate) const NOT_APPLIED: &str = "not applied: ";
+use crate::rollout::status::details::RevertState;
 
 /// Where a change stands.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -34,6 +32,18 @@ pub(crate) enum ChangeResult {
     Replaced,
     /// It was rolled back or refused, or its agent is degraded.
     Failed(String),
+    /// Its manifest is refused. New settings or permissions can end that without another commit.
+    NotApplied(String),
+}
+
+impl ChangeResult {
+    pub(crate) fn not_applied(why: &str) -> Self {
+        Self::NotApplied(format!("not applied: {why}"))
+    }
+
+    pub(crate) fn is_failure(&self) -> bool {
+        matches!(self, Self::Failed(_) | Self::NotApplied(_))
+    }
 }
 
 /// An object before and after a commit. `None`: it has no manifest.
@@ -120,7 +130,7 @@ impl CommittedChange {
         }
         if let Some(refused) = later.record.not_applied.iter().find(|it| it.object == self.key.to_string()) {
             let why = if refused.message.is_empty() { "`serin diff` shows why" } else { &refused.message };
-            return ChangeResult::Failed(format!("{NOT_APPLIED}{why}"));
+            return ChangeResult::not_applied(why);
         }
         if let Some(result) = later.status.as_ref().and_then(|status| self.result_of_steered(status)) {
             return result;
@@ -229,7 +239,7 @@ pub(crate) fn result_of_deployment(
     let why = record.changes.unconfirmed.as_ref().map(|why| format!(": {why}"));
     let is_deployed = delivery != CommitDelivery::Unconfirmed;
     Some(match is_deployed {
-        _ if is_stuck && (is_deployed || message.contains(commit.short())) => ChangeResult::Failed(message),
+        _ if is_stuck && (is_deployed || status.suspects(commit)) => ChangeResult::Failed(message),
         true if has(Reason::NotPromoted) => ChangeResult::Pending(message),
         true => match result_of_agent(manifest, status, &ChangedParts::default()) {
             ChangeResult::Live(text) if delivery == CommitDelivery::Untested => {
@@ -272,19 +282,16 @@ fn history_result(history: &RolloutHistory, status: &AgentStatus) -> Option<Chan
 /// Waits for the revert of a failed edit, or says that git still has the edit.
 fn with_state_of_revert(result: ChangeResult, status: &AgentStatus) -> ChangeResult {
     let has_edit = status.conditions.iter().any(|condition| condition.reason == Reason::NotPromoted.to_string());
-    match (result, state_of_revert(&status.message).filter(|_| has_edit)) {
-        (ChangeResult::Failed(why), Some(rest)) if rest.contains(REVERTING) || rest.contains(SEARCHING) => {
-            ChangeResult::Pending(format!("{why}; {rest}"))
+    let revert = if has_edit { revert_state(&status.details, &status.message) } else { RevertState::NotNeeded };
+    match (result, revert) {
+        (ChangeResult::Failed(why), RevertState::InProgress { message }) => {
+            ChangeResult::Pending(format!("{why}; {message}"))
         }
-        (ChangeResult::Failed(why), Some(rest)) => ChangeResult::Failed(format!("{why}; {rest}")),
+        (ChangeResult::Failed(why), RevertState::Blocked { message, .. }) => {
+            ChangeResult::Failed(format!("{why}; {message}"))
+        }
         (result, _) => result,
     }
-}
-
-/// The part of an agent's `message` about a revert that is not in git.
-pub(super) fn state_of_revert(message: &str) -> Option<&str> {
-    let starts = ["git still has", DEPLOYMENT_HAS, "the rollback is not in git"];
-    starts.iter().find_map(|words| message.find(words)).map(|start| &message[start..])
 }
 
 /// What the end of a rollout says about its version. `None`: it was replaced.
@@ -309,7 +316,7 @@ fn result_of_agent(manifest: &Object, status: &AgentStatus, parts: &ChangedParts
     let version = target(manifest, status.on_edit());
     let is_candidate = !version.agrees_with(&Version::references_of(manifest.spec()), &parts.fields, namespace);
     if status.health() == AgentHealth::Invalid {
-        return ChangeResult::Failed(format!("{NOT_APPLIED}{message}"));
+        return ChangeResult::not_applied(&message);
     }
     if is_candidate || !parts.is_empty() && has(Reason::NotPromoted) {
         let rejection = |digest| status.state.as_ref()?.rejection(&digest);
@@ -373,6 +380,26 @@ fn keeps(before: &Value, after: &Value, now: &Value) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::rollout::status::revert::REVERTING;
+
+    #[test]
+    fn the_fields_of_a_revert_count_whatever_its_message_says() {
+        let status = |revert: &str| -> AgentStatus {
+            let synced = "{type: Synced, status: 'False', reason: NotPromoted}";
+            let agent = "version: 1, agent: {namespace: shop, name: bot}, phase: idle";
+            let message = format!("message: 'git still has aaa; {REVERTING}'");
+            serde_saphyr::from_str(&format!(
+                "{{{agent}, conditions: [{synced}], {message}, details: {{revert: {revert}}}}}"
+            ))
+            .unwrap()
+        };
+        let failed = || ChangeResult::Failed("bad".to_owned());
+        assert_eq!(with_state_of_revert(failed(), &status("{state: NotNeeded}")), failed());
+        let in_progress = status("{state: InProgress, message: soon}");
+        assert_eq!(with_state_of_revert(failed(), &in_progress), ChangeResult::Pending("bad; soon".to_owned()));
+        let blocked = status("{state: Blocked, message: stuck, commits: [bbb]}");
+        assert_eq!(["aaa", "bbb"].map(|commit| blocked.suspects(&CommitSha::new(commit))), [false, true]);
+    }
 
     #[test]
     fn a_failed_edit_has_its_result_when_the_revert_has_succeeded_or_failed() {

@@ -1,11 +1,58 @@
-//! Files of the status branch from 0.1.0 and 0.2.0 have no `waitsFor`. This file finds it in their
-//! messages, which never change again.
+//! Finds facts in the messages of earlier releases, for a status that lacks their fields. Versions
+//! 0.1.0 and 0.2.0 wrote no `waitsFor`, and those up to 0.5.0 no `details`.
 
 use crate::api::duration::{after, parse_duration};
+use crate::ids::CommitSha;
 use crate::report::status::AgentStatus;
 use crate::rollout::PhaseName;
 use crate::rollout::rules::waiting::WaitCause;
+use crate::rollout::status::OVERWRITES_NOTHING;
+use crate::rollout::status::details::{RevertState, StatusDetails};
+use crate::rollout::status::released::JUST_CHANGED;
+use crate::rollout::status::revert::{DEPLOYMENT_HAS, REVERTING, SEARCHING};
 use crate::rollout::status::waits_for::WaitsFor;
+
+impl AgentStatus {
+    /// Whether a release has just arrived, so that the status still describes the previous one.
+    pub(crate) fn is_settling(&self) -> bool {
+        self.pending_release().is_some_and(|released| match &self.details.release {
+            Some(release) => release.is_settling,
+            None => released.message.starts_with(JUST_CHANGED),
+        })
+    }
+
+    /// Whether unsuspending may overwrite a manual change.
+    pub(crate) fn may_overwrite_changes(&self) -> bool {
+        match self.details.manual_changes {
+            Some(count) => count > 0,
+            None => self.suspension().is_none_or(|suspended| suspended.message != OVERWRITES_NOTHING),
+        }
+    }
+
+    /// Whether a blocked revert concerns this `commit`.
+    pub(super) fn suspects(&self, commit: &CommitSha) -> bool {
+        match &self.details.revert {
+            Some(RevertState::Blocked { commits, .. }) => commits.contains(commit),
+            Some(RevertState::InProgress { .. } | RevertState::NotNeeded) => false,
+            None => self.message.contains(commit.short()),
+        }
+    }
+}
+
+/// Where the revert stands, by the `details` or else by the `message` of an agent.
+pub(super) fn revert_state(details: &StatusDetails, message: &str) -> RevertState {
+    if let Some(state) = &details.revert {
+        return state.clone();
+    }
+    let starts = ["git still has", DEPLOYMENT_HAS, "the rollback is not in git"];
+    let Some(start) = starts.iter().find_map(|words| message.find(words)) else { return RevertState::NotNeeded };
+    let message = message[start..].to_owned();
+    if message.contains(REVERTING) || message.contains(SEARCHING) {
+        RevertState::InProgress { message }
+    } else {
+        RevertState::Blocked { message, commits: Vec::new() }
+    }
+}
 
 pub(super) fn waits_for(status: &AgentStatus) -> Option<WaitsFor> {
     // Cut off the result of the last rollout, which can quote any words.

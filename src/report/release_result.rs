@@ -1,11 +1,14 @@
 //! What has become of one release of a followed Deployment, for `serin wait --in-cluster`.
 
-use super::commit_result::{ChangeResult, state_of_revert};
+use super::commit_result::ChangeResult;
 use super::health::known;
+use super::old_messages::revert_state;
 use super::status::AgentCondition;
 use crate::api::conditions::{ConditionType, Reason};
 use crate::object::Object;
 use crate::rollout::input::deployed::ReleaseId;
+use crate::rollout::status::details::StatusDetails;
+use crate::rollout::status::released::message_about;
 
 pub(crate) struct ReleaseWait {
     awaited: ReleaseId,
@@ -33,7 +36,7 @@ impl ReleaseWait {
         let Some(released) = find(ConditionType::Released) else {
             return ChangeResult::Pending("waiting for the condition Released, which needs Serin 0.5.0".to_owned());
         };
-        let Some(message) = released.message.strip_suffix(&now.suffix()).map(str::to_owned) else {
+        let Some(message) = message_about(agent, now) else {
             return ChangeResult::Pending("waiting for Serin to observe this release".to_owned());
         };
         let rollout = find(ConditionType::RolloutActive);
@@ -48,7 +51,8 @@ impl ReleaseWait {
                 ChangeResult::Pending(message)
             }
             Some(Reason::Rejected | Reason::Refused) => {
-                let next_step = rollout.and_then(|rollout| state_of_revert(&rollout.message));
+                let revert = revert_state(&StatusDetails::read(agent), rollout.map_or("", |rollout| &rollout.message));
+                let next_step = revert.message();
                 ChangeResult::Failed(next_step.map_or(message.clone(), |next_step| format!("{message}; {next_step}")))
             }
             _ => {

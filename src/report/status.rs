@@ -18,7 +18,7 @@ use crate::rollout::rules::on_edit::rolls_out_edits;
 use crate::rollout::state::active::{ActiveRollout, Phase, PhaseName, StepProgress};
 use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::state::{PodProgress, RolloutResult};
-use crate::rollout::status::OVERWRITES_NOTHING;
+use crate::rollout::status::details::StatusDetails;
 use crate::rollout::status::report::RolloutReport;
 use crate::rollout::status::waits_for::WaitsFor;
 
@@ -61,6 +61,9 @@ pub(crate) struct AgentStatus {
     /// What the agent waits for.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) waits_for: Option<WaitsFor>,
+    /// The facts behind the messages.
+    #[serde(default, skip_serializing_if = "StatusDetails::is_empty")]
+    pub(crate) details: Box<StatusDetails>,
     /// `status.conditions` of the AgentRuntime.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) conditions: Vec<AgentCondition>,
@@ -230,6 +233,7 @@ impl AgentStatus {
             stable_version: None,
             message: why,
             waits_for: None,
+            details: Box::default(),
             conditions: vec![condition],
             last_outcome: None,
             state: None,
@@ -248,6 +252,9 @@ impl AgentStatus {
     /// The status of a live agent, without the commits that only the caller knows.
     pub(crate) fn new(live: &Object, report: &RolloutReport) -> Self {
         let state = &report.state;
+        let mut details = Box::new(StatusDetails::read(live));
+        // The message comes from the report, which can be newer than the live status.
+        details.revert = report.revert.clone().or(details.revert);
         let mut status = Self {
             version: FormatVersion,
             agent: live.agent_key(),
@@ -264,6 +271,7 @@ impl AgentStatus {
             stable_version: state.stable_version().map(str::to_owned),
             message: String::new(),
             waits_for: report.waits_for.clone(),
+            details,
             conditions: AgentCondition::all_of(live),
             last_outcome: state.last_result.as_ref().map(|last| LastOutcome {
                 rollout: last.rollout.clone(),
@@ -290,9 +298,8 @@ fn message(status: &AgentStatus, report: &RolloutReport) -> String {
     let warnings = report.state.active.as_ref().map(|rollout| MetricSummary::warnings(&rollout.all_metrics()));
     texts.extend(warnings.iter().flatten().map(String::as_str));
     let drift = status.conditions.iter().filter(|it| it.reason == Reason::ManualChange.to_string());
-    texts.extend(
-        drift.chain(status.suspension().filter(|it| it.message != OVERWRITES_NOTHING)).map(|it| it.message.as_str()),
-    );
+    let suspension = if status.may_overwrite_changes() { status.suspension() } else { None };
+    texts.extend(drift.chain(suspension).map(|condition| condition.message.as_str()));
     let problems: Vec<&str> = status.problems().map(|problem| problem.message.as_str()).collect();
     // Longer messages may quote others.
     let is_quoted = |problem: &str| problems.iter().any(|other| *other != problem && other.contains(problem));

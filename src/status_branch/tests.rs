@@ -33,6 +33,7 @@ fn idle(name: &str) -> AgentStatus {
         rollout: None,
         stable_version: Some("1.0.0".to_owned()),
         waits_for: None,
+        details: Box::default(),
         message: String::new(),
         conditions: vec![AgentCondition {
             kind: "Ready".to_owned(),

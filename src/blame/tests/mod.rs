@@ -79,7 +79,7 @@ fn applied(revert: &PlannedRevert, now: &Files) -> Option<Files> {
 fn pushed(file: &str, texts: &[&str], app: &FailedApp, deployed: usize) -> Result<String, String> {
     let states = Vec::from_iter(texts.iter().map(|text| Files::from([(file.to_owned(), (*text).to_owned())])));
     let history = history(&states, deployed);
-    let guilty = history.blame(&app.change)?;
+    let guilty = history.blame(&app.change).map_err(|suspects| suspects.message)?;
     if history.has_returned(&guilty) {
         return Err("returned".to_owned());
     }

@@ -57,7 +57,7 @@ impl AgentInGit {
             let why = "Serin has not picked up the last commit to `revertPaths` yet";
             return Err(nothing_to_do(why).hint("run the command again after its next fetch"));
         }
-        if self.pending_release().is_some_and(|released| released.message.starts_with(JUST_CHANGED)) {
+        if self.status.as_ref().is_ok_and(|status| status.is_settling()) {
             return Err(nothing_to_do(JUST_CHANGED).hint("run the command again in a few seconds"));
         }
         Ok(())

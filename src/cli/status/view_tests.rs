@@ -526,6 +526,7 @@ fn branch_status() -> AgentStatus {
         }),
         stable_version: Some("1.0.0".to_owned()),
         waits_for: None,
+        details: Box::default(),
         message: "step 2: setWeight 50: waiting for 1 available pod".to_owned(),
         conditions: Vec::new(),
         last_outcome: Some(LastOutcome {

@@ -278,6 +278,7 @@ fn text_of(result: &ChangeResult) -> &str {
         ChangeResult::Pending(text)
         | ChangeResult::Live(text)
         | ChangeResult::WasLive(text)
+        | ChangeResult::NotApplied(text)
         | ChangeResult::Failed(text) => text,
         ChangeResult::Replaced => "replaced by a newer commit",
     }
@@ -289,7 +290,7 @@ fn verdict<'a>(
     is_timed_out: bool,
 ) -> Option<(ExitStatus, &'static str)> {
     let has = |is_it: fn(&ChangeResult) -> bool| results.clone().any(is_it);
-    if has(|result| matches!(result, ChangeResult::Failed(_))) {
+    if has(ChangeResult::is_failure) {
         Some((ExitStatus::Findings, "was rolled back or refused, or its agent is degraded"))
     } else if has(|result| matches!(result, ChangeResult::Pending(_))) {
         is_timed_out.then_some((ExitStatus::TimedOut, "has no result yet, and the timeout is over"))

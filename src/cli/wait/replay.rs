@@ -12,9 +12,7 @@ use crate::git::RepositoryError;
 use crate::ids::{AgentKey, BlobId, BranchName, CommitSha, TreePath};
 use crate::object::ObjectKey;
 use crate::report::applied::SourceRecord;
-use crate::report::commit_result::{
-    ChangeResult, CommitDelivery, CommittedChange, LaterState, NOT_APPLIED, result_of_deployment,
-};
+use crate::report::commit_result::{ChangeResult, CommitDelivery, CommittedChange, LaterState, result_of_deployment};
 use crate::report::history::RolloutHistory;
 use crate::report::status::AgentStatus;
 use crate::status_branch::{agent_directory, status_path};
@@ -76,7 +74,7 @@ impl AwaitedSource {
         }
         let mut agents = manifests.agents(commit).await.map_err(repository_failure)?;
         agents.extend(changes.iter().filter_map(|change| change.key.as_agent()));
-        let failed = |why: String| ChangeResult::Failed(format!("{NOT_APPLIED}{why}"));
+        let failed = |why: String| ChangeResult::not_applied(&why);
         Ok(Some(Self {
             status_branch,
             file,
@@ -152,7 +150,7 @@ impl AwaitedSource {
     /// New settings or permissions can end a refusal without another commit.
     fn may_change(&self, result: &ChangeResult) -> bool {
         match result {
-            ChangeResult::Failed(why) => self.is_latest && why.starts_with(NOT_APPLIED),
+            ChangeResult::NotApplied(_) => self.is_latest,
             other => matches!(other, ChangeResult::Pending(_)),
         }
     }
@@ -207,7 +205,7 @@ impl AwaitedSource {
             let key = change.key.clone();
             let mut is_open = self.may_change(result);
             if !is_open
-                && matches!(result, ChangeResult::Failed(_))
+                && result.is_failure()
                 && self.deployed.contains_key(&key)
                 && let Some(applied) = applied
             {

@@ -107,6 +107,7 @@ impl Controller {
                 neighbours,
                 drift: self.status.drift.of(&ObjectKey::agent(agent), now),
                 is_unwritable: source.is_some_and(|source| source.outbox.is_unwritable(agent)),
+                failure_source: source.map(|source| source.outbox.failure_source(agent)).unwrap_or_default(),
                 audience: self.audience(&world.agent, source),
                 step_log: self.status.cache.history(agent).map(|history| history.completed_steps()).unwrap_or_default(),
                 failure: self.failures.of(&Task::Agent(agent.clone())),

@@ -58,7 +58,9 @@ impl EditedFiles<'_> {
             && VersionSource::of(&manifest) == VersionSource::Cluster
         {
             let mut noted = decision.clone();
-            return match self.revert_followed(&manifest, &mut noted).await? {
+            let attempt = self.revert_followed(&manifest, &mut noted).await?;
+            source.outbox.set_failure_source(decision, attempt.found);
+            return match attempt.result {
                 Ok(revert) if revert.edits.is_empty() => {
                     source.outbox.remove(decision);
                     Ok(Made::Nothing)

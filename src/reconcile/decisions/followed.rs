@@ -14,8 +14,9 @@ use crate::object::{Kind, Object, ObjectKey};
 use crate::reconcile::PassError;
 use crate::reconcile::follow::history::RevertPaths;
 use crate::reconcile::follow::live::{applier_of, foreign};
+use crate::rollout::input::git::FailureSource;
 use crate::rollout::state::recorded::RolloutState;
-use crate::rollout::status::report::DEPLOYMENT_HAS;
+use crate::rollout::status::revert::DEPLOYMENT_HAS;
 use crate::text::some_of;
 
 #[derive(Default)]
@@ -26,53 +27,67 @@ pub(super) struct FollowedRevert {
     pub(super) doubt: Option<String>,
 }
 
+pub(super) struct RevertAttempt {
+    pub(super) found: FailureSource,
+    /// The error says why there is no revert.
+    pub(super) result: Result<FollowedRevert, String>,
+}
+
 impl EditedFiles<'_> {
     /// The revert for a `decision`, or why there is none. Adds what it does to the `decision`.
     pub(super) async fn revert_followed(
         &mut self,
         manifest: &Object,
         decision: &mut Decision,
-    ) -> Result<Result<FollowedRevert, String>, PassError> {
+    ) -> Result<RevertAttempt, PassError> {
+        let refused = |found, why| Ok(RevertAttempt { found, result: Err(why) });
         let agent = &decision.agent;
         let paths = RevertPaths::new(self.source, self.loaded, revert_paths(manifest));
         let [stable, failed] = decision.reverted_versions();
         let state = self.state_of(agent).await?.unwrap_or_default();
         if let Some(tag) = state.pods.running.images.moved_tag(&stable, &failed, &agent.namespace) {
-            return Ok(Err(format!(
+            let why = format!(
                 "{DEPLOYMENT_HAS}; {tag} points to another image than stable runs, so Serin reverts no commit; \
                  push a good image to that tag and restart the Deployment, or revert a bad commit yourself"
-            )));
+            );
+            return refused(FailureSource::OutsideGit, why);
         }
         let digest = failed.digest(&agent.namespace);
         let has_returned = state.rejection(&digest).is_some_and(|rejected| rejected.removed_by.is_some());
         if paths.paths.is_empty() && !has_returned {
-            return Ok(Err("the agent has no `follow.revertPaths`; revert the change yourself".to_owned()));
+            let why = "the agent has no `follow.revertPaths`; revert the change yourself";
+            return refused(FailureSource::Unknown, why.to_owned());
         }
         let record = state.followed.as_deref().filter(|record| record.digest() == Some(&digest));
         // The Deployment has moved on, or a person has retried the version.
         let Some((record, rejected)) = record.zip(state.rejection(&digest)) else {
-            return Ok(Ok(FollowedRevert::default()));
+            return Ok(RevertAttempt { found: FailureSource::Unknown, result: Ok(FollowedRevert::default()) });
         };
         // The record has only the commit, so its edits are searched again, on the current tip.
         let history = match paths.history(record).await {
-            Err(error @ RepositoryError::TooLarge { .. }) => return Ok(Err(format!("{error}; narrow `revertPaths`"))),
+            Err(error @ RepositoryError::TooLarge { .. }) => {
+                return refused(FailureSource::Unknown, format!("{error}; narrow `revertPaths`"));
+            }
             history => history?,
         };
         let change = self.controller.live_change(&stable, &failed).await?;
-        let guilty = paths.blame(&history, record, &change).await?;
-        if has_returned && guilty.is_err() {
-            return Ok(Err(returned_without_commit(&rejected.candidate.title, &stable, &state, &agent.namespace)));
-        }
-        if has_returned || guilty.as_ref().is_ok_and(|guilty| history.has_returned(guilty)) {
-            return Ok(Err(format!(
+        let guilty = match paths.blame(&history, record, &change).await? {
+            Ok(guilty) => guilty,
+            Err(_) if has_returned => {
+                let why = returned_without_commit(&rejected.candidate.title, &stable, &state, &agent.namespace);
+                return refused(FailureSource::OutsideGit, why);
+            }
+            Err(suspects) => return refused(FailureSource::Commits(suspects.commits), suspects.message),
+        };
+        let found = FailureSource::Commits(guilty.commits.clone());
+        if has_returned || history.has_returned(&guilty) {
+            let why = format!(
                 "this version has come back, and Serin does not revert it again; \
                  exclude it from any image automation and revert it, or run `serin retry {agent}`"
-            )));
+            );
+            return refused(found, why);
         }
-        match guilty {
-            Ok(guilty) => self.revert_commits(&guilty, change, &paths, decision).await,
-            Err(suspects) => Ok(Err(suspects)),
-        }
+        Ok(RevertAttempt { found, result: self.revert_commits(&guilty, change, &paths, decision).await? })
     }
 
     async fn revert_commits(

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::api::deploy_tool::ToolRevision;
 use crate::blame::{
-    ChangedPaths, GuiltyCommits, LiveChange, PathCommit, PathHistory, cites_rollback, is_documentation,
+    ChangedPaths, GuiltyCommits, LiveChange, PathCommit, PathHistory, Suspects, cites_rollback, is_documentation,
 };
 use crate::git::{LastChange, Repository, RepositoryError};
 use crate::ids::{AgentKey, CommitSha, TreePath};
@@ -164,7 +164,7 @@ impl<'a> RevertPaths<'a> {
         history: &PathHistory,
         record: &DeployRecord,
         change: &LiveChange,
-    ) -> Result<Result<GuiltyCommits, String>, RepositoryError> {
+    ) -> Result<Result<GuiltyCommits, Suspects>, RepositoryError> {
         let (guilty, revision) = match (history.blame(change), record.revision()) {
             (Ok(guilty), Some(revision)) if guilty.is_inferred => (guilty, revision),
             (result, _) => return Ok(result),

@@ -9,6 +9,7 @@ use crate::decision::Decision;
 use crate::decision::request::RequestKey;
 use crate::ids::{AgentKey, CommitSha};
 use crate::rollout::DecisionProgress;
+use crate::rollout::input::git::FailureSource;
 
 /// Whether a decision could be taken back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,6 +31,7 @@ struct QueuedDecision {
     state: QueueState,
     /// When the git server refused a push of this decision alone.
     refused_at: Option<Timestamp>,
+    failure_source: FailureSource,
 }
 
 /// How far a decision is on its way to the branch.
@@ -80,6 +82,7 @@ impl Outbox {
             made_at: tip.clone(),
             state: QueueState::Pending(String::new()),
             refused_at: None,
+            failure_source: FailureSource::Unknown,
         };
         all.insert(decision.agent.clone(), queued);
         true
@@ -115,6 +118,19 @@ impl Outbox {
     /// Whether the decision about an agent cannot be written to its files.
     pub(crate) fn is_unwritable(&self, agent: &AgentKey) -> bool {
         self.0.lock().get(agent).is_some_and(|queued| matches!(queued.state, QueueState::Blocked { .. }))
+    }
+
+    pub(crate) fn failure_source(&self, agent: &AgentKey) -> FailureSource {
+        self.0.lock().get(agent).map(|queued| queued.failure_source.clone()).unwrap_or_default()
+    }
+
+    /// Notes what an attempt to revert has found, unless another decision has replaced this one.
+    pub(crate) fn set_failure_source(&self, decision: &Decision, found: FailureSource) {
+        if let Some(queued) = self.0.lock().get_mut(&decision.agent)
+            && queued.decision.rollout == decision.rollout
+        {
+            queued.failure_source = found;
+        }
     }
 
     /// What identifies the decision about an agent as a pull request.

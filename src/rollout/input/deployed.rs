@@ -1,6 +1,7 @@
 //! What another tool has deployed: the version of an agent, and the objects around its pods.
 
 use std::collections::BTreeSet;
+use std::fmt;
 use std::sync::Arc;
 
 use serde_json::json;
@@ -46,7 +47,7 @@ pub(crate) enum DeployUpdate {
 }
 
 /// Identifies one state of a Deployment and its ConfigMaps. ConfigMaps have no generation, so the
-/// message of `Released` ends with this. Other versions of the CLI compute it too: never change it.
+/// status names this. Other versions of the CLI compute it too: never change it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ReleaseId {
     /// Stays the same in a restart.
@@ -64,10 +65,18 @@ impl ReleaseId {
         Self { version: short_hash(json!([template, content]).to_string().as_bytes()), restart }
     }
 
-    /// How a message about this release ends.
+    /// How the message of `Released` ends. The 0.5.0 CLI reads this.
     pub(crate) fn suffix(&self) -> String {
-        let restart = self.restart.as_ref().map(|restart| format!("-{restart}")).unwrap_or_default();
-        format!(" (release {}{restart})", self.version)
+        format!(" (release {self})")
+    }
+}
+
+impl fmt::Display for ReleaseId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.restart {
+            Some(restart) => write!(f, "{}-{restart}", self.version),
+            None => f.write_str(&self.version),
+        }
     }
 }
 

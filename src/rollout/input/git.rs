@@ -215,3 +215,14 @@ pub(crate) enum GitReach {
     /// The last fetch has failed.
     Unreachable,
 }
+
+/// Where the failed version of a followed Deployment comes from, by the last attempt to revert it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) enum FailureSource {
+    #[default]
+    Unknown,
+    /// These commits have made it, or are suspected.
+    Commits(Vec<CommitSha>),
+    /// Git does not have it, as after a moved tag or `helm rollback`.
+    OutsideGit,
+}

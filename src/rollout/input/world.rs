@@ -12,7 +12,7 @@ use crate::ids::{AgentKey, Digest};
 use crate::object::{Kind, Object, ObjectKey, Part};
 use crate::rollout::input::deployed::{ToolObjects, VersionOrigin};
 use crate::rollout::input::freeze::Freeze;
-use crate::rollout::input::git::{AgentOrigin, GitReach, OverlayView, Veto};
+use crate::rollout::input::git::{AgentOrigin, FailureSource, GitReach, OverlayView, Veto};
 use crate::rollout::input::measurement::Measurement;
 use crate::rollout::plan::Write;
 use crate::rollout::state::recorded::{RolloutState, belongs_to};
@@ -130,6 +130,7 @@ pub(crate) struct ForPeople {
     /// Whether the decision cannot be written to the files in git. A command that edits them would
     /// fail too, so the status does not suggest one.
     pub(crate) is_unwritable: bool,
+    pub(crate) failure_source: FailureSource,
     /// The error of a read or write for the agent that has been failing for a minute.
     pub(crate) failure: Option<String>,
     /// The last manual change that Serin has undone.

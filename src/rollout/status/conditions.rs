@@ -5,7 +5,7 @@ use std::fmt;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::{NO_PROVIDERS, first_version, guarded, images, released};
+use super::{NO_PROVIDERS, first_version, guarded, images};
 use crate::api::conditions::{ConditionType, Reason};
 use crate::api::workload::workload_kind;
 use crate::object::Object;
@@ -20,7 +20,8 @@ use crate::rollout::rules::transition::Transition;
 use crate::rollout::rules::waiting::WaitReason;
 use crate::rollout::rules::{holds, on_edit, pack_content};
 use crate::rollout::state::active::Phase;
-use crate::rollout::status::report::{RolloutReport, reverting};
+use crate::rollout::status::report::RolloutReport;
+use crate::rollout::status::revert::reverting;
 use crate::rollout::status::traffic;
 use crate::rollout::status::unsupported::unsupported_fields;
 use crate::rollout::writes::autoscaler;
@@ -101,6 +102,7 @@ pub(super) fn conditions(
     report: &RolloutReport,
     problems: &WorkloadErrors,
     ready: u32,
+    released: Option<Condition>,
 ) -> Vec<Condition> {
     let stable = &agent.stable;
     let mut conditions = vec![rollout_active(agent.world, next, report)];
@@ -170,7 +172,7 @@ pub(super) fn conditions(
         Condition::is_false(kind, missing.reason, missing.message(before))
     }));
     conditions.extend(guarded::condition(agent, &next.state));
-    conditions.extend(released::condition(agent, next));
+    conditions.extend(released);
     let drift = agent.world.telling.drift.iter();
     conditions.extend(drift.map(|it| Condition::is_true(ConditionType::DriftCorrected, Reason::ManualChange, it)));
     let unsupported = unsupported_fields(agent.world);

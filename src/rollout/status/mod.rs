@@ -2,6 +2,7 @@
 //! rollout reads it.
 
 mod conditions;
+pub(crate) mod details;
 mod endpoints;
 mod first_version;
 mod guarded;
@@ -9,6 +10,7 @@ mod images;
 mod outage;
 pub(crate) mod released;
 pub(crate) mod report;
+pub(crate) mod revert;
 mod traffic;
 mod unsupported;
 pub(crate) mod waits_for;
@@ -29,6 +31,7 @@ use crate::rollout::input::world::World;
 use crate::rollout::plan::Plan;
 use crate::rollout::rules::transition::Transition;
 use crate::rollout::state::active::{ActiveRollout, Phase, StepProgress};
+use crate::rollout::status::details::StatusDetails;
 use crate::rollout::status::report::RolloutReport;
 use crate::rollout::writes::workloads::WorkloadErrors;
 
@@ -43,7 +46,8 @@ pub(crate) fn render(
 ) -> Object {
     let (stable, candidate) = (agent.stable_deployment.as_ref(), agent.candidate_deployment.as_ref());
     let ready = stable.into_iter().chain(candidate).map(|deployment| deployment.ready).sum();
-    let conditions = conditions(agent, next, report, problems, ready);
+    let released = released::render(agent, next);
+    let conditions = conditions(agent, next, report, problems, ready, released.condition);
     let phase = if conditions.iter().any(Condition::is_failure) {
         "Failed"
     } else if ready > 0 {
@@ -67,6 +71,10 @@ pub(crate) fn render(
     status.append(&mut endpoints::render(agent));
     if let Some(rollout) = rollout(agent, report, problems) {
         status.insert("rollout".into(), rollout);
+    }
+    let details = StatusDetails { release: released.details, revert: report.revert.clone(), manual_changes: None };
+    if !details.is_empty() {
+        status.insert("details".into(), json!(details));
     }
     finish(agent.world, status, &conditions, agent.now)
 }
@@ -103,6 +111,8 @@ pub(crate) fn render_suspended(
         format!("unsuspending overwrites {}", changes.join("; "))
     };
     let mut status = render(agent, next, report, &WorkloadErrors::default());
+    let details = StatusDetails { manual_changes: Some(changes.len()), ..StatusDetails::read(&status) };
+    status.set(&["status", "details"], json!(details));
     let mut conditions = status.at("/status/conditions").and_then(Value::as_array).cloned().unwrap_or_default();
     conditions.retain(|condition| UNKNOWN.iter().all(|kind| condition["type"] != *kind.to_string()));
     conditions.push(

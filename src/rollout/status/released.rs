@@ -3,9 +3,11 @@
 use serde::Deserialize as _;
 
 use super::conditions::{Condition, why_not_synced};
+use super::details::{ReleaseDetails, StatusDetails};
 use super::first_version;
-use super::report::reverting;
+use super::revert::reverting;
 use crate::api::conditions::{ConditionType, Reason};
+use crate::object::Object;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::deployed::{DeployUpdate, ReleaseId, VersionOrigin};
 use crate::rollout::rules::floating_tags::awaits_pull;
@@ -17,22 +19,49 @@ use crate::rollout::state::active::Phase;
 
 const KIND: ConditionType = ConditionType::Released;
 
-/// The message while a change settles. The rest of the status then describes the previous release,
-/// so `serin promote` and `serin resume` check for this text.
+/// The message while a change settles. The 0.5.0 CLI checks for this text.
 pub(crate) const JUST_CHANGED: &str = "the Deployment or its ConfigMaps have just changed";
 
-/// `None`: no other tool deploys the agent.
-pub(super) fn condition(agent: &AgentContext<'_>, next: &Transition) -> Option<Condition> {
-    let Some(release) = &agent.world.other_tool.as_ref()?.release else {
-        return Some(Condition::is_unknown(KIND, Reason::NotObserved, "waiting for the followed Deployment"));
+/// The condition, and the same facts as fields. Both are `None` if no other tool deploys the agent.
+#[derive(Default)]
+pub(super) struct Released {
+    pub(super) condition: Option<Condition>,
+    pub(super) details: Option<ReleaseDetails>,
+}
+
+pub(super) fn render(agent: &AgentContext<'_>, next: &Transition) -> Released {
+    let Some(objects) = &agent.world.other_tool else { return Released::default() };
+    let Some(release) = &objects.release else {
+        let condition = Condition::is_unknown(KIND, Reason::NotObserved, "waiting for the followed Deployment");
+        return Released { condition: Some(condition), details: None };
     };
     let (reason, message) = if agent.is_synced() { verdict(agent, next) } else { without_sync(agent, release) };
-    let message = message + &release.suffix();
-    Some(match reason {
-        Reason::Stable => Condition::is_true(KIND, reason, message),
-        Reason::Reverting | Reason::Rejected => Condition::is_false(KIND, reason, message),
-        _ => Condition::is_unknown(KIND, reason, message),
-    })
+    let text = format!("{message}{}", release.suffix());
+    let condition = match reason {
+        Reason::Stable => Condition::is_true(KIND, reason, text),
+        Reason::Reverting | Reason::Rejected => Condition::is_false(KIND, reason, text),
+        _ => Condition::is_unknown(KIND, reason, text),
+    };
+    let is_settling = if agent.is_synced() {
+        agent.is_settling()
+    } else {
+        StatusDetails::read(&agent.world.agent).release.is_some_and(|earlier| earlier.is_settling)
+    };
+    Released {
+        condition: Some(condition),
+        details: Some(ReleaseDetails { id: release.to_string(), message, is_settling }),
+    }
+}
+
+/// What the status of a live `agent` says about a `release`. `None`: it is about another one.
+pub(crate) fn message_about(agent: &Object, release: &ReleaseId) -> Option<String> {
+    match StatusDetails::read(agent).release {
+        Some(details) => (details.id == release.to_string()).then_some(details.message),
+        // Serin 0.5.0 named the release only in the message.
+        None => {
+            agent.condition(&KIND.to_string())?["message"].as_str()?.strip_suffix(&release.suffix()).map(str::to_owned)
+        }
+    }
 }
 
 fn verdict(agent: &AgentContext<'_>, next: &Transition) -> (Reason, String) {
@@ -91,8 +120,8 @@ fn verdict(agent: &AgentContext<'_>, next: &Transition) -> (Reason, String) {
 /// The spec may have another version than the Deployment, so only an earlier verdict can count.
 fn without_sync(agent: &AgentContext<'_>, release: &ReleaseId) -> (Reason, String) {
     let earlier = agent.world.agent.condition(&KIND.to_string()).and_then(|condition| {
-        let message = condition["message"].as_str()?.strip_suffix(&release.suffix())?;
-        Some((Reason::deserialize(&condition["reason"]).ok()?, message.to_owned()))
+        let message = message_about(&agent.world.agent, release)?;
+        Some((Reason::deserialize(&condition["reason"]).ok()?, message))
     });
     match (earlier, why_not_synced(agent.world)) {
         (Some(verdict @ (Reason::Stable | Reason::Rejected, _)), _) => verdict,

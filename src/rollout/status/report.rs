@@ -2,38 +2,26 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{first_version, guarded, images, traffic};
+use super::details::RevertState;
+use super::{first_version, guarded, images, revert, traffic};
 use crate::api::conditions::Reason;
-use crate::api::workload::revert_paths;
 use crate::decision::{Decision, Outcome};
 use crate::ids::{RolloutId, Weight};
 use crate::rollout::facts::Fact;
 use crate::rollout::input::context::AgentContext;
-use crate::rollout::input::deployed::VersionOrigin;
 use crate::rollout::input::deployment::{Deployment, delivered_weight};
-use crate::rollout::input::git::{AgentOrigin, DecisionProgress, GitView, OverlayView};
+use crate::rollout::input::git::{AgentOrigin, DecisionProgress, FailureSource, GitView, OverlayView};
 use crate::rollout::input::routes::{LiveRoutes, reaching_users};
-use crate::rollout::rules::decision::rollback;
 use crate::rollout::rules::gaps;
 use crate::rollout::rules::on_edit;
 use crate::rollout::rules::pods::room;
 use crate::rollout::rules::transition::Transition;
 use crate::rollout::rules::waiting::{Awaited, WaitCause, WaitReason};
 use crate::rollout::state::active::{ActiveRollout, Phase, PhaseName, StepPosition};
-use crate::rollout::state::candidates::RejectedCandidate;
 use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::status::waits_for::WaitsFor;
 use crate::rollout::status::why_not_synced;
 use crate::text::counted;
-
-/// The message has these words until the revert of a rejected edit is in git, or has failed.
-pub(crate) const REVERTING: &str = "Serin is reverting it";
-
-/// The same for a followed Deployment, while Serin does not know that it will commit anything.
-pub(crate) const SEARCHING: &str = "Serin is looking for a commit to revert";
-
-/// How a message about the rejected version of a followed Deployment begins. Git may not have it.
-pub(crate) const DEPLOYMENT_HAS: &str = "the Deployment has the rejected version";
 
 /// The state of an agent in words.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -59,6 +47,9 @@ pub(crate) struct RolloutReport {
     /// What the agent waits for, as a value. `None` if it waits only for a change of its spec, or
     /// for its own pods.
     pub(crate) waits_for: Option<WaitsFor>,
+    /// See `StatusDetails::revert`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) revert: Option<RevertState>,
 }
 
 impl RolloutReport {
@@ -84,6 +75,7 @@ impl RolloutReport {
             gaps: None,
             waiting_for: None,
             awaited: None,
+            revert: None,
             waits_for: active.map(WaitsFor::in_phase),
             state,
         }
@@ -100,11 +92,16 @@ pub(crate) fn report(
     let is_reached = agent.serving(next.state.active.as_ref()).reaches_stable();
     let stable = if is_reached { agent.stable_deployment.as_ref() } else { None };
     let deployments = [stable, agent.candidate_deployment.as_ref()];
-    let waiting_for = waiting_for(agent, next, decision);
+    let revert = revert::state(agent, next, decision);
+    let waiting_for = waiting_for(agent, next, decision, &revert);
     let message = message(agent, next, waiting_for.as_deref());
     let routes = reaching_users(agent.routes, agent.is_candidate_hidden);
     let mut report = RolloutReport::new(next.state.clone(), deployments, routes, message);
     report.waiting_for = waiting_for;
+    let has_edit = matches!(agent.world.origin, AgentOrigin::Git(GitView { edit: Some(_), .. }));
+    if has_edit || agent.world.other_tool.is_some() {
+        report.revert = Some(revert);
+    }
     if next.facts.iter().any(|fact| matches!(fact, Fact::PromotionStarted { .. })) {
         report.gaps = gaps::of_rollout(agent);
     }
@@ -166,107 +163,50 @@ fn is_held_up(agent: &AgentContext<'_>, decision: Option<&Decision>) -> bool {
     decision.is_some_and(|decision| git.decision.obstacle(decision.rollout.as_ref()).is_some())
 }
 
-fn is_in_review(agent: &AgentContext<'_>) -> bool {
+pub(super) fn is_in_review(agent: &AgentContext<'_>) -> bool {
     matches!(&agent.world.origin, AgentOrigin::Git(GitView { decision: DecisionProgress::Proposed { .. }, .. }))
 }
 
-fn waiting_for(agent: &AgentContext<'_>, next: &Transition, decision: Option<&Decision>) -> Option<String> {
+/// `revert` is the state of the revert, which the text includes.
+fn waiting_for(
+    agent: &AgentContext<'_>,
+    next: &Transition,
+    decision: Option<&Decision>,
+    revert: &RevertState,
+) -> Option<String> {
     let waiting = next.waiting.as_ref().map(ToString::to_string);
-    let push = |decision: &str, rollout: Option<&RolloutId>| match &agent.world.origin {
-        AgentOrigin::Git(git) => {
-            let why = git.decision.obstacle(rollout)?;
-            let is_about_cluster = why.starts_with(DEPLOYMENT_HAS);
-            Some(if is_about_cluster { why.to_owned() } else { format!("the {decision} is not in git yet: {why}") })
-        }
-        AgentOrigin::ByHand => None,
-    };
+    let revert = revert.message().map(str::to_owned);
     match next.state.active.as_ref().map(|rollout| (&rollout.phase, &rollout.id)) {
         Some((Phase::Stepping(_), _)) => waiting,
-        Some((Phase::AwaitingPromotion { .. }, id)) => waiting.or_else(|| push("promotion", Some(id))),
+        Some((Phase::AwaitingPromotion { .. }, id)) => waiting.or_else(|| not_pushed(agent, "promotion", Some(id))),
         Some((Phase::Promoting, _)) => {
             Some(waiting.unwrap_or_else(|| "waiting for the rolling update of stable".to_owned()))
         }
-        Some((Phase::RollingBack { .. }, id)) => joined(
-            waiting,
-            push("rollback", Some(id)).or_else(|| reverting(agent, next)).or_else(|| not_reverting(agent, next)),
-        ),
+        Some((Phase::RollingBack { .. }, _)) => joined(waiting, revert),
         None => {
-            // A rollback is not due while the state changes, but `serin wait` reads each status.
-            let rollback = rollback(agent, &next.state);
-            let decision = decision.or(rollback.as_ref());
-            let not_pushed = decision.and_then(|decision| match decision.outcome {
-                Outcome::RolledBack(_) | Outcome::Reverted(_) => push("rollback", decision.rollout.as_ref()),
-                Outcome::Triggered(_) => push("candidate", None),
-                Outcome::FollowsBase => push("removal of the patch", None),
-                Outcome::Promoted | Outcome::Settled => None,
+            let other_decision = decision.and_then(|decision| match decision.outcome {
+                Outcome::Triggered(_) => not_pushed(agent, "candidate", None),
+                Outcome::FollowsBase => not_pushed(agent, "removal of the patch", None),
+                Outcome::RolledBack(_) | Outcome::Reverted(_) | Outcome::Promoted | Outcome::Settled => None,
             });
-            // `EditRejected` advises `serin abort`. That is futile if it would open a second pull
-            // request or fail, and needless while Serin pushes the rollback itself.
-            let is_futile = not_pushed.is_some() && (is_in_review(agent) || agent.world.telling.is_unwritable);
-            let is_needless = decision.is_some_and(|it| agent.world.origin.will_push(it.rollout.as_ref()));
-            let is_advice = matches!(next.waiting, Some(WaitReason::EditRejected { .. }));
-            let can_edit_version = matches!(agent.world.version_origin, VersionOrigin::Git);
-            let would_help = can_edit_version && !is_futile && !is_needless;
-            let waiting = if is_advice && !would_help { None } else { waiting };
-            let revert = if is_needless { reverting(agent, next) } else { not_reverting(agent, next) };
-            joined(waiting, not_pushed.or(revert))
+            // The state of the revert has this advice, if it would help.
+            let waiting = if matches!(next.waiting, Some(WaitReason::EditRejected { .. })) { None } else { waiting };
+            joined(joined(waiting, revert), other_decision)
         }
     }
 }
 
-/// Says where a rejected edit still is, if nothing keeps Serin from reverting it.
-pub(super) fn reverting(agent: &AgentContext<'_>, next: &Transition) -> Option<String> {
-    let rejected = unreverted_edit(agent, next)?;
-    if !agent.world.origin.will_push(Some(&rejected.rollout)) {
-        return None;
-    }
-    let title = &rejected.candidate.title;
-    Some(match agent.world.version_origin {
-        VersionOrigin::Git => format!("git still has {title}; {REVERTING}"),
-        // `serin wait` of 0.4.0 waits for the revert only with these words.
-        VersionOrigin::Cluster(_) if has_commit_to_revert(agent, &next.state, rejected) => {
-            format!("{DEPLOYMENT_HAS}, {title}; the rollback is not in git yet, and {REVERTING}")
-        }
-        VersionOrigin::Cluster(_) => format!("{DEPLOYMENT_HAS}, {title}; {SEARCHING}"),
+/// Why the `decision` about a rollout is not on the config branch, if there is an obstacle.
+pub(super) fn not_pushed(agent: &AgentContext<'_>, decision: &str, rollout: Option<&RolloutId>) -> Option<String> {
+    let AgentOrigin::Git(git) = &agent.world.origin else { return None };
+    let why = git.decision.obstacle(rollout)?;
+    Some(match agent.world.telling.failure_source {
+        FailureSource::OutsideGit => why.to_owned(),
+        FailureSource::Unknown | FailureSource::Commits(_) => format!("the {decision} is not in git yet: {why}"),
     })
 }
 
-/// Says what to do about the rejected version of a Deployment, with `decisions: false`.
-fn not_reverting(agent: &AgentContext<'_>, next: &Transition) -> Option<String> {
-    let decides =
-        !matches!(agent.world.origin, AgentOrigin::Git(GitView { decision: DecisionProgress::Elsewhere, .. }));
-    if decides || matches!(agent.world.version_origin, VersionOrigin::Git) {
-        return None;
-    }
-    let rejected = unreverted_edit(agent, next)?;
-    let advice = match next.state.deployed_commit() {
-        Some(commit) if has_commit_to_revert(agent, &next.state, rejected) => {
-            format!("revert commit {}, and deploy that", commit.short())
-        }
-        _ => "deploy the stable version again".to_owned(),
-    };
-    Some(format!("{DEPLOYMENT_HAS}, {}; this cluster has `decisions: false`, so {advice}", rejected.candidate.title))
-}
-
-fn unreverted_edit<'a>(agent: &AgentContext<'_>, next: &'a Transition) -> Option<&'a RejectedCandidate> {
-    if !on_edit::is_candidate_edit(agent) || next.state.has_undeployed_revert() {
-        return None;
-    }
-    next.state.rejection(&agent.candidate.as_ref()?.digest)
-}
-
-/// Whether the commit behind the rejected version of a Deployment is known, and may be reverted.
-fn has_commit_to_revert(agent: &AgentContext<'_>, state: &RolloutState, rejected: &RejectedCandidate) -> bool {
-    let Some(candidate) = &agent.candidate else { return false };
-    let stable = &agent.stable.written;
-    state.deployed_commit().is_some()
-        && !revert_paths(&agent.world.agent).is_empty()
-        && rejected.removed_by.is_none()
-        && state.pods.running.images.moved_tag(stable, &candidate.written, &agent.key.namespace).is_none()
-        && !candidate.written.has_other_secrets(stable)
-}
-
-fn joined(first: Option<String>, second: Option<String>) -> Option<String> {
+pub(super) fn joined(first: Option<String>, second: Option<String>) -> Option<String> {
     first.into_iter().chain(second).reduce(|first, second| format!("{first}; {second}"))
 }
 

@@ -42,6 +42,28 @@ const PURE: &[&str] = &[
     "released/state",
     "released/world",
     "ui/page",
+    "blame/attribute",
+    "blame/edits",
+    "blame/identify",
+    "blame/later",
+    "blame/undo",
+    "blame/words",
+    "cli/eval/trial_plan",
+    "cli/init/advice",
+    "cli/init/agent",
+    "cli/init/detection/logins",
+    "cli/init/detection/openapi",
+    "cli/init/detection/recipe",
+    "cli/init/detection/targets",
+    "cli/init/istio",
+    "cli/init/policies",
+    "cli/init/quality_gate/error_rate",
+    "cli/init/quality_gate/manifests",
+    "cli/init/repository",
+    "measure/conversation/pair_sums",
+    "measure/conversation/rounds",
+    "measure/conversation/shared_answer",
+    "web/hook",
     "cluster/secrecy",
     "git/message",
     "git/revision",
@@ -87,7 +109,9 @@ const PURE_LIBRARIES: &[&str] = &[
     "boon",
     "csv",
     "fancy_regex",
+    "hmac",
     "imbl",
+    "include_dir",
     "jiff",
     "json_patch",
     "jsonpath_rust",
@@ -153,6 +177,14 @@ fn pure_modules_use_only_what_is_known_to_be_pure() {
         found.extend(files.iter().flat_map(|source| impurities(source, &crates)));
     }
     assert_none(&found, "pass values and the time as arguments, or add what is pure to the lists of this test:");
+}
+
+#[test]
+fn each_file_that_claims_to_be_pure_is_checked() {
+    let claim = Regex::new(r"(?m)^//!.*\bPure\b").unwrap();
+    let unchecked =
+        product().filter(|source| claim.is_match(&source.text) && !PURE.iter().any(|module| source.is_in(module)));
+    assert_none(&Vec::from_iter(unchecked.map(|source| source.path)), "add these files to PURE:");
 }
 
 #[test]

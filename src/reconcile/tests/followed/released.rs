@@ -22,7 +22,11 @@ impl AgentTest {
     fn end_wait(&mut self, mut wait: ReleaseWait) -> String {
         let mut result = ChangeResult::Replaced;
         for _ in 0..600 {
-            result = wait.result(self.live_release().as_ref(), self.live_agent().as_deref());
+            let mut agent = Arc::unwrap_or_clone(self.live_agent().unwrap());
+            result = wait.result(self.live_release().as_ref(), Some(&agent));
+            // The 0.5.0 CLI reads only the messages, and must get the same result.
+            agent.set(&["status", "details"], Value::Null);
+            assert_eq!(wait.result(self.live_release().as_ref(), Some(&agent)), result);
             if !matches!(result, ChangeResult::Pending(_)) {
                 break;
             }

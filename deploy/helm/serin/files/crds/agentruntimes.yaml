@@ -891,3 +891,7 @@ spec:
                     trafficWeightEnforced: { type: boolean, description: Whether a mesh or gateway enforces the exact traffic weight. }
                     trafficRoutingMode: { type: string, description: The traffic routing mode. }
                     analysis: { type: object, x-kubernetes-preserve-unknown-fields: true, description: Measurements of the current analysis step. }
+                details:
+                  description: Machine-readable facts behind the messages. Serin's commands read this field.
+                  type: object
+                  x-kubernetes-preserve-unknown-fields: true

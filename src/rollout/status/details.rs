@@ -1,0 +1,71 @@
+//! `status.details` of an AgentRuntime: the facts behind its messages, for the commands.
+//!
+//! A field is missing if it does not apply, if a release before 0.6.0 wrote the status, or if the
+//! installed CRD lacks it. `report/old_messages.rs` then finds the fact in the texts of 0.5.0.
+
+use serde::{Deserialize, Serialize};
+
+use crate::ids::CommitSha;
+use crate::object::Object;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(crate) struct StatusDetails {
+    /// Set with the condition `Released`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) release: Option<ReleaseDetails>,
+    /// Set for a followed Deployment, and while git has an edit that stable does not run.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) revert: Option<RevertState>,
+    /// How many manual changes unsuspending overwrites. Set with the condition `Suspended`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) manual_changes: Option<usize>,
+}
+
+/// The release that the condition `Released` is about.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct ReleaseDetails {
+    /// The text of its `ReleaseId`.
+    pub(crate) id: String,
+    /// The message of the condition, without the id.
+    pub(crate) message: String,
+    /// Whether it has just arrived, so that the rest of the status describes the previous release.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_settling: bool,
+}
+
+/// Where the revert of a rejected version stands.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "state")]
+pub(crate) enum RevertState {
+    /// Serin is about to push it.
+    InProgress { message: String },
+    /// It is not in git, and may need a person. `commits` have made the version, or are suspected.
+    Blocked {
+        message: String,
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        commits: Vec<CommitSha>,
+    },
+    /// No version is rejected, or git has its revert.
+    NotNeeded,
+}
+
+impl StatusDetails {
+    pub(crate) fn read(agent: &Object) -> Self {
+        agent.at("/status/details").and_then(|details| Self::deserialize(details).ok()).unwrap_or_default()
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+}
+
+impl RevertState {
+    pub(crate) fn message(&self) -> Option<&str> {
+        match self {
+            Self::InProgress { message } | Self::Blocked { message, .. } => Some(message),
+            Self::NotNeeded => None,
+        }
+    }
+}
