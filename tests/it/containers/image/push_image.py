@@ -1,4 +1,4 @@
-"""Usage: push_image.py TAG BUILD
+"""Usage: push_image.py TAG BUILD [--delete-previous]
 
 Pushes an image of twin_agent.py, with the variable BUILD, to the registry in this pod.
 """
@@ -55,10 +55,18 @@ def push_image(tag: str, build: str, layer: Descriptor) -> None:
     put(f"{REPOSITORY}/manifests/{tag}", media_type, json.dumps(manifest).encode())
 
 
+def delete_image(tag: str) -> None:
+    with urlopen(Request(f"{REPOSITORY}/manifests/{tag}", headers={"Accept": f"{OCI}.manifest.v1+json"})) as manifest:
+        digest = manifest.headers["Docker-Content-Digest"]
+    urlopen(Request(f"{REPOSITORY}/manifests/{digest}", method="DELETE")).close()
+
+
 def main() -> None:
     if not PUSHED_LAYER.exists():
         PUSHED_LAYER.write_text(json.dumps(push_blob(f"{OCI}.layer.v1.tar", create_layer())))
-    tag, build = sys.argv[1:]
+    tag, build, *options = sys.argv[1:]
+    if "--delete-previous" in options:
+        delete_image(tag)
     push_image(tag, build, json.loads(PUSHED_LAYER.read_text()))
 
 

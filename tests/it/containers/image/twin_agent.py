@@ -26,6 +26,8 @@ def ask_model(messages: list[dict[str, str]]) -> tuple[int, bytes]:
 
 class Handler(BaseHTTPRequestHandler):
     def do_POST(self) -> None:
+        if self.path == "/crash":
+            os._exit(1)
         request = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
         status, body = ask_model(request.get("messages", [])) if self.path == "/v1/chat/completions" else (404, b"{}")
         self.send_response_only(status)
@@ -38,6 +40,8 @@ class Handler(BaseHTTPRequestHandler):
 
 class Server(ThreadingTCPServer):
     request_queue_size = 128
+    # A restarted container finds the connections of the previous one in TIME_WAIT.
+    allow_reuse_address = True
 
 
 signal.signal(signal.SIGTERM, lambda *_: os._exit(0))

@@ -40,4 +40,9 @@ impl Registry {
     pub(crate) fn push(&self, tag: &str, build: &str) {
         self.home.kubectl(&["exec", POD, "--", "python3", "/app/push_image.py", tag, build]);
     }
+
+    /// Like [`Self::push`], but the registry drops the image that had this tag.
+    pub(crate) fn replace(&self, tag: &str, build: &str) {
+        self.home.kubectl(&["exec", POD, "--", "python3", "/app/push_image.py", tag, build, "--delete-previous"]);
+    }
 }

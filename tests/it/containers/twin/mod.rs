@@ -1,5 +1,5 @@
-//! A guarded app is never worse off than a plain one. Each test installs one chart twice, performs
-//! the same operations on both under the same traffic, and compares their failed requests.
+//! A guarded app recovers within a bound of a plain one. Each test installs one chart twice,
+//! performs the same operations on both under the same traffic, and compares their failed requests.
 //!
 //! | File | Has |
 //! |---|---|

@@ -17,6 +17,8 @@ use crate::support::site::{AGENT, CANDIDATE};
 pub(super) enum State {
     /// No rollout is in progress, and the only pod answers like the plain app.
     Healthy(&'static str),
+    /// No rollout is in progress. Only the plain app has pulled a newer build.
+    Pinned { stable: &'static str, plain: &'static str },
     /// A rollout is in its pause, and the candidate answers like the plain app.
     Paused { stable: &'static str, candidate: &'static str },
     /// The plain app fails. Serin has rolled that version back, and the only pod runs this build.
@@ -75,12 +77,16 @@ impl Twins {
         let plain = self.ask(&self.plain_namespace, &plain?[0]).await;
         // Lists are sorted by name, so `-canary` comes before `-stable`.
         let newest = self.ask(&self.site, &guarded[0]).await;
-        let plain_answer = if matches!(expected, State::Rejected(_)) { &None } else { &newest.answer };
-        require(plain.answer == *plain_answer, format!("the plain app has {plain:?}, the guarded one {newest:?}"))?;
+        let is_plain_right = match expected {
+            State::Rejected(_) => plain.answer.is_none(),
+            State::Pinned { plain: build, .. } => plain.build() == Some(build),
+            State::Healthy(_) | State::Paused { .. } | State::Unguarded(_) => plain.answer == newest.answer,
+        };
+        require(is_plain_right, format!("the plain app has {plain:?}, the guarded one {newest:?}"))?;
 
         let stable_name = format!("{AGENT}-stable");
         match expected {
-            State::Healthy(build) => {
+            State::Healthy(build) | State::Pinned { stable: build, .. } => {
                 newest.runs(&stable_name, build)?;
                 let status = self.status("Healthy")?;
                 require(status["rollout"].is_null(), format!("the rollout is {}", status["rollout"]))?;

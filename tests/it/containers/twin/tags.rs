@@ -28,3 +28,21 @@ async fn a_floating_tag_is_guarded() {
     twins.compare("floating tag, restart without a push", Limit::Plain, healthy, twins.restart()).await;
     assert!(twins.site.active_rollout().await.is_null());
 }
+
+#[tokio::test]
+#[ignore = "needs a node"]
+async fn an_image_that_a_restarted_container_pulls_does_not_become_stable() {
+    let twins = Twins::start("twin-drift", "latest").await;
+    twins.registry.push("latest", BROKEN_MODEL);
+    twins.compare("floating tag, crash after a bad push", Limit::Recovery, State::Rejected(FIRST), twins.crash()).await;
+}
+
+#[tokio::test]
+#[ignore = "needs a node"]
+async fn a_pinned_container_restarts_after_the_registry_has_dropped_its_digest() {
+    let twins = Twins::start("twin-dropped", "latest").await;
+    twins.compare("floating tag, first restart", Limit::Plain, State::Healthy(FIRST), twins.restart()).await;
+    twins.registry.replace("latest", "1.1.0");
+    let pinned = State::Pinned { stable: FIRST, plain: "1.1.0" };
+    twins.compare("floating tag, crash after a dropped digest", Limit::PodRace, pinned, twins.crash()).await;
+}

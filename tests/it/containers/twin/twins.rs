@@ -158,6 +158,19 @@ impl Twins {
         }
     }
 
+    /// Ends the container of each app, and waits until the kubelet has noticed that.
+    pub(super) async fn crash(&self) {
+        let crash = async |app: &App, namespace: &Namespace| {
+            self.site.outside.send_to(&app.address(), "/crash", &json!({})).await;
+            let has_ended = || async {
+                let pods = namespace.list("pods").await;
+                pods.iter().any(|pod| pod["status"]["containerStatuses"][0]["lastState"]["terminated"].is_object())
+            };
+            self.site.until("the container has ended", has_ended).await;
+        };
+        tokio::join!(crash(&self.plain, &self.plain_namespace), crash(&self.guarded, &self.site));
+    }
+
     /// The key that the model accepts.
     pub(super) fn key(&self) -> String {
         key(self.key_rotations.get())
