@@ -56,6 +56,7 @@ const PURE: &[&str] = &[
     "cli/init/detection/recipe",
     "cli/init/detection/targets",
     "cli/init/istio",
+    "cli/init/layout",
     "cli/init/policies",
     "cli/init/quality_gate/error_rate",
     "cli/init/quality_gate/manifests",
@@ -71,15 +72,34 @@ const PURE: &[&str] = &[
     "reconcile/leader/lease",
 ];
 
-/// Plain data of other modules that pure modules may use.
+/// Plain data and pure functions of other modules that pure modules may use.
 const PLAIN_DATA: &[&str] = &[
     "cluster::ClusterError",
     "packed::PackedObject",
     "git::CommitInfo",
     "git::CommitMessage",
     "git::RepoAddress",
+    "git::Revision",
     "git::SkippedEntry",
     "git::checkout::MAIN_BRANCH",
+    "cli::init::detection::DetectedProtocol",
+    "cli::init::files::PlannedFile",
+    "cli::init::quality_gate::QualityGate",
+    "cli::init::values::SerinValues",
+    "cli::init::values::TokenAccess",
+    "cli::init::values::VALUES_FILE",
+    "measure::conversation::FailedAnswers",
+    "measure::conversation::JudgedPair",
+    "measure::conversation::pair_evidence::check_answers",
+    "measure::conversation::pair_evidence::check_refusals",
+    "measure::conversation::sum_up_pairs",
+    "render::CHART_FILE",
+    "render::FileRevert",
+    "render::KUSTOMIZATION_FILES",
+    "render::RevertedTexts",
+    "render::resolve",
+    "render::yaml_values",
+    "settings::yaml_string",
 ];
 
 /// The parts of the standard library and the libraries that pure modules may use.
