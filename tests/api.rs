@@ -10,3 +10,7 @@ mod of_0_3_0 {
 mod of_0_4_0 {
     include!("fixtures/releases/0.4.0/api.rs");
 }
+
+mod of_0_5_0 {
+    include!("fixtures/releases/0.5.0/api.rs");
+}
