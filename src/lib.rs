@@ -171,8 +171,9 @@
 //!   followed agent takes its proven version from its stable Deployment instead.
 //! * **Traffic only reaches available pods**, and a version loses pods only after its traffic. In
 //!   a rollback, the candidate gives up pods earlier if stable needs their room.
-//! * **Following is never worse than not following.** If the live template could serve, then a pod
-//!   serves, or the agent is `Degraded` with the cause.
+//! * **Following ends an outage, or reports it.** If the live template could serve, then a pod
+//!   serves, or the agent is `Degraded` with the cause. In the twin tests, recovery takes up to one
+//!   pod start and 30 seconds longer than without Serin.
 //! * **A fault stops only its own object, and is shown** after a minute. `Healthy` means that the
 //!   agent runs the version of its manifest, or of the Deployment that it follows.
 //! * **Each write is safe to repeat.** When nothing changes, Serin writes nothing.

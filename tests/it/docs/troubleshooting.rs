@@ -38,6 +38,7 @@ const PLACES: &[&str] = &[
     "manifest/workload/mod.rs::complete",
     "rollout/status/guarded.rs::problem",
     "rollout/status/first_version.rs::problem",
+    "rollout/status/released.rs",
     "rollout/status/outage.rs::problem",
     "rollout/status/outage.rs::describe",
     // A revert or another decision is not committed.
