@@ -18,8 +18,12 @@ const ENDS: [&str; 5] = ["end", "done", "finish", "complete", "message_end"];
 /// Parts of the types of events, and fields that mark the last event.
 const FINAL_WORDS: [&str; 6] = ["final", "done", "complete", "finish", "_end", "-end"];
 const FINAL_FLAGS: [&str; 3] = ["done", "final", "is_final"];
-const BOOKKEEPING_WORDS: [&str; 10] =
-    ["start", "created", "progress", "snapshot", "ping", "heartbeat", "metadata", "usage", "source", "citation"];
+
+/// Parts of the types of events that never have the answer.
+const BOOKKEEPING_WORDS: [&str; 7] = ["start", "ping", "heartbeat", "metadata", "usage", "source", "citation"];
+
+/// Parts of the types of events that have the answer only if no other event has one.
+const INTERIM_WORDS: [&str; 3] = ["created", "progress", "snapshot"];
 
 /// The types that promise a last event, with the types of that event.
 const PROMISES: [(&str, &[&str]); 7] = [
@@ -39,17 +43,21 @@ const CALL_FIELDS: [&str; 7] =
 /// A server-sent event, or a line of JSON Lines.
 pub(super) struct StreamEvent {
     /// `message` if the server has set none.
-    name: String,
+    pub(super) name: String,
     /// An object, a list or a string.
     pub(super) data: Value,
-    is_json: bool,
+    /// The data as the server has sent it. `None` if it is not JSON.
+    pub(super) raw_json: Option<String>,
 }
 
 impl StreamEvent {
     pub(super) fn new(name: &str, data: String) -> Self {
         let json = Some(&data).filter(|data| data.trim_start().starts_with(['{', '[', '"']));
         let json: Option<Value> = json.and_then(|data| serde_json::from_str(data).ok());
-        Self { name: name.to_owned(), is_json: json.is_some(), data: json.unwrap_or_else(|| data.into()) }
+        match json {
+            Some(json) => Self { name: name.to_owned(), data: json, raw_json: Some(data) },
+            None => Self { name: name.to_owned(), data: data.into(), raw_json: None },
+        }
     }
 
     /// Its name, and the type in its data.
@@ -79,12 +87,31 @@ impl StreamEvent {
         self.is(&["status", "progress"]) || self.data["role"] == "user"
     }
 
+    /// Whether it only says that the stream has ended.
+    pub(super) fn is_end_marker(&self) -> bool {
+        self.is(&ENDS) && self.with_name()["data"].as_str().is_some_and(is_end_marker)
+    }
+
     /// Whether it describes the run or the stream.
     pub(super) fn is_bookkeeping(&self) -> bool {
-        let is_marker = self.is(&ENDS) && self.with_name()["data"].as_str().is_some_and(is_end_marker);
-        is_marker
+        self.is_end_marker()
             || self.has_word(&BOOKKEEPING_WORDS)
             || self.data["jsonrpc"].is_string() && self.data["result"].is_null()
+    }
+
+    /// Whether it reports the state of an unfinished run.
+    pub(super) fn is_interim(&self) -> bool {
+        self.has_word(&INTERIM_WORDS)
+    }
+
+    /// Whether a filter in `path` names its type, or the speaker of a tool's message.
+    pub(super) fn is_named_in(&self, path: &str) -> bool {
+        let mut names = Vec::from_iter(self.types());
+        if self.data["role"] == "tool" {
+            names.push("tool");
+            names.extend(self.data["name"].as_str());
+        }
+        names.iter().any(|name| path.contains(&format!("'{name}'")) || path.contains(&format!("\"{name}\"")))
     }
 
     /// Whether it ends a text or a run, and so may repeat the text.
@@ -112,10 +139,10 @@ impl StreamEvent {
     /// # Errors
     /// If it only begins like JSON. Skipping it could hide the call of a tool.
     pub(super) fn json(&self) -> Result<Option<&Value>, String> {
-        if !self.is_json && self.data.as_str().is_some_and(|text| text.trim_start().starts_with(['{', '['])) {
+        if self.raw_json.is_none() && self.data.as_str().is_some_and(|text| text.trim_start().starts_with(['{', '['])) {
             return Err("an event is not valid JSON".to_owned());
         }
-        Ok(self.is_json.then_some(&self.data))
+        Ok(self.raw_json.is_some().then_some(&self.data))
     }
 
     /// The object that a filter tests. It has the name of the event as `event`.

@@ -12,6 +12,7 @@
 //! | `response`, `events` | reads a whole body or a stream, and finds errors and missing ends |
 //! | `throttling` | repeats refused requests, and compares the refusals of both versions |
 //! | `reasoning` | tells the reasoning of a model from its answer |
+//! | `unclear_text` | tells an empty answer from a text that Serin has missed |
 //! | `unshown` | finds a forbidden text in the events around an answer |
 //! | `judge`, `judge_reply` | asks a model about `llm-rubric`, and reads its verdict |
 //! | `pairs`, `preference` | `pairwise`: which cases the judge compares, and how it is asked |
@@ -43,6 +44,7 @@ mod runner;
 mod shared_answer;
 pub(super) mod stable_check;
 mod throttling;
+mod unclear_text;
 mod unshown;
 
 use std::net::SocketAddr;

@@ -8,6 +8,7 @@ use parking_lot::Mutex;
 use super::case_error::CaseError;
 use super::pairs::PairBasis;
 use super::throttling::{LastResponse, RefusalLog, RequestCounts, UNASKED_RETRY};
+use super::unclear_text::{EMPTY_ANSWER, GRADED_REMARK, NO_TEXT_FOUND};
 use super::unshown::UnshownMatch;
 use super::{CUT_OFF, FailedAnswers, Judge, JudgedPair, MAX_PROMPT_BYTES, PairwiseTask, Qualifications, Respondent};
 use crate::api::analysis::conversation::http_template::strings_mut;
@@ -79,6 +80,14 @@ pub(crate) struct TurnFailure {
     pub(crate) reason: Option<String>,
 }
 
+impl TurnFailure {
+    /// Names the `turn` if the case has several `turns`.
+    pub(super) fn new(turn: usize, turns: usize, what: String) -> Self {
+        let what = if turns > 1 { format!("{what} in turn {}", turn + 1) } else { what };
+        Self { turn, what, reason: None }
+    }
+}
+
 /// A case that has passed or failed.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct CaseResult {
@@ -100,6 +109,15 @@ pub(crate) struct CaseLog {
     pub(crate) qualifications: Qualifications,
     pub(super) skips_stable: AtomicBool,
     pub(crate) refusals: RefusalLog,
+}
+
+impl CaseLog {
+    /// Makes the next attempt of a case ask both versions again.
+    fn forget_answers(&self, id: &str) {
+        for side in [AgentSide::Candidate, AgentSide::Stable] {
+            self.unfinished.lock().remove(&conversation_name(id, side));
+        }
+    }
 }
 
 struct Transcript {
@@ -148,9 +166,7 @@ impl CaseRunner<'_> {
             result => result?,
         };
         if !result.judged.as_ref().is_some_and(JudgedPair::lacks_judge) {
-            for side in [AgentSide::Candidate, AgentSide::Stable] {
-                log.unfinished.lock().remove(&conversation_name(id, side));
-            }
+            log.forget_answers(id);
         }
         // In an outage of the model, both versions may answer with an apology.
         if self.comparison == Comparison::Paired && case.is_required && result.passes() == [false, false] {
@@ -188,16 +204,25 @@ impl CaseRunner<'_> {
                 CaseAttempt { failure: Some(TurnFailure { turn: 0, what, reason: None }), ..CaseAttempt::default() }
             }
         };
+        if finds_no_text(&candidate, stable.as_ref()) {
+            log.forget_answers(id);
+            return Err(CaseError::refusal(NO_TEXT_FOUND.to_owned()));
+        }
         let mut stable = stable.map(|attempt| {
             attempt.map_err(|(AttemptError::Agent(why) | AttemptError::Grading(CaseError { why, .. }))| why)
         });
         if let Some(Ok(stable)) = &mut stable {
             candidate.fail_on_new_call(&stable.answers);
             stable.fail_on_new_call(&candidate.answers);
+            candidate.fail_on_remark(&stable.answers);
+            stable.fail_on_remark(&candidate.answers);
         } else {
             candidate.fail_on_new_call(&[]);
         }
         let mut warnings = Vec::from_iter(candidate.unshown.iter().map(|found| without_controls(&found.warning())));
+        if candidate.has_remark() {
+            warnings.push(GRADED_REMARK.to_owned());
+        }
         let has_unasked_retry = |side| log.refusals.get(id, side).is_some_and(|counts| counts.has_unasked_retry);
         if has_unasked_retry(AgentSide::Candidate) || has_unasked_retry(AgentSide::Stable) {
             warnings.push(UNASKED_RETRY.to_owned());
@@ -240,7 +265,8 @@ impl CaseRunner<'_> {
     ) -> Result<Option<Result<CaseAttempt, AttemptError>>, CaseError> {
         let Some(stable) = self.stable else { return Ok(None) };
         let has_passed = candidate.is_some_and(|attempt| attempt.failure.is_none());
-        let is_in_doubt = candidate.is_some_and(|attempt| attempt.lacks_end() || attempt.has_forbidden_call());
+        let is_in_doubt = candidate
+            .is_some_and(|attempt| attempt.lacks_end() || attempt.has_forbidden_call() || attempt.has_remark());
         if has_passed && !is_in_doubt && self.comparison == Comparison::OfFailures {
             return Ok(None);
         }
@@ -307,12 +333,11 @@ impl CaseRunner<'_> {
         let mut first = 0;
         for (index, (turn, answer)) in case.turns.iter().zip(answers.iter()).enumerate() {
             let failure = |what: String, reason| {
-                let place = if case.turns.len() > 1 { format!(" in turn {}", index + 1) } else { String::new() };
-                Ok(Some(TurnFailure { turn: index, what: what + &place, reason }))
+                Ok(Some(TurnFailure { reason, ..TurnFailure::new(index, case.turns.len(), what) }))
             };
             // It would pass each `not-contains`.
             if answer.text.trim().is_empty() {
-                return failure("empty answer".to_owned(), None);
+                return failure(EMPTY_ANSWER.to_owned(), None);
             }
             for assertion in turn.assertions.iter().skip(grades.len() - first) {
                 let judgement = match assertion.rubric().zip(self.judge.as_ref()) {
@@ -330,6 +355,15 @@ impl CaseRunner<'_> {
             first += turn.assertions.len();
         }
         Ok(None)
+    }
+}
+
+fn finds_no_text(candidate: &CaseAttempt, stable: Option<&Result<CaseAttempt, AttemptError>>) -> bool {
+    match stable {
+        Some(Ok(stable)) => candidate.is_unreadable(&stable.answers),
+        None | Some(Err(AttemptError::Agent(_))) => candidate.is_unreadable(&[]),
+        // Only an answer with text is graded.
+        Some(Err(AttemptError::Grading(_))) => false,
     }
 }
 

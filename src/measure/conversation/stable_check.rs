@@ -6,7 +6,8 @@ use super::Respondent;
 use super::batch::cases_of;
 use super::runner::failure_name;
 use super::throttling::{LastResponse, RequestCounts, names_rate_limit};
-use crate::api::analysis::conversation::TestCase;
+use super::unclear_text::EMPTY_ANSWER;
+use crate::api::analysis::conversation::{TestCase, TextReading};
 use crate::ids::MetricValue;
 use crate::measure::Observation;
 use crate::rollout::input::measurement::{
@@ -18,6 +19,8 @@ struct MissingAnswer {
     response: LastResponse,
     /// Whether port forwarding has failed.
     is_undelivered: bool,
+    /// `None` after an error.
+    reading: Option<TextReading>,
 }
 
 impl MissingAnswer {
@@ -66,12 +69,25 @@ async fn reply(
         return StableReply::Unclear;
     }
     let was_tested = matches!(purpose, ConversationPurpose::StableAlone { was_tested: true, .. });
+    let has_reading = |reading| misses.iter().any(|miss| miss.reading == Some(reading));
     if let Some(candidate) = candidate {
         for (number, case) in cases.iter().enumerate() {
-            if missing_answer(candidate, format!("{id}-{number}-candidate"), case).await.is_some() {
+            let Some(miss) = missing_answer(candidate, format!("{id}-{number}-candidate"), case).await else {
+                continue;
+            };
+            // A remark is an answer, unless the candidate shows that this agent has clear ones.
+            if has_reading(TextReading::Remark) {
+                return StableReply::Answered;
+            }
+            if miss.reading != Some(TextReading::Remark) {
                 return StableReply::Unclear;
             }
         }
+    } else if has_reading(TextReading::Remark) {
+        return StableReply::Answered;
+    } else if has_reading(TextReading::NotFound) {
+        // Passed tests do not show that Serin can find the text, because 0.4.0 graded the JSON.
+        return StableReply::Unclear;
     } else if !was_tested && misses.iter().any(|miss| miss.response != LastResponse::ServerError) {
         // The path or the credential of the test may be wrong.
         return StableReply::Unclear;
@@ -81,13 +97,17 @@ async fn reply(
 
 async fn missing_answer(agent: &dyn Respondent, id: String, case: &TestCase) -> Option<MissingAnswer> {
     let mut counts = RequestCounts::default();
-    match agent.converse(&id, case.turns.get(..1)?, &mut counts).await {
-        Ok(answers) if answers.iter().any(|answer| !answer.text.trim().is_empty()) => None,
-        Ok(_) => Some(MissingAnswer {
-            why: "empty answer".to_owned(),
-            response: LastResponse::ServerError,
-            is_undelivered: false,
-        }),
-        Err(why) => Some(MissingAnswer { why, response: counts.last_response, is_undelivered: counts.is_undelivered }),
-    }
+    let answer = match agent.converse(&id, case.turns.get(..1)?, &mut counts).await {
+        Ok(mut answers) => answers.pop().unwrap_or_default(),
+        Err(why) => {
+            let is_undelivered = counts.is_undelivered;
+            return Some(MissingAnswer { why, response: counts.last_response, is_undelivered, reading: None });
+        }
+    };
+    let response = match answer.reading {
+        TextReading::Clear if !answer.text.trim().is_empty() => return None,
+        TextReading::Clear => LastResponse::ServerError,
+        TextReading::Remark | TextReading::NotSelected | TextReading::NotFound => LastResponse::Other,
+    };
+    Some(MissingAnswer { why: EMPTY_ANSWER.to_owned(), response, is_undelivered: false, reading: Some(answer.reading) })
 }

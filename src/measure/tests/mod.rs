@@ -12,6 +12,7 @@ mod server;
 mod shown_answers;
 mod stable_alone;
 mod throttling;
+mod unclear_text;
 
 use std::collections::BTreeMap;
 use std::io::Write as _;

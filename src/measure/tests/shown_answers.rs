@@ -15,7 +15,7 @@ fn joined(items: &str, [before, after]: [&str; 2]) -> String {
     yaml(&format!("[{items}]")).as_array().unwrap().iter().map(|it| [before, &it.to_string(), after].concat()).collect()
 }
 
-fn stream(items: &str) -> Reply {
+pub(super) fn stream(items: &str) -> Reply {
     events(&joined(items, ["data: ", "\n\n"]))
 }
 
@@ -24,7 +24,7 @@ fn lines(kind: &str, items: &str) -> Reply {
 }
 
 /// The settings for a protocol, for an `answerPath`, or for `http` without one.
-fn settings(what: &str) -> String {
+pub(super) fn settings(what: &str) -> String {
     match what {
         "openai" | "a2a" => format!("protocol: {what}"),
         "" => "protocol: http, http: {body: ['{{message}}']}".to_owned(),

@@ -13,6 +13,7 @@ pub(crate) const REASONING_TAGS: [&str; 4] = ["think", "thinking", "thought", "r
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Answer {
     pub(crate) text: String,
+    pub(crate) reading: TextReading,
     /// The time from the message to the end of the answer.
     pub(crate) latency: Duration,
     /// The tools that the agent has called, in order. Empty if the protocol does not show them.
@@ -24,6 +25,21 @@ pub(crate) struct Answer {
     /// off, or the agent sends no marker.
     pub(crate) lacks_end: bool,
     pub(crate) unshown: UnshownData,
+}
+
+/// How sure Serin is that the text of an answer is what a user reads.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum TextReading {
+    /// The text is where answers are. If it is empty, the agent has said nothing.
+    #[default]
+    Clear,
+    /// The only text is where most agents have remarks, such as in `progress` events.
+    Remark,
+    /// `answerPath` selects nothing in a complete stream of a known format, and no usual field has
+    /// text. Most likely the agent has said nothing.
+    NotSelected,
+    /// There is no `answerPath`, and the events have data in which Serin finds no text.
+    NotFound,
 }
 
 /// What a stream contains besides the text that a user reads. It is never quoted.

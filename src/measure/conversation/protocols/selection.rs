@@ -5,13 +5,14 @@ use serde_json::{Value, json};
 use super::stream_text::{GuessedText, JoinedText};
 use super::tool_calls::{CallCounts, CollectedCalls};
 use crate::api::analysis::conversation::http_api::HttpApi;
-use crate::api::analysis::conversation::{Answer, TestTurn, TokenCounts};
+use crate::api::analysis::conversation::{Answer, TestTurn, TextReading, TokenCounts};
 use crate::api::analysis::json_path;
 use crate::measure::client::HttpResponse;
 use crate::measure::conversation::endpoint::within_limit;
 use crate::measure::conversation::events::StreamEvent;
 use crate::measure::conversation::reasoning::{drop_reasoning, is_reasoning, names_reasoning};
 use crate::measure::conversation::response::{AgentResponse, EventStream};
+use crate::measure::conversation::text_fields::is_structured_output;
 
 /// The length of an id that the agent sets, and of the name of a tool.
 pub(super) const MAX_NAME_BYTES: usize = 512;
@@ -130,17 +131,24 @@ impl SelectedAnswer {
         if selected.pieces > 0 {
             return Ok(Some(selected.text));
         }
-        let text = guessed.into_text(events);
+        let (text, reading) = guessed.into_text(events);
         if api.answer_path.is_some() {
-            // If a complete stream has no text at all, the path is not to blame.
+            // If a complete stream has no text at all, the path is rarely to blame.
             let is_empty = text.is_empty() && events.has_known_format() && !events.lacks_end();
+            if reading == TextReading::NotFound {
+                self.answer.reading = TextReading::NotSelected;
+            }
             return Ok(is_empty.then_some(text));
         }
-        if text.is_empty() && turn.expects_only_calls() {
+        if (text.is_empty() || reading == TextReading::Remark) && turn.expects_only_calls() {
             return Ok(Some(NO_TEXT.to_owned()));
         }
         let data = &self.answer.unshown.text;
-        Ok(Some(if turn.expects_json() && is_structured_output(data) { data.clone() } else { text }))
+        if turn.expects_json() && is_structured_output(data) {
+            return Ok(Some(data.clone()));
+        }
+        self.answer.reading = reading;
+        Ok(Some(text))
     }
 
     /// Adds the text at `path`, if the event shows it to the user.
@@ -152,9 +160,7 @@ impl SelectedAnswer {
         selected: &mut JoinedText,
     ) -> Result<(), String> {
         let Some(text) = document.text(path)? else { return Ok(()) };
-        let is_asked_for =
-            event.types().any(|kind| ["'", "\""].iter().any(|quote| path.contains(&[quote, kind, quote].concat())));
-        if is_asked_for || !event.is_hidden() {
+        if event.is_named_in(path) || !event.is_hidden() {
             selected.add(event, path, &text);
         } else if !event.is_thought() {
             self.answer.unshown.text += &text;
@@ -179,12 +185,6 @@ impl SelectedAnswer {
         }
         Ok(())
     }
-}
-
-/// Whether the `data` of all events is one JSON document without the fields of an event.
-fn is_structured_output(data: &str) -> bool {
-    let of_events = ["type", "event", "delta", "token", "chunk", "content", "choices", "done", "jsonrpc"];
-    serde_json::from_str::<Value>(data).is_ok_and(|document| of_events.iter().all(|field| document[field].is_null()))
 }
 
 /// A value that is no string counts as its JSON. A list of content blocks loses its reasoning.

@@ -1,9 +1,12 @@
 //! Joins the texts in the events of a stream, so that each counts once.
 
+use serde_json::Value;
+
+use crate::api::analysis::conversation::TextReading;
 use crate::measure::conversation::endpoint::MAX_ANSWER_BYTES;
 use crate::measure::conversation::events::StreamEvent;
 use crate::measure::conversation::response::EventStream;
-use crate::measure::conversation::text_fields::{texts_in_event, usual_piece};
+use crate::measure::conversation::text_fields::{has_data, remark_in_event, texts_in_event, usual_piece};
 
 #[derive(Default)]
 pub(super) struct JoinedText {
@@ -72,27 +75,73 @@ impl JoinedText {
 pub(super) struct GuessedText {
     of_usual_fields: JoinedText,
     of_any_field: JoinedText,
+    of_remarks: JoinedText,
+    /// The name of the last event with plain text.
+    plain_event: Option<String>,
+    has_data: bool,
 }
 
 impl GuessedText {
     pub(super) fn add(&mut self, event: &StreamEvent, stream: &EventStream) {
+        self.has_data |= !event.is_end_marker() && has_data(&event.data);
         if !event.is_hidden() && !event.is_remark() {
-            if let Some(piece) = usual_piece(event) {
-                self.of_usual_fields.add(event, &piece.path, &piece.text);
-            }
-            for field in texts_in_event(event) {
-                if field.has_known_name() || !stream.has_known_format() {
-                    self.of_any_field.add(event, &field.path, &field.text);
-                }
-            }
+            self.add_shown(event, stream);
+        }
+        if self.of_any_field.pieces == 0
+            && let Some(remark) = remark_in_event(event)
+        {
+            self.of_remarks.add(event, &remark.path, &remark.text);
         }
         self.of_usual_fields.end_event(event);
         self.of_any_field.end_event(event);
+        self.of_remarks.end_event(event);
     }
 
-    pub(super) fn into_text(self, stream: &EventStream) -> String {
+    fn add_shown(&mut self, event: &StreamEvent, stream: &EventStream) {
+        if let Some(text) = self.plain_text_like_json(event) {
+            self.of_any_field.add(event, "", text);
+            return;
+        }
+        if let Some(piece) = usual_piece(event) {
+            self.of_usual_fields.add(event, &piece.path, &piece.text);
+        }
+        for field in texts_in_event(event) {
+            if field.has_known_name() || !stream.has_known_format() {
+                self.of_any_field.add(event, &field.path, &field.text);
+            }
+            if event.raw_json.is_none() && !field.text.trim().is_empty() {
+                self.plain_event = Some(event.name.clone());
+            }
+        }
+    }
+
+    /// A piece of plain text can be valid JSON by chance, such as the citation `[1]`.
+    fn plain_text_like_json<'a>(&self, event: &'a StreamEvent) -> Option<&'a str> {
+        let continues_text = self.plain_event.as_ref() == Some(&event.name);
+        let is_text = match &event.data {
+            Value::Array(items) if continues_text => !items.iter().any(Value::is_object),
+            Value::Array(items) => event.is(&["message"]) && !items.is_empty() && items.iter().all(Value::is_number),
+            Value::Object(fields) => continues_text && fields.is_empty(),
+            Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => false,
+        };
+        if is_text { event.raw_json.as_deref() } else { None }
+    }
+
+    /// The most likely text of the stream.
+    pub(super) fn into_text(self, stream: &EventStream) -> (String, TextReading) {
         // In an unknown format, one usual field alone can be a remark beside the answer.
         let enough = if stream.has_known_format() { 1 } else { 2 };
-        if self.of_usual_fields.pieces >= enough { self.of_usual_fields.text } else { self.of_any_field.text }
+        if self.of_usual_fields.pieces >= enough {
+            return (self.of_usual_fields.text, TextReading::Clear);
+        }
+        if !self.of_any_field.text.trim().is_empty() || !self.has_data {
+            return (self.of_any_field.text, TextReading::Clear);
+        }
+        // A remark is no answer if the stream has another place for one, even an empty place.
+        let has_other_place = self.of_any_field.pieces > 0 || stream.has_known_format();
+        if has_other_place || self.of_remarks.text.trim().is_empty() {
+            return (String::new(), TextReading::NotFound);
+        }
+        (self.of_remarks.text, TextReading::Remark)
     }
 }

@@ -1,0 +1,53 @@
+//! Uses the other version to decide what a response without a clear text means.
+//!
+//! One response cannot show whether the agent has said nothing, or Serin has missed the text.
+
+use super::runner::{CaseAttempt, TurnFailure};
+use crate::api::analysis::conversation::{Answer, TextReading};
+
+pub(super) const EMPTY_ANSWER: &str = "empty answer";
+
+pub(super) const NO_TEXT_FOUND: &str =
+    "found no text in the events of the response; set `http.answerPath` to the field that has the answer";
+
+pub(super) const GRADED_REMARK: &str =
+    "the only text in a stream may be a progress message; select the answer with `http.answerPath`";
+
+impl CaseAttempt {
+    pub(super) fn has_remark(&self) -> bool {
+        self.answers.iter().any(|answer| answer.reading == TextReading::Remark)
+    }
+
+    /// Fails at a turn with only a remark, if the `other` version has a clear text there.
+    pub(super) fn fail_on_remark(&mut self, other: &[Answer]) {
+        let lacks_text = |(own, other): (&Answer, &Answer)| {
+            own.reading == TextReading::Remark && other.reading == TextReading::Clear && has_text(other)
+        };
+        let Some(turn) = self.answers.iter().zip(other).position(lacks_text) else { return };
+        self.answers[turn].text.clear();
+        self.answers[turn].reading = TextReading::NotFound;
+        if self.failure.as_ref().is_none_or(|failure| failure.turn >= turn) {
+            self.failure = Some(TurnFailure::new(turn, self.answers.len(), EMPTY_ANSWER.to_owned()));
+        }
+    }
+
+    /// Whether it has failed at a turn in which Serin finds no text for either version. `stable` is
+    /// empty if that version is missing or has not answered.
+    pub(super) fn is_unreadable(&self, stable: &[Answer]) -> bool {
+        let Some(failure) = &self.failure else { return false };
+        let Some(own) = self.answers.get(failure.turn) else { return false };
+        let Some(other) = stable.get(failure.turn) else { return own.reading == TextReading::NotFound };
+        !has_text(own) && !has_text(other) && (has_unread_data(own) || has_unread_data(other))
+    }
+}
+
+fn has_text(answer: &Answer) -> bool {
+    !answer.text.trim().is_empty()
+}
+
+fn has_unread_data(answer: &Answer) -> bool {
+    match answer.reading {
+        TextReading::NotSelected | TextReading::NotFound => true,
+        TextReading::Clear | TextReading::Remark => false,
+    }
+}
