@@ -1,0 +1,47 @@
+# Why this version reads a shape differently from a release. See README.md.
+0.4.0:
+  - why: The verdict is the same. Serin grades the text, because the JSON of events lets an empty answer pass `not-contains`.
+    shapes: [a2a-artifact, a2a-status, a2a-status-after-history, ai-sdk, chat-chunks-empty, gemini, message-created, node-agent,
+      node-answer-question, node-model, node-model-after-tool, node-named-like-reasoning, node-named-like-tool, node-run-query,
+      node-with-sources, one-answer, one-empty-answer, only-frames, progress-once, tuple-history, tuple-label, tuple-metadata,
+      tuple-mode, tuple-null, tuple-numbers]
+  - why: The JSON between two pieces hid the expected words, so a right answer failed.
+    shapes: [own-field, progress, tuple-pieces]
+  - why: A user reads no repeated text, reasoning, end marker, token count or tool result.
+    shapes: [agno-path, body-think-end, plain-end-event, plain-usage, tool-message-before-answer-path]
+  - why: Plain text that is also JSON keeps its spaces.
+    shapes: [plain-citation-first, plain-code]
+  - why: These events have no text for a user, so a verdict on their data says nothing about the answer.
+    shapes: [json-only-end, json-type-as-text, node-only-question, only-sources, only-status, plain-only-ping,
+      progress-before-empty-answer, tool-message]
+  - why: Serin cannot tell this text from metadata or history. The error asks for `answerPath`, and reverts nothing.
+    shapes: [ag-ui-snapshot, dify-own-output, label-field, node-own-field]
+  - why: >-
+      A known limit, as in 0.5.0. Of several texts in one event, Serin grades the most likely one, so these agents need `answerPath`.
+      Grading all of them would let a label or an echo pass as the answer.
+    shapes: [json-content-field, second-field, tuple-two-strings]
+  - why: The event around an apology must not pass `is-json`.
+    shapes: [json-apology]
+  - why: A complete stream without any data is an empty answer, whatever the path is.
+    shapes: [ag-ui-path-empty]
+  - why: The text of an MCP error is no answer.
+    shapes: [body-mcp-error]
+  - why: A stream needs no end marker if stable sends none either.
+    shapes: [chat-chunks-without-end]
+0.5.0:
+  - why: A graph node can have any name, so its name must not hide its answer.
+    shapes: [node-answer-question, node-model, node-model-after-tool, node-named-like-reasoning, node-named-like-tool, node-run-query,
+      node-with-sources]
+  - why: The last item of a list can be metadata that follows the answer.
+    shapes: [tuple-history, tuple-metadata, tuple-mode, tuple-null, tuple-numbers, tuple-pieces]
+  - why: A status or progress message is the answer if neither version has another text.
+    shapes: [a2a-status, a2a-status-after-history, message-created, plain-progress, progress, progress-once]
+  - why: Plain text can be valid JSON by chance.
+    shapes: [plain-citation, plain-citation-first, plain-code]
+  - why: The agent's own data can have a field `type` or `event`.
+    shapes: [json-event-field, json-type, json-type-and-message]
+  - why: The path asks for the tool's message.
+    shapes: [tool-message-path-name, tool-message-path-role]
+  - why: If Serin finds no text in the data of either version, it may have missed it. That must not revert a release.
+    shapes: [ag-ui-snapshot, dify-own-output, dify-own-output-path-wrong, json-only-end, json-type-as-text, label-field,
+      node-only-question, node-own-field, only-sources, only-status, plain-only-ping, progress-before-empty-answer, tool-message]
