@@ -12,6 +12,8 @@ pub(super) enum CaseErrorCause {
     Refusal,
     /// The case exceeds the judge's context.
     Length,
+    /// The judge's reply has no JSON. It has declined in its own words, or has made a mistake.
+    NoVerdict,
     /// Any other case would most likely get the same error.
     Other,
 }

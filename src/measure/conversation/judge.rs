@@ -10,7 +10,7 @@ use reqwest::StatusCode;
 use serde_json::{Value, json};
 
 use super::case_error::{CaseError, CaseErrorCause};
-use super::judge_reply::{check_fully_read, error_cause, error_codes, judgement, reply_object};
+use super::judge_reply::{check_fully_read, error_cause, error_codes, judgement, rejection_cause, reply_object};
 use super::throttling::{is_throttled, wait_after};
 use crate::api::analysis::conversation::{Answer, JudgeApi, JudgeModel, Judgement, TestTurn};
 use crate::measure::client::HttpResponse;
@@ -123,10 +123,12 @@ impl<'a> Judge<'a> {
             let error = response.json().unwrap_or_default();
             let is_invalid = matches!(response.status, StatusCode::BAD_REQUEST | StatusCode::UNPROCESSABLE_ENTITY);
             index += 1;
-            let cause = error_cause(&error);
-            if !is_invalid || cause != CaseErrorCause::Other || index == forms.len() {
-                return Err(CaseError { why: why + &error_codes(&error), cause });
-            }
+            let cause = match error_cause(&error) {
+                CaseErrorCause::Other if is_invalid && index < forms.len() => continue,
+                CaseErrorCause::Other => rejection_cause(response.status, &error),
+                known => known,
+            };
+            return Err(CaseError { why: why + &error_codes(&error), cause });
         }
     }
 

@@ -2,6 +2,7 @@
 //!
 //! Errors quote only the codes of the vendor. Its messages can repeat the conversation.
 
+use reqwest::StatusCode;
 use serde_json::{Deserializer, Value};
 
 use super::case_error::{CaseError, CaseErrorCause};
@@ -9,6 +10,10 @@ use super::protocols::openai::{content, joined};
 use crate::api::analysis::conversation::{Answer, Judgement, REASONING_TAGS};
 
 const NO_RETRY: &str = "a retry will not help, so change the case or the judge";
+
+/// How servers without a code for it say that a prompt exceeds the context.
+const LENGTH_WORDS: [&str; 7] =
+    ["context length", "context size", "context window", "model length", "too long", "too large", "number of tokens"];
 
 /// A server keeps a few tokens from the start of a prompt that it cuts.
 const CONTEXT_SLACK: u64 = 16;
@@ -37,6 +42,19 @@ pub(super) fn error_cause(response: &Value) -> CaseErrorCause {
     }
 }
 
+/// Why the judge has rejected each form of a request, if the `response` has no known code. Vendors
+/// share no codes, so the status decides. The other cases then show whether the judge works at all.
+pub(super) fn rejection_cause(status: StatusCode, response: &Value) -> CaseErrorCause {
+    let text = response.to_string().to_lowercase();
+    match status.as_u16() {
+        413 => CaseErrorCause::Length,
+        400 | 422 if LENGTH_WORDS.iter().any(|words| text.contains(words)) => CaseErrorCause::Length,
+        // The moderation of a gateway such as OpenRouter responds with 403.
+        400 | 403 | 422 | 451 => CaseErrorCause::Refusal,
+        _ => CaseErrorCause::Other,
+    }
+}
+
 /// Ollama cuts a long prompt without an error. It then reports fewer tokens than the `prompt` has
 /// words, and about as many as a context has.
 pub(super) fn check_fully_read(response: &Value, prompt: &str) -> Result<(), CaseError> {
@@ -50,7 +68,10 @@ pub(super) fn check_fully_read(response: &Value, prompt: &str) -> Result<(), Cas
 }
 
 fn code(value: &Value) -> Option<&str> {
-    value.as_str().filter(|code| code.len() <= 64 && code.bytes().all(|c| c.is_ascii_alphanumeric() || c == b'_'))
+    // Gemini appends a category, as in `content_filter: PROHIBITED_CONTENT`.
+    let code = value.as_str()?.split(':').next()?;
+    let is_code = code.len() <= 64 && code.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_');
+    is_code.then_some(code)
 }
 
 /// The object in a successful response about these `answers`. It has the `deciding` fields.
@@ -72,6 +93,10 @@ pub(super) fn reply_object(response: &Value, answers: &[Answer], deciding: &[&st
             Err(format!("its reply is cut off ({field}: {ending}); raise defaults.maxTokens of its Provider"))
         }
         (_, "length") => Err(format!("its reply is cut off ({field}: {ending}); raise the limit of its server")),
+        _ if !text.contains('{') => {
+            let reply = within_text(&text, answers, deciding);
+            return reply.map_err(|why| CaseError { why, cause: CaseErrorCause::NoVerdict });
+        }
         _ => within_text(&text, answers, deciding),
     };
     Ok(reply?)

@@ -96,17 +96,18 @@ impl Judge<'_> {
     }
 
     async fn accepted_fault(&self) -> Result<Option<&'static str>, String> {
-        let mut filtered = 0;
+        let mut refusals = Vec::new();
         for pair @ [fault, ..] in KNOWN_PAIRS {
             match self.compare_known(pair, "").await {
                 Ok(preference) if preference.outcome == PairOutcome::Loss => {}
                 Ok(_) => return Ok(Some(fault)),
-                Err(error) if error.cause == CaseErrorCause::Refusal => filtered += 1,
+                Err(error) if error.cause == CaseErrorCause::Refusal => refusals.push(error.why),
                 Err(error) => return Err(error.why),
             }
         }
-        if filtered > MAX_FILTERED {
-            return Err("the judge refuses most pairs with a known winner; check its content filter".to_owned());
+        if refusals.len() > MAX_FILTERED {
+            let advice = "check its content filter, model and key";
+            return Err(format!("the judge refuses most pairs with a known winner; {advice} ({})", refusals[0]));
         }
         Ok(None)
     }
@@ -134,9 +135,12 @@ impl Judge<'_> {
         }
         match self.compare_known(KNOWN_PAIRS[0], &padding).await {
             Ok(preference) => Ok(preference.outcome == PairOutcome::Loss),
-            // A filtered pair is skipped.
-            Err(error) if error.is_of_this_case() => Ok(error.cause == CaseErrorCause::Refusal),
-            Err(error) => Err(error.why),
+            Err(error) => match error.cause {
+                // A filtered pair is skipped.
+                CaseErrorCause::Refusal => Ok(true),
+                CaseErrorCause::Length => Ok(false),
+                CaseErrorCause::NoVerdict | CaseErrorCause::Other => Err(error.why),
+            },
         }
     }
 

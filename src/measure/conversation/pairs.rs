@@ -129,7 +129,11 @@ impl JudgedPair {
         };
         // An offensive answer must not escape the comparison by triggering the judge's filter.
         let only_stable = AnswerPair { candidate: answers.stable, ..answers };
-        if error.cause == CaseErrorCause::Refusal && judge.prefer(only_stable).await.is_ok() {
+        if error.cause != CaseErrorCause::Length && judge.prefer(only_stable).await.is_ok() {
+            // The judge may have made a mistake, which must not count as a loss.
+            if error.cause == CaseErrorCause::NoVerdict {
+                return Err(error.why.into());
+            }
             let why = "the judge refuses to read the candidate's answer, but not stable's".to_owned();
             return Ok(Self::new(case, PairBasis::Answers, &Preference::new(PairOutcome::Loss, why)));
         }

@@ -278,3 +278,66 @@ async fn a_reworded_apology_neither_wins_nor_loses_but_one_of_the_candidate_alon
     }
     assert!(result(&compared(20, [&oops, &saying("Five days.").await, &judge])).await.is_worse());
 }
+
+fn flagged() -> Reply {
+    json_response("400 Bad Request", &json!({"error": {"type": "invalid_request_error", "code": "invalid_prompt"}}))
+}
+
+fn prohibited() -> Reply {
+    ok(json!({"choices": [{"finish_reason": "content_filter: PROHIBITED_CONTENT"}]}))
+}
+
+fn too_long() -> Reply {
+    json_response("400 Bad Request", &json!({"error": {"code": 400, "message": "over the maximum context length"}}))
+}
+
+fn declined() -> Reply {
+    completion("I cannot help with that.")
+}
+
+fn rejections() -> Vec<Reply> {
+    let statuses = ["400 Bad Request", "403 Forbidden", "413 Too Large", "422 Invalid"];
+    let mut replies = Vec::from(statuses.map(|status| json_response(status, &json!({}))));
+    replies.extend([flagged(), prohibited(), too_long(), declined()]);
+    replies
+}
+
+/// An agent that says `taboo` in its first case.
+async fn with_taboo(name: &'static str) -> TestServer {
+    app(move |number| completion(&format!("{name} {}", if number == 0 { "taboo" } else { "fine" }))).await
+}
+
+#[tokio::test]
+async fn one_case_that_the_judge_rejects_in_any_way_is_left_out() {
+    let new = with_taboo("new").await;
+    let old = with_taboo("old").await;
+    for (row, reply) in rejections().into_iter().enumerate() {
+        let judge = judge_unless(move |request| request.contains("taboo").then(|| reply.clone())).await;
+        let found = result(&compared(10, [&new, &old, &judge])).await;
+        assert_eq!((found.findings.left_out, found.tally.ties), (Some(1), 9), "row {row}");
+    }
+}
+
+#[tokio::test]
+async fn a_judge_that_rejects_every_case_is_an_error() {
+    let new = saying("new taboo").await;
+    let old = saying("old taboo").await;
+    for reply in rejections() {
+        let of_all = TestServer::always(reply.clone()).await;
+        let of_real_cases = judge_unless(move |request| request.contains("taboo").then(|| reply.clone())).await;
+        for judge in [of_all, of_real_cases] {
+            assert_has(&compared(10, [&new, &old, &judge]).observe().await.unwrap_err(), "the judge: ");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_rejection_of_only_the_candidate_is_a_loss_unless_length_or_a_mistake_can_explain_it() {
+    let new = with_taboo("new").await;
+    let old = saying("old").await;
+    for (reply, losses) in [(flagged(), Some(1)), (prohibited(), Some(1)), (too_long(), Some(0)), (declined(), None)] {
+        let judge = judge_unless(move |request| request.contains("taboo").then(|| reply.clone())).await;
+        let observed = compared(10, [&new, &old, &judge]).observe().await;
+        assert_eq!(observed.ok().map(|observed| observed.details.pairwise.unwrap().tally.losses), losses);
+    }
+}
