@@ -2,7 +2,11 @@
 //!
 //! The container runtime connects from inside the pod, so no mesh or NetworkPolicy applies. Serin
 //! opens no local port for that, which other processes could use.
+//!
+//! Sandboxes such as gVisor and Kata have their own network stack, which refuses forwarding.
+//! A RuntimeClass need not be a sandbox, so Serin tries forwarding first.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,10 +16,12 @@ use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
 use reqwest::header::{ACCEPT, CONTENT_TYPE, HOST, HeaderValue, LOCATION, USER_AGENT};
 use reqwest::{Body, Method, Request, Response, ResponseBuilderExt as _, Url};
-use tokio::io::{DuplexStream, copy, duplex, split};
+use tokio::io::{AsyncRead, AsyncWrite, DuplexStream, copy, duplex, split};
+use tokio::net::TcpStream;
 use tokio::time::timeout;
 use url::Position;
 
+use super::access::pod_address;
 use crate::api::names::{PORT_ANNOTATION, WORKLOAD_LABEL};
 use crate::api::workload::agent_of_pod;
 use crate::http::{AGENT, check_redirect};
@@ -48,12 +54,17 @@ pub(crate) struct ForwardedPort {
     forwarder: Arc<dyn PortForwarder>,
     pod: ObjectKey,
     port: u16,
+    runtime_class: Option<String>,
+    /// Where to connect if a pod with a RuntimeClass refuses the forwarded connection.
+    fallback: Option<IpAddr>,
 }
 
 /// What has ended a connection early. HTTP sees only that it has ended.
 #[derive(Clone)]
 pub(super) enum ForwardingFault {
-    /// For example, nothing listens on the port.
+    /// The runtime has found no listener, so the app has not received the request.
+    Refused,
+    /// For example, the app has reset the connection.
     OfPod(String),
     /// The API server or the kubelet has failed, which says nothing about the agent.
     OfCluster(String),
@@ -63,9 +74,11 @@ pub(super) enum ForwardingFault {
 pub(super) type LastFault = Arc<Mutex<Option<ForwardingFault>>>;
 
 impl ForwardedPort {
-    /// Any port, for a command that has only the permissions of its user.
-    pub(crate) fn for_user(forwarder: Arc<dyn PortForwarder>, pod: ObjectKey, port: u16) -> Self {
-        Self { forwarder, pod, port }
+    /// Any port, for a command that has only the permissions of its user. It has no fallback,
+    /// because the pod's address can belong to another host in the user's network.
+    pub(crate) fn for_user(forwarder: Arc<dyn PortForwarder>, pod: &Object, port: u16) -> Self {
+        let runtime_class = pod.text("/spec/runtimeClassName").map(str::to_owned);
+        Self { forwarder, pod: pod.key(), port, runtime_class, fallback: None }
     }
 
     /// `None`: the port must not be forwarded, so only the address of the pod leads to it.
@@ -73,11 +86,8 @@ impl ForwardedPort {
         let forwarder = Arc::clone(forwarder?);
         // The loopback interface of such a pod is that of its node.
         let uses_host_network = pod.spec()["hostNetwork"] == true;
-        (is_of_own_deployment(pod) && declares(pod, port) && !uses_host_network).then(|| Self {
-            forwarder,
-            pod: pod.key(),
-            port,
-        })
+        (is_of_own_deployment(pod) && declares(pod, port) && !uses_host_network)
+            .then(|| Self { fallback: pod_address(pod), ..Self::for_user(forwarder, pod, port) })
     }
 
     /// Sends a request, and follows redirects as the other clients do.
@@ -116,23 +126,32 @@ impl ForwardedPort {
 
     /// Sends a request, and follows no redirect.
     pub(super) async fn exchange(&self, request: Request, fault: &LastFault) -> Result<Response, String> {
-        let with_url = hyper::Response::builder().url(request.url().clone());
-        let request = for_origin_server(request).ok_or("the request is invalid")?;
-        let stream = TokioIo::new(self.open(fault).await?);
-        let (mut sender, connection) =
-            hyper::client::conn::http1::handshake(stream).await.map_err(|error| error.to_string())?;
-        // Ends when the response is dropped.
-        tokio::spawn(connection.with_upgrades());
-        match sender.send_request(request).await {
-            Ok(mut response) => {
-                response.extensions_mut().extend(with_url.extensions_ref().cloned().unwrap_or_default());
-                Ok(response.map(Body::wrap).into())
-            }
-            Err(error) => Err(match fault.lock().clone() {
-                Some(ForwardingFault::OfPod(why) | ForwardingFault::OfCluster(why)) => why,
-                None => error.to_string(),
-            }),
+        let error = match send(&request, self.open(fault).await?).await {
+            Ok(response) => return Ok(response),
+            Err(error) => error,
+        };
+        let found = fault.lock().clone();
+        match found {
+            Some(ForwardingFault::Refused) => self.after_refusal(&request).await,
+            Some(ForwardingFault::OfPod(why) | ForwardingFault::OfCluster(why)) => Err(why),
+            None => Err(error),
         }
+    }
+
+    async fn after_refusal(&self, request: &Request) -> Result<Response, String> {
+        let Some(class) = &self.runtime_class else {
+            return Err("connection refused; for port forwarding, it must listen on localhost too".to_owned());
+        };
+        let cause = format!("port forwarding cannot reach gVisor or Kata pods, and its RuntimeClass is {class:?}");
+        let Some(address) = self.fallback else {
+            return Err(format!("connection refused; {cause}; for such a pod, use --url"));
+        };
+        let response = match timeout(OPEN_TIMEOUT, TcpStream::connect((address, self.port))).await {
+            Ok(Ok(stream)) => send(request, stream).await,
+            Ok(Err(error)) => Err(error.kind().to_string()),
+            Err(_) => Err("timed out".to_owned()),
+        };
+        response.map_err(|why| format!("{why} at the pod's address; {cause}"))
     }
 
     async fn open(&self, fault: &LastFault) -> Result<DuplexStream, String> {
@@ -152,6 +171,21 @@ impl ForwardedPort {
     }
 }
 
+async fn send(
+    request: &Request,
+    stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
+) -> Result<Response, String> {
+    let with_url = hyper::Response::builder().url(request.url().clone());
+    let request = request.try_clone().and_then(for_origin_server).ok_or("the request is invalid")?;
+    let (mut sender, connection) =
+        hyper::client::conn::http1::handshake(TokioIo::new(stream)).await.map_err(|error| error.to_string())?;
+    // Ends when the response is dropped.
+    tokio::spawn(connection.with_upgrades());
+    let mut response = sender.send_request(request).await.map_err(|error| error.to_string())?;
+    response.extensions_mut().extend(with_url.extensions_ref().cloned().unwrap_or_default());
+    Ok(response.map(Body::wrap).into())
+}
+
 /// Copies the data, and records a fault before the client sees the end of the connection.
 async fn relay(client: DuplexStream, connection: PodConnection, fault: LastFault) {
     let (mut from_client, mut to_client) = split(client);
@@ -162,9 +196,7 @@ async fn relay(client: DuplexStream, connection: PodConnection, fault: LastFault
     }
     let found = match timeout(ERROR_WAIT, connection.error).await {
         // The message of the runtime is long, and has the ID of the sandbox.
-        Ok(Some(why)) if why.contains("connection refused") => ForwardingFault::OfPod(
-            "connection refused; for port forwarding, it must listen on localhost too".to_owned(),
-        ),
+        Ok(Some(why)) if why.contains("connection refused") => ForwardingFault::Refused,
         Ok(Some(why)) => ForwardingFault::OfPod(why.rsplit(": ").next().unwrap_or_default().to_owned()),
         Ok(None) => ForwardingFault::OfCluster("port forwarding failed: the connection was lost".to_owned()),
         Err(_) => return,

@@ -28,7 +28,7 @@ impl AppPod {
         let port = u16::try_from(port).ok()?;
         // The app gets the same `Host` header as in a rollout.
         let address = SocketAddr::new(pod.text("/status/podIP")?.parse().ok()?, port);
-        let forwarded = ForwardedPort::for_user(Arc::new(cluster.clone()), pod.key(), port);
+        let forwarded = ForwardedPort::for_user(Arc::new(cluster.clone()), pod, port);
         let server = AgentServer::new(parse_url(&format!("http://{address}")).ok()?, Some(forwarded));
         Some(Self { name: pod.name().to_owned(), server })
     }

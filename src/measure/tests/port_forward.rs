@@ -10,8 +10,8 @@ use tokio::net::TcpStream;
 
 use super::conversation::{Agent, completion, facade, saying};
 use super::{Reply, TestServer};
-use crate::measure::port_forward::{PodConnection, PortForwarder};
-use crate::object::ObjectKey;
+use crate::measure::port_forward::{ForwardedPort, PodConnection, PortForwarder};
+use crate::object::{Kind, Object, ObjectKey};
 use crate::rollout::input::measurement::{ConversationPurpose, StableReply};
 
 const CASES: &str = "tests: [{turns: [{message: a}]}]";
@@ -107,4 +107,58 @@ async fn a_blocked_test_suggests_port_forwarding() {
         let error = Agent::new(&server.url, &server.url, CASES).measure().await.unwrap_err();
         assert_eq!(error.contains("portForward"), is_suggested, "{error}");
     }
+}
+
+/// The runtime finds no listener in any pod, as with gVisor.
+struct Sandboxed;
+
+#[async_trait]
+impl PortForwarder for Sandboxed {
+    async fn forward(&self, _pod: &ObjectKey, _port: u16) -> Result<PodConnection, String> {
+        let error = Some("dial tcp4: connect: connection refused".to_owned());
+        Ok(PodConnection { data: duplex(1024).0, error: Box::pin(ready(error)) })
+    }
+}
+
+#[tokio::test]
+async fn only_a_pod_with_a_runtime_class_is_reached_at_its_address_after_a_refusal() {
+    let server = saying("hello").await;
+    let mut agent = forwarded(&server.url, &server.url, CASES);
+    agent.forwarder = Some(Arc::new(Sandboxed));
+    agent.pod_patch["status"]["podIP"] = "127.0.0.1".into();
+    assert!(agent.measure().await.unwrap_err().contains("localhost"));
+    agent.pod_patch["spec"]["runtimeClassName"] = "gvisor".into();
+    assert_eq!(agent.measure().await.unwrap().passed, 1);
+    assert_eq!(server.requests().len(), 1);
+}
+
+#[tokio::test]
+async fn an_unreachable_pod_is_reported_with_its_runtime_class() {
+    let server = TestServer::always(Reply::Close).await;
+    let mut agent = forwarded(&server.url, &server.url, CASES);
+    agent.forwarder = Some(Arc::new(Sandboxed));
+    agent.pod_patch["status"]["podIP"] = "127.0.0.1".into();
+    agent.pod_patch["spec"]["runtimeClassName"] = "kata".into();
+    let error = agent.measure().await.unwrap_err();
+    assert!(error.contains("RuntimeClass is \"kata\""), "{error}");
+}
+
+#[tokio::test]
+async fn a_runtime_class_that_supports_forwarding_is_forwarded() {
+    let server = saying("hello").await;
+    let mut agent = forwarded(&server.url, &server.url, CASES);
+    agent.pod_patch["spec"]["runtimeClassName"] = "nvidia".into();
+    assert_eq!(agent.measure().await.unwrap().passed, 1);
+}
+
+#[tokio::test]
+async fn a_command_names_the_runtime_class_and_never_uses_the_address_of_the_pod() {
+    let server = saying("hello").await;
+    let url: reqwest::Url = server.url.parse().unwrap();
+    let mut pod = Object::bare(&ObjectKey::new(Kind::POD, "shop", "pod"));
+    pod.merge(&json!({"spec": {"runtimeClassName": "gvisor"}, "status": {"podIP": "127.0.0.1"}}));
+    let port = ForwardedPort::for_user(Arc::new(Sandboxed), &pod, url.port().unwrap());
+    let error = port.check_listener(url).await.unwrap_err();
+    assert!(error.contains("RuntimeClass is \"gvisor\""), "{error}");
+    assert!(server.requests().is_empty());
 }
