@@ -70,10 +70,13 @@ impl Detection<'_> {
 
     async fn with_login(&self) -> Result<Option<DetectedProtocol>, Failure> {
         let openapi = self.client(&Value::Null)?.first_document(&openapi::DOCUMENT_PATHS).await;
+        let guesses = logins::login_guesses(&openapi);
+        // Each search reads the document again, and a large one must not be held twice.
+        drop(openapi);
         let mut missing_paths = BTreeSet::new();
         let mut refusals = BTreeSet::new();
         let mut searches = 0;
-        for mut login in logins::login_guesses(&openapi) {
+        for mut login in guesses {
             let path = login["path"].to_string();
             if missing_paths.contains(&path) || searches == MAX_LOGINS || self.is_out_of_time() {
                 continue;

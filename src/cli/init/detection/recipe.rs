@@ -116,7 +116,7 @@ impl ServerRecipe {
                 path => is_chat_name(name) || !select(item, path).is_empty(),
             };
             let guesses = vec![fill(&self.conversation, name, &arguments)];
-            Some(ChatTarget { kind: list.of.clone(), name: name.to_owned(), is_chat, guesses })
+            Some(ChatTarget { kind: list.of.clone(), name: name.to_owned(), is_chat, guesses, route: None })
         };
         // A name must not become a placeholder.
         items.into_iter().filter(|(name, _)| !name.contains("{{")).filter_map(target).collect()

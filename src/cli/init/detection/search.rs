@@ -49,7 +49,7 @@ impl<'a> ProtocolSearch<'a> {
         for target in
             chosen.chunk_by(|one, next| one.kind == next.kind).flat_map(|of_kind| of_kind.iter().take(MAX_TRIED))
         {
-            if let Some(fields) = self.first_answered(target.guesses.clone()).await {
+            if let Some(fields) = self.first_answered(target.all_guesses()).await {
                 let choice = (chosen.len() > 1).then(|| {
                     format!("the server has {}; the test uses {target}, the first that answers", list(&chosen))
                 });

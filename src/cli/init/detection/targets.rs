@@ -1,5 +1,6 @@
 //! Which requests to try, and in which order. Pure.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use serde_json::{Value, json};
@@ -23,6 +24,17 @@ pub(super) struct ChatTarget {
     pub(super) is_chat: bool,
     /// Values of `conversation`, the most likely first.
     pub(super) guesses: Vec<Value>,
+    /// The path that also gets the well-known requests. They take about 35 KB, so they are built
+    /// only for the few routes that are tried.
+    pub(super) route: Option<String>,
+}
+
+impl ChatTarget {
+    pub(super) fn all_guesses(&self) -> Vec<Value> {
+        let mut guesses = self.guesses.clone();
+        guesses.extend(self.route.as_deref().map(shapes_at).unwrap_or_default());
+        guesses
+    }
 }
 
 impl fmt::Display for ChatTarget {
@@ -94,20 +106,31 @@ impl ServerPaths<'_> {
             let is_template = operation.path.trim_end_matches('/') == self.named;
             let path = if is_template { operation.concrete_path() } else { None };
             let path = path.as_deref().unwrap_or(self.named);
-            let guesses = operation.guess(path).into_iter().chain(shapes_at(path)).collect();
-            return vec![ChatTarget { kind: ROUTE.to_owned(), name: self.named.to_owned(), is_chat: true, guesses }];
+            let guesses = Vec::from_iter(operation.guess(path));
+            let route = Some(path.to_owned());
+            return vec![ChatTarget {
+                kind: ROUTE.to_owned(),
+                name: self.named.to_owned(),
+                is_chat: true,
+                guesses,
+                route,
+            }];
         }
         let mut routes = Vec::new();
         for operation in operations.iter().filter(|operation| operation.path.starts_with(self.named)) {
             if operation.rank().is_none() && operation.guess(operation.path).is_none() {
                 continue;
             }
-            let mut guesses = Vec::new();
-            if let Some(path) = operation.concrete_path() {
-                guesses.extend(operation.guess(&path).into_iter().chain(shapes_at(&path)));
-            }
-            let is_chat = operation.rank().is_some() && !guesses.is_empty();
-            routes.push(ChatTarget { kind: ROUTE.to_owned(), name: operation.path.to_owned(), is_chat, guesses });
+            let route = operation.concrete_path();
+            let guesses = Vec::from_iter(route.as_deref().and_then(|path| operation.guess(path)));
+            let is_chat = operation.rank().is_some() && route.is_some();
+            routes.push(ChatTarget {
+                kind: ROUTE.to_owned(),
+                name: operation.path.to_owned(),
+                is_chat,
+                guesses,
+                route,
+            });
         }
         routes
     }
@@ -168,6 +191,7 @@ impl ServerPaths<'_> {
             name: card["name"].as_str().unwrap_or(url.path()).to_owned(),
             is_chat: true,
             guesses: paths.into_iter().map(|path| json!({"protocol": "a2a", "path": path, "a2a": a2a})).collect(),
+            route: None,
         })
     }
 }
@@ -187,8 +211,10 @@ fn shapes_at(path: &str) -> Vec<Value> {
 /// Joins the targets with the same name, as when several APIs serve one model.
 pub(super) fn merged(targets: Vec<ChatTarget>) -> Vec<ChatTarget> {
     let mut all: Vec<ChatTarget> = Vec::new();
+    let mut positions = BTreeMap::new();
     for target in targets {
-        match all.iter_mut().find(|known| known.kind == target.kind && known.name == target.name) {
+        let position = *positions.entry((target.kind.clone(), target.name.clone())).or_insert(all.len());
+        match all.get_mut(position) {
             Some(known) => known.guesses.extend(target.guesses),
             None => all.push(target),
         }

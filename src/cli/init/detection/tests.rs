@@ -15,7 +15,7 @@ fn document(paths: &[&str], schema: &Value) -> Value {
 /// The first request that a route of the document gets.
 fn first_guess(openapi: &Value, named: &str) -> Value {
     let routes = ServerPaths { openapi, named }.routes();
-    routes.iter().find(|route| route.is_chat).map(|route| route.guesses[0].clone()).unwrap_or_default()
+    routes.iter().find(|route| route.is_chat).map(|route| route.all_guesses().remove(0)).unwrap_or_default()
 }
 
 #[test]
@@ -106,4 +106,12 @@ fn an_app_with_its_own_list_of_teams_is_no_known_server() {
         recipes.iter().any(|recipe| recipe.suffix().starts_with("/teams"))
     };
     assert!(is_tried(&["/teams", "/teams/{id}/runs"]) && !is_tried(&["/teams", "/chat"]));
+}
+
+#[test]
+fn a_route_holds_only_its_own_request_until_it_is_tried() {
+    let openapi = &document(&["/chat", "/notes"], &json!({"properties": {"text": {"type": "string"}}}));
+    let routes = ServerPaths { openapi, named: "" }.routes();
+    assert_eq!(Vec::from_iter(routes.iter().map(|route| route.guesses.len())), [1, 1]);
+    assert!(routes.iter().all(|route| route.all_guesses().len() > 1));
 }
