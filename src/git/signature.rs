@@ -17,11 +17,10 @@ pub(super) struct Signer<'a> {
 }
 
 impl<'a> Signer<'a> {
-    /// Reads the key of `access`, for commits in `mirror`. `None`: there is none.
-    pub(super) fn new(access: &Access, mirror: &'a Path) -> Result<Option<Self>, String> {
-        let Some(file) = &access.signing_key else { return Ok(None) };
-        let key = Access { private_key: Some(file.clone()), ..Access::default() }.key()?;
-        Ok(Some(Self { environment: GitEnvironment::for_signing(mirror, &key)? }))
+    /// Reads the key in `file`, for commits in `mirror`.
+    pub(super) fn new(file: &Path, mirror: &'a Path) -> Result<Self, String> {
+        let key = Access { private_key: Some(file.to_owned()), ..Access::default() }.key()?;
+        Ok(Self { environment: GitEnvironment::for_signing(mirror, &key)? })
     }
 
     /// The signature of the text of a commit.

@@ -138,7 +138,7 @@ impl SourceSettings {
     }
 
     fn of(source: &validated::SourceSettings) -> Self {
-        let validated::SourceSettings { repo, access, revision, webhook, host, options } = source.clone();
+        let validated::SourceSettings { repo, access, revision, webhook, host, options, .. } = source.clone();
         convert!(options into Self {
             name, tenant, max_prune_percent, author, annotates_outcomes, adopt_from, commit_prefix;
             path: options.root, rules: Rules::of(&options.rules), poll_interval: options.poll_interval.unsigned_abs(),
@@ -152,7 +152,7 @@ impl SourceSettings {
             rules: self.rules.to_successor(), poll_interval: signed(self.poll_interval),
             ..SourceOptions::unrestricted(self.name.as_str(), self.path.as_str())
         });
-        convert!(self into validated::SourceSettings { repo, access, revision, webhook, host; options })
+        convert!(self into validated::SourceSettings { repo, access, revision, webhook, host; status_signing_key: None, options })
     }
 }
 

@@ -129,6 +129,8 @@ const SETTINGS: &[(&str, &[Setting])] = &[
             "Record the last promotion and the last rollback as annotations in the manifest"),
         setting("sources[].signingKeyFile", Shared, "run", "--signing-key-file FILE", "",
             "SSH private key for signing Serin's commits; must not have a passphrase"),
+        setting("sources[].statusSigningKeyFile", Shared, "run", "--status-signing-key-file FILE", "",
+            "SSH private key for signing the status branch; must not have a passphrase, or be an allowed signer"),
         setting("sources[].allowedSignersFile", Shared, "run", "--allowed-signers-file FILE", "",
             "Apply only commits signed by a key in this file, which uses ssh-keygen's allowed signers format"),
         setting("sources[].webhook.secretFile", Source, "run", "--webhook-secret-file FILE", "",

@@ -103,6 +103,10 @@ fn resolve_source(
         // Commands neither push nor apply commits.
         SettingsUse::Repository | SettingsUse::Files => (None, None),
     };
+    let status_signing_key = match resolver.usage {
+        SettingsUse::Daemon => resolver.checked_path(&given, "sources[].statusSigningKeyFile", check_file),
+        SettingsUse::Repository | SettingsUse::Files => None,
+    };
     if let (None, Some(signers), Some(Revision::Branch(_)), true) =
         (given.get(SIGNING_KEY), given.get(ALLOWED_SIGNERS), &revision, options.rules.decides)
     {
@@ -145,7 +149,7 @@ fn resolve_source(
     }
     let access = Access { signing_key, allowed_signers, ..access };
     let options = SourceOptions { name: name?, adopt_from, ..options };
-    Some(SourceSettings { repo, access, revision: revision?, webhook, host, options })
+    Some(SourceSettings { repo, access, status_signing_key, revision: revision?, webhook, host, options })
 }
 
 /// Fields are resolved in the order in which `--print-config` prints them. The caller and

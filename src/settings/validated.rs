@@ -120,6 +120,8 @@ pub(crate) struct SourceSettings {
     pub(crate) repo: RepoAddress,
     /// The credentials, apart from those in the address.
     pub(crate) access: Access,
+    /// The private SSH key that signs the status branch; `None`: it is not signed.
+    pub(crate) status_signing_key: Option<PathBuf>,
     /// The followed revision. Only a branch can be written to.
     pub(crate) revision: Revision,
     /// Where the secret of the webhook is; `None`: there is no webhook.

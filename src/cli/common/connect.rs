@@ -82,7 +82,7 @@ pub(crate) struct CommandMirror {
 pub(crate) fn command_mirror(source: &SourceSettings, settings: &Settings) -> Result<CommandMirror, RepositoryError> {
     let open = |dir: &Path| {
         let mirror = Mirror::open(source.mirror(dir, "commands", settings.git_limits))?;
-        Ok(Arc::new(mirror.with_issuer(source.issuer())))
+        Ok(Arc::new(mirror.with_issuer(source.issuer()).with_status_key(source.status_signing_key.clone())))
     };
     match open(&settings.mirror_dir.join("commands")) {
         Ok(mirror) => Ok(CommandMirror { mirror, _temporary: None }),

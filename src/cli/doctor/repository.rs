@@ -56,6 +56,7 @@ pub(super) async fn check(
 pub(super) fn check_credentials(source: &SourceSettings) -> Option<DoctorCheck> {
     let mut unused = source.access.unused_files(source.repo.protocol());
     unused.retain(|path| !matches!(&source.webhook, Some(WebhookSecret::File(file)) if file == path));
+    unused.retain(|path| source.status_signing_key.as_ref() != Some(path));
     if let Some((host, _)) = &source.host {
         let of_host = host.access.unused_files(source.repo.protocol());
         unused.retain(|path| of_host.contains(path) && host.app.as_ref().is_none_or(|app| app.key_file != *path));

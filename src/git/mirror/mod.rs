@@ -59,6 +59,7 @@ pub struct Mirror {
     last_listing: Arc<LastListing>,
     change_log: Arc<ChangeLog>,
     issuer: Option<Arc<dyn TokenIssuer>>,
+    status_key: Option<PathBuf>,
 }
 
 impl Mirror {
@@ -73,12 +74,23 @@ impl Mirror {
         address.add_credentials(&mut access);
         let store =
             MirrorStore::open(Remote { address, access, limits, issued: Default::default() }, revision, &directory)?;
-        Ok(Self { store: Arc::new(store), last_listing: Arc::default(), change_log: Arc::default(), issuer: None })
+        Ok(Self {
+            store: Arc::new(store),
+            last_listing: Arc::default(),
+            change_log: Arc::default(),
+            issuer: None,
+            status_key: None,
+        })
     }
 
     /// Logs in with the tokens of `issuer`.
     pub(crate) fn with_issuer(self, issuer: Option<Arc<dyn TokenIssuer>>) -> Self {
         Self { issuer, ..self }
+    }
+
+    /// Signs the status branch with the private SSH key in this file.
+    pub(crate) fn with_status_key(self, status_key: Option<PathBuf>) -> Self {
+        Self { status_key, ..self }
     }
 
     /// Checks whether the followed branch is checked out in a repository on this machine, which
@@ -287,7 +299,9 @@ impl Repository for Mirror {
 
     async fn publish(&self, publication: &Publication) -> Result<PublishOutcome, RepositoryError> {
         let publication = publication.clone();
-        self.change(move |store| store.repairing(|mirror| store.publish(mirror, &publication))).await
+        let status_key = self.status_key.clone();
+        self.change(move |store| store.repairing(|mirror| store.publish(mirror, &publication, status_key.as_deref())))
+            .await
     }
 
     async fn read_proposal(&self, branch: &BranchName) -> Result<Option<ProposedCommit>, RepositoryError> {

@@ -32,7 +32,7 @@ impl MirrorStore {
 
     pub(super) fn propose(&self, mirror: &Repository, proposal: &Proposal) -> Result<PublishOutcome, GitFailure> {
         let Proposal { branch, expected_tip, base, commit } = proposal;
-        let new = self.create_commits(mirror, oid(base), from_ref(commit), true)?.pop();
+        let new = self.create_config_commits(mirror, oid(base), from_ref(commit))?.pop();
         let expected = expected_tip.as_ref().and_then(oid);
         let published = PublishOutcome::Published(new.map(sha).into_iter().collect());
         let Err(failure) = self.remote.replace(mirror, &branch_ref(branch), new, expected) else {

@@ -1,5 +1,7 @@
 //! Fetches from the remote of a mirror, and pushes to it.
 
+use std::path::Path;
+
 use git2::{Oid, Repository};
 
 use super::refs::{branch_ref, local_tip, mirror_ref, one_component, set_ref};
@@ -106,32 +108,69 @@ impl MirrorStore {
         Ok(())
     }
 
-    /// Creates commits on top of `parent`. `may_sign`: they are for the followed branch.
-    pub(super) fn create_commits(
+    /// Creates commits for the followed branch, on top of `parent`.
+    pub(super) fn create_config_commits(
         &self,
         mirror: &Repository,
         parent: Option<Oid>,
         commits: &[NewCommit],
-        may_sign: bool,
     ) -> Result<Vec<Oid>, GitFailure> {
-        let refused = |why| RepositoryError::Commit { address: self.remote.address.to_string(), why };
-        // The signer deletes its private files before git writes others.
-        let ids = {
-            let signer =
-                if may_sign { Signer::new(&self.remote.access, mirror.path()).map_err(refused)? } else { None };
-            let ids = commit::create(mirror, parent, commits, signer.as_ref());
-            ids.map_err(|error| error::commit_failure(&self.remote.address, error))?
-        };
-        if let Some(new) = ids.last().filter(|_| may_sign) {
-            // A commit that Serin itself would not apply must not reach the branch.
-            let verified = self.remote.verify(mirror.path(), *new);
-            verified.map_err(|error| refused(format!("the key of Serin is not an allowed signer: {}", error.why())))?;
+        let ids = self.create_commits(mirror, parent, commits, self.remote.access.signing_key.as_deref())?;
+        // A commit that Serin itself would not apply must not reach the branch.
+        if let Some(new) = ids.last()
+            && let Err(error) = self.remote.verify(mirror.path(), *new)
+        {
+            return Err(self.commit_error(format!("the key of Serin is not an allowed signer: {}", error.why())));
         }
         Ok(ids)
     }
 
+    fn create_status_commits(
+        &self,
+        mirror: &Repository,
+        parent: Option<Oid>,
+        commits: &[NewCommit],
+        key: Option<&Path>,
+    ) -> Result<Vec<Oid>, GitFailure> {
+        let ids = self.create_commits(mirror, parent, commits, key)?;
+        // Others may write to the status branch. With an allowed signature, their files would be
+        // accepted on the config branch too.
+        if key.is_some()
+            && self.remote.access.allowed_signers.is_some()
+            && ids.last().is_some_and(|new| self.remote.verify(mirror.path(), *new).is_ok())
+        {
+            let why =
+                "the key in `statusSigningKeyFile` is an allowed signer; use a separate key for the status branch";
+            return Err(self.commit_error(why.to_owned()));
+        }
+        Ok(ids)
+    }
+
+    /// The signer deletes its private files on return, before git writes others.
+    fn create_commits(
+        &self,
+        mirror: &Repository,
+        parent: Option<Oid>,
+        commits: &[NewCommit],
+        key: Option<&Path>,
+    ) -> Result<Vec<Oid>, GitFailure> {
+        let signer =
+            key.map(|key| Signer::new(key, mirror.path())).transpose().map_err(|why| self.commit_error(why))?;
+        let ids = commit::create(mirror, parent, commits, signer.as_ref());
+        ids.map_err(|error| error::commit_failure(&self.remote.address, error))
+    }
+
+    fn commit_error(&self, why: String) -> GitFailure {
+        RepositoryError::Commit { address: self.remote.address.to_string(), why }.into()
+    }
+
     /// Creates the commits, and pushes them if the branch has the expected tip.
-    pub(super) fn publish(&self, mirror: &Repository, publication: &Publication) -> Result<PublishOutcome, GitFailure> {
+    pub(super) fn publish(
+        &self,
+        mirror: &Repository,
+        publication: &Publication,
+        status_key: Option<&Path>,
+    ) -> Result<PublishOutcome, GitFailure> {
         let Publication { branch, expected_tip, commits } = publication;
         let expected = expected_tip.as_ref().and_then(objects::oid);
         if expected_tip.is_some() && expected.is_none_or(|id| !objects::has_commit(mirror, id)) {
@@ -140,10 +179,11 @@ impl MirrorStore {
                 return Ok(PublishOutcome::RemoteMoved { found: tip.map(sha) });
             }
         }
-        let is_config_branch = self.revision == Revision::Branch(branch.clone());
-        // Sign only commits of the config branch. Others may write to the status branch, and with
-        // a signature of Serin their files would be allowed on the config branch too.
-        let ids = self.create_commits(mirror, expected, commits, is_config_branch)?;
+        let ids = if self.revision == Revision::Branch(branch.clone()) {
+            self.create_config_commits(mirror, expected, commits)?
+        } else {
+            self.create_status_commits(mirror, expected, commits, status_key)?
+        };
         let published = PublishOutcome::Published(ids.iter().copied().map(sha).collect());
         let Some(new) = ids.last().copied() else { return Ok(published) };
         let Err(failure) = self.remote.push(mirror, &branch_ref(branch), new, expected) else {

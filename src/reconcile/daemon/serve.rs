@@ -275,6 +275,7 @@ fn mirror_settings(source: &SourceSettings, settings: &Settings) -> MirrorSettin
 fn open_mirror(source: &SourceSettings, settings: MirrorSettings) -> Result<Mirror, ServeError> {
     let failure = |error| ServeError::Mirror { source_name: source.options.name.clone(), source: error };
     let mirror = Mirror::open(settings).map_err(failure)?.with_issuer(source.issuer());
+    let mirror = mirror.with_status_key(source.status_signing_key.clone());
     mirror.check_push().map_err(failure)?;
     Ok(mirror)
 }

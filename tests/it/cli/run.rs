@@ -9,6 +9,7 @@ use tokio::time::Instant;
 use crate::support::git_clone::{Clone, hermetic_git};
 use crate::support::manifests::Manifest;
 use crate::support::process::{Running, free_port, scratch, wait_for_port};
+use crate::support::signing_keys::SigningKeys;
 use crate::support::until;
 
 const SERIN: &str = env!("CARGO_BIN_EXE_serin");
@@ -113,4 +114,36 @@ async fn a_daemon_takes_over_a_new_preset_in_its_settings_file() {
     assert!(!record().contains("preset"));
     write("safe");
     until("the record has the preset", || async { record().contains("preset: safe") }).await;
+}
+
+#[tokio::test]
+#[ignore = "needs ssh-keygen"]
+async fn the_status_branch_is_signed_only_with_a_key_that_is_no_allowed_signer() {
+    let directory = scratch("signed-status");
+    let repo = repository(&directory);
+    let keys = SigningKeys::new(&["ann", "serin", "status"], &["ann", "serin"]);
+    let clone = Clone::of(repo.to_str().unwrap());
+    keys.sign_in(&clone, "ann");
+    clone.push_file("agent.yaml", &Manifest::new(&["100"]).render("shop"), "add the agent");
+    // Each daemon is a cluster with the name of its status key.
+    let start = |key: &str| {
+        let mut arguments = arguments(&directory, repo.to_str().unwrap(), free_port());
+        arguments.retain(|argument| argument != "--no-status-branch");
+        arguments.extend([
+            format!("--cluster-name={key}"),
+            format!("--signing-key-file={}", keys.key("serin").display()),
+            format!("--allowed-signers-file={}", keys.allowed_signers().display()),
+            format!("--status-signing-key-file={}", keys.key(key).display()),
+        ]);
+        Running::start(Path::new(SERIN), &arguments, directory.join(format!("log-{key}")))
+    };
+    let is_signed = |key: &str| keys.shown_signature(&repo, &format!("serin/status/{key}")).contains("Good \"git\"");
+
+    let daemon = start("serin");
+    until("it refuses the key", || async { daemon.last_words().contains("use a separate key") }).await;
+    assert!(!is_signed("serin"));
+    drop(daemon);
+
+    let _daemon = start("status");
+    until("the status branch is signed", || async { is_signed("status") }).await;
 }
