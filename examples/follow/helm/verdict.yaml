@@ -5,6 +5,7 @@ apiVersion: v1
 kind: Pod
 metadata:
   name: "{{ .Release.Name }}-verdict"
+  labels: { sidecar.istio.io/inject: "false" } # a classic sidecar would keep the pod running
   annotations: { helm.sh/hook: test }
 spec:
   restartPolicy: Never

@@ -10,6 +10,8 @@ spec:
   podFailurePolicy:
     rules: [{ action: FailJob, onExitCodes: { operator: In, values: [1, 5, 6] } }]
   template:
+    metadata:
+      labels: { sidecar.istio.io/inject: "false" } # a classic sidecar would keep the pod running
     spec:
       restartPolicy: Never
       serviceAccountName: serin-wait
