@@ -1,5 +1,6 @@
 # Compares the candidate's live scores in Langfuse with stable's. See docs/reference/live-scores.md.
 # This request follows the API reference in Langfuse's SDK 5.4. It has not run against a real server.
+# A self-hosted Langfuse needs a write mode of version 4. A score counts only if its trace has a root span.
 #
 # Mark the version in the agent's container, and use a project that only this agent writes to:
 #

@@ -6,7 +6,7 @@
 #
 #   - name: TRACK
 #     valueFrom: { fieldRef: { fieldPath: "metadata.labels['omnia.altairalabs.ai/track']" } }
-#   - { name: PHOENIX_PROJECT, value: "support-agent-$(TRACK)" }
+#   - { name: PHOENIX_PROJECT_NAME, value: "support-agent-$(TRACK)" }
 apiVersion: omnia.altairalabs.ai/v1alpha1
 kind: RolloutAnalysis
 metadata:
