@@ -1,5 +1,6 @@
 # .github/workflows/serin-answers.yaml: tests the answers of each pull request in a temporary pod.
 # The pod gets the Secrets of its namespace, so use a staging namespace in which the app runs.
+# The image has no credential plugin for EKS or GKE, so use a ServiceAccount token: see docs/reference/command-details.md.
 name: Answers
 on:
   pull_request:

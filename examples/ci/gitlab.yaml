@@ -23,6 +23,7 @@ preview:
 
 # Tests the answers in a temporary pod. The pod gets the Secrets of its namespace, so use a staging namespace
 # in which the app runs. Set KUBECONFIG as a variable of the type File.
+# The image has no credential plugin for EKS or GKE, so use a ServiceAccount token: see docs/reference/command-details.md.
 answers:
   image: !reference [preview, image]
   rules:
