@@ -14,6 +14,7 @@ use crate::rollout::rules::{floating_tags, isolation, rollback, routes};
 use crate::rollout::state::active::{ActiveRollout, Phase};
 use crate::rollout::state::pods::PodRecord;
 use crate::rollout::state::routing::Replicas;
+use crate::workload::AgentSide;
 
 /// What happens to a Deployment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -204,11 +205,13 @@ fn promoting(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> DeploymentTar
     }
     let needed = needed(agent, rollout);
     let available = agent.candidate_available();
+    // If the registry has deleted a pinned image, the rolling update of stable keeps its extra pod.
+    let stuck = agent.current_pods(AgentSide::Stable).filter(|pod| pod.failed_pull().is_some()).count();
     let is_scaled_down = |stable: &Deployment| {
         available >= needed.candidate
             && stable.is_observed
             && stable.desired <= needed.stable
-            && stable.pods <= needed.stable
+            && stable.pods as usize <= needed.stable as usize + stuck
     };
     if let Some(stable) = stable
         && stable.digest.as_ref() != Some(&agent.stable.digest)
