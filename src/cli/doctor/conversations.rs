@@ -119,7 +119,7 @@ async fn examine(
         stable_prompt: None,
         condition: None,
         is_paired: false,
-        is_hotfix: false,
+        is_stable_optional: false,
         purpose: ConversationPurpose::Candidate,
         agent: agent.clone(),
         query,

@@ -142,12 +142,12 @@ impl FinishedConversations {
         let pairs = self.pairs();
         let result = sum_up_pairs(&pairs, task.settings.verdict, answers);
         let missing = match task.check(&pairs, planned, runner.judge.as_ref(), &self.log.qualifications).await {
-            Ok(()) | Err(MissingEvidence::StableDown { .. }) if request.is_hotfix => {
+            Ok(()) | Err(MissingEvidence::StableDown { .. }) if request.is_stable_optional => {
                 return Ok(result.detectable_percent().is_some().then_some(result));
             }
             Ok(()) => return Ok(Some(result)),
             Err(missing @ MissingEvidence::Refusals { .. }) => missing,
-            Err(_) if request.is_hotfix || task.fails_assertions(&pairs) => return Ok(None),
+            Err(_) if request.is_stable_optional || task.fails_assertions(&pairs) => return Ok(None),
             Err(missing) => missing,
         };
         self.cases.lock().retain(|_, case| !case.judged.as_ref().is_some_and(|pair| missing.outdates(pair)));

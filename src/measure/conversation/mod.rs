@@ -115,7 +115,7 @@ pub(super) async fn measure(
     if request.is_paired && stable.is_empty() {
         return Err("stable has no ready pod to compare with".to_owned());
     }
-    if request.query.is_pairwise() && stable.is_empty() && !request.is_hotfix {
+    if request.query.is_pairwise() && stable.is_empty() && !request.is_stable_optional {
         return Err(format!("stable has no ready pod to compare with; {HOTFIX_HINT}"));
     }
     let judge = match &request.judge {

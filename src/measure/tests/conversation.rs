@@ -103,7 +103,7 @@ impl Agent {
                 stable_prompt: None,
                 condition: Some(metric.condition),
                 is_paired: false,
-                is_hotfix: false,
+                is_stable_optional: false,
                 purpose: ConversationPurpose::Candidate,
                 prices: [(); 2].map(|()| Err("no prices".to_owned())),
             },

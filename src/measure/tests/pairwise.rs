@@ -110,7 +110,7 @@ async fn errors_of_stable_hide_no_loss_and_only_a_hotfix_goes_on_without_stable(
     let old = saying_from(60, "old").await;
     let mut agent = compared(60, [&new, &old, &judge]);
     assert!(agent.observe().await.unwrap_err().starts_with("cannot compare 60 of 60 cases (stable: "));
-    agent.request.is_hotfix = true;
+    agent.request.is_stable_optional = true;
     assert_eq!(agent.observe().await.unwrap().details.pairwise, None);
     assert!(old.requests().len() <= 32, "each attempt gives up on stable");
 }

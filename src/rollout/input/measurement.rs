@@ -117,7 +117,7 @@ pub struct ConversationRequest {
     /// Whether each case also goes to stable.
     pub(crate) is_paired: bool,
     /// Whether `pairwise` may skip the cases that stable does not answer, however many they are.
-    pub(crate) is_hotfix: bool,
+    pub(crate) is_stable_optional: bool,
     /// The prices of the candidate and of stable, or why `cost` cannot be graded.
     pub(crate) prices: [Result<Pricing, String>; 2],
 }

@@ -62,7 +62,7 @@ impl ConversationRequest {
             condition: Some(metric.condition.clone()),
             draws: metric.verdict.as_ref().map(|rule| rule.max_samples.saturating_sub(drawn).min(DRAWS)),
             is_paired: metric.comparison().is_some(),
-            is_hotfix: StepSelection::of_recorded(agent) != StepSelection::All,
+            is_stable_optional: StepSelection::of_recorded(agent) != StepSelection::All,
             prices: [agent.candidate.as_ref().unwrap_or(&agent.stable), &agent.stable].map(pricing),
         })
     }
@@ -97,7 +97,7 @@ impl StableQuestion<'_> {
             purpose: self.purpose,
             draws: None,
             is_paired: false,
-            is_hotfix: true,
+            is_stable_optional: true,
             ..of_candidate
         };
         requests.push(MeasurementRequest {
