@@ -16,9 +16,7 @@
       progress-before-empty-answer, tool-message]
   - why: Serin cannot tell this text from metadata or history. The error asks for `answerPath`, and reverts nothing.
     shapes: [ag-ui-snapshot, dify-own-output, label-field, node-own-field]
-  - why: >-
-      A known limit, as in 0.5.0. Of several texts in one event, Serin grades the most likely one, so these agents need `answerPath`.
-      Grading all of them would let a label or an echo pass as the answer.
+  - why: Only data beside the most likely text passes. It can be the answer or a label, so the error asks for `answerPath`.
     shapes: [json-content-field, second-field, tuple-two-strings]
   - why: The event around an apology must not pass `is-json`.
     shapes: [json-apology]
@@ -45,3 +43,5 @@
   - why: If Serin finds no text in the data of either version, it may have missed it. That must not revert a release.
     shapes: [ag-ui-snapshot, dify-own-output, dify-own-output-path-wrong, json-only-end, json-type-as-text, label-field,
       node-only-question, node-own-field, only-sources, only-status, plain-only-ping, progress-before-empty-answer, tool-message]
+  - why: Only data beside the most likely text passes. It can be the answer or a label, so the error asks for `answerPath`.
+    shapes: [json-content-field, second-field, tuple-two-strings]

@@ -212,7 +212,7 @@ tuple-history:
   events: ['["",[{"role":"user","content":"How long?"},{"role":"assistant","content":"Five days"}],null]']
 tuple-two-strings:
   events: ['["Five days","session-1"]']
-  reads: 'failed (contains "Five days"): session-1'
+  reads: "error (names answerPath)"
 
 # Other events
 one-answer:
@@ -224,7 +224,7 @@ own-field:
   events: ['{"bit":"Five "}', '{"bit":"days"}']
 second-field:
   events: ['{"answer":"See below","note":"Five days"}']
-  reads: 'failed (contains "Five days"): See below'
+  reads: "error (names answerPath)"
 label-field:
   events: ['{"detail":"Five days"}']
   reads: "error (names answerPath)"
@@ -302,7 +302,7 @@ json-only-end:
 json-content-field:
   events: &article ['{"title":"Refunds","content":"Five days"}']
   assert: is-json
-  reads: "failed (is-json): Five days"
+  reads: "error (names answerPath)"
 json-content-field-path:
   events: *article
   answerPath: "{$}"

@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use super::case_error::CaseError;
 use super::pairs::PairBasis;
 use super::throttling::{LastResponse, RefusalLog, RequestCounts, UNASKED_RETRY};
-use super::unclear_text::{EMPTY_ANSWER, GRADED_REMARK, NO_TEXT_FOUND};
+use super::unclear_text::{EMPTY_ANSWER, GRADED_REMARK, NO_TEXT_FOUND, WRONG_TEXT, would_pass_on_data};
 use super::unshown::UnshownMatch;
 use super::{CUT_OFF, FailedAnswers, Judge, JudgedPair, MAX_PROMPT_BYTES, PairwiseTask, Qualifications, Respondent};
 use crate::api::analysis::conversation::http_template::strings_mut;
@@ -67,6 +67,8 @@ pub(crate) struct CaseAttempt {
     /// `None`: it has passed.
     pub(crate) failure: Option<TurnFailure>,
     unshown: Vec<UnshownMatch>,
+    /// See [`would_pass_on_data`].
+    may_be_misread: bool,
 }
 
 /// The first turn that has failed.
@@ -204,9 +206,9 @@ impl CaseRunner<'_> {
                 CaseAttempt { failure: Some(TurnFailure { turn: 0, what, reason: None }), ..CaseAttempt::default() }
             }
         };
-        if finds_no_text(&candidate, stable.as_ref()) {
+        if let Some(why) = reading_error(&candidate, stable.as_ref()) {
             log.forget_answers(id);
-            return Err(CaseError::refusal(NO_TEXT_FOUND.to_owned()));
+            return Err(CaseError::refusal(why.to_owned()));
         }
         let mut stable = stable.map(|attempt| {
             attempt.map_err(|(AttemptError::Agent(why) | AttemptError::Grading(CaseError { why, .. }))| why)
@@ -319,8 +321,12 @@ impl CaseRunner<'_> {
         for found in &mut unshown {
             found.assertion = agent.mask(&found.assertion);
         }
+        let may_be_misread = match &failure {
+            Ok(Some(failure)) => would_pass_on_data(&case.turns[failure.turn], &transcript.answers[failure.turn]),
+            Ok(None) | Err(_) => false,
+        };
         log.unfinished.lock().insert(conversation_name(id, side), transcript);
-        Ok(CaseAttempt { answers, failure: failure.map_err(AttemptError::Grading)?, unshown })
+        Ok(CaseAttempt { answers, failure: failure.map_err(AttemptError::Grading)?, unshown, may_be_misread })
     }
 
     /// Grades the turns up to the first one that fails.
@@ -358,13 +364,16 @@ impl CaseRunner<'_> {
     }
 }
 
-fn finds_no_text(candidate: &CaseAttempt, stable: Option<&Result<CaseAttempt, AttemptError>>) -> bool {
-    match stable {
-        Some(Ok(stable)) => candidate.is_unreadable(&stable.answers),
-        None | Some(Err(AttemptError::Agent(_))) => candidate.is_unreadable(&[]),
+/// Why a failure may be due to how Serin reads the responses, and not to the candidate.
+fn reading_error(candidate: &CaseAttempt, stable: Option<&Result<CaseAttempt, AttemptError>>) -> Option<&'static str> {
+    let of_stable = match stable {
+        Some(Ok(stable)) if candidate.may_be_misread && stable.may_be_misread => return Some(WRONG_TEXT),
+        Some(Ok(stable)) => stable.answers.as_slice(),
+        None | Some(Err(AttemptError::Agent(_))) => &[],
         // Only an answer with text is graded.
-        Some(Err(AttemptError::Grading(_))) => false,
-    }
+        Some(Err(AttemptError::Grading(_))) => return None,
+    };
+    candidate.is_unreadable(of_stable).then_some(NO_TEXT_FOUND)
 }
 
 /// Replaces an attempt whose stream was cut off with an error. Some agents never send an end

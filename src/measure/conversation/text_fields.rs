@@ -131,6 +131,19 @@ pub(super) fn has_data(value: &Value) -> bool {
     }
 }
 
+/// How many strings a `value` has besides the frame of an event.
+pub(super) fn count_strings(value: &Value) -> usize {
+    match value {
+        Value::String(_) => 1,
+        Value::Array(items) => items.iter().map(count_strings).sum(),
+        Value::Object(fields) => {
+            let own = fields.iter().filter(|(name, _)| !FRAME_FIELDS.contains(&name.as_str()));
+            own.map(|(_, inner)| count_strings(inner)).sum()
+        }
+        Value::Null | Value::Bool(_) | Value::Number(_) => 0,
+    }
+}
+
 /// Whether the `data` of all events is one JSON document, and no event around the answer.
 pub(super) fn is_structured_output(data: &str) -> bool {
     let Ok(document) = serde_json::from_str::<Value>(data) else { return false };

@@ -3,12 +3,15 @@
 //! One response cannot show whether the agent has said nothing, or Serin has missed the text.
 
 use super::runner::{CaseAttempt, TurnFailure};
-use crate::api::analysis::conversation::{Answer, TextReading};
+use crate::api::analysis::conversation::{Answer, Assertion, TestTurn, TextReading};
 
 pub(super) const EMPTY_ANSWER: &str = "empty answer";
 
 pub(super) const NO_TEXT_FOUND: &str =
     "found no text in the events of the response; set `http.answerPath` to the field that has the answer";
+
+pub(super) const WRONG_TEXT: &str = "both versions fail on the text that Serin has chosen, but other data in their events \
+    would pass; set `http.answerPath` to the field that has the answer";
 
 pub(super) const GRADED_REMARK: &str =
     "the only text in a stream may be a progress message; select the answer with `http.answerPath`";
@@ -39,6 +42,21 @@ impl CaseAttempt {
         let Some(other) = stable.get(failure.turn) else { return own.reading == TextReading::NotFound };
         !has_text(own) && !has_text(other) && (has_unread_data(own) || has_unread_data(other))
     }
+}
+
+/// Whether a `turn` that has failed on the most likely text would pass on the data of all events.
+/// This never passes a case, because that data can be a label or an echo.
+pub(super) fn would_pass_on_data(turn: &TestTurn, answer: &Answer) -> bool {
+    if !answer.unshown.may_have_answer || !has_text(answer) {
+        return false;
+    }
+    let data = Answer { text: answer.unshown.text.clone(), ..answer.clone() };
+    let passes = |assertion: &Assertion, answer| assertion.grade(answer, None).is_ok_and(|grade| grade.passed);
+    // A rubric would cost another request to the judge.
+    let failed = Vec::from_iter(
+        turn.assertions.iter().filter(|assertion| assertion.rubric().is_none() && !passes(assertion, answer)),
+    );
+    !failed.is_empty() && failed.iter().all(|assertion| passes(assertion, &data))
 }
 
 fn has_text(answer: &Answer) -> bool {

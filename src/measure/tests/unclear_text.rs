@@ -92,3 +92,12 @@ async fn text_that_serin_cannot_find_is_no_outage_of_stable() {
         assert_eq!(found, Some(expected), "{purpose:?}: {candidate} and {stable}");
     }
 }
+
+#[tokio::test]
+async fn an_expected_text_in_another_field_fails_the_case_if_stable_has_it_in_its_answer() {
+    let candidate = TestServer::always(stream("{answer: Sorry, note: 5 days}")).await;
+    let stable = TestServer::always(stream("{answer: 5 days, note: 5 days}")).await;
+    let tests = "tests: [{turns: [{message: a, assert: [{type: contains, value: 5 days}]}]}]";
+    let agent = Agent::new(&candidate.url, &stable.url, &format!("{}, {tests}", settings("")));
+    assert_eq!(agent.observe().await.unwrap().details.cases.unwrap().passed, 0);
+}

@@ -50,6 +50,8 @@ pub(crate) struct UnshownData {
     pub(crate) text: String,
     /// Without `answerPath`, the tools that the events name.
     pub(crate) tools: Vec<String>,
+    /// Whether Serin has only chosen the most likely of several texts.
+    pub(crate) may_have_answer: bool,
 }
 
 /// The tokens that an agent reports for one turn.

@@ -46,7 +46,7 @@ use crate::api::workload::facade::{facade_type, primary_facade};
 use crate::object::{Kind, Object, ObjectKey, non_null};
 
 pub(crate) use answer::{Answer, REASONING_TAGS, TextReading, TokenCounts, ToolCall};
-pub(crate) use assertion::{Grade, Judgement};
+pub(crate) use assertion::{Assertion, Grade, Judgement};
 pub(crate) use cases::{MAX_ALL_BYTES, MAX_ALL_TURNS, TestCase, TestTurn, included_files, read_file, read_inline};
 pub(crate) use field::TestsError;
 use http_api::LoginRequest;

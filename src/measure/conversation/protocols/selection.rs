@@ -8,7 +8,7 @@ use crate::api::analysis::conversation::http_api::HttpApi;
 use crate::api::analysis::conversation::{Answer, TestTurn, TextReading, TokenCounts};
 use crate::api::analysis::json_path;
 use crate::measure::client::HttpResponse;
-use crate::measure::conversation::endpoint::within_limit;
+use crate::measure::conversation::endpoint::{MAX_ANSWER_BYTES, within_limit};
 use crate::measure::conversation::events::StreamEvent;
 use crate::measure::conversation::reasoning::{drop_reasoning, is_reasoning, names_reasoning};
 use crate::measure::conversation::response::{AgentResponse, EventStream};
@@ -77,8 +77,10 @@ impl SelectedAnswer {
         found.has_answer = text.is_some();
         found.answer.text = within_limit(text.unwrap_or_default())?;
         found.answer.tool_calls = std::mem::take(&mut found.calls).into_calls();
-        if !turn.forbids_text() {
-            found.answer.unshown.text = String::new();
+        let unshown = &mut found.answer.unshown;
+        unshown.may_have_answer &= unshown.text.len() <= MAX_ANSWER_BYTES;
+        if !turn.forbids_text() && !unshown.may_have_answer {
+            unshown.text = String::new();
         }
         Ok(found)
     }
@@ -131,6 +133,7 @@ impl SelectedAnswer {
         if selected.pieces > 0 {
             return Ok(Some(selected.text));
         }
+        self.answer.unshown.may_have_answer = guessed.is_ambiguous(events);
         let (text, reading) = guessed.into_text(events);
         if api.answer_path.is_some() {
             // If a complete stream has no text at all, the path is rarely to blame.

@@ -6,7 +6,9 @@ use crate::api::analysis::conversation::TextReading;
 use crate::measure::conversation::endpoint::MAX_ANSWER_BYTES;
 use crate::measure::conversation::events::StreamEvent;
 use crate::measure::conversation::response::EventStream;
-use crate::measure::conversation::text_fields::{has_data, remark_in_event, texts_in_event, usual_piece};
+use crate::measure::conversation::text_fields::{
+    count_strings, has_data, remark_in_event, texts_in_event, usual_piece,
+};
 
 #[derive(Default)]
 pub(super) struct JoinedText {
@@ -79,12 +81,15 @@ pub(super) struct GuessedText {
     /// The name of the last event with plain text.
     plain_event: Option<String>,
     has_data: bool,
+    /// The number of strings in the events that a user may see.
+    strings: usize,
 }
 
 impl GuessedText {
     pub(super) fn add(&mut self, event: &StreamEvent, stream: &EventStream) {
         self.has_data |= !event.is_end_marker() && has_data(&event.data);
         if !event.is_hidden() && !event.is_remark() {
+            self.strings += count_strings(&event.data);
             self.add_shown(event, stream);
         }
         if self.of_any_field.pieces == 0
@@ -127,11 +132,20 @@ impl GuessedText {
         if is_text { event.raw_json.as_deref() } else { None }
     }
 
-    /// The most likely text of the stream.
-    pub(super) fn into_text(self, stream: &EventStream) -> (String, TextReading) {
+    /// Whether Serin has chosen the text among several strings.
+    pub(super) fn is_ambiguous(&self, stream: &EventStream) -> bool {
+        !self.has_usual_fields(stream) && self.strings > self.of_any_field.pieces
+    }
+
+    fn has_usual_fields(&self, stream: &EventStream) -> bool {
         // In an unknown format, one usual field alone can be a remark beside the answer.
         let enough = if stream.has_known_format() { 1 } else { 2 };
-        if self.of_usual_fields.pieces >= enough {
+        self.of_usual_fields.pieces >= enough
+    }
+
+    /// The most likely text of the stream.
+    pub(super) fn into_text(self, stream: &EventStream) -> (String, TextReading) {
+        if self.has_usual_fields(stream) {
             return (self.of_usual_fields.text, TextReading::Clear);
         }
         if !self.of_any_field.text.trim().is_empty() || !self.has_data {
