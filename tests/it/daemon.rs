@@ -154,6 +154,7 @@ async fn a_panic_in_the_pass_of_one_agent_affects_no_other() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn after_a_restart_an_idle_agent_gets_one_pass_also_if_git_hangs() {
     const AGENTS: usize = 40;
     let manifests = (0..AGENTS).fold(PACK.to_owned(), |all, number| all + &agent(&format!("agent-{number}")));

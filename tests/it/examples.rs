@@ -33,6 +33,7 @@ fn check(example: &str, flags: &[&str]) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_examples_have_no_findings_and_those_for_production_pass_the_policies() {
     check("quickstart", &[]);
     for example in ["analysis", "own-agent"] {

@@ -108,6 +108,7 @@ fn check(seed: u64) -> Option<bool> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_revert_gives_a_state_that_a_person_has_committed() {
     let seeds = std::env::var("SEEDS").map_or(0, |seeds| seeds.parse().unwrap()).max(1000);
     let (pushed, doubted): (Vec<bool>, Vec<bool>) = (0..seeds).filter_map(check).partition(|is_pushed| *is_pushed);

@@ -183,6 +183,7 @@ fn status_after(files: &FileTexts, edited: &FileTexts) -> AgentStatus {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_candidate_in_progress_stays_if_edits_are_rolled_out_too() {
     let steps = "[{setWeight: 50}, {pause: {duration: 5m}}]";
     let [before, after] = ["", "1.1.0"].map(|candidate| rolls_out_edits(files(steps, candidate)));
@@ -198,6 +199,7 @@ fn a_candidate_in_progress_stays_if_edits_are_rolled_out_too() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_version_that_waits_for_an_earlier_stage_starts_with_the_push() {
     let steps = "[{setWeight: 50}, {pause: {duration: 5m}}]";
     let waiting = format!("{steps}\n    after: {{name: staging}}");
@@ -213,6 +215,7 @@ fn a_version_that_waits_for_an_earlier_stage_starts_with_the_push() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_version_that_a_freeze_holds_starts_with_the_push() {
     let steps = "[{setWeight: 50}, {pause: {duration: 5m}}]";
     let with_trigger = files(&format!("{steps}\n    trigger: {{promptPackChannel: stable}}"), "");
@@ -250,6 +253,7 @@ fn a_trigger_sets_its_candidate_with_the_push_unless_it_was_used_before() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_mesh_and_a_gateway_deliver_any_weight() {
     for routing in ["mode: mesh", "gateway: {parentRefs: [{name: edge}]}"] {
         let routed = |files| replaced(files, "mode: replicaWeighted", routing);

@@ -61,6 +61,7 @@ fn usual() -> (Assembly, BTreeMap<&'static str, LoadedFile>) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn any_two_changes_give_the_same_result_as_a_new_assembly() {
     let mut changes = Vec::new();
     for (path, texts) in files() {

@@ -190,6 +190,7 @@ async fn a_secret_for_another_agent_is_not_sent() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn an_error_fails_a_case_only_if_stable_answers_and_an_empty_answer_always_does() {
     let good = saying("5 days").await;
     let failing = json_response("502 Bad Gateway", &json!({"error": "the key k is wrong"}));

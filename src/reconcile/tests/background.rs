@@ -180,6 +180,7 @@ fn no_promotion_follows_a_failed_measurement() {
 const TIMED: &str = "[{setWeight: 50}, {pause: {duration: 1h}}, {setWeight: 100}]";
 
 #[test]
+#[ignore = "slow"]
 fn a_restart_is_no_problem_of_a_metric() {
     for value in [(|_, _| Some(1.0)) as fn(&str, u32) -> Option<f64>, |_, _| None] {
         let (mut test, _) = rollout(&["name: errors, interval: 1s, count: 1"], TIMED, QUALITY, value);

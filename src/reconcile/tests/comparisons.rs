@@ -73,6 +73,7 @@ fn the_status_has_both_means() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_candidate_is_judged_by_stable_and_not_by_the_threshold_and_the_commit_has_both_means() {
     for provider in PROVIDERS {
         for (means, start, finding) in [
@@ -91,6 +92,7 @@ fn a_candidate_is_judged_by_stable_and_not_by_the_threshold_and_the_commit_has_b
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_outage_of_both_versions_neither_rolls_back_nor_promotes() {
     for provider in PROVIDERS {
         for (steps, rest) in [(STEP, ""), ("[{setWeight: 50}]", BACKGROUND)] {

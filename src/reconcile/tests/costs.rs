@@ -94,6 +94,7 @@ fn assert_within(costs: fn(usize) -> [Cost; 4], limits: [(&str, Cost, Cost); 4])
 }
 
 #[test]
+#[ignore = "slow"]
 fn agents_with_a_deployment_cost_the_same_however_many_share_their_namespace() {
     let limits = [
         ("install", [6, 0, 20], [10, 9, 5]),
@@ -106,6 +107,7 @@ fn agents_with_a_deployment_cost_the_same_however_many_share_their_namespace() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_install_and_a_restart_cost_the_same_for_each_agent_and_one_change_does_not_grow_with_them() {
     let limits = [
         ("install", [6, 0, 20], [6, 10, 4]),

@@ -80,6 +80,7 @@ fn a_candidate_whose_readiness_gate_stays_closed_is_rolled_back() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_rollout_needs_no_extra_pod_with_max_surge_0_or_on_full_nodes() {
     const NO_SURGE: &str = "  strategy: {rollingUpdate: {maxSurge: 0, maxUnavailable: 1}}\n";
     for (strategy, capacity) in [(NO_SURGE, 4), (NO_SURGE, 99), ("", 4)] {

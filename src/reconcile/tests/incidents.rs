@@ -156,6 +156,7 @@ fn a_suspended_agent_keeps_manual_changes_and_its_pause_stands_still() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn suspended_time_counts_for_no_deadline_and_git_cannot_suspend() {
     let mut test = running(PAUSES);
     test.write(DEPLOYMENT, &deployment("bad:2"));

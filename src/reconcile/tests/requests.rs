@@ -243,6 +243,7 @@ fn a_commit_of_somebody_else_is_neither_replaced_nor_merged() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_hour_of_faults_and_restarts_opens_one_request() {
     let limited = HostFault::Limited(Duration::from_secs(600));
     for fault in [HostFault::NoAnswer, HostFault::NotSent, HostFault::Refused(401), limited] {

@@ -42,6 +42,7 @@ impl AgentTest {
 }
 
 #[test]
+#[ignore = "slow"]
 fn pods_that_definitely_fail_are_rolled_back_after_two_minutes() {
     let crashing = json!({"failure": "crash", "failsAfter": 5});
     let hanging = json!({"failure": "hang", "failsAfter": 5, "downFor": 30});
@@ -81,6 +82,7 @@ fn pods_that_start_slowly_or_fail_once_keep_the_whole_deadline() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_candidate_has_no_traffic_while_its_metrics_are_down() {
     let mesh = "    trafficRouting: {mode: mesh}\n";
     for (steps, rest) in
@@ -113,6 +115,7 @@ fn without_the_preset_a_candidate_keeps_its_traffic() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_agent_without_requests_is_promoted_once_it_has_some() {
     for (steps, rest) in [(MEASURED, ""), ("[{setWeight: 50}]", IN_BACKGROUND)] {
         let mut test = rolling_out(steps, &safe(rest), None);

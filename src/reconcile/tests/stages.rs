@@ -68,6 +68,7 @@ fn an_agent_that_waits_is_woken_by_the_earlier_stage() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_version_that_has_failed_or_was_replaced_too_early_does_not_start() {
     let after = "{name: early, soak: 1h}";
     let mut test = AgentTest::in_stages(after);

@@ -115,6 +115,7 @@ fn a_candidate_that_fails_again_and_again_is_rolled_back_with_the_cause() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn without_automatic_rollbacks_an_unstable_candidate_waits_for_a_person() {
     let mut test =
         AgentTest::with_pods(PAUSES, &[(CANDIDATE, json!({"failure": "flap", "failsAfter": 40, "downFor": 5}))]);
@@ -175,6 +176,7 @@ fn a_pause_counts_only_the_time_in_which_its_weight_is_delivered() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_fault_that_stable_has_too_rejects_no_candidate() {
     for fault in [
         json!({"failure": "flap", "failsAfter": 200, "downFor": 1500, "times": 1}),

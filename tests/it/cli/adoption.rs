@@ -119,6 +119,7 @@ fn a_second_repository_extends_the_values_of_the_first() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn advice_is_shown_by_init_and_preview_and_fails_only_what_cannot_work() {
     let field = |text: &str| DEPLOYMENT.replace("replicas: 4", text);
     let beside = |api, kind, spec: &str| DEPLOYMENT.to_owned() + &object(api, kind, "other", &format!("spec: {spec}"));

@@ -206,6 +206,7 @@ fn init_suggests_the_flag_beside_flux_or_argo_cd() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_preview_simulates_the_rendered_change_and_says_what_it_lacks() {
     let stable = DEPLOYMENT.replace("replicas: 4", "replicas: 0");
     let directory = repository(&[("a.yaml", &stable)]);

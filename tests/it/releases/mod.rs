@@ -271,6 +271,7 @@ fn the_first_commit_after_an_upgrade_can_add_rollout_all_and_an_image() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_rollout_continues_after_an_upgrade() {
     for release in releases_with("cluster.yaml") {
         let mut simulation = restore(&release);

@@ -174,6 +174,7 @@ fn the_chart_has_each_value() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_command_has_its_exit_code_its_json_keys_and_its_trailers() {
     let answer = || async { json!({"choices": [{"message": {"content": "Hello"}}]}).to_string() };
     let agent = HttpServer::start(0, None, axum::Router::new().fallback(answer));

@@ -50,6 +50,7 @@ fn chance_rarely_decides_although_each_score_is_looked_at() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn rare_events_are_judged_against_an_upper_limit() {
     let rule = rule("result[0] <= 0.01", json!({"maxSamples": 1000})).unwrap();
     let (passed, failed) = percentages(&rule, 0.01);

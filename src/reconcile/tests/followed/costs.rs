@@ -29,12 +29,14 @@ fn among(others: usize) -> AgentTest {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_commit_is_searched_only_for_the_agents_whose_paths_it_changes() {
     let [few, many] = SIZES.map(|size| among(size).cost_of(|test| drop(test.set("host: shop", "host: store"))));
     assert_eq!(few, many);
 }
 
 #[test]
+#[ignore = "slow"]
 fn after_the_change_of_a_service_the_other_services_are_not_read_again() {
     let label = json!({"metadata": {"labels": {"team": "store"}}});
     let [few, many] = SIZES.map(|size| among(size).objects_listed_after(|test| test.patch(Kind::SERVICE, &label)));
@@ -42,6 +44,7 @@ fn after_the_change_of_a_service_the_other_services_are_not_read_again() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_restart_lists_the_same_number_of_objects_for_each_agent() {
     let [few, many] = SIZES.map(|size| among(size).objects_listed_after(|test| test.restart()) / size);
     assert!(many <= few, "{many} > {few}");

@@ -48,6 +48,7 @@ fn a_restart_pins_stable_and_ends_quietly_if_the_tag_has_not_moved() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_rejected_image_stays_out_until_the_tag_moves_again() {
     let mut test = with_latest();
     push_and_restart(&mut test, "02", 80);

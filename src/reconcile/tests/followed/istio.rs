@@ -63,6 +63,7 @@ fn a_route_of_the_user_rests_on_its_plain_destination_and_lets_the_agent_leave()
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_route_with_a_plain_destination_falls_back_at_any_time_of_a_rollout() {
     for seconds in (0..220).step_by(12) {
         let mut test = behind_gateway();

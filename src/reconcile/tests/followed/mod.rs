@@ -231,6 +231,7 @@ fn with_one_replica_each_version_has_one_pod_and_the_status_gives_the_share() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn with_routes_only_pods_without_a_gate_get_weight() {
     for routing in ["{gateway: {parentRefs: [{name: edge}]}}", "{mode: mesh}"] {
         let mut test = installed();

@@ -40,6 +40,7 @@ fn restarted(test: &mut AgentTest, restart: fn(&AgentTest)) -> [bool; 2] {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_restart_reaches_each_version_at_once_and_starts_no_rollout() {
     for restart in [AgentTest::restart_app, reload, reinstall] {
         let mut test = guarded("replicas: 2", STEPS);

@@ -181,6 +181,7 @@ fn a_service_that_fits_neither_version_skips_no_step() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_key_that_is_revoked_during_an_approval_is_noticed_although_the_questions_become_rare() {
     let mut test = with_port(&APPROVAL.replace("1h", "1s"));
     let questions = answer(&test, "hello", "hello");

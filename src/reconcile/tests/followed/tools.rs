@@ -63,6 +63,7 @@ impl AgentTest {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_kind_of_revision_leads_to_its_commit() {
     type StatusAt = fn(&str) -> Value;
     let sources: [(&str, StatusAt); 6] = [

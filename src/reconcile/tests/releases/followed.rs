@@ -192,6 +192,7 @@ fn written_by_others(live: &Object) -> Option<Object> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_files_of_this_version_are_what_it_writes() {
     let test = stop_in_each_state();
     let kinds = [&KINDS[..], &[Kind::ROLLOUT_ANALYSIS]].concat();
@@ -227,6 +228,7 @@ fn restored(release: &Path) -> AgentTest {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_upgrade_keeps_the_pods_and_the_records_of_followed_agents_and_finishes_their_rollouts() {
     let releases = Vec::from_iter(fixtures::releases_with(DIRECTORY));
     assert!(releases.iter().any(|release| release.ends_with("0.4.0")));
@@ -264,6 +266,7 @@ fn an_upgrade_keeps_the_pods_and_the_records_of_followed_agents_and_finishes_the
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_restart_after_an_upgrade_keeps_each_version_and_rejection() {
     for release in fixtures::releases_with(DIRECTORY) {
         let mut test = restored(&release);

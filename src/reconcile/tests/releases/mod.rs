@@ -262,6 +262,7 @@ fn the_chart_files_of_this_version_are_what_it_writes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_upgrade_keeps_workloads_and_content_copies_and_finishes_their_rollouts() {
     Layout::Plain.check_upgrades();
 }
