@@ -102,6 +102,16 @@ impl ImageRecord {
         Some(moved.tag.to_owned())
     }
 
+    /// Whether a pull has made `after` from `before`, and has found the app's images unchanged.
+    pub(crate) fn differ_only_in_helpers(&self, before: &Version, after: &Version, namespace: &str) -> bool {
+        let template = before.pod_template();
+        let helpers = helper_tags(&template);
+        let of_app = self.run_by(after, namespace).filtered(|tag| !helpers.contains(tag));
+        !helpers.is_empty()
+            && before.unresolved_digest(namespace) == after.unresolved_digest(namespace)
+            && self.moved(&self.run_by(before, namespace), &of_app).is_none()
+    }
+
     /// A floating tag that gives the `candidate` another image than `stable`. A helper counts only
     /// in its own rollout, whose template has its digest.
     pub(crate) fn moved_tag(&self, stable: &Version, candidate: &Version, namespace: &str) -> Option<String> {

@@ -176,6 +176,11 @@ fn a_moved_helper_image_gets_its_own_rollout_after_the_release() {
     assert_eq!(test.versions(), ["2 bot:2.0.0 brief", "none"]);
     assert_eq!(test.container_fields(1, "image")[0], "busybox@sha256:02");
     assert_eq!((test.started_rollouts(), test.health().0), (2, Healthy));
+
+    // The release before both rollouts still returns without steps.
+    test.release("2.0.0", "1.0.0", 30);
+    assert_eq!(test.versions(), ["2 bot:1.0.0 brief", "none"]);
+    assert_eq!(test.started_rollouts(), 2);
 }
 
 #[test]
