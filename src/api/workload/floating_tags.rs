@@ -115,6 +115,17 @@ pub(crate) fn helper_tags(template: &Value) -> BTreeSet<&str> {
     tags
 }
 
+/// The helpers that a release does not pull again. A team may release any image in the registry
+/// directory of a container that serves, so those are never among them.
+pub(crate) fn third_party_tags(template: &Value) -> BTreeSet<&str> {
+    let directory_of = |image| build_of(ImageRef::parse(image)).0;
+    let with_ports =
+        containers(template).map(|(_, container)| container).filter(|container| !container["ports"][0].is_null());
+    let serving = with_ports.chain(template.pointer(&main_container(template)));
+    let own = Vec::from_iter(serving.filter_map(|container| container["image"].as_str()).map(directory_of));
+    floating_tags(template).into_iter().filter(|tag| !own.contains(&directory_of(tag))).collect()
+}
+
 /// The directory and the tag of an image. Docker Hub's official images have no common directory.
 fn build_of(image: ImageRef<'_>) -> (&str, &str) {
     let repository = short_repository(image);
@@ -191,6 +202,15 @@ mod tests {
             let template = json!({"spec": {"containers": [{"image": main}], "initContainers": [{"image": other}]}});
             assert_eq!(helper_tags(&template), BTreeSet::from_iter(is_helper.then_some(other)), "{main} {other}");
         }
+    }
+
+    #[test]
+    fn the_images_of_an_app_behind_a_proxy_are_not_third_party() {
+        let template = json!({"spec": {
+            "containers": [{"image": "nginx:1.29", "ports": [{}]}, {"image": "team/bot", "ports": [{}]}],
+            "initContainers": [{"image": "team/migrate"}, {"image": "busybox"}],
+        }});
+        assert_eq!(third_party_tags(&template), BTreeSet::from(["busybox"]));
     }
 
     #[test]

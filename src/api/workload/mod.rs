@@ -32,7 +32,9 @@ pub(crate) use deployment::{
     AGENT_OF_PART, AUTOSCALER_KINDS, MANAGER_OF_PODS, SCALED_NAME, SCALING_KINDS, WORKLOAD, WORKLOAD_KINDS, Workload,
     as_agent, join_image, scaled_deployment, take_image, with_pods_of, with_template_of,
 };
-pub(crate) use floating_tags::{ImagePins, floating_tags, has_pulled, helper_tags, unpinnable_images};
+pub(crate) use floating_tags::{
+    ImagePins, floating_tags, has_pulled, helper_tags, third_party_tags, unpinnable_images,
+};
 pub(crate) use followed::{STABLE_SUFFIX, followed_deployment, has_traffic_gate, revert_paths};
 pub(crate) use pod_template::{
     CONTAINER_LISTS, ISTIO_VOLUMES, NO_NODE_FILES, account_of, below_baseline, images_of, main_container,

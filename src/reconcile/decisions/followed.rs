@@ -200,7 +200,7 @@ impl EditedFiles<'_> {
             let state = self.state_of(&other).await?.unwrap_or_default();
             let origin = state.followed.as_ref().and_then(|record| record.stable.origin.as_ref());
             if origin.is_some_and(|commit| guilty.commits.contains(commit))
-                && let [before, .., stable] = &state.proven_versions()[..]
+                && let [before, stable] = &state.proven_versions()[..]
                 && (guilty.is_inferred || revert.may_undo(&self.controller.live_change(before, stable).await?))
             {
                 return Ok(Some(other));
@@ -233,7 +233,7 @@ fn returned_without_commit(title: &str, stable: &Version, state: &RolloutState, 
         "{DEPLOYMENT_HAS} again, {title}, so stable still runs {}; to keep stable, deploy its version again",
         stable.name()
     );
-    let [previous, .., _] = &state.proven_versions()[..] else { return advice };
+    let [previous, _] = &state.proven_versions()[..] else { return advice };
     let restored = previous.restored_from(stable, namespace);
     format!("{advice}; to roll back, deploy the previous stable version, with {restored}")
 }

@@ -1,11 +1,11 @@
 //! Finds out which images the floating tags of each version stand for.
 //!
 //! Serin never talks to a registry: `pins` reads the digests that pods report. A new template
-//! starts from the tags of the app's images, and from the helper images of stable. After a restart,
+//! starts from its tags, except that it keeps the third-party helpers of stable. After a restart,
 //! a *pull* shows where all tags point now. It is one gated pod in the canary Deployment, without a
 //! rollout. If it reports another digest, `follow/identity.rs` makes that a new version.
 
-use crate::api::workload::{ImagePins, floating_tags, has_pulled, helper_tags};
+use crate::api::workload::{ImagePins, floating_tags, has_pulled};
 use crate::rollout::input::canary::{CanaryPurpose, PullId};
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::version::AgentVersion;
@@ -35,15 +35,12 @@ pub(super) fn next(agent: &AgentContext<'_>, state: &RolloutState) -> ImageRecor
         record.pulled = Some(PulledTags { version: unresolved, digests });
     }
     pins::learn_stable(agent, &mut record);
-    // The release has kept the helper images of stable, so a newer one gets a rollout of its own.
-    let is_promoting = state.active.as_ref().is_some_and(|rollout| rollout.phase == Phase::Promoting);
-    record.needs_pull |= is_promoting && !helper_tags(&agent.stable.written.pod_template()).is_empty();
     if let Some(candidate) = &agent.candidate
         && let Some(rollout) = &state.active
     {
         if agent.state.rollout() != Some(&rollout.id) && agent.candidate_deployment.is_none() {
             start_from_tags(agent, candidate, &mut record);
-        } else if !is_promoting {
+        } else if rollout.phase != Phase::Promoting {
             pins::learn_candidate(agent, candidate, &mut record);
         }
     }

@@ -195,7 +195,7 @@ pub(crate) fn prove_candidate(agent: &AgentContext<'_>, state: &mut RolloutState
 /// Undoes [`prove_candidate`] for a candidate that is rejected before the spec got its version.
 pub(crate) fn withdraw_proof(agent: &AgentContext<'_>, state: &mut RolloutState, rollout: &ActiveRollout) {
     let namespace = &agent.key.namespace;
-    if let [.., before, last] = &state.proven_versions()[..]
+    if let [before, last] = &state.proven_versions()[..]
         && rollout.version().is_some_and(|it| it.is_same(last, namespace))
     {
         state.prove(before, namespace);

@@ -5,7 +5,7 @@
 
 use serde_json::Value;
 
-use crate::api::workload::{ImagePins, floating_tags, has_pulled, helper_tags, with_original_pull_policy};
+use crate::api::workload::{ImagePins, floating_tags, has_pulled, third_party_tags, with_original_pull_policy};
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::pod::Pod;
 use crate::rollout::input::version::AgentVersion;
@@ -35,10 +35,10 @@ pub(super) fn learn_candidate(agent: &AgentContext<'_>, candidate: &AgentVersion
     record.pins.insert(candidate.digest.clone(), pins);
 }
 
-/// The digests that stable has for the helper images of a `candidate`.
+/// The digests that stable has for the third-party helpers of a `candidate`.
 pub(super) fn stable_helpers(agent: &AgentContext<'_>, candidate: &AgentVersion, record: &ImageRecord) -> ImagePins {
     let template = candidate.written.pod_template();
-    let helpers = helper_tags(&template);
+    let helpers = third_party_tags(&template);
     record.run_by(&agent.stable.written, &agent.key.namespace).filtered(|tag| helpers.contains(tag))
 }
 

@@ -24,8 +24,7 @@ pub(crate) struct ImageRecord {
     /// Dropped when the Deployment gets another template.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) pulled: Option<PulledTags>,
-    /// Whether the tags have to be pulled without such an event: a stable pod has got another
-    /// image, or a release has kept the helper images of stable.
+    /// Whether the tags have to be pulled because a stable container has got another image.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) needs_pull: bool,
     /// The digests besides the recorded ones that unpinned stable pods reported from the start.
@@ -100,16 +99,6 @@ impl ImageRecord {
         let image = |digest: &str| self.aliases.get(digest).map_or(digest, String::as_str).to_owned();
         let moved = before.differences(after).find(|digests| image(digests.own) != image(digests.other))?;
         Some(moved.tag.to_owned())
-    }
-
-    /// Whether a pull has made `after` from `before`, and has found the app's images unchanged.
-    pub(crate) fn differ_only_in_helpers(&self, before: &Version, after: &Version, namespace: &str) -> bool {
-        let template = before.pod_template();
-        let helpers = helper_tags(&template);
-        let of_app = self.run_by(after, namespace).filtered(|tag| !helpers.contains(tag));
-        !helpers.is_empty()
-            && before.unresolved_digest(namespace) == after.unresolved_digest(namespace)
-            && self.moved(&self.run_by(before, namespace), &of_app).is_none()
     }
 
     /// A floating tag that gives the `candidate` another image than `stable`. A helper counts only

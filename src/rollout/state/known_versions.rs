@@ -112,15 +112,7 @@ impl RolloutState {
             }
             None => ProvenVersion { version, release, past_releases, ..ProvenVersion::default() },
         });
-        // Serin rolls out a moved helper image by itself. That must not slow down a `git revert`.
-        let limit = MAX_PROVEN + usize::from(self.has_only_new_helpers(namespace));
-        drop_oldest(&mut self.proven, limit);
-    }
-
-    /// Whether the last two proven versions differ only in the digests of helper images.
-    fn has_only_new_helpers(&self, namespace: &str) -> bool {
-        let [.., _, before, last] = &self.proven[..] else { return false };
-        self.pods.running.images.differ_only_in_helpers(&before.version, &last.version, namespace)
+        drop_oldest(&mut self.proven, MAX_PROVEN);
     }
 
     /// Records the pods of the last proven version, for an agent whose pods get each edit at once.

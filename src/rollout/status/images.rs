@@ -1,12 +1,13 @@
 //! What the status says about floating tags.
 
-use crate::api::workload::{floating_tags, unpinnable_images};
+use crate::api::workload::{floating_tags, third_party_tags, unpinnable_images};
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::rules::floating_tags::{awaits_pull, due_pull};
+use crate::rollout::rules::pins;
 use crate::rollout::state::recorded::RolloutState;
 use crate::workload::AgentSide;
 
-/// The images with which a new stable pod can run untested code.
+/// The images with which a new stable pod can run untested code, and those that releases keep.
 pub(super) fn warnings(agent: &AgentContext<'_>, state: &RolloutState) -> Vec<String> {
     let template = agent.live_template(AgentSide::Stable);
     let version = agent.stable_deployment.as_ref().and_then(|stable| stable.digest.as_ref());
@@ -22,6 +23,10 @@ pub(super) fn warnings(agent: &AgentContext<'_>, state: &RolloutState) -> Vec<St
         } else {
             format!("image {tag} is not guarded if its tag moves; set `rollout.preset: safe`")
         });
+    }
+    let running = pins.or(pins::written(agent, AgentSide::Stable));
+    for tag in third_party_tags(agent.deployed_template()).into_iter().filter(|tag| running.has(tag)) {
+        warnings.push(format!("a release keeps the digest of {tag}; to update it, restart the Deployment"));
     }
     warnings
 }

@@ -54,14 +54,13 @@ pub(super) fn with_each_record() -> [AgentTest; 3] {
     let mut aliased = upgraded_with_two_digests();
     aliased.restart_app();
     aliased.run_for(60);
-    let mut promoting = with_moved_helper("1.0.0");
-    promoting.release("1.0.0", "2.0.0", 0);
-    let has_begun = (0..600).any(|_| {
-        promoting.run_for(1);
-        promoting.message().starts_with("promoting")
-    });
-    assert!(has_begun);
-    [upgraded_with_two_digests(), aliased, promoting]
+    // The pull waits for the end of this rollout.
+    let mut drifted = with_latest();
+    drifted.push_files(&[(AGENT, following("replicas: 2", "steps: [{setWeight: 0}, {pause: {}}]"))]);
+    drifted.release("brief", "kind", 30);
+    push_image(&drifted, "02");
+    drifted.push_files(&[(AGENT, following("replicas: 3", "steps: [{setWeight: 0}, {pause: {}}]"))]);
+    [upgraded_with_two_digests(), aliased, drifted]
 }
 
 /// Stable is pinned with `Always`, as by 0.5.0, because the cluster has refused another policy.
@@ -170,17 +169,16 @@ fn a_release_is_tested_with_the_helper_image_of_stable_and_reverted() {
 }
 
 #[test]
-fn a_moved_helper_image_gets_its_own_rollout_after_the_release() {
+fn a_moved_helper_image_gets_its_own_rollout_after_a_restart() {
     let mut test = with_moved_helper("1.0.0");
-    test.release("1.0.0", "2.0.0", 1500);
+    test.release("1.0.0", "2.0.0", 500);
+    assert_eq!(test.container_fields(1, "image")[0], "busybox@sha256:01");
+    assert!(test.guard_message().contains("a release keeps the digest of busybox"), "{}", test.guard_message());
+    test.restart_app();
+    test.run_for(500);
     assert_eq!(test.versions(), ["2 bot:2.0.0 brief", "none"]);
     assert_eq!(test.container_fields(1, "image")[0], "busybox@sha256:02");
     assert_eq!((test.started_rollouts(), test.health().0), (2, Healthy));
-
-    // The release before both rollouts still returns without steps.
-    test.release("2.0.0", "1.0.0", 30);
-    assert_eq!(test.versions(), ["2 bot:1.0.0 brief", "none"]);
-    assert_eq!(test.started_rollouts(), 2);
 }
 
 #[test]
