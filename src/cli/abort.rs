@@ -95,7 +95,7 @@ async fn abort_in_cluster(agent: &SwitchedAgent, flags: &CommitFlags) -> Result<
             return Err(not_ready(format!("rollout {id} has ended before the abort")).hint("run the command again"));
         }
         _ => print_result(&format!(
-            "aborted rollout {id} of {key}: {candidate}; Serin commits the rollback as soon as it can"
+            "aborted rollout {id} of {key}: {candidate}; `serin status` shows whether git needs a revert"
         ))?,
     }
     if agent.depends_on_candidate().await {

@@ -45,7 +45,7 @@ pub(crate) fn push_failed(metrics: &Metrics, source: &SourceName, error: &Reposi
 /// The manifest cannot be edited automatically. Logged once for each commit.
 pub(crate) fn blocked(decision: &Decision, reason: &str) {
     let (Decision { agent, outcome, .. }, rollout) = (decision, rollout(decision));
-    error!(%agent, rollout, outcome = outcome.as_str(), reason, "cannot edit the manifest, edit it by hand");
+    error!(%agent, rollout, outcome = outcome.as_str(), reason, "the decision is blocked, and needs a person");
 }
 
 /// The decision itself is committed.
