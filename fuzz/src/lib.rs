@@ -35,6 +35,7 @@ mod released {
     mod convert;
     mod api;
     pub(crate) mod apply;
+    pub mod candidates;
     pub mod condition;
     pub(crate) mod decision;
     pub mod fact;
