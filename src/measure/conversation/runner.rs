@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use super::case_error::CaseError;
 use super::pairs::PairBasis;
 use super::throttling::{LastResponse, RefusalLog, RequestCounts, UNASKED_RETRY};
-use super::unclear_text::{EMPTY_ANSWER, GRADED_REMARK, NO_TEXT_FOUND, WRONG_TEXT, would_pass_on_data};
+use super::unclear_text::{EMPTY_ANSWER, NO_TEXT_FOUND, WRONG_TEXT, would_pass_on_data};
 use super::unshown::UnshownMatch;
 use super::{CUT_OFF, FailedAnswers, Judge, JudgedPair, MAX_PROMPT_BYTES, PairwiseTask, Qualifications, Respondent};
 use crate::api::analysis::conversation::http_template::strings_mut;
@@ -222,9 +222,7 @@ impl CaseRunner<'_> {
             candidate.fail_on_new_call(&[]);
         }
         let mut warnings = Vec::from_iter(candidate.unshown.iter().map(|found| without_controls(&found.warning())));
-        if candidate.has_remark() {
-            warnings.push(GRADED_REMARK.to_owned());
-        }
+        warnings.extend(candidate.reading_warning().map(str::to_owned));
         let has_unasked_retry = |side| log.refusals.get(id, side).is_some_and(|counts| counts.has_unasked_retry);
         if has_unasked_retry(AgentSide::Candidate) || has_unasked_retry(AgentSide::Stable) {
             warnings.push(UNASKED_RETRY.to_owned());

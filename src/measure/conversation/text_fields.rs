@@ -43,7 +43,7 @@ const ANSWER_WORDS: [&str; 15] = [
 
 /// The last words in the names of strings that describe a response.
 const LABEL_WORDS: &str = "id ids uuid hash type event kind object role name author model provider status state \
-    reason detail code at time timestamp created version jsonrpc method url fingerprint tier question query";
+    reason detail code at time timestamp created version jsonrpc method url fingerprint tier question query tags";
 
 /// The last words in the names of fields that accompany an answer, with all that they contain.
 const ATTACHMENT_WORDS: &str =

@@ -13,10 +13,20 @@ pub(super) const NO_TEXT_FOUND: &str =
 pub(super) const WRONG_TEXT: &str = "both versions fail on the text that Serin has chosen, but other data in their events \
     would pass; set `http.answerPath` to the field that has the answer";
 
-pub(super) const GRADED_REMARK: &str =
+const GRADED_REMARK: &str =
     "the only text in a stream may be a progress message; select the answer with `http.answerPath`";
 
+const GRADED_MIX: &str = "the text is joined from different fields of a stream, and may be garbled; select the answer with `http.answerPath`";
+
 impl CaseAttempt {
+    /// Why the graded text may not be what a user reads.
+    pub(super) fn reading_warning(&self) -> Option<&'static str> {
+        if self.has_remark() {
+            return Some(GRADED_REMARK);
+        }
+        self.answers.iter().any(|answer| answer.is_mixed).then_some(GRADED_MIX)
+    }
+
     pub(super) fn has_remark(&self) -> bool {
         self.answers.iter().any(|answer| answer.reading == TextReading::Remark)
     }

@@ -101,3 +101,15 @@ async fn an_expected_text_in_another_field_fails_the_case_if_stable_has_it_in_it
     let agent = Agent::new(&candidate.url, &stable.url, &format!("{}, {tests}", settings("")));
     assert_eq!(agent.observe().await.unwrap().details.cases.unwrap().passed, 0);
 }
+
+#[tokio::test]
+async fn a_text_that_is_joined_from_different_events_is_graded_with_a_warning() {
+    let piece = |event: &str, text: &str| format!("{{event: {event}, data: {{chunk: {{content: {text}}}}}}}");
+    let of_model = [piece("on_llm_stream", "five"), piece("on_llm_stream", "days")];
+    let of_chain = [piece("on_chain_stream", "FIVE"), piece("on_chain_stream", "DAYS")];
+    let both = [&of_model[0], &of_chain[0], &of_model[1], &of_chain[1]].map(String::as_str);
+    for (events, warns) in [(of_model.join(", "), false), (both.join(", "), true)] {
+        let warnings = observe(ConversationPurpose::Candidate, &events, &events).await.unwrap().measured.warnings;
+        assert_eq!(warnings.concat().contains("answerPath"), warns, "{events}");
+    }
+}

@@ -14,6 +14,8 @@ pub(crate) const REASONING_TAGS: [&str; 4] = ["think", "thinking", "thought", "r
 pub(crate) struct Answer {
     pub(crate) text: String,
     pub(crate) reading: TextReading,
+    /// Whether Serin has joined the text from alternating fields, so that it may be garbled.
+    pub(crate) is_mixed: bool,
     /// The time from the message to the end of the answer.
     pub(crate) latency: Duration,
     /// The tools that the agent has called, in order. Empty if the protocol does not show them.

@@ -134,6 +134,7 @@ impl SelectedAnswer {
             return Ok(Some(selected.text));
         }
         self.answer.unshown.may_have_answer = guessed.is_ambiguous(events);
+        let is_mixed = guessed.is_mixed(events);
         let (text, reading) = guessed.into_text(events);
         if api.answer_path.is_some() {
             // If a complete stream has no text at all, the path is rarely to blame.
@@ -151,6 +152,7 @@ impl SelectedAnswer {
             return Ok(Some(data.clone()));
         }
         self.answer.reading = reading;
+        self.answer.is_mixed = is_mixed;
         Ok(Some(text))
     }
 

@@ -17,6 +17,8 @@ pub(super) struct JoinedText {
     pub(super) pieces: usize,
     /// The types and the field of the last piece.
     last_kind: String,
+    /// How often a message has continued with a piece of another kind.
+    changes_of_kind: usize,
     /// Where the current message starts. A tool call or a final event ends a message.
     message_start: usize,
     has_message_ended: bool,
@@ -48,6 +50,8 @@ impl JoinedText {
         }
         if std::mem::take(&mut self.has_message_ended) {
             self.message_start = self.text.len();
+        } else if kind != self.last_kind && !self.text.is_empty() {
+            self.changes_of_kind += 1;
         }
         self.text += text;
         self.last_kind = kind;
@@ -135,6 +139,11 @@ impl GuessedText {
     /// Whether Serin has chosen the text among several strings.
     pub(super) fn is_ambiguous(&self, stream: &EventStream) -> bool {
         !self.has_usual_fields(stream) && self.strings > self.of_any_field.pieces
+    }
+
+    /// Whether the text alternates between fields, as when each step of a chain repeats it.
+    pub(super) fn is_mixed(&self, stream: &EventStream) -> bool {
+        !self.has_usual_fields(stream) && self.of_any_field.changes_of_kind > 1
     }
 
     fn has_usual_fields(&self, stream: &EventStream) -> bool {
