@@ -52,6 +52,11 @@ impl PairTally {
         self.losses >= losses_needed(self.losses + self.wins)
     }
 
+    /// The chance that an equal candidate wins no more of the decided cases than this one.
+    pub(crate) fn chance_if_equal(self) -> f64 {
+        binomial(self.losses + self.wins, 0.5).take(self.wins as usize + 1).sum()
+    }
+
     /// The smallest percentage of worse answers that as many cases would detect. It assumes that
     /// the other cases are decided by chance as often as these were. `None`: they are too few.
     pub(crate) fn detectable_percent(self) -> Option<u32> {

@@ -3,6 +3,9 @@
 //! A player bets a share of their capital on each case being lost. Against an equal candidate, the
 //! chance that the capital ever grows by `1 / a` is at most `a`. Passing early adds nothing to that
 //! risk. It only costs power, so the limits for it are tuned on `benches/pairs.rs`.
+//!
+//! A finite number of cases leaves a part of that risk unused. After the last case, a sign test
+//! spends it.
 
 use super::PairTally;
 use crate::api::analysis::verdict::comparison::RISK_OF_FAILING_PAIRS;
@@ -21,6 +24,12 @@ const PASSES: [(u32, f64); 2] = [(MIN_TO_PASS, 0.125), (70, 1.0)];
 /// After the last case, one surplus loss in so many cases leaves no doubt worth a person's time.
 const CASES_PER_SURPLUS_LOSS: u32 = 20;
 
+/// The share of the risk for the sign test. A test below computes the risk of both together.
+const LAST_LOOK: f64 = 0.5;
+
+/// A result that is this unlikely for an equal candidate is no pass, whatever the `confidence`.
+const UNLIKELY: f64 = 0.005;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct SequentialTest(pub(crate) VerdictLimits);
 
@@ -34,9 +43,11 @@ impl SequentialTest {
     /// The result when no more cases run.
     pub(crate) fn standing(self, tally: PairTally) -> Standing {
         let surplus = tally.losses.saturating_sub(tally.wins);
-        if self.is_worse(tally) {
+        let chance = tally.chance_if_equal();
+        let is_close = surplus * CASES_PER_SURPLUS_LOSS <= tally.total() && chance > UNLIKELY;
+        if self.is_worse(tally) || chance <= self.risk() * LAST_LOOK {
             Standing::Failed
-        } else if capital(tally) <= 1.0 || surplus * CASES_PER_SURPLUS_LOSS <= tally.total() {
+        } else if capital(tally) <= 1.0 || is_close {
             Standing::Passed
         } else if self.0.on_undecided == OnUndecided::Hold {
             Standing::Held
@@ -48,15 +59,18 @@ impl SequentialTest {
     /// How many losses in a row fail a candidate.
     pub(crate) fn min_losses(self) -> u32 {
         let mut tally = PairTally::default();
-        while !self.is_worse(tally) {
+        while self.standing(tally) != Standing::Failed {
             tally.losses += 1;
         }
         tally.losses
     }
 
     fn is_worse(self, tally: PairTally) -> bool {
-        let risk = (1.0 - self.0.confidence.get()) * RISK_OF_FAILING_PAIRS;
-        capital(tally) * risk >= 1.0
+        capital(tally) * self.risk() >= 1.0
+    }
+
+    fn risk(self) -> f64 {
+        (1.0 - self.0.confidence.get()) * RISK_OF_FAILING_PAIRS
     }
 }
 
@@ -89,7 +103,7 @@ mod tests {
                     [(losses + 1, wins, loss), (losses, wins + 1, win), (losses, wins, 1.0 - loss - win)]
                 {
                     let tally = PairTally { losses, wins, ties: total - losses - wins };
-                    if total % 10 > 0 || !test().is_clear(tally) {
+                    if total < 180 && (total % 10 > 0 || !test().is_clear(tally)) {
                         *open.entry((losses, wins)).or_default() += chance * step;
                     } else if test().standing(tally) == Standing::Failed {
                         failed += chance * step;
@@ -111,7 +125,16 @@ mod tests {
     #[test]
     fn only_a_clear_surplus_of_losses_is_undecided_after_the_last_case() {
         let standing = |losses| test().standing(PairTally { losses, wins: 0, ties: 60 - losses });
-        assert_eq!([3, 4, 11, 12].map(standing), [Standing::Passed, Standing::Held, Standing::Held, Standing::Failed]);
-        assert_eq!(test().min_losses(), 12);
+        assert_eq!([3, 4, 7, 8].map(standing), [Standing::Passed, Standing::Held, Standing::Held, Standing::Failed]);
+        assert_eq!(test().min_losses(), 8);
+    }
+
+    #[test]
+    fn nine_losses_without_a_win_never_pass_when_the_cases_run_out() {
+        let tally = PairTally { losses: 9, wins: 0, ties: 173 };
+        assert_eq!(test().standing(tally), Standing::Failed);
+        assert_eq!(test().standing(PairTally { losses: 108, wins: 72, ties: 2 }), Standing::Failed);
+        let confidence = MetricValue::new(0.999).unwrap();
+        assert_eq!(SequentialTest(VerdictLimits { confidence, ..test().0 }).standing(tally), Standing::Held);
     }
 }
