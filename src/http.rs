@@ -78,17 +78,26 @@ pub(crate) fn check_redirect(visited: &[Url], target: &Url) -> Result<(), String
 /// The innermost error. The others only say that a request failed, and have its URL. `setting` is
 /// where to add a certificate authority.
 pub(crate) fn cause(error: &reqwest::Error, setting: &str) -> String {
+    let cause = root_cause(error);
+    let host = error.url().and_then(Url::host_str).unwrap_or("this host");
+    let fault = cause.downcast_ref().and_then(|error| tls::certificate_fault(error, host, setting));
+    // The number of a system error says nothing to people.
+    fault.unwrap_or_else(|| cause.to_string().split(" (os error").next().unwrap_or_default().to_owned())
+}
+
+/// Whether nothing listens on the port of a request.
+pub(crate) fn is_refused(error: &reqwest::Error) -> bool {
+    root_cause(error).downcast_ref::<io::Error>().is_some_and(|error| error.kind() == io::ErrorKind::ConnectionRefused)
+}
+
+fn root_cause(error: &reqwest::Error) -> &(dyn Error + 'static) {
     let mut cause: &(dyn Error + 'static) = error;
     loop {
         // The source of an `io::Error` is that of the error within it.
         let within = cause.downcast_ref::<io::Error>().and_then(io::Error::get_ref);
         match within.map(|error| error as &(dyn Error + 'static)).or_else(|| cause.source()) {
             Some(next) => cause = next,
-            None => break,
+            None => return cause,
         }
     }
-    let host = error.url().and_then(Url::host_str).unwrap_or("this host");
-    let fault = cause.downcast_ref().and_then(|error| tls::certificate_fault(error, host, setting));
-    // The number of a system error says nothing to people.
-    fault.unwrap_or_else(|| cause.to_string().split(" (os error").next().unwrap_or_default().to_owned())
 }

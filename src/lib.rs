@@ -76,6 +76,7 @@
 //! | router, split, cohort | a kind of routes, such as Istio; what its routes say, by weight and by headers; the users who get the candidate |
 //! | measurement, verdict | one value of one metric, and what follows from the measurements or their samples |
 //! | case | one test conversation with its assertions |
+//! | try, finding | with `confirm`, one run of a case; what its tries show, such as broken |
 //! | decision | a change that Serin commits to the config branch: a promotion, a rollback, a new candidate, or the removal of a settled one |
 //! | desired, delivered weight | the candidate's share of traffic: what the steps ask for, and what reaches available pods |
 //! | config branch, status branch | what people write, and what Serin observed |

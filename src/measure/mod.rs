@@ -162,7 +162,7 @@ impl HttpMetricSource {
             }
             MeasuredQuantity::Conversations(conversations) => {
                 let observed = conversation::measure(self, &request.target, conversations, access).await;
-                clean(observed.map_err(NoValue::from), str::to_owned)
+                clean(observed, str::to_owned)
             }
             MeasuredQuantity::Connections(side) => {
                 Ok(connections::of_pods(self, &access.pods(*side).await?).await?.into())

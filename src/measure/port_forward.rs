@@ -61,9 +61,11 @@ pub(crate) struct ForwardedPort {
 
 /// What has ended a connection early. HTTP sees only that it has ended.
 #[derive(Clone)]
-pub(super) enum ForwardingFault {
-    /// The runtime has found no listener, so the app has not received the request.
+pub(super) enum ConnectionFault {
+    /// Nothing listens on the port, so the app has not received the request.
     Refused,
+    /// The network or a policy has not let the request through.
+    Blocked,
     /// For example, the app has reset the connection.
     OfPod(String),
     /// The API server or the kubelet has failed, which says nothing about the agent.
@@ -71,7 +73,7 @@ pub(super) enum ForwardingFault {
 }
 
 /// The fault of the last connection of a conversation.
-pub(super) type LastFault = Arc<Mutex<Option<ForwardingFault>>>;
+pub(super) type LastFault = Arc<Mutex<Option<ConnectionFault>>>;
 
 impl ForwardedPort {
     /// Any port, for a command that has only the permissions of its user. It has no fallback,
@@ -132,13 +134,13 @@ impl ForwardedPort {
         };
         let found = fault.lock().clone();
         match found {
-            Some(ForwardingFault::Refused) => self.after_refusal(&request).await,
-            Some(ForwardingFault::OfPod(why) | ForwardingFault::OfCluster(why)) => Err(why),
-            None => Err(error),
+            Some(ConnectionFault::Refused) => self.after_refusal(&request, fault).await,
+            Some(ConnectionFault::OfPod(why) | ConnectionFault::OfCluster(why)) => Err(why),
+            Some(ConnectionFault::Blocked) | None => Err(error),
         }
     }
 
-    async fn after_refusal(&self, request: &Request) -> Result<Response, String> {
+    async fn after_refusal(&self, request: &Request, fault: &LastFault) -> Result<Response, String> {
         let Some(class) = &self.runtime_class else {
             return Err("connection refused; for port forwarding, it must listen on localhost too".to_owned());
         };
@@ -147,7 +149,10 @@ impl ForwardedPort {
             return Err(format!("connection refused; {cause}; for such a pod, use --url"));
         };
         let response = match timeout(OPEN_TIMEOUT, TcpStream::connect((address, self.port))).await {
-            Ok(Ok(stream)) => send(request, stream).await,
+            Ok(Ok(stream)) => {
+                *fault.lock() = None;
+                send(request, stream).await
+            }
             Ok(Err(error)) => Err(error.kind().to_string()),
             Err(_) => Err("timed out".to_owned()),
         };
@@ -157,7 +162,7 @@ impl ForwardedPort {
     async fn open(&self, fault: &LastFault) -> Result<DuplexStream, String> {
         let blame_cluster = |why: &str| {
             let why = format!("port forwarding failed: {why}");
-            *fault.lock() = Some(ForwardingFault::OfCluster(why.clone()));
+            *fault.lock() = Some(ConnectionFault::OfCluster(why.clone()));
             why
         };
         // Record the timeout in advance, because the conversation's timeout can cancel this call.
@@ -196,9 +201,9 @@ async fn relay(client: DuplexStream, connection: PodConnection, fault: LastFault
     }
     let found = match timeout(ERROR_WAIT, connection.error).await {
         // The message of the runtime is long, and has the ID of the sandbox.
-        Ok(Some(why)) if why.contains("connection refused") => ForwardingFault::Refused,
-        Ok(Some(why)) => ForwardingFault::OfPod(why.rsplit(": ").next().unwrap_or_default().to_owned()),
-        Ok(None) => ForwardingFault::OfCluster("port forwarding failed: the connection was lost".to_owned()),
+        Ok(Some(why)) if why.contains("connection refused") => ConnectionFault::Refused,
+        Ok(Some(why)) => ConnectionFault::OfPod(why.rsplit(": ").next().unwrap_or_default().to_owned()),
+        Ok(None) => ConnectionFault::OfCluster("port forwarding failed: the connection was lost".to_owned()),
         Err(_) => return,
     };
     *fault.lock() = Some(found);

@@ -1,4 +1,6 @@
-//! A measurement without `pairwise`, and the parts of the state that contain it.
+//! A measurement without `pairwise` and `confirmation`, and the parts of the state that contain it.
+
+use std::fmt;
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -6,9 +8,37 @@ use serde::{Deserialize, Serialize};
 use crate::api::Evidence;
 use crate::decision::{MetricSummary, RollbackReason};
 use crate::ids::{CommitSha, MetricValue};
-use crate::rollout::state::cases::TestedCases;
+use crate::rollout::state::cases::{self, FailedCase};
 use crate::rollout::state::measurements::{self, TemplateVersion};
 use crate::rollout::state::{AnalysisProblem, PodProgress, active};
+
+/// The results of the conversations of one measurement.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TestedCases {
+    /// How many were held.
+    pub total: u32,
+    /// How many have passed.
+    pub passed: u32,
+    /// Some of the failed cases. The cases that stable passes come first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub failed: Vec<FailedCase>,
+}
+
+impl TestedCases {
+    fn of(successor: &cases::TestedCases) -> Self {
+        convert!(successor into Self { total, passed, failed })
+    }
+
+    fn to_successor(&self) -> cases::TestedCases {
+        convert!(self into cases::TestedCases { total, passed, failed; confirmation: None })
+    }
+}
+
+impl fmt::Display for TestedCases {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.to_successor().fmt(f)
+    }
+}
 
 /// A measurement with a value, and whether it met the condition of its metric.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -32,12 +62,13 @@ pub struct TakenMeasurement {
 
 impl TakenMeasurement {
     pub(super) fn of(taken: &measurements::TakenMeasurement) -> Self {
-        convert!(taken into Self { at, value, passed, warnings, evidence, cases })
+        convert!(taken into Self { at, value, passed, warnings, evidence; cases: taken.cases.as_ref().map(TestedCases::of) })
     }
 
     pub(super) fn to_successor(&self) -> measurements::TakenMeasurement {
         convert!(self into measurements::TakenMeasurement {
-            at, value, passed, warnings, evidence, cases; pairwise: None
+            at, value, passed, warnings, evidence;
+            cases: self.cases.as_ref().map(TestedCases::to_successor), pairwise: None
         })
     }
 }

@@ -134,8 +134,9 @@ pub mod background {
 
 /// Test conversations and their results.
 pub mod conversations {
+    pub use crate::released::measurements::TestedCases;
     pub use crate::rollout::input::measurement::ConversationRequest;
-    pub use crate::rollout::state::cases::{FailedCase, QuotedAnswers, StableResult, TestedCases};
+    pub use crate::rollout::state::cases::{FailedCase, QuotedAnswers, StableResult};
 }
 
 /// Times in which no rollout starts or goes on.

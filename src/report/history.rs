@@ -11,6 +11,7 @@ use crate::decision::{AnalysisPlace, RollbackReason};
 use crate::ids::{AgentKey, CommitSha, RolloutId, Weight};
 use crate::report::{FormatVersion, RolloutStart, StepState, StepView};
 use crate::rollout::facts::Fact;
+use crate::rollout::state::confirmation::Confirmation;
 use crate::rollout::state::measurements::MetricRecord;
 use crate::rollout::state::pairwise::{ComparedCase, PairwiseResult};
 use crate::rollout::state::side_records::MetricRecords;
@@ -385,7 +386,8 @@ impl RolloutHistory {
             // The reason of a rollback has the findings of its metric.
             let beside = self.metrics.iter().filter(|other| other.step == metric.step).map(|other| &other.record);
             let of_stable = MetricRecords::of(&metric.record, beside).stable_mean();
-            let findings = metric.record.findings(of_stable).filter(|_| last.passed || !warnings.is_empty());
+            let has_failed = !last.passed || metric.record.confirmation().is_some_and(Confirmation::fails);
+            let findings = if has_failed && warnings.is_empty() { None } else { metric.record.findings(of_stable) };
             warnings.splice(..0, findings);
             let remark = format!("{}: {}.", metric.record.name, warnings.join("; ").trim_end_matches('.'));
             (!warnings.is_empty()).then_some(remark)

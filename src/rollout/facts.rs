@@ -11,6 +11,7 @@ use crate::rollout::state::measurements::TakenMeasurement;
 
 /// Something that happened to a rollout. The engine reports each fact once.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[expect(clippy::large_enum_variant, reason = "an evaluation has few facts, and most are measurements")]
 pub(crate) enum Fact {
     /// The rollout started.
     Started {

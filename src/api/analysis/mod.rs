@@ -1,8 +1,10 @@
 //! RolloutAnalysis. `metric_providers` says what is measured, `conversation` what a test
-//! conversation checks, and `verdict` and `pairwise` when samples decide.
+//! conversation checks, and `confirm`, `verdict` and `pairwise` when samples decide.
 
+pub(crate) mod confirm;
 pub(crate) mod conversation;
 pub(crate) mod coverage;
+pub(crate) mod pass_count;
 pub(crate) mod json_path;
 pub(crate) mod metric_providers;
 pub(crate) mod pairwise;

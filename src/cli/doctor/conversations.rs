@@ -116,6 +116,8 @@ async fn examine(
         config_map: get_any(query.config_map(&agent.namespace)).await?,
         judge: get_any(query.judge_provider(&agent.namespace)).await?,
         draws: None,
+        verdict: None,
+        overdue_before: None,
         stable_prompt: None,
         condition: None,
         is_paired: false,

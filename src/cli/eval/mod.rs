@@ -3,9 +3,11 @@
 //! | File | Contents |
 //! |---|---|
 //! | `template`, `suite` | finds the tests, and runs them |
+//! | `confirmed` | runs a metric with `confirm` |
 //! | `report`, `pairwise` | the output |
 //! | `rendered`, `trial_plan`, `trial_pod` | `--rendered` and its temporary pod |
 
+mod confirmed;
 mod pairwise;
 mod rendered;
 mod report;
@@ -57,7 +59,7 @@ pub struct EvalArgs {
     pub url: String,
 
     /// Baseline agent to compare with, such as the stable version; it receives the same cases. Its
-    /// results affect the exit code only in a pairwise comparison
+    /// results affect the exit code only with `confirm` or `pairwise`
     #[arg(long, value_name = "URL")]
     pub baseline_url: Option<String>,
 
@@ -137,7 +139,7 @@ pub enum EvalFormat {
     Junit,
 }
 
-/// Runs each case once, and prints the results. `variable` reads the environment.
+/// Runs the cases, and prints the results. `variable` reads the environment.
 ///
 /// # Errors
 /// If the flags or the tests are invalid. A case without an answer is no error.

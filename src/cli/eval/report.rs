@@ -10,6 +10,7 @@ use serde_json::json;
 use super::EvalFormat;
 use super::pairwise::PairwiseReport;
 use crate::api::analysis::Metric;
+use crate::api::analysis::confirm::{CaseFinding, CaseTries};
 use crate::api::analysis::conversation::TestCase;
 use crate::api::analysis::pairwise::PairOutcome;
 use crate::api::analysis::verdict::rounded;
@@ -18,6 +19,9 @@ use crate::cli::exit::{ExitStatus, Failure};
 use crate::cli::output::{print_result, to_json};
 use crate::ids::MetricValue;
 use crate::measure::conversation::{CUT_OFF, CaseAttempt, CaseResult, JudgedPair, without_shared_errors};
+use crate::rollout::input::measurement::Measurement;
+use crate::rollout::rules::judging::{MetricConclusion, conclude};
+use crate::rollout::state::confirmation::ConfirmedCase;
 use crate::text::{counted, one_line, render_columns, shorten, without_controls};
 
 /// How many characters of a message or an answer the text has. JSON has all.
@@ -42,6 +46,9 @@ pub(super) struct MetricReport {
     result: EvalResult,
     /// The share of the cases that pass. `None`: a case has no result.
     value: Option<MetricValue>,
+    /// With `confirm`, the verdict in the words of a rollout.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    message: Option<String>,
     cases: Vec<CaseReport>,
     /// The result without `pairwise`.
     #[serde(skip)]
@@ -55,7 +62,7 @@ pub(super) struct MetricReport {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "camelCase")]
 enum EvalResult {
-    /// A case that `pairwise` leaves out.
+    /// A case that `pairwise` leaves out, or that says nothing with `confirm`.
     Skipped,
     Passed,
     Failed,
@@ -68,6 +75,9 @@ pub(super) struct CaseReport {
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     required: bool,
     messages: Vec<String>,
+    /// With `confirm`. The other fields then describe the most telling try.
+    #[serde(flatten)]
+    repeats: Option<RepeatReport>,
     #[serde(flatten)]
     agent: AttemptReport,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -76,6 +86,12 @@ pub(super) struct CaseReport {
     pub(super) pairwise: Option<JudgedPair>,
     #[serde(skip)]
     pub(super) warnings: Vec<String>,
+}
+
+#[derive(Clone, Copy, Serialize)]
+struct RepeatReport {
+    finding: CaseFinding,
+    tries: CaseTries,
 }
 
 fn outcome_and_reason<S: Serializer>(pair: &Option<JudgedPair>, serializer: S) -> Result<S::Ok, S::Error> {
@@ -188,11 +204,20 @@ impl CaseReport {
                     Some(_) | None => AttemptReport::new(Ok(candidate)),
                 };
                 let baseline = stable.map(AttemptReport::new);
-                Self { name, required, messages, agent, baseline, pairwise: judged, warnings }
+                Self { name, required, messages, repeats: None, agent, baseline, pairwise: judged, warnings }
             }
             Err(why) => {
                 let agent = AttemptReport::new(Err(why));
-                Self { name, required, messages, agent, baseline: None, pairwise: None, warnings: Vec::new() }
+                Self {
+                    name,
+                    required,
+                    messages,
+                    repeats: None,
+                    agent,
+                    baseline: None,
+                    pairwise: None,
+                    warnings: Vec::new(),
+                }
             }
         }
     }
@@ -203,6 +228,32 @@ impl CaseReport {
             (self.agent.result, self.agent.failure) = (EvalResult::Failed, why);
         }
         self
+    }
+
+    /// Replaces the result of one try with that of all.
+    pub(super) fn confirmed_as(mut self, confirmed: Option<ConfirmedCase>) -> Self {
+        let Some(ConfirmedCase { finding, tries, .. }) = confirmed else { return self };
+        self.agent.result = match finding {
+            CaseFinding::Broken | CaseFinding::Failed => EvalResult::Failed,
+            CaseFinding::FailingOnBoth | CaseFinding::Undecided => EvalResult::Skipped,
+            CaseFinding::Flaky | CaseFinding::Fixed | CaseFinding::Passed => EvalResult::Passed,
+        };
+        Self { repeats: Some(RepeatReport { finding, tries }), ..self }
+    }
+
+    /// The repeats, if a version has missed the case.
+    fn misses(&self) -> Option<RepeatReport> {
+        self.repeats.filter(|repeats| repeats.finding != CaseFinding::Passed)
+    }
+
+    fn row(&self) -> [String; 4] {
+        let name = without_controls(&self.name);
+        let Some(RepeatReport { finding, tries }) = self.misses() else {
+            let baseline = self.baseline.as_ref().map(AttemptReport::cell).unwrap_or_default();
+            return [name, self.agent.cell() + self.outcome(), baseline, String::new()];
+        };
+        let baseline = if tries.stable.tries > 0 { format!("passed {}", tries.stable) } else { String::new() };
+        [name, format!("passed {}{}", tries.candidate, self.outcome()), baseline, finding.words().to_owned()]
     }
 
     /// Too many skipped cases are errors.
@@ -250,8 +301,12 @@ impl CaseReport {
         let mut add = |name: String, text: Option<&String>| {
             rows.extend(text.map(|text| quoted_row(&name, text)));
         };
+        if let Some(RepeatReport { finding, tries }) = self.misses() {
+            add(finding.words().to_owned(), Some(&tries.to_string()));
+        }
         for (name, attempt) in &agents {
-            let label = if attempt.result == EvalResult::Failed { "fails" } else { "has no result" };
+            let label =
+                if attempt.result == EvalResult::Failed || attempt.turn.is_some() { "fails" } else { "has no result" };
             add(format!("{name} {label}"), attempt.failure.as_ref());
         }
         if let Some(index) = agents.iter().find_map(|(_, attempt)| attempt.turn).map(|turn| turn - 1) {
@@ -292,21 +347,33 @@ impl MetricReport {
             shows_differences: false,
             pairwise,
             value,
+            message: None,
             cases,
         }
     }
 
+    /// Replaces the result with the one that a rollout gets from this `measurement`.
+    pub(super) fn judged_as_in_rollout(self, metric: &Metric, measurement: &Measurement) -> Self {
+        let (result, message) = match conclude(metric, measurement) {
+            Ok(MetricConclusion::Passed(message)) => (EvalResult::Passed, message),
+            Ok(MetricConclusion::Held(why)) => {
+                (EvalResult::Failed, format!("{why}; a rollout would wait for a person"))
+            }
+            Ok(MetricConclusion::Failed(message)) => (EvalResult::Failed, message),
+            Err(why) => (EvalResult::Error, format!("{} has no result: {why}", metric.name)),
+        };
+        let value = measurement.result.as_ref().ok().map(|measured| measured.value);
+        Self { result, value, message: Some(without_controls(&message)), ..self }
+    }
+
     fn text(&self, paint: Paint) -> String {
         let has_baseline = self.cases.iter().any(|case| case.baseline.is_some());
-        let header = ["CASE", "AGENT", if has_baseline { "BASELINE" } else { "" }].map(str::to_owned);
-        let row = |case: &CaseReport| {
-            [
-                without_controls(&case.name),
-                case.agent.cell() + case.outcome(),
-                case.baseline.as_ref().map(AttemptReport::cell).unwrap_or_default(),
-            ]
-        };
-        let mut text = render_columns(&[header].into_iter().chain(self.cases.iter().map(row)).collect::<Vec<_>>());
+        let has_finding = self.cases.iter().any(|case| case.misses().is_some());
+        let header =
+            ["CASE", "AGENT", if has_baseline { "BASELINE" } else { "" }, if has_finding { "FINDING" } else { "" }];
+        let mut rows = vec![header.map(str::to_owned)];
+        rows.extend(self.cases.iter().map(CaseReport::row));
+        let mut text = render_columns(&rows);
         if self.shows_differences {
             text += &self.differences(paint);
         }
@@ -352,6 +419,9 @@ impl MetricReport {
         let of_baseline = baseline.iter().filter(|attempt| attempt.result == EvalResult::Passed).count();
         let passed = if baseline.is_empty() { passed } else { format!("{passed} (baseline: {of_baseline})") };
         let dry_run = if self.dry_run { " (dry run)" } else { "" };
+        if let Some(message) = &self.message {
+            return format!("{message}{dry_run}");
+        }
         match self.value.map(|value| rounded(value.get())) {
             None => format!("{name}: {passed}, and {} had an error{dry_run}", count(EvalResult::Error)),
             Some(value) if self.of_cases == EvalResult::Passed => {
@@ -379,6 +449,16 @@ impl MetricReport {
             let mut status = EvalResult::of_pairwise(pairwise).to_junit();
             status.set_message(pairwise.summary()).set_description(pairwise.details());
             let mut test = quick_junit::TestCase::new("(pairwise)", status);
+            test.set_classname(self.name.as_str());
+            suite.add_test_case(test);
+        }
+        // A metric can fail, or have no result, although none of its cases does.
+        let has_cause = self.cases.iter().any(|case| case.agent.result == self.result)
+            || self.pairwise.as_ref().is_some_and(|pairwise| pairwise.fails);
+        if !has_cause && let Some(message) = &self.message {
+            let mut status = self.result.to_junit();
+            status.set_message(message.as_str());
+            let mut test = quick_junit::TestCase::new("(verdict)", status);
             test.set_classname(self.name.as_str());
             suite.add_test_case(test);
         }

@@ -7,6 +7,7 @@ use futures::{StreamExt as _, stream};
 use indicatif::{ProgressBar, ProgressStyle};
 
 use super::EvalArgs;
+use super::confirmed::ConfirmedEval;
 use super::pairwise::PairwiseReport;
 use super::report::{CaseReport, EvalReport, MetricReport, check_stream_ends};
 use super::template::{FoundTests, MetricTests};
@@ -21,7 +22,7 @@ use crate::cluster::ClusterReader as _;
 use crate::cluster::api_server::ApiServer;
 use crate::ids::AgentKey;
 use crate::measure::conversation::{
-    AgentLogin, CaseLog, CaseRounds, CaseRunner, Comparison, Judge, MissingEvidence, PairwiseTask, Respondent,
+    AgentLogin, CaseLog, CaseRounds, CaseRunner, Comparison, Judge, MissingEvidence, PairwiseTask, Respondent, TryKind,
     judge_key, refusal_warning,
 };
 use crate::measure::{Credentials, HttpMetricSource, MetadataServices};
@@ -114,7 +115,6 @@ impl Suite {
         Ok(Self { template: found.template, agent: found.agent, metrics, source, stable_prompt })
     }
 
-    /// Runs each case at most once.
     pub(super) async fn run(
         &self,
         agent: &AgentAddress,
@@ -133,10 +133,12 @@ impl Suite {
             let candidate = endpoint(agent)?;
             let baseline = baseline.map(endpoint).transpose()?;
             let judge = tests.judge.clone().map(|model| Judge::new(&self.source, model, judge_key.as_deref()));
+            let judge = judge.transpose().map_err(usage)?;
             let runner = CaseRunner {
+                kind: TryKind::Only,
                 candidate: &candidate,
                 stable: baseline.as_ref().map(|baseline| baseline as &dyn Respondent),
-                judge: judge.transpose().map_err(usage)?,
+                judge: judge.as_ref(),
                 comparison: match &tests.query.pairwise {
                     Some(settings) if baseline.is_some() => Comparison::Pairwise(PairwiseTask {
                         settings,
@@ -150,6 +152,15 @@ impl Suite {
                 print_note("note: without --baseline-url, `pairwise` compares nothing");
             } else if tests.query.includes_prompt() && stable_prompt.is_none() {
                 print_note("note: `includePrompt` needs --prompt FILE outside a rollout");
+            }
+            if tests.metric.comparison().is_some() && !(tests.query.confirms() && baseline.is_some()) {
+                print_note("note: outside a rollout, `compareWithStable` needs `confirm: true` and a baseline");
+            }
+            if tests.query.confirms() {
+                let baseline = baseline.as_ref();
+                let eval = ConfirmedEval { runner, candidate: &candidate, baseline, tests, progress: &progress };
+                report.metrics.push(eval.run().await);
+                continue;
             }
             let log = CaseLog::default();
             for warning in runner.prepare(&log).await.map_err(|why| Failure::message(ExitStatus::Unavailable, why))? {
@@ -168,7 +179,7 @@ async fn run_cases(
     log: &CaseLog,
     progress: &ProgressBar,
 ) -> MetricReport {
-    let run = format!("eval-{}", SystemClock.now().as_millisecond());
+    let run = run_id();
     let id_of = |number: usize| format!("{run}-{number}");
     let verdict = runner.pairwise().and_then(|task| task.settings.verdict);
     // Each run has the same order, so that a person can repeat it.
@@ -204,7 +215,7 @@ async fn run_cases(
     let Some((task, pairs)) = runner.pairwise().zip(pairs) else {
         return MetricReport::new(&tests.metric, cases, None);
     };
-    let missing = task.check(&pairs, rounds.planned(), runner.judge.as_ref(), &log.qualifications).await.err();
+    let missing = task.check(&pairs, rounds.planned(), runner.judge, &log.qualifications).await.err();
     if matches!(missing, Some(MissingEvidence::Refusals { .. })) {
         cases.iter_mut().for_each(CaseReport::count_skip_as_error);
     } else if let Some(warning) = refusal_warning(&pairs) {
@@ -213,7 +224,12 @@ async fn run_cases(
     MetricReport::new(&tests.metric, cases, Some(PairwiseReport::new(task, &pairs, missing)))
 }
 
-fn show_progress(progress: &ProgressBar, case: &CaseReport) {
+/// How the IDs of the conversations begin.
+pub(super) fn run_id() -> String {
+    format!("eval-{}", SystemClock.now().as_millisecond())
+}
+
+pub(super) fn show_progress(progress: &ProgressBar, case: &CaseReport) {
     progress.inc(1);
     // The log of a pipeline has no bar.
     if progress.is_hidden() {
@@ -221,6 +237,6 @@ fn show_progress(progress: &ProgressBar, case: &CaseReport) {
     }
 }
 
-fn warn(progress: &ProgressBar, warning: &str) {
+pub(super) fn warn(progress: &ProgressBar, warning: &str) {
     progress.suspend(|| print_note(&format!("warning: {warning}")));
 }

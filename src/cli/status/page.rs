@@ -48,6 +48,7 @@ pub(super) fn render_page(view: &AgentView, now: Timestamp) -> String {
     section("WARNINGS OF MEASUREMENTS", render_columns(&warnings));
     let cases: Vec<_> = view.metrics.iter().flat_map(case_rows).collect();
     section("FAILED TEST CASES", render_columns(&cases));
+    section("REPEATED TEST CASES", render_columns(&Vec::from_iter(view.metrics.iter().flat_map(repeat_rows))));
     section("COMPARED WITH STABLE", render_columns(&Vec::from_iter(view.metrics.iter().flat_map(comparison_rows))));
     let decisions: Vec<_> =
         view.decisions.iter().take(MAX_ROWS).map(|decision| decision_cells(decision, now)).collect();
@@ -204,6 +205,15 @@ fn case_rows(metric: &MetricHistory) -> Vec<[String; 2]> {
         rows.extend(case.answers.iter().flat_map(answer_rows));
     }
     rows
+}
+
+/// With `confirm`, the cases that a version has missed.
+fn repeat_rows(metric: &MetricHistory) -> impl Iterator<Item = [String; 4]> {
+    let cases = metric.record.confirmation().into_iter().flat_map(|confirmation| &confirmation.cases);
+    cases.map(|case| {
+        let place = format!("  {} {}", metric.place(), metric.record.name);
+        [place, without_controls(&case.name), case.finding.words().to_owned(), case.tries.to_string()]
+    })
 }
 
 /// The result of `pairwise`, and the worst cases.

@@ -25,6 +25,7 @@ pub(crate) fn manifest_notes(desired: &Desired) -> Vec<String> {
         let metrics = RolloutAnalysis::read(&manifest.object()).map(|it| it.metrics).unwrap_or_default();
         notes.extend(metrics.iter().filter_map(wide_margin).map(|it| format!("{key}: {it}")));
         notes.extend(metrics.iter().filter_map(no_time_range).map(|note| format!("{key}: {note}")));
+        notes.extend(metrics.iter().filter_map(unconfirmed).map(|note| format!("{key}: {note}")));
         notes.extend(test_file_notes(desired, key, &manifest.object()));
     }
     notes
@@ -36,6 +37,15 @@ fn wide_margin(Metric { name, condition, verdict, .. }: &Metric) -> Option<Strin
         "metric {name:?} passes a candidate that is up to {margin} worse than stable, which is more than \
          `{condition}` allows; set `verdict.compareWithStable.margin` to {allowed} or less"
     ))
+}
+
+fn unconfirmed(Metric { name, query, .. }: &Metric) -> Option<String> {
+    query.conversation()?.confirm.is_none().then(|| {
+        format!(
+            "metric {name:?} repeats no failed case, so it can reject a good release or miss a broken case; \
+             set `confirm: true` in `conversation`, or `confirm: false` to hide this note"
+        )
+    })
 }
 
 fn no_time_range(Metric { name, query, .. }: &Metric) -> Option<String> {

@@ -25,11 +25,12 @@ const MAX_TITLE_ROWS: usize = 3;
 /// The usual names of the only column.
 const MESSAGE_COLUMNS: [&str; 5] = [QUESTION, "message", "prompt", "query", "input"];
 
-const SPECIAL_COLUMNS: [&str; 8] = [
+const SPECIAL_COLUMNS: [&str; 9] = [
     "__expected",
     "__description",
     "__threshold",
     "__required",
+    "__confirm",
     "__metric",
     "__prefix",
     "__suffix",
@@ -87,7 +88,8 @@ pub(super) fn header_notes(file: &str, is_used: impl Fn(&str) -> bool) -> Vec<St
     let mut notes = Vec::new();
     for name in header.iter().map(str::trim).filter(|name| !is_used(name)) {
         let lower = name.to_lowercase();
-        let special = ["expected", "required", "threshold"].into_iter().find(|start| lower.starts_with(start));
+        let special =
+            ["expected", "required", "confirm", "threshold"].into_iter().find(|start| lower.starts_with(start));
         if header.len() == 1 {
             let is_identifier = name.chars().all(|letter| letter.is_ascii_lowercase() || letter == '_');
             if !is_identifier && !MESSAGE_COLUMNS.iter().any(|word| lower.trim_end_matches('s') == *word) {
@@ -200,9 +202,9 @@ fn read_test<'a>(cells: impl Iterator<Item = (&'a str, &'a str)>) -> Result<Valu
             "__description" | "__providerOutput" => test[&name[2..]] = cell.into(),
             "__prefix" | "__suffix" => test["options"][&name[2..]] = cell.into(),
             "__threshold" => test["threshold"] = number()?.into(),
-            "__required" => {
+            "__required" | "__confirm" => {
                 let flag = cell.trim().to_lowercase().parse::<bool>();
-                test["required"] = flag.map_err(|_| "__required must be true or false")?.into();
+                test[&name[2..]] = flag.map_err(|_| format!("{name} must be true or false"))?.into();
             }
             "__metadata:conversationId" => test["metadata"]["conversationId"] = cell.into(),
             _ if name.starts_with("__expected") => assertions.push(read_assertion(cell.trim())?),

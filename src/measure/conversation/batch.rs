@@ -7,10 +7,11 @@ use futures::{StreamExt as _, future, stream};
 use parking_lot::Mutex;
 use sha2::{Digest as _, Sha256};
 
+use super::confirm::{ConfirmError, ConfirmedRun, TryLedger};
 use super::pair_evidence::check_refusals;
 use super::{
     CaseLog, CaseRounds, CaseRunner, FailedAnswers, HOTFIX_HINT, JudgedPair, MISSES_IF_DOWN, MissingEvidence,
-    refusal_warning, sum_up_pairs, without_shared_errors,
+    refusal_warning, without_shared_errors,
 };
 use crate::api::analysis::conversation::TestCase;
 use crate::api::analysis::conversation::support::NO_TOKENS;
@@ -27,14 +28,16 @@ use crate::text::{inert, without_controls};
 use crate::workload::AgentSide;
 
 /// How many warnings a measurement has. A commit message quotes them.
-const MAX_WARNINGS: usize = 3;
+pub(super) const MAX_WARNINGS: usize = 3;
 
 /// The finished conversations of one measurement. A retry after an error does not repeat them.
 #[derive(Default)]
 pub struct FinishedConversations {
     /// By the number of the conversation.
     cases: Mutex<BTreeMap<usize, FinishedCase>>,
-    log: CaseLog,
+    /// With `confirm`, this takes the place of `cases`.
+    pub(crate) tries: Mutex<TryLedger>,
+    pub(crate) log: CaseLog,
 }
 
 struct FinishedCase {
@@ -56,9 +59,28 @@ pub(super) async fn hold(
     (places, answers): (&Places, FailedAnswers),
 ) -> Result<Observation, String> {
     let cases = cases_of(request)?;
-    let mut warnings = runner.prepare(&finished.log).await?;
     // A measurement may be taken twice. It then has the same id, and draws the same cases.
     let id = format!("{}-{}", target.rollout, short_hash(format!("{target:?}").as_bytes()));
+    if request.query.confirms() {
+        let run = ConfirmedRun {
+            runner: *runner,
+            cases: &cases,
+            id: &id,
+            seed: &id,
+            concurrency: request.query.concurrency as usize,
+            verdict: request.verdict.as_ref(),
+            is_stable_optional: request.is_stable_optional,
+            answers,
+            places: Some((places, &request.agent.namespace)),
+            finished,
+            observer: None,
+        };
+        return run.measure().await.map_err(|error| match error {
+            ConfirmError::StableDown(why) => format!("{why}; {HOTFIX_HINT}"),
+            ConfirmError::Other(why) => why,
+        });
+    }
+    let mut warnings = runner.prepare(&finished.log).await?;
     let id_of = |number: usize| format!("{id}-{number}");
     let mut chosen: Vec<&TestCase> = match request.draws {
         Some(draws) => (0..draws as usize).map(|number| draw(&cases, &id_of(number))).collect(),
@@ -140,14 +162,11 @@ impl FinishedConversations {
     ) -> Result<Option<PairwiseResult>, String> {
         let Some(task) = runner.pairwise() else { return Ok(None) };
         let pairs = self.pairs();
-        let result = sum_up_pairs(&pairs, task.settings.verdict, answers);
-        let missing = match task.check(&pairs, planned, runner.judge.as_ref(), &self.log.qualifications).await {
-            Ok(()) | Err(MissingEvidence::StableDown { .. }) if request.is_stable_optional => {
-                return Ok(result.detectable_percent().is_some().then_some(result));
-            }
-            Ok(()) => return Ok(Some(result)),
+        let checked = task.check(&pairs, planned, runner.judge, &self.log.qualifications).await;
+        let missing = match task.result(&pairs, checked, request.is_stable_optional, answers) {
+            Ok(result) => return Ok(result),
             Err(missing @ MissingEvidence::Refusals { .. }) => missing,
-            Err(_) if request.is_stable_optional || task.fails_assertions(&pairs) => return Ok(None),
+            Err(_) if task.fails_assertions(&pairs) => return Ok(None),
             Err(missing) => missing,
         };
         self.cases.lock().retain(|_, case| !case.judged.as_ref().is_some_and(|pair| missing.outdates(pair)));
@@ -191,7 +210,7 @@ pub(super) fn cases_of(request: &ConversationRequest) -> Result<Vec<TestCase>, S
 }
 
 /// Each draw is independent of the others, as a verdict requires. So a case can come twice.
-fn draw<'a>(cases: &'a [TestCase], id: &str) -> &'a TestCase {
+pub(super) fn draw<'a, T>(cases: &'a [T], id: &str) -> &'a T {
     let digest: [u8; 32] = Sha256::digest(id).into();
     &cases[u32::from_be_bytes(*digest.first_chunk().expect("32 bytes")) as usize % cases.len()]
 }

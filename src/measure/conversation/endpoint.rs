@@ -18,7 +18,8 @@ use super::reasoning::after_reasoning;
 use super::throttling::RequestCounts;
 use crate::api::analysis::conversation::{Answer, ChatProtocol, ConversationQuery, Pricing, TestTurn};
 use crate::measure::client::cause;
-use crate::measure::port_forward::{ForwardedPort, ForwardingFault, LastFault};
+use crate::measure::port_forward::{ConnectionFault, ForwardedPort, LastFault};
+use crate::object::Object;
 use crate::{http, tls};
 
 /// The maximum size of one answer. A judge gets all answers of its conversation.
@@ -52,13 +53,22 @@ pub(crate) struct EndpointSettings {
     pricing: Option<Pricing>,
     /// Whether each answer needs its token counts.
     pub(super) needs_tokens: bool,
+    pub(super) confirms: bool,
 }
 
 impl EndpointSettings {
     pub(crate) fn new(query: &ConversationQuery, protocol: ChatProtocol, agent: &str, login: Arc<AgentLogin>) -> Self {
         let model = query.model.as_deref().unwrap_or(agent).to_owned();
         let needs_tokens = query.pairwise.as_ref().is_some_and(|pairwise| pairwise.max_token_ratio.is_some());
-        Self { protocol, model, timeout: query.timeout.unsigned_abs(), login, pricing: None, needs_tokens }
+        Self {
+            protocol,
+            model,
+            timeout: query.timeout.unsigned_abs(),
+            login,
+            pricing: None,
+            needs_tokens,
+            confirms: query.confirms(),
+        }
     }
 
     /// The same settings, with the prices of the agent's model.
@@ -84,12 +94,18 @@ pub(crate) struct AgentEndpoint {
 pub(crate) struct AgentServer {
     pub(crate) url: Url,
     forwarded: Option<ForwardedPort>,
+    /// `None`: Serin does not watch this server.
+    pub(super) pod: Option<Arc<Object>>,
     pub(super) last_login: Arc<LastLogin>,
 }
 
 impl AgentServer {
     pub(crate) fn new(url: Url, forwarded: Option<ForwardedPort>) -> Self {
-        Self { url, forwarded, last_login: Arc::default() }
+        Self { url, forwarded, pod: None, last_login: Arc::default() }
+    }
+
+    pub(super) fn with_pod(self, pod: &Arc<Object>) -> Self {
+        Self { pod: Some(Arc::clone(pod)), ..self }
     }
 
     /// Checks that something listens on a forwarded port.
@@ -116,10 +132,20 @@ pub(crate) enum Responder {
 
 impl Responder {
     fn of(response: &Response) -> Self {
-        let headers = response.headers();
-        let is_of_sidecar = headers.get("server").is_some_and(|name| name == "istio-envoy")
-            && !headers.contains_key("x-envoy-upstream-service-time");
-        if is_of_sidecar && response.status() == StatusCode::FORBIDDEN { Self::MeshPolicy } else { Self::Agent }
+        if let Some(ConnectionFault::Blocked) = fault_of_sidecar(response) { Self::MeshPolicy } else { Self::Agent }
+    }
+}
+
+/// Why Istio's sidecar has responded in place of the app.
+fn fault_of_sidecar(response: &Response) -> Option<ConnectionFault> {
+    let headers = response.headers();
+    if headers.get("server")? != "istio-envoy" || headers.contains_key("x-envoy-upstream-service-time") {
+        return None;
+    }
+    match response.status() {
+        StatusCode::FORBIDDEN => Some(ConnectionFault::Blocked),
+        StatusCode::SERVICE_UNAVAILABLE => Some(ConnectionFault::Refused),
+        _ => None,
     }
 }
 
@@ -201,6 +227,11 @@ impl AgentEndpoint {
             Err(error) => error.is_request(),
         };
         self.may_be_blocked.fetch_or(may_be_blocked, Ordering::Relaxed);
+        *fault.lock() = match &response {
+            Ok(response) => fault_of_sidecar(response),
+            Err(error) if http::is_refused(error) => Some(ConnectionFault::Refused),
+            Err(error) => error.is_connect().then_some(ConnectionFault::Blocked),
+        };
         response.map_err(|error| cause(&error))
     }
 
@@ -226,23 +257,32 @@ impl AgentEndpoint {
         session.close().await;
         Ok(answers)
     }
-}
 
-#[async_trait]
-impl Respondent for AgentEndpoint {
-    async fn converse(&self, id: &str, turns: &[TestTurn], counts: &mut RequestCounts) -> Result<Vec<Answer>, String> {
-        let line = Line::new(self, id, *counts)?;
+    /// Runs one conversation on a `line`, and updates the `counts` with which that has started.
+    pub(super) async fn converse_on(
+        &self,
+        line: &Line<'_>,
+        turns: &[TestTurn],
+        counts: &mut RequestCounts,
+    ) -> Result<Vec<Answer>, String> {
         let limit = self.settings.timeout;
-        let answers = timeout(limit, self.talk(&line, turns)).await;
-        let before = std::mem::replace(counts, line.counts.into_inner());
+        let answers = timeout(limit, self.talk(line, turns)).await;
+        let before = std::mem::replace(counts, *line.counts.lock());
         let is_complete = matches!(&answers, Ok(Ok(all)) if all.iter().all(|answer| !answer.lacks_end));
-        if !is_complete && let Some(ForwardingFault::OfCluster(why)) = line.fault.lock().take() {
+        if !is_complete && let Some(ConnectionFault::OfCluster(why)) = line.fault.lock().clone() {
             counts.is_undelivered = true;
             return Err(why);
         }
         // The waits may have used up its time.
         counts.is_postponed |= answers.is_err() && counts.refused > before.refused;
         answers.unwrap_or_else(|_| Err(format!("timed out after {limit:?}"))).map_err(|why| self.mask(&why))
+    }
+}
+
+#[async_trait]
+impl Respondent for AgentEndpoint {
+    async fn converse(&self, id: &str, turns: &[TestTurn], counts: &mut RequestCounts) -> Result<Vec<Answer>, String> {
+        self.converse_on(&Line::new(self, id, *counts)?, turns, counts).await
     }
 
     fn mask(&self, text: &str) -> String {

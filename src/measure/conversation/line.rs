@@ -179,6 +179,7 @@ impl<'a> Line<'a> {
             let status = response.status();
             let retry_after = http::retry_after(response.headers(), None);
             self.counts.lock().last_response = LastResponse::of(status, retry_after);
+            self.counts.lock().retry_after = retry_after;
             if !is_throttled(status) {
                 return Ok(response);
             }

@@ -4,6 +4,8 @@
 //! |---|---|
 //! | `batch`, `rounds` | chooses the cases of one measurement, and sums up their results |
 //! | `runner`, `case_error` | runs one case with the candidate, and a failed case also with stable |
+//! | `confirm` | runs each case with both versions, and repeats what differs |
+//! | `reachability` | tells an answer that the cluster has lost from a failure of the version |
 //! | `stable_check` | asks whether stable answers at all |
 //! | `endpoint`, `line` | the addresses of an agent, and the requests of one conversation |
 //! | `login`, `cookies` | authentication and sessions |
@@ -22,6 +24,7 @@
 
 mod batch;
 mod case_error;
+mod confirm;
 mod cookies;
 mod known_pairs;
 mod pair_evidence;
@@ -38,6 +41,7 @@ mod probe;
 mod text_fields;
 mod preference;
 mod protocols;
+mod reachability;
 mod reasoning;
 mod response;
 mod runner;
@@ -49,11 +53,13 @@ mod unshown;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use reqwest::Url;
 
 use super::access::pod_address;
 use super::credentials::field;
+use super::no_value::NoValue;
 use super::port_forward::ForwardedPort;
 use super::{Credentials, HttpMetricSource, MeasurementAccess, Observation, Places};
 use crate::api::analysis::conversation::JudgeModel;
@@ -66,6 +72,7 @@ use crate::workload::{AgentSide, credential_secret, secret_key};
 pub use batch::FinishedConversations;
 use batch::cases_of;
 use batch::hold;
+pub(crate) use confirm::{CaseObserver, ConfirmedRun};
 pub(crate) use endpoint::{AgentEndpoint, AgentServer, EndpointSettings, Respondent, Responder};
 pub(crate) use events::CUT_OFF;
 pub(crate) use judge::{Judge, JudgeTask};
@@ -76,8 +83,9 @@ pub(crate) use pair_sums::{sum_up_pairs, without_shared_errors};
 pub(crate) use pairs::{JudgedPair, PairwiseTask};
 pub(crate) use preference::MAX_PROMPT_BYTES;
 pub(crate) use probe::{ProbeResult, RawResponse};
+pub(crate) use reachability::{ServerWait, WatchedVersion};
 pub(crate) use rounds::CaseRounds;
-pub(crate) use runner::{CaseAttempt, CaseLog, CaseResult, CaseRunner, Comparison};
+pub(crate) use runner::{CaseAttempt, CaseLog, CaseResult, CaseRunner, Comparison, TryKind};
 pub(super) use throttling::RequestCounts;
 
 /// How many conversations of one namespace run at the same time. Each one needs a file descriptor.
@@ -87,6 +95,9 @@ pub(crate) const BLOCKED_HINT: &str =
     "if mutual TLS or a policy blocks Serin, set the Helm value `settings.portForward: true`";
 
 const HOTFIX_HINT: &str = "if stable is broken, run `serin promote --after-tests`";
+
+/// The wait before the next attempt if a pod could not answer. Such an attempt calls no model.
+const POD_RETRY: Duration = Duration::from_secs(5);
 
 /// Whether the history quotes the answers to failed cases. They can contain data from tools.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -104,28 +115,58 @@ pub(super) async fn measure(
     target: &MeasurementTarget,
     request: &ConversationRequest,
     access: &dyn MeasurementAccess,
-) -> Result<Observation, String> {
+) -> Result<Observation, NoValue> {
     let settings = endpoint_settings(source, request, access).await?;
     let candidate = pods(source, request, access, AgentSide::Candidate, &settings).await?;
     let is_of_candidate = request.purpose == ConversationPurpose::Candidate;
     if is_of_candidate && candidate.is_empty() {
-        return Err("the candidate has no ready pod".to_owned());
+        return Err("the candidate has no ready pod".to_owned().into());
     }
     let stable = pods(source, request, access, AgentSide::Stable, &settings).await?;
     if request.is_paired && stable.is_empty() {
-        return Err("stable has no ready pod to compare with".to_owned());
+        return Err("stable has no ready pod to compare with".to_owned().into());
     }
     if request.query.is_pairwise() && stable.is_empty() && !request.is_stable_optional {
-        return Err(format!("stable has no ready pod to compare with; {HOTFIX_HINT}"));
+        return Err(format!("stable has no ready pod to compare with; {HOTFIX_HINT}").into());
     }
     let judge = match &request.judge {
         Some(provider) => Some(judge(source, provider, access).await?),
         None => None,
     };
-    let parties = ConversationParties { candidate: &candidate, stable: &stable, judge };
-    match parties.converse(target, request, access.finished(), (&source.conversations, source.answers)).await {
-        Err(why) if stable.may_be_blocked() && source.forwarder.is_none() => Err(format!("{why}; {BLOCKED_HINT}")),
-        observed => observed,
+    let listeners = &access.finished().log.listeners;
+    let watched =
+        |endpoint, side| WatchedVersion::new(endpoint, listeners, wait_for(side, request)).in_cluster(access, side);
+    let of_candidate = watched(&candidate, AgentSide::Candidate);
+    let of_stable = watched(&stable, AgentSide::Stable);
+    let parties = ConversationParties { candidate: &of_candidate, stable: &of_stable, judge: judge.as_ref() };
+    let why = match parties.converse(target, request, access.finished(), (&source.conversations, source.answers)).await
+    {
+        Ok(observed) => return Ok(observed),
+        Err(why) => why,
+    };
+    if of_candidate.has_lost_answer() && candidate.may_be_blocked() {
+        // Only the effect on `may_be_blocked` matters: a policy would block stable too.
+        let _ = stable.knock().await;
+    }
+    let may_be_blocked = stable.may_be_blocked() && source.forwarder.is_none();
+    let why = if may_be_blocked { format!("{why}; {BLOCKED_HINT}") } else { why };
+    let retry_after = (of_candidate.has_lost_answer() || of_stable.has_lost_answer()).then_some(POD_RETRY);
+    Err(NoValue { retry_after, ..why.into() })
+}
+
+/// Serin waits only for a version whose answers decide. A check of stable asks whether users get
+/// answers now, so a refused connection counts there.
+fn wait_for(side: AgentSide, request: &ConversationRequest) -> ServerWait {
+    let compares = request.is_paired || request.query.is_pairwise() || request.query.confirms();
+    let decides = side == AgentSide::Candidate || compares && !request.is_stable_optional;
+    match request.purpose {
+        ConversationPurpose::Candidate if decides => {
+            request.overdue_before.map_or(ServerWait::ForAll, ServerWait::ForPodsCreatedAfter)
+        }
+        ConversationPurpose::FirstVersion => ServerWait::ForAll,
+        ConversationPurpose::Candidate
+        | ConversationPurpose::StableBesideCandidate { .. }
+        | ConversationPurpose::StableAlone { .. } => ServerWait::Ended,
     }
 }
 
@@ -133,7 +174,7 @@ pub(super) async fn measure(
 pub(super) struct ConversationParties<'a> {
     pub(super) candidate: &'a dyn Respondent,
     pub(super) stable: &'a dyn Respondent,
-    pub(super) judge: Option<Judge<'a>>,
+    pub(super) judge: Option<&'a Judge<'a>>,
 }
 
 impl ConversationParties<'_> {
@@ -147,11 +188,23 @@ impl ConversationParties<'_> {
         let Self { candidate, stable, judge } = self;
         match request.purpose {
             ConversationPurpose::Candidate => {
-                let runner = CaseRunner { candidate, stable: Some(stable), judge, comparison: Comparison::of(request) };
+                let runner = CaseRunner {
+                    candidate,
+                    stable: Some(stable),
+                    judge,
+                    comparison: Comparison::of(request),
+                    kind: TryKind::Only,
+                };
                 hold(&runner, target, request, finished, limits).await
             }
             ConversationPurpose::FirstVersion => {
-                let runner = CaseRunner { candidate: stable, stable: None, judge, comparison: Comparison::None };
+                let runner = CaseRunner {
+                    candidate: stable,
+                    stable: None,
+                    judge,
+                    comparison: Comparison::None,
+                    kind: TryKind::Only,
+                };
                 hold(&runner, target, request, finished, limits).await
             }
             ConversationPurpose::StableBesideCandidate { messages } => {
@@ -210,7 +263,7 @@ async fn pods(
     let servers = ready.filter_map(|pod| {
         let address = facade_address(pod)?;
         let url = Url::parse(&format!("http://{address}{path}")).ok()?;
-        Some(AgentServer::new(url, ForwardedPort::of(source.forwarder.as_ref(), pod, address.port())))
+        Some(AgentServer::new(url, ForwardedPort::of(source.forwarder.as_ref(), pod, address.port())).with_pod(pod))
     });
     AgentEndpoint::of_pods(servers.collect(), settings.clone().with_pricing(request.pricing(side).ok()))
 }

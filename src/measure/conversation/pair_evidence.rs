@@ -136,6 +136,27 @@ impl PairwiseTask<'_> {
         checked
     }
 
+    /// The result of `pairs` with this outcome of [`Self::check`]. `None`: it shows nothing, and
+    /// the rollout does not need it.
+    pub(super) fn result(
+        self,
+        pairs: &[JudgedPair],
+        checked: Result<(), MissingEvidence>,
+        is_stable_optional: bool,
+        answers: FailedAnswers,
+    ) -> Result<Option<PairwiseResult>, MissingEvidence> {
+        let result = sum_up_pairs(pairs, self.settings.verdict, answers);
+        match checked {
+            Ok(()) | Err(MissingEvidence::StableDown { .. }) if is_stable_optional => {
+                Ok(result.detectable_percent().is_some().then_some(result))
+            }
+            Ok(()) => Ok(Some(result)),
+            Err(missing @ MissingEvidence::Refusals { .. }) => Err(missing),
+            Err(_) if is_stable_optional => Ok(None),
+            Err(missing) => Err(missing),
+        }
+    }
+
     /// Whether the assertions that only the candidate fails are enough to fail the metric.
     pub(crate) fn fails_assertions(self, pairs: &[JudgedPair]) -> bool {
         let failed = Vec::from_iter(pairs.iter().filter(|pair| pair.has_new_failure));

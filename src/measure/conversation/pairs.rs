@@ -193,10 +193,7 @@ impl JudgedPair {
 
 /// Empty unless each turn has an answer.
 fn complete_answers(attempt: Option<&CaseAttempt>) -> &[Answer] {
-    attempt
-        .map(|it| it.answers.as_slice())
-        .filter(|all| all.iter().all(|it| !it.text.trim().is_empty()))
-        .unwrap_or_default()
+    attempt.filter(|attempt| attempt.is_answered()).map_or(&[], |attempt| &attempt.answers)
 }
 
 /// The sums over all turns. `None` if a size is missing. Some servers always report 0 tokens.

@@ -7,6 +7,7 @@ use parking_lot::Mutex;
 
 use super::case_error::CaseError;
 use super::pairs::PairBasis;
+use super::reachability::ListenerLog;
 use super::throttling::{LastResponse, RefusalLog, RequestCounts, UNASKED_RETRY};
 use super::unclear_text::{EMPTY_ANSWER, NO_TEXT_FOUND, WRONG_TEXT, would_pass_on_data};
 use super::unshown::UnshownMatch;
@@ -25,11 +26,22 @@ const MAX_QUOTED: usize = 500;
 const MAX_FAILURE: usize = 160;
 
 /// The agents and the judge of some cases.
+#[derive(Clone, Copy)]
 pub(crate) struct CaseRunner<'a> {
     pub(crate) candidate: &'a dyn Respondent,
     pub(crate) stable: Option<&'a dyn Respondent>,
-    pub(crate) judge: Option<Judge<'a>>,
+    pub(crate) judge: Option<&'a Judge<'a>>,
     pub(crate) comparison: Comparison<'a>,
+    pub(crate) kind: TryKind,
+}
+
+/// What one run of a case decides.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum TryKind {
+    /// It decides the case, so it is an error if no version answers.
+    Only,
+    /// Repeats can follow, so each missing answer is a miss. This version is asked `first`.
+    Confirmed { first: AgentSide },
 }
 
 /// Which cases stable gets.
@@ -111,6 +123,7 @@ pub(crate) struct CaseLog {
     pub(crate) qualifications: Qualifications,
     pub(super) skips_stable: AtomicBool,
     pub(crate) refusals: RefusalLog,
+    pub(crate) listeners: ListenerLog,
 }
 
 impl CaseLog {
@@ -147,7 +160,7 @@ impl CaseRunner<'_> {
             let limit = MAX_PROMPT_BYTES / 1024;
             warnings.push(format!("the judge lacks stable's prompt, which was not found or exceeds {limit} KiB"));
         }
-        if let Some(judge) = &self.judge {
+        if let Some(judge) = self.judge {
             warnings.extend(judge.qualify(&log.qualifications).await?);
         }
         Ok(warnings)
@@ -167,7 +180,7 @@ impl CaseRunner<'_> {
             },
             result => result?,
         };
-        if !result.judged.as_ref().is_some_and(JudgedPair::lacks_judge) {
+        if self.kind != TryKind::Only || !result.judged.as_ref().is_some_and(JudgedPair::lacks_judge) {
             log.forget_answers(id);
         }
         // In an outage of the model, both versions may answer with an apology.
@@ -179,13 +192,19 @@ impl CaseRunner<'_> {
 
     async fn result_of(&self, id: &str, case: &TestCase, log: &CaseLog) -> Result<CaseResult, CaseError> {
         let is_inconclusive = |side| log.refusals.get(id, side).is_some_and(RequestCounts::is_inconclusive);
+        let mut stable = None;
+        if self.kind == (TryKind::Confirmed { first: AgentSide::Stable }) {
+            stable = self.ask_stable(None, id, case, log).await?;
+        }
         let mut candidate = match self.attempt((self.candidate, AgentSide::Candidate), id, case, log).await {
             Err(AttemptError::Grading(error)) => return Err(self.confirm_with_stable(error, id, case, log).await),
             Err(AttemptError::Agent(why)) if is_inconclusive(AgentSide::Candidate) => return Err(why.into()),
             Err(AttemptError::Agent(why)) => Err(why),
             Ok(attempt) => Ok(attempt),
         };
-        let mut stable = self.ask_stable(candidate.as_ref().ok(), id, case, log).await?;
+        if stable.is_none() {
+            stable = self.ask_stable(candidate.as_ref().ok(), id, case, log).await?;
+        }
         if let Some(stable) = &mut stable {
             reject_cut_off_streams(&mut candidate, stable, id, log);
         }
@@ -193,6 +212,7 @@ impl CaseRunner<'_> {
         let has_server_error = counts.last_response == LastResponse::ServerError;
         let mut candidate = match (candidate, &stable) {
             (Ok(attempt), _) => attempt,
+            (Err(why), _) if self.kind != TryKind::Only => CaseAttempt::unanswered(&why),
             (Err(why), None) if !(self.comparison == Comparison::None && has_server_error) => return Err(why.into()),
             // The vendor of the model may be down, or the credential may be wrong.
             (Err(why), Some(Err(AttemptError::Agent(other)))) if why == *other => {
@@ -201,10 +221,7 @@ impl CaseRunner<'_> {
             (Err(why), Some(Err(AttemptError::Agent(other)))) => {
                 return Err(CaseError::refusal(format!("neither version answers: {why}; stable: {other}")));
             }
-            (Err(why), _) => {
-                let what = failure_name(&format!("no answer: {why}"));
-                CaseAttempt { failure: Some(TurnFailure { turn: 0, what, reason: None }), ..CaseAttempt::default() }
-            }
+            (Err(why), _) => CaseAttempt::unanswered(&why),
         };
         if let Some(why) = reading_error(&candidate, stable.as_ref()) {
             log.forget_answers(id);
@@ -233,7 +250,12 @@ impl CaseRunner<'_> {
         }
         let mut result = CaseResult { candidate, stable, judged: None, warnings };
         if let Some(task) = self.pairwise() {
-            result.judged = Some(JudgedPair::of(self.judge.as_ref(), task, case, &result).await?);
+            let is_unanswered = !result.candidate.is_answered() && !result.has_stable_answer();
+            result.judged = Some(if is_unanswered && self.kind != TryKind::Only {
+                JudgedPair::left_out(case, PairBasis::NotJudged, "neither version answers")
+            } else {
+                JudgedPair::of(self.judge, task, case, &result).await?
+            });
         }
         Ok(result)
     }
@@ -273,7 +295,9 @@ impl CaseRunner<'_> {
         if log.skips_stable.load(Ordering::Relaxed) {
             return Ok(Some(Err(AttemptError::Agent("it has answered no earlier case".to_owned()))));
         }
-        let stable_decides = is_in_doubt || matches!(self.comparison, Comparison::Paired | Comparison::Pairwise(_));
+        let stable_decides = is_in_doubt
+            || self.kind != TryKind::Only
+            || matches!(self.comparison, Comparison::Paired | Comparison::Pairwise(_));
         let is_undelivered = || log.refusals.get(id, AgentSide::Stable).is_some_and(|counts| counts.is_undelivered);
         match self.attempt((stable, AgentSide::Stable), id, case, log).await {
             Err(AttemptError::Grading(error)) if stable_decides => {
@@ -344,7 +368,7 @@ impl CaseRunner<'_> {
                 return failure(EMPTY_ANSWER.to_owned(), None);
             }
             for assertion in turn.assertions.iter().skip(grades.len() - first) {
-                let judgement = match assertion.rubric().zip(self.judge.as_ref()) {
+                let judgement = match assertion.rubric().zip(self.judge) {
                     Some((rubric, judge)) => {
                         Some(judge.ask(rubric, &case.turns, &masked(agent, &answers[..=index])).await?)
                     }
@@ -439,6 +463,16 @@ fn masked(agent: &dyn Respondent, answers: &[Answer]) -> Vec<Answer> {
 }
 
 impl CaseAttempt {
+    fn unanswered(why: &str) -> Self {
+        let what = failure_name(&format!("no answer: {why}"));
+        Self { failure: Some(TurnFailure { turn: 0, what, reason: None }), ..Self::default() }
+    }
+
+    /// Whether each turn has an answer.
+    pub(super) fn is_answered(&self) -> bool {
+        !self.answers.is_empty() && self.answers.iter().all(|answer| !answer.text.trim().is_empty())
+    }
+
     fn has_forbidden_call(&self) -> bool {
         self.unshown.iter().any(|found| !found.tools.is_empty())
     }
@@ -462,6 +496,10 @@ impl CaseAttempt {
 }
 
 impl CaseResult {
+    pub(super) fn has_stable_answer(&self) -> bool {
+        matches!(&self.stable, Some(Ok(stable)) if stable.is_answered())
+    }
+
     /// Whether the candidate and stable have passed. A version without an answer has not.
     pub(super) fn passes(&self) -> [bool; 2] {
         [self.candidate.failure.is_none(), matches!(self.stable, Some(Ok(CaseAttempt { failure: None, .. })))]

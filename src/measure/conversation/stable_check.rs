@@ -17,7 +17,7 @@ use crate::rollout::input::measurement::{
 struct MissingAnswer {
     why: String,
     response: LastResponse,
-    /// Whether port forwarding has failed.
+    /// Whether the cluster has lost it.
     is_undelivered: bool,
     /// `None` after an error.
     reading: Option<TextReading>,
@@ -39,7 +39,7 @@ pub(super) async fn ask(
     request: &ConversationRequest,
 ) -> Result<Observation, String> {
     let cases = cases_of(request)?;
-    let cases = Vec::from_iter(cases.iter().cycle().take(messages));
+    let cases = Vec::from_iter(cases.iter().filter(|case| case.may_repeat()).cycle().take(messages));
     Ok(observation(reply(stable, candidate, &cases, request.purpose, target.rollout.as_str()).await))
 }
 

@@ -7,6 +7,8 @@ use parking_lot::Mutex;
 use reqwest::StatusCode;
 use serde_json::Value;
 
+use crate::api::analysis::confirm::{ExcessKind, ExcessMisses};
+use crate::api::analysis::pass_count::PassCount;
 use crate::workload::AgentSide;
 
 /// How often one request is sent. If a tenth are refused, one in 100 000 needs more.
@@ -14,6 +16,9 @@ const MAX_ATTEMPTS: u32 = 5;
 
 /// The first wait without `Retry-After`. It doubles each time.
 const FIRST_WAIT: Duration = Duration::from_millis(500);
+
+/// The longest wait between two conversations. Most rate limits count by the minute.
+const LONGEST_WAIT: Duration = Duration::from_secs(60);
 
 /// The chance of blaming a candidate that is refused as often as stable.
 const RISK: f64 = 0.01;
@@ -52,20 +57,23 @@ pub(crate) struct RequestCounts {
     pub(super) refused: u32,
     /// Whether the last attempt had no time left to repeat a request.
     pub(super) is_postponed: bool,
-    /// Whether port forwarding, an identity provider or a limit on logins has stopped the last
-    /// attempt.
+    /// Whether the cluster, an identity provider or a limit on logins has stopped the last attempt.
     pub(super) is_undelivered: bool,
     /// Whether a request was repeated after a 503 without `Retry-After`.
     pub(super) has_unasked_retry: bool,
     pub(super) last_response: LastResponse,
+    /// `Retry-After` of the last response.
+    pub(super) retry_after: Option<Duration>,
 }
 
 /// What the status of a response says about the agent.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum LastResponse {
-    /// Any other status, or no response.
+    /// A success, or no response.
     #[default]
     Other,
+    /// An error that the request can have caused.
+    ClientError,
     RateLimit,
     ServerError,
 }
@@ -76,6 +84,8 @@ impl LastResponse {
             Self::RateLimit
         } else if status.is_server_error() && status != StatusCode::NOT_IMPLEMENTED {
             Self::ServerError
+        } else if status.as_u16() >= 400 {
+            Self::ClientError
         } else {
             Self::Other
         }
@@ -88,8 +98,14 @@ impl RequestCounts {
         self.is_undelivered || self.is_postponed && self.refused < MAX_ATTEMPTS
     }
 
-    fn total(self) -> u32 {
-        self.accepted + self.refused
+    /// The wait that the last response has asked for, unless it was too long for a conversation.
+    pub(super) fn open_wait(self) -> Option<Duration> {
+        let is_open = self.last_response == LastResponse::RateLimit && !self.is_postponed;
+        if is_open { Some(self.retry_after?.min(LONGEST_WAIT)) } else { None }
+    }
+
+    fn acceptance(self) -> PassCount {
+        PassCount { passed: self.accepted, tries: self.accepted + self.refused }
     }
 }
 
@@ -119,37 +135,23 @@ impl RefusalLog {
     /// Whether the candidate would be blamed if stable accepted all cases that it has not had.
     pub(super) fn needs_stable(&self) -> bool {
         let [candidate, stable] = self.sums();
-        chance(candidate, RequestCounts { accepted: stable.accepted.max(candidate.accepted), ..stable }) < RISK
+        let stable = RequestCounts { accepted: stable.accepted.max(candidate.accepted), ..stable };
+        candidate.acceptance().chance_beside(stable.acceptance()) < RISK
     }
 
     /// Why the case `id` fails, although a repeated request has passed it.
     pub(crate) fn blame(&self, id: &str) -> Option<String> {
         self.get(id, AgentSide::Candidate).filter(|it| it.refused > 0)?;
-        let sums @ [candidate, stable] = self.sums();
-        let [own, other] = sums.map(|it| format!("{} of {}", it.refused, it.total()));
-        (chance(candidate, stable) < RISK)
-            .then(|| format!("HTTP status 429 or 503 for {own} requests, and for {other} of stable"))
+        self.excess().map(|excess| excess.to_string())
     }
-}
 
-/// The chance that the `candidate` has at least its share of all refusals (Fisher's exact test).
-fn chance(candidate: RequestCounts, stable: RequestCounts) -> f64 {
-    let ln_choices =
-        |all: u32, some: u32| (0..some).map(|it| (f64::from(all - it) / f64::from(it + 1)).ln()).sum::<f64>();
-    let (own, other, refused) = (candidate.total(), stable.total(), candidate.refused + stable.refused);
-    let all = ln_choices(own + other, refused);
-    (candidate.refused..=refused.min(own))
-        .map(|it| (ln_choices(own, it) + ln_choices(other, refused - it) - all).exp())
-        .sum()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_chance_is_that_of_the_tea_tasting_experiment() {
-        let counts = |refused| RequestCounts { accepted: 4 - refused, refused, ..RequestCounts::default() };
-        assert_eq!([4, 3, 0].map(|it| (70.0 * chance(counts(it), counts(4 - it))).round() as u32), [1, 17, 70]);
+    /// The accepted requests of both versions, if the candidate is refused significantly more.
+    pub(super) fn excess(&self) -> Option<ExcessMisses> {
+        let [candidate, stable] = self.sums().map(RequestCounts::acceptance);
+        (candidate.chance_beside(stable) < RISK).then_some(ExcessMisses {
+            kind: ExcessKind::Throttling,
+            candidate,
+            stable,
+        })
     }
 }

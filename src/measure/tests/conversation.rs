@@ -7,6 +7,7 @@ use async_trait::async_trait;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use futures::{SinkExt as _, StreamExt as _};
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
 use tokio::sync::Barrier;
@@ -33,12 +34,14 @@ const RUBRIC: &str = "{turns: [{message: a}, {message: b, assert: [{type: llm-ru
 /// The pods of an agent, its Secrets, and one measurement.
 pub(super) struct Agent {
     /// Of the candidate and of stable.
-    urls: [String; 2],
+    pub(super) urls: [String; 2],
     pub(super) request: ConversationRequest,
     pub(super) answers: FailedAnswers,
     pub(super) forwarder: Option<Arc<dyn PortForwarder>>,
     /// A merge patch for each pod.
     pub(super) pod_patch: Value,
+    /// A further patch for the candidate's pods, which a server can set during a request.
+    pub(super) later_patch: Arc<Mutex<Option<Value>>>,
     /// The keys of each Secret that are for the agent.
     pub(super) credentials: Vec<(&'static str, String)>,
     finished: FinishedConversations,
@@ -69,6 +72,9 @@ impl MeasurementAccess for Agent {
             let conditions = json!([{"type": "Ready", "status": is_ready}]);
             pod.set(&["status"], json!({"phase": "Running", "podIP": "127.0.0.1", "conditions": conditions}));
             pod.merge(&self.pod_patch);
+            if let (Some(patch), AgentSide::Candidate) = (&*self.later_patch.lock(), side) {
+                pod.merge(patch);
+            }
             Arc::new(pod)
         };
         let own = usize::from(side == AgentSide::Stable);
@@ -100,6 +106,8 @@ impl Agent {
                 config_map: None,
                 judge: None,
                 draws: None,
+                verdict: None,
+                overdue_before: None,
                 stable_prompt: None,
                 condition: Some(metric.condition),
                 is_paired: false,
@@ -111,6 +119,7 @@ impl Agent {
             forwarder: None,
             credentials: vec![("token", "hush-token".to_owned())],
             pod_patch: json!({}),
+            later_patch: Arc::default(),
             finished: FinishedConversations::default(),
         }
     }

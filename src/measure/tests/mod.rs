@@ -1,5 +1,7 @@
 mod arena_eval;
+mod confirm;
 mod conversation;
+mod reachability;
 mod live_scores;
 mod login;
 mod pair_evidence;

@@ -78,7 +78,10 @@ async fn a_fault_of_the_forwarding_counts_against_no_version() {
         assert!(error.contains("port forwarding failed"), "{error}");
         assert_eq!(check_stable(broken).await, StableReply::Unclear);
     }
-    assert_eq!(forwarded(NOT_LISTENING, &good.url, CASES).measure().await.unwrap().passed, 0);
+    let mut closed = forwarded(NOT_LISTENING, &good.url, CASES);
+    assert!(closed.measure().await.unwrap_err().contains("does not accept connections yet"));
+    closed.request.overdue_before = Some(jiff::Timestamp::MAX);
+    assert_eq!(closed.measure().await.unwrap().passed, 0);
     assert!(matches!(check_stable(NOT_LISTENING).await, StableReply::Missed(why) if why.contains("localhost")));
 }
 

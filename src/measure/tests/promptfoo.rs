@@ -13,7 +13,7 @@ use crate::api::analysis::conversation::{ChatProtocol, JudgeModel, TestSource};
 use crate::manifest::read_cases;
 use crate::measure::Credentials;
 use crate::measure::conversation::{
-    AgentEndpoint, AgentLogin, AgentServer, CaseLog, CaseRunner, Comparison, EndpointSettings, Judge,
+    AgentEndpoint, AgentLogin, AgentServer, CaseLog, CaseRunner, Comparison, EndpointSettings, Judge, TryKind,
 };
 use crate::object::{Kind, Object, ObjectKey};
 
@@ -50,6 +50,7 @@ async fn each_test_gets_the_verdict_of_promptfoo_or_is_refused() {
     let (server, source) = (TestServer::start(None, model).await, source());
     let query = ConversationQuery {
         pairwise: None,
+        confirm: None,
         tests: TestSource::ConfigMap { name: "tests".to_owned(), key: "a.yaml".to_owned() },
         judge: Some("judge".to_owned()),
         secret: None,
@@ -70,7 +71,13 @@ async fn each_test_gets_the_verdict_of_promptfoo_or_is_refused() {
     let mut provider = Object::bare(&ObjectKey::new(Kind::PROVIDER, "shop", "judge"));
     provider.set(&["spec"], json!({"type": "openai", "model": "judge", "baseURL": server.url}));
     let judge = Judge::new(&source, JudgeModel::read(&provider).unwrap(), None).ok();
-    let runner = CaseRunner { candidate: &agent, stable: None, judge, comparison: Comparison::OfFailures };
+    let runner = CaseRunner {
+        candidate: &agent,
+        stable: None,
+        judge: judge.as_ref(),
+        comparison: Comparison::OfFailures,
+        kind: TryKind::Only,
+    };
 
     let (mut file, mut differences, mut counts) = (String::new(), Vec::new(), [0; 3]);
     for line in RECORDED.lines().map(|line| serde_json::from_str::<Value>(line).unwrap()) {

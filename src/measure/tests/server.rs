@@ -113,7 +113,7 @@ async fn serve<S: AsyncRead + AsyncWrite + Unpin>(mut stream: S, log: &RequestLo
     let _ = stream.shutdown().await;
 }
 
-async fn read_request(stream: &mut (impl AsyncRead + Unpin)) -> String {
+pub(super) async fn read_request(stream: &mut (impl AsyncRead + Unpin)) -> String {
     let mut request = String::new();
     loop {
         let mut bytes = [0; 4096];

@@ -5,6 +5,7 @@ use parking_lot::Mutex;
 use super::routes::{EXTERNAL, write_routes};
 use super::*;
 use crate::api::names::TRACK_LABEL;
+use crate::rollout::input::measurement::MeasuredQuantity;
 use crate::workload::AgentSide;
 
 const FIRST: &str = "[{setWeight: 0}, {analysis: {templateName: smoke}}, {setWeight: 50}, {pause: {}}]";
@@ -228,4 +229,88 @@ fn a_required_case_fails_a_background_analysis() {
     test.run_for(120);
     let message = test.repository.log(&test.branch).remove(0).message;
     assert!(message.starts_with("roll back") && message.contains("smoke (required cases)"), "{message}");
+}
+
+/// A rollout with `confirm` and twenty cases, of which "0" is required. `passes` gets the version,
+/// the case, and how often that version has got the case before.
+fn confirmed(rest: &str, passes: fn(AgentSide, &str, usize) -> bool) -> AgentTest {
+    confirmed_with("interval: 20s, count: 1", rest, passes)
+}
+
+/// A rollout whose state has each field of a confirmation.
+pub(super) fn with_confirmation() -> AgentTest {
+    confirmed_with("interval: 1h, count: 2, dryRun: true", "", |side, _, earlier| {
+        side == AgentSide::Stable || earlier > 0
+    })
+}
+
+fn confirmed_with(extent: &str, rest: &str, passes: fn(AgentSide, &str, usize) -> bool) -> AgentTest {
+    let case = |number: usize| json!({"required": number == 0, "turns": [{"message": number.to_string(), "assert": [{"type": "contains", "value": "yes"}]}]});
+    let fields = format!("confirm: true, tests: {}", Value::from_iter((0..20).map(case)));
+    let (mut test, _) = prepared(&fields, rest, "");
+    test.write("prod/smoke.yaml", &template(&fields).replace("interval: 20s, count: 1", extent));
+    let asked = Mutex::new(Vec::new());
+    test.metrics.set_answers(Arc::new(move |side, case| {
+        let question = (side, case.to_owned());
+        let earlier = asked.lock().iter().filter(|known| **known == question).count();
+        asked.lock().push(question);
+        if passes(side, case, earlier) { "yes" } else { "never" }.to_owned()
+    }));
+    test.edit(&(agent("2.0.0", FIRST) + rest));
+    test.run_for(180);
+    test
+}
+
+const ROLLS_BACK: &str = "    rollback: {mode: automatic}\n";
+
+#[test]
+fn one_broken_case_rolls_back_whatever_the_share() {
+    let test = confirmed(ROLLS_BACK, |side, case, _| side == AgentSide::Stable || case != "1");
+    let finding = "smoke is worse than stable: 19 of 20 cases passed, 1 broken; \
+        case \"1\" is broken: contains \"yes\" (passed 0 of 7, stable 7 of 7)";
+    let message = test.repository.log(&test.branch).remove(0).message.replace("\n  ", " ");
+    assert!(message.contains(finding) && message.matches("is broken").count() == 1, "{message}");
+    assert!(test.last_history().contains("candidate: never"));
+}
+
+#[test]
+fn one_miss_of_a_required_case_and_three_outdated_cases_roll_nothing_back() {
+    let test = confirmed(ROLLS_BACK, |side, case, earlier| {
+        !["1", "2", "3"].contains(&case) && (side, case, earlier) != (AgentSide::Candidate, "0", 0)
+    });
+    assert!(test.message().starts_with("step 4"), "{}", test.message());
+}
+
+#[test]
+fn a_confirmed_failure_is_not_measured_again() {
+    let test = confirmed("", |side, _, earlier| side == AgentSide::Stable || earlier > 0);
+    assert!(test.message().contains("the candidate failed 20 of 20 first tries, stable 0 of 20"), "{}", test.message());
+}
+
+#[test]
+fn a_required_case_that_fails_on_both_waits_for_a_person_also_after_a_restart() {
+    let mut test = confirmed(ROLLS_BACK, |_, case, earlier| case != "0" || earlier >= 7);
+    test.restart();
+    test.run_for(900);
+    let message = test.message();
+    assert!(
+        message.contains("required case \"0\" is failing on both") && message.contains("serin resume"),
+        "{message}"
+    );
+    assert!(!test.is_candidate_selected());
+}
+
+#[test]
+fn the_wait_for_a_server_ends_after_the_progress_deadline() {
+    let mut test = AgentTest::alone(FIRST);
+    test.write("prod/smoke.yaml", &template(&format!("tests: {TESTS}")));
+    test.metrics.set_values(Box::new(|request| {
+        let MeasuredQuantity::Conversations(request) = &request.quantity else { panic!("{request:?}") };
+        Err(if request.overdue_before.is_some() { "overdue" } else { "not listening" }.to_owned())
+    }));
+    test.edit(&agent("2.0.0", FIRST));
+    test.run_for(590);
+    assert!(test.message().contains("not listening"), "{}", test.message());
+    test.run_for(600);
+    assert!(test.message().contains("overdue"), "{}", test.message());
 }

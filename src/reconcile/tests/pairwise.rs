@@ -124,9 +124,10 @@ fn a_verdict_promotes_rolls_back_or_waits_for_a_person() {
         for (losses, rule, commits, words) in [
             (0, "hold", [1, 0], "tied 70 of 70 cases; not shown to be worse; most ties: identical answers"),
             (80, "hold", [0, 1], "smoke is worse than stable: lost 20,"),
-            (9, "pass", [1, 0], "undecided, and the candidate may be worse"),
-            (9, "fail", [0, 1], "smoke is not shown to be as good as stable: lost 9,"),
-            (9, "hold", [0, 0], "smoke: lost 9, won 0 and tied 71 of 80 cases; undecided"),
+            (9, "pass", [0, 1], "smoke is worse than stable: lost 9,"),
+            (7, "pass", [1, 0], "undecided, and the candidate may be worse"),
+            (7, "fail", [0, 1], "smoke is not shown to be as good as stable: lost 7,"),
+            (7, "hold", [0, 0], "smoke: lost 7, won 0 and tied 73 of 80 cases; undecided"),
         ] {
             let edit = |template: &str| template.replace("count: 1", &format!("verdict: {{onUndecided: {rule}}}"));
             let (test, _, asked) =

@@ -9,7 +9,7 @@ use crate::api::analysis::MetricQuery;
 use crate::api::analysis::conversation::{ChatProtocol, Pricing};
 use crate::api::analysis::verdict::Samples;
 use crate::api::analysis::verdict::comparison::PairCounts;
-use crate::api::{ConversationQuery, SuccessCondition};
+use crate::api::{ConversationQuery, SuccessCondition, VerdictRule};
 use crate::decision::AnalysisPlace;
 use crate::ids::{AgentKey, MetricValue, RolloutId};
 use crate::object::Object;
@@ -114,9 +114,14 @@ pub struct ConversationRequest {
     pub(crate) condition: Option<SuccessCondition>,
     /// How many cases to draw at random. `None`: each case runs once.
     pub(crate) draws: Option<u32>,
+    /// With `confirm`, one measurement ignores `draws`, and draws cases until this rule decides.
+    pub(crate) verdict: Option<VerdictRule>,
+    /// A pod that was created before this time has had the progress deadline to accept connections.
+    /// `None`: the measurement has not waited that long.
+    pub(crate) overdue_before: Option<Timestamp>,
     /// Whether each case also goes to stable.
     pub(crate) is_paired: bool,
-    /// Whether `pairwise` may skip the cases that stable does not answer, however many they are.
+    /// Whether the measurement has a result even if stable answers no case.
     pub(crate) is_stable_optional: bool,
     /// The prices of the candidate and of stable, or why `cost` cannot be graded.
     pub(crate) prices: [Result<Pricing, String>; 2],
@@ -181,7 +186,7 @@ pub struct MeasuredDetails {
     pub(crate) sessions: Vec<ScoredSession>,
     /// Whether there is no value because the server has no data, as without requests.
     pub(crate) lacks_data: bool,
-    /// `Retry-After` of a response without a value.
+    /// How long to wait after an attempt without a value, as by `Retry-After`.
     pub(crate) retry_after: Option<Duration>,
 }
 

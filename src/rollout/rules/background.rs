@@ -85,7 +85,10 @@ impl WatchedMetric {
         let is_decided = |it: Evidence| !it.standing.is_open() || self.is_failing(metric);
         // Each further comparison would add to the risk of a wrong result.
         let is_compared = metric.query.is_pairwise() && self.record.taken() > 0;
-        is_compared || metric.query.conversation().is_some() && self.record.evidence().is_some_and(is_decided)
+        let is_confirmed = self.record.confirmation().is_some() && self.is_failing(metric);
+        is_compared
+            || is_confirmed
+            || metric.query.conversation().is_some() && self.record.evidence().is_some_and(is_decided)
     }
 
     /// Why the metric does not allow a promotion yet.

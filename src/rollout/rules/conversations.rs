@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use crate::api::analysis::conversation::Pricing;
 use crate::api::analysis::placeholders::BuiltInArguments;
+use crate::api::analysis::verdict::DRAWS;
 use crate::api::analysis::{Metric, RolloutAnalysis};
 use crate::api::prompt_pack::PromptPack;
 use crate::api::version::content::ContentItem;
@@ -22,10 +23,6 @@ use crate::rollout::input::version::{AgentVersion, read_versions};
 use crate::rollout::input::world::World;
 use crate::rollout::rules::measuring::built_in_arguments;
 use crate::rollout::rules::step_selection::StepSelection;
-
-/// How many cases one measurement of a metric with a `verdict` draws. More would go on long after
-/// the verdict is clear, and fewer would need many intervals.
-const DRAWS: u32 = 20;
 
 impl ConversationRequest {
     /// The next conversations of `metric`. `before` is what its samples have shown so far.
@@ -61,6 +58,8 @@ impl ConversationRequest {
             stable_prompt: if query.includes_prompt() { stable_prompt(agent) } else { None },
             condition: Some(metric.condition.clone()),
             draws: metric.verdict.as_ref().map(|rule| rule.max_samples.saturating_sub(drawn).min(DRAWS)),
+            verdict: metric.verdict.clone(),
+            overdue_before: None,
             is_paired: metric.comparison().is_some(),
             is_stable_optional: StepSelection::of_recorded(agent) != StepSelection::All,
             prices: [agent.candidate.as_ref().unwrap_or(&agent.stable), &agent.stable].map(pricing),
@@ -96,6 +95,7 @@ impl StableQuestion<'_> {
         let request = ConversationRequest {
             purpose: self.purpose,
             draws: None,
+            verdict: None,
             is_paired: false,
             is_stable_optional: true,
             ..of_candidate

@@ -3,15 +3,17 @@
 use jiff::{SignedDuration, Timestamp};
 
 use crate::api::analysis::Metric;
+use crate::api::analysis::confirm::CaseFinding;
 use crate::api::analysis::verdict::Samples;
 use crate::api::analysis::verdict::comparison::ComparedSamples;
 use crate::api::{Evidence, Standing, SuccessCondition, VerdictRule};
 use crate::ids::MetricValue;
 use crate::rollout::input::measurement::{MeasuredDetails, MeasuredValue, Measurement};
 use crate::rollout::state::cases::TestedCases;
-use crate::rollout::state::measurements::TakenMeasurement;
+use crate::rollout::state::measurements::{MetricRecord, TakenMeasurement};
 use crate::rollout::state::pairwise::NOT_WORSE;
 use crate::rollout::state::side_records::{MetricRecords, SideRecord};
+use crate::text::inert;
 use crate::workload::AgentSide;
 
 /// The warning of a failed measurement of a metric with `dryRun`.
@@ -21,6 +23,9 @@ const NO_SCORES: &str = "a verdict needs scores from 0 to 1";
 
 /// The condition of [`SideRecord::RequiredCases`].
 const ALL_PASS: &str = "result[0] >= 1";
+
+/// The condition of [`SideRecord::Regressions`].
+const NONE_FOUND: &str = "result[0] <= 0";
 
 /// The threshold that dashboards show for [`SideRecord::Pairwise`].
 const PARITY: &str = "result[0] >= 0.5";
@@ -103,6 +108,7 @@ pub(super) fn judge(
         (own.value, own.passed, own.evidence) = (evidence.mean, !rule.fails(evidence.standing), Some(evidence));
     }
     let mut values = vec![JudgedValue { side: None, condition: metric.requirement(), taken: own }];
+    values.extend(of_regressions(result));
     values.extend(of_required_cases(result));
     values.extend(of_pairwise(metric, result));
     values.extend(of_token_ratio(metric, result));
@@ -137,7 +143,7 @@ fn of_stable(metric: &Metric, at: Timestamp, samples: &ComparedSamples) -> Optio
         ComparedSamples::Paired(pairs) => Some(TestedCases {
             total: pairs.total.saturating_sub(pairs.candidate),
             passed: pairs.only_stable,
-            failed: Vec::new(),
+            ..TestedCases::default()
         }),
     };
     let taken = plain(&metric.condition, at, samples.means()?[1], cases);
@@ -155,6 +161,13 @@ fn weigh(
     let earlier = earlier.and_then(|it| Samples::of_share(it.mean.get(), it.samples as f64));
     let evidence = rule.weigh(&samples.and(&earlier.unwrap_or_default()), before.map(|it| it.standing));
     Ok(evidence.ok_or("there are no samples yet")?)
+}
+
+fn of_regressions(result: &Measurement) -> Option<JudgedValue> {
+    let count = result.details.cases.as_ref()?.confirmation.as_ref()?.regressions();
+    let condition = SuccessCondition::parse(NONE_FOUND).ok()?;
+    let taken = plain(&condition, result.at, MetricValue::new(count.into())?, None);
+    (count > 0).then_some(JudgedValue { side: Some(SideRecord::Regressions), condition, taken })
 }
 
 fn of_required_cases(result: &Measurement) -> Option<JudgedValue> {
@@ -177,6 +190,9 @@ fn of_token_ratio(metric: &Metric, result: &Measurement) -> Option<JudgedValue> 
 
 /// The name and the result of a metric whose verdict waits for a person.
 pub(super) fn held(metric: &Metric, records: MetricRecords<'_>) -> Option<String> {
+    if let Some(case) = records.own.confirmation().and_then(|found| found.required_case(CaseFinding::FailingOnBoth)) {
+        return Some(format!("{}: required {}", metric.name, inert(&case.to_string())));
+    }
     match records.pairwise() {
         Some(result) if result.standing == Some(Standing::Held) => Some(format!("{}: {result}", metric.name)),
         _ if records.own.evidence()?.standing == Standing::Held => progress(metric, records),
@@ -216,6 +232,7 @@ pub(super) fn is_outage(metric: &Metric, records: MetricRecords<'_>) -> bool {
 pub(super) fn failure(metric: &Metric, records: MetricRecords<'_>, how_often: &str) -> String {
     let (name, is_shown) = (&metric.name, records.own.evidence().is_some_and(|it| it.standing == Standing::Failed));
     match metric.comparison() {
+        _ if records.has_regression() => format!("{name} is worse than stable"),
         _ if records.has_failed_required_case() => format!("{name} fails a required case"),
         _ if records.pairwise().is_some_and(|result| result.is_worse()) => format!("{name} is worse than stable"),
         _ if records.has_lost_pairwise() => format!("{name} is not shown to be as good as stable"),
@@ -232,4 +249,30 @@ pub(super) fn failure(metric: &Metric, records: MetricRecords<'_>, how_often: &s
 /// The message of a failure, with the samples or the cases that have led to it.
 pub(super) fn with_findings(message: &str, records: MetricRecords<'_>) -> String {
     records.findings().map_or_else(|| message.to_owned(), |found| format!("{message}: {found}"))
+}
+
+/// What a rollout does after the only measurement of a metric, with its message.
+pub(crate) enum MetricConclusion {
+    Passed(String),
+    /// It waits for a person.
+    Held(String),
+    Failed(String),
+}
+
+/// Judges one measurement outside a rollout, as `serin eval` does.
+pub(crate) fn conclude(metric: &Metric, result: &Measurement) -> Result<MetricConclusion, String> {
+    let measured = MeasuredVersions { candidate: result, stable: None, since: result.at };
+    let empty = MetricRecord::new(&metric.name, "", "");
+    let mut all = Vec::new();
+    for JudgedValue { side, taken, .. } in judge(metric, measured, MetricRecords::of(&empty, []))? {
+        let mut record = side.map_or_else(|| empty.clone(), |side| MetricRecord::new(&side.name(&metric.name), "", ""));
+        record.add(taken, 1);
+        all.push(record);
+    }
+    let records = MetricRecords::of(&all[0], &all);
+    if records.own.failed > 0 || records.failed_side().is_some() {
+        return Ok(MetricConclusion::Failed(with_findings(&failure(metric, records, ""), records)));
+    }
+    let passed = || MetricConclusion::Passed(with_findings(&format!("{} passes", metric.name), records));
+    Ok(held(metric, records).map_or_else(passed, MetricConclusion::Held))
 }

@@ -181,6 +181,7 @@ impl<'a> Measuring<'a> {
                 // If the request cannot be built, `find_template` has already reported the error.
                 Some(query) => ConversationRequest::new(self.agent, metric, query, before)
                     .ok()
+                    .map(|request| ConversationRequest { overdue_before: self.overdue_before(), ..request })
                     .map(|request| MeasuredQuantity::Conversations(Box::new(request))),
                 None => Some(ask(&metric.query)),
             };
@@ -197,11 +198,20 @@ impl<'a> Measuring<'a> {
         if measured.is_some() { Reading::Error } else { Reading::Open }
     }
 
+    /// See [`ConversationRequest::overdue_before`].
+    fn overdue_before(&self) -> Option<Timestamp> {
+        let start = self.agent.now.checked_sub(self.agent.progress_deadline()).ok()?;
+        (self.problem_since? <= start).then_some(start)
+    }
+
     fn wait_after_error(&self, next: &NextMeasurement<'_>, measured: MeasuredVersions<'_>) -> SignedDuration {
         let Metric { query, interval, .. } = next.metric;
         if query.reads_scores() {
             // Stores have rate limits, for which users choose the interval.
             return measured.retry_after().clamp(MIN_INTERVAL, MAX_RETRY_AFTER).max(*interval);
+        }
+        if query.conversation().is_some() && measured.candidate.details.retry_after.is_some() {
+            return measured.retry_after().clamp(MIN_INTERVAL, MAX_RETRY_AFTER);
         }
         let backs_off = query.conversation().is_some() && StepSelection::of_recorded(self.agent) == StepSelection::All;
         match self.problem_since {

@@ -37,7 +37,7 @@ pub(crate) mod gaps;
 pub(crate) mod holds;
 pub(crate) mod step_selection;
 pub(crate) mod isolation;
-mod judging;
+pub(crate) mod judging;
 pub(crate) mod known_template;
 mod measuring;
 pub(crate) mod on_edit;

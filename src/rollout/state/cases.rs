@@ -4,6 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use super::confirmation::Confirmation;
 use crate::ids::MetricValue;
 use crate::text::counted;
 
@@ -12,14 +13,17 @@ pub(super) const MAX_NAMED: usize = 3;
 
 /// The results of the conversations of one measurement.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct TestedCases {
+pub(crate) struct TestedCases {
     /// How many were held.
-    pub total: u32,
+    pub(crate) total: u32,
     /// How many have passed.
-    pub passed: u32,
+    pub(crate) passed: u32,
     /// Some of the failed cases. The cases that stable passes come first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub failed: Vec<FailedCase>,
+    pub(crate) failed: Vec<FailedCase>,
+    /// With `confirm`, what the repeats show. Flaky and fixed cases then count as `passed`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) confirmation: Option<Box<Confirmation>>,
 }
 
 /// A case that the candidate has failed.

@@ -13,6 +13,7 @@ use crate::decision::{AnalysisPlace, MetricSummary};
 use crate::ids::{MetricValue, Uid};
 use crate::object::{Object, short_hash};
 use crate::rollout::state::cases::{FailedCase, TestedCases, name_cases};
+use crate::rollout::state::confirmation::Confirmation;
 use crate::rollout::state::pairwise::{NOT_WORSE, PairwiseResult};
 use crate::text::{inert, shorten};
 
@@ -109,6 +110,8 @@ impl MetricRecord {
     pub(crate) fn add(&mut self, measurement: TakenMeasurement, max: usize) {
         let count = if measurement.passed { &mut self.passed } else { &mut self.failed };
         *count = count.saturating_add(1);
+        let earlier = self.last.iter_mut().filter_map(|taken| taken.cases.as_mut()?.confirmation.as_mut());
+        earlier.for_each(|confirmation| confirmation.cases.clear());
         self.last.push(measurement);
         let surplus = self.last.len().saturating_sub(max);
         self.last.drain(..surplus);
@@ -135,6 +138,11 @@ impl MetricRecord {
         self.last.last()?.evidence
     }
 
+    /// The last result of `confirm`.
+    pub(crate) fn confirmation(&self) -> Option<&Confirmation> {
+        self.last.last()?.cases.as_ref()?.confirmation.as_deref()
+    }
+
     /// The failed cases behind the last value. With a verdict, these are the cases of all
     /// measurements. The cases of a [`PairwiseResult`] are not among them.
     pub(crate) fn failed_cases(&self) -> impl Iterator<Item = &FailedCase> {
@@ -155,6 +163,12 @@ impl MetricRecord {
             return Some(result.to_string());
         }
         let last = self.last.last()?;
+        if let Some(confirmation) = self.confirmation() {
+            return Some(inert(&match last.evidence {
+                Some(evidence) if !confirmation.fails() => format!("{}; {confirmation}", evidence.describe(of_stable)),
+                Some(_) | None => confirmation.to_string(),
+            }));
+        }
         // The cases of stable are only a part of its samples.
         let cases = last.cases.as_ref().filter(|_| !self.name.ends_with(STABLE_SUFFIX));
         let summary = last.evidence.map(|it| it.describe(of_stable)).or_else(|| cases.map(ToString::to_string))?;

@@ -12,6 +12,7 @@ pub(crate) mod active;
 pub(crate) mod background;
 pub(crate) mod candidates;
 pub(crate) mod cases;
+pub(crate) mod confirmation;
 pub(crate) mod first_test;
 pub(crate) mod followed;
 mod format;

@@ -146,7 +146,12 @@ impl PairwiseResult {
             stable: if case.is_lost() { StableResult::Passed } else { StableResult::Failed },
             answers: case.answers.clone(),
         });
-        TestedCases { total: self.tally.total(), passed: self.tally.wins + self.tally.ties, failed: failed.collect() }
+        TestedCases {
+            total: self.tally.total(),
+            passed: self.tally.wins + self.tally.ties,
+            failed: failed.collect(),
+            confirmation: None,
+        }
     }
 
     /// The inverse of [`Self::mean_score`] and [`Self::encode_cases`].

@@ -5,6 +5,7 @@
 
 use crate::api::analysis::verdict::comparison::{PairCounts, STABLE_SUFFIX};
 use crate::ids::MetricValue;
+use crate::rollout::state::confirmation::Confirmation;
 use crate::rollout::state::measurements::MetricRecord;
 use crate::rollout::state::pairwise::PairwiseResult;
 
@@ -13,6 +14,8 @@ use crate::rollout::state::pairwise::PairwiseResult;
 pub(crate) enum SideRecord {
     /// The share of the cases with `required` that pass.
     RequiredCases,
+    /// With `confirm`, the number of regressions. It exists only after one was found.
+    Regressions,
     /// The mean of stable in a comparison. With conversations, its `cases` count those that the
     /// candidate has failed so far, and how many of them stable has passed.
     Stable,
@@ -27,6 +30,7 @@ impl SideRecord {
     pub(crate) fn name(self, metric: &str) -> String {
         match self {
             Self::RequiredCases => format!("{metric} (required cases)"),
+            Self::Regressions => format!("{metric} (regressions)"),
             Self::Stable => format!("{metric}{STABLE_SUFFIX}"),
             Self::Pairwise => format!("{metric} (pairwise)"),
             Self::TokenRatio => format!("{metric} (token ratio)"),
@@ -39,6 +43,7 @@ impl SideRecord {
 pub(crate) struct MetricRecords<'a> {
     pub(crate) own: &'a MetricRecord,
     required: Option<&'a MetricRecord>,
+    regressions: Option<&'a MetricRecord>,
     stable: Option<&'a MetricRecord>,
     pairwise: Option<&'a MetricRecord>,
     token_ratio: Option<&'a MetricRecord>,
@@ -55,6 +60,7 @@ impl<'a> MetricRecords<'a> {
         Self {
             own,
             required: find(SideRecord::RequiredCases),
+            regressions: own.confirmation().and_then(|_| find(SideRecord::Regressions)),
             stable: find(SideRecord::Stable),
             pairwise,
             token_ratio: pairwise.and_then(|_| find(SideRecord::TokenRatio)),
@@ -64,6 +70,10 @@ impl<'a> MetricRecords<'a> {
     /// Whether a required case has failed in the last measurement that had one.
     pub(crate) fn has_failed_required_case(self) -> bool {
         self.required.is_some_and(has_just_failed)
+    }
+
+    pub(crate) fn has_regression(self) -> bool {
+        self.regressions.is_some_and(has_just_failed)
     }
 
     pub(crate) fn has_lost_pairwise(self) -> bool {
@@ -80,7 +90,10 @@ impl<'a> MetricRecords<'a> {
 
     /// The side record that fails the metric, whatever its value and `failureLimit` are.
     pub(crate) fn failed_side(self) -> Option<&'a MetricRecord> {
-        self.required.into_iter().chain(self.pairwise).chain(self.token_ratio).find(|record| has_just_failed(record))
+        [self.regressions, self.required, self.pairwise, self.token_ratio]
+            .into_iter()
+            .flatten()
+            .find(|record| has_just_failed(record))
     }
 
     /// The mean of stable in the last measurement of a comparison.
@@ -99,6 +112,9 @@ impl<'a> MetricRecords<'a> {
 
     /// The samples or the cases that decide, for a status or a commit message.
     pub(crate) fn findings(self) -> Option<String> {
+        if self.own.confirmation().is_some_and(Confirmation::fails) {
+            return self.own.findings(None);
+        }
         let findings = self.failed_side().unwrap_or(self.own).findings(self.stable_mean());
         findings.or_else(|| self.pairwise()?.findings.about_tokens())
     }

@@ -16,6 +16,7 @@ use crate::report::view::AgentView;
 use crate::report::{PodCounts, RolloutOutcome, StepState, StepView};
 use crate::rollout::PhaseName;
 use crate::rollout::state::cases::{FailedCase, StableResult};
+use crate::rollout::state::confirmation::Confirmation;
 use crate::ui::page::diff::{DiffPiece, diff_pieces, part_label};
 use crate::ui::page::links::{TextPiece, agent_path, message_pieces, rollout_path, subject_pieces};
 use crate::ui::page::plot::MetricPlot;
@@ -165,6 +166,12 @@ impl<'a> AgentPage<'a> {
     fn failed_cases(&self) -> Vec<&FailedCase> {
         let metrics = self.details.rollout.iter().flat_map(|rollout| &rollout.metrics);
         metrics.flat_map(|metric| metric.record.failed_cases()).collect()
+    }
+
+    /// The results of `confirm` in which a version has missed a case.
+    fn confirmations(&self) -> Vec<&Confirmation> {
+        let metrics = self.details.rollout.iter().flat_map(|rollout| &rollout.metrics);
+        metrics.filter_map(|metric| metric.record.confirmation()).filter(|found| !found.cases.is_empty()).collect()
     }
 
     /// The commit with which Serin has rolled the rollout back.

@@ -62,6 +62,8 @@ const PURE: &[&str] = &[
     "cli/init/quality_gate/manifests",
     "cli/init/repository",
     "measure/conversation/pair_sums",
+    "measure/conversation/confirm/case_record",
+    "measure/conversation/confirm/ledger",
     "measure/conversation/rounds",
     "measure/conversation/shared_answer",
     "web/hook",

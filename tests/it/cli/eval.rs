@@ -264,3 +264,56 @@ fn without_a_baseline_a_stream_needs_an_end_marker_only_if_another_case_has_one(
         assert!(printed.contains(text), "{printed}");
     }
 }
+
+/// Runs ten cases with `confirm`, of which the first is required and expects "5 days".
+fn eval_confirmed(extent: &str, candidate: &'static str, baseline: &'static str, format: &str) -> Output {
+    let case = |text: &str| json!({"required": text != "Ann", "turns": [{"message": text, "assert": [{"type": "contains", "value": text}]}]});
+    let tests = Value::from_iter(["5 days"].into_iter().chain(["Ann"; 9]).map(case));
+    let directory = tempfile::tempdir().unwrap();
+    let template = format!(
+        "apiVersion: omnia.altairalabs.ai/v1alpha1\nkind: RolloutAnalysis\nmetadata: {{name: smoke}}\n\
+         spec: {{metrics: [{{name: smoke, interval: 1m, {extent}, successCondition: 'result[0] >= 0.5', \
+         provider: {{conversation: {{confirm: true, tests: {tests}}}}}}}]}}"
+    );
+    fs::write(directory.path().join("smoke.yaml"), template).unwrap();
+    let (_new, new) = saying(candidate);
+    let (_old, old) = saying(baseline);
+    eval(&directory, &["smoke", "--url", &new, "--baseline-url", &old, "-o", format])
+}
+
+#[test]
+fn with_confirm_the_verdict_is_that_of_a_rollout() {
+    let good = "Ann: 5 days";
+    let compared = "verdict: {compareWithStable: {margin: 0.1}}";
+    let few_samples = "verdict: {compareWithStable: {margin: 0.1}, maxSamples: 20}";
+    for (extent, candidate, baseline, code, words) in [
+        ("count: 1", good, "Ann", 0, "smoke passes: 9 of 10 cases passed, 1 fixed"),
+        ("count: 1", "Ann", good, 1, "smoke is worse than stable: 9 of 10 cases passed, 1 broken"),
+        ("count: 1", "Ann", "Ann", 1, "(passed 0 of 7, stable 0 of 7); a rollout would wait for a person"),
+        ("count: 1", "Sorry", "Sorry", 4, "smoke has no result: too few cases can tell the versions apart"),
+        (compared, good, good, 0, "samples, mean 1 (stable 1), passed; 10 of 10 cases passed"),
+        (compared, "Ann", good, 1, "smoke is worse than stable: 9 of 10 cases passed, 1 broken"),
+        (few_samples, good, good, 1, "20 samples, mean 1 (stable 1), undecided"),
+    ] {
+        let output = eval_confirmed(extent, candidate, baseline, "text");
+        assert!(output.code == code && output.stdout.contains(words), "{}{}", output.stdout, output.stderr);
+        let junit = eval_confirmed(extent, candidate, baseline, "junit").stdout;
+        assert_eq!([junit.contains("<failure"), junit.contains("<error")], [code == 1, code == 4], "{junit}");
+    }
+    let report: Value = serde_json::from_str(&eval_confirmed("count: 1", "Ann", good, "json").stdout).unwrap();
+    let case = &report["metrics"][0]["cases"][0];
+    assert_eq!((&case["finding"], &case["tries"]["stable"]), (&json!("broken"), &json!({"passed": 7, "tries": 7})));
+}
+
+#[test]
+fn check_suggests_confirm_until_a_template_sets_it() {
+    let directory = manifests();
+    let suggests = || {
+        let output = serin_in(directory.path(), &["check", "--fail-on", "warning"]);
+        assert_eq!(output.code, 0, "{}{}", output.stdout, output.stderr);
+        (output.stdout + &output.stderr).contains("set `confirm: true`")
+    };
+    assert!(suggests());
+    edit(&directory, "templates.yaml", "          testsFrom:", "          confirm: false\n          testsFrom:");
+    assert!(!suggests());
+}

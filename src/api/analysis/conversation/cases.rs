@@ -48,7 +48,8 @@ const FILE_FIELDS: [&str; 19] = [
     "$schema",
 ];
 
-const TEST_FIELDS: [&str; 7] = ["description", "vars", "assert", "threshold", "options", "metadata", "required"];
+const TEST_FIELDS: [&str; 8] =
+    ["description", "vars", "assert", "threshold", "options", "metadata", "required", "confirm"];
 
 /// One conversation with a new session.
 #[derive(Clone, Debug, PartialEq)]
@@ -58,6 +59,8 @@ pub(crate) struct TestCase {
     pub(crate) turns: Vec<TestTurn>,
     /// Whether its failure fails the metric, whatever the other cases do.
     pub(crate) is_required: bool,
+    /// `confirm` of the case.
+    confirm: Option<bool>,
     /// The variable or metadata `kind`, by which losses are counted.
     pub(crate) kind: Option<String>,
     /// The warning if no turn has an assertion, at the first test of the case.
@@ -85,7 +88,15 @@ impl TestCase {
         let is_checked = query.is_pairwise()
             || self.turns.iter().flat_map(|turn| &turn.assertions).any(|assertion| assertion.weight > 0.0);
         let misplaced = self.turns.iter().find_map(|turn| turn.misplaced.clone());
+        if self.confirm == Some(true) && !query.confirms() {
+            let why = "`confirm: true` has no effect on a single case".to_owned();
+            return Some(self.remark(why).hint("set it in `conversation`"));
+        }
         misplaced.or_else(|| (!is_checked).then(|| self.unchecked.clone()))
+    }
+
+    pub(crate) fn may_repeat(&self) -> bool {
+        self.confirm != Some(false)
     }
 
     /// A warning at the first test of the case.
@@ -255,7 +266,7 @@ impl<'a> CaseReader<'a> {
     }
 
     fn with_turns(&mut self, test: &TestField<'a>) -> Result<(), TestsError> {
-        test.only(&["description", "turns", "metadata", "required"])?;
+        test.only(&["description", "turns", "metadata", "required", "confirm"])?;
         let (list, literal) = (test.get("turns")?, TestVariables::default());
         let fields = list.items()?;
         if !(1..=MAX_TURNS).contains(&fields.len()) {
@@ -287,7 +298,8 @@ impl<'a> CaseReader<'a> {
                 }
                 let turn = self.turn(test, message(self.prompts.get(index), test, &variables)?, &variables)?;
                 let key = if id.is_set() { Some((id.text()?, index)) } else { None };
-                let is_required = self.is_required(test)?;
+                let is_required = self.flag(test, "required")? == Some(true);
+                let confirm = self.flag(test, "confirm")?;
                 match key.as_ref().and_then(|key| self.conversations.get(key)).map(|at| &mut self.cases[*at]) {
                     Some(case) if case.turns.len() == MAX_TURNS => {
                         return Err(id.error(format!("a conversation can have at most {MAX_TURNS} turns")));
@@ -295,6 +307,8 @@ impl<'a> CaseReader<'a> {
                     Some(case) => {
                         case.turns.push(turn);
                         case.is_required |= is_required;
+                        // `false` in any turn applies to the case.
+                        case.confirm = case.confirm.into_iter().chain(confirm).min();
                     }
                     None => {
                         self.add_case(test, &variables.chosen, vec![turn])?;
@@ -359,8 +373,9 @@ impl<'a> CaseReader<'a> {
         })
     }
 
-    fn is_required(&self, test: &TestField<'a>) -> Result<bool, TestsError> {
-        Some(test.get("required")?).filter(TestField::is_set).map_or_else(|| self.default.get("required"), Ok)?.flag()
+    /// A boolean field of a `test`, or else of `defaultTest`.
+    fn flag(&self, test: &TestField<'a>, name: &str) -> Result<Option<bool>, TestsError> {
+        [test.get(name)?, self.default.get(name)?].iter().find(|field| field.is_set()).map(TestField::flag).transpose()
     }
 
     /// `chosen` tells the case from the others of its test.
@@ -378,7 +393,8 @@ impl<'a> CaseReader<'a> {
         let unchecked = test.error("the case has no assertion that counts, so each answer passes").hint("add `assert`");
         let kind = ["vars", "metadata"].iter().find_map(|field| test.value[field]["kind"].as_str());
         let kind = kind.map(|kind| shorten(&one_line(kind), MAX_QUOTED)).filter(|kind| !kind.is_empty());
-        self.cases.push(TestCase { name, turns, kind, is_required: self.is_required(test)?, unchecked });
+        let is_required = self.flag(test, "required")? == Some(true);
+        self.cases.push(TestCase { name, turns, kind, is_required, confirm: self.flag(test, "confirm")?, unchecked });
         Ok(())
     }
 }

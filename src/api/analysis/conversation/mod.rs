@@ -74,6 +74,7 @@ pub struct ConversationQuery {
     pub(crate) judge: Option<String>,
     /// `None`: the judge does not compare the versions.
     pub(crate) pairwise: Option<PairwiseSettings>,
+    pub(crate) confirm: Option<bool>,
     /// The name of the Secret with the credential for the agent.
     pub(crate) secret: Option<String>,
     pub(crate) login: Option<Box<LoginRequest>>,
@@ -105,6 +106,11 @@ impl ConversationQuery {
         let mut reader = SpecReader::default();
         let query = reader.conversation("conversation", fields);
         reader.finish(query).map_err(|invalid| invalid.errors[0].to_string())?.ok_or_else(String::new)
+    }
+
+    /// Whether each case runs on both versions, and is repeated after a miss.
+    pub(crate) fn confirms(&self) -> bool {
+        self.confirm == Some(true)
     }
 
     pub(crate) fn is_pairwise(&self) -> bool {
@@ -209,6 +215,7 @@ impl SpecReader {
             judge: non_null(value, "/judge").map(|_| self.name(path, value, "/judge/providerRef/name")),
             secret: non_null(value, "/secretRef").map(|_| self.name(path, value, "/secretRef/name")),
             login: self.login(path, value).map(Box::new),
+            confirm: value["confirm"].as_bool(),
             protocol,
             path: url_path,
             model: text(value, "/model"),

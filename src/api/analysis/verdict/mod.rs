@@ -29,6 +29,10 @@ const DEFAULT_MAX_SAMPLES: u32 = 300;
 /// Each sample of a `conversation` costs money.
 const MAX_CONVERSATIONS: u32 = 2000;
 
+/// How many cases Serin draws between two looks at the samples. More would go on long after the
+/// verdict is clear, and fewer would need many intervals.
+pub(crate) const DRAWS: u32 = 20;
+
 /// session-api lists no more sessions.
 const MAX_SESSIONS: u32 = 10_000;
 

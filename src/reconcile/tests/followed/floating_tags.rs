@@ -139,7 +139,8 @@ fn the_fixture_for_later_releases_has_the_records_about_images_stable_and_other_
     assert_eq!(stored["status"]["pods"]["stableCheck"]["finding"]["state"], "down");
     let mut states = vec![serde_saphyr::to_string(&stored).unwrap()];
     let of_tools = [super::tools::with_change_from_elsewhere(), super::tools::with_overtaken_commit()];
-    for test in of_tools.into_iter().chain(super::pins::with_each_record()) {
+    let confirmed = crate::reconcile::tests::conversations::with_confirmation();
+    for test in of_tools.into_iter().chain(super::pins::with_each_record()).chain([confirmed]) {
         let live = test.live(Kind::AGENT_ROLLOUT, "agent").unwrap();
         states.push(serde_saphyr::to_string(&json!({"kind": "AgentRollout", "status": live.at("/status")})).unwrap());
     }

@@ -275,6 +275,13 @@ pub(crate) fn has_ended(pod: &Object) -> bool {
     matches!(pod.text("/status/phase"), Some("Failed" | "Succeeded"))
 }
 
+/// Whether the cluster has stopped a pod or lost its node, through no fault of its version.
+pub(crate) fn is_disrupted(pod: &Object) -> bool {
+    let is_target = pod.condition("DisruptionTarget").is_some_and(|target| target["status"] == "True");
+    let is_unreachable = is_unready(pod) && unready_containers(pod).next().is_none();
+    exceeded_limit(pod).is_none() && (pod.is_terminating() || has_ended(pod) || is_target || is_unreachable)
+}
+
 /// Whether a container cannot start, or keeps crashing.
 pub(crate) fn has_broken_container(pod: &Object) -> bool {
     unready_containers(pod).any(|container| match container["state"]["waiting"]["reason"].as_str() {

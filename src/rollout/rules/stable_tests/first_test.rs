@@ -91,11 +91,14 @@ fn judge(metric: &Metric, measurement: &Measurement, earlier_attempts: u32) -> F
         Ok(measured) => measured.value,
         Err(why) => return FirstTestResult::NotRun(shown(why)),
     };
+    let details = &measurement.details;
     let failure = |cases: &TestedCases| {
+        if let Some(confirmation) = details.cases.as_ref().and_then(|all| all.confirmation.as_ref()) {
+            return FirstTestResult::Failed(shown(&confirmation.to_string()));
+        }
         let first = cases.failed.first().map(|case| format!(", {case}")).unwrap_or_default();
         FirstTestResult::Failed(shown(&format!("{cases}{first}")))
     };
-    let details = &measurement.details;
     if let Some(required) = details.required.as_ref().filter(|cases| cases.passed < cases.total) {
         return failure(required);
     }

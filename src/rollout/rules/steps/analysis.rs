@@ -5,7 +5,8 @@
 //! run begins from zero. A metric with `dryRun` fails no run, and its errors hold none.
 //!
 //! A metric with a `verdict` is measured until its samples decide. No run follows its failure, or
-//! that of `pairwise`: repeating a test until it passes would let any candidate through.
+//! that of `confirm` or `pairwise`: repeating a test until it passes would let any candidate
+//! through.
 
 use jiff::{SignedDuration, Timestamp};
 
@@ -224,8 +225,9 @@ impl Pass<'_> {
         let start = after(self.agent.now, metric.interval.max(MIN_INTERVAL));
         let is_repeated = earlier.is_some_and(|index| index + 1 == self.analysis.failures.len());
         let is_first_pass = self.analysis.metrics.iter().all(|metric| metric.taken() <= 1);
-        let is_shown =
-            metric.verdict.is_some() || self.analysis.records(metric).is_some_and(MetricRecords::has_lost_pairwise);
+        let is_shown = metric.verdict.is_some()
+            || metric.query.conversation().is_some_and(|query| query.confirms())
+            || self.analysis.records(metric).is_some_and(MetricRecords::has_lost_pairwise);
         let is_last = is_shown || is_repeated && (is_first_pass || metric.query.conversation().is_some());
         self.analysis.stopped_generation = is_last.then(|| self.agent.world.agent.generation());
         self.analysis.end_failed_run(earlier, message, start, self.number);

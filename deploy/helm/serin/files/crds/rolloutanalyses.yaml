@@ -180,6 +180,9 @@ spec:
                                   required: [turns]
                                   properties:
                                     description: { type: string, description: The name of the test case. Defaults to its first message. }
+                                    confirm: # not in Omnia
+                                      type: boolean
+                                      description: If false, a metric with `confirm` never repeats this case. If the case is also required, one miss fails the metric.
                                     required: # not in Omnia
                                       description: If true, the metric fails when this case fails, regardless of the pass rate.
                                       type: boolean
@@ -315,6 +318,9 @@ spec:
                                   tenant: { type: string, description: The tenant that the interface in the agent card declares. } # not in Omnia
                               path: { type: string, description: "The URL path. Defaults to /ws for websocket, /functions/<agent> for rest, /v1/chat/completions for openai, and / for other protocols." }
                               model: { type: string, description: The value of the model field in openai requests. Defaults to the agent's name. }
+                              confirm: # not in Omnia
+                                type: boolean
+                                description: If true, each case runs on both versions, and is repeated if either misses it. One case that only the candidate keeps failing then fails the metric. Flaky cases, and cases that fail on both versions, do not.
                               concurrency: { type: integer, format: int32, minimum: 1, maximum: 16, description: The number of conversations to run concurrently. Defaults to 4. }
                               timeout: { type: string, maxLength: 64, description: "The timeout for one conversation, at most 10m. Defaults to 2m." }
             status:

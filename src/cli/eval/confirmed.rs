@@ -1,0 +1,130 @@
+//! Runs a metric with `confirm`. The tries and the verdict come from the code of a rollout.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use indicatif::ProgressBar;
+use parking_lot::Mutex;
+use tokio::time::sleep;
+
+use super::pairwise::PairwiseReport;
+use super::report::{CaseReport, MetricReport};
+use super::suite::{run_id, show_progress, warn};
+use super::template::MetricTests;
+use crate::api::analysis::Metric;
+use crate::cli::output::print_note;
+use crate::clock::{Clock as _, SystemClock};
+use crate::ids::RolloutId;
+use crate::measure::conversation::{
+    AgentEndpoint, CaseObserver, CaseResult, CaseRunner, ConfirmedRun, Respondent, ServerWait, WatchedVersion,
+};
+use crate::measure::source::into_attempt;
+use crate::measure::{FailedAnswers, FinishedConversations, Observation};
+use crate::rollout::input::measurement::{Measurement, MeasurementTarget};
+
+/// How many seconds an agent that has crashed gets to listen again.
+const RESTART_SECONDS: u32 = 20;
+
+pub(super) struct ConfirmedEval<'a> {
+    pub(super) runner: CaseRunner<'a>,
+    pub(super) candidate: &'a AgentEndpoint,
+    pub(super) baseline: Option<&'a AgentEndpoint>,
+    pub(super) tests: &'a MetricTests,
+    pub(super) progress: &'a ProgressBar,
+}
+
+/// A case that has run.
+struct ShownCase {
+    report: CaseReport,
+    is_repeated: bool,
+}
+
+impl ConfirmedEval<'_> {
+    pub(super) async fn run(&self) -> MetricReport {
+        let mut metric = self.tests.metric.clone();
+        if self.baseline.is_none() && metric.comparison().is_some() {
+            metric.verdict = None;
+        }
+        let finished = FinishedConversations::default();
+        let shown = Mutex::new(BTreeMap::new());
+        let observer = |number, result, is_shown| self.observe(&mut shown.lock(), number, result, is_shown);
+        let observed = self.measure(&metric, &finished, &observer).await;
+        for warning in observed.iter().flat_map(|observed| &observed.measured.warnings) {
+            warn(self.progress, warning);
+        }
+        let shown = shown.into_inner();
+        self.progress.inc((self.tests.cases.len() - shown.len()) as u64);
+
+        let tries = finished.tries.lock();
+        let cases = shown.into_iter().map(|(number, case)| case.report.confirmed_as(tries.case(number))).collect();
+        let (result, details) = into_attempt(observed.map_err(Into::into));
+        let task = details.pairwise.as_ref().and(self.runner.pairwise());
+        let pairwise = task.map(|task| PairwiseReport::new(task, &tries.pairs(), None));
+        let target = MeasurementTarget { rollout: RolloutId::new("eval"), metric: metric.name.clone(), run: None };
+        let measurement = Measurement { target, at: SystemClock.now(), result, details };
+        MetricReport::new(&metric, cases, pairwise).judged_as_in_rollout(&metric, &measurement)
+    }
+
+    /// Tries again only while a server restarts. A person retries after any other error.
+    async fn measure(
+        &self,
+        metric: &Metric,
+        finished: &FinishedConversations,
+        observer: CaseObserver<'_>,
+    ) -> Result<Observation, String> {
+        let id = run_id();
+        let listeners = &finished.log.listeners;
+        let mut waited = 0;
+        loop {
+            let wait = if waited < RESTART_SECONDS { ServerWait::ForAll } else { ServerWait::Ended };
+            let candidate = WatchedVersion::new(self.candidate, listeners, wait);
+            let baseline = self.baseline.map(|baseline| WatchedVersion::new(baseline, listeners, ServerWait::ForAll));
+            let stable = baseline.as_ref().map(|baseline| baseline as &dyn Respondent);
+            let run = ConfirmedRun {
+                runner: CaseRunner { candidate: &candidate, stable, ..self.runner },
+                cases: &self.tests.cases,
+                id: &id,
+                seed: &metric.name,
+                concurrency: self.tests.query.concurrency as usize,
+                verdict: metric.verdict.as_ref(),
+                is_stable_optional: false,
+                answers: FailedAnswers::Quoted,
+                places: None,
+                finished,
+                observer: Some(observer),
+            };
+            let observed = run.measure().await;
+            let is_lost = candidate.has_lost_answer() || baseline.as_ref().is_some_and(WatchedVersion::has_lost_answer);
+            if !is_lost || !listeners.has_crash() || waited == RESTART_SECONDS {
+                return observed.map_err(|error| error.to_string());
+            }
+            if waited == 0 {
+                warn(
+                    self.progress,
+                    &format!("a server has stopped listening; waiting up to {RESTART_SECONDS}s for it"),
+                );
+            }
+            sleep(Duration::from_secs(1)).await;
+            waited += 1;
+        }
+    }
+
+    fn observe(&self, shown: &mut BTreeMap<usize, ShownCase>, number: usize, result: CaseResult, is_shown: bool) {
+        let case = &self.tests.cases[number];
+        let mut report = CaseReport::new(case, Ok(result));
+        let Some(known) = shown.get_mut(&number) else {
+            show_progress(self.progress, &report);
+            shown.insert(number, ShownCase { report, is_repeated: false });
+            return;
+        };
+        if !known.is_repeated {
+            self.progress.suspend(|| print_note(&format!("repeating: {}", case.name)));
+            known.is_repeated = true;
+        }
+        if is_shown {
+            // The judge compares only the first try.
+            report.pairwise = known.report.pairwise.take();
+            known.report = report;
+        }
+    }
+}

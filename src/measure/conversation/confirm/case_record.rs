@@ -1,0 +1,164 @@
+//! The tries of one case, and what they show. Pure.
+
+use crate::api::analysis::confirm::{CaseFinding, CaseTries};
+use crate::api::analysis::conversation::TestCase;
+use crate::measure::conversation::CaseAttempt;
+use crate::measure::conversation::throttling::{LastResponse, RequestCounts};
+use crate::rollout::state::cases::{FailedCase, StableResult};
+use crate::rollout::state::confirmation::ConfirmedCase;
+use crate::text::without_controls;
+
+/// What one version has made of one try.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum TryResult {
+    Passed,
+    /// An answer has missed an assertion.
+    Wrong,
+    /// A 5xx status, or an empty answer.
+    ServerError,
+    /// A 4xx status, which the test can have caused.
+    Denied,
+    /// A timeout, a broken response or a rate limit.
+    Interrupted,
+}
+
+impl TryResult {
+    /// `attempt` is `None` after an error.
+    pub(super) fn of(attempt: Option<&CaseAttempt>, counts: RequestCounts) -> Self {
+        match (attempt, counts.last_response) {
+            (Some(attempt), _) if attempt.failure.is_none() => Self::Passed,
+            (Some(attempt), _) if attempt.is_answered() => Self::Wrong,
+            (Some(attempt), _) if !attempt.answers.is_empty() => Self::ServerError,
+            (_, LastResponse::ServerError) => Self::ServerError,
+            (_, LastResponse::ClientError) => Self::Denied,
+            (_, LastResponse::RateLimit | LastResponse::Other) => Self::Interrupted,
+        }
+    }
+
+    pub(super) fn is_pass(self) -> bool {
+        self == Self::Passed
+    }
+
+    pub(super) fn is_answer(self) -> bool {
+        matches!(self, Self::Passed | Self::Wrong)
+    }
+}
+
+#[derive(Clone, Copy)]
+pub(super) struct CaseTry {
+    pub(super) candidate: TryResult,
+    /// `None`: stable was not asked.
+    pub(super) stable: Option<TryResult>,
+}
+
+impl CaseTry {
+    pub(super) fn has_pass(self) -> bool {
+        self.candidate.is_pass() || self.stable.is_some_and(TryResult::is_pass)
+    }
+
+    /// Whether an outage or a wrong credential would give the same result. Without stable, a server
+    /// error is the version's own.
+    pub(super) fn is_silent(self) -> bool {
+        let is_explained = self.stable.map_or(self.candidate == TryResult::ServerError, TryResult::is_answer);
+        !self.candidate.is_answer() && !is_explained
+    }
+}
+
+pub(super) struct CaseRecord {
+    name: String,
+    pub(super) is_required: bool,
+    pub(super) may_repeat: bool,
+    /// At least one, the oldest first.
+    pub(super) tries: Vec<CaseTry>,
+    /// The most telling miss of the candidate.
+    pub(super) failed: Option<FailedCase>,
+}
+
+impl CaseRecord {
+    pub(super) fn new(case: &TestCase) -> Self {
+        let name = without_controls(&case.name);
+        Self { name, is_required: case.is_required, may_repeat: case.may_repeat(), tries: Vec::new(), failed: None }
+    }
+
+    /// Adds a try. Returns whether it tells more than the earlier ones: a wrong answer tells more
+    /// than an error, and most beside a pass of stable.
+    pub(super) fn add(&mut self, tried: CaseTry, failed: Option<FailedCase>) -> bool {
+        let rank =
+            |tried: &CaseTry| (!tried.candidate.is_pass()).then(|| (tried.candidate.is_answer(), tried.has_pass()));
+        let tells_more = self.tries.iter().all(|earlier| rank(earlier) < rank(&tried));
+        if tells_more {
+            self.failed = failed;
+        }
+        self.tries.push(tried);
+        tells_more
+    }
+
+    pub(super) fn counts(&self) -> CaseTries {
+        let mut counts = CaseTries::default();
+        for tried in &self.tries {
+            counts.candidate.add(tried.candidate.is_pass());
+            if let Some(stable) = tried.stable {
+                counts.stable.add(stable.is_pass());
+            }
+        }
+        counts
+    }
+
+    /// How many of the last tries were silent.
+    pub(super) fn silent_tries(&self) -> usize {
+        self.tries.iter().rev().take_while(|tried| tried.is_silent()).count()
+    }
+
+    pub(super) fn is_silent(&self) -> bool {
+        self.silent_tries() == self.tries.len()
+    }
+
+    /// What the tries show beside stable, in a metric with so many `cases`.
+    pub(super) fn finding(&self, cases: usize) -> CaseFinding {
+        let counts = self.counts();
+        let has_passed = counts.candidate.missed() == 0;
+        if !self.may_repeat {
+            let is_own_miss = counts.stable.passed > 0 || self.is_required && !self.is_silent();
+            return match (has_passed, is_own_miss) {
+                (true, _) => CaseFinding::Passed,
+                (false, true) => CaseFinding::Failed,
+                (false, false) => CaseFinding::FailingOnBoth,
+            };
+        }
+        // The case may crash or block stable, which serves users. So it gets only the repeats that
+        // could still show a regression.
+        if self.tries.iter().all(|tried| tried.stable == Some(TryResult::Interrupted)) {
+            match counts.candidate.passed {
+                _ if has_passed => return CaseFinding::Passed,
+                0 if self.tries.len() > 1 => return CaseFinding::FailingOnBoth,
+                0 => {}
+                _ => return CaseFinding::Flaky,
+            }
+        }
+        counts.finding(cases)
+    }
+
+    /// What the tries show without stable.
+    pub(super) fn finding_alone(&self, cases: usize) -> CaseFinding {
+        match self.counts().finding_alone(cases) {
+            CaseFinding::Undecided if !self.may_repeat => CaseFinding::Failed,
+            finding => finding,
+        }
+    }
+
+    pub(super) fn to_confirmed(&self, finding: CaseFinding) -> ConfirmedCase {
+        let failure = self.failed.as_ref().map(|failed| failed.assertion.clone());
+        ConfirmedCase { name: self.name.clone(), finding, required: self.is_required, tries: self.counts(), failure }
+    }
+
+    /// The quoted miss, with the result of all tries of stable.
+    pub(super) fn to_failed(&self, finding: CaseFinding) -> Option<FailedCase> {
+        let failed = self.failed.clone()?;
+        match finding {
+            CaseFinding::Broken => Some(FailedCase { stable: StableResult::Passed, ..failed }),
+            CaseFinding::FailingOnBoth => Some(FailedCase { stable: StableResult::Failed, ..failed }),
+            CaseFinding::Failed | CaseFinding::Undecided => Some(failed),
+            CaseFinding::Flaky | CaseFinding::Fixed | CaseFinding::Passed => None,
+        }
+    }
+}

@@ -1,0 +1,335 @@
+//! The tries of one measurement: which cases run next, and what they add up to. Pure.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::ConfirmError;
+use super::case_record::{CaseRecord, CaseTry, TryResult};
+use crate::api::analysis::confirm::{CaseFinding, ExcessKind, ExcessMisses, PairedTries};
+use crate::api::analysis::conversation::TestCase;
+use crate::api::analysis::verdict::Samples;
+use crate::api::analysis::verdict::comparison::PairCounts;
+use crate::ids::MetricValue;
+use crate::measure::Observation;
+use crate::measure::conversation::batch::MAX_WARNINGS;
+use crate::measure::conversation::runner::failure_name;
+use crate::measure::conversation::unclear_text::EMPTY_ANSWER;
+use crate::measure::conversation::{
+    CASES_PER_REFUSAL, CaseResult, FailedAnswers, JudgedPair, MISSES_IF_DOWN, MissingEvidence,
+};
+use crate::rollout::input::measurement::{MeasuredDetails, MeasuredValue};
+use crate::rollout::state::cases::TestedCases;
+use crate::rollout::state::confirmation::{Confirmation, ConfirmedCase};
+use crate::rollout::state::measurements::MAX_FAILED_CASES;
+use crate::text::{counted, inert};
+
+/// So many cases, or tries in a row, can lack the answers of both versions by chance.
+const MAX_SILENT: usize = 3;
+
+/// What the attempts at one measurement share. The keys are the numbers of the cases.
+#[derive(Default)]
+pub(crate) struct TryLedger {
+    total: usize,
+    stable: StableRole,
+    records: BTreeMap<usize, CaseRecord>,
+    /// The comparisons of first tries. A case that cannot be graded has one, but no record.
+    judged: BTreeMap<usize, JudgedPair>,
+    /// How often each case has run, including discarded tries.
+    serials: BTreeMap<usize, u32>,
+    /// Cases that the next attempt starts again.
+    outdated: BTreeSet<usize>,
+    /// Cases that fail on both versions, and get one more try. They start again if either passes.
+    doubted: BTreeSet<usize>,
+    warnings: BTreeSet<String>,
+    last_error_of_stable: Option<String>,
+    /// The samples of a `verdict`, by the number of the draw.
+    pub(super) samples: BTreeMap<usize, PairCounts>,
+}
+
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+enum StableRole {
+    #[default]
+    Compared,
+    /// It has answered nothing, so this attempt no longer asks it.
+    Down,
+    Missing,
+}
+
+impl TryLedger {
+    pub(super) fn begin_attempt(&mut self, total: usize, has_stable: bool) {
+        self.total = total;
+        self.stable = if has_stable { StableRole::Compared } else { StableRole::Missing };
+        for number in std::mem::take(&mut self.outdated) {
+            if self.records.get(&number).is_none_or(|record| record.may_repeat) {
+                self.records.remove(&number);
+                self.judged.remove(&number);
+            }
+        }
+    }
+
+    pub(super) fn is_compared(&self) -> bool {
+        self.stable == StableRole::Compared
+    }
+
+    pub(super) fn serial(&self, number: usize) -> u32 {
+        self.serials.get(&number).copied().unwrap_or(0)
+    }
+
+    pub(super) fn has_tried(&self, number: usize) -> bool {
+        self.records.contains_key(&number) || self.judged.contains_key(&number)
+    }
+
+    pub(super) fn untried(&self) -> Vec<usize> {
+        (0..self.total).filter(|number| !self.has_tried(*number) || self.doubted.contains(number)).collect()
+    }
+
+    pub(crate) fn pairs(&self) -> Vec<JudgedPair> {
+        self.judged.values().cloned().collect()
+    }
+
+    /// `None`: the case has no try.
+    pub(crate) fn case(&self, number: usize) -> Option<ConfirmedCase> {
+        self.records.get(&number).map(|record| record.to_confirmed(self.finding(record)))
+    }
+
+    /// Adds a `result`, which was not graded if `tried` is `None`. See [`CaseRecord::add`].
+    pub(super) fn add(
+        &mut self,
+        number: usize,
+        case: &TestCase,
+        tried: Option<CaseTry>,
+        result: &CaseResult,
+        answers: FailedAnswers,
+    ) -> bool {
+        *self.serials.entry(number).or_default() += 1;
+        self.judged.extend(result.judged.clone().map(|pair| (number, pair)));
+        self.warnings.extend(result.warnings.iter().cloned());
+        let Some(tried) = tried else { return true };
+        if let Some((Err(why), _)) = result.stable.as_ref().zip(tried.stable) {
+            self.last_error_of_stable = Some(failure_name(why));
+        }
+        if self.doubted.remove(&number) {
+            if !tried.has_pass() && self.records.contains_key(&number) {
+                return false;
+            }
+            self.records.remove(&number);
+        }
+        let record = self.records.entry(number).or_insert_with(|| CaseRecord::new(case));
+        let is_shown = record.add(tried, result.failed_case(case, answers));
+        if self.has_only_candidate_answered() && self.all_tries().count() >= MISSES_IF_DOWN {
+            self.stable = StableRole::Down;
+        }
+        is_shown
+    }
+
+    /// Checks after a try of the case `number` that the versions still answer. In an outage, each
+    /// remaining case would fail on both, and hide a broken one.
+    pub(super) fn check_outage(&mut self, number: usize) -> Result<(), String> {
+        let Some(record) = self.records.get_mut(&number) else { return Ok(()) };
+        let silent_tries = record.silent_tries();
+        if silent_tries == 0 {
+            return Ok(());
+        }
+        let why = match self.stable {
+            StableRole::Compared => {
+                format!("neither version answers: {}", stable_error(self.last_error_of_stable.as_deref()))
+            }
+            StableRole::Down | StableRole::Missing => {
+                record.failed.as_ref().map(|failed| failed.assertion.clone()).unwrap_or_default()
+            }
+        };
+        if self.stable == StableRole::Compared && !record.is_silent() && silent_tries > MAX_SILENT {
+            record.tries.truncate(record.tries.len() - silent_tries);
+            return Err(why);
+        }
+        let silent = self.numbers_where(CaseRecord::is_silent);
+        let is_total =
+            silent.len() == self.records.len() && self.all_tries().count() >= MISSES_IF_DOWN.min(2 * self.total);
+        if is_total || silent.len() > MAX_SILENT.max(self.total / CASES_PER_REFUSAL) {
+            self.outdated.extend(silent);
+            return Err(why);
+        }
+        Ok(())
+    }
+
+    /// Up to `width` cases that get one more try, those that are most likely broken first.
+    /// `has_lost` says that `pairwise` already fails the candidate.
+    pub(super) fn next_repeats(&mut self, width: usize, has_lost: bool) -> Vec<usize> {
+        // Stable's misses excuse nothing if it answers nothing.
+        if self.has_only_candidate_answered() && !self.numbers_with(CaseFinding::FailingOnBoth).is_empty() {
+            self.stable = StableRole::Down;
+        }
+        if self.records.values().any(|record| self.is_decisive(record)) || self.lacks_evidence() {
+            return Vec::new();
+        }
+        let mut open = Vec::from_iter(self.numbers_with(CaseFinding::Undecided));
+        // If the candidate fails anyway, one group of cases is enough to name a broken one.
+        if (has_lost || self.excess().is_some()) && self.records.values().any(|record| record.tries.len() > 1) {
+            open.retain(|number| self.records[number].tries.len() > 1);
+        }
+        open.sort_by_cached_key(|number| {
+            let record = &self.records[number];
+            let counts = record.counts();
+            (counts.candidate.passed.min(1), Reverse(counts.stable.passed), !record.is_required)
+        });
+        open.truncate(width);
+        open
+    }
+
+    /// The cases that a `verdict` may draw.
+    pub(super) fn drawable(&self) -> BTreeSet<usize> {
+        self.numbers_where(|record| record.may_repeat && self.finding(record) != CaseFinding::FailingOnBoth)
+    }
+
+    /// `throttling` is set if the candidate is throttled more than stable.
+    pub(super) fn confirmation(&self, throttling: Option<ExcessMisses>) -> Confirmation {
+        // The repeats of a broken case are no second finding.
+        let excess =
+            if self.numbers_with(CaseFinding::Broken).is_empty() { self.excess().or(throttling) } else { None };
+        Confirmation::new(self.records.keys().filter_map(|number| self.case(*number)).collect(), excess)
+    }
+
+    /// Whether only stable could show that the candidate's failures are new, and it is down.
+    pub(super) fn needs_stable(&self, is_stable_optional: bool) -> bool {
+        let is_strict = |record: &CaseRecord| !record.may_repeat && self.is_decisive(record);
+        self.stable == StableRole::Down
+            && !is_stable_optional
+            && !self.numbers_with(CaseFinding::Failed).is_empty()
+            && !self.records.values().any(is_strict)
+    }
+
+    /// Checks that enough cases could have shown a regression, and prepares the next attempt.
+    pub(super) fn check_evidence(&mut self, is_stable_optional: bool) -> Result<(), ConfirmError> {
+        let first_of = |ledger: &Self, numbers: &BTreeSet<usize>| {
+            numbers.first().and_then(|number| ledger.case(*number)).map(|case| case.to_string()).unwrap_or_default()
+        };
+        if self.needs_stable(is_stable_optional) {
+            self.outdated = self.numbers_with(CaseFinding::Failed);
+            let why = stable_error(self.last_error_of_stable.as_deref());
+            let case = first_of(self, &self.outdated);
+            return Err(ConfirmError::StableDown(format!("stable gives no answer to compare with ({why}); {case}")));
+        }
+        if !self.lacks_evidence() {
+            return Ok(());
+        }
+        let failing = self.numbers_with(CaseFinding::FailingOnBoth);
+        self.doubted = failing.iter().copied().filter(|number| self.records[number].may_repeat).collect();
+        Err(ConfirmError::Other(format!(
+            "too few cases can tell the versions apart, because both fail {} of {}; correct the tests, or wait for \
+             the agent's model to recover; {}",
+            failing.len(),
+            counted(self.records.len(), "case"),
+            first_of(self, &failing)
+        )))
+    }
+
+    /// The error of a comparison without evidence. Prepares the next attempt.
+    pub(super) fn lack_pairs(&mut self, missing: &MissingEvidence) -> ConfirmError {
+        self.outdated.extend(self.judged.iter().filter(|(_, pair)| missing.outdates(pair)).map(|(number, _)| number));
+        match missing {
+            MissingEvidence::StableDown { .. } => ConfirmError::StableDown(missing.to_string()),
+            _ => ConfirmError::Other(missing.to_string()),
+        }
+    }
+
+    /// The value is the share of cases that do not count against the candidate. The first tries
+    /// stand in for the samples of a `verdict`, which a failed candidate does not get.
+    pub(super) fn observation(&self, confirmation: Confirmation) -> Result<Observation, String> {
+        let mut findings = Vec::from_iter(self.records.values().map(|record| (self.finding(record), record)));
+        findings.sort_by_key(|(finding, record)| (*finding, !record.is_required));
+        let mut cases = TestedCases { confirmation: Some(Box::new(confirmation)), ..TestedCases::default() };
+        let mut required = TestedCases::default();
+        let mut first_tries = PairCounts::default();
+        let mut failures = 0;
+        for (finding, record) in findings {
+            cases.total += 1;
+            cases.passed += u32::from(finding.is_pass());
+            cases.failed.extend(record.to_failed(finding));
+            failures += u32::from(finding.is_failure());
+            if record.is_required && (finding.is_pass() || finding.is_failure()) {
+                required.total += 1;
+                required.passed += u32::from(finding.is_pass());
+            }
+            let CaseTry { candidate, stable } = record.tries[0];
+            first_tries =
+                first_tries.and(PairCounts::of_case([candidate.is_pass(), stable.is_some_and(TryResult::is_pass)]));
+        }
+        cases.failed.truncate(MAX_FAILED_CASES);
+        let total = f64::from(cases.total);
+        let value = MetricValue::new(f64::from(cases.total - failures) / total).ok_or("no case can be graded")?;
+        let details = MeasuredDetails {
+            samples: Samples::of_share(f64::from(first_tries.candidate) / total, total),
+            pairs: Some(first_tries),
+            cases: Some(cases),
+            required: (required.total > 0).then_some(required),
+            ..MeasuredDetails::default()
+        };
+        Ok(Observation { measured: MeasuredValue { value, warnings: self.warnings() }, details })
+    }
+
+    fn warnings(&self) -> Vec<String> {
+        let why = stable_error(self.last_error_of_stable.as_deref());
+        let is_down = self.stable == StableRole::Down || self.has_only_candidate_answered();
+        let of_stable = is_down.then(|| format!("stable has answered no case: {why}"));
+        of_stable.iter().chain(&self.warnings).take(MAX_WARNINGS).map(|warning| inert(warning)).collect()
+    }
+
+    fn finding(&self, record: &CaseRecord) -> CaseFinding {
+        if self.is_compared() { record.finding(self.total) } else { record.finding_alone(self.total) }
+    }
+
+    /// Whether this case alone fails the metric.
+    fn is_decisive(&self, record: &CaseRecord) -> bool {
+        let finding = self.finding(record);
+        finding == CaseFinding::Broken || finding == CaseFinding::Failed && record.is_required
+    }
+
+    /// Whether most cases fail on both versions. If all of these are required and have answers, a
+    /// person decides about them instead.
+    fn lacks_evidence(&self) -> bool {
+        let failing = self.numbers_with(CaseFinding::FailingOnBoth);
+        let is_for_person = |number: &usize| self.records[number].is_required && !self.records[number].is_silent();
+        2 * failing.len() > self.records.len() && !failing.iter().all(is_for_person)
+    }
+
+    /// Whether the candidate fails a little everywhere.
+    fn excess(&self) -> Option<ExcessMisses> {
+        let mut answers = PairedTries::default();
+        let mut first = PairedTries::default();
+        let mut all = PairedTries::default();
+        for (index, tried) in self.records.values().flat_map(|record| record.tries.iter().enumerate()) {
+            let Some(stable) = tried.stable else { continue };
+            answers.add(tried.candidate.is_answer(), stable.is_answer());
+            all.add(tried.candidate.is_pass(), stable.is_pass());
+            if index == 0 {
+                first.add(tried.candidate.is_pass(), stable.is_pass());
+            }
+        }
+        answers
+            .excess(ExcessKind::Answers)
+            .or_else(|| first.excess(ExcessKind::FirstTries))
+            .or_else(|| all.excess(ExcessKind::AllTries))
+    }
+
+    fn has_only_candidate_answered(&self) -> bool {
+        self.is_compared()
+            && !self.all_tries().any(|tried| tried.stable.is_some_and(TryResult::is_answer))
+            && self.all_tries().any(|tried| tried.candidate.is_answer())
+    }
+
+    fn all_tries(&self) -> impl Iterator<Item = &CaseTry> {
+        self.records.values().flat_map(|record| &record.tries)
+    }
+
+    fn numbers_with(&self, finding: CaseFinding) -> BTreeSet<usize> {
+        self.numbers_where(|record| self.finding(record) == finding)
+    }
+
+    fn numbers_where(&self, test: impl Fn(&CaseRecord) -> bool) -> BTreeSet<usize> {
+        self.records.iter().filter(|(_, record)| test(record)).map(|(number, _)| *number).collect()
+    }
+}
+
+fn stable_error(last: Option<&str>) -> &str {
+    last.unwrap_or(EMPTY_ANSWER)
+}

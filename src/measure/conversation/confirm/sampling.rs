@@ -1,0 +1,56 @@
+//! Draws the samples of a `verdict`. They all belong to one measurement, so that no later one
+//! has to confirm the cases again.
+
+use super::ConfirmedRun;
+use crate::api::VerdictRule;
+use crate::api::analysis::verdict::comparison::{ComparedSamples, PairCounts};
+use crate::api::analysis::verdict::{DRAWS, Samples};
+use crate::measure::conversation::batch::draw;
+use crate::measure::conversation::{CaseRunner, Comparison};
+use crate::rollout::input::measurement::MeasuredDetails;
+
+impl ConfirmedRun<'_> {
+    /// Draws cases until the `rule` decides, and writes the samples to `details`.
+    pub(super) async fn sample(&self, rule: &VerdictRule, details: &mut MeasuredDetails) -> Result<(), String> {
+        let drawable = Vec::from_iter(self.ledger().drawable());
+        if drawable.is_empty() {
+            return Err("`verdict` needs a case that may be repeated, and that a version passes".to_owned());
+        }
+        let comparison = match (self.runner.stable, &rule.comparison) {
+            (None, _) => Comparison::None,
+            (Some(_), None) => Comparison::OfFailures,
+            (Some(_), Some(_)) => Comparison::OfAll,
+        };
+        let mut count = 0;
+        loop {
+            count = (count + DRAWS).min(rule.max_samples);
+            let open = (0..count as usize).filter(|number| !self.ledger().samples.contains_key(number)).collect();
+            self.for_each(open, |number| self.draw_one(number, &drawable, comparison)).await?;
+            let pairs = self
+                .ledger()
+                .samples
+                .values()
+                .take(count as usize)
+                .copied()
+                .fold(PairCounts::default(), PairCounts::and);
+            details.pairs = Some(pairs);
+            details.samples = Samples::of_share(f64::from(pairs.candidate) / f64::from(count), count.into());
+            let evidence = match &rule.comparison {
+                Some(_) => rule.compare(&ComparedSamples::Paired(pairs), None),
+                None => details.samples.as_ref().and_then(|samples| rule.weigh(samples, None)),
+            };
+            if evidence.is_none_or(|evidence| !evidence.standing.is_open()) {
+                return Ok(());
+            }
+        }
+    }
+
+    async fn draw_one(&self, number: usize, drawable: &[usize], comparison: Comparison<'_>) -> Result<(), String> {
+        let case = &self.cases[*draw(drawable, &format!("{}-{number}", self.seed))];
+        let runner = CaseRunner { comparison, ..self.runner };
+        let result = runner.run(&format!("{}-sample-{number}", self.id), case, &self.finished.log).await;
+        let result = result.map_err(|why| format!("case {:?}: {why}", case.name))?;
+        self.ledger().samples.insert(number, PairCounts::of_case(result.passes()));
+        Ok(())
+    }
+}

@@ -1,0 +1,101 @@
+//! The result of test conversations with `confirm`.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use super::cases::MAX_NAMED;
+use crate::api::analysis::confirm::{CaseFinding, CaseTries, ExcessMisses};
+use crate::text::counted;
+
+/// How many cases with the same finding a measurement names.
+const MAX_OF_FINDING: u32 = 5;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Confirmation {
+    /// The number of cases with each finding.
+    pub(crate) counts: BTreeMap<CaseFinding, u32>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) excess: Option<ExcessMisses>,
+    /// Some of the cases with a miss, the worst first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) cases: Vec<ConfirmedCase>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ConfirmedCase {
+    pub(crate) name: String,
+    pub(crate) finding: CaseFinding,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) required: bool,
+    #[serde(flatten)]
+    pub(crate) tries: CaseTries,
+    /// The assertion that the candidate has missed, or why it gave no answer.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) failure: Option<String>,
+}
+
+impl Confirmation {
+    pub(crate) fn new(mut cases: Vec<ConfirmedCase>, excess: Option<ExcessMisses>) -> Self {
+        let mut counts = BTreeMap::new();
+        cases.sort_by_key(|case| (case.finding, !case.required));
+        cases.retain(|case| {
+            let count = counts.entry(case.finding).or_default();
+            *count += 1;
+            case.finding != CaseFinding::Passed && *count <= MAX_OF_FINDING
+        });
+        Self { counts, excess, cases }
+    }
+
+    pub(crate) fn count(&self, finding: CaseFinding) -> u32 {
+        self.counts.get(&finding).copied().unwrap_or(0)
+    }
+
+    /// The number of broken cases. Misses that are spread over all cases count as one.
+    pub(crate) fn regressions(&self) -> u32 {
+        self.count(CaseFinding::Broken).max(self.excess.is_some().into())
+    }
+
+    /// Whether it fails the metric, whatever the share of passing cases.
+    pub(crate) fn fails(&self) -> bool {
+        self.regressions() > 0 || self.required_case(CaseFinding::Failed).is_some()
+    }
+
+    pub(crate) fn required_case(&self, finding: CaseFinding) -> Option<&ConfirmedCase> {
+        self.cases.iter().find(|case| case.required && case.finding == finding)
+    }
+
+    /// The counts, without the names of cases.
+    pub(crate) fn summary(&self) -> String {
+        let total: u64 = self.counts.values().copied().map(u64::from).sum();
+        let mut parts = vec![format!("{} of {} passed", self.count(CaseFinding::Passed), counted(total, "case"))];
+        let others = self.counts.iter().filter(|(finding, _)| **finding != CaseFinding::Passed);
+        parts.extend(others.map(|(finding, count)| format!("{count} {}", finding.words())));
+        match self.excess {
+            Some(excess) => format!("{excess}; {}", parts.join(", ")),
+            None => parts.join(", "),
+        }
+    }
+}
+
+impl fmt::Display for Confirmation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.summary())?;
+        // Other cases would distract from the cause of a rejection.
+        let has_failure = self.cases.iter().any(|case| case.finding.is_failure());
+        let named = self.cases.iter().filter(|case| case.finding.is_failure() || !has_failure);
+        named.take(MAX_NAMED).try_for_each(|case| write!(f, "; {case}"))
+    }
+}
+
+impl fmt::Display for ConfirmedCase {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let verb = if self.finding == CaseFinding::Failed { "" } else { "is " };
+        write!(f, "case \"{}\" {verb}{}", self.name, self.finding.words())?;
+        if let Some(failure) = &self.failure {
+            write!(f, ": {failure}")?;
+        }
+        write!(f, " ({})", self.tries)
+    }
+}
