@@ -10,9 +10,10 @@ spec:
     - name: smoke
       interval: 1m
       count: 1
-      successCondition: "result[0] >= 0.9" # the share of the cases that pass
+      successCondition: "result[0] >= 0.9" # a case that only the candidate keeps failing always rejects it
       provider:
         conversation:
+          confirm: true # ask stable too, and repeat a case that either version misses
           tests:
             - description: refund time
               turns:

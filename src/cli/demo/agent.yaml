@@ -32,6 +32,7 @@ spec:
       successCondition: "result[0] >= 1"
       provider:
         conversation:
+          confirm: true # ask stable too, and repeat a case that either version misses
           protocol: openai
           tests:
             - description: refund time

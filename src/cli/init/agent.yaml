@@ -27,8 +27,9 @@ spec:
     - name: smoke
       interval: 1m
       EXTENT
-      successCondition: "CONDITION" # the share of the cases that pass
+      successCondition: "CONDITION" # a case that only the candidate keeps failing always rejects it
       provider:
         conversation:
+          confirm: true # ask stable too, and repeat a case that either version misses
           PROTOCOL
           TESTS

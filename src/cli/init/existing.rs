@@ -126,6 +126,7 @@ fn known_protocol(rollout: &Rollout, namespace: &str, objects: &[Arc<Object>]) -
 fn answers_template(quality_gate: &QualityGate, protocol: Option<Value>) -> Option<Object> {
     let mut conversation = protocol.unwrap_or_default();
     json_patch::merge(&mut conversation, &quality_gate.tests()?);
+    conversation["confirm"] = true.into();
     let mut metric = json!({
         "name": "answers", "interval": "1m", "successCondition": quality_gate.condition(),
         "provider": {"conversation": conversation},

@@ -143,7 +143,7 @@ async fn variant_a_prompt_that_forgets_the_refund_rule_is_rolled_back_before_a_u
     site.clone.write("agents/pack-1.2.0.yaml", &forgetful.replace("1.1.0", "1.2.0").replace("1-1-0", "1-2-0"));
     shop.edit("version: 1.0.0", "version: 1.2.0");
     let message = site.until_rollback().await;
-    assert!(message.contains("1 of 2 cases passed; case \"refund time\" failed: icontains-any"), "{message}");
+    assert!(message.contains("1 broken; case \"refund time\" is broken: icontains-any"), "{message}");
     shop.until_all_answers_are("1.0.0", &old).await;
     traffic.after(0.0, 31).await;
     let exchanges = traffic.finish().await;
