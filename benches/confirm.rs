@@ -1,0 +1,190 @@
+//! Measures both error rates of `serin eval`, with and without `confirm`. `README.md` describes
+//! the noise. The rows with a judge need `SERIN_PAIRS`.
+//!
+//! `SERIN_PAIRS=DIR cargo bench --profile dev --bench confirm -- --runs=200`
+
+#[expect(dead_code, reason = "each program uses a part of it")]
+mod common;
+#[path = "common/recorded_pairs.rs"]
+mod recorded_pairs;
+#[expect(dead_code, reason = "each program uses a part of it")]
+#[path = "../tests/it/support/mod.rs"]
+mod support;
+
+use std::collections::HashMap;
+use std::process::Command;
+use std::sync::Arc;
+use std::{env, fs};
+
+use axum::Router;
+use axum::extract::{Path, State};
+use axum::http::StatusCode;
+use axum::routing::post;
+use common::{Goal, Table, option};
+use parking_lot::Mutex;
+use recorded_pairs::RecordedPairs;
+use serde_json::{Value, json};
+use support::http_server::HttpServer;
+use support::shoe_shop::random_number;
+
+/// How many of tau-bench's 50 airline tasks GPT-4o has passed in 0 to 4 of four trials.
+const TASKS_BY_PASSES: [usize; 5] = [5, 13, 5, 8, 19];
+
+const VENDOR_ERRORS: f64 = 0.01;
+
+/// As many as `serin init` drafts for a judge.
+const QUESTIONS: usize = 182;
+
+/// An answer passes its assertion if it ends with this.
+const MARK: &str = "[correct]";
+
+#[derive(Clone, Copy, PartialEq)]
+enum Fault {
+    None,
+    /// Always fails two cases that stable has passed in an earlier trial.
+    TwoCases,
+    /// Responds to a third of all requests with the status 500.
+    Errors,
+    /// Answers a third of all requests wrongly.
+    WrongAnswers,
+}
+
+/// Both versions of an agent, and their tests.
+struct Release {
+    fault: Fault,
+    /// The number of cases with an assertion.
+    cases: usize,
+    /// If set, the tests also have a judge, and [`QUESTIONS`] cases in all.
+    pairs: Option<RecordedPairs>,
+    /// How often a version has got a case in the current run.
+    tries: Mutex<HashMap<String, u32>>,
+}
+
+#[derive(Default)]
+struct Rates {
+    rejected_percent: f64,
+    without_result_percent: f64,
+    mean_conversations: f64,
+}
+
+fn main() {
+    let runs = option("runs", 200);
+    let mut table = Table::default();
+    let mut add = |name: &str, fault: Fault, cases: usize, pairs: Option<RecordedPairs>, runs: u64, goal: Goal| {
+        let release = Arc::new(Release { fault, cases, pairs, tries: Mutex::default() });
+        let ours = rates(&release, "confirm: true", runs);
+        let baseline = rates(&release, "confirm: false", runs.div_ceil(4));
+        table.row(&format!("{name}: rejected"), ours.rejected_percent, Some(baseline.rejected_percent), "%", goal);
+        table.row("  no result", ours.without_result_percent, Some(baseline.without_result_percent), "%", Goal::None);
+        table.row("  conversations", ours.mean_conversations, Some(baseline.mean_conversations), "", Goal::None);
+    };
+    // Rare events need more runs, and small suites allow them.
+    add("unchanged, 10 cases", Fault::None, 10, None, 5 * runs, Goal::AtMost(1.0));
+    add("unchanged, 40 cases", Fault::None, 40, None, 3 * runs, Goal::AtMost(1.0));
+    add("unchanged, 200 cases", Fault::None, 200, None, runs, Goal::AtMost(1.0));
+    add("breaks two of 40 cases", Fault::TwoCases, 40, None, runs, Goal::AtLeast(95.0));
+    add("a third of errors", Fault::Errors, 40, None, runs, Goal::AtLeast(99.0));
+    add("a third of wrong answers", Fault::WrongAnswers, 40, None, runs, Goal::None);
+    if env::var_os("SERIN_PAIRS").is_some() {
+        add("unchanged, with pairwise", Fault::None, 40, Some(RecordedPairs::equal()), runs, Goal::AtMost(2.0));
+        add("llm-jp-lora", Fault::None, 0, Some(RecordedPairs::read("llm-jp-lora")), runs, Goal::AtLeast(90.0));
+    }
+    table.print("the same template without confirm");
+}
+
+/// `confirm` is that field of the template.
+fn rates(release: &Arc<Release>, confirm: &str, runs: u64) -> Rates {
+    let routes = Router::new().route("/{run}/{party}/v1/chat/completions", post(complete));
+    let server = HttpServer::start(0, None, routes.with_state(Arc::clone(release)));
+    let directory = tempfile::tempdir().expect("a directory");
+    fs::write(directory.path().join("tests.yaml"), release.template(confirm)).expect("a file");
+    let mut rates = Rates::default();
+    for run in 0..runs {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_serin"));
+        command.current_dir(&directory).args(["eval", "tests", "-ojson", "--judge-model=recorded"]);
+        for (flag, party) in [("--url", "candidate"), ("--baseline-url", "stable"), ("--judge-url", "judge")] {
+            command.args([flag, &format!("http://127.0.0.1:{}/{run}/{party}/v1", server.port)]);
+        }
+        let output = command.output().expect("serin starts");
+        match output.status.code() {
+            Some(0) => {}
+            Some(1) => rates.rejected_percent += 100.0 / runs as f64,
+            Some(4) => rates.without_result_percent += 100.0 / runs as f64,
+            _ => panic!("{output:?}"),
+        }
+        let conversations: u32 = release.tries.lock().drain().map(|(_, count)| count).sum();
+        rates.mean_conversations += f64::from(conversations) / runs as f64;
+    }
+    rates
+}
+
+impl Release {
+    fn template(&self, confirm: &str) -> String {
+        let (count, extent, judge) = match self.pairs {
+            Some(_) => (
+                QUESTIONS,
+                "verdict: {onUndecided: pass}",
+                "judge: {providerRef: {name: a}}, pairwise: {purpose: Help},",
+            ),
+            None => (self.cases, "count: 1", ""),
+        };
+        let case = |number: usize| {
+            let assertions = Vec::from_iter((number < self.cases).then(|| json!({"type": "contains", "value": MARK})));
+            json!({"turns": [{"message": format!("q{number}"), "assert": assertions}]})
+        };
+        let tests = Value::from_iter((0..count).map(case));
+        format!(
+            "apiVersion: omnia.altairalabs.ai/v1alpha1\nkind: RolloutAnalysis\nmetadata: {{name: tests}}\n\
+             spec: {{metrics: [{{name: a, interval: 1m, {extent}, successCondition: 'result[0] >= 0.85', provider: \
+             {{conversation: {{{confirm}, {judge} tests: {tests}}}}}}}]}}"
+        )
+    }
+
+    fn is_broken(&self, case: usize) -> bool {
+        self.fault == Fault::TwoCases && case < 2
+    }
+
+    /// The pass rate of a random task. A task is among those that stable has passed as often as it
+    /// has passed.
+    fn pass_rate(&self, run: u64, case: usize) -> f64 {
+        let mut tasks = Vec::new();
+        for (passes, count) in TASKS_BY_PASSES.into_iter().enumerate() {
+            tasks.extend(vec![passes as f64 / 4.0; if self.is_broken(case) { count * passes } else { count }]);
+        }
+        tasks[random_number(&format!("task {run} {case}")) as usize % tasks.len()]
+    }
+
+    /// Whether the next try of a `version` passes. `None`: it gets an error.
+    fn passes(&self, run: u64, version: &str, case: usize) -> Option<bool> {
+        let key = format!("{run} {version} {case}");
+        let number = *self.tries.lock().entry(key.clone()).and_modify(|count| *count += 1).or_insert(1);
+        let happens = |event: &str, chance: f64| {
+            f64::from(random_number(&format!("{event} {key} {number}"))) < chance * f64::from(u32::MAX)
+        };
+        let is_candidate = version == "candidate";
+        let has = |fault| is_candidate && self.fault == fault && happens("fault", 1.0 / 3.0);
+        if happens("vendor", VENDOR_ERRORS) || has(Fault::Errors) {
+            return None;
+        }
+        let is_wrong = has(Fault::WrongAnswers) || is_candidate && self.is_broken(case);
+        Some(!is_wrong && happens("pass", self.pass_rate(run, case)))
+    }
+}
+
+async fn complete(
+    State(release): State<Arc<Release>>,
+    Path((run, party)): Path<(u64, String)>,
+    body: String,
+) -> Result<String, StatusCode> {
+    // The recorded judge knows the answers without their mark.
+    let request: Value = serde_json::from_str(&body.replace(MARK, "")).expect("JSON");
+    let mut text =
+        release.pairs.as_ref().map_or_else(|| "An answer.".to_owned(), |pairs| pairs.reply(run, &party, &request));
+    if party != "judge" {
+        let case = request["messages"][0]["content"].as_str().expect("a message")[1..].parse().expect("a number");
+        if release.passes(run, &party, case).ok_or(StatusCode::INTERNAL_SERVER_ERROR)? && case < release.cases {
+            text += MARK;
+        }
+    }
+    Ok(json!({"choices": [{"message": {"content": text}}]}).to_string())
+}
