@@ -30,6 +30,9 @@ use support::shoe_shop::random_number;
 /// How many of tau-bench's 50 airline tasks GPT-4o has passed in 0 to 4 of four trials.
 const TASKS_BY_PASSES: [usize; 5] = [5, 13, 5, 8, 19];
 
+/// The rates of the baseline are not small, so they need fewer runs.
+const BASELINE_RUNS: u64 = 40;
+
 const VENDOR_ERRORS: f64 = 0.01;
 
 /// As many as `serin init` drafts for a judge.
@@ -60,23 +63,37 @@ struct Release {
     tries: Mutex<HashMap<String, u32>>,
 }
 
-#[derive(Default)]
+#[derive(Debug, Default)]
 struct Rates {
     rejected_percent: f64,
     without_result_percent: f64,
     mean_conversations: f64,
 }
 
+#[expect(clippy::print_stderr, reason = "a run takes long, so it shows its progress")]
 fn main() {
     let runs = option("runs", 200);
     let mut table = Table::default();
     let mut add = |name: &str, fault: Fault, cases: usize, pairs: Option<RecordedPairs>, runs: u64, goal: Goal| {
         let release = Arc::new(Release { fault, cases, pairs, tries: Mutex::default() });
         let ours = rates(&release, "confirm: true", runs);
-        let baseline = rates(&release, "confirm: false", runs.div_ceil(4));
+        let baseline = rates(&release, "confirm: false", BASELINE_RUNS.min(runs));
+        eprintln!("{name}: {ours:.1?}, baseline {baseline:.1?}");
         table.row(&format!("{name}: rejected"), ours.rejected_percent, Some(baseline.rejected_percent), "%", goal);
-        table.row("  no result", ours.without_result_percent, Some(baseline.without_result_percent), "%", Goal::None);
-        table.row("  conversations", ours.mean_conversations, Some(baseline.mean_conversations), "", Goal::None);
+        table.row(
+            &format!("{name}: no result"),
+            ours.without_result_percent,
+            Some(baseline.without_result_percent),
+            "%",
+            Goal::None,
+        );
+        table.row(
+            &format!("{name}: conversations"),
+            ours.mean_conversations,
+            Some(baseline.mean_conversations),
+            "",
+            Goal::None,
+        );
     };
     // Rare events need more runs, and small suites allow them.
     add("unchanged, 10 cases", Fault::None, 10, None, 5 * runs, Goal::AtMost(1.0));
@@ -84,6 +101,7 @@ fn main() {
     add("unchanged, 200 cases", Fault::None, 200, None, runs, Goal::AtMost(1.0));
     add("breaks two of 40 cases", Fault::TwoCases, 40, None, runs, Goal::AtLeast(95.0));
     add("a third of errors", Fault::Errors, 40, None, runs, Goal::AtLeast(99.0));
+    add("a third of errors, 10 cases", Fault::Errors, 10, None, runs, Goal::None);
     add("a third of wrong answers", Fault::WrongAnswers, 40, None, runs, Goal::None);
     if env::var_os("SERIN_PAIRS").is_some() {
         add("unchanged, with pairwise", Fault::None, 40, Some(RecordedPairs::equal()), runs, Goal::AtMost(2.0));

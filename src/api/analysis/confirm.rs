@@ -27,6 +27,13 @@ const RISK_OF_CASES: f64 = 0.01;
 /// The level of each test of [`PairedTries`]. They overlap, and use only a part of it.
 const RISK_OF_EXCESS: f64 = 0.005;
 
+/// A candidate that fails a third of all requests falls behind by one pass in three. Serin drops
+/// that suspicion once stable leads by less than one pass in so many.
+const PASSES_PER_MISS: u32 = 8;
+
+/// With this allowance for luck, the suspicion is dropped wrongly in under 1 % of releases.
+const LUCKY_PASSES: u32 = 3;
+
 /// What the tries of a case show, in the order in which people want to read it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -170,6 +177,12 @@ impl PairedTries {
         self.counts.stable.add(stable_passes);
         self.differences.losses += u32::from(stable_passes && !candidate_passes);
         self.differences.wins += u32::from(candidate_passes && !stable_passes);
+    }
+
+    /// Whether the candidate is behind, and these tries are too few to call that chance.
+    pub(crate) fn needs_more(&self) -> bool {
+        let lead = self.differences.losses.saturating_sub(self.differences.wins);
+        lead > 0 && self.counts.stable.passed < (lead + LUCKY_PASSES) * PASSES_PER_MISS
     }
 
     /// The counts, if the candidate misses significantly more of these tries.

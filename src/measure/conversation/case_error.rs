@@ -1,5 +1,7 @@
 //! Why a case has no result.
 
+pub(super) const NEITHER_ANSWERS: &str = "neither version answers";
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct CaseError {
     pub(crate) why: String,

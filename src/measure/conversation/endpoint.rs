@@ -84,6 +84,8 @@ pub(crate) struct AgentEndpoint {
     next: AtomicUsize,
     /// Whether a request to a pod's address has failed in a way that a policy can cause.
     may_be_blocked: AtomicBool,
+    /// Whether any such request has got through. A policy would block all pods alike.
+    is_reached: AtomicBool,
     pub(super) client: Client,
     without_redirects: Client,
     pub(super) settings: EndpointSettings,
@@ -178,6 +180,7 @@ impl AgentEndpoint {
             servers,
             next: AtomicUsize::new(0),
             may_be_blocked: AtomicBool::new(false),
+            is_reached: AtomicBool::new(false),
             client: builder().build().map_err(|error| cause(&error))?,
             without_redirects: builder().redirect(Policy::none()).build().map_err(|error| cause(&error))?,
             settings,
@@ -189,7 +192,7 @@ impl AgentEndpoint {
     }
 
     pub(super) fn may_be_blocked(&self) -> bool {
-        self.may_be_blocked.load(Ordering::Relaxed)
+        self.may_be_blocked.load(Ordering::Relaxed) && !self.is_reached.load(Ordering::Relaxed)
     }
 
     pub(super) fn next_server(&self) -> Result<&AgentServer, String> {
@@ -227,6 +230,7 @@ impl AgentEndpoint {
             Err(error) => error.is_request(),
         };
         self.may_be_blocked.fetch_or(may_be_blocked, Ordering::Relaxed);
+        self.is_reached.fetch_or(response.is_ok() && !may_be_blocked, Ordering::Relaxed);
         *fault.lock() = match &response {
             Ok(response) => fault_of_sidecar(response),
             Err(error) if http::is_refused(error) => Some(ConnectionFault::Refused),

@@ -1,6 +1,6 @@
 //! `pairwise`: compares what both versions have answered to one case.
 
-use super::case_error::{CaseError, CaseErrorCause};
+use super::case_error::{CaseError, CaseErrorCause, NEITHER_ANSWERS};
 use super::preference::{AnswerPair, MAX_PROMPT_BYTES, Preference};
 use super::runner::quote;
 use super::shared_answer::shared_answer;
@@ -79,9 +79,9 @@ impl JudgedPair {
             .position(|(one, other)| one.text.trim() != other.text.trim() || one.tool_calls != other.tool_calls);
         let failure = result.candidate.failure.as_ref().map(|failure| failure.what.as_str());
         let mut pair = match (candidate, stable) {
-            ([], []) if case.is_required => Self::left_out(case, PairBasis::NotJudged, "neither version answers"),
+            ([], []) if case.is_required => Self::left_out(case, PairBasis::NotJudged, NEITHER_ANSWERS),
             ([], []) => {
-                return Err(CaseError::refusal(format!("neither version answers: {}", failure.unwrap_or_default())));
+                return Err(CaseError::refusal(format!("{NEITHER_ANSWERS}: {}", failure.unwrap_or_default())));
             }
             ([], _) => {
                 let loss = Preference::new(PairOutcome::Loss, failure.unwrap_or_default().to_owned());

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
 
-use super::case_error::CaseError;
+use super::case_error::{CaseError, NEITHER_ANSWERS};
 use super::pairs::PairBasis;
 use super::reachability::ListenerLog;
 use super::throttling::{LastResponse, RefusalLog, RequestCounts, UNASKED_RETRY};
@@ -216,10 +216,10 @@ impl CaseRunner<'_> {
             (Err(why), None) if !(self.comparison == Comparison::None && has_server_error) => return Err(why.into()),
             // The vendor of the model may be down, or the credential may be wrong.
             (Err(why), Some(Err(AttemptError::Agent(other)))) if why == *other => {
-                return Err(CaseError::refusal(format!("neither version answers: {why}")));
+                return Err(CaseError::refusal(format!("{NEITHER_ANSWERS}: {why}")));
             }
             (Err(why), Some(Err(AttemptError::Agent(other)))) => {
-                return Err(CaseError::refusal(format!("neither version answers: {why}; stable: {other}")));
+                return Err(CaseError::refusal(format!("{NEITHER_ANSWERS}: {why}; stable: {other}")));
             }
             (Err(why), _) => CaseAttempt::unanswered(&why),
         };
@@ -252,7 +252,7 @@ impl CaseRunner<'_> {
         if let Some(task) = self.pairwise() {
             let is_unanswered = !result.candidate.is_answered() && !result.has_stable_answer();
             result.judged = Some(if is_unanswered && self.kind != TryKind::Only {
-                JudgedPair::left_out(case, PairBasis::NotJudged, "neither version answers")
+                JudgedPair::left_out(case, PairBasis::NotJudged, NEITHER_ANSWERS)
             } else {
                 JudgedPair::of(self.judge, task, case, &result).await?
             });

@@ -117,6 +117,21 @@ async fn repeats_do_not_hide_a_candidate_that_fails_a_little_everywhere() {
 }
 
 #[tokio::test]
+async fn a_small_suite_gets_more_tries_while_the_candidate_is_behind() {
+    for (cases, first, others, fails, most_tries) in [
+        (5, "eppeppeppeppeppeppep", "ppeppeppeppeppeppepp", true, 50),
+        (5, "wppwppwppwppwppwppwp", "ppwppwppwppwppwppwpp", true, 50),
+        (5, "ep", "p", false, 35),
+        (1, "ep", "p", false, 20),
+        (40, "ep", "p", false, 42),
+    ] {
+        let candidate = version(move |number| if number == 0 { first } else { others }).await;
+        let found = confirmation(&confirming(cases, &candidate, &scripted(&[]).await, &json!({}))).await;
+        assert!(found.fails() == fails && candidate.requests().len() <= most_tries, "{first}: {found}");
+    }
+}
+
+#[tokio::test]
 async fn a_case_without_confirm_runs_once_and_one_miss_of_a_required_one_fails() {
     for (required, of_candidate, of_stable, finding, fails) in [
         (true, "wp", "p", CaseFinding::Failed, true),
@@ -177,6 +192,13 @@ async fn an_outage_during_the_repeats_only_interrupts_them() {
     let agent = confirming(5, &scripted(&["wweeeew"]).await, &scripted(&["ppeeeep"]).await, &json!({}));
     assert!(agent.observe().await.unwrap_err().contains("neither version answers"));
     assert_eq!(confirmation(&agent).await.cases[0].tries.to_string(), "passed 0 of 7, stable 7 of 7");
+}
+
+#[tokio::test]
+async fn no_network_policy_is_suspected_once_stable_has_responded() {
+    let agent = confirming(5, &scripted(&["wc"]).await, &scripted(&["pc"]).await, &json!({}));
+    let error = agent.observe().await.unwrap_err();
+    assert!(error.contains("neither version answers") && !error.contains("portForward"), "{error}");
 }
 
 #[tokio::test]

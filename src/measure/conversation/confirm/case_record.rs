@@ -1,6 +1,6 @@
 //! The tries of one case, and what they show. Pure.
 
-use crate::api::analysis::confirm::{CaseFinding, CaseTries};
+use crate::api::analysis::confirm::{CaseFinding, CaseTries, MAX_TRIES};
 use crate::api::analysis::conversation::TestCase;
 use crate::measure::conversation::CaseAttempt;
 use crate::measure::conversation::throttling::{LastResponse, RequestCounts};
@@ -102,6 +102,12 @@ impl CaseRecord {
             }
         }
         counts
+    }
+
+    /// Whether the case may run again although it is decided. It must be safe for stable.
+    pub(super) fn has_spare_try(&self) -> bool {
+        let counts = self.counts();
+        self.may_repeat && counts.stable.passed > 0 && counts.candidate.tries < MAX_TRIES
     }
 
     /// How many of the last tries were silent.

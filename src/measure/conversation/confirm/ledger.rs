@@ -12,6 +12,7 @@ use crate::api::analysis::verdict::comparison::PairCounts;
 use crate::ids::MetricValue;
 use crate::measure::Observation;
 use crate::measure::conversation::batch::MAX_WARNINGS;
+use crate::measure::conversation::case_error::NEITHER_ANSWERS;
 use crate::measure::conversation::runner::failure_name;
 use crate::measure::conversation::unclear_text::EMPTY_ANSWER;
 use crate::measure::conversation::{
@@ -53,6 +54,15 @@ enum StableRole {
     /// It has answered nothing, so this attempt no longer asks it.
     Down,
     Missing,
+}
+
+/// The tries of all cases.
+#[derive(Default)]
+struct TotalTries {
+    /// Any answer counts as a pass.
+    answers: PairedTries,
+    first: PairedTries,
+    all: PairedTries,
 }
 
 impl TryLedger {
@@ -132,7 +142,7 @@ impl TryLedger {
         }
         let why = match self.stable {
             StableRole::Compared => {
-                format!("neither version answers: {}", stable_error(self.last_error_of_stable.as_deref()))
+                format!("{NEITHER_ANSWERS}: {}", stable_error(self.last_error_of_stable.as_deref()))
             }
             StableRole::Down | StableRole::Missing => {
                 record.failed.as_ref().map(|failed| failed.assertion.clone()).unwrap_or_default()
@@ -163,8 +173,12 @@ impl TryLedger {
             return Vec::new();
         }
         let mut open = Vec::from_iter(self.numbers_with(CaseFinding::Undecided));
+        let fails = has_lost || self.excess().is_some();
+        if open.is_empty() && !fails {
+            return self.further_tries(width);
+        }
         // If the candidate fails anyway, one group of cases is enough to name a broken one.
-        if (has_lost || self.excess().is_some()) && self.records.values().any(|record| record.tries.len() > 1) {
+        if fails && self.records.values().any(|record| record.tries.len() > 1) {
             open.retain(|number| self.records[number].tries.len() > 1);
         }
         open.sort_by_cached_key(|number| {
@@ -174,6 +188,24 @@ impl TryLedger {
         });
         open.truncate(width);
         open
+    }
+
+    /// Up to `width` decided cases, while the candidate may fail a little everywhere. A small suite
+    /// has too few tries to show that otherwise.
+    fn further_tries(&self, width: usize) -> Vec<usize> {
+        let TotalTries { answers, all, .. } = self.totals();
+        if !answers.needs_more() && !all.needs_more() {
+            return Vec::new();
+        }
+        let is_usable = |record: &CaseRecord| record.has_spare_try() && self.finding(record).is_pass();
+        let mut usable = Vec::from_iter(self.numbers_where(is_usable));
+        // The cases that stable always passes have the least noise.
+        usable.sort_by_cached_key(|number| {
+            let stable = self.records[number].counts().stable;
+            (stable.missed(), stable.tries)
+        });
+        usable.truncate(width);
+        usable
     }
 
     /// The cases that a `verdict` may draw.
@@ -294,21 +326,24 @@ impl TryLedger {
 
     /// Whether the candidate fails a little everywhere.
     fn excess(&self) -> Option<ExcessMisses> {
-        let mut answers = PairedTries::default();
-        let mut first = PairedTries::default();
-        let mut all = PairedTries::default();
-        for (index, tried) in self.records.values().flat_map(|record| record.tries.iter().enumerate()) {
-            let Some(stable) = tried.stable else { continue };
-            answers.add(tried.candidate.is_answer(), stable.is_answer());
-            all.add(tried.candidate.is_pass(), stable.is_pass());
-            if index == 0 {
-                first.add(tried.candidate.is_pass(), stable.is_pass());
-            }
-        }
+        let TotalTries { answers, first, all } = self.totals();
         answers
             .excess(ExcessKind::Answers)
             .or_else(|| first.excess(ExcessKind::FirstTries))
             .or_else(|| all.excess(ExcessKind::AllTries))
+    }
+
+    fn totals(&self) -> TotalTries {
+        let mut totals = TotalTries::default();
+        for (index, tried) in self.records.values().flat_map(|record| record.tries.iter().enumerate()) {
+            let Some(stable) = tried.stable else { continue };
+            totals.answers.add(tried.candidate.is_answer(), stable.is_answer());
+            totals.all.add(tried.candidate.is_pass(), stable.is_pass());
+            if index == 0 {
+                totals.first.add(tried.candidate.is_pass(), stable.is_pass());
+            }
+        }
+        totals
     }
 
     fn has_only_candidate_answered(&self) -> bool {
