@@ -36,10 +36,17 @@ impl AgentStatus {
         let rollout = match &self.rollout {
             Some(rollout) if rollout.is_paused => AgentHealth::Paused,
             Some(_) => AgentHealth::Progressing,
-            None if self.conditions.is_empty() => AgentHealth::Progressing,
+            None if self.conditions.is_empty() || self.has_conditions_of_rollout() => AgentHealth::Progressing,
             None => AgentHealth::Healthy,
         };
         self.conditions.iter().map(AgentCondition::health).fold(rollout, AgentHealth::max)
+    }
+
+    /// Serin records the end of a rollout first, and then writes the conditions that follow.
+    fn has_conditions_of_rollout(&self) -> bool {
+        self.conditions
+            .iter()
+            .any(|condition| known(&condition.kind) == Some(ConditionType::RolloutActive) && condition.status == "True")
     }
 
     /// The condition `Suspended`, if the agent has it.

@@ -296,3 +296,14 @@ fn a_worker_with_the_image_of_a_suspended_agent_stays_stopped() {
     test.run_for(60);
     assert_eq!(test.pods_of("worker"), "4 bot:0 brief");
 }
+
+#[test]
+fn an_agent_is_not_healthy_before_its_conditions_show_the_end_of_a_rollout() {
+    let steps = "[{setWeight: 50}, {pause: {}}]";
+    let mut test = AgentTest::alone(steps);
+    test.push_candidate("2.0.0", steps);
+    test.run_for(120);
+    let mut status: AgentStatus = parse(test.published("prod/agent/status.yaml").as_bytes()).unwrap();
+    status.rollout = None;
+    assert_eq!(status.health(), AgentHealth::Progressing);
+}
