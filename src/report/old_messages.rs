@@ -143,7 +143,7 @@ mod tests {
             (at_step("pause 5m", false, pods), "2 available pods of the candidate", false, ""),
             (at_step("analysis a", false, ""), "the measurements of its analysis", false, ""),
             (at_step("analysis a", false, no_value), "a metric to have a value", false, ""),
-            (at_step("analysis a", true, ""), "a person to decide, because the samples have not", true, ""),
+            (at_step("analysis a", true, ""), "a person to decide, because the analysis has not", true, ""),
         ] {
             let (awaited, then) = (awaited.to_owned(), Some("step 2: setWeight 100".to_owned()));
             assert_eq!(view.outlook(), AgentOutlook { awaited, needs_person, until: until.parse().ok(), then });

@@ -181,7 +181,11 @@ fn measurement_rows(metric: &MetricHistory) -> Vec<[String; 6]> {
     let MetricRecord { name, query, condition, last, .. } = &metric.record;
     let shown = &last[last.len().saturating_sub(MAX_ROWS)..];
     let row = |(i, taken): (usize, &TakenMeasurement)| {
-        let verdict = if taken.passed { "passed" } else { "failed" };
+        let verdict = match (taken.passed, taken.is_held()) {
+            (false, _) => "failed",
+            (true, true) => "undecided",
+            (true, false) => "passed",
+        };
         let verdict = taken.evidence.map_or_else(|| verdict.to_owned(), |evidence| evidence.to_string());
         let query = if i == 0 { one_line(query) } else { String::new() };
         let (place, value) = (format!("  {} {name}", metric.place()), taken.value.to_string());

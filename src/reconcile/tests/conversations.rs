@@ -298,6 +298,11 @@ fn a_required_case_that_fails_on_both_waits_for_a_person_also_after_a_restart() 
         "{message}"
     );
     assert!(!test.is_candidate_selected());
+    assert_eq!(test.health().0, AgentHealth::Paused);
+    assert_eq!(test.resume(&AgentKey::new("prod", "agent")), Ok(2));
+    test.fetch();
+    test.run_for(180);
+    assert!(test.message().starts_with("step 4"), "{}", test.message());
 }
 
 #[test]

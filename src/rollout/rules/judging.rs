@@ -3,13 +3,13 @@
 use jiff::{SignedDuration, Timestamp};
 
 use crate::api::analysis::Metric;
-use crate::api::analysis::confirm::CaseFinding;
 use crate::api::analysis::verdict::Samples;
 use crate::api::analysis::verdict::comparison::ComparedSamples;
 use crate::api::{Evidence, Standing, SuccessCondition, VerdictRule};
 use crate::ids::MetricValue;
 use crate::rollout::input::measurement::{MeasuredDetails, MeasuredValue, Measurement};
 use crate::rollout::state::cases::TestedCases;
+use crate::rollout::state::confirmation::Confirmation;
 use crate::rollout::state::measurements::{MetricRecord, TakenMeasurement};
 use crate::rollout::state::pairwise::NOT_WORSE;
 use crate::rollout::state::side_records::{MetricRecords, SideRecord};
@@ -190,7 +190,7 @@ fn of_token_ratio(metric: &Metric, result: &Measurement) -> Option<JudgedValue> 
 
 /// The name and the result of a metric whose verdict waits for a person.
 pub(super) fn held(metric: &Metric, records: MetricRecords<'_>) -> Option<String> {
-    if let Some(case) = records.own.confirmation().and_then(|found| found.required_case(CaseFinding::FailingOnBoth)) {
+    if let Some(case) = records.own.confirmation().and_then(Confirmation::held_case) {
         return Some(format!("{}: required {}", metric.name, inert(&case.to_string())));
     }
     match records.pairwise() {

@@ -99,7 +99,7 @@ pub(crate) enum WaitReason {
     CannotMeasure { message: String, since: Timestamp, is_overdue: bool, unmeasured: Option<Unmeasured> },
     /// More samples for the verdicts of these metrics. `message` says what their samples show.
     Samples { message: String, max_samples: BTreeMap<String, u32> },
-    /// A person, because the samples have not decided. `resume` is the value of the annotation that
+    /// A person, because the analysis has not decided. `resume` is the value of the annotation that
     /// ends the step.
     Undecided { message: String, resume: Option<String>, is_in_git: bool },
     /// The first measurement of this metric of the background analysis.

@@ -7,11 +7,11 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::api::duration::after;
-use crate::api::{Standing, Step, Version};
+use crate::api::{Step, Version};
 use crate::decision::{AnalysisPlace, MetricSummary, RollbackReason};
 use crate::ids::{CommitSha, Digest, RolloutId, Weight};
 use crate::rollout::state::candidates::CandidateVersion;
-use crate::rollout::state::measurements::{MetricRecord, TemplateVersion};
+use crate::rollout::state::measurements::{MetricRecord, TakenMeasurement, TemplateVersion};
 use crate::rollout::state::routing::Routing;
 
 /// The maximum number of metrics whose measurements a rollout remembers for the commit message.
@@ -196,7 +196,7 @@ impl StepProgress {
     /// Whether the step is an analysis with an undecided verdict, which a person can resume.
     pub(crate) fn is_held(&self) -> bool {
         let mut metrics = self.analysis.iter().flat_map(|analysis| &analysis.metrics);
-        metrics.any(|metric| metric.evidence().is_some_and(|evidence| evidence.standing == Standing::Held))
+        metrics.any(|metric| metric.last.last().is_some_and(TakenMeasurement::is_held))
     }
 
     /// The number of the step in progress, from 1.

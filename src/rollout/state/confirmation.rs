@@ -62,7 +62,12 @@ impl Confirmation {
         self.regressions() > 0 || self.required_case(CaseFinding::Failed).is_some()
     }
 
-    pub(crate) fn required_case(&self, finding: CaseFinding) -> Option<&ConfirmedCase> {
+    /// A case about which a person must decide.
+    pub(crate) fn held_case(&self) -> Option<&ConfirmedCase> {
+        if self.fails() { None } else { self.required_case(CaseFinding::FailingOnBoth) }
+    }
+
+    fn required_case(&self, finding: CaseFinding) -> Option<&ConfirmedCase> {
         self.cases.iter().find(|case| case.required && case.finding == finding)
     }
 

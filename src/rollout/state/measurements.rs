@@ -6,9 +6,9 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use crate::api::Evidence;
 use crate::api::analysis::verdict::comparison::STABLE_SUFFIX;
 use crate::api::names::CREDENTIALS_ANNOTATION;
+use crate::api::{Evidence, Standing};
 use crate::decision::{AnalysisPlace, MetricSummary};
 use crate::ids::{MetricValue, Uid};
 use crate::object::{Object, short_hash};
@@ -70,6 +70,16 @@ pub(crate) struct TakenMeasurement {
 }
 
 impl TakenMeasurement {
+    /// Whether it leaves the decision to a person.
+    pub(crate) fn is_held(&self) -> bool {
+        self.evidence.is_some_and(|evidence| evidence.standing == Standing::Held)
+            || self.confirmation().and_then(Confirmation::held_case).is_some()
+    }
+
+    fn confirmation(&self) -> Option<&Confirmation> {
+        self.cases.as_ref()?.confirmation.as_deref()
+    }
+
     /// The part that the cluster stores. Only the history has warnings and answers.
     pub(crate) fn for_cluster(&self) -> Self {
         Self {
@@ -140,7 +150,7 @@ impl MetricRecord {
 
     /// The last result of `confirm`.
     pub(crate) fn confirmation(&self) -> Option<&Confirmation> {
-        self.last.last()?.cases.as_ref()?.confirmation.as_deref()
+        self.last.last()?.confirmation()
     }
 
     /// The failed cases behind the last value. With a verdict, these are the cases of all

@@ -2,7 +2,6 @@
 
 use serde_json::{Value, json};
 
-use crate::api::Standing;
 use crate::api::conditions::ConditionType;
 use crate::api::switches::is_suspended;
 use crate::apply::owned_fields;
@@ -73,7 +72,7 @@ pub(crate) fn plan_record(
 pub(crate) fn adds_only_measurements(facts: &[Fact], plan: &Plan) -> bool {
     let is_routine = |fact: &Fact| {
         matches!(fact, Fact::Measured { measurement, .. }
-            if measurement.passed && measurement.evidence.is_none_or(|it| it.standing != Standing::Held))
+            if measurement.passed && !measurement.is_held())
     };
     let mut record = plan.writes().iter().filter(|action| action.stage == Stage::Record);
     !facts.is_empty()

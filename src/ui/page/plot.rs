@@ -138,7 +138,7 @@ fn badge(record: &MetricRecord) -> StateBadge {
         (None, _) => ("later", "No value"),
         (Some(last), _) if !last.passed => ("bad", "Failed"),
         (_, Some(Standing::LeansToPass | Standing::LeansToFail)) => ("busy", "Sampling"),
-        (_, Some(Standing::Undecided | Standing::Held)) => ("pause", "Undecided"),
+        (Some(last), standing) if last.is_held() || standing == Some(Standing::Undecided) => ("pause", "Undecided"),
         (Some(_), _) => ("good", "Passed"),
     };
     StateBadge { look, label }
