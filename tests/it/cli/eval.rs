@@ -308,6 +308,7 @@ fn with_confirm_the_verdict_is_that_of_a_rollout() {
 #[test]
 fn check_suggests_confirm_until_a_template_sets_it() {
     let directory = manifests();
+    fs::remove_file(directory.path().join("agent.yaml")).unwrap();
     let suggests = || {
         let output = serin_in(directory.path(), &["check", "--fail-on", "warning"]);
         assert_eq!(output.code, 0, "{}{}", output.stdout, output.stderr);

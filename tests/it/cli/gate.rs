@@ -228,8 +228,8 @@ fn check_refuses_a_comparison_that_would_repeat_or_could_not_fail() {
         {judge: {providerRef: {name: a}}, pairwise: {purpose: Shoes}, tests: [{turns: [{message: a}]}]}}}]}";
     for (old, new, why) in [
         ("count: 1", "count: 2", "runs each case once"),
-        ("count: 1", "verdict: {}", "never fails with fewer than 12 cases"),
-        ("count: 1", "verdict: {maxSamples: 11}", "must be at least 12"),
+        ("count: 1", "verdict: {}", "never fails with fewer than 8 cases"),
+        ("count: 1", "verdict: {maxSamples: 7}", "must be at least 8"),
         ("count: 1", "verdict: {compareWithStable: {}}", "already compares"),
         ("Shoes", "Shoes, maxTokenRatio: 0", "greater than 0"),
         ("Shoes}", "Shoes, maxTokenRatio: 2}, protocol: a2a", "needs token counts"),

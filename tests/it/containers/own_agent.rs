@@ -142,7 +142,7 @@ async fn variant_a_prompt_that_forgets_the_refund_rule_is_rolled_back_before_a_u
     let forgetful = site.clone.read("agents/pack-1.1.0.yaml").replace(" Refunds take 5 days.", "");
     site.clone.write("agents/pack-1.2.0.yaml", &forgetful.replace("1.1.0", "1.2.0").replace("1-1-0", "1-2-0"));
     shop.edit("version: 1.0.0", "version: 1.2.0");
-    let message = site.until_rollback().await;
+    let message = site.until_rollback().await.replace("\n  ", " ");
     assert!(message.contains("1 broken; case \"refund time\" is broken: icontains-any"), "{message}");
     shop.until_all_answers_are("1.0.0", &old).await;
     traffic.after(0.0, 31).await;

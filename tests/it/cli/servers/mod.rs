@@ -42,7 +42,8 @@ fn assert_graded(port: u16, path: &str, has: Has) {
     }
     let tests = json!([{"turns": [turn("Yes", "Yes"), second]}, {"turns": [{"message": "empty"}]}, {"turns": [{"message": "fail"}]}]);
     let file = directory.path().join("deploy/serin-agent.yaml");
-    let generated = fs::read_to_string(&file).unwrap();
+    // A recording has each exchange only once.
+    let generated = fs::read_to_string(&file).unwrap().replace("confirm: true", "confirm: false");
     let start = &generated[..generated.rfind("tests:").unwrap()];
     fs::write(file, format!("{start}concurrency: 1\n          tests: {tests}\n")).unwrap();
 
