@@ -42,6 +42,8 @@ pub(crate) enum CaseFinding {
     Broken,
     /// The candidate has missed its only try, or keeps failing without a stable version.
     Failed,
+    /// Neither version has answered its only try, so a person decides.
+    Unanswered,
     FailingOnBoth,
     /// It needs more tries.
     Undecided,
@@ -56,6 +58,7 @@ impl CaseFinding {
         match self {
             Self::Broken => "broken",
             Self::Failed => "failed",
+            Self::Unanswered => "unanswered",
             Self::FailingOnBoth => "failing on both",
             Self::Undecided => "undecided",
             Self::Flaky => "flaky",

@@ -235,7 +235,7 @@ impl CaseReport {
         let Some(ConfirmedCase { finding, tries, .. }) = confirmed else { return self };
         self.agent.result = match finding {
             CaseFinding::Broken | CaseFinding::Failed => EvalResult::Failed,
-            CaseFinding::FailingOnBoth | CaseFinding::Undecided => EvalResult::Skipped,
+            CaseFinding::Unanswered | CaseFinding::FailingOnBoth | CaseFinding::Undecided => EvalResult::Skipped,
             CaseFinding::Flaky | CaseFinding::Fixed | CaseFinding::Passed => EvalResult::Passed,
         };
         Self { repeats: Some(RepeatReport { finding, tries }), ..self }

@@ -136,7 +136,8 @@ async fn a_case_without_confirm_runs_once_and_one_miss_of_a_required_one_fails()
     for (required, of_candidate, of_stable, finding, fails) in [
         (true, "wp", "p", CaseFinding::Failed, true),
         (true, "wp", "w", CaseFinding::Failed, true),
-        (true, "ep", "e", CaseFinding::FailingOnBoth, false),
+        (true, "ep", "e", CaseFinding::Unanswered, false),
+        (false, "ep", "e", CaseFinding::Unanswered, false),
         (false, "wp", "p", CaseFinding::Failed, false),
         (false, "wp", "w", CaseFinding::FailingOnBoth, false),
     ] {
@@ -145,6 +146,7 @@ async fn a_case_without_confirm_runs_once_and_one_miss_of_a_required_one_fails()
         let mut agent = confirming(3, &candidate, &stable, &json!({"required": required, "confirm": false}));
         let found = confirmation(&agent).await;
         assert_eq!((found.cases[0].finding, found.fails()), (finding, fails), "{found}");
+        assert_eq!(found.held_case().is_some(), finding == CaseFinding::Unanswered);
         agent.request.purpose = ConversationPurpose::StableBesideCandidate { messages: 3 };
         agent.observe().await.unwrap();
         assert_eq!([tries_of(&candidate, 0), tries_of(&stable, 0)], [1, 1]);

@@ -191,7 +191,8 @@ fn of_token_ratio(metric: &Metric, result: &Measurement) -> Option<JudgedValue> 
 /// The name and the result of a metric whose verdict waits for a person.
 pub(super) fn held(metric: &Metric, records: MetricRecords<'_>) -> Option<String> {
     if let Some(case) = records.own.confirmation().and_then(Confirmation::held_case) {
-        return Some(format!("{}: required {}", metric.name, inert(&case.to_string())));
+        let required = if case.required { "required " } else { "" };
+        return Some(format!("{}: {required}{}", metric.name, inert(&case.to_string())));
     }
     match records.pairwise() {
         Some(result) if result.standing == Some(Standing::Held) => Some(format!("{}: {result}", metric.name)),

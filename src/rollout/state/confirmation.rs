@@ -64,7 +64,11 @@ impl Confirmation {
 
     /// A case about which a person must decide.
     pub(crate) fn held_case(&self) -> Option<&ConfirmedCase> {
-        if self.fails() { None } else { self.required_case(CaseFinding::FailingOnBoth) }
+        if self.fails() {
+            return None;
+        }
+        let unanswered = self.cases.iter().find(|case| case.finding == CaseFinding::Unanswered);
+        self.required_case(CaseFinding::FailingOnBoth).or(unanswered)
     }
 
     fn required_case(&self, finding: CaseFinding) -> Option<&ConfirmedCase> {

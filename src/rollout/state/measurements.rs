@@ -76,7 +76,7 @@ impl TakenMeasurement {
             || self.confirmation().and_then(Confirmation::held_case).is_some()
     }
 
-    fn confirmation(&self) -> Option<&Confirmation> {
+    pub(crate) fn confirmation(&self) -> Option<&Confirmation> {
         self.cases.as_ref()?.confirmation.as_deref()
     }
 

@@ -72,7 +72,8 @@ pub(crate) fn measured(
     let TakenMeasurement { value, passed, warnings, .. } = measurement;
     metrics.analysis.measured(agent, template, metric, *value, condition.threshold());
     let warnings = warnings.join("; ");
-    info!(%agent, %rollout, template, metric, %value, %condition, passed, warnings, "metric measured");
+    let cases = measurement.confirmation().map(ToString::to_string);
+    info!(%agent, %rollout, template, metric, %value, %condition, passed, warnings, cases, "metric measured");
 }
 
 /// A metric has no value. `is_repeated`: the previous attempt failed too, so this one is only

@@ -124,11 +124,14 @@ impl CaseRecord {
         let counts = self.counts();
         let has_passed = counts.candidate.missed() == 0;
         if !self.may_repeat {
-            let is_own_miss = counts.stable.passed > 0 || self.is_required && !self.is_silent();
-            return match (has_passed, is_own_miss) {
-                (true, _) => CaseFinding::Passed,
-                (false, true) => CaseFinding::Failed,
-                (false, false) => CaseFinding::FailingOnBoth,
+            return if has_passed {
+                CaseFinding::Passed
+            } else if self.is_silent() {
+                CaseFinding::Unanswered
+            } else if counts.stable.passed > 0 || self.is_required {
+                CaseFinding::Failed
+            } else {
+                CaseFinding::FailingOnBoth
             };
         }
         // The case may crash or block stable, which serves users. So it gets only the repeats that
@@ -163,7 +166,7 @@ impl CaseRecord {
         match finding {
             CaseFinding::Broken => Some(FailedCase { stable: StableResult::Passed, ..failed }),
             CaseFinding::FailingOnBoth => Some(FailedCase { stable: StableResult::Failed, ..failed }),
-            CaseFinding::Failed | CaseFinding::Undecided => Some(failed),
+            CaseFinding::Failed | CaseFinding::Unanswered | CaseFinding::Undecided => Some(failed),
             CaseFinding::Flaky | CaseFinding::Fixed | CaseFinding::Passed => None,
         }
     }
