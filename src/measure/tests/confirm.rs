@@ -93,6 +93,16 @@ async fn flaky_cases_and_shared_failures_do_not_lower_the_value() {
 }
 
 #[tokio::test]
+async fn the_required_cases_do_not_pass_while_one_fails_on_both() {
+    let server = scripted(&["w"]).await;
+    let cases = tests(3, &json!({})).replace(r#"{"turns""#, r#"{"required":true,"turns""#);
+    let details =
+        Agent::new(&server.url, &server.url, &format!("confirm: true, {cases}")).observe().await.unwrap().details;
+    assert!(details.cases.unwrap().confirmation.unwrap().held_case().is_some());
+    assert_eq!(details.required, None);
+}
+
+#[tokio::test]
 async fn the_repeats_stop_at_the_first_broken_case() {
     let candidate = version(|_| "w").await;
     let stable = scripted(&[]).await;

@@ -3,6 +3,7 @@
 use jiff::{SignedDuration, Timestamp};
 
 use crate::api::analysis::Metric;
+use crate::api::analysis::confirm::CaseFinding;
 use crate::api::analysis::verdict::Samples;
 use crate::api::analysis::verdict::comparison::ComparedSamples;
 use crate::api::{Evidence, Standing, SuccessCondition, VerdictRule};
@@ -192,7 +193,12 @@ fn of_token_ratio(metric: &Metric, result: &Measurement) -> Option<JudgedValue> 
 pub(super) fn held(metric: &Metric, records: MetricRecords<'_>) -> Option<String> {
     if let Some(case) = records.own.confirmation().and_then(Confirmation::held_case) {
         let required = if case.required { "required " } else { "" };
-        return Some(format!("{}: {required}{}", metric.name, inert(&case.to_string())));
+        let advice = if case.finding == CaseFinding::Unanswered {
+            "; it is untested, and an edit of the tests runs it again"
+        } else {
+            ""
+        };
+        return Some(format!("{}: {required}{}{advice}", metric.name, inert(&case.to_string())));
     }
     match records.pairwise() {
         Some(result) if result.standing == Some(Standing::Held) => Some(format!("{}: {result}", metric.name)),

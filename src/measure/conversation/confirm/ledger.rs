@@ -289,11 +289,15 @@ impl TryLedger {
         cases.failed.truncate(MAX_FAILED_CASES);
         let total = f64::from(cases.total);
         let value = MetricValue::new(f64::from(cases.total - failures) / total).ok_or("no case can be graded")?;
+        // The required cases have not passed while one of them has no result.
+        let all_required = self.numbers_where(|record| record.is_required).len();
+        let has_required_result =
+            required.passed < required.total || all_required > 0 && required.passed as usize == all_required;
         let details = MeasuredDetails {
             samples: Samples::of_share(f64::from(first_tries.candidate) / total, total),
             pairs: Some(first_tries),
             cases: Some(cases),
-            required: (required.total > 0).then_some(required),
+            required: has_required_result.then_some(required),
             ..MeasuredDetails::default()
         };
         Ok(Observation { measured: MeasuredValue { value, warnings: self.warnings() }, details })
