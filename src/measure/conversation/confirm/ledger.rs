@@ -42,6 +42,7 @@ pub(crate) struct TryLedger {
     /// Cases that fail on both versions, and get one more try. They start again if either passes.
     doubted: BTreeSet<usize>,
     warnings: BTreeSet<String>,
+    last_miss_of_candidate: String,
     last_error_of_stable: Option<String>,
     /// The samples of a `verdict`, by the number of the draw.
     pub(super) samples: BTreeMap<usize, PairCounts>,
@@ -118,6 +119,9 @@ impl TryLedger {
         if let Some((Err(why), _)) = result.stable.as_ref().zip(tried.stable) {
             self.last_error_of_stable = Some(failure_name(why));
         }
+        if let Some(failure) = &result.candidate.failure {
+            self.last_miss_of_candidate.clone_from(&failure.what);
+        }
         if self.doubted.remove(&number) {
             if !tried.has_pass() && self.records.contains_key(&number) {
                 return false;
@@ -140,13 +144,12 @@ impl TryLedger {
         if silent_tries == 0 {
             return Ok(());
         }
+        let own = &self.last_miss_of_candidate;
+        let other = stable_error(self.last_error_of_stable.as_deref());
         let why = match self.stable {
-            StableRole::Compared => {
-                format!("{NEITHER_ANSWERS}: {}", stable_error(self.last_error_of_stable.as_deref()))
-            }
-            StableRole::Down | StableRole::Missing => {
-                record.failed.as_ref().map(|failed| failed.assertion.clone()).unwrap_or_default()
-            }
+            StableRole::Compared if own.ends_with(other) => format!("{NEITHER_ANSWERS}: {other}"),
+            StableRole::Compared => format!("{NEITHER_ANSWERS}; candidate: {own}; stable: {other}"),
+            StableRole::Down | StableRole::Missing => own.clone(),
         };
         if self.stable == StableRole::Compared && !record.is_silent() && silent_tries > MAX_SILENT {
             record.tries.truncate(record.tries.len() - silent_tries);
