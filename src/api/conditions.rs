@@ -125,6 +125,7 @@ pub(crate) enum Reason {
     RevertWithoutEffect,
     StableCutOff,
     StableNotAnswering,
+    StableFailsTests,
     ReferenceLost,
     Stable,
     Reverting,
@@ -147,6 +148,11 @@ impl Reason {
                 | Self::DecisionBlocked
                 | Self::ProgressDeadlineExceeded
         )
+    }
+
+    /// Whether `Guarded` has this reason because stable fails requests.
+    pub(crate) fn is_outage(self) -> bool {
+        matches!(self, Self::StableCutOff | Self::StableNotAnswering | Self::StableFailsTests)
     }
 
     /// Whether a condition that is `False` for this reason sets `status.phase` to `Failed`.

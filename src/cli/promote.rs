@@ -56,6 +56,11 @@ fn plan_after_tests(agent: &AgentInGit) -> Result<PlannedCommit, Failure> {
             not_ready(format!("{key} has no analysis at weight 0")).hint("to promote it untested, omit --after-tests")
         );
     }
+    if agent.status.as_ref().is_ok_and(|status| status.keeps_failed_candidate()) {
+        return Err(
+            not_ready(format!("{candidate} has failed its tests")).hint("to accept it anyway, omit --after-tests")
+        );
+    }
     let edit = by_hand::promote_after_tests(key, &agent.manifest, &candidate, rollout_in_progress(agent)?)
         .ok_or_else(|| nothing_to_do(&format!("git already says to promote {key} after its tests")))?;
     let effect = format!(

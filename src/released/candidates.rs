@@ -86,7 +86,8 @@ impl RejectedCandidate {
 
     pub(super) fn to_successor(&self) -> candidates::RejectedCandidate {
         convert!(self into candidates::RejectedCandidate {
-            rollout, reason, detail, metrics, at, commit, removed_by; candidate: self.candidate.to_successor()
+            rollout, reason, detail, metrics, at, commit, removed_by;
+            candidate: self.candidate.to_successor(), failed_step: None
         })
     }
 }

@@ -162,7 +162,10 @@ impl CommittedChange {
         let is_meant = |id: &RolloutId| (id.as_str() == named) == retried.is_none();
         let last = status.last_outcome.as_ref().filter(|last| is_meant(&last.rollout));
         if status.rollout.as_ref().is_some_and(|rollout| is_meant(&rollout.id)) || retried.is_some() && last.is_none() {
-            return Some(ChangeResult::Pending(status.message.clone()));
+            let is_own = status.rollout.as_ref().is_some_and(|rollout| is_meant(&rollout.id));
+            let has_failed = is_own && status.keeps_failed_candidate() && changed(PROMOTE_ANNOTATION).is_none();
+            let result = if has_failed { ChangeResult::Failed } else { ChangeResult::Pending };
+            return Some(result(status.message.clone()));
         }
         let last = last?;
         Some(verdict(&last.candidate, last.outcome, &last.reason, None).unwrap_or(ChangeResult::Replaced))
@@ -274,7 +277,12 @@ fn history_result(history: &RolloutHistory, status: &AgentStatus) -> Option<Chan
     // A history gets its rollback a moment before the status says whether a revert follows.
     let is_ahead = history.outcome == Some(RolloutOutcome::RolledBack) && status.phase != PhaseName::RollingBack;
     if (end.is_none() || is_ahead) && status.rollout.as_ref().is_some_and(|rollout| rollout.id == history.rollout) {
-        return Some(ChangeResult::Pending(format!("{candidate}: {}", status.message)));
+        let text = format!("{candidate}: {}", status.message);
+        return Some(if status.keeps_failed_candidate() {
+            ChangeResult::Failed(text)
+        } else {
+            ChangeResult::Pending(text)
+        });
     }
     end.and_then(|(outcome, reason)| verdict(candidate, outcome, reason, history.detail.as_ref()))
 }
@@ -335,6 +343,13 @@ fn result_of_agent(manifest: &Object, status: &AgentStatus, parts: &ChangedParts
     let is_reconciling = status.conditions.iter().any(|it| it.kind == ConditionType::Reconciling.to_string());
     match (status.phase, status.health()) {
         _ if has(Reason::ReconcileFailed) => ChangeResult::Pending(message),
+        // The commit may have repaired stable, and a test is about to tell.
+        (PhaseName::Idle, _)
+            if status.has_outage() && status.pending_release().is_some() && !has(Reason::NotPromoted) =>
+        {
+            ChangeResult::Pending(message)
+        }
+        (PhaseName::Idle, _) if status.has_outage() => ChangeResult::Failed(message),
         (PhaseName::Idle, AgentHealth::Degraded) if !is_elsewhere && !is_joining => ChangeResult::Failed(message),
         (PhaseName::Promoting | PhaseName::RollingBack, _) => ChangeResult::Pending(message),
         (PhaseName::Idle, health) if is_reconciling || health == AgentHealth::Progressing => {

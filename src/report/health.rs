@@ -60,6 +60,16 @@ impl AgentStatus {
         released.filter(|condition| known(&condition.reason) == Some(Reason::Progressing))
     }
 
+    pub(crate) fn has_outage(&self) -> bool {
+        self.problems().any(|problem| known(&problem.reason).is_some_and(Reason::is_outage))
+    }
+
+    /// Whether the candidate has failed, and is kept because stable is broken.
+    pub(crate) fn keeps_failed_candidate(&self) -> bool {
+        let has = |reason| self.conditions.iter().any(|condition| known(&condition.reason) == Some(reason));
+        has(Reason::AnalysisFailed) && has(Reason::Rejected)
+    }
+
     /// The conditions that say that something is wrong.
     pub(crate) fn problems(&self) -> impl Iterator<Item = &AgentCondition> {
         self.conditions.iter().filter(|condition| condition.is_problem())
@@ -69,9 +79,7 @@ impl AgentStatus {
     /// outage comes first, so that it gets a notification of its own.
     pub(crate) fn lasting_problem(&self) -> Option<&str> {
         let is_lasting = |problem: &&AgentCondition| known(&problem.reason) != Some(Reason::RuntimeNotReady);
-        let is_outage = |problem: &&AgentCondition| {
-            matches!(known(&problem.reason), Some(Reason::StableCutOff | Reason::StableNotAnswering))
-        };
+        let is_outage = |problem: &&AgentCondition| known(&problem.reason).is_some_and(Reason::is_outage);
         self.problems()
             .find(is_outage)
             .or_else(|| self.problems().find(is_lasting))

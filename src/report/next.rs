@@ -49,6 +49,9 @@ pub(super) fn next_event(
     if emergency_abort(agent, &rollout.id).is_some() {
         return event(None, "rollback, when Serin processes the abort annotation, unless the promotion has begun");
     }
+    if state.pods.timers.failure.is_some() {
+        return event(None, "rollback, once stable is known to work");
+    }
     if candidate.is_none() && rollout.routing.bypasses_service() && *pods == PodProgress::Starting {
         return event(None, "the candidate starts, after the gateway has accepted the route");
     }

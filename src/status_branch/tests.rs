@@ -81,6 +81,7 @@ fn in_flight() -> AgentStatus {
         }),
         state: Some(Box::new(RolloutState {
             rejected: vec![RejectedCandidate {
+                failed_step: None,
                 rollout: RolloutId::new("r-20251224-080000"),
                 candidate: CandidateVersion {
                     digest: Digest::new("sha256:ab12"),

@@ -111,6 +111,7 @@ async fn examine(
     let get_any = async |key: Option<ObjectKey>| OptionFuture::from(key.map(&get)).await.transpose();
     let pricing = async { Pricing::read(&*get(Pricing::provider_of(live)?).await?) }.await;
     let request = ConversationRequest {
+        suspect: None,
         prices: [pricing.clone(), pricing],
         protocol: query.protocol_of(live)?,
         config_map: get_any(query.config_map(&agent.namespace)).await?,

@@ -539,6 +539,7 @@ fn branch_status() -> AgentStatus {
         }),
         state: Some(Box::new(RolloutState {
             rejected: vec![RejectedCandidate {
+                failed_step: None,
                 rollout: RolloutId::new("support-2"),
                 candidate: CandidateVersion {
                     digest: Digest::new("r"),

@@ -20,6 +20,7 @@ use crate::api::analysis::verdict::comparison::PairCounts;
 use crate::manifest::read_cases;
 use crate::measure::{Observation, Places};
 use crate::object::short_hash;
+use crate::rollout::input::measurement::ConversationPurpose;
 use crate::rollout::input::measurement::{ConversationRequest, MeasuredDetails, MeasuredValue, MeasurementTarget};
 use crate::rollout::state::cases::{FailedCase, StableResult, TestedCases};
 use crate::rollout::state::measurements::MAX_FAILED_CASES;
@@ -201,7 +202,10 @@ impl FinishedConversations {
 
 /// The cases of a request, if all can be graded.
 pub(super) fn cases_of(request: &ConversationRequest) -> Result<Vec<TestCase>, String> {
-    let cases = read_cases(&request.query, request.config_map.as_deref())?;
+    let mut cases = read_cases(&request.query, request.config_map.as_deref())?;
+    if request.purpose == ConversationPurpose::Retest {
+        cases.retain(TestCase::may_repeat);
+    }
     if cases.iter().any(TestCase::needs_prices) {
         request.protocol.shows_tokens().then_some(()).ok_or(NO_TOKENS)?;
         request.pricing(AgentSide::Candidate)?;

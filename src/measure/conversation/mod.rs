@@ -6,7 +6,7 @@
 //! | `runner`, `case_error` | runs one case with the candidate, and a failed case also with stable |
 //! | `confirm` | runs each case with both versions, and repeats what differs |
 //! | `reachability` | tells an answer that the cluster has lost from a failure of the version |
-//! | `stable_check` | asks whether stable answers at all |
+//! | `stable_check`, `suspects` | asks whether stable answers at all, and where it has given server errors |
 //! | `endpoint`, `line` | the addresses of an agent, and the requests of one conversation |
 //! | `login`, `cookies` | authentication and sessions |
 //! | `probe`, `text_fields` | finds the answer in a response of an unknown shape |
@@ -47,6 +47,7 @@ mod response;
 mod runner;
 mod shared_answer;
 pub(super) mod stable_check;
+mod suspects;
 mod throttling;
 mod unclear_text;
 mod unshown;
@@ -163,7 +164,7 @@ fn wait_for(side: AgentSide, request: &ConversationRequest) -> ServerWait {
         ConversationPurpose::Candidate if decides => {
             request.overdue_before.map_or(ServerWait::ForAll, ServerWait::ForPodsCreatedAfter)
         }
-        ConversationPurpose::FirstVersion => ServerWait::ForAll,
+        ConversationPurpose::FirstVersion | ConversationPurpose::Retest => ServerWait::ForAll,
         ConversationPurpose::Candidate
         | ConversationPurpose::StableBesideCandidate { .. }
         | ConversationPurpose::StableAlone { .. } => ServerWait::Ended,
@@ -195,9 +196,11 @@ impl ConversationParties<'_> {
                     comparison: Comparison::of(request),
                     kind: TryKind::Only,
                 };
-                hold(&runner, target, request, finished, limits).await
+                let mut observed = hold(&runner, target, request, finished, limits).await?;
+                observed.details.suspect = finished.log.replies.suspect(&target.metric);
+                Ok(observed)
             }
-            ConversationPurpose::FirstVersion => {
+            ConversationPurpose::FirstVersion | ConversationPurpose::Retest => {
                 let runner = CaseRunner {
                     candidate: stable,
                     stable: None,
@@ -205,7 +208,9 @@ impl ConversationParties<'_> {
                     comparison: Comparison::None,
                     kind: TryKind::Only,
                 };
-                hold(&runner, target, request, finished, limits).await
+                let mut observed = hold(&runner, target, request, finished, limits).await?;
+                observed.details.has_unanswered_case = finished.log.replies.has_unanswered_case();
+                Ok(observed)
             }
             ConversationPurpose::StableBesideCandidate { messages } => {
                 stable_check::ask(stable, Some(candidate), messages, target, request).await

@@ -8,6 +8,7 @@ use parking_lot::Mutex;
 use super::case_error::{CaseError, NEITHER_ANSWERS};
 use super::pairs::PairBasis;
 use super::reachability::ListenerLog;
+use super::suspects::ReplyLog;
 use super::throttling::{LastResponse, RefusalLog, RequestCounts, UNASKED_RETRY};
 use super::unclear_text::{EMPTY_ANSWER, NO_TEXT_FOUND, WRONG_TEXT, would_pass_on_data};
 use super::unshown::UnshownMatch;
@@ -124,6 +125,7 @@ pub(crate) struct CaseLog {
     pub(super) skips_stable: AtomicBool,
     pub(crate) refusals: RefusalLog,
     pub(crate) listeners: ListenerLog,
+    pub(super) replies: ReplyLog,
 }
 
 impl CaseLog {
@@ -432,6 +434,7 @@ async fn converse(
     let mut counts = log.refusals.get(id, side).unwrap_or_default();
     let answers = agent.converse(&conversation_name(id, side), &case.turns, &mut counts).await;
     log.refusals.set(id, side, counts);
+    log.replies.add(case, side, answers.as_deref().ok(), counts);
     answers
 }
 

@@ -1,4 +1,4 @@
-//! Finds out whether stable answers at all. No answer is graded.
+//! Finds out whether stable answers at all, and in a suspect case. No answer is graded.
 
 use futures::future::join_all;
 
@@ -7,12 +7,16 @@ use super::batch::cases_of;
 use super::runner::failure_name;
 use super::throttling::{LastResponse, RequestCounts, names_rate_limit};
 use super::unclear_text::EMPTY_ANSWER;
-use crate::api::analysis::conversation::{TestCase, TextReading};
+use crate::api::analysis::conversation::{TestCase, TestTurn, TextReading};
 use crate::ids::MetricValue;
 use crate::measure::Observation;
 use crate::rollout::input::measurement::{
     ConversationPurpose, ConversationRequest, MeasuredDetails, MeasuredValue, MeasurementTarget, StableReply,
 };
+use crate::text::without_controls;
+
+/// How often a suspect is repeated.
+const SUSPECT_TRIES: usize = 3;
 
 struct MissingAnswer {
     why: String,
@@ -27,6 +31,11 @@ impl MissingAnswer {
     fn is_rate_limit(&self) -> bool {
         self.response == LastResponse::RateLimit || names_rate_limit(&self.why)
     }
+
+    /// A release may have changed the path, the credential or the format together with the tests.
+    fn is_refusal(&self) -> bool {
+        self.response == LastResponse::ClientError || self.reading.is_some_and(|reading| reading != TextReading::Clear)
+    }
 }
 
 /// Sends the first message of some cases to stable. If it answers none, the candidate gets them
@@ -38,9 +47,29 @@ pub(super) async fn ask(
     target: &MeasurementTarget,
     request: &ConversationRequest,
 ) -> Result<Observation, String> {
-    let cases = cases_of(request)?;
-    let cases = Vec::from_iter(cases.iter().filter(|case| case.may_repeat()).cycle().take(messages));
-    Ok(observation(reply(stable, candidate, &cases, request.purpose, target.rollout.as_str()).await))
+    let id = target.rollout.as_str();
+    let suspect = request.suspect.as_ref();
+    let has_name = |case: &TestCase, name: Option<&String>| name == Some(&without_controls(&case.name));
+    let mut cases = cases_of(request)?;
+    cases.retain(TestCase::may_repeat);
+    cases.sort_by_key(|case| !has_name(case, suspect.and_then(|suspect| suspect.control.as_ref())));
+    let questions = Vec::from_iter(cases.iter().map(first_turn).cycle().take(messages));
+    let general = reply(stable, candidate, &questions, request.purpose, id).await;
+
+    let suspect = cases.iter().find(|case| has_name(case, suspect.map(|suspect| &suspect.name)));
+    let (StableReply::Answered, Some(case)) = (&general, suspect) else { return Ok(observation(general)) };
+    // Later turns can call tools, and only `confirm` allows repeating them.
+    let turns = if request.query.confirms() { &case.turns } else { first_turn(case) };
+    let id = format!("{id}-suspect");
+    Ok(observation(match reply(stable, candidate, &[turns; SUSPECT_TRIES], request.purpose, &id).await {
+        StableReply::Missed(why) => StableReply::FailsCase(why),
+        StableReply::Refused(_) => StableReply::Answered,
+        other => other,
+    }))
+}
+
+fn first_turn(case: &TestCase) -> &[TestTurn] {
+    case.turns.get(..1).unwrap_or_default()
 }
 
 pub(in crate::measure) fn observation(reply: StableReply) -> Observation {
@@ -53,7 +82,7 @@ pub(in crate::measure) fn observation(reply: StableReply) -> Observation {
 async fn reply(
     stable: &dyn Respondent,
     candidate: Option<&dyn Respondent>,
-    cases: &[&TestCase],
+    cases: &[&[TestTurn]],
     purpose: ConversationPurpose,
     id: &str,
 ) -> StableReply {
@@ -92,12 +121,16 @@ async fn reply(
         // The path or the credential of the test may be wrong.
         return StableReply::Unclear;
     }
-    misses.first().map_or(StableReply::Unclear, |miss| StableReply::Missed(failure_name(&miss.why)))
+    match misses.first().map(|miss| failure_name(&miss.why)) {
+        Some(why) if misses.iter().any(MissingAnswer::is_refusal) => StableReply::Refused(why),
+        Some(why) => StableReply::Missed(why),
+        None => StableReply::Unclear,
+    }
 }
 
-async fn missing_answer(agent: &dyn Respondent, id: String, case: &TestCase) -> Option<MissingAnswer> {
+async fn missing_answer(agent: &dyn Respondent, id: String, turns: &[TestTurn]) -> Option<MissingAnswer> {
     let mut counts = RequestCounts::default();
-    let answer = match agent.converse(&id, case.turns.get(..1)?, &mut counts).await {
+    let answer = match agent.converse(&id, turns, &mut counts).await {
         Ok(mut answers) => answers.pop().unwrap_or_default(),
         Err(why) => {
             let is_undelivered = counts.is_undelivered;

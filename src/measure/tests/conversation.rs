@@ -100,6 +100,7 @@ impl Agent {
         Self {
             urls: [candidate, stable].map(str::to_owned),
             request: ConversationRequest {
+                suspect: None,
                 agent,
                 query,
                 protocol,

@@ -47,6 +47,8 @@ async fn stable_misses_an_answer_only_if_the_fault_is_its_own() {
         let found = match observe(purpose, stable, candidate).await.unwrap().details.stable_reply.unwrap() {
             StableReply::Answered => "answered",
             StableReply::Missed(_) => "missed",
+            StableReply::Refused(_) => "refused",
+            StableReply::FailsCase(_) => "fails a case",
             StableReply::Unclear => "unclear",
         };
         assert_eq!(found, expected, "row {row}");

@@ -234,7 +234,7 @@ impl<'a> AgentContext<'a> {
     /// traffic is withheld.
     pub(crate) fn granted_weight(&self, rollout: &ActiveRollout) -> Option<Weight> {
         let desired = self.serving(Some(rollout)).weight().or(rollout.desired_weight(self.total_replicas()));
-        if self.withholds_traffic(rollout) { Some(Weight::ZERO) } else { desired }
+        if self.withholds_traffic(rollout) || self.is_barred(rollout) { Some(Weight::ZERO) } else { desired }
     }
 
     /// Whether the candidate is on trial, and has no traffic because it cannot be measured.

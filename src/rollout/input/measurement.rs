@@ -17,6 +17,7 @@ use crate::rollout::state::cases::TestedCases;
 use crate::rollout::state::measurements::TemplateVersion;
 use crate::rollout::state::pairwise::PairwiseResult;
 use crate::rollout::state::side_records::SideRecord;
+use crate::rollout::state::stable_check::SuspectCase;
 use crate::workload::AgentSide;
 
 /// Identifies a measurement. The engine ignores results for other targets.
@@ -102,6 +103,8 @@ pub(crate) enum MeasuredQuantity {
 pub struct ConversationRequest {
     pub(crate) agent: AgentKey,
     pub(crate) purpose: ConversationPurpose,
+    /// The case that a question to stable is about.
+    pub(crate) suspect: Option<SuspectCase>,
     pub(crate) query: ConversationQuery,
     pub(crate) protocol: ChatProtocol,
     /// The ConfigMap with the tests.
@@ -134,6 +137,8 @@ pub(crate) enum ConversationPurpose {
     Candidate,
     /// Whether stable passes them, without a version to compare it with.
     FirstVersion,
+    /// The same after a rollback, without the cases that must not be repeated.
+    Retest,
     /// Whether stable answers any of so many messages, while the candidate answers all.
     StableBesideCandidate { messages: usize },
     /// Whether stable answers any of so many messages. `was_tested`: they have worked with it.
@@ -146,6 +151,10 @@ pub(crate) enum StableReply {
     Answered,
     /// It has given no answer, for this reason.
     Missed(String),
+    /// The same, but the tests can be the cause: it has sent a 4xx status, or data of another form.
+    Refused(String),
+    /// It answers, but keeps giving this server error in the suspect.
+    FailsCase(String),
     /// It has given no answer, and the fault may not be its own.
     Unclear,
 }
@@ -182,6 +191,9 @@ pub struct MeasuredDetails {
     pub(crate) pairs: Option<PairCounts>,
     pub(crate) pairwise: Option<PairwiseResult>,
     pub(crate) stable_reply: Option<StableReply>,
+    /// Whether stable, tested alone, has given only server errors in some case.
+    pub(crate) has_unanswered_case: bool,
+    pub(crate) suspect: Option<SuspectCase>,
     /// The sessions of both versions that `arenaEval` has found since the start of the rollout.
     pub(crate) sessions: Vec<ScoredSession>,
     /// Whether there is no value because the server has no data, as without requests.

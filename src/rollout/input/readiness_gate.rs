@@ -30,6 +30,7 @@ impl AgentContext<'_> {
     /// Whether the steps give the candidate no traffic now.
     pub(crate) fn lacks_weight(&self, rollout: &ActiveRollout) -> bool {
         self.withholds_traffic(rollout)
+            || self.is_barred(rollout)
             || matches!(rollout.phase, Phase::Stepping(_))
                 && self.granted_weight(rollout).unwrap_or_default() == Weight::ZERO
     }

@@ -6,21 +6,29 @@
 //! |---|---|
 //! | is cut off from its Service | as soon as its containers are ready, and keeps it if it fails |
 //! | gives no answer (`rules/stable_tests`) | when it has passed its tests |
+//! | answers nothing when the candidate fails (`rules/before_rollback.rs`) | at once, and so do its successors |
+//! | has a [`StableDefect`] | by its steps, without the timed pauses |
 //!
 //! It never gets more than the weight of the next approval. `rules/step_selection.rs` skips the
 //! other steps.
 
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 
 use super::context::AgentContext;
 use super::deployed::ToolObjects;
+use super::pod::{Pod, PodState};
+use crate::api::duration::elapsed;
 use crate::api::switches::emergency_abort;
 use crate::api::workload::{CutOff, pod_source};
 use crate::api::{Pause, Step};
 use crate::decision::RollbackReason;
 use crate::ids::Weight;
 use crate::rollout::state::active::{ActiveRollout, Phase};
+use crate::rollout::state::failure::{HeldFailure, StandIn};
 use crate::workload::AgentSide;
+
+/// How long new pods must fail to start. Registries and webhooks often recover sooner.
+const START_PATIENCE: SignedDuration = SignedDuration::from_mins(1);
 
 /// Who serves, and why.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,9 +40,20 @@ pub(crate) enum Serving<'a> {
     StableSilent { since: Timestamp },
     /// The Service does not fit the stable pods. Ends with another Service or stable version.
     StableCutOff { cause: &'a CutOff, substitute: Substitute },
+    /// A candidate has failed while stable could answer nothing. Ends with an answer of stable, a
+    /// promotion, an abort, or when the tool deploys stable's version.
+    StableDown { cause: &'a StandIn, substitute: Substitute },
 }
 
-/// Who serves in place of a stable version that is cut off.
+/// A fault of a stable version that still serves.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum StableDefect {
+    /// It keeps giving server errors in a case that the candidate answers.
+    FailsCase,
+    CannotStartPods,
+}
+
+/// Who serves in place of a stable version that is cut off or down.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Substitute {
     /// The candidate gets this weight instead of that of its step, even before its tests end.
@@ -50,10 +69,10 @@ pub(crate) enum Substitute {
 }
 
 impl Serving<'_> {
-    /// `None`: stable is not cut off.
+    /// `None`: no candidate serves before its tests.
     pub(crate) fn substitute(self) -> Option<Substitute> {
         match self {
-            Self::StableCutOff { substitute, .. } => Some(substitute),
+            Self::StableCutOff { substitute, .. } | Self::StableDown { substitute, .. } => Some(substitute),
             Self::AsPlanned | Self::StableSilent { .. } => None,
         }
     }
@@ -68,9 +87,10 @@ impl Serving<'_> {
     pub(crate) fn reaches_stable(self) -> bool {
         match self {
             Self::StableCutOff { cause: CutOff::Selector | CutOff::PortName(_), .. } => false,
-            Self::StableCutOff { cause: CutOff::PortNumber(_), .. } | Self::StableSilent { .. } | Self::AsPlanned => {
-                true
-            }
+            Self::StableCutOff { cause: CutOff::PortNumber(_), .. }
+            | Self::StableSilent { .. }
+            | Self::StableDown { .. }
+            | Self::AsPlanned => true,
         }
     }
 }
@@ -78,6 +98,7 @@ impl Serving<'_> {
 /// Why stable cannot serve although the candidate could. It is read once for each evaluation.
 pub(super) enum StableFault {
     CutOff(CutOff),
+    Down(StandIn),
     Silent { since: Timestamp },
 }
 
@@ -88,7 +109,49 @@ impl AgentContext<'_> {
             None => Serving::AsPlanned,
             Some(StableFault::Silent { since }) => Serving::StableSilent { since: *since },
             Some(StableFault::CutOff(cause)) => Serving::StableCutOff { cause, substitute: self.substitute(rollout) },
+            Some(StableFault::Down(cause)) => Serving::StableDown { cause, substitute: self.substitute(rollout) },
         }
+    }
+
+    pub(crate) fn stable_defect(&self, rollout: &ActiveRollout) -> Option<StableDefect> {
+        if !self.runs_baseline_of(rollout) {
+            return None;
+        }
+        if self.cannot_start_stable_pods() {
+            return Some(StableDefect::CannotStartPods);
+        }
+        let check = self.state.pods.running.stable_check.as_ref()?;
+        (check.fails_case() && check.occasion == self.occasion(Some(rollout))).then_some(StableDefect::FailsCase)
+    }
+
+    /// Whether new stable pods fail, for another reason than a lack of capacity.
+    pub(crate) fn cannot_start_stable_pods(&self) -> bool {
+        let Some((objects, stable)) = self.world.other_tool.as_ref().zip(self.stable_deployment.as_ref()) else {
+            return false;
+        };
+        let refusal = if stable.is_over_quota() { None } else { stable.refusal.as_ref() };
+        let starting = self.current_pods(AgentSide::Stable).filter(|pod| pod.state == PodState::Starting);
+        let since = starting.filter_map(Pod::broken_since).chain(refusal.map(|refusal| refusal.since)).min();
+        let is_lasting = since.is_some_and(|since| elapsed(since, self.now) >= START_PATIENCE);
+        // During a promotion, the lost objects are those of the new version.
+        let has_lost = !objects.lost.is_empty() && stable.digest.as_ref() == Some(&self.stable.digest);
+        self.safeguards.maintains_stable && (has_lost || is_lasting)
+    }
+
+    /// The failure of this `rollout`, while its rollback waits.
+    pub(crate) fn held_failure(&self, rollout: &ActiveRollout) -> Option<&HeldFailure> {
+        let is_current = self.state.rollout() == Some(&rollout.id) && rollout.is_on_trial();
+        if is_current { self.state.pods.timers.failure.as_deref() } else { None }
+    }
+
+    /// Whether the candidate has failed, and keeps a pod without traffic.
+    pub(crate) fn is_barred(&self, rollout: &ActiveRollout) -> bool {
+        self.held_failure(rollout).is_some_and(|failure| failure.is_barred)
+    }
+
+    /// Whether stable still has the template from before the promotion of this `rollout`.
+    pub(crate) fn runs_baseline_of(&self, rollout: &ActiveRollout) -> bool {
+        self.stable_deployment.as_ref().is_some_and(|stable| stable.digest.as_ref() == Some(&rollout.stable))
     }
 
     /// Why the Service cannot reach the pods of a version.
@@ -158,8 +221,13 @@ impl AgentContext<'_> {
 
     /// Only a finding of this rollout counts, because its candidate has answered in between.
     fn lack_of_answers(&self) -> Option<StableFault> {
-        let check = self.state.pods.running.stable_check.as_ref()?;
         let rollout = self.state.active.as_ref()?;
+        if let Some(cause) = &self.state.pods.running.stand_in
+            && self.runs_baseline_of(rollout)
+        {
+            return Some(StableFault::Down(cause.clone()));
+        }
+        let check = self.state.pods.running.stable_check.as_ref()?;
         let running = self.stable_deployment.as_ref()?.digest.as_ref()?;
         let since = check.down_since(&self.occasion(Some(rollout)))?;
         (check.version == *running).then_some(StableFault::Silent { since })

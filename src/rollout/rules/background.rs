@@ -106,14 +106,7 @@ impl WatchedMetric {
 
 /// Whether the measurements of the state `before` still count in the state `next`.
 pub(super) fn goes_on(before: &RolloutState, next: &RolloutState) -> bool {
-    before.rollout() == next.rollout() && next.active.as_ref().is_some_and(is_on_trial)
-}
-
-fn is_on_trial(rollout: &ActiveRollout) -> bool {
-    match rollout.phase {
-        Phase::Stepping(_) | Phase::AwaitingPromotion { .. } => true,
-        Phase::Promoting | Phase::RollingBack { .. } => false,
-    }
+    before.rollout() == next.rollout() && next.active.as_ref().is_some_and(ActiveRollout::is_on_trial)
 }
 
 /// Requests the measurements that are due. Returns the `outcome` of the phase, changed if a metric
@@ -124,6 +117,9 @@ pub(super) fn watch(
     outcome: PhaseOutcome,
     next: &mut Transition,
 ) -> (PhaseOutcome, Wait) {
+    if agent.held_failure(rollout).is_some() {
+        return (outcome, Wait::default());
+    }
     let is_promotion = match outcome {
         PhaseOutcome::Stay(_) | PhaseOutcome::StartStep(_) | PhaseOutcome::Restart => false,
         PhaseOutcome::CommitPromotion | PhaseOutcome::ProveEdit => true,
@@ -146,7 +142,7 @@ pub(super) fn watch(
         *recorded = None;
     }
     // Requests that a gateway has failed say nothing about the candidate.
-    if analyses.is_empty() || !is_on_trial(rollout) || agent.is_split_refused() || recorded.is_none() && !has_traffic {
+    if analyses.is_empty() || !rollout.is_on_trial() || agent.is_split_refused() || recorded.is_none() && !has_traffic {
         return (outcome, Wait::default());
     }
     let progress = recorded.get_or_insert(BackgroundProgress { since: agent.now, metrics: Vec::new(), problem: None });
@@ -155,17 +151,12 @@ pub(super) fn watch(
 
     let is_final = matches!(rollout.phase, Phase::AwaitingPromotion { .. }) && agent.may_be_promoted(rollout);
     let hold = match findings.failure {
-        Some((message, is_stopped)) => {
-            let is_in_git = agent.is_in_git();
-            let waiting = WaitReason::AnalysisFailed { message: message.clone(), is_stopped, is_in_git };
-            if agent.rolls_back_automatically() && !is_final {
-                let failure = CandidateFailure { reason: RollbackReason::AnalysisFailed, detail: message, waiting };
-                return (PhaseOutcome::Fail(failure), Wait::default());
-            }
-            Some(waiting)
+        Some(failure) if agent.rolls_back_automatically() && !is_final => {
+            return (PhaseOutcome::Fail(failure), Wait::default());
         }
+        Some(failure) => Some(failure.waiting),
         // A hotfix or a takeover waits for no further measurement.
-        None if StepSelection::of(agent, rollout) != StepSelection::All => None,
+        None if StepSelection::of(agent, rollout).is_urgent() => None,
         None => {
             let ends_stable = matches!(outcome, PhaseOutcome::StartStep(index)
                 if rollout.steps.get(index).and_then(Step::read) == Some(Step::SetWeight(Weight::FULL)));
@@ -190,8 +181,8 @@ pub(super) fn watch(
 /// What the metrics say about the candidate.
 #[derive(Default)]
 struct Findings {
-    /// The message of the first failing metric, and whether its measurements have ended.
-    failure: Option<(String, bool)>,
+    /// The first failing metric.
+    failure: Option<CandidateFailure>,
     /// Why the first open metric does not allow a promotion yet. Ignores metrics with `dryRun`.
     open: Option<WaitReason>,
     /// The same for the metrics that compare with stable.
@@ -214,7 +205,16 @@ impl Findings {
         }
         let records = Some(watched.records()).filter(|_| watched.is_failing(metric))?;
         let message = judging::with_findings(&judging::failure(metric, records, &how_often(metric)), records);
-        self.failure.get_or_insert_with(|| (message.clone(), watched.has_ended(metric)));
+        self.failure.get_or_insert_with(|| CandidateFailure {
+            reason: RollbackReason::AnalysisFailed,
+            detail: message.clone(),
+            evidence: records.failure_evidence(),
+            waiting: WaitReason::AnalysisFailed {
+                message: message.clone(),
+                is_stopped: watched.has_ended(metric),
+                is_in_git: agent.is_in_git(),
+            },
+        });
         Some(message)
     }
 }

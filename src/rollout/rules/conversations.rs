@@ -23,6 +23,7 @@ use crate::rollout::input::version::{AgentVersion, read_versions};
 use crate::rollout::input::world::World;
 use crate::rollout::rules::measuring::built_in_arguments;
 use crate::rollout::rules::step_selection::StepSelection;
+use crate::rollout::state::stable_check::SuspectCase;
 
 impl ConversationRequest {
     /// The next conversations of `metric`. `before` is what its samples have shown so far.
@@ -51,6 +52,7 @@ impl ConversationRequest {
         Ok(Self {
             agent: agent.key.clone(),
             purpose: ConversationPurpose::Candidate,
+            suspect: None,
             query: query.clone(),
             protocol: query.protocol_of(&agent.world.agent)?,
             config_map: query.config_map(&agent.key.namespace).map(find).transpose()?,
@@ -61,7 +63,7 @@ impl ConversationRequest {
             verdict: metric.verdict.clone(),
             overdue_before: None,
             is_paired: metric.comparison().is_some(),
-            is_stable_optional: StepSelection::of_recorded(agent) != StepSelection::All,
+            is_stable_optional: StepSelection::of_recorded(agent).is_urgent(),
             prices: [agent.candidate.as_ref().unwrap_or(&agent.stable), &agent.stable].map(pricing),
         })
     }
@@ -71,6 +73,7 @@ impl ConversationRequest {
 pub(super) struct StableQuestion<'a> {
     pub(super) metric: &'a Metric,
     pub(super) purpose: ConversationPurpose,
+    pub(super) suspect: Option<SuspectCase>,
     /// The name of the measurement.
     pub(super) name: String,
     /// Differs for each attempt, so that no session and no result is used twice.
@@ -94,6 +97,7 @@ impl StableQuestion<'_> {
             ConversationRequest::new(agent, self.metric, self.metric.query.conversation()?, None).ok()?;
         let request = ConversationRequest {
             purpose: self.purpose,
+            suspect: self.suspect,
             draws: None,
             verdict: None,
             is_paired: false,

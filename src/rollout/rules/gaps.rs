@@ -3,7 +3,7 @@
 use crate::api::analysis::coverage::not_checked;
 use crate::api::analysis::{Metric, RolloutAnalysis};
 use crate::rollout::input::context::AgentContext;
-use crate::rollout::input::serving::Serving;
+use crate::rollout::input::serving::{Serving, StableDefect};
 use crate::rollout::state::side_records::SideRecord;
 use crate::text::some_of;
 
@@ -22,12 +22,14 @@ pub(crate) fn of_rollout(agent: &AgentContext<'_>) -> Option<String> {
     };
     let skipped = Vec::from_iter(metrics.iter().filter(|it| !it.is_dry_run).filter_map(missing));
     let skipped = (!skipped.is_empty()).then(|| format!("not measured: {}", some_of(skipped)));
-    let takeover = match agent.serving(agent.state.active.as_ref()) {
-        Serving::AsPlanned => None,
-        Serving::StableSilent { .. } | Serving::StableCutOff { .. } => {
-            Some("stable could not serve, so any remaining timed pauses were skipped".to_owned())
-        }
+    let rollout = agent.state.active.as_ref()?;
+    let fault = match agent.stable_defect(rollout) {
+        _ if agent.serving(Some(rollout)) != Serving::AsPlanned => Some("could not serve"),
+        Some(StableDefect::FailsCase) => Some("kept giving server errors in a case"),
+        Some(StableDefect::CannotStartPods) => Some("could not start pods"),
+        None => None,
     };
+    let takeover = fault.map(|fault| format!("stable {fault}, so any remaining timed pauses were skipped"));
     takeover
         .into_iter()
         .chain(not_checked(&metrics))

@@ -213,7 +213,7 @@ impl<'a> Measuring<'a> {
         if query.conversation().is_some() && measured.candidate.details.retry_after.is_some() {
             return measured.retry_after().clamp(MIN_INTERVAL, MAX_RETRY_AFTER);
         }
-        let backs_off = query.conversation().is_some() && StepSelection::of_recorded(self.agent) == StepSelection::All;
+        let backs_off = query.conversation().is_some() && !StepSelection::of_recorded(self.agent).is_urgent();
         match self.problem_since {
             Some(since) if backs_off => measured.candidate.at.duration_since(since).min(MAX_RETRY).max(next.retry),
             _ => next.retry,

@@ -7,7 +7,7 @@
 //! | Why does a candidate not start? | `start`, `after` for staging, `pack_content`, `rejection`, `settled` |
 //! | When does a new pack version become the candidate? | `trigger` |
 //! | What does a freeze, an outage of git or an undeployed revert hold? | `start`, `holds` |
-//! | How does an emergency abort work? | `veto` |
+//! | How do an abort and a `git revert` stop a rollout? | `veto` |
 //! | Which steps does a hotfix or a takeover skip? | `step_selection` |
 //! | Does stable still answer? Does a first version pass? | `stable_tests` |
 //! | When do the pods of a followed Deployment restart? | `restarts` |
@@ -21,7 +21,7 @@
 //! | How is an edit of the spec rolled out and reverted? | `on_edit` |
 //! | Which change is committed? | `decision` |
 //! | How many pods and how much traffic does each version get? | `replicas`, `routes`, `draining` |
-//! | When does stable take the traffic back? | `rollback` |
+//! | When does stable take the traffic back? | `before_rollback`, then `rollback` |
 //! | Why does no user reach a candidate during its tests? | `isolation` |
 //! | Which versions count as proven after the state was lost? | `remembered` |
 //! | How is an outcome told at least once? | `untold` |
@@ -29,6 +29,7 @@
 
 mod after;
 mod background;
+mod before_rollback;
 pub(crate) mod conversations;
 pub(crate) mod decision;
 pub(crate) mod draining;

@@ -32,19 +32,22 @@ use crate::rollout::rules::transition::Transition;
 use crate::rollout::rules::{after, on_edit};
 use crate::rollout::state::RolloutResult;
 use crate::rollout::state::active::{ActiveRollout, Phase};
-use crate::rollout::state::candidates::{Promotion, RejectedCandidate};
+use crate::rollout::state::candidates::{FailedStep, Promotion, RejectedCandidate};
+use crate::rollout::state::cases::StableResult;
+use crate::rollout::state::failure::FailureEvidence;
 use crate::rollout::state::known_versions::RejectionUpdate;
 
 /// Starts the rollback of a rollout, and rejects the candidate if it failed or its promotion was
 /// reverted.
 ///
-/// `detail` is a sentence for the commit message.
+/// `detail` is a sentence for the commit message. `evidence` is set if a step has failed.
 pub(crate) fn roll_back(
     agent: &AgentContext<'_>,
     next: &mut Transition,
     mut rollout: ActiveRollout,
     reason: RollbackReason,
     detail: String,
+    evidence: Option<FailureEvidence>,
 ) {
     let is_in_spec = agent.candidate.as_ref().is_some_and(|it| it.digest == rollout.candidate.digest);
     let is_reverted = reason == RollbackReason::PromotionReverted && is_in_spec;
@@ -55,7 +58,14 @@ pub(crate) fn roll_back(
         let detail = [detail].into_iter().chain(left).collect::<Vec<_>>().join("; ");
         on_edit::withdraw_proof(agent, &mut next.state, &rollout);
         after::record_rejection(agent, &mut next.state, &rollout.candidate.digest);
+        let failed_step = match evidence.zip(rollout.steps_done()) {
+            Some((evidence, index)) if agent.safeguards.maintains_stable => {
+                Some(FailedStep { index, is_shared: evidence.stable == StableResult::Failed })
+            }
+            Some(_) | None => None,
+        };
         next.state.reject(RejectedCandidate {
+            failed_step,
             rollout: rollout.id.clone(),
             candidate: rollout.candidate.clone(),
             reason,
@@ -165,6 +175,7 @@ fn record_revert(agent: &AgentContext<'_>, next: &mut Transition, promotion: Pro
             reason,
             detail: "It was promoted, and the commit of the promotion was reverted.".to_owned(),
             metrics: Vec::new(),
+            failed_step: None,
             at: agent.now,
             commit: agent.world.origin.synced().cloned(),
             removed_by: None,

@@ -8,10 +8,11 @@ use crate::ids::Weight;
 use crate::rollout::input::canary::CanaryPurpose;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::deployment::Deployment;
-use crate::rollout::input::serving::{Serving, Substitute};
+use crate::rollout::input::serving::{Serving, StableDefect, Substitute};
 use crate::rollout::rules::pods::{registration, room, surge};
 use crate::rollout::rules::{floating_tags, isolation, rollback, routes};
 use crate::rollout::state::active::{ActiveRollout, Phase};
+use crate::rollout::state::failure::StandIn;
 use crate::rollout::state::pods::PodRecord;
 use crate::rollout::state::routing::Replicas;
 use crate::workload::AgentSide;
@@ -68,18 +69,16 @@ pub(crate) struct DeploymentTargets {
 /// How many pods each version needs for the desired weight.
 pub(crate) fn needed(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> Replicas {
     let total = agent.total_replicas();
-    if isolation::is_due(agent, rollout) {
+    if isolation::is_due(agent, rollout) || agent.is_barred(rollout) {
         return Replicas { candidate: 1, stable: total };
     }
     let weight = agent.granted_weight(rollout);
     let serving = agent.serving(Some(rollout));
-    let replaces_stable = match serving {
-        Serving::AsPlanned => false,
-        Serving::StableCutOff { substitute: Substitute::RolledBackCandidate, .. } => true,
-        Serving::StableCutOff { .. } | Serving::StableSilent { .. } => weight == Some(Weight::FULL),
-    };
+    let replaces_stable = serving.substitute() == Some(Substitute::RolledBackCandidate)
+        || serving != Serving::AsPlanned && weight == Some(Weight::FULL);
     if replaces_stable {
-        let stable = if rollout.routing.has_routes() {
+        let may_recover = matches!(serving, Serving::StableDown { cause: StandIn::NoReadyPod, .. });
+        let stable = if rollout.routing.has_routes() || may_recover && rollout.phase != Phase::Promoting {
             total
         } else if serving.reaches_stable() {
             0
@@ -89,7 +88,17 @@ pub(crate) fn needed(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> Repli
         };
         return Replicas { candidate: total.max(1), stable };
     }
-    isolation::rules(agent).replicas(&rollout.routing, total, weight)
+    let planned = isolation::rules(agent).replicas(&rollout.routing, total, weight);
+    if agent.stable_defect(rollout) != Some(StableDefect::CannotStartPods) || rollout.routing.has_routes() {
+        return planned;
+    }
+    if rollout.phase == Phase::Promoting {
+        return Replicas { candidate: total.max(1), stable: 0 };
+    }
+    // Stable would not get back a pod that it gives up. The candidate replaces those that it loses.
+    let left = agent.stable_deployment.as_ref().map_or(0, |stable| stable.available);
+    let candidate = if weight == Some(Weight::FULL) { total } else { total.saturating_sub(left) };
+    Replicas { candidate: candidate.max(planned.candidate), stable: total }
 }
 
 /// Decides what happens to the Deployments of an agent.

@@ -67,6 +67,7 @@ fn weight(agent: &AgentContext<'_>, rollout: Option<&ActiveRollout>) -> Option<W
         // candidate is about to be deleted.
         Phase::Promoting if live == Weight::ZERO && stable_has_pods && !has_old_template(agent) => Weight::ZERO,
         Phase::RollingBack { .. } => live,
+        _ if agent.is_barred(rollout) => Weight::ZERO,
         // Stable could not serve the traffic that the candidate loses.
         _ if agent.depends_on_candidate() => agent.granted_weight(rollout).unwrap_or_default().max(live),
         Phase::Stepping(_) | Phase::AwaitingPromotion { .. } | Phase::Promoting => {

@@ -10,7 +10,6 @@ use crate::rollout::facts::Fact;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::deployed::ToolObjects;
 use crate::rollout::input::git::{AgentOrigin, DecisionProgress, EditStage, GitReach};
-use crate::rollout::input::serving::Serving;
 use crate::rollout::input::version::AgentVersion;
 use crate::rollout::rules::pods::missing;
 use crate::rollout::rules::transition::{Transition, at_step};
@@ -135,10 +134,10 @@ fn why_not_started(agent: &AgentContext<'_>, state: &RolloutState, candidate: &A
         let candidate = missing.map(|_| candidate.title());
         return Some(WaitReason::FirstDeployment { candidate, is_in_git: agent.is_in_git() });
     }
-    let is_stable_cut_off = matches!(agent.serving(None), Serving::StableCutOff { .. });
+    let needs_substitute = agent.serving(None).substitute().is_some();
     // 8. The Deployment of an earlier rollout is deleted, so all traffic is on stable. Or it serves
     //    in place of stable, and gets a rolling update.
-    if agent.candidate_deployment.is_some() && !(is_stable_cut_off && agent.candidate_available() > 0) {
+    if agent.candidate_deployment.is_some() && !(needs_substitute && agent.candidate_available() > 0) {
         return Some(WaitReason::EarlierCandidate);
     }
     // 9. The runtime can answer with the pack.
@@ -154,7 +153,7 @@ fn why_not_started(agent: &AgentContext<'_>, state: &RolloutState, candidate: &A
         return Some(WaitReason::SwitchedOff);
     }
     // 12. People could revert it, or it ends an outage.
-    if agent.safeguards.needs_git && agent.world.blockers.git == GitReach::Unreachable && !is_stable_cut_off {
+    if agent.safeguards.needs_git && agent.world.blockers.git == GitReach::Unreachable && !needs_substitute {
         return Some(WaitReason::Git { suggests_abort: false });
     }
     // 13. Git still has it, and only Serin scales its pods.

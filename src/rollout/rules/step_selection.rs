@@ -12,6 +12,8 @@ use crate::rollout::state::active::{ActiveRollout, Phase};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum StepSelection {
     All,
+    /// Stable has a defect. It still serves, so each analysis runs.
+    WithoutPauses,
     /// A person has run `serin promote --after-tests`, so only the analyses at weight 0 run.
     Hotfix,
     /// Stable cannot serve. No person has decided, so the test conversations at any weight run too,
@@ -25,8 +27,17 @@ impl StepSelection {
             return Self::Hotfix;
         }
         match agent.serving(Some(rollout)) {
+            Serving::AsPlanned if agent.stable_defect(rollout).is_some() => Self::WithoutPauses,
             Serving::AsPlanned => Self::All,
-            Serving::StableSilent { .. } | Serving::StableCutOff { .. } => Self::Takeover,
+            Serving::StableSilent { .. } | Serving::StableCutOff { .. } | Serving::StableDown { .. } => Self::Takeover,
+        }
+    }
+
+    /// Whether the rollout waits neither for stable's answers nor for live metrics.
+    pub(super) fn is_urgent(self) -> bool {
+        match self {
+            Self::All | Self::WithoutPauses => false,
+            Self::Hotfix | Self::Takeover => true,
         }
     }
 
@@ -42,6 +53,9 @@ pub(super) fn next_step(agent: &AgentContext<'_>, rollout: &ActiveRollout, index
     let is_test = |step: usize| test_steps(agent.steps()).contains(&step);
     let next = match StepSelection::of(agent, rollout) {
         StepSelection::All => Some(index),
+        StepSelection::WithoutPauses => {
+            (index..end).find(|step| !matches!(agent.steps()[*step], Step::Pause(Pause::For(_))))
+        }
         StepSelection::Hotfix => (index..end).find(|step| is_test(*step)),
         StepSelection::Takeover => {
             (index..end).find(|step| is_test(*step) || is_kept_in_takeover(agent, rollout, *step))

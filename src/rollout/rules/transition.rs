@@ -22,11 +22,11 @@ use crate::rollout::rules::holds::held_by;
 use crate::rollout::rules::pods::{broken, registration, room, surge};
 use crate::rollout::rules::step_selection::{StepSelection, is_skipped, next_step};
 use crate::rollout::rules::steps::{self, CandidateFailure, StepOutcome};
-use crate::rollout::rules::veto::{is_emergency, veto};
+use crate::rollout::rules::veto::{is_emergency, veto, withdrawal};
 use crate::rollout::rules::waiting::{Wait, WaitReason};
 use crate::rollout::rules::{
-    background, floating_tags, on_edit, rejection, replicas, restarts, rollback, routes, settled, stable_tests, start,
-    trigger, unmeasured, untold,
+    background, before_rollback, floating_tags, on_edit, rejection, replicas, restarts, rollback, routes, settled,
+    stable_tests, start, trigger, unmeasured, untold,
 };
 use crate::rollout::state::active::{ActiveRollout, Phase, StepProgress};
 use crate::rollout::state::candidates::Promotion;
@@ -109,6 +109,7 @@ pub(crate) fn next(agent: &AgentContext<'_>) -> Transition {
         next.state.background = None;
     }
     expire_pod_record(agent, &mut next.state);
+    before_rollback::expire_stand_in(agent, &mut next.state);
     next.state.pods.running.original = restarts::original_identity(agent);
     next.state.pods.running.images = floating_tags::next(agent, &next.state);
     stable_tests::update(agent, &mut next);
@@ -186,17 +187,22 @@ fn decide(agent: &AgentContext<'_>) -> Transition {
     }
     next.state.pods.placement.cannot_surge = surge::is_impossible(agent, &rollout, &next.state.pods);
     next.state.pods.placement.exposure = registration::exposure(agent, &rollout);
-    let outcome = match rollout.phase.clone() {
-        Phase::Stepping(progress) => stepping(agent, &mut rollout, progress, &mut next.state.pods, &mut next.facts),
-        Phase::AwaitingPromotion { since, commit, pods } => {
+    let outcome = match (rollout.phase.clone(), agent.held_failure(&rollout)) {
+        (_, Some(held)) => before_rollback::outcome_of(agent, &rollout, held),
+        (Phase::Stepping(progress), None) => {
+            stepping(agent, &mut rollout, progress, &mut next.state.pods, &mut next.facts)
+        }
+        (Phase::AwaitingPromotion { since, commit, pods }, None) => {
             awaiting_promotion(agent, &mut rollout, since, commit, pods, &mut next.state.pods)
         }
-        Phase::Promoting => promoting(agent, &rollout),
-        Phase::RollingBack { .. } => rolling_back(agent, &rollout, &next.state),
+        (Phase::Promoting, None) => promoting(agent, &rollout),
+        (Phase::RollingBack { .. }, None) => rolling_back(agent, &rollout, &next.state),
     };
     let (outcome, watch) = background::watch(agent, &rollout, outcome, &mut next);
     let outcome = held_by(agent, &next.state, &rollout, &outcome).map_or(outcome, PhaseOutcome::Stay);
-    let outcome = veto(agent, &rollout).unwrap_or(outcome);
+    let outcome = before_rollback::review(agent, &rollout, outcome, &mut next.state);
+    let outcome =
+        veto(agent, &rollout).or_else(|| withdrawal(agent, &next.state, &rollout, &outcome)).unwrap_or(outcome);
     // After any change, the next evaluation follows at once.
     next.wake_at = Some(agent.now);
     let mut lack = watch.lack;
@@ -234,14 +240,14 @@ fn decide(agent: &AgentContext<'_>) -> Transition {
             rollout.phase = Phase::Promoting;
             next.state.active = Some(rollout);
         }
-        PhaseOutcome::RollBack(reason) => rejection::roll_back(agent, &mut next, rollout, reason, String::new()),
-        PhaseOutcome::Fail(CandidateFailure { reason, detail, .. }) => {
+        PhaseOutcome::RollBack(reason) => rejection::roll_back(agent, &mut next, rollout, reason, String::new(), None),
+        PhaseOutcome::Fail(CandidateFailure { reason, detail, evidence, .. }) => {
             let detail = format!("{}: {detail}", place(&rollout));
-            rejection::roll_back(agent, &mut next, rollout, reason, detail);
+            rejection::roll_back(agent, &mut next, rollout, reason, detail, Some(evidence));
         }
         PhaseOutcome::Vetoed(reason, words) => {
             let detail = format!("{}: {words}", place(&rollout));
-            rejection::roll_back(agent, &mut next, rollout, reason, detail);
+            rejection::roll_back(agent, &mut next, rollout, reason, detail, None);
         }
         // Without a rollout, the routes would return to stable.
         PhaseOutcome::Finish if agent.serving(Some(&rollout)).substitute() == Some(Substitute::RolledBackCandidate) => {
@@ -249,6 +255,13 @@ fn decide(agent: &AgentContext<'_>) -> Transition {
             start::start_unchecked(agent, &mut next, None);
         }
         PhaseOutcome::Finish => finish(agent, &mut next, rollout),
+    }
+    // The pods and the routes follow the recorded state.
+    let before = &agent.state.pods;
+    if next.state.pods.timers.failure != before.timers.failure
+        || next.state.pods.running.stand_in != before.running.stand_in
+    {
+        next.wake_by(agent.now);
     }
     next.measurements.extend(watch.measurements);
     next.upcoming.extend(watch.upcoming);
@@ -408,7 +421,7 @@ fn rolling_back(agent: &AgentContext<'_>, rollout: &ActiveRollout, state: &Rollo
 
 /// The routing mode of the spec, if the spec still has the candidate. Otherwise the error says what
 /// follows.
-fn routing_of_candidate(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> Result<Routing, PhaseOutcome> {
+pub(super) fn routing_of_candidate(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> Result<Routing, PhaseOutcome> {
     let (stable, rolled_out) = (&agent.stable.digest, &rollout.candidate.digest);
     match agent.candidate.as_ref().map(|candidate| &candidate.digest) {
         // Usually, the commit of the promotion was synced.

@@ -1,11 +1,13 @@
-//! A person stops a rollout without a revert: on the git host, or with an annotation.
+//! A person stops a rollout on the git host, with an annotation, or with an undeployed revert.
 
 use crate::api::names::REJECT_ANNOTATION;
 use crate::api::switches::emergency_abort;
 use crate::decision::RollbackReason;
 use crate::rollout::input::context::AgentContext;
+use crate::rollout::input::serving::Serving;
 use crate::rollout::rules::transition::PhaseOutcome;
 use crate::rollout::state::active::{ActiveRollout, Phase};
+use crate::rollout::state::recorded::RolloutState;
 
 /// The veto against a candidate that is still on trial.
 pub(super) fn veto(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> Option<PhaseOutcome> {
@@ -27,6 +29,20 @@ pub(super) fn veto(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> Option<
     let veto = agent.world.blockers.vetoes.iter().find(|veto| veto.rollout == rollout.id)?;
     (is_in_spec && !may_be_promoted)
         .then(|| PhaseOutcome::Vetoed(veto.reason, format!("stopped by a person in {}", veto.url)))
+}
+
+/// The rollback of a version that git has undone, in place of the wait for the tool. If stable
+/// cannot serve, it may need the rest of that revert, so the candidate stays until then.
+pub(super) fn withdrawal(
+    agent: &AgentContext<'_>,
+    state: &RolloutState,
+    rollout: &ActiveRollout,
+    outcome: &PhaseOutcome,
+) -> Option<PhaseOutcome> {
+    let is_reverted = agent.safeguards.maintains_stable && state.has_undeployed_revert() && agent.is_synced();
+    let waits = rollout.is_on_trial() && matches!(outcome, PhaseOutcome::Stay(_));
+    let can_return = agent.serving(Some(rollout)) == Serving::AsPlanned && state.pods.timers.failure.is_none();
+    (is_reverted && waits && can_return).then_some(PhaseOutcome::RollBack(RollbackReason::Withdrawn))
 }
 
 pub(super) fn is_emergency(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> bool {

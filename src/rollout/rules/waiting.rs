@@ -77,6 +77,10 @@ pub(crate) enum WaitReason {
     OtherFault(OtherFault),
     /// Ready pods of stable, before it takes all traffic.
     StablePods { needed: u32 },
+    /// An answer of stable, before the rollback of a failed candidate.
+    StableAnswer,
+    /// A person, because the candidate has failed like this, and stable is broken.
+    FailureKept(String),
     /// Stable or the candidate to scale down.
     ScaleDown { version: &'static str, needed: u32 },
     /// Routes that split the traffic.
@@ -234,6 +238,7 @@ impl WaitReason {
             | Self::Undecided { .. }
             | Self::SpecChanged { .. }
             | Self::HistoryGap(_)
+            | Self::FailureKept(_)
             | Self::SplitRefused
             | Self::Unsupported(_)
             | Self::CannotStart(_)
@@ -245,6 +250,7 @@ impl WaitReason {
             | Self::Calm { .. }
             | Self::OtherFault(_)
             | Self::StablePods { .. }
+            | Self::StableAnswer
             | Self::ScaleDown { .. }
             | Self::Routes
             | Self::Service { .. }
@@ -300,6 +306,7 @@ impl WaitReason {
             Self::Connections(side) => {
                 (Connections, format!("open connections to the old pods of {} to end", side.omnia_variant()))
             }
+            Self::StableAnswer => (Measurements, "stable to answer a test message".to_owned()),
             Self::FirstMeasurement(metric) => (Measurements, format!("the first measurement of {metric}")),
             Self::PassingMeasurement(metric) => (Measurements, format!("a measurement of {metric} that passes")),
             Self::PromotionPushed => (Commit, "the result of the promotion's push".to_owned()),
@@ -314,7 +321,7 @@ impl WaitReason {
         match self {
             Self::CandidatePodsOverdue { .. } | Self::CalmOverdue { .. } => Some(Reason::ProgressDeadlineExceeded),
             Self::SpecChanged { .. } | Self::HistoryGap(_) => Some(Reason::DecisionBlocked),
-            Self::AnalysisFailed { .. } => Some(Reason::AnalysisFailed),
+            Self::AnalysisFailed { .. } | Self::FailureKept(_) => Some(Reason::AnalysisFailed),
             Self::CannotMeasure { is_overdue: true, .. } => Some(Reason::AnalysisError),
             _ => None,
         }
@@ -365,6 +372,8 @@ impl fmt::Display for WaitReason {
                 write!(f, "waiting for {what}; the progress deadline does not count while {why}")
             }
             Self::StablePods { .. } => write!(f, "waiting for {what}; the candidate still has traffic"),
+            Self::StableAnswer => write!(f, "failed; waiting for {what} before the rollback"),
+            Self::FailureKept(detail) => write!(f, "failed, and not rolled back: {detail}"),
             Self::SplitRefused => f.write_str("stable has all traffic"),
             Self::DeploymentWatch => f.write_str("pod status unknown: the Deployment watch is failing"),
             Self::Resume { value, other, is_in_git } => {

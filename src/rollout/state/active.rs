@@ -76,6 +76,14 @@ impl ActiveRollout {
         Some(version)
     }
 
+    /// Whether neither its promotion nor its rollback has begun.
+    pub(crate) fn is_on_trial(&self) -> bool {
+        match self.phase {
+            Phase::Stepping(_) | Phase::AwaitingPromotion { .. } => true,
+            Phase::Promoting | Phase::RollingBack { .. } => false,
+        }
+    }
+
     /// How many steps are done: the index of the current step. `None` during a rollback.
     pub(crate) fn steps_done(&self) -> Option<usize> {
         match &self.phase {

@@ -51,6 +51,18 @@ pub(crate) struct RejectedCandidate {
     /// and it may start.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) removed_by: Option<CommitSha>,
+    /// Set if the version of a followed Deployment has failed, and not after an abort.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) failed_step: Option<FailedStep>,
+}
+
+/// What a revert has to know about a failure.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct FailedStep {
+    pub(crate) index: usize,
+    /// Whether stable has failed in the same way.
+    pub(crate) is_shared: bool,
 }
 
 /// A promotion. A revert of its commit puts the candidate back into the manifest, where it must not

@@ -1,4 +1,4 @@
-//! The test of a version that became stable without a rollout.
+//! The test of a version that became stable without a rollout, or that a rollback returns to.
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -23,7 +23,15 @@ pub(crate) struct FirstTest {
 pub(crate) enum FirstTestResult {
     /// The version has passed, or the agent has no test conversations. This is final.
     Passed,
+    /// After a rollback, stable misses a few cases, which would hold no rollout. This is final.
+    Tolerated(String),
     NotRun(String),
     Pending,
     Failed(String),
+}
+
+impl FirstTestResult {
+    pub(crate) fn is_final(&self) -> bool {
+        matches!(self, Self::Passed | Self::Tolerated(_))
+    }
 }

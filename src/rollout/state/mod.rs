@@ -13,6 +13,7 @@ pub(crate) mod background;
 pub(crate) mod candidates;
 pub(crate) mod cases;
 pub(crate) mod confirmation;
+pub(crate) mod failure;
 pub(crate) mod first_test;
 pub(crate) mod followed;
 mod format;

@@ -6,6 +6,7 @@ use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use crate::api::duration::elapsed;
+use crate::rollout::state::failure::{HeldFailure, StandIn};
 use crate::rollout::state::first_test::FirstTest;
 use crate::rollout::state::format::is_default;
 use crate::rollout::state::images::ImageRecord;
@@ -56,6 +57,8 @@ pub(crate) struct StepTimers {
     /// The end of the last suspension. Times that Kubernetes has recorded count from then.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) unsuspended_at: Option<Timestamp>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) failure: Option<Box<HeldFailure>>,
 }
 
 /// The failures of pods. They count until the promotion or the rollback begins.
@@ -91,6 +94,11 @@ pub(crate) struct RunningVersion {
     pub(crate) stable_check: Option<Box<StableCheck>>,
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) first_test: Option<Box<FirstTest>>,
+    /// The same after a rollback. It also ends when a rollout starts.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) retest: Option<Box<FirstTest>>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) stand_in: Option<StandIn>,
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) original: Option<OriginalIdentity>,
 }

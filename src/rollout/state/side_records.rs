@@ -5,7 +5,9 @@
 
 use crate::api::analysis::verdict::comparison::{PairCounts, STABLE_SUFFIX};
 use crate::ids::MetricValue;
+use crate::rollout::state::cases::StableResult;
 use crate::rollout::state::confirmation::Confirmation;
+use crate::rollout::state::failure::FailureEvidence;
 use crate::rollout::state::measurements::MetricRecord;
 use crate::rollout::state::pairwise::PairwiseResult;
 
@@ -94,6 +96,19 @@ impl<'a> MetricRecords<'a> {
             .into_iter()
             .flatten()
             .find(|record| has_just_failed(record))
+    }
+
+    /// What the failure of this metric says about both versions.
+    pub(crate) fn failure_evidence(self) -> FailureEvidence {
+        let has_required_case = self.has_failed_required_case();
+        let deciding = self.required.into_iter().chain([self.own]);
+        let is_worse =
+            self.has_regression() || self.has_lost_pairwise() || self.exceeds_token_ratio() || self.stable.is_some();
+        let stable = match deciding.flat_map(MetricRecord::failed_cases).map(|case| case.stable).min() {
+            Some(StableResult::Failed) if is_worse => StableResult::Unknown,
+            best => best.unwrap_or(StableResult::Unknown),
+        };
+        FailureEvidence { has_required_case, stable }
     }
 
     /// The mean of stable in the last measurement of a comparison.

@@ -17,6 +17,19 @@ pub(crate) struct StableCheck {
     pub(crate) since: Timestamp,
     pub(crate) at: Timestamp,
     pub(crate) finding: StableFinding,
+    /// The last suspect that stable was asked about.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) suspect: Option<SuspectCase>,
+}
+
+/// A case in which stable has given only server errors.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct SuspectCase {
+    pub(crate) metric: String,
+    pub(crate) name: String,
+    /// A case that stable has answered, which tells a partial outage from a total one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) control: Option<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -31,6 +44,13 @@ pub(crate) enum StableFinding {
     Down {
         since: Timestamp,
         why: String,
+        /// Whether the tests can be the cause, as with a 4xx status.
+        #[serde(default, rename = "isRefusal", skip_serializing_if = "std::ops::Not::not")]
+        is_refusal: bool,
+    },
+    /// It answers, but keeps giving server errors in the suspect. Ends with an answer to that.
+    FailsCase {
+        why: String,
     },
 }
 
@@ -42,6 +62,15 @@ impl StableCheck {
     }
 
     pub(crate) fn has_missed(&self) -> bool {
-        matches!(self.finding, StableFinding::Missed | StableFinding::Down { .. })
+        !matches!(self.finding, StableFinding::Answers | StableFinding::Unclear)
+    }
+
+    pub(crate) fn fails_case(&self) -> bool {
+        matches!(self.finding, StableFinding::FailsCase { .. })
+    }
+
+    /// Whether users would get errors after a rollback.
+    pub(crate) fn is_broken(&self) -> bool {
+        self.fails_case() || matches!(self.finding, StableFinding::Down { is_refusal: false, .. })
     }
 }

@@ -1,4 +1,5 @@
-//! What the status says about a version that became stable without a rollout.
+//! What the status says about a version that became stable without a rollout, and about its
+//! test after a rollback.
 
 use crate::api::conditions::Reason;
 use crate::rollout::input::context::AgentContext;
@@ -26,13 +27,26 @@ pub(super) fn problem(agent: &AgentContext<'_>, state: &RolloutState) -> Option<
 }
 
 pub(super) fn warning(state: &RolloutState) -> Option<String> {
-    let FirstTestResult::NotRun(why) = result(state)? else { return None };
-    Some(format!("the first version could not be tested ({why})"))
+    if let Some(FirstTestResult::NotRun(why)) = result(state) {
+        return Some(format!("the first version could not be tested ({why})"));
+    }
+    match &state.pods.running.retest.as_ref()?.result {
+        FirstTestResult::NotRun(why) => Some(format!("stable could not be tested after the rollback ({why})")),
+        FirstTestResult::Tolerated(why) => Some(format!("stable missed some cases after the last rollback ({why})")),
+        FirstTestResult::Passed | FirstTestResult::Pending | FirstTestResult::Failed(_) => None,
+    }
 }
 
 pub(super) fn pending_test(agent: &AgentContext<'_>, state: &RolloutState) -> Option<String> {
-    let is_due = *result(state)? == FirstTestResult::Pending && state.active.is_none() && agent.total_replicas() > 0;
-    is_due.then(|| "testing the first version".to_owned())
+    if state.active.is_some() || agent.total_replicas() == 0 {
+        return None;
+    }
+    if result(state) == Some(&FirstTestResult::Pending) {
+        return Some("testing the first version".to_owned());
+    }
+    let retest = state.pods.running.retest.as_ref()?;
+    let is_pending = retest.attempts == 0 && !matches!(retest.result, FirstTestResult::NotRun(_));
+    is_pending.then(|| "testing stable after the rollback".to_owned())
 }
 
 fn result(state: &RolloutState) -> Option<&FirstTestResult> {

@@ -10,7 +10,6 @@ use crate::object::fields::changed_leaves;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::deployed::ToolObjects;
 use crate::rollout::input::deployment::Deployment;
-use crate::rollout::input::serving::Serving;
 use crate::rollout::rules::replicas;
 use crate::rollout::state::active::Phase;
 use crate::rollout::state::recorded::RolloutState;
@@ -37,7 +36,11 @@ pub(super) fn condition(agent: &AgentContext<'_>, state: &RolloutState) -> Optio
     Some(Condition::is_true(ConditionType::Guarded, Reason::Following, message))
 }
 
-fn problem(agent: &AgentContext<'_>, objects: &ToolObjects, state: &RolloutState) -> Option<(Reason, String)> {
+pub(super) fn problem(
+    agent: &AgentContext<'_>,
+    objects: &ToolObjects,
+    state: &RolloutState,
+) -> Option<(Reason, String)> {
     let live = &agent.world.agent;
     let key = &agent.key;
     // While a change settles, the spec still has the previous Service.
@@ -53,16 +56,6 @@ fn problem(agent: &AgentContext<'_>, objects: &ToolObjects, state: &RolloutState
     }
     if let Some(outage) = outage::problem(agent, state) {
         return Some(outage);
-    }
-    if !objects.lost.is_empty() {
-        let lost = some_of(&objects.lost);
-        return Some((
-            Reason::ReferenceLost,
-            format!(
-                "{lost} not found, so new stable pods cannot start; \
-                 restore that, or promote a version that does not need it"
-            ),
-        ));
     }
     let pods = Deployment::read(objects.deployment.as_ref()?).desired;
     Some(if let Some(problem) = first_version::problem(agent, state) {
@@ -145,7 +138,7 @@ pub(super) fn real_share(agent: &AgentContext<'_>, state: &RolloutState) -> Opti
     if rollout.routing != Routing::ReplicaWeighted || !matches!(rollout.phase, Phase::Stepping(_)) {
         return None;
     }
-    if matches!(agent.serving(Some(rollout)), Serving::StableCutOff { .. }) {
+    if agent.serving(Some(rollout)).substitute().is_some() || agent.cannot_start_stable_pods() {
         return None;
     }
     let Replicas { candidate, stable } = replicas::needed(agent, rollout);

@@ -5,16 +5,19 @@ use super::conditions::why_not_synced;
 use crate::api::conditions::Reason;
 use crate::api::workload::{CutOff, pod_source};
 use crate::rollout::input::context::AgentContext;
-use crate::rollout::input::serving::Substitute;
-use crate::rollout::state::active::{ActiveRollout, Phase};
+use crate::rollout::input::serving::{Serving, Substitute};
+use crate::rollout::state::active::ActiveRollout;
+use crate::rollout::state::failure::HeldFailure;
+use crate::rollout::state::first_test::FirstTestResult;
 use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::state::stable_check::StableFinding;
+use crate::text::{inert, some_of};
 use crate::workload::AgentSide;
 
 pub(super) fn problem(agent: &AgentContext<'_>, state: &RolloutState) -> Option<(Reason, String)> {
     // Otherwise Serin is replacing these pods.
-    if agent.stable_deployment.as_ref()?.digest.as_ref() != Some(&agent.stable.digest) {
-        return None;
+    if agent.stable_deployment.as_ref().and_then(|stable| stable.digest.as_ref()) != Some(&agent.stable.digest) {
+        return lost_references(agent, state);
     }
     let deployment = format!("deployment/{} -n {}", agent.key.name, agent.key.namespace);
     if let Some(cut_off) = agent.cut_off(AgentSide::Stable) {
@@ -41,17 +44,108 @@ pub(super) fn problem(agent: &AgentContext<'_>, state: &RolloutState) -> Option<
         let advice = "deploy the previous Service, or correct the error in the condition Synced";
         return Some((Reason::StableCutOff, format!("{}; {advice}", describe(&cut_off))));
     }
-    // `ReferenceLost` has the cause, and a restart would not help.
-    if agent.world.other_tool.as_ref().is_some_and(|objects| !objects.lost.is_empty()) && state.active.is_none() {
-        return None;
-    }
-    let StableFinding::Down { why, .. } = &state.pods.running.stable_check.as_ref()?.finding else { return None };
+    let finding = finding(agent, state);
     let restart = format!("if a Secret has changed, run `kubectl rollout restart {deployment}`");
+    if let Some(rollout) = &state.active
+        && let Some(failure) = state.pods.timers.failure.as_ref().filter(|failure| failure.is_kept)
+    {
+        let finding = finding.unwrap_or_else(|| "stable has not answered a test message yet".to_owned());
+        return Some((Reason::StableNotAnswering, format!("{finding}; {}", of_kept(agent, state, rollout, failure))));
+    }
+    // A restart would not help.
+    if state.active.is_none()
+        && let Some(lost) = lost_references(agent, state)
+    {
+        return Some(lost);
+    }
     let advice = match state.active.as_ref().and_then(|rollout| by_candidate(agent, rollout)) {
         Some(advice) => format!("{advice}; {restart}"),
-        None => format!("check its Secrets and backends; {restart}"),
+        None => {
+            format!("{}; {restart}", way_forward(agent, state).as_deref().unwrap_or("check its Secrets and backends"))
+        }
     };
-    Some((Reason::StableNotAnswering, format!("stable does not answer test messages ({why}); {advice}")))
+    if let Some(finding) = finding {
+        return Some((Reason::StableNotAnswering, format!("{finding}; {advice}")));
+    }
+    if let Some(FirstTestResult::Failed(why)) = state.pods.running.retest.as_ref().map(|test| &test.result) {
+        let message = format!("stable fails its tests after the rollback ({why}); correct any outdated test; {advice}");
+        return Some((Reason::StableFailsTests, message));
+    }
+    lost_references(agent, state)
+}
+
+/// What is wrong with stable's answers.
+fn finding(agent: &AgentContext<'_>, state: &RolloutState) -> Option<String> {
+    let is_replaced = state.pods.running.stand_in.is_some() || state.pods.timers.failure.is_some();
+    if is_replaced && agent.stable_deployment.as_ref().is_some_and(|stable| stable.desired > 0 && stable.ready == 0) {
+        return Some("stable has no ready pod".to_owned());
+    }
+    let check = state.pods.running.stable_check.as_ref()?;
+    match &check.finding {
+        StableFinding::Down { why, .. } => Some(format!("stable does not answer test messages ({why})")),
+        StableFinding::FailsCase { why } => {
+            Some(format!("stable keeps failing case \"{}\" ({why})", inert(&check.suspect.as_ref()?.name)))
+        }
+        StableFinding::Answers | StableFinding::Unclear | StableFinding::Missed => None,
+    }
+}
+
+fn of_kept(agent: &AgentContext<'_>, state: &RolloutState, rollout: &ActiveRollout, failure: &HeldFailure) -> String {
+    let role = if state.pods.running.stand_in.is_some() {
+        "the failed candidate serves in its place"
+    } else if failure.evidence.has_required_case {
+        "the candidate has failed a required case, and gets no traffic"
+    } else if failure.is_barred {
+        "the failed candidate is kept without traffic"
+    } else if agent.next_approval(rollout).is_some() {
+        "a manual approval holds the failed candidate"
+    } else {
+        "a freeze holds the failed candidate"
+    };
+    format!("{role}; deploy a fix, correct the tests, or accept the candidate with `serin promote {}`", agent.key)
+}
+
+/// How to get back to a rolled-back release, which may be the only one that works.
+fn way_forward(agent: &AgentContext<'_>, state: &RolloutState) -> Option<String> {
+    state.last_result.as_ref()?.rolled_back?;
+    let record = state.followed.as_ref()?;
+    let command = match record.deployed_revert() {
+        Some(commit) => format!("run `git revert {}`, and deploy that", commit.short()),
+        None if record.is_reverted() => "run `git revert` on the commit of its revert".to_owned(),
+        None => {
+            state.rejection(&agent.candidate.as_ref()?.digest)?;
+            format!("run `serin retry {}`", agent.key)
+        }
+    };
+    Some(format!("if the rolled-back release has broken it, as with a migration, {command}"))
+}
+
+fn lost_references(agent: &AgentContext<'_>, state: &RolloutState) -> Option<(Reason, String)> {
+    let lost = some_of(&agent.world.other_tool.as_ref()?.lost);
+    if lost.is_empty() {
+        return None;
+    }
+    let cause = format!("{lost} not found, so new stable pods cannot start");
+    let scale = format!(
+        "`kubectl scale deployment/{} -n {} --replicas={}`",
+        agent.key.name,
+        agent.key.namespace,
+        agent.total_replicas().max(1)
+    );
+    let has_pods = agent.stable_deployment.as_ref().is_some_and(|stable| stable.available > 0)
+        || agent.world.other_tool.as_ref()?.has_pods();
+    let is_on_trial = state.active.as_ref().is_some_and(ActiveRollout::is_on_trial);
+    let is_rejected = agent.candidate.as_ref().is_some_and(|candidate| state.rejection(&candidate.digest).is_some());
+    let message = if is_on_trial && agent.safeguards.maintains_stable {
+        format!("{cause}; stable keeps its pods, and the candidate skips the timed pauses")
+    } else if is_on_trial {
+        format!("{cause}; restore that, or promote a version that does not need it")
+    } else if has_pods || is_rejected || agent.total_replicas() == 0 {
+        format!("{cause}; restore that, or deploy a version that does not need it")
+    } else {
+        format!("to end the outage, run {scale}; {cause}")
+    };
+    Some((Reason::ReferenceLost, message))
 }
 
 /// A spec that is not applied keeps the previous Service, so only the live one shows the outage.
@@ -72,17 +166,22 @@ fn describe(cut_off: &CutOff) -> String {
 /// How the candidate of a rollout ends the outage. `None`: it does not.
 fn by_candidate(agent: &AgentContext<'_>, rollout: &ActiveRollout) -> Option<String> {
     let promote = format!("run `serin promote {}`", agent.key);
-    let is_on_trial = matches!(rollout.phase, Phase::Stepping(_) | Phase::AwaitingPromotion { .. });
-    Some(match agent.serving(Some(rollout)).substitute() {
+    let serving = agent.serving(Some(rollout));
+    Some(match serving.substitute() {
+        Some(Substitute::RolledBackCandidate) if matches!(serving, Serving::StableDown { .. }) => {
+            "the replaced candidate keeps serving until the next rollout starts".to_owned()
+        }
         Some(Substitute::RolledBackCandidate) => {
             "the rolled-back candidate keeps serving until you deploy the previous Service or a new version".to_owned()
         }
-        _ if !is_on_trial => return None,
+        _ if !rollout.is_on_trial() => return None,
         _ if !agent.safeguards.maintains_stable => format!("to end the outage, {promote}"),
         _ if agent.next_approval(rollout).is_some() => {
             format!("Serin does not skip a manual approval; to end the outage, {promote}")
         }
-        Some(Substitute::Candidate(_)) if agent.candidate_available() == 0 => {
+        Some(Substitute::Candidate(_))
+            if agent.candidate_available() == 0 && matches!(serving, Serving::StableCutOff { .. }) =>
+        {
             "the candidate takes the traffic once it has a ready pod; if it cannot start, deploy the previous Service"
                 .to_owned()
         }

@@ -4,18 +4,21 @@ use serde::Deserialize as _;
 
 use super::conditions::{Condition, why_not_synced};
 use super::details::{ReleaseDetails, StatusDetails};
-use super::first_version;
 use super::revert::reverting;
+use super::{first_version, guarded};
 use crate::api::conditions::{ConditionType, Reason};
 use crate::object::Object;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::deployed::{DeployUpdate, ReleaseId, VersionOrigin};
+use crate::rollout::input::pod::PodState;
 use crate::rollout::rules::floating_tags::awaits_pull;
+use crate::rollout::rules::pods::missing;
 use crate::rollout::rules::restarts;
-use crate::rollout::rules::stable_tests::is_pending_after_restart;
+use crate::rollout::rules::stable_tests::is_message_pending;
 use crate::rollout::rules::transition::Transition;
 use crate::rollout::rules::waiting::WaitReason;
 use crate::rollout::state::active::Phase;
+use crate::workload::AgentSide;
 
 const KIND: ConditionType = ConditionType::Released;
 
@@ -36,6 +39,10 @@ pub(super) fn render(agent: &AgentContext<'_>, next: &Transition) -> Released {
         return Released { condition: Some(condition), details: None };
     };
     let (reason, message) = if agent.is_synced() { verdict(agent, next) } else { without_sync(agent, release) };
+    let (reason, message) = match reason {
+        Reason::Stable => without_answers(agent, next).unwrap_or((reason, message)),
+        _ => (reason, message),
+    };
     let text = format!("{message}{}", release.suffix());
     let condition = match reason {
         Reason::Stable => Condition::is_true(KIND, reason, text),
@@ -89,6 +96,10 @@ fn verdict(agent: &AgentContext<'_>, next: &Transition) -> (Reason, String) {
             return (reason, format!("rolled back {title}: {}{colon}{}", rejected.reason, rejected.detail));
         }
         return match &next.waiting {
+            Some(why @ WaitReason::FailureKept(_)) => {
+                let outage = without_answers(agent, next).map(|(_, outage)| format!("; {outage}"));
+                (Reason::Rejected, format!("{why}{}", outage.unwrap_or_default()))
+            }
             Some(why) if why.needs_person() => (Reason::Refused, why.to_string()),
             _ if state.has_undeployed_revert() => (Reason::Refused, "git has reverted this version".to_owned()),
             Some(why @ WaitReason::SwitchedOff) => pending(&why.to_string()),
@@ -103,11 +114,15 @@ fn verdict(agent: &AgentContext<'_>, next: &Transition) -> (Reason, String) {
     if !has_run || is_promoting || state.active.is_some() && agent.candidate_available() > 0 {
         return pending("waiting for stable to serve all requests with this version");
     }
+    // No test can run without pods.
+    if let Some(verdict) = without_pods(agent) {
+        return verdict;
+    }
     if let Some(message) = first_version::pending_test(agent, state) {
         return pending(&message);
     }
     // After a key rotation, `Stable` tells users that they can revoke the old key.
-    if is_pending_after_restart(agent, next) {
+    if is_message_pending(agent, next) {
         return pending("waiting for stable to answer a test message");
     }
     let mut message = format!("stable runs {}", agent.stable.title());
@@ -115,6 +130,26 @@ fn verdict(agent: &AgentContext<'_>, next: &Transition) -> (Reason, String) {
         message = format!("{message}; warning: {warning}");
     }
     (Reason::Stable, message)
+}
+
+/// The verdict on a stable version that gives users no answer.
+fn without_answers(agent: &AgentContext<'_>, next: &Transition) -> Option<(Reason, String)> {
+    let (reason, message) = guarded::problem(agent, agent.world.other_tool.as_ref()?, &next.state)?;
+    (agent.safeguards.maintains_stable && reason.is_outage()).then_some((Reason::Rejected, message))
+}
+
+fn without_pods(agent: &AgentContext<'_>) -> Option<(Reason, String)> {
+    let has_pod = agent.stable_deployment.as_ref().is_some_and(|stable| stable.ready > 0);
+    if has_pod || agent.total_replicas() == 0 || !agent.safeguards.maintains_stable {
+        return None;
+    }
+    let is_overdue = agent.stable_deployment.as_ref().is_some_and(|stable| stable.has_exceeded_deadline);
+    let has_failed = missing::of_version(agent, AgentSide::Stable)
+        .is_some_and(|missing| missing.reason == Reason::PodsFailing && missing.is_lasting(agent.now));
+    // A cluster autoscaler may still add a node.
+    let lacks_node = agent.pods_of(AgentSide::Stable).any(|pod| pod.state == PodState::Unschedulable);
+    let reason = if is_overdue || has_failed && !lacks_node { Reason::Rejected } else { Reason::Progressing };
+    Some((reason, "stable has no ready pod".to_owned()))
 }
 
 /// The spec may have another version than the Deployment, so only an earlier verdict can count.

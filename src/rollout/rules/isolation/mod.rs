@@ -67,6 +67,10 @@ pub(crate) fn must_hide(agent: &AgentContext<'_>, rollout: Option<&ActiveRollout
         return false;
     }
     let is_due = rollout.is_some_and(|rollout| is_due(agent, rollout));
+    // Stable is broken, so it may never get the pods that the traffic waits for below.
+    if is_due && rollout.and_then(|rollout| agent.held_failure(rollout)).is_some_and(|failure| failure.is_kept) {
+        return true;
+    }
     let total = agent.total_replicas();
     if agent.is_candidate_hidden {
         let gets_traffic = |rollout: &ActiveRollout| {

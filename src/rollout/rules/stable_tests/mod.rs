@@ -3,10 +3,12 @@
 //! | File | Contents |
 //! |---|---|
 //! | `schedule` | decides when a test runs |
-//! | `first_test` | runs all test conversations with a first version |
+//! | `first_test` | runs all test conversations with a first version, and after a rollback |
 //! | `message` | sends one message, to find out whether stable still answers |
+//! | `health` | says whether stable could take the traffic now |
 
 mod first_test;
+pub(super) mod health;
 mod message;
 mod schedule;
 
@@ -17,65 +19,84 @@ use crate::rollout::input::pod::{Pod, PodState};
 use crate::rollout::rules::transition::Transition;
 use crate::rollout::rules::waiting::WaitReason;
 use crate::rollout::state::active::{ActiveRollout, Phase};
-use crate::rollout::state::first_test::FirstTestResult;
+use crate::rollout::state::recorded::RolloutState;
 use crate::workload::AgentSide;
+use first_test::TestCause;
 use schedule::{NextVersion, RunningTest, TestTime, TestedPods, schedule};
 
 /// Requests the tests that are due, or records their results.
 pub(super) fn update(agent: &AgentContext<'_>, next: &mut Transition) {
     let record = &mut next.state.pods.running;
+    if !agent.safeguards.maintains_stable {
+        record.first_test = None;
+        record.retest = None;
+        record.stable_check = None;
+        return;
+    }
     if agent.state.stable.is_none() && next.state.stable.is_some() {
         record.first_test = Some(Box::new(first_test::untested(agent)));
     }
-    record.first_test.take_if(|test| !agent.safeguards.maintains_stable || test.version != agent.stable.digest);
+    record.first_test.take_if(|test| test.version != agent.stable.digest);
     let running = agent.stable_deployment.as_ref().and_then(|stable| stable.digest.as_ref());
     record.stable_check.take_if(|check| Some(&check.version) != running);
 
-    match time_of_message(agent, next) {
-        TestTime::NotNeeded => next.state.pods.running.stable_check = None,
-        time => run_at(time, message::run, agent, next),
+    first_test::update_retest(agent, &mut next.state);
+
+    let pods = stable_pods(agent, &next.state, next.waiting.as_ref());
+    let time = time_of_message(agent, &next.state, pods);
+    if time == TestTime::NotNeeded {
+        next.state.pods.running.stable_check = None;
+    } else if has_come(time, agent, next) {
+        message::run(agent, next);
     }
-    run_at(time_of_first_test(agent, next), first_test::run, agent, next);
-}
-
-/// Whether the test message after a restart of stable is due, or a missed answer is unconfirmed.
-pub(crate) fn is_pending_after_restart(agent: &AgentContext<'_>, next: &Transition) -> bool {
-    agent.last_restart(AgentSide::Stable).is_some()
-        && matches!(time_of_message(agent, next), TestTime::Due(_))
-        && message::first_conversation_metric(agent).is_some()
-}
-
-fn run_at(
-    time: TestTime,
-    run: fn(&AgentContext<'_>, &mut Transition),
-    agent: &AgentContext<'_>,
-    next: &mut Transition,
-) {
-    match time {
-        TestTime::Due(at) | TestTime::Repeats(at) if at > agent.now => next.wake_by(at),
-        TestTime::Due(_) | TestTime::Repeats(_) => run(agent, next),
-        TestTime::NotNeeded | TestTime::Deferred | TestTime::Done => {}
+    for cause in [TestCause::FirstVersion, TestCause::Rollback] {
+        let Some(mut test) = cause.record(&mut next.state).take() else { continue };
+        // Most agents have passed, and need not parse their templates in each pass.
+        let inputs = if test.result.is_final() { None } else { cause.current_inputs(agent) };
+        let time = schedule(RunningTest::First { last: &test, inputs: inputs.as_deref() }, pods, agent.now);
+        if has_come(time, agent, next) {
+            cause.run(agent, &mut test, next);
+        }
+        *cause.record(&mut next.state) = Some(test);
     }
 }
 
-fn time_of_message(agent: &AgentContext<'_>, next: &Transition) -> TestTime {
+/// Whether a test message is due after a restart, or after stable has missed an answer.
+pub(crate) fn is_message_pending(agent: &AgentContext<'_>, next: &Transition) -> bool {
+    let has_missed = next.state.pods.running.stable_check.as_ref().is_some_and(|check| check.has_missed());
+    let pods = stable_pods(agent, &next.state, next.waiting.as_ref());
+    let is_pending = match time_of_message(agent, &next.state, pods) {
+        TestTime::Due(_) => has_missed || pods.were_restarted,
+        // New pods may end the finding.
+        TestTime::Deferred => has_missed && agent.cut_off(AgentSide::Stable).is_none(),
+        TestTime::NotNeeded | TestTime::Repeats(_) | TestTime::Done => false,
+    };
+    is_pending && message::first_conversation_metric(agent).is_some()
+}
+
+/// Whether a test runs now. If it runs later, this schedules the evaluation.
+fn has_come(time: TestTime, agent: &AgentContext<'_>, next: &mut Transition) -> bool {
+    let (TestTime::Due(at) | TestTime::Repeats(at)) = time else { return false };
+    if at > agent.now {
+        next.wake_by(at);
+    }
+    at <= agent.now
+}
+
+fn time_of_message(agent: &AgentContext<'_>, state: &RolloutState, pods: TestedPods) -> TestTime {
     if !agent.safeguards.maintains_stable || agent.total_replicas() == 0 {
         return TestTime::NotNeeded;
     }
-    let rollout = next.state.active.as_ref();
+    let rollout = state.active.as_ref();
     let test = RunningTest::Message {
-        last: next.state.pods.running.stable_check.as_deref(),
+        last: state.pods.running.stable_check.as_deref(),
         occasion: &agent.occasion(rollout),
         next_version: next_version(agent, rollout),
     };
-    schedule(test, stable_pods(agent, next), agent.now)
-}
-
-fn time_of_first_test(agent: &AgentContext<'_>, next: &Transition) -> TestTime {
-    let Some(last) = next.state.pods.running.first_test.as_deref() else { return TestTime::NotNeeded };
-    // Most agents have passed, and need not parse their templates in each pass.
-    let inputs = if last.result == FirstTestResult::Passed { None } else { first_test::current_inputs(agent) };
-    schedule(RunningTest::First { last, inputs: inputs.as_deref() }, stable_pods(agent, next), agent.now)
+    match schedule(test, pods, agent.now) {
+        time @ TestTime::Repeats(_) => health::outdated_since(agent, state).map_or(time, TestTime::Due),
+        time => time,
+    }
 }
 
 fn next_version(agent: &AgentContext<'_>, rollout: Option<&ActiveRollout>) -> NextVersion {
@@ -91,28 +112,26 @@ fn next_version(agent: &AgentContext<'_>, rollout: Option<&ActiveRollout>) -> Ne
     }
 }
 
-fn stable_pods(agent: &AgentContext<'_>, next: &Transition) -> TestedPods {
-    let is_at_rest = agent.is_synced() && next.state.active.is_none();
+fn stable_pods(agent: &AgentContext<'_>, state: &RolloutState, waiting: Option<&WaitReason>) -> TestedPods {
+    let is_at_rest = agent.is_synced() && state.active.is_none();
     let is_reached = agent.cut_off(AgentSide::Stable).is_none();
     TestedPods {
         are_complete: is_at_rest && agent.is_stable_complete() && agent.total_replicas() > 0,
-        are_settled: is_reached && !is_in_transition(agent, next) && has_settled_pods(agent),
+        are_settled: is_reached && !is_in_transition(agent, state, waiting) && has_settled_pods(agent),
         were_restarted: agent.last_restart(AgentSide::Stable).is_some(),
     }
 }
 
 /// Whether a version is arriving or leaving.
-fn is_in_transition(agent: &AgentContext<'_>, next: &Transition) -> bool {
-    match next.state.active.as_ref().map(|rollout| &rollout.phase) {
+fn is_in_transition(agent: &AgentContext<'_>, state: &RolloutState, waiting: Option<&WaitReason>) -> bool {
+    match state.active.as_ref().map(|rollout| &rollout.phase) {
         _ if agent.is_settling() => true,
         Some(Phase::Stepping(_) | Phase::AwaitingPromotion { .. }) => {
             agent.current_pods(AgentSide::Candidate).all(|pod| pod.state != PodState::Ready)
         }
         Some(Phase::Promoting | Phase::RollingBack { .. }) => true,
         None => {
-            next.state.stable.is_none()
-                || agent.state.active.is_some()
-                || next.waiting == Some(WaitReason::EarlierCandidate)
+            state.stable.is_none() || agent.state.active.is_some() || waiting == Some(&WaitReason::EarlierCandidate)
         }
     }
 }
@@ -122,6 +141,9 @@ fn has_settled_pods(agent: &AgentContext<'_>) -> bool {
     let Some(stable) = &agent.stable_deployment else { return false };
     if stable.desired == 0 || stable.digest.as_ref() != Some(&agent.stable.digest) {
         return false;
+    }
+    if stable.available == 0 && agent.cannot_start_stable_pods() {
+        return true;
     }
     let is_failing = |pod: &Pod<'_>| match pod.state {
         PodState::Down => true,

@@ -3,19 +3,21 @@
 //! | When | Serin sends |
 //! |---|---|
 //! | the version became stable without a rollout | all test conversations, ever more rarely, until they pass |
+//! | a rollback has ended | the same for the cases with `confirm` |
 //! | a candidate has a ready pod, or cannot start | one message |
-//! | the pods have been restarted | one message |
+//! | the pods have been restarted, or the candidate has failed | one message |
+//! | only the candidate has answered a case | one message, and that case three times |
 //! | in a timed pause, and in an analysis with traffic | one a minute |
 //! | the version has missed an answer | three messages, after 5 seconds |
 //! | it is down, or the result during a test was unclear | one a minute |
-//! | an approval or a freeze holds the candidate | one a minute, for an hour |
+//! | it fails a case, or an approval or a freeze holds the candidate | one a minute, for an hour |
 //! | in any other wait | one every 10 minutes |
 
 use jiff::{SignedDuration, Timestamp};
 
 use crate::api::duration::{after, elapsed};
 use crate::rollout::rules::measuring::RETRY;
-use crate::rollout::state::first_test::{FirstTest, FirstTestResult};
+use crate::rollout::state::first_test::FirstTest;
 use crate::rollout::state::stable_check::{StableCheck, StableFinding};
 
 const INTERVAL: SignedDuration = SignedDuration::from_mins(1);
@@ -84,7 +86,7 @@ pub(super) fn schedule(test: RunningTest<'_>, pods: TestedPods, now: Timestamp) 
     // If the clock was set back, the test is due.
     let later = |last: Timestamp, wait| if last > now { now } else { after(last, wait) };
     match test {
-        RunningTest::First { last, .. } if last.result == FirstTestResult::Passed => TestTime::Done,
+        RunningTest::First { last, .. } if last.result.is_final() => TestTime::Done,
         RunningTest::First { .. } if !pods.are_complete => TestTime::Deferred,
         RunningTest::First { last, inputs } if last.attempts == 0 || inputs != Some(&last.inputs) => TestTime::Due(now),
         // In a rebuilt namespace, a backend may start later than the app.
@@ -109,19 +111,23 @@ pub(super) fn schedule(test: RunningTest<'_>, pods: TestedPods, now: Timestamp) 
 }
 
 fn interval(last: &StableCheck, next_version: NextVersion) -> SignedDuration {
+    let has_just_begun = elapsed(last.since, last.at) < START_OF_WAIT;
     let is_frequent = match next_version {
+        _ if last.fails_case() => has_just_begun,
+        _ if last.has_missed() => true,
         NextVersion::Observed => true,
         NextVersion::InTests => last.finding == StableFinding::Unclear,
-        NextVersion::Held => elapsed(last.since, last.at) < START_OF_WAIT,
+        NextVersion::Held => has_just_begun,
         NextVersion::Waiting | NextVersion::None => false,
     };
-    if is_frequent || last.has_missed() { INTERVAL } else { INTERVAL_IN_WAIT }
+    if is_frequent { INTERVAL } else { INTERVAL_IN_WAIT }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::ids::Digest;
+    use crate::rollout::state::first_test::FirstTestResult;
 
     const NOW: Timestamp = Timestamp::UNIX_EPOCH;
     const READY: TestedPods = TestedPods { are_complete: true, are_settled: true, were_restarted: false };
@@ -144,7 +150,14 @@ mod tests {
             (Answers, "same", NextVersion::InTests, READY, TestTime::Repeats(in_seconds(600))),
             (Unclear, "same", NextVersion::InTests, READY, TestTime::Repeats(in_seconds(60))),
         ] {
-            let last = StableCheck { version: Digest::new("1"), occasion: "same".into(), since: NOW, at: NOW, finding };
+            let last = StableCheck {
+                version: Digest::new("1"),
+                occasion: "same".into(),
+                since: NOW,
+                at: NOW,
+                finding,
+                suspect: None,
+            };
             let test = RunningTest::Message { last: Some(&last), occasion, next_version };
             assert_eq!(schedule(test, pods, NOW), expected, "{test:?}");
         }

@@ -27,6 +27,7 @@ use crate::rollout::rules::measuring::{
 use crate::rollout::rules::steps::{CandidateFailure, StepOutcome, pause};
 use crate::rollout::rules::waiting::{Wait, WaitReason};
 use crate::rollout::state::active::{ActiveRollout, AnalysisProgress, StepProgress};
+use crate::rollout::state::failure::FailureEvidence;
 use crate::rollout::state::measurements::{MetricRecord, TemplateVersion};
 use crate::rollout::state::side_records::MetricRecords;
 use crate::workload::AgentSide;
@@ -220,7 +221,8 @@ impl Pass<'_> {
             let is_in_git = self.agent.is_in_git();
             let waiting = WaitReason::AnalysisFailed { message: message.clone(), is_stopped: false, is_in_git };
             let reason = RollbackReason::AnalysisFailed;
-            return StepOutcome::Failed(CandidateFailure { reason, detail: message, waiting });
+            let evidence = self.analysis.records(metric).map_or(FailureEvidence::NONE, MetricRecords::failure_evidence);
+            return StepOutcome::Failed(CandidateFailure { reason, detail: message, evidence, waiting });
         }
         let start = after(self.agent.now, metric.interval.max(MIN_INTERVAL));
         let is_repeated = earlier.is_some_and(|index| index + 1 == self.analysis.failures.len());

@@ -25,6 +25,7 @@ use crate::rollout::rules::pods::registration;
 use crate::rollout::rules::waiting::{Wait, WaitReason};
 use crate::rollout::rules::{isolation, replicas};
 use crate::rollout::state::active::{ActiveRollout, PodProgress, StepProgress};
+use crate::rollout::state::failure::FailureEvidence;
 use crate::rollout::state::pods::PodRecord;
 use crate::rollout::state::routing::Replicas;
 use crate::workload::AgentSide;
@@ -46,6 +47,7 @@ pub(crate) struct CandidateFailure {
     pub(crate) reason: RollbackReason,
     /// What was expected, and what was observed: a sentence for the commit message.
     pub(crate) detail: String,
+    pub(crate) evidence: FailureEvidence,
     /// What the status says if there is no rollback.
     pub(crate) waiting: WaitReason,
 }

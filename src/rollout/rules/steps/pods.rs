@@ -12,11 +12,12 @@ use crate::decision::RollbackReason;
 use crate::object::{Kind, ObjectKey};
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::pod::{Pod, PodState};
-use crate::rollout::input::serving::Serving;
 use crate::rollout::rules::pods::{self, room};
 use crate::rollout::rules::steps::{CandidateFailure, StepOutcome};
 use crate::rollout::rules::waiting::{OtherFault, Wait, WaitReason};
 use crate::rollout::state::active::{ActiveRollout, PodProgress};
+use crate::rollout::state::cases::StableResult;
+use crate::rollout::state::failure::FailureEvidence;
 use crate::rollout::state::pods::PodRecord;
 use crate::text::counted;
 use crate::workload::AgentSide;
@@ -38,7 +39,7 @@ pub(crate) fn check(
     let deployment = agent.candidate_deployment.as_ref();
     let deployment = deployment.filter(|deployment| deployment.digest.as_ref() == Some(&rollout.candidate.digest));
     // Tests must not reach the pods of an earlier candidate that has stood in for stable.
-    let is_replacing = matches!(agent.serving(Some(rollout)), Serving::StableCutOff { .. })
+    let is_replacing = agent.serving(Some(rollout)).substitute().is_some()
         && deployment.is_some_and(|live| !live.is_observed || live.pods > live.updated);
     // After a restart for readiness gates, the earlier pods do not count.
     let is_restarted = record.placement.exposure.is_some_and(|exposure| exposure.restarted_at.is_some());
@@ -84,6 +85,7 @@ pub(crate) fn check(
         return StepOutcome::Failed(CandidateFailure {
             reason: RollbackReason::PodUnhealthy,
             detail: format!("the candidate was still unstable after {}; {failures}", render_duration(allowed)),
+            evidence: evidence(record),
             waiting: WaitReason::CalmOverdue { failures, deadline: allowed, is_in_git },
         });
     }
@@ -100,7 +102,7 @@ pub(crate) fn check(
         *progress = PodProgress::Missing { available, since: requested_at };
     }
     if is_broken || has_exceeded || agent.now >= due {
-        return StepOutcome::Failed(overdue(agent, needed, available, allowed));
+        return StepOutcome::Failed(overdue(agent, record, needed, available, allowed));
     }
     StepOutcome::Waiting(Wait { until: Some(due), ..WaitReason::CandidatePods { needed }.into() })
 }
@@ -138,8 +140,22 @@ fn other_fault(agent: &AgentContext<'_>, rollout: &ActiveRollout, record: &PodRe
     (is_disrupted && !has_own_fault).then_some(OtherFault::Disruption)
 }
 
+/// A request that crashes both versions hits few of stable's pods, but each pod of the candidate.
+fn evidence(record: &PodRecord) -> FailureEvidence {
+    let versions = [&record.failures.candidate, &record.failures.stable];
+    let is_shared = versions.iter().all(|pods| pods.instability.as_ref().is_some_and(|found| found.restarts > 0));
+    let stable = if is_shared { StableResult::Failed } else { StableResult::Unknown };
+    FailureEvidence { stable, ..FailureEvidence::NONE }
+}
+
 /// The failure of a candidate that does not get its pods.
-fn overdue(agent: &AgentContext<'_>, needed: u32, available: u32, deadline: SignedDuration) -> CandidateFailure {
+fn overdue(
+    agent: &AgentContext<'_>,
+    record: &PodRecord,
+    needed: u32,
+    available: u32,
+    deadline: SignedDuration,
+) -> CandidateFailure {
     let expected = counted(needed, "available pod");
     let key = ObjectKey::new(Kind::DEPLOYMENT, &agent.key.namespace, candidate_deployment(&agent.key.name));
     let overdue = format!(
@@ -155,6 +171,7 @@ fn overdue(agent: &AgentContext<'_>, needed: u32, available: u32, deadline: Sign
     CandidateFailure {
         reason: RollbackReason::PodUnhealthy,
         detail,
+        evidence: evidence(record),
         waiting: WaitReason::CandidatePodsOverdue { needed, deadline, is_in_git: agent.is_in_git() },
     }
 }

@@ -258,6 +258,7 @@ spec:
                       candidate: *candidate
                       reason: { type: string, description: The reason for the rollback. }
                       detail: { type: string, description: "Details of the reason, such as the metric that failed." }
+                      failedStep: { type: object, x-kubernetes-preserve-unknown-fields: true, description: "For a followed Deployment, the step that failed, and whether stable failed it too." }
                       metrics: *metrics
                       at: { type: string, format: date-time, description: The time when the candidate was rejected. }
                       commit: { type: string, description: A commit that contains this candidate. }

@@ -1,0 +1,51 @@
+//! A failure whose rollback waits, because stable may not work. `rules/before_rollback.rs` decides.
+
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+
+use super::cases::StableResult;
+use super::restart::RestartId;
+use crate::decision::RollbackReason;
+
+/// `status.pods.failure` of an AgentRollout. No step runs while it exists.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct HeldFailure {
+    pub(crate) reason: RollbackReason,
+    pub(crate) detail: String,
+    #[serde(flatten)]
+    pub(crate) evidence: FailureEvidence,
+    pub(crate) since: Timestamp,
+    /// A hash of the analyses. With another one, the rollout starts again.
+    pub(crate) tests: String,
+    /// Whether stable was found broken. Until then, Serin is asking it.
+    pub(crate) is_kept: bool,
+    /// Whether the candidate loses the weight of its step.
+    pub(crate) is_barred: bool,
+}
+
+/// What a failure says about both versions.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct FailureEvidence {
+    pub(crate) has_required_case: bool,
+    /// `Passed`: stable has passed one of the failed cases. `Failed`: it shares the whole failure.
+    pub(crate) stable: StableResult,
+}
+
+impl FailureEvidence {
+    pub(crate) const NONE: Self = Self { has_required_case: false, stable: StableResult::Unknown };
+}
+
+/// `status.pods.standIn`: why candidates serve without having passed. It outlasts their rollouts.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "stable", rename_all = "camelCase")]
+pub(crate) enum StandIn {
+    /// Stable keeps its replicas, because they get no requests and may recover.
+    NoReadyPod,
+    /// Stable's pods must leave the Service. They return after another `restart`.
+    NoAnswer {
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        restart: Option<RestartId>,
+    },
+}
