@@ -48,5 +48,5 @@ pub(crate) fn needs_neighbours_role(kind: &Kind) -> bool {
 /// The kinds that `serin init` lists, apart from Deployments.
 pub(crate) fn kinds_for_init() -> impl Iterator<Item = Kind> {
     let others = ONLY_FOR_INIT.into_iter().map(|(version, kind)| Kind::from_api_version(version, kind));
-    watched_neighbours().chain(AUTOSCALER_KINDS).chain(others)
+    watched_neighbours().chain(AUTOSCALER_KINDS).chain(others).chain([INGRESS])
 }

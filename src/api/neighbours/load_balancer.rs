@@ -10,12 +10,12 @@ use crate::object::{Kind, Object};
 
 /// The warning if `other` connects such a load balancer to gated pods.
 pub(super) fn bypass(app: &CheckedApp<'_>, other: &Object) -> Option<String> {
-    if app.isolation != Isolation::ReadinessGate {
+    if app.isolation != Isolation::ReadinessGate || !targets_pods(other) {
         return None;
     }
     let name = match &*other.kind().kind {
-        "Service" if has_pod_endpoint_group(other) => other.name(),
-        "TargetGroupBinding" if other.spec()["targetType"] != "instance" => other.text("/spec/serviceRef/name")?,
+        "Service" => other.name(),
+        "TargetGroupBinding" => other.text("/spec/serviceRef/name")?,
         _ => return None,
     };
     let service = app.others.iter().find(|object| object.name() == name && object.is_of(&Kind::SERVICE))?;
@@ -27,6 +27,19 @@ pub(super) fn bypass(app: &CheckedApp<'_>, other: &Object) -> Option<String> {
          let it target nodes or an ingress proxy instead of pods",
         service.key()
     ))
+}
+
+/// Whether an `object` lets a load balancer send requests to pod IPs. That of Azure heeds the gate.
+pub(super) fn targets_pods(object: &Object) -> bool {
+    match &*object.kind().kind {
+        "Service" => has_pod_endpoint_group(object),
+        "TargetGroupBinding" => object.spec()["targetType"] != "instance",
+        "Ingress" => {
+            let class = object.text("/spec/ingressClassName").or(object.annotation("kubernetes.io/ingress.class"));
+            class.is_some_and(|class| class.starts_with("azure"))
+        }
+        _ => false,
+    }
 }
 
 /// GKE lists the network endpoint groups of a Service by port. A group of nodes has the port 0.

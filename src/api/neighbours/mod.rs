@@ -13,12 +13,14 @@
 //! | `targets` | autoscalers and rollout controllers, which name the Deployment |
 //! | `sharing` | volumes, and other workloads with the same image or ConfigMap |
 //! | `queues` | Dapr, and pods that pull jobs |
+//! | `rereads` | ConfigMaps that the app may reread |
 
 mod index;
 mod kinds;
 mod load_balancer;
 mod network_policy;
 mod queues;
+mod rereads;
 mod selectors;
 mod sharing;
 mod targets;
@@ -38,6 +40,7 @@ use crate::object::{Kind, Object, ObjectKey, items};
 pub(crate) use index::{NeighbourIndex, PodLabels};
 pub(crate) use kinds::{INGRESS, ROUTE_NEIGHBOURS, SIDECAR, kinds_for_init, needs_neighbours_role, watched_neighbours};
 pub(crate) use network_policy::is_network_policy;
+pub(crate) use rereads::{REREAD_ADVICE, reread_config_maps};
 pub(crate) use selectors::may_block_tests;
 
 /// What was read around a Deployment.
@@ -104,6 +107,12 @@ impl Neighbours {
         findings.warnings.extend_from_slice(&findings.pulled_work);
         findings.warnings.extend(self.why_incomplete());
         findings
+    }
+
+    /// Whether a load balancer may have to register the pods of an app among these objects.
+    pub(crate) fn may_register_pods(&self) -> bool {
+        self.unread.iter().any(|kind| *kind == INGRESS || kind.kind == "TargetGroupBinding")
+            || self.objects.iter().any(|object| load_balancer::targets_pods(object))
     }
 
     pub(crate) fn why_incomplete(&self) -> Option<String> {

@@ -9,6 +9,7 @@ use serde_json::Value;
 
 use super::InitArgs;
 use super::advice::{install_steps, pre_stop_note};
+use super::agent::RolloutPace;
 use super::agent::{SCALED_PODS, agent_files, first_share};
 use super::choice::{choose, choose_deployment, choose_service};
 use super::files::{PlannedFile, in_directory, kinds_in, refuse_existing};
@@ -173,7 +174,8 @@ impl<'a> FoundDeployment<'a> {
         let service = yaml_string(&self.service);
         let port = self.port.as_ref().map(|port| format!(", port: {port}")).unwrap_or_default();
         let workload = format!("workloadRef: {{ kind: Deployment, name: {name}, service: {service}{port} }}");
-        agent_files(AGENT_FILE, self.deployment, &workload, pods.and_then(first_share), quality_gate, ingress)
+        let pace = RolloutPace { share: pods.and_then(first_share), may_register_pods: true };
+        agent_files(AGENT_FILE, self.deployment, &workload, pace, quality_gate, ingress)
     }
 
     fn source(&self, files: &TeamFiles<'_>, team: &TeamObjects) -> NewSource {

@@ -1,8 +1,12 @@
 //! The notes and next steps that several modes print. Pure.
 
+use std::sync::Arc;
+
 use super::values::{TokenAccess, VALUES_FILE};
+use crate::api::neighbours::{REREAD_ADVICE, reread_config_maps};
 use crate::api::workload::main_container;
-use crate::object::Object;
+use crate::manifest::workload::followed::is_read_live;
+use crate::object::{Kind, Object};
 
 pub(super) fn helm_arguments() -> String {
     format!("serin SERIN_CLONE/deploy/helm/serin -n serin --values {VALUES_FILE} --wait")
@@ -39,4 +43,18 @@ pub(super) fn pre_stop_note(deployment: &Object) -> Option<String> {
     let note = "the pods have no `preStop` hook; so that a replaced pod drops no request, \
                 add `lifecycle: {preStop: {sleep: {seconds: 5}}}` and deploy that first";
     Some(note.to_owned())
+}
+
+/// What changes for an app whose old and new version run side by side.
+pub(super) fn two_version_notes(deployment: &Object, around: &[Arc<Object>]) -> Vec<String> {
+    let migrations = "stable keeps serving after a release has migrated a database, and a rollback undoes no migration; \
+                      keep migrations compatible with the previous version, and add a test that reads the database";
+    let mut reread = reread_config_maps(&deployment.spec()["template"]);
+    for object in around.iter().filter(|object| object.is_of(&Kind::CONFIG_MAP) && is_read_live(object)) {
+        reread.remove(object.name());
+    }
+    let notes = reread
+        .iter()
+        .map(|name| format!("an edit of the mounted ConfigMap {name} will wait for a rollout; {REREAD_ADVICE}"));
+    notes.chain([migrations.to_owned()]).collect()
 }

@@ -15,8 +15,10 @@ use crate::object::Object;
 use crate::settings::yaml_string;
 
 static PLACEHOLDER: LazyLock<Regex> = LazyLock::new(|| {
-    Regex::new("NAMESPACE|NAME|WORKLOAD|SMOKE|EXTENT|CONDITION|PROTOCOL|TESTS|ROUTING\n|BACKGROUND\n|SHARE\n")
-        .expect("a valid pattern")
+    Regex::new(
+        "NAMESPACE|NAME|WORKLOAD|SMOKE|EXTENT|CONDITION|PROTOCOL|TESTS|ANNOTATIONS\n|ROUTING\n|BACKGROUND\n|SHARE\n",
+    )
+    .expect("a valid pattern")
 });
 
 const DEFAULT_PROTOCOL: &str = r#"# This is a guess: no answer of your app has confirmed it.
@@ -35,13 +37,27 @@ const DEFAULT_TESTS: &str = r"tests:
 /// How many pods the steps of an autoscaled agent assume.
 pub(super) const SCALED_PODS: u32 = 4;
 
+/// Proxies in the cluster learn of a new pod within a second or two.
+const SHORT_DELAY: &str = "  annotations:
+    serin.dev/registration-delay: 3s # remove this if a cloud load balancer targets the pods
+";
+
+/// What decides how long the generated steps take.
+#[derive(Clone, Copy)]
+pub(super) struct RolloutPace {
+    /// The weight of the pause. `None`: there is no pause.
+    pub(super) share: Option<Weight>,
+    /// Whether a load balancer targets the pods, or that is unknown.
+    pub(super) may_register_pods: bool,
+}
+
 /// The file `name` with the AgentRuntime of a `deployment` and its tests, and the files of the
 /// `quality_gate`. `workload` has the first lines of the spec.
 pub(super) fn agent_files(
     name: &str,
     deployment: &Object,
     workload: &str,
-    share: Option<Weight>,
+    pace: RolloutPace,
     quality_gate: &QualityGate,
     ingress: &IngressSetup,
 ) -> Vec<PlannedFile> {
@@ -59,6 +75,7 @@ pub(super) fn agent_files(
             of_conversation(quality_gate.protocol.as_ref().map(|detected| &detected.fields), DEFAULT_PROTOCOL)
         }
         "TESTS" => of_conversation(quality_gate.tests().as_ref(), DEFAULT_TESTS),
+        "ANNOTATIONS\n" => if pace.may_register_pods { "" } else { SHORT_DELAY }.to_owned(),
         "ROUTING\n" => match &ingress.traffic_routing {
             Some(routing) => {
                 format!("    trafficRouting:\n      {}\n", render_object(routing).trim_end().replace('\n', "\n      "))
@@ -69,13 +86,14 @@ pub(super) fn agent_files(
             .background()
             .map(|template| format!("    backgroundAnalysis: [{{ templateName: {template} }}]\n"))
             .unwrap_or_default(),
-        _ => share
-            .map(|weight| format!("      - setWeight: {weight}\n      - pause: {{ duration: 10m }}\n"))
+        _ => pace
+            .share
+            .map(|weight| format!("      - setWeight: {weight}\n      - {}\n", quality_gate.pause()))
             .unwrap_or_default(),
     });
     let rule = ingress.destination_rule.clone().map(|rule| format!("---\n{}", render_object(&rule.into_value())));
     let mut files = vec![PlannedFile::new(name, filled.into_owned() + &rule.unwrap_or_default())];
-    files.extend(quality_gate.files(share.map(Step::SetWeight).as_slice()));
+    files.extend(quality_gate.files(pace.share.map(Step::SetWeight).as_slice()));
     files
 }
 

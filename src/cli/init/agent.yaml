@@ -4,6 +4,7 @@ kind: AgentRuntime
 metadata:
   name: NAME
   namespace: NAMESPACE
+ANNOTATIONS
 spec:
   WORKLOAD
   rollout:

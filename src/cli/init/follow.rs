@@ -7,8 +7,8 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 
 use super::InitArgs;
-use super::advice::{helm_arguments, install_steps, pre_stop_note};
-use super::agent::{SCALED_PODS, agent_files, first_share};
+use super::advice::{helm_arguments, install_steps, pre_stop_note, two_version_notes};
+use super::agent::{RolloutPace, SCALED_PODS, agent_files, first_share};
 use super::choice::{choose_deployment, choose_service};
 use super::files::{PlannedFile, in_directory, kinds_in, plain_objects, refuse_existing};
 use super::istio::IngressSetup;
@@ -97,8 +97,11 @@ pub(super) fn plan(
     let running = uses_cluster.then(|| RunningApp { connection: connection(given, environment), agent: &app.joined });
     let quality_gate = args.quality_gate.discover(&agent, app.deployment, &known, running.as_ref())?;
     let ingress = IngressSetup::find(&service_key(&app.joined), &neighbours.objects, &values);
-    let manifests =
-        agent_files(&name, app.deployment, &app.workload()?, first_share(app.pods.max(2)), &quality_gate, &ingress);
+    let pace = RolloutPace {
+        share: first_share(app.pods.max(2)),
+        may_register_pods: args.rendered.is_some() || neighbours.may_register_pods(),
+    };
+    let manifests = agent_files(&name, app.deployment, &app.workload()?, pace, &quality_gate, &ingress);
 
     // 4. Let the source apply it.
     values.allow(&source, &app.needs(&manifests));
@@ -117,6 +120,7 @@ pub(super) fn plan(
             some_of(&app.unconfirmed_paths)
         ));
     }
+    notes.extend(two_version_notes(app.deployment, &neighbours.objects));
     let mut rules = Rules::default();
     let isolation = neighbours.check(&app.joined, rules.test_traffic()).isolation;
     notes.extend(bypass_policies(app.deployment, &neighbours.objects, isolation, &mut values));

@@ -60,6 +60,15 @@ impl QualityGate {
         }))
     }
 
+    /// The step after the first weight. The error rate is measured once a minute.
+    pub(crate) fn pause(&self) -> &'static str {
+        if self.errors.is_some() {
+            "pause: { duration: 5m } # for five measurements of the error rate"
+        } else {
+            "pause: { duration: 1m } # without a live metric, this finds only crashes"
+        }
+    }
+
     /// The name of the template for `backgroundAnalysis`.
     pub(crate) fn background(&self) -> Option<String> {
         self.errors.as_ref().map(|_| format!("{}-errors", self.agent.name))
