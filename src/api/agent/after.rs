@@ -16,6 +16,8 @@ pub struct After {
     name: Option<String>,
     /// How long it has to run the version.
     pub soak: SignedDuration,
+    /// The variables, ConfigMaps and keys of ConfigMaps that are part of a release.
+    pub(crate) compare: Vec<String>,
 }
 
 impl After {
@@ -27,7 +29,17 @@ impl After {
             reader.error(path, "must have `cluster`, `namespace` or `name`");
         }
         let soak = non_null(value, "/soak").and_then(|soak| reader.duration(format!("{path}.soak"), soak));
-        Self { cluster: cluster.map(ClusterName::new), namespace, name, soak: soak.unwrap_or_default() }
+        Self {
+            compare: Self::compared_names(value),
+            cluster: cluster.map(ClusterName::new),
+            namespace,
+            name,
+            soak: soak.unwrap_or_default(),
+        }
+    }
+
+    fn compared_names(value: &Value) -> Vec<String> {
+        value["compare"].as_array().into_iter().flatten().filter_map(Value::as_str).map(str::to_owned).collect()
     }
 
     /// The other agent, for the agent `own`.

@@ -22,6 +22,7 @@ use crate::rollout::input::world::{
     AnalysisInputs, Blockers, ForPeople, References, RouterInputs, ServerLimits, World,
 };
 use crate::rollout::routing::{ROUTERS, RouterKind, own_keys, router_of};
+use crate::rollout::rules::compared_values::compared_copies;
 use crate::rollout::rules::conversations::needed_inputs;
 use crate::rollout::rules::known_template::as_recorded;
 use crate::rollout::state::recorded::RolloutState;
@@ -63,7 +64,7 @@ impl Controller {
         world.analysis.templates = templates;
         // Find the test inputs after the templates. The templates in git name these inputs, and the
         // live templates may lack that field.
-        let inputs = needed_inputs(&world);
+        let inputs = &needed_inputs(&world) | &compared_copies(&world);
         self.reference_index.add(agent, inputs.iter().cloned().map(Referent::Object));
         for live in all_of(&*self.cluster, &inputs).await? {
             world.analysis.test_inputs.insert(live.key(), self.sources.current_views().source_views().trusted(live));

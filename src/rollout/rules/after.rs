@@ -11,12 +11,15 @@ use crate::object::ImageRef;
 use crate::rollout::input::context::AgentContext;
 use crate::rollout::input::version::AgentVersion;
 use crate::rollout::input::world::EarlierStage;
+use crate::rollout::rules::compared_values::{self, UNSET};
 use crate::rollout::rules::waiting::WaitReason;
 use crate::rollout::state::recorded::RolloutState;
 use crate::rollout::state::releases::{PastRelease, Release, ReleaseRun};
+use crate::text::some_of;
 
 impl Release {
-    fn of(agent: &AgentContext<'_>, version: &AgentVersion) -> Self {
+    /// `None`: its compared values cannot be read yet.
+    fn of(agent: &AgentContext<'_>, version: &AgentVersion) -> Option<Self> {
         let number = canonical_version(version.release.as_deref().unwrap_or_default());
         let whole = version.written.clone().or_pods_in(agent.world.agent.spec());
         let images = whole.images().map(|image| ImageRef::parse(image).short.to_owned());
@@ -25,7 +28,7 @@ impl Release {
             Ok(None) => "the Deployment".to_owned(),
             Ok(Some(_)) | Err(_) => format!("{} {number}", version.pack_ref.name),
         };
-        Self { pack, images: images.collect(), files }
+        Some(Self { pack, images: images.collect(), files, values: compared_values::of_version(agent, version)? })
     }
 
     /// Whether the earlier stage has tried this release if it has run `other`. If one of them does
@@ -37,12 +40,19 @@ impl Release {
             (Some(_), None) => !is_edit,
             (None, _) => true,
         };
-        self.pack == other.pack && self.images == other.images && has_files
+        let has_values = self.new_names(stable).all(|name| self.values.get(name) == other.values.get(name));
+        self.pack == other.pack && self.images == other.images && has_files && has_values
+    }
+
+    /// The compared names whose values differ from `stable`.
+    fn new_names<'a>(&'a self, stable: &'a Self) -> impl Iterator<Item = &'a String> {
+        self.values.keys().filter(|name| self.values.get(*name) != stable.values.get(*name))
     }
 
     fn title(&self) -> String {
         let files = self.files.iter().map(|digest| format!("files {digest:.7}"));
-        let parts: Vec<String> = self.images.iter().cloned().chain(files).collect();
+        let values = self.values.iter().map(|(name, digest)| format!("{name} {digest:.7}"));
+        let parts: Vec<String> = self.images.iter().cloned().chain(files).chain(values).collect();
         if parts.is_empty() { self.pack.clone() } else { format!("{} with {}", self.pack, parts.join(" and ")) }
     }
 }
@@ -50,7 +60,8 @@ impl Release {
 /// Records the release that stable runs with all its pods. Every agent with rollouts does this,
 /// because it cannot know whether another agent waits for it.
 pub(crate) fn record_release(agent: &AgentContext<'_>, state: &mut RolloutState) {
-    let (release, runs) = (Release::of(agent, &agent.stable), state.release_runs());
+    let Some(release) = Release::of(agent, &agent.stable) else { return };
+    let runs = state.release_runs();
     let is_known = runs.last().and_then(Option::as_ref).is_some_and(|run| run.release == release);
     if !agent.is_synced() || agent.rollout_spec().is_none() || is_known {
         return;
@@ -71,8 +82,12 @@ pub(crate) fn record_release(agent: &AgentContext<'_>, state: &mut RolloutState)
 /// Records that the candidate with this digest is rejected.
 pub(crate) fn record_rejection(agent: &AgentContext<'_>, state: &mut RolloutState, digest: &Digest) {
     let candidate = agent.candidate.as_ref().filter(|candidate| candidate.digest == *digest);
-    let release = candidate.map(|it| Release::of(agent, it)).filter(|it| *it != Release::of(agent, &agent.stable));
-    release.into_iter().for_each(|release| note_past(state, PastRelease { release, ran: None }));
+    let release = candidate.and_then(|candidate| Release::of(agent, candidate));
+    if release != Release::of(agent, &agent.stable)
+        && let Some(release) = release
+    {
+        note_past(state, PastRelease { release, ran: None });
+    }
 }
 
 fn note_past(state: &mut RolloutState, past: PastRelease) {
@@ -85,8 +100,22 @@ fn note_past(state: &mut RolloutState, past: PastRelease) {
 /// Why the candidate still waits for the earlier stage. `None`: it does not.
 pub(crate) fn why_held(agent: &AgentContext<'_>, candidate: &AgentVersion) -> Option<WaitReason> {
     let rule = agent.rollout_spec()?.after.as_ref()?;
-    let (release, other) = (Release::of(agent, candidate), rule.describe(&agent.key));
-    let stable = Release::of(agent, &agent.stable);
+    if matches!(agent.world.blockers.earlier_stage, EarlierStage::Itself) {
+        return None;
+    }
+    let other = rule.describe(&agent.key);
+    let Some((release, stable)) = Release::of(agent, candidate).zip(Release::of(agent, &agent.stable)) else {
+        let what = "the copies of the ConfigMaps in `after.compare`".to_owned();
+        return Some(WaitReason::EarlierStage { message: format!("waiting for {what}"), what, until: None });
+    };
+    // A misspelt name would hold nothing.
+    let unknown =
+        some_of(rule.compare.iter().filter(|name| release.values[*name] == UNSET && stable.values[*name] == UNSET));
+    if !unknown.is_empty() {
+        return Some(WaitReason::CannotStart(format!(
+            "`after.compare` has {unknown}, but the pods have no such variable with a `value`, ConfigMap or key"
+        )));
+    }
     if release == stable {
         return None;
     }
@@ -98,8 +127,7 @@ pub(crate) fn why_held(agent: &AgentContext<'_>, candidate: &AgentVersion) -> Op
     let held = |why, until| held_for(promotion.clone(), why, until);
     let waiting = format!("waiting for {promotion}");
     let (state, again_at) = match &agent.world.blockers.earlier_stage {
-        EarlierStage::Itself => return None,
-        EarlierStage::Unread => return held(waiting, None),
+        EarlierStage::Itself | EarlierStage::Unread => return held(waiting, None),
         EarlierStage::Read { state: Err(why), again_at } => return held(format!("{waiting}: {why}"), Some(*again_at)),
         EarlierStage::Read { state: Ok(state), again_at } => (state, *again_at),
     };
@@ -122,6 +150,9 @@ pub(crate) fn why_held(agent: &AgentContext<'_>, candidate: &AgentVersion) -> Op
         }
         _ if ran.is_some() => format!("{other} has replaced it before it ran there for {soak}"),
         _ if past.is_some() => format!("{waiting}; it was rolled back there"),
+        Some(run) if release.new_names(&stable).any(|name| !run.release.values.contains_key(name)) => {
+            format!("{waiting}; add the same `after` to its manifest, so that it records the compared values")
+        }
         Some(run) => format!("{waiting}; it runs {}", run.release.title()),
         None => format!("{waiting}; it has not had all of its pods yet, or has no steps"),
     };

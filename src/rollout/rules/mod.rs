@@ -4,7 +4,7 @@
 //! | Question | File |
 //! |---|---|
 //! | When does a rollout go to its next phase? What if the spec changes? | `transition` |
-//! | Why does a candidate not start? | `start`, `after` for staging, `pack_content`, `rejection`, `settled` |
+//! | Why does a candidate not start? | `start`, `after` and `compared_values` for staging, `pack_content`, `rejection`, `settled` |
 //! | When does a new pack version become the candidate? | `trigger` |
 //! | What does a freeze, an outage of git or an undeployed revert hold? | `start`, `holds` |
 //! | How do an abort and a `git revert` stop a rollout? | `veto` |
@@ -30,6 +30,7 @@
 mod after;
 mod background;
 mod before_rollback;
+pub(crate) mod compared_values;
 pub(crate) mod conversations;
 pub(crate) mod decision;
 pub(crate) mod draining;

@@ -1,5 +1,7 @@
 //! The releases that stable has run. Agents with `rollout.after` read them.
 
+use std::collections::BTreeMap;
+
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -15,6 +17,9 @@ pub(crate) struct Release {
     /// The digest of the files of the pack, if they are part of the version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) files: Option<String>,
+    /// A digest for each name in `after.compare`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) values: BTreeMap<String, String>,
 }
 
 /// A release that stable has run with all its pods.

@@ -355,6 +355,14 @@ spec:
                           type: string
                           pattern: "^[a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?$"
                         soak: { type: string, description: "How long the other agent must run the version after promoting it, such as 2h." }
+                        compare: # not in Omnia
+                          description: >-
+                            Names of environment variables, ConfigMaps or keys of ConfigMaps, such as a prompt or a model. A new value
+                            also waits for the other agent, which must list the same names. Requires workloadRef.
+                          type: array
+                          maxItems: 10
+                          x-kubernetes-list-type: atomic
+                          items: { type: string, minLength: 1, maxLength: 253 }
                     backgroundAnalysis: # not in Omnia
                       description: >-
                         Analyses that run from the time the candidate first receives traffic until it is promoted, including during pauses.
