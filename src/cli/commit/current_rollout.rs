@@ -35,7 +35,12 @@ impl AgentInGit {
 
     /// Whether there is a version whose rollout is in progress, or may start soon.
     pub(super) fn expects_rollout(&self) -> bool {
-        self.candidate().is_ok() || self.pending_release().is_some()
+        // Right after a deploy, the status still describes the previous release.
+        let has_newer_commit = self.has_unrecorded_commit
+            || self
+                .deploy_record()
+                .is_some_and(|record| record.lags() || record.possibly_undeployed_change().is_some());
+        self.candidate().is_ok() || self.pending_release().is_some() || has_newer_commit
     }
 
     /// Warns that git has a newer commit, which the candidate may not include.
@@ -136,6 +141,19 @@ mod tests {
         idle.status.as_mut().unwrap().rollout = None;
         assert!(!idle.expects_rollout());
         assert!(with_pending_release(idle, "the version is not promoted yet").expects_rollout());
+    }
+
+    #[test]
+    fn a_rollout_is_expected_for_a_commit_whose_release_serin_has_not_seen() {
+        for (record, has_unrecorded_commit) in [
+            (json!({"digest": FIRST, "commit": "a", "searched": "a"}), true),
+            (json!({"digest": FIRST, "commit": "a", "searched": "b"}), false),
+            (json!({"digest": FIRST, "commit": "a", "searched": "b", "applied": "a"}), false),
+        ] {
+            let mut idle = AgentInGit { has_unrecorded_commit, ..followed(record) };
+            idle.status.as_mut().unwrap().rollout = None;
+            assert!(idle.expects_rollout());
+        }
     }
 
     #[test]

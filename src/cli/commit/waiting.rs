@@ -15,6 +15,8 @@ const SLOW_GIT: Duration = Duration::from_secs(10);
 const MAX_WAIT: Duration = Duration::from_secs(180);
 /// How long the start of a rollout may take after the fetch.
 const START_TIME: Duration = Duration::from_secs(10);
+/// The same for a followed Deployment, whose release has to arrive and to settle.
+const FOLLOWED_START_TIME: Duration = Duration::from_secs(30);
 const INTERVAL: Duration = Duration::from_secs(2);
 
 /// Prints a hint, unless the result is dropped in time.
@@ -55,7 +57,8 @@ impl RolloutWait {
             self.behind_at = Instant::now();
         }
         let has_started = status.rollout.is_some() && !has_other;
-        if has_started || status.suspension().is_some() || self.behind_at.elapsed() > START_TIME {
+        let start_time = if agent.deploy_record().is_some() { FOLLOWED_START_TIME } else { START_TIME };
+        if has_started || status.suspension().is_some() || self.behind_at.elapsed() > start_time {
             return Ok(false);
         }
         if self.started.elapsed() > MAX_WAIT {
